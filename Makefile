@@ -190,8 +190,8 @@ bench: ## Measure throughput to a slow sink, and CPU, latency and memory against
 	@go run ./test/compare -throughput -cost
 
 .PHONY: bench-table
-bench-table: ## Measure the table server's disk, CPU, memory and queries against the last commit. Needs 7 GB.
-	@go run ./test/tablebench
+bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 4dd09359. Needs 4 GB.
+	go run ./test/tablebench
 
 .PHONY: bench-tail
 bench-tail: ## Measure the time from a response to its line in sidenote tail, through sidenote dev.

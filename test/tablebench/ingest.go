@@ -9,142 +9,135 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/parquet-go/parquet-go"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/test/tablebench/traffic"
 )
 
 const (
-	megabyte = 1e6
-	mebibyte = 1 << 20
-
 	eventTypePrefix = "io.kubeflow.serving.inference."
 
-	// chatSenders is the number of events in flight. Those that arrive together share an fsync.
-	chatSenders = 64
+	// These are the numbers of events in flight. Those that arrive together share an fsync.
+	chatSenders    = 64
+	sessionSenders = 5
 )
 
-// sessionsWorkload ingests and searches the sessions of coding agents.
-type sessionsWorkload struct {
-	text string
-}
+// measureIngest sends a tenth of a busy day. It adds the compaction of a whole one, which merges many rows twice.
+func (b *bench) measureIngest(ctx context.Context) (figures, error) {
+	chats := b.busyDay(0)
+	compactionCPU, err := b.readCompactionCPU(ctx, chats)
+	if err != nil {
+		return nil, err
+	}
+	compaction := float64(compactionCPU.Microseconds()) / float64(chats.Count)
 
-func (w sessionsWorkload) measure(ctx context.Context, b build, dir string) ([]figure, error) {
-	result, err := ingest(ctx, b, dir, agentSessions(w.text), sessionCount)
+	chats.Count /= 10
+	dir := filepath.Join(b.dir, "ingest")
+	defer os.RemoveAll(dir)
+	used, err := b.ingest(ctx, dir, chats.Exchanges(b.corpus), chatSenders)
 	if err != nil {
 		return nil, err
 	}
-	// Turn 150 of session 3 names this file, and every later turn repeats it.
-	searchCPU, err := find(ctx, b, dir, "file_3_150.go", sessionTurns-150)
-	if err != nil {
-		return nil, err
-	}
-	return []figure{
-		{name: "Parquet files", value: float64(result.parquetBytes) / megabyte, unit: "MB"},
-		{name: "whole directory, peak", value: float64(result.peakBytes) / megabyte, unit: "MB"},
-		{name: "whole directory, at the end", value: float64(result.finalBytes) / megabyte, unit: "MB"},
-		{name: "CPU to ingest and flush", value: result.cpu.Seconds(), unit: "s"},
-		{name: "peak memory", value: float64(result.peakMemoryBytes) / mebibyte, unit: "MiB"},
-		{name: "CPU to find a file name", value: milliseconds(searchCPU), unit: "ms"},
+	return figures{
+		ingestCPU:        float64(used.cpu.Microseconds())/float64(chats.Count) + compaction,
+		ingestCompaction: compaction,
+		ingestMemory:     used.peakMebibytes(),
 	}, nil
 }
 
-// chatsWorkload ingests exchanges of 1 KB.
-type chatsWorkload struct {
-	chats chats
-	count int
+func (b *bench) readCompactionCPU(ctx context.Context, chats traffic.Chats) (time.Duration, error) {
+	if b.name == baseline {
+		return 0, nil
+	}
+	dir, err := b.ensureTable(ctx, "day", chats)
+	if err != nil {
+		return 0, err
+	}
+	saved, err := os.ReadFile(dir + compactionSuffix)
+	if err != nil {
+		return 0, err
+	}
+	return time.ParseDuration(string(saved))
 }
 
-func (w chatsWorkload) measure(ctx context.Context, b build, dir string) ([]figure, error) {
-	bodyBytes := 0
-	exchanges := func(yield func(*table.Exchange) bool) {
-		for i := range w.count {
-			x := w.chats.exchange(i, time.Now())
-			bodyBytes += len(x.Request) + len(x.Response)
-			if !yield(x) {
-				return
-			}
-		}
-	}
-	result, err := ingest(ctx, b, dir, exchanges, chatSenders)
+// measureSessions sends about 320 MB of requests twice: as many sessions, of which a segment has few turns, and as a
+// few long ones.
+func (b *bench) measureSessions(ctx context.Context) (figures, error) {
+	many, manyMegabytes, err := b.ingestSessions(ctx, traffic.Sessions{Count: 100, Turns: 10, TaskBytes: 260_000})
 	if err != nil {
 		return nil, err
 	}
-	count := float64(w.count)
-	meanBodyBytes := float64(bodyBytes) / count
+	long, longMegabytes, err := b.ingestSessions(ctx, traffic.Sessions{Count: 5, Turns: 200})
+	if err != nil {
+		return nil, err
+	}
+	return figures{
+		manySessionsSize:   manyMegabytes,
+		manySessionsCPU:    many.cpu.Seconds(),
+		manySessionsMemory: many.peakMebibytes(),
+		longSessionsSize:   longMegabytes,
+		longSessionsCPU:    long.cpu.Seconds(),
+		longSessionsMemory: long.peakMebibytes(),
+	}, nil
+}
 
-	// The server receives and parses an event of an unknown type, and then ignores it.
-	receiving, err := b.withServer(ctx, dir, func(s *server) error {
-		_, err := send(ctx, s.eventsURL, "com.example.ignored.", exchanges, chatSenders)
-		return err
+// ingestSessions returns the usage of the ingest and the compaction, and the size of the table afterwards.
+func (b *bench) ingestSessions(ctx context.Context, sessions traffic.Sessions) (usage, float64, error) {
+	sessions.Start = firstDay
+	dir := filepath.Join(b.dir, "sessions")
+	defer os.RemoveAll(dir)
+	used, err := b.ingest(ctx, dir, sessions.Exchanges(b.corpus), sessionSenders)
+	if err != nil || b.name == baseline {
+		return used, tableMegabytes(dir), err
+	}
+
+	// After a restart, the server compacts the days that are over.
+	compaction, err := b.withServer(ctx, dir, func(*server) error {
+		return poll(ctx, func() bool { return len(parquetFiles(dir)) == 1 })
 	})
-	if err != nil {
-		return nil, err
+	used.cpu += compaction.cpu
+	used.peakMemoryBytes = max(used.peakMemoryBytes, compaction.peakMemoryBytes)
+	return used, tableMegabytes(dir), err
+}
+
+// ingest sends exchanges to a new table, and shuts its server down, which flushes them.
+func (b *bench) ingest(ctx context.Context, dir string, xs iter.Seq[*table.Exchange], senders int) (usage, error) {
+	if err := os.RemoveAll(dir); err != nil {
+		return usage{}, err
 	}
-	return []figure{
-		{name: "bodies per exchange", value: meanBodyBytes, unit: "B"},
-		{name: "CPU per exchange", value: float64(result.cpu.Microseconds()) / count, unit: "µs"},
-		{name: "the same without HTTP", value: float64((result.cpu - receiving.cpu).Microseconds()) / count, unit: "µs"},
-		{name: "Parquet per million exchanges", value: float64(result.parquetBytes) / count, unit: "MB"},
-		{name: "whole directory, peak", value: float64(result.peakBytes) / megabyte, unit: "MB"},
-		{name: "peak memory", value: float64(result.peakMemoryBytes) / mebibyte, unit: "MiB"},
-	}, nil
-}
-
-type ingestResult struct {
-	usage
-	parquetBytes int64
-	// peakBytes and finalBytes are sizes of the whole directory.
-	peakBytes, finalBytes int64
-}
-
-// ingest sends exchanges to a server, and returns once each of them is a row of a Parquet file.
-func ingest(
-	ctx context.Context, b build, dir string, exchanges iter.Seq[*table.Exchange], senders int,
-) (ingestResult, error) {
-	var result ingestResult
-	watchCtx, stopWatching := context.WithCancel(ctx)
-	defer stopWatching()
-	peakBytes := make(chan int64, 1)
-	go func() { peakBytes <- watchSize(watchCtx, dir) }()
-
 	var sent int64
-	// The server flushes when it shuts down.
 	used, err := b.withServer(ctx, dir, func(s *server) (err error) {
-		sent, err = send(ctx, s.eventsURL, eventTypePrefix, exchanges, senders)
+		sent, err = send(ctx, s.eventsURL, xs, senders)
 		return err
 	})
 	if err != nil {
-		return result, err
+		return usage{}, err
 	}
 	if rows := countRows(dir); rows != sent {
-		return result, fmt.Errorf("the files have %d rows, want %d", rows, sent)
+		return usage{}, fmt.Errorf("the files have %d rows, want %d", rows, sent)
 	}
+	return used, nil
+}
 
-	stopWatching()
-	result.usage = used
-	result.parquetBytes = sumSizes(dir, ".parquet")
-	result.finalBytes = sumSizes(dir, "")
-	result.peakBytes = max(<-peakBytes, result.finalBytes)
-	return result, nil
+// countPartitions counts the combinations of a day and a team that have an exchange.
+func countPartitions(exchanges iter.Seq[*table.Exchange]) int {
+	partitions := map[string]bool{}
+	for x := range exchanges {
+		partitions[x.Time.Time().UTC().Format(time.DateOnly)+x.Team(traffic.TeamBy)] = true
+	}
+	return len(partitions)
 }
 
 // send posts both events of each exchange, and returns the number of exchanges.
-func send(
-	ctx context.Context, url, typePrefix string, exchanges iter.Seq[*table.Exchange], senders int,
-) (int64, error) {
+func send(ctx context.Context, url string, exchanges iter.Seq[*table.Exchange], senders int) (int64, error) {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(senders)
 	var count int64
@@ -154,28 +147,28 @@ func send(
 		}
 		count++
 		group.Go(func() error {
-			if err := postEvent(groupCtx, url, typePrefix, x, table.KindRequest); err != nil {
+			if err := postEvent(groupCtx, url, x, table.KindRequest); err != nil {
 				return err
 			}
-			return postEvent(groupCtx, url, typePrefix, x, table.KindResponse)
+			return postEvent(groupCtx, url, x, table.KindResponse)
 		})
 	}
 	return count, errors.Join(group.Wait(), ctx.Err())
 }
 
 // postEvent sends one event of an exchange in binary content mode, as the agent does.
-func postEvent(ctx context.Context, url, typePrefix string, x *table.Exchange, kind table.EventKind) error {
+func postEvent(ctx context.Context, url string, x *table.Exchange, kind table.EventKind) error {
 	attributes := map[string]any{
 		"specversion":          "1.0",
 		"id":                   x.CorrelationID + "-" + string(kind),
-		"type":                 typePrefix + string(kind),
+		"type":                 eventTypePrefix + string(kind),
 		"source":               x.Source,
 		"subject":              x.Path,
 		"correlationid":        x.CorrelationID,
 		"namespace":            x.Namespace,
 		"inferenceservicename": x.Service,
 		"agentinstance":        x.Agent,
-		"team":                 x.Metadata["team"],
+		traffic.TeamBy:         x.Metadata[traffic.TeamBy],
 	}
 	body, sentAt, sequence := x.Request, x.Time.Time(), x.RequestSequence
 	if kind == table.KindRequest {
@@ -198,82 +191,10 @@ func postEvent(ctx context.Context, url, typePrefix string, x *table.Exchange, k
 	if err != nil {
 		return err
 	}
-	request.Header.Set("Content-Type", jsonType)
+	request.Header.Set("Content-Type", x.RequestType)
 	for name, value := range attributes {
 		request.Header.Set("Ce-"+name, fmt.Sprint(value))
 	}
 	_, err = do(request)
 	return err
-}
-
-// findSummary captures the number of matches, including the turns that find omits because they resend the text.
-var findSummary = regexp.MustCompile(`(?m)^\d+ of (\d+) exchanges`)
-
-// find runs "sidenote find" on a directory, checks the number of hits, and returns its CPU time.
-func find(ctx context.Context, b build, dir, text string, wantHits int) (time.Duration, error) {
-	cmd := exec.CommandContext(ctx, b.binary, "find", "--from", dir, "--limit=0", text)
-	var summary strings.Builder
-	cmd.Stderr = &summary
-	if err := cmd.Run(); err != nil {
-		return 0, fmt.Errorf("find: %w: %s", err, &summary)
-	}
-	if match := findSummary.FindStringSubmatch(summary.String()); match == nil || match[1] != strconv.Itoa(wantHits) {
-		return 0, fmt.Errorf("find printed %q, want %d exchanges", &summary, wantHits)
-	}
-	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
-}
-
-// countRows counts the rows in the readable Parquet files of a table.
-func countRows(dir string) int64 {
-	var rows int64
-	paths, _ := filepath.Glob(filepath.Join(dir, "day=*", "*.parquet"))
-	for _, path := range paths {
-		rows += countFileRows(path)
-	}
-	return rows
-}
-
-func countFileRows(path string) int64 {
-	file, err := os.Open(path)
-	if err != nil {
-		return 0
-	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return 0
-	}
-	footer, err := parquet.OpenFile(file, info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
-	if err != nil {
-		return 0
-	}
-	return footer.NumRows()
-}
-
-// watchSize samples the size of a directory until ctx is done, and returns the largest.
-func watchSize(ctx context.Context, dir string) int64 {
-	var peak int64
-	for ctx.Err() == nil {
-		peak = max(peak, sumSizes(dir, ""))
-		time.Sleep(pollInterval)
-	}
-	return peak
-}
-
-// sumSizes sums the sizes of the files whose names have a suffix. It skips those that disappear meanwhile.
-func sumSizes(dir, suffix string) int64 {
-	var total int64
-	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() && strings.HasSuffix(path, suffix) {
-			if info, err := entry.Info(); err == nil {
-				total += info.Size()
-			}
-		}
-		return nil
-	})
-	return total
-}
-
-func milliseconds(duration time.Duration) float64 {
-	return float64(duration) / float64(time.Millisecond)
 }

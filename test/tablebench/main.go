@@ -3,65 +3,85 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Tablebench benchmarks the table server side by side with an earlier build, the baseline.
+// Tablebench benchmarks the inference table side by side with an earlier commit, the baseline.
 //
-// It runs "sidenote table" as a child process with its default settings, sends it events over loopback HTTP, and gets
-// CPU time and peak memory from the kernel. It reports a figure only after checking the work, such as the number of
-// rows in the files or the hits of a search. The servers inherit the environment, including GOGC and GOMEMLIMIT.
+// It runs the sidenote binaries of both, and gets CPU time and peak memory from the kernel. Each figure comes from a
+// new process, whose caches are cold. The kernel's page cache is not. It reports a figure only after checking the
+// answer. The processes inherit the environment, including GOGC and GOMEMLIMIT.
 //
-// Run it from the repository root. It requires Linux. The data is in TMPDIR, which should be on a real disk.
+// Run it from the root of a clone that has the baseline commit. It requires Linux. The data should be on a real disk.
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"log"
+	"maps"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
-	"text/tabwriter"
+
+	"github.com/sidenote-dev/sidenote/test/tablebench/traffic"
+)
+
+const (
+	// targetRows is the size of a busy day for which the targets are set.
+	targetRows = 1_000_000
+	// minRows fills the first page of each table.
+	minRows = 10_000
 )
 
 // options holds the command-line flags.
 type options struct {
-	baselineRef    string
-	baselineBinary string
-	currentBinary  string
-	only           string
-	chatCount      int
-	historyCount   int
+	dir         string
+	rows        int
+	builds      string
+	workloads   string
+	reuseTables bool
 }
 
-// figure is one measurement of one build.
-type figure struct {
-	name  string
-	value float64
-	unit  string
-	// err is why there is no value.
-	err error
+// figures are the measurements of one build, by their names in the report.
+type figures map[string]float64
+
+// workloads measure one build. Each is in the file of its kind: ingest.go or query.go.
+var workloads = map[string]func(*bench, context.Context) (figures, error){
+	"month":       (*bench).measureMonth,
+	"three-teams": (*bench).measureThreeTeams,
+	"day":         (*bench).measureDay,
+	"ingest":      (*bench).measureIngest,
+	"sessions":    (*bench).measureSessions,
+	"year":        (*bench).measureYear,
+	"curve":       (*bench).measureCurve,
 }
 
-// workload measures a build in an empty directory. It returns the same list of names for every build.
-type workload struct {
-	name    string
-	measure func(ctx context.Context, b build, dir string) ([]figure, error)
+// bench measures one build at one size.
+type bench struct {
+	build
+	// dir holds the tables, and the figures of the baseline.
+	dir string
+	// rows is the size of a busy day. The other tables of chats shrink with it.
+	rows   int
+	corpus *traffic.Corpus
 }
 
 func main() {
-	log.SetFlags(0)
+	log.SetFlags(log.Ltime)
 	var opts options
-	flag.StringVar(&opts.baselineRef, "baseline-ref", "HEAD", "git `revision` from which to build the baseline")
-	flag.StringVar(&opts.baselineBinary, "baseline", "", "`path` of a sidenote binary to use instead of -baseline-ref")
-	flag.StringVar(&opts.currentBinary, "current", "", "`path` of a sidenote binary to use instead of the work tree")
-	flag.StringVar(&opts.only, "only", "", "run only this `workload`: sessions, chats or history")
-	flag.IntVar(&opts.chatCount, "chats", 100_000, "`number` of exchanges of 1 KB to ingest")
-	flag.IntVar(&opts.historyCount, "history", 10_000_000, "`number` of exchanges in the table of 30 days")
+	flag.StringVar(&opts.dir, "dir", "bin/tablebench", "`directory` for the tables, and for the baseline's figures, "+
+		"which later runs reuse")
+	flag.IntVar(&opts.rows, "rows", targetRows, "`number` of exchanges of a busy day. A month has 3/10 of it")
+	flag.StringVar(&opts.builds, "builds", baseline+","+current, "comma-separated `names`")
+	flag.StringVar(&opts.workloads, "workloads", "month,three-teams,day,ingest,sessions,year",
+		"comma-separated `names`. There is also curve, which grows the current build's table to ten busy days")
+	flag.BoolVar(&opts.reuseTables, "reuse-tables", false, "keep the current build's tables from the last run, "+
+		"if only queries have changed")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -72,113 +92,70 @@ func main() {
 }
 
 func run(ctx context.Context, opts options) error {
-	if opts.chatCount < 1 || opts.historyCount < minHistoryCount {
-		return fmt.Errorf("-chats must be at least 1, and -history at least %d", minHistoryCount)
+	if opts.rows < minRows {
+		return fmt.Errorf("invalid -rows %d: must be at least %d", opts.rows, minRows)
 	}
-	text, err := readCorpus(ctx)
-	if err != nil {
-		return err
+	names := strings.Split(opts.workloads, ",")
+	for _, name := range names {
+		if workloads[name] == nil {
+			return fmt.Errorf("invalid workload %q: must be one of %s", name, slices.Sorted(maps.Keys(workloads)))
+		}
 	}
-	workloads := []workload{
-		{"sessions", sessionsWorkload{text}.measure},
-		{"chats", chatsWorkload{newChats(text), opts.chatCount}.measure},
-		{"history", history{chats: newChats(text), count: opts.historyCount}.measure},
-	}
-	workloads = slices.DeleteFunc(workloads, func(w workload) bool { return opts.only != "" && opts.only != w.name })
-	if len(workloads) == 0 {
-		return fmt.Errorf("invalid -only %q: must be sessions, chats or history", opts.only)
-	}
-
-	workDir, err := os.MkdirTemp("", "sidenote-tablebench-")
-	if err != nil {
-		return fmt.Errorf("create work directory: %w", err)
-	}
-	defer os.RemoveAll(workDir)
-	builds, err := prepareBuilds(ctx, opts, workDir)
+	corpus, err := traffic.ReadCorpus(ctx)
 	if err != nil {
 		return err
 	}
 
+	// A workload that fails does not cost the figures of the others.
 	var failures []error
-	for _, w := range workloads {
-		var results [2][]figure
-		for i, b := range builds {
-			log.Printf("measuring %s with the %s build", w.name, b.name)
-			dir := filepath.Join(workDir, "table")
-			if results[i], err = w.measure(ctx, b, dir); err != nil {
-				return fmt.Errorf("%s with the %s build: %w", w.name, b.name, err)
-			}
+	results := map[string]figures{baseline: {}, current: {}}
+	for buildName := range strings.SplitSeq(opts.builds, ",") {
+		if results[buildName] == nil {
+			return fmt.Errorf("invalid build %q: must be %s or %s", buildName, baseline, current)
+		}
+		build := build{name: buildName}
+		if err := build.compile(ctx, opts.dir); err != nil {
+			return fmt.Errorf("compile the %s build: %w", build.name, err)
+		}
+		dir := filepath.Join(opts.dir, strconv.Itoa(opts.rows), build.name)
+		if build.name == current && !opts.reuseTables {
 			if err := os.RemoveAll(dir); err != nil {
 				return err
 			}
 		}
-		failures = append(failures, printFigures(w.name, results[0], results[1]))
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+		b := &bench{build: build, dir: dir, rows: opts.rows, corpus: corpus}
+		for _, name := range names {
+			measured, err := b.measure(ctx, name)
+			if err != nil {
+				failures = append(failures, fmt.Errorf("%s with the %s build: %w", name, b.name, err))
+			}
+			log.Printf("%s with the %s build: %v, error: %v", name, b.name, measured, err)
+			maps.Copy(results[b.name], measured)
+		}
 	}
-	return errors.Join(failures...)
+	err = printReport(os.Stdout, results[baseline], results[current], opts.rows == targetRows)
+	return errors.Join(append(failures, err)...)
 }
 
-// prepareBuilds returns the baseline and the current build.
-func prepareBuilds(ctx context.Context, opts options, workDir string) ([]build, error) {
-	if opts.baselineBinary == "" {
-		log.Printf("building the baseline from %s", opts.baselineRef)
-		opts.baselineBinary = filepath.Join(workDir, "baseline")
-		archive := filepath.Join(workDir, "source.tar")
-		err := runCommands(ctx,
-			[]string{"git", "archive", "--prefix=source/", "--output=" + archive, opts.baselineRef},
-			[]string{"tar", "-xf", archive, "-C", workDir},
-			goBuildCommand(filepath.Join(workDir, "source"), opts.baselineBinary))
-		if err != nil {
-			return nil, err
-		}
-	}
-	if opts.currentBinary == "" {
-		opts.currentBinary = filepath.Join(workDir, "current")
-		if err := runCommands(ctx, goBuildCommand(".", opts.currentBinary)); err != nil {
-			return nil, err
-		}
+// measure runs a workload, unless the baseline's figures are left from an earlier run.
+func (b *bench) measure(ctx context.Context, workload string) (figures, error) {
+	path := filepath.Join(b.dir, workload+".json")
+	if saved, err := os.ReadFile(path); err == nil {
+		var measured figures
+		err := json.Unmarshal(saved, &measured)
+		return measured, err
 	}
 
-	return []build{{"baseline", opts.baselineBinary}, {"current", opts.currentBinary}}, nil
-}
-
-func goBuildCommand(moduleDir, output string) []string {
-	return []string{"go", "-C", moduleDir, "build", "-trimpath", "-buildvcs=false", "-o", output, "./cmd/sidenote"}
-}
-
-// runCommands stops at the first command that fails.
-func runCommands(ctx context.Context, commands ...[]string) error {
-	for _, args := range commands {
-		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		cmd.Stderr = os.Stderr
-		if err := cmd.Run(); err != nil {
-			return fmt.Errorf("%s: %w", strings.Join(args, " "), err)
-		}
+	measured, err := workloads[workload](b, ctx)
+	if err != nil || b.name != baseline {
+		return measured, err
 	}
-	return nil
-}
-
-// printFigures prints a table, and returns the reasons for the missing figures.
-func printFigures(title string, baseline, current []figure) error {
-	var failures []error
-	format := func(buildName string, f figure) string {
-		if f.err != nil {
-			failures = append(failures, fmt.Errorf("%s build: %s: %w", buildName, f.name, f.err))
-			return "failed"
-		}
-		return fmt.Sprintf("%.1f %s", f.value, f.unit)
+	encoded, err := json.Marshal(measured)
+	if err != nil {
+		return nil, err
 	}
-
-	out := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(out, "\n%s\tbaseline\tcurrent\tcurrent/baseline\n", title)
-	for i, before := range baseline {
-		after := current[i]
-		ratio := ""
-		if before.err == nil && after.err == nil {
-			ratio = fmt.Sprintf("%.3f", after.value/before.value)
-		}
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", before.name, format("baseline", before), format("current", after), ratio)
-	}
-	fmt.Fprintln(out)
-	return errors.Join(append(failures, out.Flush())...)
+	return measured, os.WriteFile(path, encoded, 0o600)
 }

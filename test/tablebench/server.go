@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/test/tablebench/traffic"
 )
 
 const (
@@ -27,15 +29,14 @@ const (
 
 var client = &http.Client{Timeout: maxWait, Transport: &http.Transport{MaxIdleConnsPerHost: chatSenders}}
 
-// build is a sidenote binary.
-type build struct {
-	name, binary string
-}
-
 // usage is what a process has used in its life.
 type usage struct {
 	cpu             time.Duration
 	peakMemoryBytes int64
+}
+
+func (u usage) peakMebibytes() float64 {
+	return float64(u.peakMemoryBytes) / (1 << 20)
 }
 
 // server is a running "sidenote table".
@@ -45,13 +46,17 @@ type server struct {
 }
 
 // withServer starts a table server, calls use once it is ready, and shuts it down cleanly.
-func (b build) withServer(ctx context.Context, dir string, use func(*server) error) (usage, error) {
+func (b *build) withServer(ctx context.Context, dir string, use func(*server) error, flags ...string) (usage, error) {
 	addresses, err := freeAddresses(2)
 	if err != nil {
 		return usage{}, err
 	}
-	args := []string{"table", "--dir", dir, "--listen", addresses[0], "--ui-address", addresses[1], "--ui-token=false"}
-	cmd := exec.CommandContext(ctx, b.binary, args...)
+	// A verification or a drift check would start in the middle of a long measurement.
+	args := []string{
+		"table", "--dir", dir, "--listen", addresses[0], "--ui-address", addresses[1], "--ui-token=false",
+		"--team-by", traffic.TeamBy, "--verify-interval=0", "--drift-interval=0",
+	}
+	cmd := exec.CommandContext(ctx, b.program("sidenote"), append(args, flags...)...)
 	var logs bytes.Buffer
 	cmd.Stderr = &logs
 	if err := cmd.Start(); err != nil {
@@ -103,9 +108,9 @@ func (s *server) waitUntilReady(ctx context.Context) error {
 	return err
 }
 
-// waitUntilIdle waits for the end of background work, such as warming a cache.
+// waitUntilIdle waits for the end of background work, such as a compaction.
 func (s *server) waitUntilIdle(ctx context.Context) error {
-	const quietTime, maxIdleCPU = 500 * time.Millisecond, 5 * time.Millisecond
+	const quietTime, maxIdleCPU = 3 * time.Second, 5 * time.Millisecond
 	return poll(ctx, func() bool {
 		before := s.cpuTime()
 		time.Sleep(quietTime)

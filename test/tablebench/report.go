@@ -1,0 +1,146 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"text/tabwriter"
+)
+
+// The names of the figures. Times are CPU time, and sizes include the index and the seals.
+const (
+	monthFileCount = "month: files"
+	monthFiles     = "month: files per team and day"
+	monthFirstPage = "month: start and first page, s"
+	monthChart     = "month: charts, s"
+	monthSize      = "month: MB per million rows"
+	threeTeamsSize = "month: MB per million rows of three teams"
+
+	daySearch = "busy day: search for a rare word, s"
+	dayChart  = "busy day: charts, s"
+	dayLookup = "busy day: lookup by ID, s"
+	daySize   = "busy day: MB"
+	daySeals  = "busy day: MB of seals"
+	dayMemory = "busy day: peak memory of these queries, MiB"
+
+	ingestCPU        = "ingest: per exchange, µs"
+	ingestCompaction = "ingest: of which compaction, µs"
+	ingestMemory     = "ingest: peak memory, MiB"
+
+	manySessionsSize   = "100 sessions of 10 turns: MB"
+	manySessionsCPU    = "100 sessions of 10 turns: ingest, s"
+	manySessionsMemory = "100 sessions of 10 turns: peak memory, MiB"
+	longSessionsSize   = "5 sessions of 200 turns: MB"
+	longSessionsCPU    = "5 sessions of 200 turns: ingest, s"
+	longSessionsMemory = "5 sessions of 200 turns: peak memory, MiB"
+
+	yearFiles        = "year: files"
+	yearMemory       = "year: peak memory of a flush and a query of 5 minutes, MiB"
+	yearSearch       = "year: start and search of all days, s"
+	yearSearchMemory = "year: peak memory of that search, MiB"
+)
+
+// reportRow is a figure and its targets. A target is 0 if there is none.
+type reportRow struct {
+	name string
+	// clickHouse is what clickhouse.py measured once, on the machine of docs/guides/sizing.md.
+	clickHouse float64
+	// maxRatio is relative to the baseline, and maxClickHouseRatio to clickHouse.
+	maxRatio, maxClickHouseRatio, maxValue float64
+}
+
+var reportRows = []reportRow{
+	{name: monthFileCount},
+	{name: monthFiles, maxValue: 1},
+	{name: monthFirstPage, maxRatio: 1.0 / 25},
+	{name: monthChart, maxRatio: 1.0 / 15},
+	{name: monthSize},
+	{name: threeTeamsSize},
+	{name: daySearch, maxRatio: 1.0 / 30, clickHouse: 0.11, maxClickHouseRatio: 2.5},
+	{name: dayChart, clickHouse: 0.21, maxClickHouseRatio: 1},
+	{name: dayLookup, clickHouse: 0.19, maxClickHouseRatio: 1},
+	{name: daySize, clickHouse: 591, maxClickHouseRatio: 1},
+	{name: daySeals},
+	{name: dayMemory},
+	{name: ingestCPU, maxRatio: 1.1},
+	{name: ingestCompaction},
+	{name: ingestMemory},
+	{name: manySessionsSize, maxRatio: 2.0 / 5},
+	{name: manySessionsCPU},
+	{name: manySessionsMemory},
+	{name: longSessionsSize},
+	{name: longSessionsCPU},
+	{name: longSessionsMemory},
+	{name: yearFiles},
+	{name: yearMemory, maxValue: 300},
+	{name: yearSearch},
+	{name: yearSearchMemory},
+}
+
+func curveSuffix(days int) string {
+	return fmt.Sprintf(" (curve, day %d)", days)
+}
+
+// limit returns the strictest target of the row, or 0.
+func (r reportRow) limit(baseline float64) float64 {
+	limit := 0.0
+	for _, target := range []float64{r.maxRatio * baseline, r.maxClickHouseRatio * r.clickHouse, r.maxValue} {
+		if target > 0 && (limit == 0 || target < limit) {
+			limit = target
+		}
+	}
+	return limit
+}
+
+// printReport prints the figures that were measured. A missed target is no error, because times depend on the machine.
+func printReport(w io.Writer, baseline, current figures, hasTargets bool) error {
+	rows := reportRows
+	for _, name := range []string{daySize, dayChart, daySearch, dayLookup, dayMemory} {
+		for _, days := range curveDays {
+			rows = append(rows, reportRow{name: name + curveSuffix(days)})
+		}
+	}
+
+	out := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	fmt.Fprintf(out, "\t%s\tClickHouse\tcurrent\tcurrent/%[1]s\tat most\t\n", baselineCommit)
+	for _, row := range rows {
+		before, after := baseline[row.name], current[row.name]
+		if before == 0 && after == 0 {
+			continue
+		}
+		if !hasTargets {
+			row = reportRow{name: row.name}
+		}
+		ratio, limit, verdict := 0.0, row.limit(before), ""
+		if before > 0 {
+			ratio = after / before
+		}
+		switch {
+		case limit == 0 || after == 0:
+		case after <= limit:
+			verdict = "met"
+		default:
+			verdict = "MISSED"
+		}
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			row.name, format(before), format(row.clickHouse), format(after), format(ratio), format(limit), verdict)
+	}
+	return out.Flush()
+}
+
+// format returns at least three significant digits, and nothing for 0.
+func format(value float64) string {
+	switch {
+	case value == 0:
+		return ""
+	case value >= 100:
+		return strconv.FormatFloat(value, 'f', 0, 64)
+	default:
+		return strconv.FormatFloat(value, 'g', 3, 64)
+	}
+}

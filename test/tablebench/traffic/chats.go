@@ -1,0 +1,162 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package traffic
+
+import (
+	"fmt"
+	"io/fs"
+	"iter"
+	"math/rand/v2"
+	"net/http"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	chatTurns    = 3
+	turnInterval = 30 * time.Second
+	usersPerTeam = 2000
+	// One in failureOdds exchanges fails.
+	failureOdds = 2000
+
+	questionBytes, answerBytes, bytesPerToken = 120, 180, 4
+)
+
+// Chats are chat completions of three turns, with 1 KB of bodies per exchange on average. Their texts are random
+// English words, so no two are alike. The team of rank n has a share of 1/n.
+type Chats struct {
+	// Count exchanges begin at Start, one every Interval.
+	Count    int
+	Start    time.Time
+	Interval time.Duration
+	// Teams is between 1 and MaxTeams.
+	Teams int
+}
+
+// End returns the time before which all exchanges begin.
+func (c Chats) End() time.Time {
+	return c.Start.Add(time.Duration(c.Count) * c.Interval)
+}
+
+// Needle returns a word that only one exchange has, and the correlation ID of that exchange. It is among the oldest,
+// so a search finds it last.
+func (c Chats) Needle() (word, id string) {
+	return "Invoice_" + c.Start.Format("0102") + ".pdf", randomID(c.random(c.needleIndex(), exchangeStream))
+}
+
+func (c Chats) needleIndex() int {
+	return c.Count / 50
+}
+
+// An exchange has its own random numbers, and shares those of its chat with the other turns.
+const (
+	exchangeStream = iota
+	chatStream
+)
+
+func (c Chats) random(index int, stream uint64) *rand.Rand {
+	return rand.New(rand.NewPCG(uint64(c.Start.Unix())<<32+uint64(index), stream))
+}
+
+// Exchanges yields the exchanges in the order of their times.
+func (c Chats) Exchanges(corpus *Corpus) iter.Seq[*table.Exchange] {
+	var shares []float64
+	total := 0.0
+	for rank := 1; rank <= c.Teams; rank++ {
+		total += 1 / float64(rank)
+		shares = append(shares, total)
+	}
+	openChats := max(int(turnInterval/c.Interval), 1)
+
+	return func(yield func(*table.Exchange) bool) {
+		senders := agents{started: c.Start}
+		for i := range c.Count {
+			turn := i / openChats % chatTurns
+			chat, own := c.random(i-turn*openChats, chatStream), c.random(i, exchangeStream)
+			team, _ := slices.BinarySearch(shares, chat.Float64()*total)
+
+			x := senders.newExchange(team, c.Start.Add(time.Duration(i)*c.Interval), own)
+			x.Path = "/v1/chat/completions"
+			x.ConversationID = randomID(chat)
+			x.UserID = fmt.Sprintf("u%d-%d", team, chat.IntN(usersPerTeam))
+			x.ResponseID = "chatcmpl-" + randomID(own)
+			x.FinishReason = "stop"
+			if own.IntN(failureOdds) == 0 {
+				x.Status, x.Failed = http.StatusServiceUnavailable, new(true)
+			}
+
+			var messages string
+			for t := range turn + 1 {
+				if t > 0 {
+					messages += `,{"role":"assistant","content":"` + x.Output + `"},`
+				}
+				x.Input = corpus.sentence(chat, questionBytes)
+				x.Output = corpus.sentence(chat, answerBytes)
+				messages += `{"role":"user","content":"` + x.Input + `"}`
+			}
+			if i == c.needleIndex() {
+				word, _ := c.Needle()
+				x.Output = "see " + word
+			}
+			setChatBodies(x, messages)
+			if !yield(x) {
+				return
+			}
+		}
+	}
+}
+
+func setChatBodies(x *table.Exchange, messages string) {
+	input, output := int64(len(messages)/bytesPerToken), int64(len(x.Output)/bytesPerToken)
+	x.InputTokens, x.OutputTokens = &input, &output
+	x.Request = `{"model":"` + x.Model + `","user":"` + x.UserID + `","messages":[` + messages + `]}`
+	x.Response = fmt.Sprintf(`{"id":"%s","object":"chat.completion","created":%d,"model":"%s","choices":[{"index":0,`+
+		`"message":{"role":"assistant","content":"%s"},"finish_reason":"stop"}],`+
+		`"usage":{"prompt_tokens":%d,"completion_tokens":%d,"total_tokens":%d}}`,
+		x.ResponseID, x.Time.Time().Unix(), x.Model, x.Output, input, output, input+output)
+	x.RequestBytes, x.ResponseBytes = new(int64(len(x.Request))), new(int64(len(x.Response)))
+}
+
+// sentence returns a text of meanBytes on average, which needs no escaping in JSON. One in four has a number that
+// hardly occurs again.
+func (c *Corpus) sentence(random *rand.Rand, meanBytes int) string {
+	size := meanBytes/2 + random.IntN(meanBytes)
+	text := make([]byte, 0, 2*meanBytes)
+	if random.IntN(4) == 0 {
+		text = fmt.Appendf(text, "order A%08d ", random.IntN(1e8))
+	}
+	for len(text) < size {
+		text = append(text, c.words[random.IntN(len(c.words))]...)
+		text = append(text, ' ')
+	}
+	text[len(text)-1] = '.'
+	return string(text)
+}
+
+// readWords returns the words in the comments of some packages.
+func readWords(root fs.FS) ([]string, error) {
+	commentPattern, wordPattern := regexp.MustCompile(`// .*`), regexp.MustCompile(`\b[A-Za-z][a-z]+\b`)
+	var words []string
+	for _, pkg := range []string{"crypto/tls", "go/types", "net/http", "runtime", "database/sql", "os", "time"} {
+		paths, _ := fs.Glob(root, pkg+"/*.go")
+		if len(paths) == 0 {
+			return nil, fmt.Errorf("GOROOT has no source of %s", pkg)
+		}
+		for _, path := range paths {
+			source, err := fs.ReadFile(root, path)
+			if err != nil {
+				return nil, fmt.Errorf("read Go's source: %w", err)
+			}
+			for _, comment := range commentPattern.FindAllString(string(source), -1) {
+				words = append(words, wordPattern.FindAllString(comment, -1)...)
+			}
+		}
+	}
+	return words, nil
+}
