@@ -148,9 +148,16 @@ func (s *sealer) catchUpLocked(ctx context.Context) error {
 	if s.isCaughtUp() {
 		return nil
 	}
-	adopted, next, err := s.readAfter(ctx, s.current().Last.Sequence)
+	first, err := s.skipExpired(ctx, s.current().Last.Sequence)
 	if err != nil {
 		return err
+	}
+	adopted, next, err := s.chain.ReadFrom(ctx, first)
+	if err != nil {
+		return err
+	}
+	if next > first+uint64(len(adopted)) {
+		s.logger.Error("skipping an invalid seal; run sidenote verify", zap.Uint64("before", next))
 	}
 	if len(adopted) > 0 {
 		if err := s.makeDurable(ctx, adopted[len(adopted)-1].Sequence); err != nil {
@@ -171,27 +178,6 @@ func (s *sealer) catchUpLocked(ctx context.Context) error {
 	s.finish(func(u unfinishedSeal) bool { return !u.isRemoval() && snapshot.Segment(u.Segment) == nil })
 	s.next.Store(next)
 	return nil
-}
-
-// readAfter returns the valid seals that follow a sequence number, and the first free number after them.
-func (s *sealer) readAfter(ctx context.Context, last uint64) (seals []*seal.Seal, next uint64, err error) {
-	first, err := s.skipExpired(ctx, last)
-	if err != nil {
-		return nil, 0, err
-	}
-	for next = first; ; next++ {
-		found, err := s.chain.Read(ctx, next)
-		switch {
-		case errors.Is(err, table.ErrNotFound):
-			return seals, next, nil
-		case errors.Is(err, seal.ErrAltered):
-			s.logger.Error("skipping an invalid seal; run sidenote verify", zap.Error(err))
-		case err != nil:
-			return nil, 0, err
-		default:
-			seals = append(seals, found)
-		}
-	}
 }
 
 // skipExpired returns the number from which to look for the seals after last. Only if that one is gone, or the state
@@ -237,8 +223,8 @@ func (s *sealer) makeDurable(ctx context.Context, sequence uint64) error {
 	return nil
 }
 
-// append completes a draft, and makes it the last seal. Its error never matches table.ErrConflict, which the writer of a
-// file would take for its own.
+// append completes a draft, and makes it the last seal. Its error never matches table.ErrConflict, which the writer of
+// a file would take for its own.
 func (s *sealer) append(ctx context.Context, draft *seal.Draft) error {
 	if err := s.lock.Acquire(ctx, 1); err != nil {
 		return err

@@ -52,7 +52,7 @@ func (s *sealer) sealFlush(ctx context.Context, rows *head.RowSet, blocks []enco
 	}
 	for _, encoded := range blocks {
 		if hash := sha256.Sum256(encoded.content); !sealed.files[hash] {
-			draft.AddFile(fileDay(encoded.name), hash)
+			draft.AddFile(seal.FileDay(encoded.name.Day()), hash)
 		}
 	}
 	if draft.Len() == 0 {
@@ -70,16 +70,9 @@ func (s *sealer) sealing(ctx context.Context, name block.Name, write func(io.Wri
 			return err
 		}
 		draft := &seal.Draft{Header: seal.Header{Kind: seal.KindFile}}
-		draft.AddFile(fileDay(name), seal.Hash(hash.Sum(nil)))
+		draft.AddFile(seal.FileDay(name.Day()), seal.Hash(hash.Sum(nil)))
 		return s.append(ctx, draft)
 	}
-}
-
-func fileDay(name block.Name) seal.Day {
-	if midnight, hasDay := name.Day(); hasDay {
-		return seal.NewDay(midnight)
-	}
-	return seal.AnyDay
 }
 
 // addRows adds rows to a draft, and takes those that are sealed already off that list instead. It skips the rows from

@@ -186,7 +186,7 @@ func (db *DB) removeSelected(ctx context.Context, f file, selectRows rowSelector
 
 // mayBeIn goes by the day alone, because a merge or another engine can have moved the rows to another file.
 func (l *listedRows) mayBeIn(name block.Name) bool {
-	day := fileDay(name)
+	day := seal.FileDay(name.Day())
 	return day == seal.AnyDay || l.days[day]
 }
 

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
@@ -92,6 +93,22 @@ func (c *Chain) Read(ctx context.Context, sequence uint64) (*Seal, error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return s, nil
+}
+
+// ReadFrom reads the headers from a sequence number on, up to the first number that is free, which it returns too. It
+// skips altered seals, and does not check the links.
+func (c *Chain) ReadFrom(ctx context.Context, first uint64) (seals []*Seal, free uint64, err error) {
+	for sequence := first; ; sequence++ {
+		s, err := c.Read(ctx, sequence)
+		switch {
+		case err == nil:
+			seals = append(seals, s)
+		case errors.Is(err, table.ErrNotFound):
+			return seals, sequence, nil
+		case !errors.Is(err, ErrAltered):
+			return nil, 0, err
+		}
+	}
 }
 
 func (c *Chain) readNote(reader objstore.Reader) (*Seal, error) {

@@ -73,6 +73,14 @@ func NewDay(t time.Time) Day {
 	return Day(t.UTC().Format(time.DateOnly))
 }
 
+// FileDay takes the results of block.Name.Day, and returns the day under which seals list that file.
+func FileDay(midnight time.Time, hasDay bool) Day {
+	if !hasDay {
+		return AnyDay
+	}
+	return NewDay(midnight)
+}
+
 // Header is the signed part of a seal.
 type Header struct {
 	// Sequence is the seal's position in its chain, from 1.
