@@ -15,8 +15,11 @@ type Verdict string
 
 // Values of Verdict.
 const (
-	// VerdictIntact means that the rows are exactly those that the seals list.
+	// VerdictIntact means that the rows and the files are exactly those that the seals list.
 	VerdictIntact Verdict = "intact"
+	// VerdictRewritten means that the rows are intact, but that no seal lists some of the files. Their statistics,
+	// indexes and additional columns are unchecked, and could mislead a query.
+	VerdictRewritten Verdict = "rewritten"
 	// VerdictPartial means that nothing was found, but that other servers' seals would be needed to find everything.
 	VerdictPartial Verdict = "partial"
 	// VerdictEmpty means that nothing was found, but that the server has not written a seal yet.
@@ -33,6 +36,8 @@ type Verification struct {
 	RowCounts
 	// Discrepancies is sorted by file.
 	Discrepancies []Discrepancy `json:"discrepancies"`
+	// Rewritten has the sorted names of the files whose SHA-256 no seal lists.
+	Rewritten []string `json:"rewritten"`
 	// Chains has an entry for each key.
 	Chains []ChainSummary `json:"chains"`
 	// Erasures has an entry for each seal of an erasure that has not expired, oldest first.
@@ -72,7 +77,7 @@ func (c RowCounts) String() string {
 
 // Discrepancy is something that the seals do not explain.
 type Discrepancy struct {
-	// File names a Parquet file, a seal, or a directory of seals. An asterisk stands for a part that seals leave out.
+	// File names a Parquet file, a seal, a directory of seals, or the directory of the day of rows that are gone.
 	File string `json:"file"`
 	// Problem describes it, without any value from a row.
 	Problem string `json:"problem"`

@@ -78,10 +78,17 @@ type attacker struct {
 	numRestored int
 	// tamperedFile is the last file that was tampered with in this step.
 	tamperedFile string
+	// written has what the attacker last wrote under each name.
+	written map[string][]byte
 }
 
 func newAttacker(h *tableHarness) *attacker {
-	return &attacker{tableHarness: h, bucket: objstore.NewDirectory(h.dir, fsync.None{}), isTouched: make(map[string]bool)}
+	return &attacker{
+		tableHarness: h,
+		bucket:       objstore.NewDirectory(h.dir, fsync.None{}),
+		isTouched:    make(map[string]bool),
+		written:      make(map[string][]byte),
+	}
 }
 
 func (a *attacker) must(err error) {
@@ -131,6 +138,7 @@ func (a *attacker) write(name string, rows table.Rows) {
 		a.must(writer.Append(x))
 	}
 	a.must(writer.Close())
+	a.written[name] = content.Bytes()
 
 	path := filepath.Join(a.dir, name)
 	a.must(os.MkdirAll(filepath.Dir(path), 0o700))
@@ -207,7 +215,7 @@ func (a *attacker) alterRow() {
 func (a *attacker) dropRow() {
 	a.replaceRow(func(*table.Exchange) table.Rows { return nil })
 	a.want.Missing++
-	// A missing row is reported for the file that it was sealed in.
+	// A missing row is reported for its day.
 	a.tamperedFile = ""
 }
 
@@ -260,7 +268,13 @@ func (a *attacker) runVerify(flags ...string) *table.Verification {
 
 	var result table.Verification
 	err := json.Unmarshal(output, &result)
-	if status := cmd.ProcessState.ExitCode(); err != nil || status != min(len(result.Discrepancies), 1) {
+	wantStatus := 0
+	if len(result.Discrepancies) > 0 {
+		wantStatus = 1
+	} else if len(result.Rewritten) > 0 {
+		wantStatus = 2
+	}
+	if status := cmd.ProcessState.ExitCode(); err != nil || status != wantStatus {
 		a.t.Fatalf("verify: got exit status %d, output %s, and errors %s", status, output, &stderr)
 	}
 	return &result
@@ -282,6 +296,17 @@ func (a *attacker) checkRowCounts() *table.Verification {
 	}
 	if a.tamperedFile != "" && !namesFile(got, a.tamperedFile) {
 		a.t.Errorf("got %q, want a discrepancy in %s", got.Discrepancies, a.tamperedFile)
+	}
+
+	// The attacker's files have no search index, so none is by chance a file of the server.
+	var wantRewritten []string
+	for _, object := range a.list(block.DayPrefix) {
+		if bytes.Equal(a.readBytes(object), a.written[object.Name]) {
+			wantRewritten = append(wantRewritten, object.Name)
+		}
+	}
+	if !slices.Equal(got.Rewritten, wantRewritten) {
+		a.t.Errorf("got the rewritten files %q, want %q", got.Rewritten, wantRewritten)
 	}
 	return got
 }
@@ -313,7 +338,7 @@ func (a *attacker) checkSeals(before *table.Verification, contents map[string][]
 	}
 }
 
-func (a *attacker) readSeal(object objstore.Object) []byte {
+func (a *attacker) readBytes(object objstore.Object) []byte {
 	content, err := os.ReadFile(filepath.Join(a.dir, object.Name))
 	a.must(err)
 	return content
@@ -322,7 +347,7 @@ func (a *attacker) readSeal(object objstore.Object) []byte {
 // alterSeal changes a digit in the header, the signature or the entries, so that the seal stays well-formed.
 func (a *attacker) alterSeal(before *table.Verification) {
 	object := pickOne(a.rng, a.list(seal.Prefix)...)
-	content := a.readSeal(object)
+	content := a.readBytes(object)
 	for {
 		i := a.rng.IntN(len(content) - 1)
 		// Base64 ignores the last bits before its padding.
@@ -337,7 +362,7 @@ func (a *attacker) alterSeal(before *table.Verification) {
 func (a *attacker) swapSeals(before *table.Verification) {
 	if seals := a.list(seal.Prefix); len(seals) > 1 {
 		shuffle(a.rng, seals)
-		a.checkSeals(before, map[string][]byte{seals[0].Name: a.readSeal(seals[1]), seals[1].Name: a.readSeal(seals[0])})
+		a.checkSeals(before, map[string][]byte{seals[0].Name: a.readBytes(seals[1]), seals[1].Name: a.readBytes(seals[0])})
 	}
 }
 

@@ -27,7 +27,7 @@ func TestVerifyAfterRewrite(t *testing.T) {
 		wantVerdict table.Verdict
 		wantCounts  table.RowCounts
 	}{
-		{"same values", "*", table.VerdictIntact, table.RowCounts{Intact: 5}},
+		{"same values", "*", table.VerdictRewritten, table.RowCounts{Intact: 5}},
 		{
 			"other value", "* REPLACE (replace(output, 'invoice', 'order') AS output)",
 			table.VerdictFailed, table.RowCounts{Intact: 4, Altered: 1},

@@ -40,11 +40,11 @@ func TestVerifyWithOtherWriters(t *testing.T) {
 	w.compact()
 	second.add("risk", "dan", "eve")
 	second.flush()
-	wantResult(table.VerdictIntact, table.RowCounts{Intact: 4})
+	wantResult(table.VerdictRewritten, table.RowCounts{Intact: 4})
 
 	_, err := first.tryErase("eve")
 	must(t, err)
-	wantResult(table.VerdictIntact, table.RowCounts{Intact: 3, Erased: 1})
+	wantResult(table.VerdictRewritten, table.RowCounts{Intact: 3, Erased: 1})
 
 	// Another engine's DELETE has no seal.
 	w.deleteRequest("bob")

@@ -32,12 +32,13 @@ import (
 const verifyProgressInterval = 5 * time.Second
 
 type verifyOptions struct {
-	from          []string
-	catalogURL    string
-	keys          []string
-	expectedSeals []string
-	wait          time.Duration
-	output        outputflag.Format
+	from           []string
+	catalogURL     string
+	keys           []string
+	expectedSeals  []string
+	wait           time.Duration
+	allowRewritten bool
+	output         outputflag.Format
 }
 
 // NewCommand returns the command "verify".
@@ -49,13 +50,14 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Long: `Compare every row in the table's files with the signed seals, and report rows
 and seals that were altered, dropped or added. Erasures, retention and compaction
 are not discrepancies. The command changes nothing, and the table server may be
-running.
+running. A large day needs 88 bytes per row in $TMPDIR.
 
 Use your own copy of the public key. Whoever can change the files can also change
 a key that is stored beside them.
 
 The exit status is 0 if the table is intact, 1 if there is a discrepancy, and 2 if
-the command could not run.`,
+the command could not run. It is also 2 if the rows are intact, but another program
+has rewritten a file, whose statistics and indexes could then hide rows from queries.`,
 		Example: `  # Verify a table, and note the hash of its last seal:
   sidenote verify --from my-table --key my-copy.pub
 
@@ -81,6 +83,8 @@ the command could not run.`,
 		"`hash` of a seal that an earlier run has printed, and that must still exist. Can be repeated")
 	flags.DurationVar(&options.wait, "wait", 2*time.Minute,
 		"how long to wait for a flush or an erasure that the last seal announces, before its rows are discrepancies")
+	flags.BoolVar(&options.allowRewritten, "allow-rewritten", false,
+		"exit with 0 if the rows are intact, even if another program has rewritten files, as when Spark or Trino compacts")
 	options.output.AddTo(command, "the report is printed as JSON")
 	return command
 }
@@ -105,10 +109,17 @@ func (o *verifyOptions) run(command *cobra.Command, backends tableclient.Backend
 	} else {
 		_, err = io.WriteString(command.OutOrStdout(), formatVerification(result))
 	}
-	if err == nil && result.Verdict != table.VerdictIntact {
+	switch {
+	case err != nil || result.Verdict == table.VerdictIntact:
+		return err
+	case result.Verdict != table.VerdictRewritten:
 		return exitstatus.Found(errors.New("the table does not match its seals"))
+	case o.allowRewritten:
+		return nil
+	default:
+		return fmt.Errorf("the rows are intact, but another program has rewritten %s: "+
+			"pass --allow-rewritten if you expect that", strutil.Count(len(result.Rewritten), "file"))
 	}
-	return err
 }
 
 func (o *verifyOptions) parse() (audit.Options, error) {
@@ -173,8 +184,14 @@ func formatVerification(result *table.Verification) string {
 		fmt.Fprintln(&out, "\nDiscrepancies:")
 	}
 	for _, discrepancy := range result.Discrepancies {
-		// A newline in the name of a file must not forge a line of the report.
-		fmt.Fprintf(&out, "  %s\n", strings.ReplaceAll(discrepancy.File+": "+discrepancy.Problem, "\n", `\n`))
+		printItem(&out, discrepancy.File+": "+discrepancy.Problem)
+	}
+
+	if len(result.Rewritten) > 0 {
+		fmt.Fprintln(&out, "\nRewritten by another program, so only their rows were checked:")
+	}
+	for _, name := range result.Rewritten {
+		printItem(&out, name)
 	}
 
 	if len(result.Erasures) > 0 {
@@ -199,4 +216,9 @@ func formatVerification(result *table.Verification) string {
 		}
 	}
 	return out.String()
+}
+
+// printItem keeps a newline in the name of a file from forging a line of the report.
+func printItem(out io.Writer, text string) {
+	fmt.Fprintf(out, "  %s\n", strings.ReplaceAll(text, "\n", `\n`))
 }

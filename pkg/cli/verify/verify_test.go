@@ -15,6 +15,27 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// rewrittenCopy returns a copy of a table whose only file has the same rows, and another hash.
+func rewrittenCopy(t *testing.T, dir string) string {
+	copied := t.TempDir()
+	if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	files, _ := filepath.Glob(filepath.Join(copied, "day=*", "*.parquet"))
+	if len(files) != 1 {
+		t.Fatalf("got %q, want one file", files)
+	}
+	content, err := os.ReadFile(files[0])
+	if err == nil {
+		// The second footer points into the first copy.
+		err = os.WriteFile(files[0], append(content, content...), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return copied
+}
+
 func TestVerify(t *testing.T) {
 	tt := clitest.NewTable(t)
 	tt.AddChat(1, "May I?", "refused")
@@ -25,7 +46,7 @@ func TestVerify(t *testing.T) {
 	}
 	lastSeal := tt.LastSeal().Hash.String()
 	otherSeal := strings.Repeat("A", 43) + "="
-	replacer := strings.NewReplacer(
+	replacer := strings.NewReplacer("REWRITTEN", rewrittenCopy(t, tt.Dir),
 		"DIR", tt.Dir, "EMPTY", t.TempDir(), "URL", tt.URL, "KEY", tt.PublicKey().String())
 
 	tests := []struct {
@@ -38,6 +59,10 @@ func TestVerify(t *testing.T) {
 		{"--from DIR --key KEY --expect-seal " + lastSeal, 0, "--expect-seal " + lastSeal},
 		{"--from DIR --key KEY -o json", 0, `{"verdict":"intact",`},
 		{"--from DIR --key KEY --expect-seal " + otherSeal, 1, "no chain has the expected seal"},
+		{"--from REWRITTEN --key KEY", 2, "rewritten 1 file: pass --allow-rewritten"},
+		{"--from REWRITTEN --key KEY -o json", 2, `"rewritten":["day=`},
+		{"--from REWRITTEN --key KEY --allow-rewritten", 0, "only their rows were checked:\n  day="},
+		{"--from REWRITTEN --key KEY --allow-rewritten --expect-seal " + otherSeal, 1, "no chain has the expected seal"},
 		{"--from EMPTY --key KEY", 1, "this key has no seals"},
 		{"--from DIR", 2, "--key is required"},
 		{"--key KEY", 2, "--from is required"},

@@ -133,6 +133,7 @@ func newAuditOptions(database *db.DB, options Options) audit.Options {
 		Keys:         append([]*seal.PublicKey{database.PublicKey()}, options.PreviousKeys...),
 		IsShared:     options.DB.Servers > 1,
 		IsUnfinished: database.IsUnfinished,
+		TempDir:      options.DB.Dir,
 		Now:          options.DB.Now,
 	}
 	if last := database.LastSeal(); last.Sequence > 0 {

@@ -5,29 +5,30 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package audit compares the rows in a bucket with the seals that list them. It trusts only the keys that it is given.
 //
-// An [Auditor] works in passes, each of which covers as many days as fit into memory. A pass loads what the seals say
-// about those days into a tally, and then ticks off the rows of the files.
+// An [Auditor] makes one pass for each day. A pass reads the day's entries from the seals and hashes the rows of its
+// files, each once. It divides both into shards by the row IDs, in a temporary file if they are many, and then matches
+// one shard at a time.
 //
 // A table server may be writing meanwhile. It writes a seal before it changes files, so the order of the steps makes a
 // running table look consistent:
 //
 //  1. Read the seals. This is the horizon: the files must agree with these.
 //  2. List the files.
-//  3. Read the seals again. They explain every listed file, but those beyond the horizon need not have taken effect.
+//  3. Read the new seals. They explain every listed file, but need not have taken effect.
 //
-// What remains is the last operation before the horizon, which may not have ended, and a file that is replaced between
-// the listing and its turn. Both make a pass repeat steps 2 and 3, and start over.
+// What remains is the operations that the horizon calls unfinished, and a file that is replaced between the listing and
+// its turn. Both make a pass repeat steps 2 and 3, and read what is new.
 package audit
 
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
@@ -35,10 +36,8 @@ import (
 )
 
 const (
-	// defaultPassRows bounds a map whose entries have 64 bytes.
-	defaultPassRows = 1_500_000
-	// maxAttempts bounds how often a pass starts over because the files have changed.
-	maxAttempts = 20
+	// defaultBufferBytes is enough for a day of 190,000 rows.
+	defaultBufferBytes = 16 << 20
 	// The delay between two looks at an operation in progress doubles from the first of these to the second.
 	minDelay = 20 * time.Millisecond
 	maxDelay = 5 * time.Second
@@ -56,7 +55,7 @@ type Options struct {
 	Wait time.Duration
 
 	// IsShared means that servers whose seals are out of reach write and erase rows too. Rows that are absent or not
-	// sealed are then only counted.
+	// sealed are then only counted, and no file counts as rewritten.
 	IsShared bool
 	// AllowEmpty makes a key without seals no discrepancy. It is for a server that knows that it has not written one.
 	AllowEmpty bool
@@ -65,15 +64,17 @@ type Options struct {
 
 	// OnProgress is called often, and may block to slow the verification down.
 	OnProgress func(Progress)
-	// PassRows bounds the rows whose hashes are in memory. The files of a day with more are read several times.
-	PassRows int
+	// TempDir takes 88 bytes for each row of a day once they exceed BufferBytes, and 44 bytes for each row in a file
+	// without a day. They default to os.TempDir and 16 MiB.
+	TempDir     string
+	BufferBytes int
 	// Now defaults to time.Now.
 	Now func() time.Time
 }
 
 // Progress says how far a verification is.
 type Progress struct {
-	// Rows counts the rows that were checked, and SealedRows those that are expected in all.
+	// Rows counts the rows that were read, and SealedRows those that are expected in all.
 	Rows, SealedRows int
 	// IsWaiting means that the files are behind the last seal, and that [Options.Wait] is not over.
 	IsWaiting bool
@@ -83,16 +84,18 @@ type Progress struct {
 type Auditor struct {
 	options Options
 	chains  []*chain
-	// files is the latest listing.
-	files []file
-	// spans remembers the times in the files without a day, so that a pass can skip the files that have only other
-	// days.
-	spans map[objstore.Object]table.TimeRange
+	// sources has the groups of all seals, and files the latest listing.
+	sources         map[seal.Day][]*source
+	files           map[seal.Day][]*file
+	isSegmentSealed map[uuid.UUID]bool
+	// undatedRows keeps the rows of the files without a day for the passes of their days.
+	undatedRows *spill[fileDay]
 
 	progress Progress
-	// recordedRows is the progress at the end of the last pass.
-	recordedRows int
+	// deadline ends the waiting for operations in progress.
+	deadline time.Time
 
+	rewritten     []string
 	counts        table.RowCounts
 	discrepancies map[table.Discrepancy]bool
 	faults        map[rowFault]int
@@ -100,15 +103,18 @@ type Auditor struct {
 
 // New returns an Auditor. It does not contact the buckets.
 func New(options Options) *Auditor {
-	options.PassRows = cmp.Or(options.PassRows, defaultPassRows)
+	options.BufferBytes = cmp.Or(options.BufferBytes, defaultBufferBytes)
 	if options.Now == nil {
 		options.Now = time.Now
 	}
 	return &Auditor{
-		options:       options,
-		spans:         make(map[objstore.Object]table.TimeRange),
-		discrepancies: make(map[table.Discrepancy]bool),
-		faults:        make(map[rowFault]int),
+		options:         options,
+		sources:         make(map[seal.Day][]*source),
+		isSegmentSealed: make(map[uuid.UUID]bool),
+		undatedRows:     newSpill[fileDay](&options),
+		rewritten:       []string{},
+		discrepancies:   make(map[table.Discrepancy]bool),
+		faults:          make(map[rowFault]int),
 	}
 }
 
@@ -118,6 +124,7 @@ func (a *Auditor) Verify(ctx context.Context) (*table.Verification, error) {
 	if len(a.options.Buckets) == 0 || len(a.options.Keys) == 0 {
 		return nil, table.Invalidf("a verification needs a location and a public key")
 	}
+	defer a.undatedRows.close()
 	start := a.options.Now()
 	if err := a.findChains(ctx); err != nil {
 		return nil, err
@@ -127,87 +134,87 @@ func (a *Auditor) Verify(ctx context.Context) (*table.Verification, error) {
 		return nil, err
 	}
 
-	rowsByDay, numSealed := a.countEntries()
-	a.progress.SealedRows = numSealed
-	for _, next := range planPasses(rowsByDay, a.options.PassRows) {
-		if err := a.runPass(ctx, next); err != nil {
+	for _, c := range a.chains {
+		// The seal's time is by another clock.
+		a.extendDeadline(slices.MinFunc([]time.Time{c.summary.LastTime, start}, time.Time.Compare))
+	}
+
+	days := slices.AppendSeq(slices.Collect(maps.Keys(a.sources)), maps.Keys(a.files))
+	days = slices.DeleteFunc(days, func(day seal.Day) bool { return day == seal.AnyDay })
+	slices.Sort(days)
+	// The files without a day come last, because another engine can add one to any pass.
+	for _, day := range append(slices.Compact(days), seal.AnyDay) {
+		outcome, err := a.verifyDay(ctx, day)
+		if err != nil {
 			return nil, err
 		}
+		a.record(outcome)
 	}
 	return a.result(start), nil
 }
 
-// runPass repeats a pass until its outcome cannot be the effect of an operation in progress, and records that.
-func (a *Auditor) runPass(ctx context.Context, scope scope) error {
-	outcome, err := a.compareCurrent(ctx, scope)
+// verifyDay compares again whenever the files have changed, until no operation in progress explains a fault or the
+// deadline has passed. It looks again at least once, and extends the deadline while the operations make progress.
+func (a *Auditor) verifyDay(ctx context.Context, day seal.Day) (*tally, error) {
+	p := newPass(a, day)
+	defer p.records.close()
+	outcome, err := p.compare(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if outcome.awaited != nil {
-		// The seal's time is by another clock.
-		sealedAt := slices.MinFunc([]time.Time{outcome.awaited.Time, a.options.Now()}, time.Time.Compare)
-		if outcome, err = a.await(ctx, scope, outcome, sealedAt.Add(a.options.Wait)); err != nil {
-			return err
-		}
-	}
-	a.record(outcome)
-	return nil
-}
 
-// compareCurrent starts over if a file is replaced before it has been read.
-func (a *Auditor) compareCurrent(ctx context.Context, scope scope) (*tally, error) {
-	for range maxAttempts {
-		a.progress.Rows = a.recordedRows
-		outcome, err := a.compare(ctx, scope)
-		vanished, hasVanished := errors.AsType[*vanishedError](err)
-		if !hasVanished {
-			return outcome, err
-		}
+	for delay := minDelay; outcome.countAwaited() > 0; delay = min(2*delay, maxDelay) {
+		files, numAwaited := a.listedFiles(day), outcome.countAwaited()
 		if err := a.refresh(ctx); err != nil {
 			return nil, err
 		}
-		a.markIfListed(vanished.object)
-	}
-	return nil, fmt.Errorf("the files kept changing during %d attempts: %w", maxAttempts, table.ErrConflict)
-}
+		if !slices.Equal(files, a.listedFiles(day)) {
+			if outcome, err = p.compare(ctx); err != nil {
+				return nil, err
+			}
+		}
+		if outcome.countAwaited() < numAwaited {
+			a.extendDeadline(a.options.Now())
+		}
 
-// await compares again whenever the table has changed, until the last operation has ended or a deadline has passed. It
-// looks at least once, and extends the deadline while that operation makes progress.
-func (a *Auditor) await(ctx context.Context, scope scope, outcome *tally, deadline time.Time) (*tally, error) {
-	defer func() { a.progress.IsWaiting = false }()
-	for delay := minDelay; ; delay = min(2*delay, maxDelay) {
-		files, numSettled := a.files, a.countSettled()
-		if err := a.refresh(ctx); err != nil {
+		remaining := a.deadline.Sub(a.options.Now())
+		if remaining <= 0 || outcome.countAwaited() == 0 {
+			break
+		}
+		if err := a.sleep(ctx, min(delay, remaining)); err != nil {
 			return nil, err
 		}
-		isSame := slices.EqualFunc(files, a.files, func(a, b file) bool { return a.object == b.object })
-		if !isSame || a.countSettled() > numSettled {
-			next, err := a.compareCurrent(ctx, scope)
-			if err != nil || next.awaited == nil {
-				return next, err
-			}
-			if next.numAwaited < outcome.numAwaited {
-				deadline = a.options.Now().Add(a.options.Wait)
-			}
-			outcome = next
-		}
+	}
+	return outcome, nil
+}
 
-		remaining := deadline.Sub(a.options.Now())
-		if remaining <= 0 {
-			return outcome, nil
-		}
-		a.progress.IsWaiting = true
-		a.reportProgress()
-		select {
-		case <-time.After(min(delay, remaining)):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+// extendDeadline takes a time at which an operation was known to be alive.
+func (a *Auditor) extendDeadline(aliveAt time.Time) {
+	if deadline := aliveAt.Add(a.options.Wait); deadline.After(a.deadline) {
+		a.deadline = deadline
+	}
+}
+
+func (a *Auditor) sleep(ctx context.Context, duration time.Duration) error {
+	a.progress.IsWaiting = true
+	a.reportProgress()
+	a.progress.IsWaiting = false
+	select {
+	case <-time.After(duration):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (a *Auditor) reportProgress() {
+	if a.options.OnProgress != nil {
+		a.options.OnProgress(a.progress)
 	}
 }
 
 func (a *Auditor) record(outcome *tally) {
-	a.recordedRows = a.progress.Rows
+	a.rewritten = append(a.rewritten, outcome.rewritten...)
 	a.counts.Intact += outcome.counts.Intact
 	a.counts.Erased += outcome.counts.Erased
 	a.counts.Expired += outcome.counts.Expired
@@ -226,6 +233,8 @@ func (a *Auditor) report(file, problem string) {
 
 func (a *Auditor) result(start time.Time) *table.Verification {
 	result := &table.Verification{Time: start.UTC(), RowCounts: a.counts, Erasures: []table.SealedErasure{}}
+	slices.Sort(a.rewritten)
+	result.Rewritten = a.rewritten
 	for fault, count := range a.faults {
 		*fault.kind.counter(&result.RowCounts) += count
 		a.report(fault.file, fault.kind.describe(count))
@@ -244,6 +253,8 @@ func (a *Auditor) result(start time.Time) *table.Verification {
 	switch {
 	case len(result.Discrepancies) > 0:
 		result.Verdict = table.VerdictFailed
+	case len(result.Rewritten) > 0:
+		result.Verdict = table.VerdictRewritten
 	case slices.ContainsFunc(result.Chains, func(c table.ChainSummary) bool { return c.Seals == 0 }):
 		result.Verdict = table.VerdictEmpty
 	case a.options.IsShared:

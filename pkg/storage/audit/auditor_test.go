@@ -52,11 +52,14 @@ func TestVerify(t *testing.T) {
 		change    func(*fixture)
 		want      string
 		wantTexts []string
+		// wantRewritten is a part of the name of the only rewritten file. It is not checked beside discrepancies.
+		wantRewritten string
 	}{
 		"nothing": {change: func(*fixture) {}, want: untouched},
 		"reordered rows": {
-			change: func(f *fixture) { f.edit(func(rows table.Rows) table.Rows { slices.Reverse(rows); return rows }) },
-			want:   untouched,
+			change:        func(f *fixture) { f.edit(func(rows table.Rows) table.Rows { slices.Reverse(rows); return rows }) },
+			want:          untouched,
+			wantRewritten: "day=2026-12-22/team-a.",
 		},
 		"erasures before and after a compaction": {
 			change: func(f *fixture) {
@@ -65,6 +68,69 @@ func TestVerify(t *testing.T) {
 				check(f.t, f.erase("bob"))
 			},
 			want: "3 intact, 6 erased, 0 altered, 0 missing, 0 added",
+		},
+		"compaction by another engine": {change: (*fixture).compact, want: untouched, wantRewritten: compactedName},
+		"erasures before and after a merge": {
+			change: func(f *fixture) {
+				check(f.t, f.erase("ada"))
+				f.merge()
+				check(f.t, f.erase("bob"))
+			},
+			want: "6 intact, 6 erased, 0 altered, 0 missing, 0 added",
+		},
+		"interrupted merge": {
+			change: func(f *fixture) { defer f.keep()(); f.merge() },
+			want:   "12 intact, 0 erased, 0 altered, 0 missing, 0 added",
+		},
+		"altered, then merged": {
+			change:    func(f *fixture) { f.edit(alterFirst); f.merge() },
+			want:      "11 intact, 0 erased, 1 altered, 0 missing, 0 added",
+			wantTexts: []string{".parquet: 1 altered"},
+		},
+		"dropped and added, then merged": {
+			change: func(f *fixture) {
+				f.edit(func(rows table.Rows) table.Rows { return addWithSalt("new")(rows)[1:] })
+				f.merge()
+			},
+			want:      "11 intact, 0 erased, 0 altered, 1 missing, 1 added",
+			wantTexts: []string{"1 missing", "1 added"},
+		},
+		"altered, then rewritten by the erasure of another row": {
+			change:    func(f *fixture) { f.edit(alterFirst); check(f.t, f.erase("bob")) },
+			want:      "5 intact, 3 erased, 1 altered, 0 missing, 0 added",
+			wantTexts: []string{".parquet: 1 altered"},
+		},
+		"added row in a superseded file": {
+			change: func(f *fixture) {
+				name, rows := f.file(1), f.read(f.file(1))
+				f.merge()
+				f.write(name, addWithSalt("new")(rows))
+			},
+			want:      "12 intact, 0 erased, 0 altered, 0 missing, 1 added",
+			wantTexts: []string{"1 added without a seal"},
+		},
+		"erased row in a superseded file": {
+			change:    func(f *fixture) { defer f.keep()(); f.merge(); check(f.t, f.erase("ada")) },
+			want:      "9 intact, 2 erased, 0 altered, 0 missing, 1 added",
+			wantTexts: []string{"again after an erasure"},
+		},
+		"row only in a superseded file": {
+			change: func(f *fixture) {
+				defer f.keep()()
+				f.merge()
+				f.dropFirstRowOfMerged()
+			},
+			want:      "11 intact, 0 erased, 0 altered, 1 missing, 0 added",
+			wantTexts: []string{"1 missing"},
+		},
+		"merged file renamed to another time": {
+			change: func(f *fixture) {
+				f.merge()
+				name := f.file(1)
+				check(f.t, os.Rename(f.path(name), f.path(strings.Replace(name, "120000", "130000", 2))))
+			},
+			want:      "12 intact, 0 erased, 0 altered, 0 missing, 0 added",
+			wantTexts: []string{"name does not match"},
 		},
 		"altered row": {
 			change:    func(f *fixture) { f.edit(alterFirst) },
@@ -198,11 +264,16 @@ func TestVerify(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newThreeDays(t)
 			tc.change(f)
-			// These give one pass, one for each day, and several for each day.
-			for _, passRows := range []int{0, 4, 2} {
+			// The smaller buffers move some or all hashes to a temporary file.
+			for _, bufferBytes := range []int{0, 200, 1} {
 				options := f.options()
-				options.PassRows = passRows
-				assertResult(t, verify(t, options), tc.want, tc.wantTexts...)
+				options.BufferBytes = bufferBytes
+				options.TempDir = t.TempDir()
+				got := verify(t, options)
+				assertResult(t, got, tc.want, tc.wantTexts...)
+				if len(tc.wantTexts) == 0 {
+					assertRewritten(t, got, tc.wantRewritten)
+				}
 			}
 		})
 	}
@@ -267,16 +338,31 @@ func TestServersThatShareFiles(t *testing.T) {
 
 // TestChangeDuringVerification makes an honest change before the first call of the bucket, then the second, and so on.
 func TestChangeDuringVerification(t *testing.T) {
+	erase := func(f *fixture) { check(f.t, f.erase("ada")) }
+	merge := func(f *fixture) { check(f.t, f.Compact(f.t.Context())) }
 	changes := map[string]func(*fixture){
 		"flush":      func(f *fixture) { check(f.t, f.flush("dan")) },
-		"erasure":    func(f *fixture) { check(f.t, f.erase("ada")) },
-		"compaction": func(f *fixture) { f.compact() },
+		"erasure":    erase,
+		"merge":      merge,
+		"all three":  func(f *fixture) { erase(f); check(f.t, f.flush("dan")); merge(f); check(f.t, f.erase("bob")) },
+		"compaction": (*fixture).compact,
+		"retention": func(f *fixture) {
+			f.now = f.now.AddDate(0, 0, 1)
+			for hour := range 4 {
+				check(f.t, f.Tick(f.t.Context(), time.Duration(hour)*time.Hour))
+			}
+			if strings.HasSuffix(f.seal(0), "01.seal") {
+				f.t.Fatal("the first seal has not expired")
+			}
+		},
 	}
 	for name, change := range changes {
 		t.Run(name, func(t *testing.T) {
 			for step, isReached := 1, true; isReached; step++ {
-				f := newFixture(t)
+				f := newFixture(t, func(options *db.Options) { options.RetentionDays = 1 })
 				check(t, f.flush("ada", "bob"))
+				check(t, f.flush("eve"))
+				f.now = f.now.AddDate(0, 0, 1)
 				numCalls := 0
 				bucket := objstoretest.NewFaultyBucket(f.bucket)
 				bucket.Before(func(objstoretest.Op, string) error {
@@ -288,12 +374,41 @@ func TestChangeDuringVerification(t *testing.T) {
 
 				options := f.options()
 				options.Buckets = []objstore.Bucket{bucket}
-				if result := verify(t, options); result.Verdict != table.VerdictIntact {
-					t.Errorf("before call %d: got %q", step, result.Discrepancies)
+				result := verify(t, options)
+				if len(result.Discrepancies) > 0 || len(result.Rewritten) > 0 && name != "compaction" {
+					t.Errorf("before call %d: got %q, and rewritten files %q", step, result.Discrepancies, result.Rewritten)
 				}
 				isReached = numCalls >= step
 			}
 		})
+	}
+}
+
+// TestVerifyAtEachStep verifies what a crash would leave before each change of the bucket.
+func TestVerifyAtEachStep(t *testing.T) {
+	var bucket *objstoretest.FaultyBucket
+	f := newThreeDays(t, func(options *db.Options) {
+		bucket = objstoretest.NewFaultyBucket(options.Bucket)
+		options.Bucket = bucket
+	})
+	numSteps := 0
+	bucket.Before(func(op objstoretest.Op, name string) error {
+		if op != objstoretest.OpCreate && op != objstoretest.OpReplace && op != objstoretest.OpDelete {
+			return nil
+		}
+		numSteps++
+		options := f.options()
+		options.IsUnfinished = f.IsUnfinished
+		if got := verify(t, options); got.Verdict != table.VerdictIntact {
+			t.Errorf("before %v of %s: got %q, and rewritten files %q", op, name, got.Discrepancies, got.Rewritten)
+		}
+		return nil
+	})
+	f.merge()
+	check(t, f.erase("ada"))
+	bucket.Before(nil)
+	if numSteps < 20 {
+		t.Errorf("got %d steps, want at least 20", numSteps)
 	}
 }
 

@@ -22,9 +22,9 @@ type chain struct {
 	*seal.Chain
 	key *seal.PublicKey
 
-	// history is the result of checking files.
-	history *seal.History
-	files   []seal.File
+	// seals are valid and in order, and checkpoint is the latest one among them.
+	seals      []*seal.Seal
+	checkpoint seal.Checkpoint
 
 	// summary describes the chain at its horizon, which is the last seal when the verification began.
 	summary table.ChainSummary
@@ -33,6 +33,29 @@ type chain struct {
 	unfinished map[uint64]bool
 	// inProgress has the seals up to the horizon whose operations may not have ended when the files were listed.
 	inProgress []uint64
+}
+
+// source is a group of a seal.
+type source struct {
+	chain *chain
+	seal  *seal.Seal
+	group int
+	// problem says why its content could not be read.
+	problem string
+}
+
+func (s *source) sealName() string {
+	return s.chain.Name(s.seal.Sequence)
+}
+
+// isBinding reports whether the files have to reflect the seal.
+func (s *source) isBinding() bool {
+	return s.seal.Sequence <= s.chain.horizon && !s.chain.unfinished[s.seal.Sequence]
+}
+
+// mayBeInProgress reports whether a binding seal may have been ahead of the files when they were listed.
+func (s *source) mayBeInProgress() bool {
+	return slices.Contains(s.chain.inProgress, s.seal.Sequence)
 }
 
 // findChains reads the chains up to their horizon, and reports the seals that belong to none of the keys.
@@ -60,16 +83,13 @@ func (a *Auditor) findChains(ctx context.Context) error {
 		delete(directories, directory)
 		if len(buckets) == 0 {
 			buckets = a.options.Buckets[:1]
+			if !a.options.AllowEmpty {
+				a.report(directory, "this key has no seals: they were deleted, or the key or the location is wrong")
+			}
 		}
 		for _, bucket := range buckets {
-			c := &chain{Chain: seal.NewChain(bucket, key), key: key}
-			if err := a.readChain(ctx, c); err != nil {
+			if err := a.addChain(ctx, &chain{Chain: seal.NewChain(bucket, key), key: key}); err != nil {
 				return err
-			}
-			c.setHorizon(a.options.IsUnfinished)
-			a.chains = append(a.chains, c)
-			if len(c.files) == 0 && !a.options.AllowEmpty {
-				a.report(directory, "this key has no seals: they were deleted, or the key or the location is wrong")
 			}
 		}
 	}
@@ -79,51 +99,59 @@ func (a *Auditor) findChains(ctx context.Context) error {
 	return nil
 }
 
-// readChain checks a chain, unless it is unchanged. A listing that overlaps with the expiry of seals can be incoherent,
-// so a problem counts only if the next listing is the same, or if it persists.
-func (a *Auditor) readChain(ctx context.Context, c *chain) error {
-	const maxChecks = 3
-
-	files, err := c.List(ctx)
-	if err != nil || c.history != nil && slices.Equal(files, c.files) {
-		return err
+// addChain checks a chain, and sets its horizon.
+func (a *Auditor) addChain(ctx context.Context, c *chain) error {
+	history, err := c.Check(ctx)
+	if errors.Is(err, table.ErrNotFound) {
+		// Seals have expired since they were listed, which happens once a day.
+		history, err = c.Check(ctx)
 	}
-	for check := 1; ; check++ {
-		c.files = files
-		history, checkErr := c.Check(ctx)
-		isDoubtful := errors.Is(checkErr, table.ErrNotFound) || checkErr == nil && len(history.Problems) > 0
-		if isDoubtful && check < maxChecks {
-			if files, err = c.List(ctx); err != nil {
-				return err
-			}
-			if !slices.Equal(files, c.files) {
-				continue
-			}
-		}
-		if checkErr != nil {
-			return fmt.Errorf("check the seals: %w", checkErr)
-		}
+	if err != nil {
+		return fmt.Errorf("check the seals: %w", err)
+	}
+	for _, problem := range history.Problems {
+		a.report(problem.Name, problem.Reason)
+	}
+	a.addSeals(c, history.Seals)
+	c.setHorizon(a.options.IsUnfinished)
+	a.chains = append(a.chains, c)
+	return nil
+}
 
-		c.history = history
-		for _, problem := range history.Problems {
-			a.report(problem.Name, problem.Reason)
+// addSeals appends seals to a chain, and to the sources of their days.
+func (a *Auditor) addSeals(c *chain, seals []*seal.Seal) {
+	c.seals = append(c.seals, seals...)
+	for _, s := range seals {
+		if s.Checkpoint != nil {
+			c.checkpoint = *s.Checkpoint
 		}
-		if c.lastSequence() < c.horizon {
-			a.report(c.Name(c.horizon), "the seal has disappeared during the verification")
+		if s.Kind == seal.KindFlush {
+			a.isSegmentSealed[s.Segment] = true
 		}
-		return nil
+		for i, group := range s.Groups {
+			a.sources[group.Day] = append(a.sources[group.Day], &source{chain: c, seal: s, group: i})
+		}
+		// No flush can have written these.
+		if s.Kind == seal.KindErasure && s.Unsalted > 0 {
+			a.faults[rowFault{c.Name(s.Sequence), faultAddedThenRemoved}] += s.Unsalted
+		}
+		if s.Kind.IsRemoval() {
+			a.progress.SealedRows -= s.NumRows()
+		} else {
+			a.progress.SealedRows += s.NumRows()
+		}
 	}
 }
 
 func (c *chain) lastSequence() uint64 {
-	if len(c.history.Seals) == 0 {
+	if len(c.seals) == 0 {
 		return 0
 	}
-	return c.history.Seals[len(c.history.Seals)-1].Sequence
+	return c.seals[len(c.seals)-1].Sequence
 }
 
 func (c *chain) setHorizon(isUnfinished func(*seal.PublicKey, uint64) bool) {
-	seals := c.history.Seals
+	seals := c.seals
 	c.summary = table.ChainSummary{Key: c.key.String(), Seals: len(seals)}
 	if len(seals) == 0 {
 		return
@@ -132,7 +160,7 @@ func (c *chain) setHorizon(isUnfinished func(*seal.PublicKey, uint64) bool) {
 	c.summary.LastSeal = last.Hash.String()
 	c.summary.LastKind = string(last.Kind)
 	c.summary.LastTime = last.Time
-	c.summary.RetainedFrom = string(c.history.Checkpoint.Cutoff)
+	c.summary.RetainedFrom = string(c.checkpoint.Cutoff)
 
 	c.horizon = last.Sequence
 	c.inProgress = append(slices.Clone(last.Unfinished), last.Sequence)
@@ -150,25 +178,15 @@ func (c *chain) settle() {
 	if c.lastSequence() <= c.horizon {
 		return
 	}
-	last := c.history.Seals[len(c.history.Seals)-1]
+	last := c.seals[len(c.seals)-1]
 	c.inProgress = slices.DeleteFunc(c.inProgress, func(sequence uint64) bool {
 		return !slices.Contains(last.Unfinished, sequence)
 	})
 }
 
-// isBinding reports whether the files have to reflect a seal.
-func (c *chain) isBinding(s *seal.Seal) bool {
-	return s.Sequence <= c.horizon && !c.unfinished[s.Sequence]
-}
-
-// mayBeInProgress reports whether a binding seal may have been ahead of the files when they were listed.
-func (c *chain) mayBeInProgress(s *seal.Seal) bool {
-	return slices.Contains(c.inProgress, s.Sequence)
-}
-
 func (c *chain) erasures() []table.SealedErasure {
 	var erasures []table.SealedErasure
-	for _, s := range c.history.Seals {
+	for _, s := range c.seals {
 		if s.Kind == seal.KindErasure {
 			erasure := table.SealedErasure{Time: s.Time, Rows: s.NumRows(), Reason: s.Reason, Seal: c.Name(s.Sequence)}
 			erasures = append(erasures, erasure)
@@ -177,19 +195,12 @@ func (c *chain) erasures() []table.SealedErasure {
 	return erasures
 }
 
-func (a *Auditor) countSettled() (count int) {
-	for _, c := range a.chains {
-		count -= len(c.inProgress)
-	}
-	return count
-}
-
 func (a *Auditor) checkExpectedSeals() {
 	for _, hash := range a.options.ExpectedSeals {
 		isFound := slices.ContainsFunc(a.chains, func(c *chain) bool {
-			expired := c.history.Checkpoint.Expired
+			expired := c.checkpoint.Expired
 			return expired.Sequence > 0 && expired.Hash == hash ||
-				slices.ContainsFunc(c.history.Seals, func(s *seal.Seal) bool { return s.Hash == hash })
+				slices.ContainsFunc(c.seals, func(s *seal.Seal) bool { return s.Hash == hash })
 		})
 		if !isFound {
 			a.report(seal.Prefix, fmt.Sprintf(
@@ -201,30 +212,7 @@ func (a *Auditor) checkExpectedSeals() {
 // cutoff returns the first day that has not expired.
 func (a *Auditor) cutoff() (cutoff seal.Day) {
 	for _, c := range a.chains {
-		cutoff = max(cutoff, c.history.Checkpoint.Cutoff)
+		cutoff = max(cutoff, c.checkpoint.Cutoff)
 	}
 	return cutoff
-}
-
-// countEntries returns how many rows the seals list for each day, and how many of all those should be present.
-func (a *Auditor) countEntries() (rowsByDay map[seal.Day]int, numSealed int) {
-	rowsByDay = make(map[seal.Day]int)
-	removedByDay := make(map[seal.Day]int)
-	for _, c := range a.chains {
-		for _, s := range c.history.Seals {
-			for _, group := range s.Groups {
-				if s.Kind.IsRemoval() {
-					removedByDay[group.Day] += group.Rows
-					numSealed -= group.Rows
-				} else {
-					rowsByDay[group.Day] += group.Rows
-					numSealed += group.Rows
-				}
-			}
-		}
-	}
-	for day, count := range removedByDay {
-		rowsByDay[day] = max(rowsByDay[day], count)
-	}
-	return rowsByDay, max(numSealed, 0)
 }

@@ -9,7 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -22,37 +22,37 @@ import (
 // progressRows is how many rows are read between two reports of progress.
 const progressRows = 256
 
-// file is a listed version of a Parquet file.
+// file is a listed version of a Parquet file. It is scanned at most once.
 type file struct {
 	bucket objstore.Bucket
 	object objstore.Object
 	name   block.Name
-	// isDangling is set if the file could not be found, and was listed again nevertheless.
-	isDangling bool
+
+	// These are the results of the scan. hash is zero if the file is unreadable.
+	isScanned bool
+	hash      seal.Hash
+	problem   string
 }
 
-// vanishedError means that a listed object no longer exists, so the listing is out of date.
-type vanishedError struct {
-	object objstore.Object
+// fileDay is the rows of one day in a file whose name has no day.
+type fileDay struct {
+	file *file
+	day  seal.Day
 }
 
-func (e *vanishedError) Error() string {
-	return e.object.Name + " was replaced or deleted"
-}
-
-// refresh lists the files, and then reads the seals.
+// refresh lists the files, and then reads the new seals.
 func (a *Auditor) refresh(ctx context.Context) error {
 	for _, c := range a.chains {
 		c.settle()
 	}
-	dangling := make(map[objstore.Object]bool)
-	for _, f := range a.files {
-		if f.isDangling {
-			dangling[f.object] = true
+	known := make(map[objstore.Object]*file)
+	for _, files := range a.files {
+		for _, f := range files {
+			known[f.object] = f
 		}
 	}
 
-	a.files = nil
+	a.files = make(map[seal.Day][]*file)
 	for _, bucket := range a.options.Buckets {
 		if cached, isCached := bucket.(objstore.Invalidator); isCached {
 			cached.Invalidate()
@@ -62,148 +62,100 @@ func (a *Auditor) refresh(ctx context.Context) error {
 			return fmt.Errorf("list the files: %w", err)
 		}
 		for _, object := range objects {
-			// The only other objects are seals, which no query reads.
-			if name, err := block.ParseName(object.Name); err == nil {
-				f := file{bucket: bucket, object: object, name: name, isDangling: dangling[object]}
-				a.files = append(a.files, f)
+			name, err := block.ParseName(object.Name)
+			if err != nil {
+				continue // It is a seal, which no query reads.
 			}
+			f := known[object]
+			if f == nil || f.bucket != bucket {
+				f = &file{bucket: bucket, object: object, name: name}
+			}
+			day := seal.FileDay(name.Day())
+			a.files[day] = append(a.files[day], f)
 		}
 	}
 
 	for _, c := range a.chains {
-		if err := a.readChain(ctx, c); err != nil {
+		seals, _, err := c.ReadFrom(ctx, c.lastSequence()+1)
+		if err != nil {
+			return fmt.Errorf("read the new seals: %w", err)
+		}
+		a.addSeals(c, seals)
+	}
+	return nil
+}
+
+// listedFiles returns the files that can have rows of a day.
+func (a *Auditor) listedFiles(day seal.Day) []*file {
+	if day == seal.AnyDay {
+		return a.files[day]
+	}
+	return slices.Concat(a.files[day], a.files[seal.AnyDay])
+}
+
+// findSuperseded returns the files that queries ignore.
+func findSuperseded(ctx context.Context, files []*file) (map[block.Name]bool, error) {
+	names := make([]block.Name, len(files))
+	for i, f := range files {
+		names[i] = f.name
+	}
+	return block.Superseded(names, func(i int) ([]uuid.UUID, error) {
+		opened, err := block.Open(ctx, files[i].bucket, files[i].object)
+		if err != nil {
+			return nil, err
+		}
+		defer opened.Close()
+		return opened.Segments()
+	})
+}
+
+// readRows calls visit with the entries of a file's rows of a day. A row without a salt has the zero entry. If the name
+// has a day, that stands for all rows, so a row on the wrong day is not overlooked.
+func (a *Auditor) readRows(ctx context.Context, f *file, day seal.Day, visit func(seal.Entry) error) error {
+	if _, hasDay := f.name.Day(); hasDay {
+		return a.scan(ctx, f, func(_ *table.Exchange, entry seal.Entry) error { return visit(entry) })
+	}
+
+	if !f.isScanned {
+		err := a.scan(ctx, f, func(x *table.Exchange, entry seal.Entry) error {
+			key := fileDay{file: f, day: seal.NewDay(x.Time.Time())}
+			if a.sources[key.day] == nil {
+				key.day = seal.AnyDay // There may be no pass for that day.
+			}
+			return a.undatedRows.add(key, entry, 0)
+		})
+		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return a.undatedRows.each(fileDay{file: f, day: day}, func(entry seal.Entry, _ int) error { return visit(entry) })
 }
 
-func (a *Auditor) markIfListed(object objstore.Object) {
-	for i := range a.files {
-		if a.files[i].object == object {
-			a.files[i].isDangling = true
-		}
-	}
-}
-
-// compare makes one attempt at a pass. The error is a *vanishedError if another one may succeed.
-func (a *Auditor) compare(ctx context.Context, scope scope) (*tally, error) {
-	t := newTally(a.cutoff(), a.options.IsShared)
-	// A removal refers to a flush, which can be in any chain.
-	for _, isRemoval := range []bool{false, true} {
-		for _, c := range a.chains {
-			for _, s := range c.history.Seals {
-				if s.Kind.IsRemoval() != isRemoval {
-					continue
-				}
-				if err := a.loadSeal(ctx, t, scope, c, s); err != nil {
-					return nil, err
-				}
-			}
-		}
-	}
-
-	sealedSegments := make(map[uuid.UUID]bool)
-	for _, c := range a.chains {
-		for _, s := range c.history.Seals {
-			sealedSegments[s.Segment] = true
-		}
-	}
-	for _, f := range a.files {
-		numIntact := t.counts.Intact
-		err := a.readFile(ctx, t, scope, f)
-		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			t.report(f.object.Name, "cannot be read: "+unreadable.Reason)
-		} else if errors.Is(err, table.ErrNotFound) {
-			return nil, &vanishedError{object: f.object}
-		} else if err != nil {
-			return nil, err
-		}
-
-		// Queries ignore a file while the segment in its name is in the head.
-		if f.name.Kind() == block.KindFlushed && t.counts.Intact > numIntact && !sealedSegments[f.name.Segment()] {
-			t.report(f.object.Name, "was renamed: no seal has the segment in its name")
-		}
-	}
-	t.finish()
-	return t, nil
-}
-
-func (a *Auditor) loadSeal(ctx context.Context, t *tally, scope scope, c *chain, s *seal.Seal) error {
-	if scope.shard == 0 && scope.hasTime(table.NewTimestamp(s.Time)) {
-		t.addUnsalted(c.Name(s.Sequence), s)
-	}
-	for i, group := range s.Groups {
-		if !scope.hasTime(dayStart(group.Day)) {
-			continue
-		}
-		content, err := c.Content(ctx, s, i)
-		switch {
-		case errors.Is(err, seal.ErrAltered):
-			t.report(c.Name(s.Sequence), fmt.Sprintf("%v: its entries do not have the signed hash", seal.ErrAltered))
-			continue
-		case errors.Is(err, table.ErrNotFound):
-			return &vanishedError{object: objstore.Object{Name: c.Name(s.Sequence)}}
-		case err != nil:
-			return fmt.Errorf("read the seal %w", err)
-		}
-
-		source := &source{seal: s, group: group, isBinding: c.isBinding(s), mayBeInProgress: c.mayBeInProgress(s)}
-		for _, entry := range content.Rows {
-			if scope.hasID(entry.ID) {
-				t.addEntry(source, entry)
-			}
-		}
-		a.reportProgress()
-	}
-	return nil
-}
-
-// readFile ticks off the rows of a file that are in scope. If the name has a day, that stands for the time of all rows,
-// so a row on the wrong day is not overlooked.
-func (a *Auditor) readFile(ctx context.Context, t *tally, scope scope, f file) error {
-	midnight, hasDay := f.name.Day()
-	span, hasSpan := a.spans[f.object]
-	if hasDay && !scope.hasTime(table.NewTimestamp(midnight)) || hasSpan && !span.Overlaps(scope.times) {
-		return nil
-	}
-	if f.isDangling {
-		return &table.UnreadableError{File: f.object.Name, Reason: "it is listed, but does not exist"}
-	}
-	inspector, err := block.NewInspector(ctx, f.bucket, f.object)
-	if err != nil {
-		return err
-	}
-	defer inspector.Close()
-
-	span = table.TimeRange{Min: math.MaxInt64, Max: math.MinInt64}
+// scan hashes a file and its rows. The error matches table.ErrNotFound if the listing may be out of date.
+func (a *Auditor) scan(ctx context.Context, f *file, visit func(*table.Exchange, seal.Entry) error) error {
+	defer a.reportProgress()
+	f.isScanned = true
 	var hasher seal.Hasher
-	numRead := 0
-	err = inspector.Scan(ctx, func(x *table.Exchange) error {
-		if numRead++; numRead%progressRows == 0 {
+	report, err := block.ReadFile(ctx, f.bucket, f.object, func(x *table.Exchange) error {
+		a.progress.Rows++
+		if a.progress.Rows%progressRows == 0 {
 			a.reportProgress()
 		}
-		span = table.TimeRange{Min: min(span.Min, x.Time), Max: max(span.Max, x.Time)}
-		if !hasDay && !scope.hasTime(x.Time) || scope.numShards > 1 && !scope.hasID(seal.NewRowID(x.Salt)) {
-			return nil
-		}
-		entry, hasSalt := hasher.Entry(x)
-		t.addRow(f.object.Name, entry, hasSalt)
-		a.progress.Rows++
-		return nil
+		entry, _ := hasher.Entry(x)
+		return visit(x, entry)
 	})
-	if forgery := inspector.Forgery(); forgery != "" {
-		t.report(f.object.Name, "queries can miss or misread rows: "+forgery)
-	}
-	if err == nil && !hasDay {
-		a.spans[f.object] = span
-	}
-	a.reportProgress()
-	return err
-}
+	f.hash = report.SHA256
 
-func (a *Auditor) reportProgress() {
-	if a.options.OnProgress != nil {
-		a.options.OnProgress(a.progress)
+	unreadable, isUnreadable := table.AsUnreadable(err)
+	switch {
+	case isUnreadable:
+		f.problem = "cannot be read: " + unreadable.Reason
+		return nil
+	case errors.Is(err, table.ErrNotFound):
+		// This counts only if the next listing still has the file.
+		f.problem = "cannot be read: it is listed, but does not exist"
+	case report.IsMisnamed:
+		f.problem = "queries can miss rows: the file's name does not match its rows"
 	}
+	return err
 }

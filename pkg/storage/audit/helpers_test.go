@@ -110,11 +110,16 @@ func (f *fixture) seal(i int) string { return f.names(seal.Prefix)[i] }
 
 func (f *fixture) path(name string) string { return filepath.Join(f.dir, name) }
 
-func (f *fixture) read(name string) table.Rows {
+func (f *fixture) open(name string) *block.Block {
 	objects, err := f.bucket.List(f.t.Context(), name)
 	check(f.t, err)
 	opened, err := block.Open(f.t.Context(), f.bucket, objects[0])
 	check(f.t, err)
+	return opened
+}
+
+func (f *fixture) read(name string) table.Rows {
+	opened := f.open(name)
 	defer opened.Close()
 	rows, err := opened.Read(f.t.Context(), table.AllRows(opened), table.AllColumns)
 	check(f.t, err)
@@ -146,6 +151,37 @@ func (f *fixture) edit(change func(table.Rows) table.Rows) {
 	f.write(f.file(1), change(f.read(f.file(1))))
 }
 
+// merge flushes another row to each day, and lets the table merge each day's files.
+func (f *fixture) merge() {
+	for day := range 3 {
+		f.now = firstDay.AddDate(0, 0, day)
+		check(f.t, f.flush("dan"))
+	}
+	f.now = firstDay.AddDate(0, 0, 3)
+	check(f.t, f.Compact(f.t.Context()))
+	if names := f.names(block.DayPrefix); len(names) != 3 || !strings.Contains(names[1], ".m0002.") {
+		f.t.Fatalf("got %q, want three merged files", names)
+	}
+}
+
+// dropFirstRowOfMerged rewrites the second file, which goes on naming its inputs.
+func (f *fixture) dropFirstRowOfMerged() {
+	opened := f.open(f.file(1))
+	defer opened.Close()
+	var content bytes.Buffer
+	check(f.t, block.Write(f.t.Context(), &content, opened, table.AllRows(opened)[1:]))
+	f.writeBytes(f.file(1), content.Bytes())
+}
+
+// keep returns a function that brings back the second file as it is now.
+func (f *fixture) keep() (restore func()) {
+	name := f.file(1)
+	content, err := os.ReadFile(f.path(name))
+	check(f.t, err)
+	return func() { f.writeBytes(name, content) }
+}
+
+// compact merges all files as another engine does.
 func (f *fixture) compact() {
 	var rows table.Rows
 	for _, name := range f.names(block.DayPrefix) {
@@ -164,6 +200,18 @@ func assertResult(t *testing.T, got *table.Verification, wantCounts string, want
 	}
 	if !isMatch || (got.Verdict == table.VerdictFailed) != (len(wantTexts) > 0) {
 		t.Errorf("got %s: %s, %q\nwant %s, %q", got.Verdict, got.RowCounts, got.Discrepancies, wantCounts, wantTexts)
+	}
+}
+
+// assertRewritten expects one rewritten file whose name contains want, or none if that is empty.
+func assertRewritten(t *testing.T, got *table.Verification, want string) {
+	t.Helper()
+	isMatch := got.Verdict == table.VerdictIntact && len(got.Rewritten) == 0
+	if want != "" {
+		isMatch = got.Verdict == table.VerdictRewritten && len(got.Rewritten) == 1 && strings.Contains(got.Rewritten[0], want)
+	}
+	if !isMatch {
+		t.Errorf("got %s with the rewritten files %q, want %q", got.Verdict, got.Rewritten, want)
 	}
 }
 

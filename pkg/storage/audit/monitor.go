@@ -52,6 +52,7 @@ type Monitor struct {
 	requests chan struct{}
 
 	discrepancies prometheus.Gauge
+	rewritten     prometheus.Gauge
 	lastTime      prometheus.Gauge
 	errors        prometheus.Counter
 
@@ -70,6 +71,10 @@ func NewMonitor(options MonitorOptions) *Monitor {
 		discrepancies: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "sidenote_table_verification_discrepancies",
 			Help: "Number of discrepancies between the files and the seals in the last verification.",
+		}),
+		rewritten: factory.NewGauge(prometheus.GaugeOpts{
+			Name: "sidenote_table_verification_rewritten_files",
+			Help: "Number of files in the last verification whose hashes no seal lists, because another program wrote them.",
 		}),
 		lastTime: factory.NewGauge(prometheus.GaugeOpts{
 			Name: "sidenote_table_verification_timestamp_seconds",
@@ -155,10 +160,15 @@ func (m *Monitor) publish(result *table.Verification, err error) {
 
 	m.status.Last = result
 	m.discrepancies.Set(float64(len(result.Discrepancies)))
+	m.rewritten.Set(float64(len(result.Rewritten)))
 	m.lastTime.Set(float64(result.Time.Unix()))
 	if result.Verdict == table.VerdictFailed {
 		m.options.Logger.Error("the table does not match its seals; see /audit in the web UI",
 			zap.Stringer("rows", result.RowCounts), zap.Int("discrepancies", len(result.Discrepancies)))
+	}
+	if result.Verdict == table.VerdictRewritten {
+		m.options.Logger.Warn("the rows are intact, but another program has rewritten files; see /audit in the web UI",
+			zap.Int("files", len(result.Rewritten)))
 	}
 }
 

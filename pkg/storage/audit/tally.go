@@ -55,18 +55,6 @@ type rowFault struct {
 	kind faultKind
 }
 
-// source is a group of a seal.
-type source struct {
-	seal  *seal.Seal
-	group seal.Group
-	// See the methods of chain with these names.
-	isBinding, mayBeInProgress bool
-}
-
-func (s *source) directory() string {
-	return block.DayPrefix + string(s.group.Day) + "/"
-}
-
 // sealedRow is what the seals say about a row.
 type sealedRow struct {
 	hash seal.Hash
@@ -75,12 +63,13 @@ type sealedRow struct {
 	isPresent      bool
 }
 
-// tally matches the rows of one pass with the entries of the seals. It does no I/O. Add the entries of the flushes,
-// then the entries of the removals, then the rows, and call finish.
+// tally matches the rows of one day with the entries of the seals. It does no I/O. For each shard, add the entries of
+// the flushes, then the entries of the removals, then the rows, and call finishShard.
 type tally struct {
-	// cutoff is the first day that has not expired.
-	cutoff   seal.Day
-	isShared bool
+	// directory stands for the file of a row that is gone, which no seal knows.
+	directory string
+	isExpired bool
+	isShared  bool
 
 	rows map[seal.RowID]sealedRow
 	// variants has, for a sealed row, where its ID was first seen with another hash. That is an altered row, unless the
@@ -91,18 +80,21 @@ type tally struct {
 	counts        table.RowCounts
 	faults        map[rowFault]int
 	discrepancies []table.Discrepancy
-	// awaited is the latest of the seals whose operations, if still in progress, explain numAwaited of the faults.
-	awaited    *seal.Seal
-	numAwaited int
+	// rewritten names the files whose hashes are not sealed.
+	rewritten []string
+	// awaited counts the faults that each source explains if its operation is still in progress.
+	awaited map[*source]int
 }
 
-func newTally(cutoff seal.Day, isShared bool) *tally {
+func newTally(day, cutoff seal.Day, isShared bool) *tally {
 	return &tally{
-		cutoff:   cutoff,
-		isShared: isShared,
-		rows:     make(map[seal.RowID]sealedRow),
-		variants: make(map[seal.RowID]rowFault),
-		faults:   make(map[rowFault]int),
+		directory: block.DayPrefix + string(day) + "/",
+		isExpired: day < cutoff,
+		awaited:   make(map[*source]int),
+		isShared:  isShared,
+		rows:      make(map[seal.RowID]sealedRow),
+		variants:  make(map[seal.RowID]rowFault),
+		faults:    make(map[rowFault]int),
 	}
 }
 
@@ -114,7 +106,7 @@ func (t *tally) addEntry(from *source, entry seal.Entry) {
 	row, isKnown := t.rows[entry.ID]
 	if from.seal.Kind.IsRemoval() {
 		t.addRemoval(from, entry, row, isKnown)
-	} else if !isKnown || from.isBinding {
+	} else if !isKnown || from.isBinding() {
 		t.rows[entry.ID] = sealedRow{hash: entry.Hash, flush: from}
 	}
 }
@@ -125,26 +117,19 @@ func (t *tally) addRemoval(from *source, entry seal.Entry, row sealedRow, isKnow
 	case !isKnown:
 		row.hash = entry.Hash
 		// The flush of a row that is removed beyond the horizon may be in a chain that was read a moment earlier.
-		if from.group.Day >= t.cutoff && from.isBinding && !t.isShared {
-			t.faults[rowFault{from.directory(), faultAddedThenRemoved}]++
+		if !t.isExpired && from.isBinding() && !t.isShared {
+			t.faults[rowFault{t.directory, faultAddedThenRemoved}]++
 		}
 	case entry.Hash != row.hash:
-		t.addVariant(entry.ID, rowFault{from.directory(), faultAlteredThenRemoved})
+		t.addVariant(entry.ID, rowFault{t.directory, faultAlteredThenRemoved})
 		return
 	case row.removal != nil && row.removal.seal == from.seal:
-		t.faults[rowFault{from.directory(), faultAddedThenRemoved}]++
+		t.faults[rowFault{t.directory, faultAddedThenRemoved}]++
 	}
-	if row.removal == nil || from.isBinding || !row.removal.isBinding {
+	if row.removal == nil || from.isBinding() || !row.removal.isBinding() {
 		row.removal = from
 	}
 	t.rows[entry.ID] = row
-}
-
-// addUnsalted counts the rows of an erasure that no flush can have written.
-func (t *tally) addUnsalted(name string, s *seal.Seal) {
-	if s.Kind == seal.KindErasure && s.Unsalted > 0 {
-		t.faults[rowFault{name, faultAddedThenRemoved}] += s.Unsalted
-	}
 }
 
 func (t *tally) addVariant(id seal.RowID, fault rowFault) {
@@ -155,46 +140,54 @@ func (t *tally) addVariant(id seal.RowID, fault rowFault) {
 	t.variants[id] = fault
 }
 
-func (t *tally) addRow(file string, entry seal.Entry, hasSalt bool) {
+// addRow takes the zero entry for a row without a salt. A row of a superseded file counts neither as present nor as a
+// copy, because queries ignore it. Other programs do not, so it must still be sealed and not erased.
+func (t *tally) addRow(file string, entry seal.Entry, isSuperseded bool) (isIntact bool) {
+	hasSalt := entry != seal.Entry{}
 	row, isKnown := t.rows[entry.ID]
+	isRemoved := row.removal != nil && row.removal.isBinding()
 	switch {
 	case hasSalt && !isKnown && t.isShared:
 		t.counts.Unchecked++
-		return
+		return false
 	case !hasSalt || !isKnown:
 		t.faults[rowFault{file, faultUnsealed}]++
-		return
+		return false
 	case entry.Hash != row.hash:
 		t.addVariant(entry.ID, rowFault{file, faultAltered})
-		return
+		return false
+	case isSuperseded && !isRemoved:
+		return false
 	case row.isPresent:
 		t.faults[rowFault{file, faultDuplicated}]++
-	case row.removal != nil && row.removal.isBinding:
+	case isRemoved:
 		t.faults[rowFault{file, faultRestored}]++
-		t.await(row.removal)
+		t.awaited[row.removal]++
 	case row.flush == nil && t.isShared:
 		t.counts.Unchecked++
 	case row.flush == nil:
 		t.faults[rowFault{file, faultUnsealed}]++
 	default:
 		t.counts.Intact++
+		isIntact = true
 	}
 	row.isPresent = true
 	t.rows[entry.ID] = row
+	return isIntact
 }
 
-func (t *tally) await(from *source) {
-	if !from.mayBeInProgress {
-		return
+// countAwaited returns how many faults the operations that may be in progress explain.
+func (t *tally) countAwaited() (total int) {
+	for from, count := range t.awaited {
+		if from.mayBeInProgress() {
+			total += count
+		}
 	}
-	t.numAwaited++
-	if t.awaited == nil || from.seal.Time.After(t.awaited.Time) {
-		t.awaited = from.seal
-	}
+	return total
 }
 
-// finish accounts for the rows that were not found, and frees the memory.
-func (t *tally) finish() {
+// finishShard accounts for the rows that were not found, and forgets all rows.
+func (t *tally) finishShard() {
 	for id, fault := range t.variants {
 		row := t.rows[id]
 		if row.isPresent || row.removal != nil {
@@ -208,19 +201,19 @@ func (t *tally) finish() {
 	for _, row := range t.rows {
 		switch {
 		case row.isPresent:
-		case row.flush == nil && row.removal.group.Day >= t.cutoff:
+		case row.flush == nil && !t.isExpired:
 		case row.removal != nil && row.removal.seal.Kind == seal.KindErasure:
 			t.counts.Erased++
-		case row.removal != nil || row.flush.group.Day < t.cutoff:
+		case row.removal != nil || t.isExpired:
 			t.counts.Expired++
-		case !row.flush.isBinding:
+		case !row.flush.isBinding():
 		case t.isShared:
 			t.counts.Unchecked++
 		default:
-			t.faults[rowFault{row.flush.directory(), faultMissing}]++
-			t.await(row.flush)
+			t.faults[rowFault{t.directory, faultMissing}]++
+			t.awaited[row.flush]++
 		}
 	}
-	t.rows = nil
-	t.variants = nil
+	clear(t.rows)
+	clear(t.variants)
 }

@@ -121,11 +121,6 @@ func (b *Block) readFooter(src *source) error {
 
 // checkFooter verifies the lengths of the footer and of the lists in it, which parquet-go allocates before it reads.
 func (b *Block) checkFooter(src *source) error {
-	// Decoding into an empty struct walks over every element without keeping it.
-	return b.decodeFooter(src, &struct{}{})
-}
-
-func (b *Block) decodeFooter(src *source, target any) error {
 	length := int64(binary.LittleEndian.Uint32(b.tail[len(b.tail)-trailerBytes:]))
 	if length > b.size-trailerBytes {
 		return errCorrupt
@@ -134,7 +129,8 @@ func (b *Block) decodeFooter(src *source, target any) error {
 	if _, err := src.ReadAt(footer, b.size-trailerBytes-length); err != nil {
 		return err
 	}
-	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, target)
+	// Decoding into an empty struct walks over every element without keeping it.
+	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
 }
 
 func checkVersion(file *parquet.File) error {

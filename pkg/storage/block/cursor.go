@@ -31,8 +31,6 @@ type chunk struct {
 	footer   *format.ColumnChunk
 	// nullability is set only in the chunks of table.Columns.
 	nullability nullability
-	// hasNullCount tells a count of 0 from none. Only an Inspector sets it.
-	hasNullCount bool
 }
 
 func (c chunk) isAllNull() bool {
@@ -66,8 +64,6 @@ type cursor struct {
 	offsets *parquet.FileOffsetIndex
 	// unreadLevels counts down to the end of a chunk without a page index.
 	unreadLevels int64
-	// check is nil unless the cursor belongs to an Inspector.
-	check *chunkCheck
 
 	dictionary       parquet.Dictionary
 	dictionaryVector vector
@@ -79,8 +75,6 @@ type cursor struct {
 	definitions, repetitions []byte
 	// reduced is the memory of definitions if the file has other levels than 0 and 1.
 	reduced []byte
-	// hasNullMap is set once a page had a map that is NULL, which reads as an empty one.
-	hasNullMap bool
 	// vector has the page's values. If isIndexed, it is the dictionary, and the page has indexes into it.
 	vector    vector
 	isIndexed bool
@@ -204,10 +198,7 @@ func (c *cursor) advance(row int) error {
 		if err := c.loadLevels(); err != nil {
 			return err
 		}
-		if err := c.loadValues(); err != nil || c.check == nil {
-			return err
-		}
-		return c.check.checkPage(c)
+		return c.loadValues()
 	})
 }
 
@@ -287,7 +278,6 @@ func (c *cursor) reduceDefinitions() error {
 		case level > n.unsetLevel:
 			return nullError(n.column)
 		default:
-			c.hasNullMap = c.hasNullMap || level < n.unsetLevel
 			c.reduced = append(c.reduced, 0)
 		}
 	}

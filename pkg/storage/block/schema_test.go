@@ -61,11 +61,8 @@ func TestOptionalFields(t *testing.T) {
 
 		// An erasure rewrites the file like this.
 		for _, file := range [][]byte{content, writeRows(t, b)} {
-			got, forgery := inspect(t, testFile, file)
+			got, _ := readFile(t, testFile, file)
 			assertRows(t, got, want)
-			if forgery != "" {
-				t.Errorf("got forgery %q, want none", forgery)
-			}
 		}
 	}
 }
@@ -116,43 +113,4 @@ func withoutNullCounts(t *testing.T, content []byte) []byte {
 	return editFooter(t, content, func(footer *format.FileMetaData) {
 		footer.RowGroups[0].Columns[0].MetaData.Statistics.NullCount = 0
 	})
-}
-
-func TestInspectorJudgesRewrittenFiles(t *testing.T) {
-	type dayRow struct {
-		Time int64 `parquet:"time,timestamp(microsecond)"`
-		Day  int32 `parquet:"day,date"`
-	}
-	today := dayRow{Time: int64(noon), Day: int32(noon / day)}
-	tomorrow := dayRow{Time: int64(noon), Day: today.Day + 1}
-	const otherDay = "column day does not match the file's directory"
-
-	tests := []struct {
-		name        string
-		file        string
-		content     []byte
-		wantForgery string
-	}{
-		{"day of the directory", testFile, foreignFile(t, []dayRow{today, today}), ""},
-		{"other day", testFile, foreignFile(t, []dayRow{today, tomorrow}), otherDay},
-		{
-			"other day without statistics", testFile,
-			foreignFile(t, []dayRow{today, tomorrow}, parquet.SkipPageBounds("day")), otherDay,
-		},
-		{
-			"directory without a day", "day=any/test.parquet", foreignFile(t, []dayRow{today}),
-			`the unknown column "day" has values: if a newer Sidenote wrote it, verify with that one`,
-		},
-		{
-			"NULL map", testFile, foreignFile(t, []optionalRow{{Time: new(int64(noon))}}),
-			"column metadata has NULL in place of an empty map",
-		},
-	}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			if _, got := inspect(t, test.file, test.content); got != test.wantForgery {
-				t.Errorf("got forgery %q, want %q", got, test.wantForgery)
-			}
-		})
-	}
 }

@@ -30,9 +30,10 @@ func (s *Server) registerAuditRoutes() {
 type auditView struct {
 	table.VerifierStatus
 	Discrepancies []table.Discrepancy
+	Rewritten     []string
 	// Erasures has the latest first.
 	Erasures []table.SealedErasure
-	// IsCut is set if one of the two lists is incomplete.
+	// IsCut is set if one of the lists is incomplete.
 	IsCut bool
 }
 
@@ -40,9 +41,10 @@ func (s *Server) handleAudit(w http.ResponseWriter, _ *request) error {
 	view := auditView{VerifierStatus: s.verifier.Status()}
 	if last := view.Last; last != nil {
 		view.Discrepancies = last.Discrepancies[:min(len(last.Discrepancies), maxAuditRows)]
+		view.Rewritten = last.Rewritten[:min(len(last.Rewritten), maxAuditRows)]
 		view.Erasures = slices.Clone(last.Erasures[max(len(last.Erasures)-maxAuditRows, 0):])
 		slices.Reverse(view.Erasures)
-		view.IsCut = max(len(last.Discrepancies), len(last.Erasures)) > maxAuditRows
+		view.IsCut = max(len(last.Discrepancies), len(last.Rewritten), len(last.Erasures)) > maxAuditRows
 	}
 	s.render(w, http.StatusOK, "audit.html", view)
 	return nil
@@ -60,6 +62,8 @@ func (s *Server) auditWarning() string {
 		return "Verification failed: the files do not match their seals"
 	case status.Err != nil:
 		return "The files could not be verified"
+	case status.Last != nil && status.Last.Verdict == table.VerdictRewritten:
+		return "The rows are intact, but another program has rewritten files"
 	default:
 		return ""
 	}

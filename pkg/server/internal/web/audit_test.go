@@ -57,6 +57,13 @@ func TestAudit(t *testing.T) {
 			wantLink:  complete,
 			wantTexts: []string{">Partly verified<"},
 		},
+		"rewritten": {
+			status: table.VerifierStatus{
+				Last: &table.Verification{Verdict: table.VerdictRewritten, Rewritten: []string{"spark.parquet"}},
+			},
+			wantLink:  "The rows are intact, but another program has rewritten files",
+			wantTexts: []string{"files were rewritten<", ">spark.parquet<"},
+		},
 		"failed": {
 			status:    table.VerifierStatus{Last: failed},
 			wantLink:  mismatch,
