@@ -272,10 +272,17 @@ func (r *batchReader) next(ctx context.Context, count int) (batch, error) {
 		return batch{}, err
 	}
 
-	count = len(exchanges)
-	isKeySplit := count < len(m.queue) && m.queue[count].hasSameKey(m.queue[count-1])
-	m.consume(count)
-	return batch{exchanges: exchanges, isFull: count < len(refs), isKeySplit: isKeySplit}, nil
+	// A query can resume only after a whole key. So the rows of a split key wait for the next batch, unless there are no
+	// others.
+	result := batch{exchanges: exchanges, isFull: len(exchanges) < len(refs)}
+	if count = len(exchanges); count < len(m.queue) {
+		wholeKeyRows := slices.IndexFunc(m.queue, m.queue[count].hasSameKey)
+		if result.isKeySplit = wholeKeyRows == 0; !result.isKeySplit {
+			result.exchanges = exchanges[:wholeKeyRows]
+		}
+	}
+	m.consume(len(result.exchanges))
+	return result, nil
 }
 
 func (r *batchReader) peek(ctx context.Context, count int) ([]reference, error) {

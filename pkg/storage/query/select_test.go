@@ -102,6 +102,20 @@ func TestSelectResumesAfterAnErasure(t *testing.T) {
 	}
 }
 
+func TestSelectResumesAfterAWholeKey(t *testing.T) {
+	for _, sort := range []table.Sort{{}, {By: "input_tokens"}} {
+		// Three rows have each key, which the size of the first batch is no multiple of.
+		var rows table.Rows
+		for i := range 150 {
+			rows = append(rows, row(fmt.Sprint(i/3), i/3))
+		}
+		s, engine := newStorage(t, rows)
+		q := table.Query{Sort: sort}
+		got := must(selectIDs(t.Context(), engine, q, func() { s.files[0].erase("5") }))
+		expectEqual(t, "rows", got, must(selectIDs(t.Context(), engine, q, nil)))
+	}
+}
+
 func TestSelectDoesNotResumeBetweenEqualKeys(t *testing.T) {
 	var rows table.Rows
 	for range 100 {
