@@ -20,7 +20,8 @@ import (
 func dailyFiles(days int) []table.Rows {
 	sets := make([]table.Rows, days)
 	for i := range sets {
-		sets[i] = table.Rows{turn(fmt.Sprint("own", i), fmt.Sprint(2*i), i*daySeconds), turn("long", fmt.Sprint(2*i+1), i*daySeconds+1)}
+		at := i * daySeconds
+		sets[i] = table.Rows{turn(fmt.Sprint("own", i), fmt.Sprint(2*i), at), turn("long", fmt.Sprint(2*i+1), at+1)}
 	}
 	return sets
 }

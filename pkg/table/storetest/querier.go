@@ -263,7 +263,8 @@ func (s *suite) tryConversations(query table.ConversationQuery) error {
 		}
 
 		s.cover("a third page", number == 3)
-		s.cover("turns before a page's period", len(slices.Concat(summed...)) < len(slices.Concat(remaining[:len(summed)]...)))
+		allTurns := slices.Concat(remaining[:len(summed)]...)
+		s.cover("turns before a page's period", len(slices.Concat(summed...)) < len(allTurns))
 		if got.Next == nil {
 			break
 		}
