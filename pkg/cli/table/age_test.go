@@ -1,0 +1,254 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// today is the last day of the tables below.
+var today = time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
+
+// countingBucket counts the files of exchanges that are listed and opened, by their age in days.
+type countingBucket struct {
+	objstore.Bucket
+
+	mu    sync.Mutex
+	usage bucketUsage
+}
+
+type bucketUsage struct {
+	Listed, Opened [365]int
+	// Listings counts the calls that list anything.
+	Listings int
+}
+
+// days returns the ages of the days that were touched.
+func (u bucketUsage) days() []int {
+	var ages []int
+	for age := range u.Listed {
+		if u.Listed[age]+u.Opened[age] > 0 {
+			ages = append(ages, age)
+		}
+	}
+	return ages
+}
+
+func (b *countingBucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	b.countListing()
+	objects, err := b.Bucket.List(ctx, prefix)
+	for _, object := range objects {
+		b.count(&b.usage.Listed, object)
+	}
+	return objects, err
+}
+
+func (b *countingBucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
+	b.countListing()
+	return b.Bucket.ListDirectories(ctx, prefix)
+}
+
+func (b *countingBucket) countListing() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.usage.Listings++
+}
+
+func (b *countingBucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
+	b.count(&b.usage.Opened, object)
+	return b.Bucket.Open(ctx, object)
+}
+
+func (b *countingBucket) count(counts *[365]int, object objstore.Object) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if name, err := block.ParseName(object.Name); err == nil {
+		day, _ := name.Day()
+		counts[today.Sub(day)/(24*time.Hour)]++
+	}
+}
+
+// take returns the counts since the last call.
+func (b *countingBucket) take() bucketUsage {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	usage := b.usage
+	b.usage = bucketUsage{}
+	return usage
+}
+
+// newCountedTable returns the options of an empty table.
+func newCountedTable(t *testing.T) (embedded.Options, *countingBucket) {
+	dir := t.TempDir()
+	bucket := &countingBucket{Bucket: objstore.NewDirectory(dir, fsync.None{})}
+	return embedded.Options{DB: db.Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}, TeamBy: "team"}}, bucket
+}
+
+// addDays adds two files a day, each of 40 conversations with two turns. To save time, only those of the latest
+// daysWithRows have any bytes.
+func addDays(t *testing.T, bucket objstore.Bucket, days, daysWithRows int) {
+	t.Helper()
+	for age := range days {
+		for _, team := range []string{"risk", "ads"} {
+			var rows table.Rows
+			for i := range 80 {
+				rows = append(rows, &table.Exchange{
+					Time:          table.NewTimestamp(today.AddDate(0, 0, -age).Add(time.Duration(i) * time.Minute)),
+					CorrelationID: fmt.Sprint(team, age, "-", i), ConversationID: fmt.Sprint(team, age, "-", i/2),
+					Namespace: "shop", Service: "chat", Input: "an invoice", Metadata: map[string]string{"team": team},
+				})
+			}
+			times := table.TimeRange{Min: rows[0].Time, Max: rows[len(rows)-1].Time}
+			name := block.NewName(block.NewPartition(rows[0], "team"), times, uuid.UUID{1})
+			err := bucket.Create(t.Context(), name.String(), func(w io.Writer) error {
+				if age >= daysWithRows {
+					return nil
+				}
+				return block.Write(t.Context(), w, rows, table.AllRows(rows))
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func openServer(t *testing.T, options embedded.Options) *embedded.Server {
+	t.Helper()
+	opened, err := embedded.Open(options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { opened.Close() })
+	return opened
+}
+
+// browse gets a page, and then the URLs in it that the first group of a pattern matches.
+func browse(t *testing.T, handler http.Handler, target, pattern string) {
+	t.Helper()
+	response := httptest.NewRecorder()
+	handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost"+target, nil))
+	if response.Code != http.StatusOK {
+		t.Fatalf("%s: got status %d: %s", target, response.Code, response.Body)
+	}
+	if pattern == "" {
+		return
+	}
+	links := regexp.MustCompile(pattern).FindAllStringSubmatch(response.Body.String(), 10)
+	if len(links) == 0 {
+		t.Fatalf("%s has no link like %s", target, pattern)
+	}
+	for _, link := range links {
+		browse(t, handler, html.UnescapeString(link[1]), "")
+	}
+}
+
+func TestQueriesDoNotPayForTheAgeOfTheTable(t *testing.T) {
+	tests := []struct {
+		// follows matches the links to follow from the requested page.
+		request, follows string
+		wantAges         []int
+	}{
+		{request: "/", follows: `hx-get="([^"]*)"`, wantAges: []int{0, 1}},
+		{request: "/", follows: `href="(/conversation/[^"]*)"`, wantAges: []int{0, 1}},
+		{request: "/", follows: `rel="next" href="([^"]*)"`, wantAges: []int{0, 1, 2}},
+		{request: "/?search=invoice", follows: `href="(/exchange/[^"#]*)`, wantAges: []int{0, 1}},
+		{request: "/?since=2026-12-16&until=2026-12-17", follows: `hx-get="([^"]*)"`, wantAges: []int{5}},
+		{request: "/api/v1/exchanges?_limit=5", wantAges: []int{0}},
+		{request: "/api/v1/search?_limit=5&search=invoice&team!=ads", wantAges: []int{0}},
+		{request: "/api/v1/count?since=2026-12-16&until=2026-12-17&team!=ads", wantAges: []int{5}},
+		{request: "/api/v1/metadata-keys?since=2026-12-16&until=2026-12-17", wantAges: []int{5}},
+	}
+	usages := make(map[int][]bucketUsage)
+	for _, days := range []int{10, 365} {
+		options, bucket := newCountedTable(t)
+		addDays(t, bucket, days, 10)
+		options.DB.Now = func() time.Time { return today.Add(12 * time.Hour) }
+		handler := openServer(t, options).UIHandler(access.Guard{})
+
+		for _, test := range tests {
+			browse(t, handler, test.request, test.follows)
+			usage := bucket.take()
+			if got := usage.days(); !slices.Equal(got, test.wantAges) {
+				t.Errorf("%d days: %s %s: got the ages %v, want %v", days, test.request, test.follows, got, test.wantAges)
+			}
+			usages[days] = append(usages[days], usage)
+		}
+	}
+	if diff := cmp.Diff(usages[10], usages[365]); diff != "" {
+		t.Errorf("bucket operations (-10 days +365 days):\n%s", diff)
+	}
+}
+
+// idleListener gets no connections.
+type idleListener struct {
+	net.Listener
+	ctx context.Context
+}
+
+func (l idleListener) Accept() (net.Conn, error) {
+	<-l.ctx.Done()
+	return nil, net.ErrClosed
+}
+
+func (idleListener) Close() error   { return nil }
+func (idleListener) Addr() net.Addr { return &net.TCPAddr{} }
+
+func TestOnlyTheScheduledVerificationPaysForTheAgeOfTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(today.Add(12 * time.Hour)))
+		options, bucket := newCountedTable(t)
+		options.DB.RetentionDays, options.VerifyInterval = 400, 4*time.Hour
+
+		// serve starts a server, lets it idle, and checks how many days it has touched.
+		serve := func(when string, duration time.Duration, wantDays int) {
+			opened := openServer(t, options)
+			defer opened.Close()
+			ctx, cancel := context.WithCancel(t.Context())
+			var serving sync.WaitGroup
+			defer serving.Wait()
+			defer cancel()
+			listeners := server.Listeners{Events: idleListener{ctx: ctx}, UI: idleListener{ctx: ctx}}
+			serving.Go(func() { _ = opened.Serve(ctx, listeners) })
+
+			time.Sleep(duration)
+			if got := len(bucket.take().days()); got != wantDays {
+				t.Errorf("%s: touched %d days, want %d", when, got, wantDays)
+			}
+		}
+
+		serve("first start", 10*time.Minute, 0)
+		// No seal lists these files, so the next verification fails.
+		addDays(t, bucket, 365, 0)
+		serve("restart", 3*time.Hour, 0)
+		serve("until the interval is over", time.Hour, 365)
+		serve("restart after a failed verification", 10*time.Minute, 365)
+	})
+}
