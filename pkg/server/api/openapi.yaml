@@ -61,9 +61,9 @@ paths:
       operationId: searchExchanges
       summary: Stream the matching exchanges with snippets, without the turns that only resend the words.
       description: >-
-        Of the matching turns of a conversation, the first is returned, and each that has all words in its new messages,
-        its output, its reasoning or its short columns. `_limit` counts these. All other operations, including the
-        count and the erasure, also cover the turns that resend the words.
+        Of the matching turns of a conversation, the first of each day in UTC is returned, and each that has all words
+        in its new messages, its output, its reasoning or its short columns. `_limit` counts these. All other
+        operations, including the count and the erasure, also cover the turns that resend the words.
       parameters:
         - $ref: '#/components/parameters/Filter'
         - name: _include_resent
@@ -204,6 +204,10 @@ paths:
                     items: {$ref: '#/components/schemas/Conversation'}
                   next: {type: string, description: Absent on the last page.}
                   as_of: {type: string, description: Absent on the last page.}
+                  since:
+                    type: string
+                    format: date-time
+                    description: The sums leave out the turns before this time. Absent if they cover the whole period.
                   unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
         default: {$ref: '#/components/responses/Error'}
 
