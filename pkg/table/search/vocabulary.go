@@ -70,21 +70,30 @@ func (v *Vocabulary) Add(value string, maxBytes int) bool {
 		(utf8.ValidString(value) || v.addText(decode(singleByteEncoding, value), maxBytes))
 }
 
-// addText skips what it has seen before, such as the history of a chat. It cuts the text at quotes, which are in no
-// word, and which JSON has at the same places in each copy.
+// addText skips the pieces that it has seen before, such as the history of a chat.
 func (v *Vocabulary) addText(text string, maxBytes int) bool {
 	for text != "" {
-		length := min(minPieceBytes, len(text))
-		rest, _, _ := strings.Cut(text[length:], `"`)
-		length += len(rest)
-
-		piece := text[:length]
+		piece := firstPiece(text)
 		if v.seenPieces.add(maphash.String(hashSeed, piece)) && !v.addPiece(piece, maxBytes) {
 			return false
 		}
-		text = text[length:]
+		text = text[len(piece):]
 	}
 	return true
+}
+
+// firstPiece cuts a text at a quote, which is in no word. A long string of JSON is a piece by itself, so that it is
+// recognized in every body and column that has it.
+func firstPiece(text string) string {
+	if len(text) <= minPieceBytes {
+		return text
+	}
+	rest, _, _ := strings.Cut(text[minPieceBytes:], `"`)
+	end := minPieceBytes + len(rest)
+	if start := strings.LastIndexByte(text[:minPieceBytes], '"') + 1; start > 0 && end-start >= minPieceBytes {
+		return text[:start]
+	}
+	return text[:end]
 }
 
 func (v *Vocabulary) addPiece(text string, maxBytes int) bool {
@@ -186,7 +195,12 @@ var foldedChars = sync.OnceValue(func() *[1 << 16]uint16 {
 })
 
 func isHex(word []byte) bool {
-	return len(bytes.TrimLeft(word, "0123456789ABCDEF")) == 0
+	for _, char := range word {
+		if (char < '0' || char > '9') && (char < 'A' || char > 'F') {
+			return false
+		}
+	}
+	return true
 }
 
 // splitWords returns strings that the words of a [Vocabulary] contain if a phrase occurs. It cuts each word after its
