@@ -23,7 +23,7 @@ import (
 
 const (
 	// maxRowGroupBytes bounds the uncompressed size of a row group, whose pages stay in memory until it is complete. A
-	// head segment fits into one.
+	// head segment usually fits into one.
 	maxRowGroupBytes = 96 << 20
 	// shortPageBytes is the size of a page of a scalar or label column.
 	shortPageBytes = 64 << 10
@@ -108,11 +108,24 @@ func (w *Writer) appendSanitized(x *table.Exchange) error {
 	if w.index != nil {
 		w.index.append(x)
 	}
-	w.groupBytes += x.SizeBytes()
+	w.groupBytes += x.SizeBytes() + shortStringBytes(x)
 	if w.groupBytes >= w.maxGroupBytes {
 		return w.flushRowGroup()
 	}
 	return nil
+}
+
+// shortStringBytes returns what [table.Exchange.SizeBytes] only estimates. A client can choose a path or a user ID of
+// many KiB, and each distinct one stays in a dictionary until its row group is complete.
+func shortStringBytes(x *table.Exchange) int64 {
+	size := 0
+	for _, column := range table.Columns {
+		if column.Type == table.TypeString && column.IsShort() {
+			value, _ := column.Get(x)
+			size += len(value.Text)
+		}
+	}
+	return int64(size)
 }
 
 // SetProperty sets an entry of the file's key-value metadata, such as [ReportProperty], at any time before Close.

@@ -175,23 +175,27 @@ func TestAppendSanitizesACopy(t *testing.T) {
 }
 
 func TestLongFileIsWrittenInParts(t *testing.T) {
-	var file bytes.Buffer
-	writer := NewWriter(&file)
-	writer.maxGroupBytes = 1 << 20
-	x := &table.Exchange{Response: randomText(newRandom(1), 600<<10)}
-	for range 3 {
-		check(t, writer.Append(x))
-	}
-	if file.Len() < len(x.Response)/2 {
-		t.Errorf("got %d bytes before Close, want the first row group", file.Len())
-	}
-	writer.SetProperty(ReportProperty, "report")
-	check(t, writer.Close())
+	text := randomText(newRandom(1), 60<<10)
+	for name, x := range map[string]*table.Exchange{"body": {Response: text}, "label": {Path: text}} {
+		t.Run(name, func(t *testing.T) {
+			var file bytes.Buffer
+			writer := NewWriter(&file)
+			writer.maxGroupBytes = 50 << 10
+			for range 3 {
+				check(t, writer.Append(x))
+			}
+			if file.Len() < len(text)/2 {
+				t.Errorf("got %d bytes before Close, want the first row group", file.Len())
+			}
+			writer.SetProperty(ReportProperty, "report")
+			check(t, writer.Close())
 
-	b, _ := openBytes(t, file.Bytes())
-	assertRows(t, readAll(t, b), table.Rows{x, x, x})
-	if report, _ := b.file.Lookup(ReportProperty); report != "report" {
-		t.Errorf("got report %q", report)
+			b, _ := openBytes(t, file.Bytes())
+			assertRows(t, readAll(t, b), table.Rows{x, x, x})
+			if report, _ := b.file.Lookup(ReportProperty); report != "report" {
+				t.Errorf("got report %q", report)
+			}
+		})
 	}
 }
 
