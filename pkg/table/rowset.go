@@ -163,26 +163,37 @@ func ScanIndexed(ctx context.Context, set RowSet, column *Column, rows Selection
 // BodySizeColumns have the recorded sizes of a row's bodies, which tell how much memory it takes before it is read.
 var BodySizeColumns = []*Column{MustColumn("request_bytes"), MustColumn("response_bytes")}
 
-// ReadEach calls visit with each of the given rows and all its columns, in the given order, which need not be
-// ascending. It reads a few MiB at a time, going by [BodySizeColumns], and stops at the first error of visit.
-func ReadEach(ctx context.Context, set RowSet, rows []int, visit func(row int, x *Exchange) error) error {
-	const maxBatchBytes, maxBatchRows = 4 << 20, 4096
+// These bound a batch of [ReadEach], in which each row counts as at least minRowBytes.
+const (
+	minBatchBytes = 4 << 20
+	maxBatchBytes = 16 << 20
+	minRowBytes   = 1 << 10
+)
 
+// ReadEach calls visit with each of the given rows and all its columns, in the given order, which need not be
+// ascending. It reads about 4 MiB at a time, or up to 16 MiB of a large set that is not in that order. It stops at the
+// first error of visit.
+func ReadEach(ctx context.Context, set RowSet, rows []int, visit func(row int, x *Exchange) error) error {
 	ascending := slices.Sorted(slices.Values(rows))
-	sizes := make([]int64, set.NumRows())
-	for _, column := range BodySizeColumns {
-		err := set.Scan(ctx, column, ascending, func(row int, size Value) {
-			sizes[row] += min(max(size.Int, 0), maxBatchBytes)
-		})
-		if err != nil {
-			return fmt.Errorf("scan column %s: %w", column.Name, err)
+	sizes, err := scanRowSizes(ctx, set, ascending)
+	if err != nil {
+		return err
+	}
+	batchBytes := int64(minBatchBytes)
+	if !slices.Equal(rows, ascending) {
+		// Each batch can touch every page of the set, so there should be few.
+		const wantedBatches = 16
+		var totalBytes int64
+		for _, row := range ascending {
+			totalBytes += max(sizes[row], minRowBytes)
 		}
+		batchBytes = min(max(totalBytes/wantedBatches, minBatchBytes), maxBatchBytes)
 	}
 
 	for len(rows) > 0 {
 		length := 0
-		for size := int64(0); length < min(len(rows), maxBatchRows) && size < maxBatchBytes; length++ {
-			size += sizes[rows[length]]
+		for size := int64(0); length < len(rows) && size < batchBytes; length++ {
+			size += max(sizes[rows[length]], minRowBytes)
 		}
 		batch := slices.Sorted(slices.Values(rows[:length]))
 		exchanges, err := set.Read(ctx, batch, AllColumns)
@@ -199,4 +210,26 @@ func ReadEach(ctx context.Context, set RowSet, rows []int, visit func(row int, x
 		rows = rows[length:]
 	}
 	return nil
+}
+
+// scanRowSizes returns the bytes of the bodies and the short strings of some rows, indexed by their numbers.
+func scanRowSizes(ctx context.Context, set RowSet, rows Selection) ([]int64, error) {
+	sizes := make([]int64, set.NumRows())
+	for _, column := range Columns {
+		var add func(row int, value Value)
+		switch {
+		case slices.Contains(BodySizeColumns, column):
+			add = func(row int, size Value) { sizes[row] += min(max(size.Int, 0), maxBatchBytes) }
+		case column.Type == TypeMap:
+			add = func(row int, entry Value) { sizes[row] += int64(metadataEntryBytes + len(entry.Key) + len(entry.Text)) }
+		case column.Type == TypeString && column.IsShort():
+			add = func(row int, value Value) { sizes[row] += int64(len(value.Text)) }
+		default:
+			continue
+		}
+		if err := set.Scan(ctx, column, rows, add); err != nil {
+			return nil, fmt.Errorf("scan column %s: %w", column.Name, err)
+		}
+	}
+	return sizes, nil
 }

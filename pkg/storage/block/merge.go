@@ -62,8 +62,8 @@ func (m *Merge) Name() Name {
 	return m.name
 }
 
-// Write writes the live rows of the inputs in block order, as [Write] does. It takes about 100 bytes for each row,
-// beyond a batch of rows and a row group.
+// Write writes the live rows of the inputs in block order, as [Write] does. It holds a batch of rows, a row group,
+// the index, and about 100 bytes for each row: 120 MiB for the largest file of short chats.
 func (m *Merge) Write(ctx context.Context, output io.Writer) error {
 	texts := make([]string, len(m.segments))
 	for i, segment := range m.segments {

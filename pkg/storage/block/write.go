@@ -18,8 +18,8 @@ import (
 // Write writes the given rows of a set as one file.
 //
 // The file is in block order: conversations are contiguous and sorted by the time of their first row, and the rows of
-// each are sorted by time. A row without a conversation stands alone. Write reads whole rows in batches of a few MiB,
-// going by the columns request_bytes and response_bytes. If the set is a merged [Block], the file names the same inputs.
+// each are sorted by time. A row without a conversation stands alone. Write reads whole rows in the batches of
+// [table.ReadEach]. If the set is a merged [Block], the file names the same inputs.
 func Write(ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection) error {
 	segmentList := ""
 	if original, isBlock := set.(*Block); isBlock {

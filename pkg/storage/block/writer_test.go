@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/parquet-go/parquet-go"
@@ -255,14 +256,31 @@ func (r *batchRecorder) Read(ctx context.Context, rows table.Selection, p table.
 }
 
 func TestWriteReadsBoundedBatches(t *testing.T) {
-	const maxBatchRows = 4096
-
+	repeat := func(x *table.Exchange, count int) table.Rows { return slices.Repeat(table.Rows{x}, count) }
 	small := &table.Exchange{RequestBytes: new(int64(-1))}
 	large := &table.Exchange{RequestBytes: new(int64(1 << 20)), ResponseBytes: new(int64(1 << 20))}
-	set := &batchRecorder{Rows: append(slices.Repeat(table.Rows{small}, maxBatchRows), large, large, large)}
-	b, _ := openBytes(t, writeRows(t, set))
-	if want := []int{maxBatchRows, 2, 1}; !slices.Equal(set.lengths, want) || b.NumRows() != len(set.Rows) {
-		t.Errorf("got %d rows in batches of %v, want %v", b.NumRows(), set.lengths, want)
+	latest := &table.Exchange{Time: noon, RequestBytes: new(int64(2 << 20))}
+	long := strings.Repeat("x", 64<<10)
+
+	tests := map[string]struct {
+		rows table.Rows
+		want []int
+	}{
+		"bodies":           {slices.Concat(repeat(small, 4096), repeat(large, 3)), []int{4096, 2, 1}},
+		"labels":           {repeat(&table.Exchange{Path: long}, 65), []int{64, 1}},
+		"metadata":         {repeat(&table.Exchange{Metadata: map[string]string{"a": long}}, 65), []int{64, 1}},
+		"large, in order":  {repeat(large, 64), slices.Repeat([]int{2}, 32)},
+		"large, unordered": {slices.Concat(repeat(latest, 1), repeat(large, 63)), slices.Repeat([]int{4}, 16)},
+		"huge, unordered":  {slices.Concat(repeat(latest, 1), repeat(large, 255)), slices.Repeat([]int{8}, 32)},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			set := &batchRecorder{Rows: test.rows}
+			b, _ := openBytes(t, writeRows(t, set))
+			if !slices.Equal(set.lengths, test.want) || b.NumRows() != len(set.Rows) {
+				t.Errorf("got %d rows in batches of %v, want %v", b.NumRows(), set.lengths, test.want)
+			}
+		})
 	}
 }
 

@@ -109,8 +109,7 @@ type Row struct {
 	HasSalt bool
 }
 
-// HashRows calls visit with each of the given rows, in order. It reads a few MiB at a time, going by the columns
-// request_bytes and response_bytes.
+// HashRows calls visit with each of the given rows, in order. It reads a few MiB at a time.
 func HashRows(ctx context.Context, set table.RowSet, rows table.Selection, visit func(Row)) error {
 	var hasher Hasher
 	return table.ReadEach(ctx, set, rows, func(row int, x *table.Exchange) error {
