@@ -108,7 +108,7 @@ func (b *Block) readFooter(src *source) error {
 	if err := checkVersion(file); err != nil {
 		return err
 	}
-	if b.layout, err = newLayout(file.Schema()); err != nil {
+	if b.layout, err = newLayout(file.Root()); err != nil {
 		return err
 	}
 	for i := range file.RowGroups() {
@@ -159,11 +159,9 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 	if metadata.NumRows == 0 {
 		return nil
 	}
-	if len(metadata.Columns) != len(file.Schema().Columns()) {
-		return errCorrupt
-	}
 
-	group := rowGroup{firstRow: b.numRows, numRows: int(metadata.NumRows)}
+	// parquet-go has checked that there is one chunk for each leaf of the schema.
+	group := rowGroup{firstRow: b.numRows, numRows: int(metadata.NumRows), chunks: make([]chunk, 0, len(metadata.Columns))}
 	for i, columnChunk := range file.RowGroups()[index].ColumnChunks() {
 		// parquet-go allocates this length before it reads.
 		if int64(metadata.Columns[i].OffsetIndexLength) > b.size {
@@ -175,10 +173,9 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 			footer:          &metadata.Columns[i],
 		})
 	}
-	paths := file.Schema().Columns()
-	for _, column := range table.Columns {
-		for _, leaf := range b.layout[column] {
-			group.chunks[leaf].nullability = newNullability(file.Schema(), column, paths[leaf])
+	for column, leaves := range b.layout {
+		for _, leaf := range leaves {
+			group.chunks[leaf].nullability = newNullability(group.chunks[leaf].Node().(*parquet.Column), column)
 		}
 	}
 	// A query does not read a chunk that is all NULL, or whose bounds exclude it.

@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
-	"slices"
-
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
 
@@ -87,51 +85,51 @@ func hasBounds(column *table.Column) bool {
 	return !hasStrings || hasDictionary(column)
 }
 
-// leafPaths returns the paths of the Parquet columns that store a column: for a map, its keys and its values.
-func leafPaths(column *table.Column) [][]string {
-	if column.Type == table.TypeMap {
-		return [][]string{{column.Name, "key_value", "key"}, {column.Name, "key_value", "value"}}
-	}
-	return [][]string{{column.Name}}
-}
-
-// layout maps a column to the indexes of its leafPaths in a file. It has no entry for a column that the file lacks.
+// layout maps a column to the indexes of the Parquet columns that store it in a file: for a map, its keys and its
+// values. It has no entry for a column that the file lacks.
 type layout map[*table.Column][]int
 
-var ownLayout, _ = newLayout(schema)
+var ownLayout = func() layout {
+	leaves := make(layout, len(table.Columns))
+	for index, path := range schema.Columns() {
+		column := table.MustColumn(path[0])
+		leaves[column] = append(leaves[column], index)
+	}
+	return leaves
+}()
 
 // newLayout checks a file's schema. A file can lack any column but the time, because it may be older than the column.
 // It does not matter which fields are optional, because most engines make all of them so. A cursor refuses the NULLs
 // that a row cannot hold.
-func newLayout(fileSchema *parquet.Schema) (layout, error) {
-	fields := fileSchema.Fields()
-	leaves := make(layout, len(table.Columns))
+//
+// It avoids the methods of the file's parquet.Schema, which would add a third to the time that opening a block takes.
+func newLayout(root *parquet.Column) (layout, error) {
+	result := make(layout, len(table.Columns))
 	for _, column := range table.Columns {
-		index := slices.IndexFunc(fields, func(field parquet.Field) bool { return field.Name() == column.Name })
-		if index < 0 {
+		field := root.Column(column.Name)
+		if field == nil {
 			continue
 		}
-		for _, path := range leafPaths(column) {
-			wanted, _ := schema.Lookup(path...)
-			if column.Type == table.TypeMap {
-				entries := fields[index].Fields()
-				if len(entries) != 1 || !entries[0].Repeated() {
-					return nil, wrongTypeError(column)
-				}
-				// Writers choose the name of the repeated group.
-				path[1] = entries[0].Name()
-			}
-			actual, exists := fileSchema.Lookup(path...)
-			if !exists || !isCompatible(actual, wanted) {
+		leaves := []*parquet.Column{field}
+		if column.Type == table.TypeMap {
+			// Writers choose the name of the repeated group.
+			entries := field.Columns()
+			if len(entries) != 1 || !entries[0].Repeated() {
 				return nil, wrongTypeError(column)
 			}
-			leaves[column] = append(leaves[column], actual.ColumnIndex)
+			leaves = []*parquet.Column{entries[0].Column("key"), entries[0].Column("value")}
+		}
+		for _, leaf := range leaves {
+			if leaf == nil || !isCompatible(leaf, column) {
+				return nil, wrongTypeError(column)
+			}
+			result[column] = append(result[column], leaf.Index())
 		}
 	}
-	if leaves[table.TimeColumn] == nil {
+	if result[table.TimeColumn] == nil {
 		return nil, formatError("not an inference table file: missing column time")
 	}
-	return leaves, nil
+	return result, nil
 }
 
 func wrongTypeError(column *table.Column) error {
@@ -156,13 +154,12 @@ type nullability struct {
 }
 
 // newNullability describes a leaf of a file whose schema has passed newLayout.
-func newNullability(fileSchema *parquet.Schema, column *table.Column, path []string) nullability {
-	leaf, _ := fileSchema.Lookup(path...)
-	n := nullability{column: column, setLevel: leaf.MaxDefinitionLevel}
+func newNullability(leaf *parquet.Column, column *table.Column) nullability {
+	n := nullability{column: column, setLevel: leaf.MaxDefinitionLevel()}
 	switch {
 	case column.Type == table.TypeTimestamp:
 		n.unsetLevel = -1
-	case column.Type == table.TypeMap && leaf.Node.Optional():
+	case column.Type == table.TypeMap && leaf.Optional():
 		n.unsetLevel = n.setLevel - 2
 	default:
 		n.unsetLevel = n.setLevel - 1
@@ -170,10 +167,15 @@ func newNullability(fileSchema *parquet.Schema, column *table.Column, path []str
 	return n
 }
 
-func isCompatible(actual, wanted parquet.LeafColumn) bool {
-	return actual.Node.Type().Kind() == wanted.Node.Type().Kind() &&
-		actual.MaxRepetitionLevel == wanted.MaxRepetitionLevel &&
-		!hasOtherTimeUnit(actual.Node.Type())
+func isCompatible(leaf *parquet.Column, column *table.Column) bool {
+	repetitionLevel := 0
+	if column.Type == table.TypeMap {
+		repetitionLevel = 1
+	}
+	return leaf.Leaf() &&
+		leaf.Type().Kind() == parquetValue(column, table.Value{}).Kind() &&
+		leaf.MaxRepetitionLevel() == repetitionLevel &&
+		!hasOtherTimeUnit(leaf.Type())
 }
 
 func hasOtherTimeUnit(leafType parquet.Type) bool {
