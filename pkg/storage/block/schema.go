@@ -58,7 +58,8 @@ func columnNode(column *table.Column) parquet.Node {
 		text := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
 		return parquet.Map(parquet.FieldID(text, table.MetadataKeyID), parquet.FieldID(text, table.MetadataValueID))
 	case table.TypeInt:
-		node = parquet.Int(64)
+		// Undoing zstd's compression of plain integers would be much of the time of a chart.
+		node = parquet.Encoded(parquet.Int(64), &parquet.DeltaBinaryPacked)
 	case table.TypeBool:
 		node = parquet.Leaf(parquet.BooleanType)
 	case table.TypeString:
