@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package table_test
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -63,5 +64,25 @@ func TestQuantile(t *testing.T) {
 		if math.Abs(got-want) > 0.016*want {
 			t.Errorf("percentile %d: got %v, want %v", i+1, got, want)
 		}
+	}
+}
+
+func TestHistogramHasTheDocumentedBuckets(t *testing.T) {
+	aggregator, err := table.NewAggregator(table.AggregateQuery{Histograms: []string{"duration_ms"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := table.Rows{{}}
+	for _, value := range []int64{math.MaxInt64, 132, 131, 128, 127, 66, 65, 64, 63, 1, 0, -1} {
+		rows = append(rows, &table.Exchange{DurationMS: &value})
+	}
+	partial, err := aggregator.Aggregate(t.Context(), rows, table.AllRows(rows))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprint(partial.Result().Groups[0].Histograms[0])
+	want := fmt.Sprintf("[{0 2} {1 1} {63 1} {64 2} {66 1} {126 1} {128 2} {132 1} {%d 1}]", int64(63<<57))
+	if got != want {
+		t.Errorf("got the minimums and counts %s, want %s", got, want)
 	}
 }

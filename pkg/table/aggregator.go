@@ -129,6 +129,8 @@ type aggregateScan struct {
 	// groups and weights have an element for each of the rows. weights is nil if the query has none.
 	groups  []*partialGroup
 	weights []int64
+	// counted has each of the groups once.
+	counted []*partialGroup
 }
 
 func (s *aggregateScan) splitByField(ctx context.Context, field Field) error {
@@ -212,6 +214,7 @@ func (s *aggregateScan) count(ctx context.Context) error {
 				Sums:       make([]Sum, len(s.query.Sums)),
 				Histograms: make([]Histogram, len(s.query.Histograms)),
 			}
+			s.counted = append(s.counted, group)
 		}
 		group.totals.Exchanges++
 		group.totals.Weight = addSaturating(group.totals.Weight, s.weight(i))
@@ -237,11 +240,35 @@ func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
 	})
 }
 
-// observe computes the nth histogram of each group.
+// observe computes the nth histogram of each group. It links the rows of each group, so that it can build one histogram
+// at a time.
 func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
-	return s.scanMeasure(ctx, name, func(i int, value Value) {
-		s.groups[i].totals.Histograms[n].observe(max(value.Int, 0), s.weight(i))
+	type observation struct{ bucket, previousRow int32 }
+	const noRow = -1
+
+	for _, group := range s.counted {
+		group.lastRow = noRow
+	}
+	var observations []observation
+	err := s.scanMeasure(ctx, name, func(i int, value Value) {
+		if observations == nil {
+			observations = make([]observation, len(s.rows))
+		}
+		observations[i] = observation{int32(bucketIndex(max(value.Int, 0))), s.groups[i].lastRow}
+		s.groups[i].lastRow = int32(i)
 	})
+	if err != nil || observations == nil {
+		return err
+	}
+
+	var counts bucketCounts
+	for _, group := range s.counted {
+		for i := group.lastRow; i != noRow; i = observations[i].previousRow {
+			counts.add(int(observations[i].bucket), s.weight(int(i)))
+		}
+		group.totals.Histograms[n] = counts.take()
+	}
+	return nil
 }
 
 // scanMeasure is ScanIndexed for one of measureNames.

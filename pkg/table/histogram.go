@@ -6,14 +6,17 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"cmp"
 	"encoding/json"
 	"math/bits"
 	"slices"
 )
 
-// bucketBits is the number of leading binary digits that the values of a bucket have in common.
-const bucketBits = 6
+const (
+	// bucketBits is the number of leading binary digits that the values of a bucket have in common.
+	bucketBits      = 6
+	bucketsPerPower = 1 << (bucketBits - 1)
+	numBuckets      = (65 - bucketBits) * bucketsPerPower
+)
 
 // Histogram counts integers in fixed logarithmic buckets, and lists those that are not empty in ascending order. Each
 // value from 0 to 63 has a bucket of its own. From there on, each range from one power of two to the next has 32 buckets
@@ -53,14 +56,41 @@ func (h Histogram) Quantile(q float64) int64 {
 	return 0
 }
 
-// observe adds a value that is not negative.
-func (h *Histogram) observe(value, count int64) {
-	least := value &^ (bucketWidth(value) - 1)
-	i, exists := slices.BinarySearchFunc(*h, least, func(b Bucket, least int64) int { return cmp.Compare(b.Min, least) })
-	if !exists {
-		*h = slices.Insert(*h, i, Bucket{Min: least})
+// bucketCounts builds a [Histogram] without searching or moving its buckets.
+type bucketCounts struct {
+	// counts has an element for each bucket, and isUsed a bit.
+	counts [numBuckets]int64
+	isUsed [(numBuckets + 63) / 64]uint64
+}
+
+// bucketIndex numbers the buckets in ascending order. The value is not negative.
+func bucketIndex(value int64) int {
+	shift := max(bits.Len64(uint64(value))-bucketBits, 0)
+	return shift*bucketsPerPower + int(value>>shift)
+}
+
+// add takes a bucketIndex.
+func (c *bucketCounts) add(index int, count int64) {
+	c.counts[index] = addSaturating(c.counts[index], count)
+	c.isUsed[index/64] |= 1 << (index % 64)
+}
+
+// take returns the histogram, and leaves c empty.
+func (c *bucketCounts) take() Histogram {
+	length := 0
+	for _, word := range c.isUsed {
+		length += bits.OnesCount64(word)
 	}
-	(*h)[i].Count = addSaturating((*h)[i].Count, count)
+	histogram := slices.Grow(Histogram(nil), length)
+	for i := range c.isUsed {
+		for word := &c.isUsed[i]; *word != 0; *word &= *word - 1 {
+			index := 64*i + bits.TrailingZeros64(*word)
+			shift := max(index/bucketsPerPower-1, 0)
+			histogram = append(histogram, Bucket{Min: int64(index-shift*bucketsPerPower) << shift, Count: c.counts[index]})
+			c.counts[index] = 0
+		}
+	}
+	return histogram
 }
 
 // merge shares no memory with other.

@@ -48,6 +48,8 @@ type partialGroup struct {
 	isOther bool
 	// totals is nil until rows are counted, and has neither Values nor Start.
 	totals *Group
+	// lastRow is used by aggregateScan.observe.
+	lastRow int32
 }
 
 func newPartial(limit int, cutoff *string) *Partial {
