@@ -136,21 +136,34 @@ func (c condition) apply(ctx context.Context, set RowSet, rows Selection) (Selec
 		if err != nil {
 			return nil, err
 		}
-		matched = append(matched, found...)
 		if len(found) > 0 && i < len(c.columns)-1 {
 			rows = rows.Without(found)
 		}
+		matched = matched.union(found)
 	}
-	slices.Sort(matched)
 	if c.isNegated {
 		return all.Without(matched), nil
 	}
 	return matched, nil
 }
 
+// union returns the rows of two selections that have none in common.
+func (s Selection) union(other Selection) Selection {
+	switch {
+	case len(other) == 0:
+		return s
+	case len(s) == 0:
+		return other
+	default:
+		rows := slices.Concat(s, other)
+		slices.Sort(rows)
+		return rows
+	}
+}
+
 // Without returns the rows that are not in other.
 func (s Selection) Without(other Selection) Selection {
-	remaining := make(Selection, 0, len(s))
+	remaining := make(Selection, 0, max(len(s)-len(other), 0))
 	for _, row := range s {
 		for len(other) > 0 && other[0] < row {
 			other = other[1:]

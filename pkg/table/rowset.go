@@ -151,6 +151,9 @@ func ScanIndexed(ctx context.Context, set RowSet, column *Column, rows Selection
 	if len(rows) == 0 {
 		return nil
 	}
+	if hasNoGaps := rows[len(rows)-1] == len(rows)-1; hasNoGaps {
+		return set.Scan(ctx, column, rows, visit)
+	}
 	i := 0
 	return set.Scan(ctx, column, rows, func(row int, value Value) {
 		for rows[i] < row {

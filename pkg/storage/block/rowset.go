@@ -24,7 +24,7 @@ func (b *Block) Scan(
 	ctx context.Context, column *table.Column, rows table.Selection, visit func(row int, value table.Value),
 ) error {
 	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows table.Selection) error {
-		return reader.each(rows, func(row int, at position) { visit(row, reader.value(at)) })
+		return reader.scan(rows, visit)
 	})
 }
 
@@ -32,7 +32,7 @@ func (b *Block) Scan(
 func (b *Block) Match(
 	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
 ) (table.Selection, error) {
-	var matched table.Selection
+	matched := subselection{candidates: rows}
 	err := b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows table.Selection) error {
 		if mayMatch, err := reader.mayMatch(predicate, len(rows)); err != nil || !mayMatch {
 			return err
@@ -40,16 +40,34 @@ func (b *Block) Match(
 		cache := verdictCache{reader: reader, predicate: predicate}
 		return reader.each(rows, func(row int, at position) {
 			// A map column has several values in one row.
-			isMatched := len(matched) > 0 && matched[len(matched)-1] == row
+			isMatched := len(matched.rows) > 0 && matched.rows[len(matched.rows)-1] == row
 			if !isMatched && cache.matches(at) {
-				matched = append(matched, row)
+				matched.add(row)
 			}
 		})
 	})
 	if err != nil {
 		return nil, err
 	}
-	return matched, nil
+	return matched.rows, nil
+}
+
+// subselection collects some of the candidates. Often all of them match, so it shares their memory until one is skipped.
+type subselection struct {
+	candidates, rows table.Selection
+}
+
+func (s *subselection) add(row int) {
+	length := len(s.rows)
+	if s.candidates[length] == row {
+		s.rows = s.candidates[: length+1 : length+1]
+		return
+	}
+	if length == cap(s.rows) {
+		// append grows a long slice in small steps, and so would copy it five times.
+		s.rows = slices.Grow(s.rows, length)
+	}
+	s.rows = append(s.rows, row)
 }
 
 // Read implements [table.RowSet]. It decompresses each page that it needs once, and a page can have 16 MiB, so one call
@@ -139,6 +157,31 @@ func (r *columnReader) close() {
 	}
 }
 
+// scan calls visit with every value in the rows that is not NULL.
+func (r *columnReader) scan(rows table.Selection, visit func(int, table.Value)) error {
+	// Copying the result of value would take as long as all the rest.
+	switch values := r.values; {
+	case r.keys != nil:
+		return r.eachEntry(rows, func(row int, at position) {
+			visit(row, table.Value{Key: r.keys.vector.text(at.key), Text: values.vector.text(at.value)})
+		})
+	case r.isNumeric():
+		for _, row := range rows {
+			if row >= values.endRow {
+				if err := values.seek(row); err != nil {
+					return err
+				}
+			}
+			if index, isSet := values.valueIn(row); isSet {
+				visit(row, table.Value{Int: r.number(index)})
+			}
+		}
+		return nil
+	default:
+		return r.each(rows, func(row int, at position) { visit(row, table.Value{Text: values.vector.text(at.value)}) })
+	}
+}
+
 // each calls visit with the position of every value in the rows that is not NULL.
 func (r *columnReader) each(rows table.Selection, visit func(row int, at position)) error {
 	if r.keys != nil {
@@ -182,18 +225,29 @@ func (r *columnReader) eachEntry(rows table.Selection, visit func(row int, at po
 
 // value returns the value at a position. Its strings are valid until the reader moves on.
 func (r *columnReader) value(at position) table.Value {
-	values := &r.values.vector
-	switch r.column.Type {
-	case table.TypeTimestamp:
-		return table.Value{Int: int64(clampTime(values.ints[at.value]))}
-	case table.TypeInt:
-		return table.Value{Int: values.ints[at.value]}
-	case table.TypeBool:
-		return table.Value{Int: values.bit(at.value)}
-	case table.TypeMap:
-		return table.Value{Key: r.keys.vector.text(at.key), Text: values.text(at.value)}
+	switch {
+	case r.isNumeric():
+		return table.Value{Int: r.number(at.value)}
+	case r.keys != nil:
+		return table.Value{Key: r.keys.vector.text(at.key), Text: r.values.vector.text(at.value)}
 	default:
-		return table.Value{Text: values.text(at.value)}
+		return table.Value{Text: r.values.vector.text(at.value)}
+	}
+}
+
+func (r *columnReader) isNumeric() bool {
+	return r.column.Type == table.TypeInt || r.column.Type == table.TypeTimestamp || r.column.Type == table.TypeBool
+}
+
+// number returns a value of a numeric column by its index in the vector.
+func (r *columnReader) number(index int) int64 {
+	switch values := &r.values.vector; r.column.Type {
+	case table.TypeBool:
+		return values.bit(index)
+	case table.TypeTimestamp:
+		return int64(clampTime(values.ints[index]))
+	default:
+		return values.ints[index]
 	}
 }
 
@@ -241,6 +295,9 @@ type verdict struct {
 func (c *verdictCache) matches(at position) bool {
 	// A writer can give up its dictionary in the middle of a chunk.
 	isIndexed := c.reader.values.isIndexed && (c.reader.keys == nil || c.reader.keys.isIndexed)
+	if !isIndexed && c.reader.isNumeric() {
+		return c.predicate(table.Value{Int: c.reader.number(at.value)}) // See columnReader.scan.
+	}
 	if !isIndexed {
 		return c.predicate(c.reader.value(at))
 	}
