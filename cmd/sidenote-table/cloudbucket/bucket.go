@@ -169,6 +169,17 @@ func (b *Bucket) OpenCurrent(ctx context.Context, name string) (objstore.Reader,
 	return &reader{bucket: b, name: name, attributes: current}, nil
 }
 
+// ReadAll downloads a small object with one request, and does not cache it.
+func (b *Bucket) ReadAll(ctx context.Context, name string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	content, err := b.client.Load().ReadAll(ctx, name)
+	if err != nil {
+		return nil, readError(err)
+	}
+	return content, nil
+}
+
 // Create implements objstore.Bucket.
 func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) error) error {
 	if err := objstore.ValidateName(name); err != nil {

@@ -29,16 +29,24 @@ func (b *Bucket) PurgeVersions(ctx context.Context, name string) error {
 
 // PurgeMatching is like PurgeVersions for all names that begin with prefix and satisfy match.
 func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(name string) bool) error {
+	return b.PurgeSelected(ctx, prefix, match, match)
+}
+
+// PurgeSelected is like PurgeMatching, with one condition for noncurrent versions and another for incomplete uploads.
+func (b *Bucket) PurgeSelected(
+	ctx context.Context, prefix string, matchVersion, matchUpload func(name string) bool,
+) error {
 	purge := s3Purge{bucket: b.name}
 	if !b.client.Load().As(&purge.client) {
 		return unsupportedPurgeError{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-	matchKey := func(key *string) bool { return match(b.trimKeyPrefix(key)) }
-	if err := purge.run(ctx, b.prefix+prefix, matchKey); err != nil {
+	err := purge.run(ctx, b.prefix+prefix, func(key *string) bool { return matchVersion(b.trimKeyPrefix(key)) })
+	if err != nil {
 		return err
 	}
+	matchKey := func(key *string) bool { return matchUpload(b.trimKeyPrefix(key)) }
 	return purge.abortUploads(ctx, b.prefix+prefix, matchKey, b.now())
 }
 
