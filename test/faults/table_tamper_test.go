@@ -21,6 +21,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
@@ -177,7 +178,7 @@ func (a *attacker) compact() {
 		rows = append(rows, a.read(object)...)
 		a.must(a.bucket.Delete(a.t.Context(), object))
 	}
-	a.write(block.NewCompactedName("models", fmt.Sprint(a.rng.Uint64())).String(), rows)
+	a.write(block.NewCompactedName("models", time.Time{}, fmt.Sprint(a.rng.Uint64())).String(), rows)
 }
 
 // replaceRow puts what replace returns in the place of a random row that is still untouched.

@@ -33,7 +33,7 @@ const (
 // faultObject has the name of a compacted file, which can have any of the table's rows.
 func faultObject(tableName string, fault error) objstore.Object {
 	cause := strings.TrimPrefix(fault.Error(), table.ErrUnavailable.Error()+": ")
-	return objstore.Object{Name: block.NewCompactedName(tableName, "").String(), Version: faultPrefix + cause}
+	return objstore.Object{Name: block.NewCompactedName(tableName, time.Time{}, "").String(), Version: faultPrefix + cause}
 }
 
 // unlessReplaced returns a fault of an object, unless the cause may be that another process has just replaced and

@@ -36,7 +36,7 @@ func parseLocation(tableName, location string) (block.Name, time.Time) {
 			return name, time.Unix(0, nanoseconds)
 		}
 	}
-	return block.NewCompactedName(tableName, location), time.Time{}
+	return block.NewCompactedName(tableName, time.Time{}, location), time.Time{}
 }
 
 // uploadPrefix returns how the locations of all uploads of a name begin.

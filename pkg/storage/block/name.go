@@ -54,8 +54,8 @@ const (
 	// day=2026-12-21/NAMESPACE[.TEAM].mCOUNT.FIRST-LAST.SEGMENT.parquet. It has the rows of COUNT segments, of which
 	// SEGMENT is the newest. It sorts after all its inputs, so a listing that misses a deleted input has the block.
 	KindMerged
-	// KindCompacted is a file into which another engine merged the blocks of an Iceberg table. It can have rows of any
-	// day. The catalog makes up its name: day=any/TABLE.HASH.parquet.
+	// KindCompacted is a file into which another engine merged the blocks of an Iceberg table. The catalog makes up
+	// its name: day=2026-12-21/TABLE.HASH.parquet, or day=any/TABLE.HASH.parquet if its partition does not tell the day.
 	KindCompacted
 	// KindForeign is any other Parquet file in a day= directory, such as one that a user copied there.
 	KindForeign
@@ -106,13 +106,18 @@ func (n Name) withText() Name {
 	return n
 }
 
-// NewCompactedName makes up a name for the file at a location in an Iceberg table, if another engine wrote it.
-func NewCompactedName(catalogTable, location string) Name {
+// NewCompactedName makes up a name for the file at a location in an Iceberg table, if another engine wrote it. midnight
+// begins the day of its rows in UTC, and is the zero time if that is unknown.
+func NewCompactedName(catalogTable string, midnight time.Time, location string) Name {
+	directory := anyDayPrefix
+	if !midnight.IsZero() {
+		directory = DayPrefix + midnight.Format(time.DateOnly) + "/"
+	}
 	hash := sha256.Sum256([]byte(location))
 	return Name{
-		text:         anyDayPrefix + catalogTable + "." + hex.EncodeToString(hash[:16]) + extension,
+		text:         directory + catalogTable + "." + hex.EncodeToString(hash[:16]) + extension,
 		kind:         KindCompacted,
-		times:        allTimes,
+		times:        DirectoryTimes(directory),
 		catalogTable: catalogTable,
 	}
 }
@@ -125,12 +130,12 @@ func ParseName(text string) (Name, error) {
 	}
 
 	directory, file, _ := strings.Cut(text, "/")
-	if directory+"/" == anyDayPrefix {
+	times := DirectoryTimes(directory)
+	if times != allTimes || directory+"/" == anyDayPrefix {
 		if parts := compactedPattern.FindStringSubmatch(file); parts != nil {
-			return Name{text: text, kind: KindCompacted, times: allTimes, catalogTable: parts[1]}, nil
+			return Name{text: text, kind: KindCompacted, times: times, catalogTable: parts[1]}, nil
 		}
 	}
-	times := DirectoryTimes(directory)
 	if times != allTimes {
 		if name, isPartitioned := parsePartitionedName(text, file, times.Min); isPartitioned {
 			return name, nil

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -100,12 +101,18 @@ func TestParseName(t *testing.T) {
 }
 
 func TestCompactedName(t *testing.T) {
-	compacted := NewCompactedName("risk_eu", "s3://bucket/1.parquet")
-	if compacted.CatalogTable() != "risk_eu" || compacted == NewCompactedName("risk_eu", "s3://bucket/2.parquet") {
-		t.Errorf("got %+v, want a name for this location in table risk_eu", compacted)
-	}
-	if parsed := mustParseName(t, compacted.String()); parsed != compacted {
-		t.Errorf("got %+v, want %+v", parsed, compacted)
+	for date, want := range map[time.Time]table.TimeRange{
+		{}:              allTimes,
+		midnight.Time(): {Min: midnight, Max: midnight + day - 1},
+	} {
+		compacted := NewCompactedName("risk_eu", date, "s3://bucket/1.parquet")
+		isUnique := compacted != NewCompactedName("risk_eu", date, "s3://bucket/2.parquet")
+		if compacted.CatalogTable() != "risk_eu" || compacted.TimeRange() != want || !isUnique {
+			t.Errorf("got %+v, want a name for this location in table risk_eu, with the times %v", compacted, want)
+		}
+		if parsed := mustParseName(t, compacted.String()); parsed != compacted {
+			t.Errorf("got %+v, want %+v", parsed, compacted)
+		}
 	}
 }
 
@@ -116,7 +123,7 @@ func TestMayMatch(t *testing.T) {
 		nameOf(row, "team"),
 		nameOf(row, "unit"),
 		mustParseName(t, "day=2026-12-21/mine.parquet"),
-		NewCompactedName("risk", "location"),
+		NewCompactedName("risk", time.Time{}, "location"),
 	}
 	where := func(name, value string) table.Filter { return table.Filter{Where: map[string]string{name: value}} }
 	scope := func(teamBy string, teams ...string) table.Filter {
@@ -250,7 +257,7 @@ func FuzzNewName(f *testing.F) {
 func FuzzParseName(f *testing.F) {
 	f.Add("day=2026-12-21/a.team_b.000000-235959." + segmentText + ".parquet")
 	f.Add("day=0000-01-01/a.parquet")
-	f.Add(NewCompactedName("risk", "location").String())
+	f.Add(NewCompactedName("risk", time.Time{}, "location").String())
 
 	f.Fuzz(func(t *testing.T, text string) {
 		name, err := ParseName(text)

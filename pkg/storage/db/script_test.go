@@ -390,7 +390,8 @@ func compact(t *testing.T, dir, part string) {
 			check(t, bucket.Delete(t.Context(), objstoretest.MustFind(t, bucket, name)))
 		}
 	}
-	check(t, bucket.Create(t.Context(), block.NewCompactedName("models", location).String(), writeRows(rows)))
+	compacted := block.NewCompactedName("models", time.Time{}, location)
+	check(t, bucket.Create(t.Context(), compacted.String(), writeRows(rows)))
 }
 
 func (s *script) corrupt(t *testing.T, text string) {
