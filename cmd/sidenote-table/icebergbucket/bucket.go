@@ -7,9 +7,11 @@ SPDX-License-Identifier: Apache-2.0
 // has its own table, so the catalog's access control decides who reads what.
 //
 // An object is a data file in the current snapshot of a table, and its version stands for the file's location and the
-// delete files that apply to it. Data files never change: Create and Replace upload one under a new location, and then
-// commit a snapshot that refers to it. A commit succeeds only on the snapshot that it was prepared for, so several
+// delete files that apply to it. Data files never change: each change uploads its files under new locations, and then
+// commits a snapshot that refers to them. A commit succeeds only on the snapshot that it was prepared for, so several
 // table servers and other engines can share a table.
+//
+// Tables are partitioned by day. Listings and commits read only the manifests of their days, and remember them.
 //
 // Seals belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
 // catalog was configured also stay. It also takes the blocks of a table that keeps failing while others work.
@@ -20,11 +22,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -69,10 +71,13 @@ type Bucket struct {
 
 	failures failureLog
 	diverted atomic.Uint64
+	// purgedMetadata has, by table name, the metadata location at which the table's history was last purged.
+	purgedMetadata sync.Map
 }
 
 var (
 	_ objstore.Bucket      = (*Bucket)(nil)
+	_ objstore.Committer   = (*Bucket)(nil)
 	_ objstore.Sweeper     = (*Bucket)(nil)
 	_ objstore.Diverter    = (*Bucket)(nil)
 	_ objstore.Invalidator = (*Bucket)(nil)
@@ -124,40 +129,65 @@ func New(options Options) *Bucket {
 	}
 }
 
-// List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be loaded
-// is listed as one object, and opening it returns a table.UnreadableError. So it fails only the callers that need its
-// rows.
+// List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be read is
+// listed as one object in each day that is asked for, and opening that returns a table.UnreadableError. So it fails only
+// the callers that need its rows.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
-	objects, err := b.fallback.List(ctx, prefix)
-	mayMatchBlocks := strings.HasPrefix(prefix, block.DayPrefix) || strings.HasPrefix(block.DayPrefix, prefix)
-	if err != nil || !mayMatchBlocks {
-		return objects, err
+	// This comes first, because a merge deletes from the fallback bucket after its commit.
+	inFallback, err := b.fallback.List(ctx, prefix)
+	if err != nil || !mayMatchBlocks(prefix) {
+		return inFallback, err
 	}
-	tables, faults, err := b.tables.all(ctx)
+	files, faults, err := collect(ctx, b.tables, func(team *teamTable) ([]dataFile, error) {
+		return team.list(ctx, prefix)
+	})
 	if err != nil {
 		return nil, err
 	}
-	objects = withoutCopies(objects, tables)
-	for tableName, fault := range faults {
-		if object := faultObject(tableName, fault); strings.HasPrefix(object.Name, prefix) {
-			objects = append(objects, object)
-		}
+
+	var objects []objstore.Object
+	for _, file := range files {
+		objects = append(objects, objstore.Object{Name: file.name, Version: file.version()})
 	}
-	for _, team := range tables {
-		for name, location := range team.locations {
-			if strings.HasPrefix(name, prefix) {
-				objects = append(objects, objstore.Object{Name: name, Version: team.versionAt(location)})
+	for tableName, fault := range faults {
+		for _, day := range prefixDays(prefix).split() {
+			if object := faultObject(tableName, day, fault); strings.HasPrefix(object.Name, prefix) {
+				objects = append(objects, object)
 			}
 		}
 	}
-	slices.SortFunc(objects, func(a, b objstore.Object) int { return strings.Compare(a.Name, b.Name) })
-	return objects, nil
+	// A table's file hides its copy in the fallback bucket.
+	objects = append(objects, inFallback...)
+	slices.SortStableFunc(objects, func(a, b objstore.Object) int { return strings.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(objects, func(a, b objstore.Object) bool { return a.Name == b.Name }), nil
 }
 
-// ListDirectories implements objstore.Bucket.
+// ListDirectories implements objstore.Bucket. It returns all days between the bounds of each manifest.
 func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
-	objects, err := b.List(ctx, prefix)
-	return objstore.Directories(objects), err
+	directories, err := b.fallback.ListDirectories(ctx, prefix)
+	if err != nil || !mayMatchBlocks(prefix) {
+		return directories, err
+	}
+	ranges, faults, err := collect(ctx, b.tables, func(team *teamTable) ([]dayRange, error) { return team.listDays(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	if len(faults) > 0 {
+		ranges = append(ranges, allDays)
+	}
+	days := map[dayRange]bool{}
+	for _, r := range ranges {
+		for _, day := range r.split() {
+			days[day] = true
+		}
+	}
+	for day := range days {
+		if directory := day.directory(); strings.HasPrefix(directory, prefix) {
+			directories = append(directories, directory)
+		}
+	}
+	slices.Sort(directories)
+	return slices.Compact(directories), nil
 }
 
 // Open implements objstore.Bucket.
@@ -166,118 +196,53 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	if reason, isFault := strings.CutPrefix(object.Version, faultPrefix); isFault {
 		return nil, &table.UnreadableError{File: "Iceberg table " + name.CatalogTable(), Reason: reason}
 	}
-	if !isBlock || !isInCatalog(object) {
+	if !isBlock || !isInCatalog(object.Version) {
 		return b.fallback.Open(ctx, object)
 	}
 
 	team := b.tables.cached(name.CatalogTable())
-	if team.currentVersion(name) != object.Version {
-		var err error
-		if team, err = b.tables.loadIfExists(ctx, name.CatalogTable()); err != nil {
+	file, err := team.find(ctx, name)
+	if err != nil || file.version() != object.Version {
+		if team, file, err = b.findCurrent(ctx, name); err != nil {
 			return nil, err
 		}
 	}
-	if team == nil || team.currentVersion(name) != object.Version {
+	if file.version() != object.Version {
 		return nil, replacedError(name)
 	}
+	unreadable := func(reason string) error {
+		return b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: file.location, Reason: reason})
+	}
 
-	location := team.currentLocation(name)
-	content, err := team.storage.OpenCurrent(ctx, objectKey(location))
+	content, err := team.storage.OpenCurrent(ctx, objectKey(file.location))
 	if errors.Is(err, table.ErrNotFound) {
-		reason := fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name)
-		return nil, b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: location, Reason: reason})
+		return nil, unreadable(fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name))
 	}
 	if err != nil {
 		return nil, err
 	}
 	opened := reader{Reader: content, tables: b.tables}
-	if len(team.deletes[location]) == 0 {
+	if len(file.deletes) == 0 {
 		return opened, nil
 	}
-	deleted, err := team.readDeletes(ctx, location)
+	deleted, err := team.readDeletes(ctx, file)
 	if err != nil {
 		_ = content.Close() // Nothing was written.
-		return nil, b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: location, Reason: err.Error()})
+		return nil, unreadable(err.Error())
 	}
 	return maskedReader{Reader: opened, deleted: deleted}, nil
 }
 
-// Create implements objstore.Bucket. If a commit took effect but its response was lost, the retry returns
-// table.ErrConflict and commits nothing.
-func (b *Bucket) Create(ctx context.Context, objectName string, write func(io.Writer) error) error {
-	if err := objstore.ValidateName(objectName); err != nil {
+// findCurrent asks the catalog for the data file of a name. The table is nil if it does not exist.
+func (b *Bucket) findCurrent(ctx context.Context, name block.Name) (team *teamTable, file dataFile, err error) {
+	if team, err = b.tables.loadIfExists(ctx, name.CatalogTable()); err != nil {
+		return nil, dataFile{}, err
+	}
+	team, err = b.tables.read(ctx, team, func(team *teamTable) (err error) {
+		file, err = team.find(ctx, name)
 		return err
-	}
-	name, isBlock := parseBlockName(objectName)
-	if !isBlock {
-		return b.fallback.Create(ctx, objectName, write)
-	}
-	isInFallback, err := b.fallbackHas(ctx, objectName)
-	if err != nil {
-		return err
-	}
-	if isInFallback {
-		// This repeats a flush that was diverted, or that began before the catalog was configured.
-		return b.fallback.Create(ctx, objectName, write)
-	}
-
-	team, err := b.loadOrCreateTable(ctx, name.CatalogTable())
-	if err == nil {
-		err = b.put(ctx, team, change{name: name}, write)
-	}
-	if err == nil || errors.Is(err, table.ErrConflict) {
-		b.failures.clear(name.CatalogTable())
-		return err
-	}
-	return b.divertIfIsolated(ctx, name, write, err)
-}
-
-// Replace implements objstore.Bucket.
-func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func(io.Writer) error) error {
-	name, isBlock := parseBlockName(object.Name)
-	if !isBlock || !isInCatalog(object) {
-		return b.fallback.Replace(ctx, object, write)
-	}
-	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
-	if err != nil {
-		return err
-	}
-	if team == nil {
-		return conflictError(name)
-	}
-	if err := b.deleteCopy(ctx, team, name); err != nil {
-		return err
-	}
-	return b.put(ctx, team, change{name: name, from: object.Version}, write)
-}
-
-// Delete implements objstore.Bucket. If the name no longer exists because another engine may have compacted the file,
-// the error matches table.ErrConflict, so that an erasure looks for the rows again.
-func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
-	name, isBlock := parseBlockName(object.Name)
-	if !isBlock {
-		return b.fallback.Delete(ctx, object)
-	}
-	if !isInCatalog(object) {
-		if err := b.fallback.Delete(ctx, object); err != nil {
-			return err
-		}
-		if b.tables.cached(name.CatalogTable()).currentLocation(name) != "" {
-			return conflictError(name)
-		}
-		return nil
-	}
-
-	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
-	if err != nil || team == nil {
-		return err
-	}
-	if err := b.deleteCopy(ctx, team, name); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
-	defer cancel()
-	return b.commit(ctx, team, change{name: name, from: object.Version})
+	})
+	return team, file, err
 }
 
 // AcquireOwnership implements objstore.Bucket. Only the fallback bucket has an owner: table servers can share a
@@ -292,11 +257,6 @@ func (b *Bucket) Invalidate() {
 	b.tables.invalidate()
 }
 
-func (b *Bucket) fallbackHas(ctx context.Context, name string) (bool, error) {
-	objects, err := b.fallback.List(ctx, name)
-	return len(objects) > 0 && objects[0].Name == name, err
-}
-
 // reader notices when another process has purged its file, so that the next List shows what replaced it.
 type reader struct {
 	objstore.Reader
@@ -309,8 +269,12 @@ func (r reader) ReadAt(p []byte, offset int64) (int, error) {
 	return n, err
 }
 
-func isInCatalog(object objstore.Object) bool {
-	return strings.HasPrefix(object.Version, versionPrefix)
+func mayMatchBlocks(prefix string) bool {
+	return strings.HasPrefix(prefix, block.DayPrefix) || strings.HasPrefix(block.DayPrefix, prefix)
+}
+
+func isInCatalog(version string) bool {
+	return strings.HasPrefix(version, versionPrefix)
 }
 
 func replacedError(name block.Name) error {

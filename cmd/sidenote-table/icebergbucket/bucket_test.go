@@ -11,8 +11,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -142,28 +140,6 @@ func TestCommitAfterAnotherServer(t *testing.T) {
 
 	must(t, first.PurgeVersions(t.Context(), blockName(1)))
 	w.wantDataFiles("risk", 2)
-}
-
-func TestManifestsAreMerged(t *testing.T) {
-	const count = 18
-	w := newWarehouse(t)
-	bucket := w.newBucket()
-	var want []string
-	for n := range count {
-		want = append(want, strconv.Itoa(100+n))
-		create(t, bucket, n, want[n])
-	}
-	must(t, bucket.Delete(t.Context(), objstoretest.MustFind(t, bucket, blockName(0))))
-	must(t, bucket.PurgeVersions(t.Context(), blockName(0)))
-	w.wantRequests("risk", strings.Join(want[1:], " "))
-	w.wantDataFiles("risk", count-1)
-
-	loaded := w.load(riskTable)
-	fileIO, err := loaded.FS(t.Context())
-	must(t, err)
-	if manifests, err := loaded.CurrentSnapshot().Manifests(fileIO); len(manifests) > count/2 || err != nil {
-		t.Errorf("got %d manifests for %d commits, %v", len(manifests), count, err)
-	}
 }
 
 func TestListShowsCommitsOfOtherServers(t *testing.T) {

@@ -10,138 +10,274 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
+	"github.com/apache/arrow-go/v18/parquet/file"
+	"github.com/apache/iceberg-go"
 	icebergtable "github.com/apache/iceberg-go/table"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
 	maxCommitAttempts = 10
-	// snapshotRetention is how long a query of another engine can still read a file that was replaced or deleted.
+	// snapshotRetention is how long a query of another engine can read a snapshot after the next commit.
 	snapshotRetention = time.Hour
 )
 
 // errOutcomeUnknown marks a commit that may have taken effect, or still may.
 var errOutcomeUnknown = errors.New("the outcome of the commit is unknown")
 
-// change moves a name from a version to the location of a data file. from is empty for a creation, and to for a
-// deletion.
+// change is what one commit does to one table.
 type change struct {
-	name     block.Name
-	from, to string
+	operation icebergtable.Operation
+	uploads   []*upload
+	// removed has the version that each name must have. That can be a version in the fallback bucket, from which the
+	// caller removes the object afterwards. If this is empty, an upload whose name is taken is skipped.
+	removed map[block.Name]string
 }
 
-// put uploads a data file, and commits a change to it.
-func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(io.Writer) error) error {
-	if team.currentVersion(c.name) != c.from {
-		return conflictError(c.name)
-	}
+// upload is a block on its way into a table.
+type upload struct {
+	objstore.Upload
+	name block.Name
+	// file is set once the block is in the table's storage.
+	file iceberg.DataFile
+	// isCommitted means that the block is durable, and isTaken that another file has its name.
+	isCommitted, isTaken bool
+}
+
+func newUpload(name block.Name, write func(io.Writer) error) *upload {
+	return &upload{Upload: objstore.Upload{Name: name.String(), Write: write}, name: name}
+}
+
+func (u *upload) isPending() bool {
+	return !u.isCommitted && !u.isTaken
+}
+
+func (c change) pending() []*upload {
+	return slices.DeleteFunc(slices.Clone(c.uploads), func(u *upload) bool { return !u.isPending() })
+}
+
+// apply uploads the data files of a change, and commits it. Afterwards List shows the result.
+func (b *Bucket) apply(ctx context.Context, team *teamTable, c change) (err error) {
 	// PurgeVersions relies on this deadline to tell an abandoned upload from one that is about to be committed.
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
 	defer cancel()
-	team, err := b.upgradeTable(ctx, team)
-	if err != nil {
+	if team, _, err = b.resolve(ctx, team, c); err != nil {
 		return err
 	}
-	if c.to, err = team.uploadLocation(c.name, b.now()); err != nil {
+	if err := b.deleteCopies(ctx, c.removed); err != nil {
 		return err
 	}
-
-	if err := team.storage.Put(ctx, objectKey(c.to), write); err != nil {
-		return err
-	}
-
-	err = b.commit(ctx, team, c)
-	if err != nil && !errors.Is(err, errOutcomeUnknown) {
-		if err := team.storage.DeleteCurrent(ctx, objectKey(c.to)); err != nil {
-			b.logger.Warn("failed to delete an uncommitted data file", zap.String("location", c.to), zap.Error(err))
-		}
-	}
-	return err
-}
-
-// commit applies a change, and tries again while other processes commit first. Afterwards List shows the result.
-func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
-	isCommitted := false
-	for attempt := 1; !isCommitted && team.currentLocation(c.name) != c.to; attempt++ {
-		if team.currentVersion(c.name) != c.from {
-			return conflictError(c.name)
-		}
-		if attempt > maxCommitAttempts {
-			return unavailable(fmt.Errorf("commit to Iceberg table %s: too many concurrent commits", team.name))
-		}
-		transaction, err := b.prepareCommit(ctx, team, c)
-		if err != nil {
+	if len(c.pending()) > 0 {
+		if team, err = b.upgradeTable(ctx, team); err != nil {
 			return err
 		}
+	}
 
-		_, commitErr := transaction.Commit(ctx)
-		base := team.snapshotID()
-		if team, err = b.tables.load(ctx, team.name); err != nil {
-			return b.outcomeUnknown(c, errors.Join(commitErr, err))
+	defer func() {
+		for _, u := range c.uploads {
+			if u.file != nil && !u.isCommitted && !errors.Is(err, errOutcomeUnknown) {
+				b.discard(ctx, team, u.file.FilePath())
+			}
 		}
+	}()
+	for _, u := range c.pending() {
+		if u.file, err = b.uploadFile(ctx, team, u); err != nil {
+			return err
+		}
+	}
+	return b.commit(ctx, team, c)
+}
+
+// resolve compares a change with a table. It marks the uploads that are no longer pending, and returns the data files
+// that are still to be removed.
+func (b *Bucket) resolve(ctx context.Context, team *teamTable, c change) (_ *teamTable, removed []dataFile, err error) {
+	team, err = b.tables.read(ctx, team, func(team *teamTable) error {
+		removed = nil
+		for _, u := range c.pending() {
+			current, err := team.find(ctx, u.name)
+			if err != nil {
+				return err
+			}
+			u.isCommitted = u.file != nil && u.file.FilePath() == current.location
+			u.isTaken = !u.isCommitted && current.exists() && current.version() != c.removed[u.name]
+			if u.isTaken && len(c.removed) > 0 {
+				return conflictError(u.name)
+			}
+		}
+		if slices.ContainsFunc(c.uploads, func(u *upload) bool { return u.isCommitted }) {
+			return nil
+		}
+		removed, err = b.findRemoved(ctx, team, c.removed)
+		return err
+	})
+	return team, removed, err
+}
+
+// findRemoved returns table.ErrConflict unless each name has its version.
+func (b *Bucket) findRemoved(ctx context.Context, team *teamTable, versions map[block.Name]string) ([]dataFile, error) {
+	var files []dataFile
+	for name, version := range versions {
+		current, err := team.find(ctx, name)
+		currentVersion := current.version()
+		if err == nil && !current.exists() && !isInCatalog(version) {
+			currentVersion, err = b.fallbackVersion(ctx, name)
+		}
+		switch {
+		case err != nil:
+			return nil, err
+		case currentVersion != version || version == "":
+			return nil, conflictError(name)
+		case current.exists():
+			files = append(files, current)
+		}
+	}
+	return files, nil
+}
+
+// uploadFile stores a block under a new location, and returns its entry for a manifest.
+func (b *Bucket) uploadFile(ctx context.Context, team *teamTable, u *upload) (iceberg.DataFile, error) {
+	location, err := team.uploadLocation(u.name, b.now())
+	if err != nil {
+		return nil, err
+	}
+	if err := team.storage.Put(ctx, objectKey(location), u.Write); err != nil {
+		return nil, err
+	}
+	entry, err := team.describeFile(ctx, location, nameDays(u.name))
+	if err != nil {
+		b.discard(ctx, team, location)
+		// A caller would take table.ErrNotFound for the fate of one of its own objects.
+		return nil, unavailable(fmt.Errorf("read the footer of %s: %s", location, err.Error()))
+	}
+	return entry, nil
+}
+
+func (t *teamTable) describeFile(ctx context.Context, location string, days dayRange) (iceberg.DataFile, error) {
+	content, err := t.storage.OpenCurrent(ctx, objectKey(location))
+	if err != nil {
+		return nil, err
+	}
+	defer content.Close()
+	reader, err := file.NewParquetReader(io.NewSectionReader(content, 0, content.Size()))
+	if err != nil {
+		return nil, err
+	}
+	args := icebergtable.DataFileArgs{
+		Schema:     t.Schema(),
+		Spec:       t.Spec(),
+		Properties: metricsProperties,
+		Format:     iceberg.ParquetFile,
+		Metadata:   reader.MetaData(),
+		FilePath:   location,
+		FileSize:   content.Size(),
+	}
+	if days != allDays {
+		args.PartitionValues = map[int]any{args.Spec.Field(0).FieldID: days.first}
+	}
+	return icebergtable.DataFileFromMetadata(args)
+}
+
+// commit tries again while other processes commit first.
+func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
+	for attempt := 1; ; attempt++ {
+		var removed []dataFile
+		var err error
+		team, removed, err = b.resolve(ctx, team, c)
+		switch {
+		case err != nil && attempt > 1 && !errors.Is(err, table.ErrConflict):
+			return b.outcomeUnknown(team, err)
+		case err != nil, len(removed)+len(c.pending()) == 0:
+			return err
+		case attempt > maxCommitAttempts:
+			return unavailable(fmt.Errorf("commit to Iceberg table %s: too many concurrent commits", team.name))
+		}
+
+		var isCommitted bool
+		if team, isCommitted, err = b.tryCommit(ctx, team, c, removed); err != nil || isCommitted {
+			return err
+		}
+	}
+}
+
+// tryCommit returns the new state of the table. It returns false if the commit can no longer take effect.
+func (b *Bucket) tryCommit(
+	ctx context.Context, before *teamTable, c change, removed []dataFile,
+) (*teamTable, bool, error) {
+	var added []iceberg.DataFile
+	for _, u := range c.pending() {
+		if err := b.checkUnchanged(before, u.file); err != nil {
+			return nil, false, err
+		}
+		added = append(added, u.file)
+	}
+	writer := newSnapshotWriter(before, c.operation, added, removed)
+	request, err := writer.write(ctx)
+	if err != nil {
+		b.discard(ctx, before, writer.written...)
+		if errors.Is(err, errMetadataMissing) {
+			if after, err := b.tables.load(ctx, before.name); err == nil && after.snapshotID() != before.snapshotID() {
+				return after, false, nil
+			}
+		}
+		return nil, false, unavailable(fmt.Errorf("prepare a commit to Iceberg table %s: %w", before.name, err))
+	}
+	if err := addExpiry(&request, before, snapshotRetention); err != nil {
+		b.logger.Warn("cannot expire old snapshots; they still use space in the bucket",
+			zap.String("table", before.name), zap.Error(err))
+	}
+
+	_, _, commitErr := b.catalog.CommitTable(ctx, before.Identifier(), request.Requirements, request.Updates)
+	after, err := b.tables.load(ctx, before.name)
+	if err != nil {
+		return nil, false, b.outcomeUnknown(before, errors.Join(commitErr, err))
+	}
+	if commitErr != nil && after.SnapshotByID(writer.snapshot.SnapshotID) == nil {
 		// Once the table has another snapshot, even a request that is still on its way cannot succeed.
-		isSettled := commitErr == nil || errors.Is(commitErr, icebergtable.ErrCommitFailed) || team.snapshotID() != base
-		if !isSettled {
-			return b.outcomeUnknown(c, commitErr)
+		if !errors.Is(commitErr, icebergtable.ErrCommitFailed) && after.snapshotID() == before.snapshotID() {
+			return nil, false, b.outcomeUnknown(before, commitErr)
 		}
-		isCommitted = commitErr == nil
-	}
-	if c.to == "" && !isCommitted && team.hasCompactedFiles() {
-		return conflictError(c.name)
+		// The snapshot can also have been committed and expired already.
+		b.discard(ctx, before, slices.DeleteFunc(writer.written, after.hasManifest)...)
+		return after, false, nil
 	}
 
-	// The change is durable, so this is no error for the caller. The next commit tries again.
-	if err := expireSnapshots(ctx, team, snapshotRetention); err != nil {
-		b.logger.Warn("failed to expire old snapshots; they still use space in the bucket",
-			zap.String("table", team.name), zap.Error(err))
+	for _, u := range c.pending() {
+		u.isCommitted = true
+	}
+	// The change is durable, so this is no error for the caller.
+	if err := b.deleteExpired(ctx, before, after); err != nil {
+		b.logger.Warn("failed to delete the files of expired snapshots", zap.String("table", after.name), zap.Error(err))
+	}
+	return after, true, nil
+}
+
+// checkUnchanged fails if a table has stopped accepting a file since its upload began.
+func (b *Bucket) checkUnchanged(team *teamTable, file iceberg.DataFile) error {
+	if int(file.SpecID()) != team.Metadata().DefaultPartitionSpec() {
+		return fmt.Errorf("the partitioning of Iceberg table %s has changed", team.name)
+	}
+	if _, err := missingFields(team.Schema(), team.Metadata().LastColumnID(), b.schema); err != nil {
+		return fmt.Errorf("the schema of Iceberg table %s has changed: %w", team.name, err)
 	}
 	return nil
 }
 
-func (b *Bucket) outcomeUnknown(c change, cause error) error {
+func (b *Bucket) outcomeUnknown(team *teamTable, cause error) error {
 	b.tables.invalidate()
-	return unavailable(fmt.Errorf("%s: %w: %w", c.name, errOutcomeUnknown, cause))
+	return unavailable(fmt.Errorf("commit to Iceberg table %s: %w: %w", team.name, errOutcomeUnknown, cause))
 }
 
-// prepareCommit writes the manifests of a change.
-func (b *Bucket) prepareCommit(ctx context.Context, team *teamTable, c change) (*icebergtable.Transaction, error) {
-	var removed, added []string
-	if c.from != "" {
-		removed = append(removed, team.currentLocation(c.name))
+// discard deletes files that no snapshot will refer to.
+func (b *Bucket) discard(ctx context.Context, team *teamTable, locations ...string) {
+	if err := team.deleteFiles(ctx, locations); err != nil {
+		b.logger.Warn("failed to delete an uncommitted file", zap.String("table", team.name), zap.Error(err))
 	}
-	if c.to != "" {
-		added = append(added, c.to)
-		// The schema may have changed since the upload began.
-		if _, err := missingFields(team.Schema(), team.Metadata().LastColumnID(), b.schema); err != nil {
-			return nil, fmt.Errorf("the schema of Iceberg table %s has changed: %w", team.name, err)
-		}
-	}
-
-	transaction := team.NewTransaction()
-	// Otherwise a table property can make iceberg-go replay the change on a newer snapshot, which may have the name
-	// already.
-	err := transaction.AssertRefSnapshotID(icebergtable.MainBranch)
-	if err == nil {
-		err = transaction.ReplaceDataFiles(ctx, removed, added, nil)
-	}
-	if err != nil {
-		return nil, unavailable(fmt.Errorf("prepare a commit to Iceberg table %s: %w", team.name, err))
-	}
-	return transaction, nil
-}
-
-// expireSnapshots removes the snapshots that are older than maxAge, except the current one, and deletes the data files
-// that only they refer to.
-func expireSnapshots(ctx context.Context, team *teamTable, maxAge time.Duration) error {
-	transaction := team.NewTransaction()
-	if err := transaction.ExpireSnapshots(icebergtable.WithOlderThan(maxAge), icebergtable.WithRetainLast(1)); err != nil {
-		return err
-	}
-	_, err := transaction.Commit(ctx)
-	return err
 }

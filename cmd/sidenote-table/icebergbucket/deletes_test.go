@@ -30,13 +30,13 @@ func (w *warehouse) deleteRequest(request string) {
 	})
 }
 
-// deleteByEquality commits an equality delete file, which holds the request.
-func (w *warehouse) deleteByEquality(request string) {
+// deleteByEquality commits an equality delete file, which holds the request, to the partition of a day.
+func (w *warehouse) deleteByEquality(day time.Time, request string) {
 	w.t.Helper()
 	field, _ := w.load(riskTable).Schema().FindFieldByName("request")
-	schema, err := icebergtable.SchemaToArrowSchema(iceberg.NewSchema(0, field), nil, true, false)
+	schema, err := icebergtable.SchemaToArrowSchema(iceberg.NewSchema(0, timeField, field), nil, true, false)
 	must(w.t, err)
-	rows := bytes.NewBufferString(`[{"request": "` + request + `"}]`)
+	rows := bytes.NewBufferString(`[{"time": "` + day.Format(time.RFC3339) + `", "request": "` + request + `"}]`)
 	batch, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, rows)
 	must(w.t, err)
 	w.alter(func(tx *icebergtable.Transaction) error {
@@ -97,11 +97,11 @@ func TestFileWithInapplicableDeletesIsNamed(t *testing.T) {
 	damaged := func(content string) func(*warehouse) {
 		return func(w *warehouse) {
 			w.deleteRequest("two")
-			w.damage("/risk/data/0", content)
+			w.damage("/risk/data/time_day=", content)
 		}
 	}
 	for name, prepare := range map[string]func(*warehouse){
-		"equality deletes":    func(w *warehouse) { w.deleteByEquality("two") },
+		"equality deletes":    func(w *warehouse) { w.deleteByEquality(rowTime, "two") },
 		"missing delete file": damaged(""),
 		"corrupt delete file": damaged("garbage"),
 	} {

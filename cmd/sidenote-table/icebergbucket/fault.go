@@ -8,7 +8,6 @@ package icebergbucket
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -30,20 +29,21 @@ const (
 	divertAfter = 5 * time.Minute
 )
 
-// faultObject has the name of a compacted file, which can have any of the table's rows.
-func faultObject(tableName string, fault error) objstore.Object {
+// faultObject has the name of a compacted file, which can have any of the table's rows of a day.
+func faultObject(tableName string, day dayRange, fault error) objstore.Object {
 	cause := strings.TrimPrefix(fault.Error(), table.ErrUnavailable.Error()+": ")
-	return objstore.Object{Name: block.NewCompactedName(tableName, time.Time{}, "").String(), Version: faultPrefix + cause}
+	name := block.NewCompactedName(tableName, day.midnight(), "")
+	return objstore.Object{Name: name.String(), Version: faultPrefix + cause}
 }
 
 // unlessReplaced returns a fault of an object, unless the cause may be that another process has just replaced and
 // purged it.
 func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version string, fault error) error {
-	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
+	_, current, err := b.findCurrent(ctx, name)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err == nil && team.currentVersion(name) != version:
+	case err == nil && current.version() != version:
 		return replacedError(name)
 	default:
 		return fault
@@ -87,24 +87,42 @@ func (b *Bucket) Diverted() uint64 {
 	return b.diverted.Load()
 }
 
-// divertIfIsolated stores a block in the fallback bucket if its table keeps failing while another one works. Otherwise
-// one team would keep the rows of all teams in the head. In a general outage it returns the cause.
-func (b *Bucket) divertIfIsolated(
-	ctx context.Context, name block.Name, write func(io.Writer) error, cause error,
-) error {
+// divertIfIsolated stores the blocks of a flush in the fallback bucket if their table keeps failing while another one
+// works. Otherwise one team would keep the rows of all teams in the head. In a general outage it returns the cause.
+func (b *Bucket) divertIfIsolated(ctx context.Context, tableName string, uploads []*upload, cause error) error {
 	if _, isCallersFault := table.AsUnreadable(cause); isCallersFault || ctx.Err() != nil {
 		return cause
 	}
-	if b.failures.record(name.CatalogTable(), b.now()) < divertAfter || !b.hasWorkingTable(ctx) {
+	if b.failures.record(tableName, b.now()) < divertAfter || !b.hasWorkingTable(ctx) {
 		return cause
 	}
-	if err := b.fallback.Create(ctx, name.String(), write); err != nil {
-		return errors.Join(cause, err)
+	for _, u := range uploads {
+		if err := b.createInFallback(ctx, u); err != nil {
+			return errors.Join(cause, err)
+		}
+		b.diverted.Add(1)
+		b.logger.Error("stored a block outside the catalog, because its Iceberg table keeps failing",
+			zap.String("table", tableName), zap.Stringer("block", u.name), zap.Error(cause))
 	}
-	b.diverted.Add(1)
-	b.logger.Error("stored a block outside the catalog, because its Iceberg table keeps failing",
-		zap.String("table", name.CatalogTable()), zap.Stringer("block", name), zap.Error(cause))
 	return nil
+}
+
+func (b *Bucket) createInFallback(ctx context.Context, u *upload) error {
+	err := b.fallback.Create(ctx, u.Name, u.Write)
+	u.isCommitted, u.isTaken = err == nil, errors.Is(err, table.ErrConflict)
+	if u.isPending() {
+		return err
+	}
+	return nil
+}
+
+// fallbackVersion returns the empty string if the fallback bucket does not have the object.
+func (b *Bucket) fallbackVersion(ctx context.Context, name block.Name) (string, error) {
+	objects, err := b.fallback.List(ctx, name.String())
+	if err != nil || len(objects) == 0 || objects[0].Name != name.String() {
+		return "", err
+	}
+	return objects[0].Version, nil
 }
 
 // hasWorkingTable reports whether the catalog and the storage answer now for a table that has not refused a block.
@@ -125,22 +143,26 @@ func (b *Bucket) hasWorkingTable(ctx context.Context) bool {
 	})
 }
 
-// withoutCopies removes the objects of the fallback bucket that a table has too. A block is in both if it was diverted
-// although an earlier commit had taken effect.
-func withoutCopies(objects []objstore.Object, tables []*teamTable) []objstore.Object {
-	return slices.DeleteFunc(objects, func(object objstore.Object) bool {
-		return slices.ContainsFunc(tables, func(team *teamTable) bool { return team.locations[object.Name] != "" })
-	})
-}
-
-// deleteCopy deletes what withoutCopies hides, which must not outlive a change of the block.
-func (b *Bucket) deleteCopy(ctx context.Context, team *teamTable, name block.Name) error {
-	if team.currentLocation(name) == "" {
-		return nil
+// deleteCopies deletes the objects of the fallback bucket that List hides behind these versions in a table. A block is
+// in both if it was diverted although an earlier commit had taken effect. The copy must not outlive a change.
+func (b *Bucket) deleteCopies(ctx context.Context, versions map[block.Name]string) error {
+	directories := map[string]bool{}
+	for name := range versions {
+		directories[name.Directory()] = true
 	}
-	objects, err := b.fallback.List(ctx, name.String())
-	if err != nil || len(objects) == 0 || objects[0].Name != name.String() {
-		return err
+	for directory := range directories {
+		objects, err := b.fallback.List(ctx, directory)
+		if err != nil {
+			return err
+		}
+		for _, object := range objects {
+			if name, _ := parseBlockName(object.Name); !isInCatalog(versions[name]) {
+				continue
+			}
+			if err := b.fallback.Delete(ctx, object); err != nil {
+				return err
+			}
+		}
 	}
-	return b.fallback.Delete(ctx, objects[0])
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 	icebergtable "github.com/apache/iceberg-go/table"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
@@ -68,7 +69,7 @@ func TestFaultStaysWithinItsTable(t *testing.T) {
 		{name: "corrupt manifest list", part: "/risk/metadata/snap-", content: "garbage", wantFile: "Iceberg table risk"},
 		{name: "missing metadata", part: "/risk/metadata/", wantFile: "Iceberg table risk"},
 		{name: "missing data file", part: "/risk/data/", wantFile: "/risk/data/00000-0-compacted.parquet"},
-		{name: "corrupt data file", part: "/risk/data/", content: "garbage", wantFile: "day=any/risk."},
+		{name: "corrupt data file", part: "/risk/data/", content: "garbage", wantFile: "/risk."},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -94,6 +95,29 @@ func TestFaultStaysWithinItsTable(t *testing.T) {
 			s.wantCount(table.Filter{}, 2)
 		})
 	}
+}
+
+func TestDamagedManifestIsNamed(t *testing.T) {
+	for _, content := range []string{"", "garbage"} {
+		w := newWarehouse(t)
+		writer := w.startServer(t.TempDir(), 1)
+		writer.add("risk", "one")
+		must(t, writer.Close())
+		w.damage("-m0.avro", content)
+		w.startServer(t.TempDir(), 1).wantUnreadable(table.Filter{Since: rowTime}, 0, "Iceberg table risk")
+	}
+}
+
+func TestBrokenTableDoesNotHoldUpRetention(t *testing.T) {
+	w := newWarehouse(t)
+	writer := w.startServer(t.TempDir(), 1)
+	writer.addAt(expiredTime, "risk", "one")
+	writer.addAt(expiredTime, "sales", "two")
+	must(t, writer.Close())
+	w.damage("/risk/metadata/snap-", "garbage")
+
+	must(t, w.openServer(w, db.Options{Dir: t.TempDir(), RetentionDays: retentionDays}).cleanUp())
+	w.wantDataFiles("sales", 0)
 }
 
 func TestFailingTableDoesNotHoldUpOthers(t *testing.T) {

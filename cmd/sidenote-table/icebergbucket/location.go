@@ -27,16 +27,17 @@ func parseBlockName(text string) (block.Name, bool) {
 }
 
 // parseLocation returns the name of a data file in a table, and when Sidenote uploaded it. The time is zero for the
-// file of another engine.
-func parseLocation(tableName, location string) (block.Name, time.Time) {
+// file of another engine. days is the file's partition, or allDays if that is unknown.
+func parseLocation(tableName, location string, days dayRange) (block.Name, time.Time) {
 	if parts := uploadPattern.FindStringSubmatch(location); parts != nil {
 		name, isBlock := parseBlockName(parts[1] + objstore.Extension)
 		nanoseconds, err := strconv.ParseInt(parts[2], 10, 64)
-		if isBlock && err == nil && name.CatalogTable() == tableName {
+		isInPlace := isBlock && name.CatalogTable() == tableName && (days == allDays || days == nameDays(name))
+		if isInPlace && err == nil {
 			return name, time.Unix(0, nanoseconds)
 		}
 	}
-	return block.NewCompactedName(tableName, time.Time{}, location), time.Time{}
+	return block.NewCompactedName(tableName, days.midnight(), location), time.Time{}
 }
 
 // uploadPrefix returns how the locations of all uploads of a name begin.

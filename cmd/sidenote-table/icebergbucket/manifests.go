@@ -9,169 +9,244 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/apache/iceberg-go"
 	icebergtable "github.com/apache/iceberg-go/table"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// minReservedFieldID is the lowest field ID that Iceberg reserves, as for the columns of a position delete file.
-const minReservedFieldID = 2147483447
+// errMetadataMissing usually means that another process has expired the snapshot since the table was loaded.
+var errMetadataMissing = errors.New("a manifest or a manifest list is missing")
 
-// inventory is what some snapshots of a table refer to.
-type inventory struct {
-	// files are the data files and delete files.
-	files []iceberg.DataFile
-	// manifests has the locations of the manifests and manifest lists.
-	manifests map[string]bool
-	// revealing are the manifests that have values of a file that was removed. Sidenote writes no such values, but another
-	// engine may ignore metricsProperties.
-	revealing []string
+// manifest is an entry of a manifest list.
+type manifest struct {
+	iceberg.ManifestFile
+	days dayRange
+	// cache holds the content, or nil until it is first needed. Whoever reads the file takes the value out meanwhile. A
+	// manifest never changes, so the states of a table share this.
+	cache chan *manifestContent
 }
 
-func (t *teamTable) takeInventory(ctx context.Context, snapshots ...icebergtable.Snapshot) (*inventory, error) {
-	fileIO, err := t.FS(ctx)
+// manifestContent has the entries of a manifest that are not marked as deleted.
+type manifestContent struct {
+	// files are sorted by name, and lack their deletes.
+	files   []dataFile
+	deletes []deleteFile
+	// isRevealing is set if the manifest has values of a file that was removed. Sidenote writes no such values, but
+	// another engine may ignore metricsProperties.
+	isRevealing bool
+}
+
+// dataFile is an object in a table. The zero value stands for one that does not exist.
+type dataFile struct {
+	name, location string
+	days           dayRange
+	sequenceNumber int64
+	// deletes are the delete files that may apply to it.
+	deletes []iceberg.DataFile
+}
+
+func (f dataFile) exists() bool {
+	return f.location != ""
+}
+
+func (m manifest) hasDeletes() bool {
+	return m.ManifestContent() == iceberg.ManifestContentDeletes
+}
+
+// locations returns where the data files and the delete files are.
+func (c *manifestContent) locations() []string {
+	var locations []string
+	for _, file := range c.files {
+		locations = append(locations, file.location)
+	}
+	for _, deletes := range c.deletes {
+		locations = append(locations, deletes.FilePath())
+	}
+	return locations
+}
+
+// list returns the data files of the current snapshot whose names begin with prefix. It reads only the manifests of
+// the days that the prefix allows.
+func (t *teamTable) list(ctx context.Context, prefix string) ([]dataFile, error) {
+	days := prefixDays(prefix)
+	var files []dataFile
+	for _, m := range t.manifests {
+		if m.hasDeletes() || !m.days.overlaps(days) {
+			continue
+		}
+		content, err := t.readManifest(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		i, _ := slices.BinarySearchFunc(content.files, prefix, func(file dataFile, prefix string) int {
+			return strings.Compare(file.name, prefix)
+		})
+		for ; i < len(content.files) && strings.HasPrefix(content.files[i].name, prefix); i++ {
+			files = append(files, content.files[i])
+		}
+	}
+	return files, t.addDeletes(ctx, files)
+}
+
+// find returns the zero value if the table does not have the object, or is nil.
+func (t *teamTable) find(ctx context.Context, name block.Name) (dataFile, error) {
+	if t == nil {
+		return dataFile{}, nil
+	}
+	files, err := t.list(ctx, name.String())
+	if i := slices.IndexFunc(files, func(file dataFile) bool { return file.name == name.String() }); i >= 0 {
+		return files[i], err
+	}
+	return dataFile{}, err
+}
+
+// listDays returns ranges that include the day of each data file, and allDays if one has no day.
+func (t *teamTable) listDays(ctx context.Context) ([]dayRange, error) {
+	var days []dayRange
+	for _, m := range t.manifests {
+		if m.days != allDays {
+			days = append(days, m.days)
+			continue
+		}
+		content, err := t.readManifest(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range content.files {
+			days = append(days, file.days)
+		}
+	}
+	return days, nil
+}
+
+func (t *teamTable) hasManifest(location string) bool {
+	return slices.ContainsFunc(t.manifests, func(m manifest) bool { return m.FilePath() == location })
+}
+
+// readManifestLists returns the manifests of some snapshots, each once. They share the caches of those in known.
+func (t *teamTable) readManifestLists(
+	ctx context.Context, known []manifest, snapshots ...icebergtable.Snapshot,
+) ([]manifest, error) {
+	caches := map[string]chan *manifestContent{}
+	for _, m := range known {
+		caches[m.FilePath()] = m.cache
+	}
+	var manifests []manifest
+	seen := map[string]bool{}
+	for _, snapshot := range snapshots {
+		content, err := t.download(ctx, snapshot.ManifestList)
+		if err != nil {
+			return nil, err
+		}
+		files, err := iceberg.ReadManifestList(content)
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", snapshot.ManifestList, err)
+		}
+		for _, file := range files {
+			if seen[file.FilePath()] {
+				continue
+			}
+			seen[file.FilePath()] = true
+			m := manifest{ManifestFile: file, days: manifestDays(file, t.spec(file)), cache: caches[file.FilePath()]}
+			if m.cache == nil {
+				m.cache = make(chan *manifestContent, 1)
+				m.cache <- nil
+			}
+			manifests = append(manifests, m)
+		}
+	}
+	return manifests, nil
+}
+
+// spec returns the partition spec of a manifest, or nil.
+func (t *teamTable) spec(file iceberg.ManifestFile) *iceberg.PartitionSpec {
+	return t.Metadata().PartitionSpecByID(int(file.PartitionSpecID()))
+}
+
+func (t *teamTable) readManifest(ctx context.Context, m manifest) (content *manifestContent, err error) {
+	select {
+	case content = <-m.cache:
+	case <-ctx.Done():
+		return nil, unavailable(ctx.Err())
+	}
+	defer func() { m.cache <- content }()
+	if content != nil {
+		return content, nil
+	}
+	if content, err = t.parseManifest(ctx, m); err != nil {
+		return nil, unavailable(fmt.Errorf("read %s: %w", m.FilePath(), err))
+	}
+	return content, nil
+}
+
+func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestContent, error) {
+	file, err := t.download(ctx, m.FilePath())
 	if err != nil {
 		return nil, err
 	}
-	found := &inventory{manifests: map[string]bool{}}
-	for _, snapshot := range snapshots {
-		found.manifests[snapshot.ManifestList] = true
-		manifests, err := snapshot.Manifests(fileIO)
-		if err != nil {
-			return nil, err
-		}
-		for _, manifest := range manifests {
-			if found.manifests[manifest.FilePath()] {
-				continue
-			}
-			found.manifests[manifest.FilePath()] = true
-			for entry, err := range manifest.Entries(fileIO, false) {
-				switch {
-				case err != nil:
-					return nil, err
-				case entry.Status() != iceberg.EntryStatusDELETED:
-					found.files = append(found.files, entry.DataFile())
-				case hasValues(entry):
-					found.revealing = append(found.revealing, manifest.FilePath())
-				}
-			}
-		}
-	}
-	found.revealing = slices.Compact(found.revealing)
-	return found, nil
-}
-
-// hasValues reports whether an entry has the bounds of a column other than the time.
-func hasValues(entry iceberg.ManifestEntry) bool {
-	file := entry.DataFile()
-	ids := slices.AppendSeq(slices.Collect(maps.Keys(file.LowerBoundValues())), maps.Keys(file.UpperBoundValues()))
-	return slices.ContainsFunc(ids, func(id int) bool { return id != table.TimeColumn.ID && id < minReservedFieldID })
-}
-
-// mayHaveValues is true for an Avro file unless it is a manifest without values.
-func mayHaveValues(file *io.SectionReader) bool {
-	const maxManifestBytes = 64 << 20
-	const maxFormatVersion = 3
-
-	content, err := io.ReadAll(io.LimitReader(file, maxManifestBytes))
+	// The statistics of the columns are most of a manifest.
+	projection := iceberg.ManifestEntryProjection{IncludePruningStats: m.hasDeletes() || m.DeletedDataFiles() != 0}
+	reader, err := iceberg.NewManifestReaderWithProjection(m.ManifestFile, file, projection)
 	if err != nil {
-		return true
+		return nil, err
 	}
-	// iceberg-go wants to be told what the manifest list says about the file, and this one is in no list.
-	for version := 1; version <= maxFormatVersion; version++ {
-		for _, kind := range []iceberg.ManifestContent{iceberg.ManifestContentData, iceberg.ManifestContentDeletes} {
-			manifest := iceberg.NewManifestFile(version, "", file.Size(), 0, 0).Content(kind).Build()
-			if entries, err := iceberg.ReadManifest(manifest, bytes.NewReader(content), false); err == nil {
-				return slices.ContainsFunc(entries, hasValues)
-			}
+
+	content := &manifestContent{}
+	spec := t.spec(m.ManifestFile)
+	err = visitEntries(reader, func(entry iceberg.ManifestEntry) error {
+		location, days := entry.DataFile().FilePath(), partitionDays(entry.DataFile(), spec)
+		switch {
+		case entry.Status() == iceberg.EntryStatusDELETED:
+			content.isRevealing = content.isRevealing || hasValues(entry)
+		case days.first < m.days.first || days.last > m.days.last:
+			return fmt.Errorf("the day of %s is outside the bounds in the manifest list", location)
+		case m.hasDeletes():
+			content.deletes = append(content.deletes, deleteFile{entry.DataFile(), days, entry.SequenceNum()})
+		default:
+			name, _ := parseLocation(t.name, location, days)
+			content.files = append(content.files, dataFile{
+				name:           name.String(),
+				location:       location,
+				days:           nameDays(name),
+				sequenceNumber: entry.SequenceNum(),
+			})
 		}
-	}
-	return true
+		return nil
+	})
+	slices.SortFunc(content.files, func(a, b dataFile) int { return strings.Compare(a.name, b.name) })
+	return content, err
 }
 
-// stageFunc adds a change of the current snapshot to a transaction. It returns false if none is needed.
-type stageFunc func(context.Context, *teamTable, *inventory, *icebergtable.Transaction) (bool, error)
-
-// commitStaged tries again while other processes commit first. It returns the new state of the table.
-func (b *Bucket) commitStaged(ctx context.Context, team *teamTable, stage stageFunc) (*teamTable, error) {
-	for attempt := 1; team.CurrentSnapshot() != nil; attempt++ {
-		current, err := team.takeInventory(ctx, *team.CurrentSnapshot())
+// visitEntries closes the reader.
+func visitEntries(reader *iceberg.ManifestReader, visit func(iceberg.ManifestEntry) error) error {
+	defer reader.Close()
+	for {
+		entry, err := reader.ReadEntry()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = visit(entry)
+		}
 		if err != nil {
-			return nil, err
-		}
-		transaction := team.NewTransaction()
-		if err := transaction.AssertRefSnapshotID(icebergtable.MainBranch); err != nil {
-			return nil, err
-		}
-		if isNeeded, err := stage(ctx, team, current, transaction); err != nil || !isNeeded {
-			return team, err
-		}
-
-		_, commitErr := transaction.Commit(ctx)
-		if team, err = b.tables.load(ctx, team.name); err != nil {
-			return nil, err
-		}
-		if !errors.Is(commitErr, icebergtable.ErrCommitFailed) || attempt == maxCommitAttempts {
-			return team, commitErr
+			return err
 		}
 	}
-	return team, nil
 }
 
-// stageDeletedEntries rewrites the manifests that have values of a removed file, which drops its entry.
-func stageDeletedEntries(
-	ctx context.Context, _ *teamTable, current *inventory, transaction *icebergtable.Transaction,
-) (bool, error) {
-	if len(current.revealing) == 0 {
-		return false, nil
+// download returns a manifest or a manifest list. The error never matches table.ErrNotFound, which would tell the
+// callers of the bucket that an object is gone.
+func (t *teamTable) download(ctx context.Context, location string) (io.Reader, error) {
+	content, err := t.storage.ReadAll(ctx, objectKey(location))
+	if errors.Is(err, table.ErrNotFound) {
+		return nil, fmt.Errorf("%w: %s", errMetadataMissing, location)
 	}
-	isRevealing := func(manifest iceberg.ManifestFile) bool {
-		return slices.Contains(current.revealing, manifest.FilePath())
-	}
-	// Without clustering, iceberg-go leaves a single manifest as it is.
-	oneCluster := icebergtable.WithRewriteManifestClusterBy(func(iceberg.DataFile) any { return 0 })
-	result, err := transaction.RewriteManifests(ctx, icebergtable.WithRewriteManifestPredicate(isRevealing), oneCluster)
-	return err == nil && !result.IsNoOp(), err
-}
-
-// stageDanglingDeletes removes the delete files that apply to no data file any more. They can hold values of its rows.
-func stageDanglingDeletes(
-	ctx context.Context, team *teamTable, current *inventory, transaction *icebergtable.Transaction,
-) (bool, error) {
-	var dangling []iceberg.DataFile
-	for _, file := range current.files {
-		if file.ContentType() != iceberg.EntryContentData && !team.mayApply(ctx, file) {
-			dangling = append(dangling, file)
-		}
-	}
-	if len(dangling) == 0 {
-		return false, nil
-	}
-	return true, transaction.ReplaceFiles(ctx, nil, nil, dangling, nil)
-}
-
-// mayApply returns false only if a delete file is certain to delete no row of the current snapshot.
-func (t *teamTable) mayApply(ctx context.Context, deletes iceberg.DataFile) bool {
-	if location := deletes.ReferencedDataFile(); location != nil {
-		name, _ := parseLocation(t.name, *location)
-		return t.currentLocation(name) == *location
-	}
-	hasPath := func(other iceberg.DataFile) bool { return other.FilePath() == deletes.FilePath() }
-	candidates := map[string]bool{}
-	for location, files := range t.deletes {
-		if slices.ContainsFunc(files, hasPath) {
-			candidates[location] = true
-		}
-	}
-	if len(candidates) == 0 || deletes.ContentType() != iceberg.EntryContentPosDeletes {
-		return len(candidates) > 0
-	}
-	applies := false
-	err := t.readPositions(ctx, deletes, func(path []byte, _ uint64) { applies = applies || candidates[string(path)] })
-	return applies || err != nil
+	return bytes.NewReader(content), err
 }

@@ -9,7 +9,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+
+	icebergtable "github.com/apache/iceberg-go/table"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
@@ -44,54 +47,78 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
 		return err
 	}
 
-	if team, err = b.dropHistory(ctx, team); err != nil {
-		return err
+	// The inputs of a merge are purged one after the other, and only the first needs the work on the whole table.
+	keptID := team.snapshotID()
+	purged, _ := b.purgedMetadata.Load(team.name)
+	isPurged := purged == team.MetadataLocation()
+	if !isPurged {
+		if team, keptID, err = b.dropHistory(ctx, team); err != nil {
+			return err
+		}
 	}
-	remaining, err := b.tables.load(ctx, team.name)
+
+	var current dataFile
+	team, err = b.tables.read(ctx, team, func(team *teamTable) (err error) {
+		if current, err = team.find(ctx, name); err != nil {
+			return err
+		}
+		return team.checkOldSnapshots(ctx, keptID, nameDays(name))
+	})
 	if err != nil {
 		return err
 	}
-	if count := countOldSnapshots(team, remaining); count > 0 {
-		return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it",
-			count, team.name)
-	}
-	if err := b.purgeDataFiles(ctx, remaining, name); err != nil {
+	if err := b.purgeDataFiles(ctx, team, name, current); err != nil || isPurged {
 		return err
 	}
 	// Expiry has deleted manifests and statistics, in which other engines may have put values.
-	return remaining.storage.PurgeMatching(ctx, objectKey(team.Location()+"/metadata/"), func(string) bool { return true })
+	err = team.storage.PurgeMatching(ctx, objectKey(team.Location()+"/metadata/"), func(string) bool { return true })
+	if err == nil && team.snapshotID() == keptID {
+		b.purgedMetadata.Store(team.name, team.MetadataLocation())
+	}
+	return err
 }
 
-// dropHistory removes from the current snapshot what describes rows that are gone, and then expires all other snapshots
-// that have no tag or branch. It returns the state from before the expiry.
-func (b *Bucket) dropHistory(ctx context.Context, team *teamTable) (*teamTable, error) {
-	// Dropping a delete file leaves an entry for it, so the entries go last.
-	for _, stage := range []stageFunc{stageDanglingDeletes, stageDeletedEntries} {
-		var err error
-		if team, err = b.commitStaged(ctx, team, stage); err != nil {
-			return nil, fmt.Errorf("cannot clean up the manifests of its Iceberg table: %w", err)
+// checkOldSnapshots fails if a snapshot has survived an expiry, and has a data file of some days that the current one
+// lacks. It ignores the snapshot that was current at the expiry, and what other servers have committed on top of it.
+func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days dayRange) error {
+	old := slices.Clone(t.Metadata().Snapshots())
+	for recent := t.CurrentSnapshot(); recent != nil; recent = t.SnapshotByID(*recent.ParentSnapshotID) {
+		old = slices.DeleteFunc(old, func(s icebergtable.Snapshot) bool { return s.SnapshotID == recent.SnapshotID })
+		if recent.SnapshotID == keptID || recent.ParentSnapshotID == nil {
+			break
 		}
 	}
-	if err := expireSnapshots(ctx, team, 0); err != nil {
-		return nil, fmt.Errorf("cannot expire the old snapshots of its Iceberg table: %w", err)
+	manifests, err := t.readManifestLists(ctx, t.manifests, old...)
+	if err != nil {
+		return err
 	}
-	return team, nil
-}
-
-// countOldSnapshots counts the snapshots that were not current before an expiry, and still exist after it. It ignores
-// what other servers have committed meanwhile.
-func countOldSnapshots(before, after *teamTable) int {
-	count := 0
-	for _, snapshot := range before.Metadata().Snapshots() {
-		if snapshot.SnapshotID != before.snapshotID() && after.SnapshotByID(snapshot.SnapshotID) != nil {
-			count++
+	for _, m := range manifests {
+		if !m.days.overlaps(days) || t.hasManifest(m.FilePath()) {
+			continue
+		}
+		content, err := t.readManifest(ctx, m)
+		if err != nil {
+			return err
+		}
+		for _, file := range content.files {
+			if !file.days.overlaps(days) {
+				continue
+			}
+			current, err := t.list(ctx, file.name)
+			if err != nil {
+				return err
+			}
+			if len(current) == 0 || current[0].location != file.location {
+				return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it",
+					len(old), t.name)
+			}
 		}
 	}
-	return count
+	return nil
 }
 
 // purgeDataFiles deletes the data files of a name that no snapshot refers to, and their noncurrent versions.
-func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block.Name) error {
+func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block.Name, current dataFile) error {
 	prefix, err := team.uploadPrefix(name)
 	if err != nil {
 		return err
@@ -102,7 +129,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		prefix = commonPrefix(prefix, team.Location()+"/")
 	}
 	hasName := func(key string) bool {
-		candidate, _ := parseLocation(team.name, bucketURL+key)
+		candidate, _ := parseLocation(team.name, bucketURL+key, nameDays(name))
 		return candidate == name
 	}
 
@@ -112,10 +139,11 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 	}
 	var recentErr error
 	for _, file := range files {
-		if !hasName(file.Name) || file.Name == objectKey(team.currentLocation(name)) {
+		if !hasName(file.Name) || file.Name == objectKey(current.location) {
 			continue
 		}
-		if _, uploaded := parseLocation(team.name, bucketURL+file.Name); b.now().Sub(uploaded) < cloudbucket.WriteTimeout {
+		_, uploaded := parseLocation(team.name, bucketURL+file.Name, nameDays(name))
+		if b.now().Sub(uploaded) < cloudbucket.WriteTimeout {
 			recentErr = errors.New("an interrupted or ongoing write may still contain it: erase again in ten minutes")
 			continue
 		}
@@ -123,11 +151,12 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 			return err
 		}
 	}
-	err = team.storage.PurgeMatching(ctx, objectKey(prefix), func(key string) bool {
+	mayHaveRows := func(key string) bool {
 		// The rows of a compacted file can come from any earlier data file of the table.
 		isDataFile := strings.HasPrefix(key, objectKey(team.Location()+"/")) && strings.HasSuffix(key, objstore.Extension)
 		return hasName(key) || name.Kind() == block.KindCompacted && isDataFile
-	})
+	}
+	err = team.storage.PurgeSelected(ctx, objectKey(prefix), mayHaveRows, hasName)
 	if recentErr != nil {
 		return recentErr
 	}

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/apache/iceberg-go"
@@ -36,11 +37,14 @@ var metricsProperties = iceberg.Properties{
 // initialProperties are set when a table is created. Its administrator may change them.
 var initialProperties = iceberg.Properties{
 	managedProperty: "inference table",
-	// Each commit writes a new metadata file and a new manifest.
+	// Each commit writes a new metadata file.
 	icebergtable.MetadataDeleteAfterCommitEnabledKey: "true",
 	icebergtable.MetadataPreviousVersionsMaxKey:      "10",
-	icebergtable.ManifestMergeEnabledKey:             "true",
-	icebergtable.ManifestMinMergeCountKey:            "16",
+	// These are for other engines. Only a page that holds many turns of a conversation compresses its resent history: with
+	// its defaults, Spark writes 30 times as much.
+	icebergtable.ParquetCompressionKey:      "zstd",
+	icebergtable.ParquetCompressionLevelKey: "9",
+	icebergtable.ParquetPageSizeBytesKey:    strconv.Itoa(16 << 20),
 }
 
 var fieldTypes = map[table.Type]iceberg.Type{
@@ -131,7 +135,8 @@ func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable
 	properties := maps.Clone(initialProperties)
 	maps.Copy(properties, metricsProperties)
 	identifier := b.tables.identifier(name)
-	_, err = b.catalog.CreateTable(ctx, identifier, initialSchema(b.schema), catalog.WithProperties(properties))
+	_, err = b.catalog.CreateTable(ctx, identifier, initialSchema(b.schema),
+		catalog.WithProperties(properties), catalog.WithPartitionSpec(&daySpec))
 	if errors.Is(err, catalog.ErrNoSuchNamespace) {
 		err = errors.Join(err, namespaceErr)
 	}
@@ -144,6 +149,10 @@ func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable
 // upgradeTable gives a table the columns and the properties that a new data file needs, and returns its new state.
 func (b *Bucket) upgradeTable(ctx context.Context, team *teamTable) (*teamTable, error) {
 	for attempt := 1; ; attempt++ {
+		if !isByDay(new(team.Spec())) {
+			return nil, fmt.Errorf("the Iceberg table %s must be partitioned by day(time) and nothing else: "+
+				"restore the partitioning, or use another namespace", team.name)
+		}
 		updates, err := upgrades(team.Metadata(), b.schema)
 		if err != nil {
 			return nil, fmt.Errorf("the schema of Iceberg table %s does not match Sidenote's files: %w: "+
@@ -193,7 +202,7 @@ func upgrades(metadata icebergtable.Metadata, want *iceberg.Schema) ([]icebergta
 		updates = append(updates, icebergtable.NewAddSchemaUpdate(schema))
 		updates = append(updates, icebergtable.NewSetCurrentSchemaUpdate(lastAddedSchema))
 
-		// iceberg-go sets a name mapping when it first adds a file. It must not fall behind the schema.
+		// Readers need this for files without field IDs. It must not fall behind the schema.
 		mapping, err := json.Marshal(schema.NameMapping())
 		if err != nil {
 			return nil, err

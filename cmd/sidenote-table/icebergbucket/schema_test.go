@@ -40,8 +40,12 @@ func withColumns(ids map[string]int) []*table.Column {
 
 func (w *warehouse) createManagedTable(fields ...iceberg.NestedField) {
 	must(w.t, w.CreateNamespace(w.t.Context(), namespace, nil))
+	spec := iceberg.NewPartitionSpec(iceberg.PartitionField{
+		SourceIDs: []int{timeField.ID}, FieldID: iceberg.PartitionDataIDStart, Name: "day", Transform: iceberg.DayTransform{},
+	})
 	properties := catalog.WithProperties(iceberg.Properties{"sidenote": "inference table"})
-	_, err := w.CreateTable(w.t.Context(), riskTable, iceberg.NewSchema(0, fields...), properties)
+	_, err := w.CreateTable(w.t.Context(), riskTable, iceberg.NewSchema(0, fields...), properties,
+		catalog.WithPartitionSpec(&spec))
 	must(w.t, err)
 }
 
@@ -147,6 +151,14 @@ func TestConflictingSchemaIsRefused(t *testing.T) {
 			}),
 			wantErr: "column user_id has field ID",
 		},
+		{
+			name: "not partitioned",
+			prepare: func(w *warehouse) {
+				create(w.t, w.newBucket(), 1, "one")
+				w.alter(func(tx *icebergtable.Transaction) error { return tx.UpdateSpec(true).RemoveField("time_day").Commit() })
+			},
+			wantErr: "must be partitioned by day(time)",
+		},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -160,6 +172,21 @@ func TestConflictingSchemaIsRefused(t *testing.T) {
 				t.Errorf("got %d new objects, want none", added)
 			}
 		})
+	}
+}
+
+func TestNewTableTellsOtherEnginesHowToWrite(t *testing.T) {
+	w := newWarehouse(t)
+	create(t, w.newBucket(), 1, "one")
+	got := w.load(riskTable).Properties()
+	for key, want := range map[string]string{
+		"write.parquet.compression-codec": "zstd",
+		"write.parquet.compression-level": "9",
+		"write.parquet.page-size-bytes":   "16777216",
+	} {
+		if got[key] != want {
+			t.Errorf("got %s=%q, want %q", key, got[key], want)
+		}
 	}
 }
 

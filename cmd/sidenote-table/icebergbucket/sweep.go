@@ -15,10 +15,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/apache/iceberg-go/puffin"
+
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+const statisticsExtension = ".stats"
 
 // Sweep implements objstore.Sweeper. It searches the files of each table that are not data files of its current
 // snapshot. A table keeps its old snapshots unless one of them may have a match.
@@ -56,9 +60,13 @@ type tableSweep struct {
 	search objstore.Search
 
 	// team, and what its snapshots refer to, change with each reload.
-	team       *teamTable
-	history    *inventory
+	team *teamTable
+	// referenced has the data files and delete files of all snapshots.
 	referenced map[string]bool
+	// known has the locations of the current data files, and of the manifests, lists and statistics of all snapshots.
+	known []string
+	// revealing are the manifests that have values of a removed file.
+	revealing []string
 
 	remains []error
 }
@@ -75,8 +83,8 @@ func (s *tableSweep) run(ctx context.Context) error {
 		return err
 	}
 
-	if len(suspects) > 0 || len(s.history.revealing) > 0 {
-		if _, err := s.bucket.dropHistory(ctx, s.team); err != nil {
+	if len(suspects) > 0 || len(s.revealing) > 0 {
+		if _, _, err := s.bucket.dropHistory(ctx, s.team); err != nil {
 			s.remains = append(s.remains, fmt.Errorf("%s: %w", s.team.Location(), err))
 		}
 		if err := s.reload(ctx); err != nil {
@@ -88,7 +96,7 @@ func (s *tableSweep) run(ctx context.Context) error {
 			s.remains = append(s.remains, fmt.Errorf("%s may contain it: %w", s.objectLocation(key), err))
 		}
 	}
-	for _, manifest := range s.history.revealing {
+	for _, manifest := range s.revealing {
 		s.remains = append(s.remains, fmt.Errorf("%s has values of a removed file: "+
 			"remove old tags and branches, or rewrite the manifests with the engine that wrote them", manifest))
 	}
@@ -116,18 +124,36 @@ func (t *teamTable) keyPrefixes() ([]string, error) {
 	return []string{root}, nil
 }
 
-func (s *tableSweep) reload(ctx context.Context) (err error) {
-	if s.team, err = s.bucket.tables.load(ctx, s.team.name); err != nil {
+func (s *tableSweep) reload(ctx context.Context) error {
+	team, err := s.bucket.tables.load(ctx, s.team.name)
+	if err != nil {
 		return err
 	}
-	if s.history, err = s.team.takeInventory(ctx, s.team.Metadata().Snapshots()...); err != nil {
+	s.team, err = s.bucket.tables.read(ctx, team, func(team *teamTable) error { return s.takeInventory(ctx, team) })
+	return err
+}
+
+func (s *tableSweep) takeInventory(ctx context.Context, team *teamTable) error {
+	manifests, err := team.readManifestLists(ctx, team.manifests, team.Metadata().Snapshots()...)
+	if err != nil {
 		return err
 	}
-	s.referenced = map[string]bool{}
-	for _, file := range s.history.files {
-		s.referenced[objectKey(file.FilePath())] = true
+	s.referenced, s.known = map[string]bool{}, team.metadataFiles()
+	for _, m := range manifests {
+		content, err := team.readManifest(ctx, m)
+		if err != nil {
+			return err
+		}
+		for _, location := range content.locations() {
+			s.referenced[objectKey(location)] = true
+		}
+		s.known = append(s.known, m.FilePath())
+		if !m.hasDeletes() && team.hasManifest(m.FilePath()) {
+			s.known = append(s.known, content.locations()...)
+		}
 	}
-	return nil
+	s.revealing, err = team.findRevealing(ctx, manifests)
+	return err
 }
 
 // findSuspects returns the files that may have a match, apart from the data files of the current snapshot.
@@ -149,8 +175,7 @@ func (s *tableSweep) findSuspects(ctx context.Context, prefixes []string) ([]str
 
 	maps.Copy(candidates, s.referenced)
 	// Manifests and statistics describe the files of their snapshot, and expire with it.
-	known := slices.AppendSeq(slices.Collect(maps.Values(s.team.locations)), maps.Keys(s.history.manifests))
-	for _, location := range append(known, s.team.statisticsFiles()...) {
+	for _, location := range s.known {
 		delete(candidates, objectKey(location))
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(candidates)), func(key string) bool {
@@ -180,7 +205,7 @@ func (s *tableSweep) objectLocation(key string) string {
 }
 
 func (s *tableSweep) mayMatch(key string) bool {
-	name, _ := parseLocation(s.team.name, s.objectLocation(key))
+	name, _ := parseLocation(s.team.name, s.objectLocation(key), allDays)
 	return s.search.MayMatch(name.String())
 }
 
@@ -204,6 +229,11 @@ func (s *tableSweep) isSuspect(ctx context.Context, key string) bool {
 		return false
 	case extension == ".avro":
 		return mayHaveValues(io.NewSectionReader(content, 0, content.Size()))
+	case extension == statisticsExtension:
+		// Some catalogs forget the statistics of a snapshot at the next commit.
+		blobs, err := readBlobs(content)
+		isOld := func(blob puffin.BlobMetadata) bool { return blob.SnapshotID != s.team.snapshotID() }
+		return err != nil || slices.ContainsFunc(blobs, isOld)
 	case hasOnlyPositions(content):
 		return false
 	default:
@@ -212,8 +242,28 @@ func (s *tableSweep) isSuspect(ctx context.Context, key string) bool {
 	}
 }
 
-// purgeFile deletes a file that no snapshot refers to, if Sidenote has uploaded it. Another engine may yet commit one
-// of its own, however old.
+// readBlobs returns what a statistics file in the Puffin format describes.
+func readBlobs(content objstore.Reader) ([]puffin.BlobMetadata, error) {
+	reader, err := puffin.NewReader(io.NewSectionReader(content, 0, content.Size()))
+	if err != nil {
+		return nil, err
+	}
+	return reader.Blobs(), nil
+}
+
+// isExpiredStatistics reports whether a file describes only snapshots that neither exist nor can still be committed.
+func (s *tableSweep) isExpiredStatistics(key string, content objstore.Reader) bool {
+	if path.Ext(key) != statisticsExtension {
+		return false
+	}
+	blobs, err := readBlobs(content)
+	return err == nil && !slices.ContainsFunc(blobs, func(blob puffin.BlobMetadata) bool {
+		return s.team.SnapshotByID(blob.SnapshotID) != nil || blob.SequenceNumber > s.team.Metadata().LastSequenceNumber()
+	})
+}
+
+// purgeFile deletes a file that no snapshot refers to, if Sidenote has uploaded it or it has expired statistics. Another
+// engine may yet commit any other file of its own, however old.
 func (s *tableSweep) purgeFile(ctx context.Context, key string) error {
 	if s.referenced[key] {
 		return errors.New("it is a delete file that still applies, or belongs to a snapshot that cannot expire: " +
@@ -226,9 +276,11 @@ func (s *tableSweep) purgeFile(ctx context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	_ = content.Close() // Nothing was written.
+	defer content.Close()
 
-	switch _, uploaded := parseLocation(s.team.name, s.objectLocation(key)); {
+	switch _, uploaded := parseLocation(s.team.name, s.objectLocation(key), allDays); {
+	case s.isExpiredStatistics(key, content):
+		return s.team.storage.DeleteCurrent(ctx, key)
 	case uploaded.IsZero():
 		return errors.New("it is an orphan file of another engine: delete it")
 	case s.bucket.now().Sub(uploaded) < cloudbucket.WriteTimeout:

@@ -22,6 +22,7 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/puffin"
 	icebergtable "github.com/apache/iceberg-go/table"
 	"github.com/twmb/avro/ocf"
 
@@ -33,7 +34,7 @@ import (
 const secret = "Erika-Muster"
 
 // decompress returns the bytes of a file, followed by its decompressed pages or records.
-func decompress(t *testing.T, key string, content []byte) []byte {
+func decompress(t testing.TB, key string, content []byte) []byte {
 	t.Helper()
 	plain := bytes.Clone(content)
 	switch path.Ext(key) {
@@ -66,12 +67,17 @@ func decompress(t *testing.T, key string, content []byte) []byte {
 	return plain
 }
 
-// findSecret returns the keys of which any version contains the secret.
 func (w *warehouse) findSecret() []string {
+	w.t.Helper()
+	return w.findText(secret)
+}
+
+// findText returns the keys of which any version contains a text.
+func (w *warehouse) findText(text string) []string {
 	w.t.Helper()
 	var keys []string
 	for key, content := range w.s3.Versions() {
-		if bytes.Contains(decompress(w.t, key, content), []byte(secret)) {
+		if bytes.Contains(decompress(w.t, key, content), []byte(text)) {
 			keys = append(keys, key)
 		}
 	}
@@ -126,12 +132,40 @@ func (w *warehouse) deleteWithCopy() {
 
 	const name = "data/00000-0-deletes.parquet"
 	w.putObject(w.riskKey(name), content.String())
-	deletes, err := iceberg.NewDataFileBuilder(*iceberg.UnpartitionedSpec, iceberg.EntryContentPosDeletes,
-		loaded.Location()+"/"+name, iceberg.ParquetFile, nil, nil, nil, 1, int64(content.Len()))
+	deletes, err := iceberg.NewDataFileBuilder(loaded.Spec(), iceberg.EntryContentPosDeletes,
+		loaded.Location()+"/"+name, iceberg.ParquetFile, tasks[0].File.Partition(), nil, nil, 1, int64(content.Len()))
 	must(w.t, err)
 	w.alter(func(tx *icebergtable.Transaction) error {
 		return tx.NewRowDelta(nil).AddDeletes(deletes.Build()).Commit(w.t.Context())
 	})
+}
+
+// putStatistics writes a statistics file that has the secret, and returns its location.
+func (w *warehouse) putStatistics(snapshot *icebergtable.Snapshot) string {
+	w.t.Helper()
+	var content bytes.Buffer
+	writer, err := puffin.NewWriter(&content)
+	must(w.t, err)
+	_, err = writer.AddBlob(puffin.BlobMetadataInput{
+		Type:           puffin.BlobTypeDataSketchesTheta,
+		Fields:         []int32{1},
+		SnapshotID:     snapshot.SnapshotID,
+		SequenceNumber: snapshot.SequenceNumber,
+	}, []byte(secret))
+	must(w.t, errors.Join(err, writer.Finish()))
+	w.putObject(w.riskKey("metadata/1.stats"), content.String())
+	return w.load(riskTable).Location() + "/metadata/1.stats"
+}
+
+// analyze adds statistics to the current snapshot, as Trino does after optimize.
+func (w *warehouse) analyze() {
+	w.t.Helper()
+	snapshot := w.load(riskTable).CurrentSnapshot()
+	w.update(icebergtable.NewSetStatisticsUpdate(icebergtable.StatisticsFile{
+		SnapshotID:     snapshot.SnapshotID,
+		StatisticsPath: w.putStatistics(snapshot),
+		BlobMetadata:   []icebergtable.BlobMetadata{},
+	}))
 }
 
 func (w *warehouse) update(update icebergtable.Update) {
@@ -167,7 +201,7 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 			name: "only in an equality delete",
 			prepare: func(w *warehouse) {
 				w.rewrite("kept")
-				w.deleteByEquality(secret)
+				w.deleteByEquality(noon, secret)
 				w.compact()
 			},
 		},
@@ -192,17 +226,28 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 			wantRemains: "/orphan.avro may contain it",
 			remedy:      func(w *warehouse) { w.damage("/orphan.avro", "") },
 		},
+		{name: "in statistics", prepare: (*warehouse).analyze},
 		{
-			name: "in statistics",
+			name: "in statistics that the catalog forgets during the erasure",
 			prepare: func(w *warehouse) {
-				w.putObject(w.riskKey("metadata/1.stats"), secret)
-				loaded := w.load(riskTable)
-				w.update(icebergtable.NewSetStatisticsUpdate(icebergtable.StatisticsFile{
-					SnapshotID:     loaded.CurrentSnapshot().SnapshotID,
-					StatisticsPath: loaded.Location() + "/metadata/1.stats",
-					BlobMetadata:   []icebergtable.BlobMetadata{},
-				}))
+				w.analyze()
+				w.forgetsStatistics = true
 			},
+		},
+		{
+			name: "in statistics that the catalog has forgotten",
+			prepare: func(w *warehouse) {
+				w.analyze()
+				w.update(icebergtable.NewRemoveStatisticsUpdate(w.load(riskTable).CurrentSnapshot().SnapshotID))
+			},
+		},
+		{
+			name: "in statistics of a snapshot that may yet be committed",
+			prepare: func(w *warehouse) {
+				w.putStatistics(&icebergtable.Snapshot{SnapshotID: 1, SequenceNumber: 100})
+			},
+			wantRemains: "/1.stats may contain it: it is an orphan",
+			remedy:      func(w *warehouse) { w.damage("/1.stats", "") },
 		},
 		{
 			name: "only under a tag",

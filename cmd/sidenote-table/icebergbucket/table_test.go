@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package icebergbucket_test
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 	"strconv"
@@ -26,18 +27,20 @@ import (
 // server is a table server with one Iceberg table for each value of the attribute "team".
 type server struct {
 	*db.DB
-	t *testing.T
+	t testing.TB
 }
 
 func (w *warehouse) startServer(dir string, servers int) server {
 	w.t.Helper()
-	database, err := db.Open(db.Options{
-		Dir:     dir,
-		Bucket:  w.newBucketWithFallback(objstore.NewDirectory(dir, fsync.None{})),
-		Syncer:  fsync.None{},
-		TeamBy:  "team",
-		Servers: servers,
-	})
+	return w.openServer(w, db.Options{Dir: dir, Servers: servers})
+}
+
+func (w *warehouse) openServer(client catalog.Catalog, options db.Options) server {
+	w.t.Helper()
+	options.Bucket = w.connect(client, objstore.NewDirectory(options.Dir, fsync.None{}))
+	options.Syncer = fsync.None{}
+	options.TeamBy = "team"
+	database, err := db.Open(options)
 	must(w.t, err)
 	w.t.Cleanup(func() { database.Close() })
 	return server{DB: database, t: w.t}
@@ -49,10 +52,15 @@ var rowTime = time.Now().UTC().Truncate(24 * time.Hour).Add(-time.Hour)
 // add adds a row to the head for each request.
 func (s server) add(team string, requests ...string) {
 	s.t.Helper()
+	s.addAt(rowTime, team, requests...)
+}
+
+func (s server) addAt(at time.Time, team string, requests ...string) {
+	s.t.Helper()
 	for _, request := range requests {
 		id := table.NewDigest(team, request)
 		exchange := table.Exchange{
-			Time:          table.NewTimestamp(rowTime),
+			Time:          table.NewTimestamp(at),
 			Namespace:     "default",
 			CorrelationID: team + "/" + request,
 			Request:       request,
@@ -61,7 +69,7 @@ func (s server) add(team string, requests ...string) {
 			exchange.Metadata = map[string]string{"team": team}
 		}
 		receivedAt := time.Now().Add(-time.Second)
-		event := table.Event{Kind: table.KindRequest, ID: id, Time: rowTime, ReceivedAt: receivedAt, Exchange: exchange}
+		event := table.Event{Kind: table.KindRequest, ID: id, Time: at, ReceivedAt: receivedAt, Exchange: exchange}
 		must(s.t, s.Append(s.t.Context(), &event))
 	}
 	must(s.t, s.ExpirePending())
@@ -70,6 +78,11 @@ func (s server) add(team string, requests ...string) {
 func (s server) flush() {
 	s.t.Helper()
 	must(s.t, s.Flush(s.t.Context()))
+}
+
+// cleanUp does the daily work of a server that has just started: retention, and the purges that are left.
+func (s server) cleanUp() error {
+	return errors.Join(s.Tick(s.t.Context(), 0), s.Tick(s.t.Context(), 0), s.Tick(s.t.Context(), time.Hour))
 }
 
 func (s server) tryErase(text string) (table.Erasure, error) {

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
 	"github.com/apache/iceberg-go/io/gocloud/blobfs"
 	icebergtable "github.com/apache/iceberg-go/table"
@@ -24,7 +23,6 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -34,8 +32,8 @@ const (
 	// retryInterval is how long a failed refresh is remembered.
 	retryInterval = 5 * time.Second
 	// credentialsMaxAge is how long the credentials that a catalog vends are used. They expire.
-	credentialsMaxAge  = 10 * time.Minute
-	maxConcurrentLoads = 16
+	credentialsMaxAge     = 10 * time.Minute
+	maxConcurrentRequests = 16
 )
 
 var errUnmanaged = errors.New("this Iceberg table exists and is not managed by Sidenote: use another namespace")
@@ -44,32 +42,12 @@ var errUnmanaged = errors.New("this Iceberg table exists and is not managed by S
 type teamTable struct {
 	*icebergtable.Table
 	name string
-	// locations maps the names of objects to their data files.
-	locations map[string]string
-	// deletes maps the locations of data files to the delete files that may apply to them.
-	deletes map[string][]iceberg.DataFile
+	// manifests are those of the current snapshot.
+	manifests []manifest
 
 	// storage is the cloud bucket that has the data files.
 	storage     *cloudbucket.Bucket
 	connectedAt time.Time
-}
-
-// currentLocation returns the empty string if the table does not have the object, or is nil.
-func (t *teamTable) currentLocation(name block.Name) string {
-	if t == nil {
-		return ""
-	}
-	return t.locations[name.String()]
-}
-
-// hasCompactedFiles reports whether the rows of a file that is gone may still exist under another name.
-func (t *teamTable) hasCompactedFiles() bool {
-	for text := range t.locations {
-		if name, _ := parseBlockName(text); name.Kind() == block.KindCompacted {
-			return true
-		}
-	}
-	return false
 }
 
 // snapshotID returns 0 if the table has no snapshot yet.
@@ -163,6 +141,54 @@ func (c *tableCache) all(ctx context.Context) ([]*teamTable, map[string]error, e
 	return tables, faults, nil
 }
 
+// read calls use with a state of a table, and with a newer one if another process has expired that state meanwhile. It
+// returns the last state that it has tried.
+func (c *tableCache) read(ctx context.Context, team *teamTable, use func(*teamTable) error) (*teamTable, error) {
+	for attempt := 1; ; attempt++ {
+		err := use(team)
+		if !errors.Is(err, errMetadataMissing) || attempt == maxCommitAttempts {
+			return team, err
+		}
+		newer, loadErr := c.load(ctx, team.name)
+		if loadErr != nil || newer.MetadataLocation() == team.MetadataLocation() {
+			return team, err
+		}
+		team = newer
+	}
+}
+
+// collect joins the results of a function for all tables. It returns the faults as [tableCache.all] does, including
+// those of the function.
+func collect[T any](
+	ctx context.Context, c *tableCache, list func(*teamTable) ([]T, error),
+) ([]T, map[string]error, error) {
+	tables, faults, err := c.all(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	results, errs := make([][]T, len(tables)), make([]error, len(tables))
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentRequests)
+	for i, team := range tables {
+		group.Go(func() error {
+			_, errs[i] = c.read(ctx, team, func(team *teamTable) (err error) {
+				results[i], err = list(team)
+				return err
+			})
+			return ctx.Err()
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, nil, unavailable(err)
+	}
+	for i, err := range errs {
+		if err != nil {
+			results[i], faults[tables[i].name] = nil, err
+		}
+	}
+	return slices.Concat(results...), faults, nil
+}
+
 // refreshIfStale shares one refresh between concurrent callers. It continues if they give up, to serve the next ones.
 func (c *tableCache) refreshIfStale(ctx context.Context) error {
 	c.mu.Lock()
@@ -223,7 +249,7 @@ func (c *tableCache) loadAll(ctx context.Context) error {
 	}
 
 	var group errgroup.Group
-	group.SetLimit(maxConcurrentLoads)
+	group.SetLimit(maxConcurrentRequests)
 	for _, name := range names {
 		group.Go(func() error {
 			load, previous := c.beginLoad(name)
@@ -255,6 +281,15 @@ func (c *tableCache) load(ctx context.Context, name string) (*teamTable, error) 
 
 // loadIfExists returns the current state of a table, or nil if there is none.
 func (c *tableCache) loadIfExists(ctx context.Context, name string) (*teamTable, error) {
+	team, err := c.loadOnce(ctx, name)
+	if errors.Is(err, errMetadataMissing) {
+		// Another process may have replaced and expired the snapshot since the catalog has answered.
+		return c.loadOnce(ctx, name)
+	}
+	return team, err
+}
+
+func (c *tableCache) loadOnce(ctx context.Context, name string) (*teamTable, error) {
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()
 	load, previous := c.beginLoad(name)
@@ -306,23 +341,15 @@ func (c *tableCache) newTeamTable(
 	if loaded.CurrentSnapshot() == nil {
 		return team, nil
 	}
-	if isSameTable && previous.snapshotID() == team.snapshotID() {
-		team.locations = previous.locations
-		team.deletes = previous.deletes
-		return team, nil
-	}
-	tasks, err := loaded.Scan().PlanFiles(ctx)
-	if err != nil {
-		return nil, err
-	}
-	team.locations = make(map[string]string, len(tasks))
-	team.deletes = map[string][]iceberg.DataFile{}
-	for _, task := range tasks {
-		objectName, _ := parseLocation(name, task.File.FilePath())
-		team.locations[objectName.String()] = task.File.FilePath()
-		if files := slices.Concat(task.DeleteFiles, task.DeletionVectorFiles, task.EqualityDeleteFiles); len(files) > 0 {
-			team.deletes[task.File.FilePath()] = files
+	if isSameTable {
+		team.manifests = previous.manifests
+		if previous.snapshotID() == team.snapshotID() {
+			return team, nil
 		}
+	}
+	var err error
+	if team.manifests, err = team.readManifestLists(ctx, team.manifests, *loaded.CurrentSnapshot()); err != nil {
+		return nil, err
 	}
 	return team, nil
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
 	_ "github.com/apache/iceberg-go/catalog/sql"
@@ -45,7 +46,7 @@ var (
 // warehouse is a catalog with its S3 bucket. Its hooks must be set while no call is in progress.
 type warehouse struct {
 	catalog.Catalog
-	t  *testing.T
+	t  testing.TB
 	s3 *s3test.Server
 
 	// aroundCommit, if set, runs in place of the next commit. afterLoad, if set, runs after the next LoadTable.
@@ -54,12 +55,14 @@ type warehouse struct {
 	// accessKey, if set, is vended with each table.
 	accessKey string
 	listErr   error
-	lists     atomic.Int64
+	// forgetsStatistics makes each commit drop the statistics of earlier ones, as SeaweedFS 4.18 does.
+	forgetsStatistics bool
+	lists, commits    atomic.Int64
 	// elapsed is added to the clock of the buckets.
 	elapsed atomic.Int64
 }
 
-func newWarehouse(t *testing.T) *warehouse {
+func newWarehouse(t testing.TB) *warehouse {
 	t.Helper()
 	w := &warehouse{t: t, s3: s3test.Start(t)}
 	properties := w.s3Properties("id")
@@ -106,6 +109,12 @@ func (w *warehouse) CommitTable(
 	ctx context.Context, id icebergtable.Identifier,
 	requirements []icebergtable.Requirement, updates []icebergtable.Update,
 ) (metadata icebergtable.Metadata, location string, err error) {
+	w.commits.Add(1)
+	if w.forgetsStatistics {
+		for file := range w.load(id).Metadata().Statistics() {
+			updates = append(slices.Clip(updates), icebergtable.NewRemoveStatisticsUpdate(file.SnapshotID))
+		}
+	}
 	commit := func() (err error) {
 		metadata, location, err = w.Catalog.CommitTable(context.WithoutCancel(ctx), id, requirements, updates)
 		if err != nil && strings.Contains(strings.ToLower(err.Error()), "requirement failed") {
@@ -137,8 +146,12 @@ func (w *warehouse) newBucket() *icebergbucket.Bucket {
 }
 
 func (w *warehouse) newBucketWithFallback(fallback objstore.Bucket) *icebergbucket.Bucket {
+	return w.connect(w, fallback)
+}
+
+func (w *warehouse) connect(client catalog.Catalog, fallback objstore.Bucket) *icebergbucket.Bucket {
 	return icebergbucket.New(icebergbucket.Options{
-		Catalog:   w,
+		Catalog:   client,
 		Namespace: namespace,
 		Fallback:  fallback,
 		Now:       func() time.Time { return time.Now().Add(time.Duration(w.elapsed.Load())) },
@@ -220,9 +233,46 @@ func (w *warehouse) compact() {
 	key := strings.TrimPrefix(from, "s3://"+s3test.BucketName+"/")
 	fileIO, err := loaded.FS(w.t.Context())
 	must(w.t, err)
-	must(w.t, fileIO.(icebergio.WriteFileIO).WriteFile(to, w.s3.Objects(key)[key]))
+	// Other engines drop Sidenote's properties from the footer.
+	content := bytes.ReplaceAll(w.s3.Objects(key)[key], []byte("sidenote."), []byte("________."))
+	must(w.t, fileIO.(icebergio.WriteFileIO).WriteFile(to, content))
 	w.alter(func(tx *icebergtable.Transaction) error {
 		return tx.ReplaceDataFiles(w.t.Context(), []string{from}, []string{to}, nil)
+	})
+}
+
+// addHistory gives the table "risk" entries for files that do not exist, in the days that end with noon's.
+func (w *warehouse) addHistory(files, filesPerDay int) {
+	w.t.Helper()
+	const filesPerManifest = 128
+	loaded := w.load(riskTable)
+	content := blockContent(w.t, "old")
+	reader, err := file.NewParquetReader(bytes.NewReader(content))
+	must(w.t, err)
+
+	var entries []iceberg.DataFile
+	for n := range files {
+		day := noon.AddDate(0, 0, -(files-1-n)/filesPerDay)
+		name := strings.NewReplacer("2026-12-21", day.Format(time.DateOnly), ".parquet", ".1.parquet").
+			Replace(blockName(1_000_000 + n))
+		entry, err := icebergtable.DataFileFromMetadata(icebergtable.DataFileArgs{
+			Schema:          loaded.Schema(),
+			Spec:            loaded.Spec(),
+			Properties:      loaded.Properties(),
+			Format:          iceberg.ParquetFile,
+			Metadata:        reader.MetaData(),
+			FilePath:        loaded.Location() + "/data/" + name,
+			FileSize:        int64(len(content)),
+			PartitionValues: map[int]any{iceberg.PartitionDataIDStart: iceberg.Date(day.Unix() / 86400)},
+		})
+		must(w.t, err)
+		entries = append(entries, entry)
+	}
+	w.alter(func(tx *icebergtable.Transaction) error {
+		for chunk := range slices.Chunk(entries, filesPerManifest) {
+			must(w.t, tx.AddDataFiles(w.t.Context(), chunk, nil, icebergtable.WithoutDuplicateCheck()))
+		}
+		return nil
 	})
 }
 
@@ -241,7 +291,7 @@ func blockName(n int) string {
 }
 
 // blockContent returns a block with one row for each request. The request is also its user ID and a metadata value.
-func blockContent(t *testing.T, requests ...string) []byte {
+func blockContent(t testing.TB, requests ...string) []byte {
 	t.Helper()
 	var rows table.Rows
 	for _, request := range requests {
@@ -258,39 +308,39 @@ func blockContent(t *testing.T, requests ...string) []byte {
 	return content.Bytes()
 }
 
-func writeBlock(t *testing.T, requests ...string) func(io.Writer) error {
+func writeBlock(t testing.TB, requests ...string) func(io.Writer) error {
 	t.Helper()
 	return objstoretest.WriteBytes(blockContent(t, requests...))
 }
 
-func create(t *testing.T, bucket objstore.Bucket, n int, requests ...string) objstore.Object {
+func create(t testing.TB, bucket objstore.Bucket, n int, requests ...string) objstore.Object {
 	t.Helper()
 	must(t, bucket.Create(t.Context(), blockName(n), writeBlock(t, requests...)))
 	return objstoretest.MustFind(t, bucket, blockName(n))
 }
 
-func wantListed(t *testing.T, bucket objstore.Bucket, want int) {
+func wantListed(t testing.TB, bucket objstore.Bucket, want int) {
 	t.Helper()
 	if objects, err := bucket.List(t.Context(), block.DayPrefix); len(objects) != want || err != nil {
 		t.Errorf("got objects %v, %v, want %d", objects, err, want)
 	}
 }
 
-func wantError(t *testing.T, got, want error) {
+func wantError(t testing.TB, got, want error) {
 	t.Helper()
 	if !errors.Is(got, want) {
 		t.Fatalf("got error %v, want %v", got, want)
 	}
 }
 
-func wantMessage(t *testing.T, got error, want string) {
+func wantMessage(t testing.TB, got error, want string) {
 	t.Helper()
 	if got == nil || !strings.Contains(got.Error(), want) {
 		t.Fatalf("got error %v, want one with %q", got, want)
 	}
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	wantError(t, err, nil)
 }

@@ -1,0 +1,143 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"encoding/binary"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/apache/iceberg-go"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	secondsPerDay = 24 * 60 * 60
+	// maxManifestDays bounds the directories that are listed for a manifest without reading it.
+	maxManifestDays = 1000
+)
+
+// daySpec partitions a table by day(time). The field has the name that Spark and Trino would give it.
+var daySpec = iceberg.NewPartitionSpec(iceberg.PartitionField{
+	SourceIDs: []int{table.TimeColumn.ID},
+	FieldID:   iceberg.PartitionDataIDStart,
+	Name:      "time_day",
+	Transform: iceberg.DayTransform{},
+})
+
+// dayRange is a range of days in UTC. It includes both ends.
+type dayRange struct{ first, last iceberg.Date }
+
+var (
+	allDays = dayRange{math.MinInt32, math.MaxInt32}
+	// unknownDay overlaps only allDays.
+	unknownDay = dayRange{math.MinInt32, math.MinInt32}
+	// namedDays are those for which a directory can be named.
+	namedDays = dayRange{
+		toDate(time.Date(1, time.January, 2, 0, 0, 0, 0, time.UTC)),
+		toDate(time.Date(9999, time.December, 31, 0, 0, 0, 0, time.UTC)),
+	}
+)
+
+func toDate(midnight time.Time) iceberg.Date {
+	return iceberg.Date(midnight.Unix() / secondsPerDay)
+}
+
+// newDayRange returns allDays for a range that cannot be listed day by day.
+func newDayRange(first, last iceberg.Date) dayRange {
+	if first < namedDays.first || last > namedDays.last || first > last || last-first >= maxManifestDays {
+		return allDays
+	}
+	return dayRange{first, last}
+}
+
+func (r dayRange) overlaps(other dayRange) bool {
+	return r.first <= other.last && other.first <= r.last
+}
+
+// midnight returns the zero time unless the range is one known day.
+func (r dayRange) midnight() time.Time {
+	if r.first != r.last || r == unknownDay {
+		return time.Time{}
+	}
+	return r.first.ToTime()
+}
+
+// directory returns where the files of a day are, or those without a day.
+func (r dayRange) directory() string {
+	return block.NewCompactedName("", r.midnight(), "").Directory()
+}
+
+// split returns each day of the range, or allDays itself.
+func (r dayRange) split() []dayRange {
+	if r == allDays {
+		return []dayRange{allDays}
+	}
+	var days []dayRange
+	for date := r.first; date <= r.last; date++ {
+		days = append(days, dayRange{date, date})
+	}
+	return days
+}
+
+// nameDays returns the days that the rows of a file can have.
+func nameDays(name block.Name) dayRange {
+	if midnight, hasDay := name.Day(); hasDay {
+		return newDayRange(toDate(midnight), toDate(midnight))
+	}
+	return allDays
+}
+
+// prefixDays returns a range that overlaps each manifest that can have a name with this prefix. It is narrow for the
+// prefix of a day, and for that of a month, such as "day=2026-12-".
+func prefixDays(prefix string) dayRange {
+	date, _, isComplete := strings.Cut(strings.TrimPrefix(prefix, block.DayPrefix), "/")
+	if midnight, err := time.Parse(time.DateOnly, date); err == nil {
+		return dayRange{toDate(midnight), toDate(midnight)}
+	}
+	if isComplete {
+		return unknownDay
+	}
+	if month, err := time.Parse("2006-01-", date); err == nil {
+		return dayRange{toDate(month), toDate(month.AddDate(0, 1, -1))}
+	}
+	return allDays
+}
+
+// isByDay reports whether day(time) is the only field of a spec, which may be nil.
+func isByDay(spec *iceberg.PartitionSpec) bool {
+	if spec == nil || spec.NumFields() != 1 {
+		return false
+	}
+	field := spec.Field(0)
+	return field.SourceID() == table.TimeColumn.ID && field.Transform.Equals(iceberg.DayTransform{})
+}
+
+// manifestDays returns the bounds that a manifest list has for a manifest that was written with spec.
+func manifestDays(file iceberg.ManifestFile, spec *iceberg.PartitionSpec) dayRange {
+	summaries := file.Partitions()
+	if !isByDay(spec) || len(summaries) != 1 || summaries[0].ContainsNull {
+		return allDays
+	}
+	lower, upper := summaries[0].LowerBound, summaries[0].UpperBound
+	if lower == nil || upper == nil || len(*lower) != 4 || len(*upper) != 4 {
+		return allDays
+	}
+	return newDayRange(iceberg.Date(binary.LittleEndian.Uint32(*lower)), iceberg.Date(binary.LittleEndian.Uint32(*upper)))
+}
+
+// partitionDays returns the day of a data file or a delete file that was written with spec.
+func partitionDays(file iceberg.DataFile, spec *iceberg.PartitionSpec) dayRange {
+	if isByDay(spec) {
+		if date, hasDate := file.Partition()[spec.Field(0).FieldID].(iceberg.Date); hasDate {
+			return newDayRange(date, date)
+		}
+	}
+	return allDays
+}

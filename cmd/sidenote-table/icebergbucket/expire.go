@@ -1,0 +1,177 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	icebergtable "github.com/apache/iceberg-go/table"
+	"golang.org/x/sync/errgroup"
+)
+
+// expireSnapshots stages the removal of the snapshots that were not current within maxAge, and have no tag or branch.
+// It leaves their files to deleteExpired, because iceberg-go would read all manifests of the table to find them.
+func expireSnapshots(team *teamTable, transaction *icebergtable.Transaction, maxAge time.Duration) error {
+	// The newest of the older snapshots was still current at the cutoff.
+	retained := 1
+	for _, snapshot := range team.Metadata().Snapshots() {
+		if time.Since(time.UnixMilli(snapshot.TimestampMs)) < maxAge {
+			retained++
+		}
+	}
+	return transaction.ExpireSnapshots(
+		icebergtable.WithOlderThan(maxAge), icebergtable.WithRetainLast(retained), icebergtable.WithPostCommit(false))
+}
+
+// addExpiry makes a commit expire old snapshots too.
+func addExpiry(request *icebergtable.TableCommit, team *teamTable, maxAge time.Duration) error {
+	transaction := team.NewTransaction()
+	if err := expireSnapshots(team, transaction, maxAge); err != nil {
+		return err
+	}
+	expiry, err := transaction.TableCommit()
+	request.Requirements = append(request.Requirements, expiry.Requirements...)
+	request.Updates = append(request.Updates, expiry.Updates...)
+	return err
+}
+
+// deleteExpired deletes the files that one state of a table refers to, and a later one does not.
+func (b *Bucket) deleteExpired(ctx context.Context, before, after *teamTable) error {
+	var expired []string
+	_, err := b.tables.read(ctx, after, func(after *teamTable) (err error) {
+		expired, err = findExpired(ctx, before, after)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return after.deleteFiles(ctx, expired)
+}
+
+func findExpired(ctx context.Context, before, after *teamTable) ([]string, error) {
+	// A catalog that manages history by itself sets this, and need not show all snapshots that it keeps.
+	if !after.Properties().GetBool(icebergtable.GCEnabledKey, icebergtable.GCEnabledDefault) {
+		return nil, nil
+	}
+	expired := map[string]bool{}
+	for _, location := range before.metadataFiles() {
+		expired[location] = true
+	}
+	for _, location := range after.metadataFiles() {
+		delete(expired, location)
+	}
+
+	snapshots := slices.DeleteFunc(slices.Clone(before.Metadata().Snapshots()), func(s icebergtable.Snapshot) bool {
+		return after.SnapshotByID(s.SnapshotID) != nil
+	})
+	if len(snapshots) > 0 {
+		if err := after.addExpiredManifests(ctx, snapshots, expired); err != nil {
+			return nil, err
+		}
+	}
+	return slices.Collect(maps.Keys(expired)), nil
+}
+
+// metadataFiles returns the locations of the manifest lists, the statistics, and the earlier metadata files if those are
+// to be deleted.
+func (t *teamTable) metadataFiles() []string {
+	locations := t.statisticsFiles()
+	for _, snapshot := range t.Metadata().Snapshots() {
+		locations = append(locations, snapshot.ManifestList)
+	}
+	if t.Properties().GetBool(icebergtable.MetadataDeleteAfterCommitEnabledKey, false) {
+		for entry := range t.Metadata().PreviousFiles() {
+			locations = append(locations, entry.MetadataFile)
+		}
+	}
+	return locations
+}
+
+// addExpiredManifests adds the manifests, data files and delete files of snapshots that the table no longer has, unless
+// a remaining snapshot needs them. What is missing has been deleted by another process, with all that it refers to.
+func (t *teamTable) addExpiredManifests(
+	ctx context.Context, snapshots []icebergtable.Snapshot, expired map[string]bool,
+) error {
+	remaining, err := t.readManifestLists(ctx, t.manifests, t.neighbours(snapshots)...)
+	if err != nil {
+		return err
+	}
+	remaining = append(remaining, t.manifests...)
+	isRemaining := map[string]bool{}
+	for _, m := range remaining {
+		isRemaining[m.FilePath()] = true
+	}
+
+	var days []dayRange
+	for _, snapshot := range snapshots {
+		manifests, err := t.readManifestLists(ctx, nil, snapshot)
+		if err != nil && !errors.Is(err, errMetadataMissing) {
+			return err
+		}
+		for _, m := range manifests {
+			if isRemaining[m.FilePath()] || expired[m.FilePath()] {
+				continue
+			}
+			content, err := t.readManifest(ctx, m)
+			if errors.Is(err, errMetadataMissing) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			for _, location := range append(content.locations(), m.FilePath()) {
+				expired[location] = true
+			}
+			days = append(days, m.days)
+		}
+	}
+
+	for _, m := range remaining {
+		if !slices.ContainsFunc(days, m.days.overlaps) {
+			continue
+		}
+		content, err := t.readManifest(ctx, m)
+		if err != nil {
+			return err
+		}
+		for _, location := range content.locations() {
+			delete(expired, location)
+		}
+	}
+	return nil
+}
+
+// neighbours returns the snapshots, apart from the current one, that must be read to learn which files of some expired
+// snapshots are still needed. A snapshot inherits files from its parent, so these are the remaining ones at either
+// end of a gap in the history, and those with a name.
+func (t *teamTable) neighbours(expired []icebergtable.Snapshot) []icebergtable.Snapshot {
+	isNeeded := map[int64]bool{}
+	for _, ref := range t.Metadata().Refs() {
+		isNeeded[ref.SnapshotID] = true
+	}
+	for _, snapshot := range expired {
+		if snapshot.ParentSnapshotID != nil {
+			isNeeded[*snapshot.ParentSnapshotID] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(t.Metadata().Snapshots()), func(s icebergtable.Snapshot) bool {
+		hasParent := s.ParentSnapshotID != nil && t.SnapshotByID(*s.ParentSnapshotID) != nil
+		return s.SnapshotID == t.snapshotID() || hasParent && !isNeeded[s.SnapshotID]
+	})
+}
+
+func (t *teamTable) deleteFiles(ctx context.Context, locations []string) error {
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentRequests)
+	for _, location := range locations {
+		group.Go(func() error { return t.storage.DeleteCurrent(ctx, objectKey(location)) })
+	}
+	return group.Wait()
+}

@@ -1,0 +1,178 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/apache/iceberg-go"
+	icebergtable "github.com/apache/iceberg-go/table"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// minReservedFieldID is the lowest field ID that Iceberg reserves, as for the columns of a position delete file.
+const minReservedFieldID = 2147483447
+
+// dropHistory removes from the current snapshot what describes rows that are gone, and then expires all other snapshots
+// that have no tag or branch. It returns the new state, and the ID of the snapshot that was current at the expiry.
+func (b *Bucket) dropHistory(ctx context.Context, team *teamTable) (_ *teamTable, keptID int64, err error) {
+	// Dropping a delete file leaves an entry for it, so the entries go last.
+	for _, stage := range []stageFunc{stageDanglingDeletes, stageDeletedEntries} {
+		if team, err = b.commitStaged(ctx, team, stage); err != nil {
+			return nil, 0, fmt.Errorf("cannot clean up the manifests of its Iceberg table: %w", err)
+		}
+	}
+	stageExpiry := func(_ context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
+		keptID = team.snapshotID()
+		return expireSnapshots(team, transaction, 0)
+	}
+	if team, err = b.commitStaged(ctx, team, stageExpiry); err != nil {
+		return nil, 0, fmt.Errorf("cannot expire the old snapshots of its Iceberg table: %w", err)
+	}
+	return team, keptID, nil
+}
+
+// hasValues reports whether an entry has the bounds of a column other than the time.
+func hasValues(entry iceberg.ManifestEntry) bool {
+	file := entry.DataFile()
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(file.LowerBoundValues())), maps.Keys(file.UpperBoundValues()))
+	return slices.ContainsFunc(ids, func(id int) bool { return id != table.TimeColumn.ID && id < minReservedFieldID })
+}
+
+// mayHaveValues is true for an Avro file unless it is a manifest without values.
+func mayHaveValues(file *io.SectionReader) bool {
+	const maxManifestBytes = 64 << 20
+	const maxFormatVersion = 3
+
+	content, err := io.ReadAll(io.LimitReader(file, maxManifestBytes))
+	if err != nil {
+		return true
+	}
+	// iceberg-go wants to be told what the manifest list says about the file, and this one is in no list.
+	for version := 1; version <= maxFormatVersion; version++ {
+		for _, kind := range []iceberg.ManifestContent{iceberg.ManifestContentData, iceberg.ManifestContentDeletes} {
+			manifest := iceberg.NewManifestFile(version, "", file.Size(), 0, 0).Content(kind).Build()
+			if entries, err := iceberg.ReadManifest(manifest, bytes.NewReader(content), false); err == nil {
+				return slices.ContainsFunc(entries, hasValues)
+			}
+		}
+	}
+	return true
+}
+
+// stageFunc adds a change to a transaction, if one is needed.
+type stageFunc func(context.Context, *teamTable, *icebergtable.Transaction) error
+
+// commitStaged tries again while other processes commit first. It returns the new state of the table.
+func (b *Bucket) commitStaged(ctx context.Context, team *teamTable, stage stageFunc) (*teamTable, error) {
+	for attempt := 1; team.CurrentSnapshot() != nil; attempt++ {
+		var transaction *icebergtable.Transaction
+		before, err := b.tables.read(ctx, team, func(team *teamTable) error {
+			transaction = team.NewTransaction()
+			// Otherwise a table property can make iceberg-go replay the change on a newer snapshot.
+			if err := transaction.AssertRefSnapshotID(icebergtable.MainBranch); err != nil {
+				return err
+			}
+			return stage(ctx, team, transaction)
+		})
+		if err != nil {
+			return nil, err
+		}
+		if request, err := transaction.TableCommit(); err != nil || len(request.Updates) == 0 {
+			return before, err
+		}
+
+		_, commitErr := transaction.Commit(ctx)
+		if team, err = b.tables.load(ctx, before.name); err != nil {
+			return nil, err
+		}
+		if !errors.Is(commitErr, icebergtable.ErrCommitFailed) || attempt == maxCommitAttempts {
+			return team, errors.Join(commitErr, b.deleteExpired(ctx, before, team))
+		}
+	}
+	return team, nil
+}
+
+// findRevealing returns the locations of the manifests that have values of a file that was removed.
+func (t *teamTable) findRevealing(ctx context.Context, manifests []manifest) ([]string, error) {
+	var locations []string
+	for _, m := range manifests {
+		if m.DeletedDataFiles() == 0 {
+			continue
+		}
+		content, err := t.readManifest(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		if content.isRevealing {
+			locations = append(locations, m.FilePath())
+		}
+	}
+	return locations, nil
+}
+
+// stageDeletedEntries rewrites the manifests that have values of a removed file, which drops its entry.
+func stageDeletedEntries(ctx context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
+	revealing, err := team.findRevealing(ctx, team.manifests)
+	if err != nil || len(revealing) == 0 {
+		return err
+	}
+	isRevealing := func(manifest iceberg.ManifestFile) bool { return slices.Contains(revealing, manifest.FilePath()) }
+	// Without clustering, iceberg-go leaves a single manifest as it is.
+	oneCluster := icebergtable.WithRewriteManifestClusterBy(func(iceberg.DataFile) any { return 0 })
+	_, err = transaction.RewriteManifests(ctx, icebergtable.WithRewriteManifestPredicate(isRevealing), oneCluster)
+	return err
+}
+
+// stageDanglingDeletes removes the delete files that apply to no data file any more. They can hold values of its rows.
+func stageDanglingDeletes(ctx context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
+	all, err := team.listDeletes(ctx, allDays)
+	if err != nil {
+		return err
+	}
+	var dangling []iceberg.DataFile
+	for _, deletes := range all {
+		prefix := ""
+		if deletes.days != allDays {
+			prefix = deletes.days.directory()
+		}
+		files, err := team.list(ctx, prefix)
+		if err != nil {
+			return err
+		}
+		if !team.mayApply(ctx, deletes, files) {
+			dangling = append(dangling, deletes.DataFile)
+		}
+	}
+	if len(dangling) == 0 {
+		return nil
+	}
+	return transaction.ReplaceFiles(ctx, nil, nil, dangling, nil)
+}
+
+// mayApply returns false only if a delete file is certain to delete no row of some data files.
+func (t *teamTable) mayApply(ctx context.Context, deletes deleteFile, files []dataFile) bool {
+	candidates := map[string]bool{}
+	for _, file := range files {
+		if deletes.mayApplyTo(file) {
+			candidates[file.location] = true
+		}
+	}
+	listsPaths := deletes.ContentType() == iceberg.EntryContentPosDeletes && deletes.ReferencedDataFile() == nil
+	if len(candidates) == 0 || !listsPaths {
+		return len(candidates) > 0
+	}
+	applies := false
+	err := t.readPositions(ctx, deletes, func(path []byte, _ uint64) { applies = applies || candidates[string(path)] })
+	return applies || err != nil
+}
