@@ -248,10 +248,12 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	if err != nil {
 		return err
 	}
-	if err := c.db.purger.schedule(inputs); err != nil {
+	// An upload that is interrupted or loses a race is a copy of the rows too, which retention would not find.
+	copies := append(slices.Clip(inputs), file{name: merge.Name(), object: objstore.Object{Name: merge.Name().String()}})
+	if err := c.db.purger.schedule(copies); err != nil {
 		return err
 	}
-	c.purgeLater(inputs)
+	c.purgeLater(copies)
 	write := c.db.sealer.sealing(ctx, merge.Name(), func(w io.Writer) error { return merge.Write(ctx, w) })
 	if err := c.db.files.swap(ctx, inputs, merge.Name(), write); err != nil {
 		return err

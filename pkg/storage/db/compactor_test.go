@@ -230,8 +230,8 @@ func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
 		check(t, db.Compact(t.Context()))
 		return len(db.purger.scheduled())
 	}
-	if got := mergeAndCount(1, 2); got != 2 {
-		t.Fatalf("%d files wait for the daily purge, want both inputs", got)
+	if got := mergeAndCount(1, 2); got != 3 {
+		t.Fatalf("%d files wait for the daily purge, want both inputs and the merged file", got)
 	}
 
 	earlier := make([]file, maxUnpurged)
@@ -240,6 +240,6 @@ func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
 	}
 	check(t, db.purger.schedule(earlier))
 	if got, want := mergeAndCount(3), maxUnpurged+2; got != want {
-		t.Errorf("%d files wait for the daily purge, want %d as before", got, want)
+		t.Errorf("%d files wait for the daily purge, want %d that this merge has not touched", got, want)
 	}
 }
