@@ -174,6 +174,10 @@ func TestCompactionDuringAQueryLosesNoRow(t *testing.T) {
 			t.Run(name+"/"+movedAt, func(t *testing.T) {
 				s, engine := newStorage(t, slices.Collect(slices.Chunk(wordRows(5*files, 3), 5))...)
 				filter := table.Filter{Since: noon, Until: noon.AddDate(0, 0, 3)}
+				// A pending file has no cached results, so each snapshot opens it again.
+				for _, f := range s.files {
+					f.isPending = true
+				}
 				// Only one file moves during each snapshot, so the query needs many.
 				lastMove := 0
 				s.fail = func(f *file, operation string) error {
