@@ -37,7 +37,7 @@ func forgeIndex(t *testing.T, rows, claimed table.Rows) []byte {
 
 func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 	now := table.NewTimestamp(noon)
-	other := &table.Exchange{Time: now, CorrelationID: "other", RequestBinary: []byte{0xFF, 0}}
+	other := &table.Exchange{Time: now, CorrelationID: "other", RequestBinary: []byte{1, 0}}
 	forged := forgeIndex(t,
 		table.Rows{{Time: now, CorrelationID: "hidden", Request: "secret"}, other},
 		table.Rows{{Time: now, CorrelationID: "benign", Request: "public"}, other})

@@ -5,6 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 
 package search
 
+const minSlots = 1 << 10
+
 // hashSet is a set of random 64-bit values. A Vocabulary looks up every word of a table in one, which takes several
 // times as long with a map. The zero value is empty.
 type hashSet struct {
@@ -33,8 +35,6 @@ func (s *hashSet) add(hash uint64) bool {
 }
 
 func (s *hashSet) grow() {
-	const minSlots = 1 << 10
-
 	old := s.slots
 	*s = hashSet{slots: make([]uint64, max(2*len(old), minSlots))}
 	for _, hash := range old {
@@ -44,7 +44,11 @@ func (s *hashSet) grow() {
 	}
 }
 
+// reset takes time in proportion to the count, because it can follow every row.
 func (s *hashSet) reset() {
+	if isSparse := len(s.slots) > max(16*s.count, minSlots); isSparse {
+		s.slots = nil
+	}
 	clear(s.slots)
 	s.count = 0
 }

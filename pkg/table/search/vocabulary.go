@@ -61,13 +61,17 @@ func (v *Vocabulary) Reset() {
 }
 
 // Add appends the new words of a value, in each encoding in which [Term.NewScanner] reads it. It gives up and returns
-// false if the lists would exceed maxBytes, or if a letter's escape has further escapes inside. Reset must then follow.
+// false if the lists would exceed maxBytes, if the value is not UTF-8, or if a letter's escape has further escapes
+// inside. Reset must then follow.
 func (v *Vocabulary) Add(value string, maxBytes int) bool {
+	// Splitting an image or a tensor into words takes 40 times as long as storing it, and gives too many.
+	if !utf8.ValidString(value) {
+		return false
+	}
 	if wide := detectUTF16(value); wide != nil && !v.addText(decode(wide, value), maxBytes) {
 		return false
 	}
-	return v.addText(value, maxBytes) &&
-		(utf8.ValidString(value) || v.addText(decode(singleByteEncoding, value), maxBytes))
+	return v.addText(value, maxBytes)
 }
 
 // addText skips the pieces that it has seen before, such as the history of a chat.

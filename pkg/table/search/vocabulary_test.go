@@ -13,8 +13,6 @@ import (
 	"strings"
 	"testing"
 	"unicode"
-
-	utf16 "golang.org/x/text/encoding/unicode"
 )
 
 // collectWords returns nil if a value cannot be indexed.
@@ -50,9 +48,9 @@ func TestVocabulary(t *testing.T) {
 		{"Gr\u00e4fin", "Gra\u0308fin", true},
 		{"北京", `\u5728\u5317\u4eac`, true},
 		{"南京", `\u5728\u5317\u4eac`, false},
-		{"müller", "M\xfcller", true},
-		{"meier", "M\xfcller", false},
+		{"anything", "M\xfcller", true},
 		{"hello", "h\x00e\x00l\x00l\x00o\x00", true},
+		{"help", "h\x00e\x00l\x00l\x00o\x00", false},
 		{"...", "anything", true},
 		{"anything", `\u005cu00e9`, true},
 	}
@@ -84,7 +82,7 @@ func checkVocabulary(t *testing.T, phrase string, values ...string) bool {
 
 func TestVocabularyRulesOutNoMatch(t *testing.T) {
 	alphabet := strings.Split(`a|B|n|u|k|K|ſ|ı|İ|é|ä|ß|ẞ|ς|ι|ͅ|п|ᲀ|北|😀|𐐀|𐐨|0|5c|-|"|"|/|\|\\| | |xyzxyzxyzxyz`+
-		`|\u0131|\u00e9|\\u00C4|\u212a|\u0308|\u0041|\ud83d|\ude00|\u005c|\u0020|\u00`+"|\u212a|\u0308|\n|\x00|\xe4", "|")
+		`|\u0131|\u00e9|\\u00C4|\u212a|\u0308|\u0041|\ud83d|\ude00|\u005c|\u0020|\u00`+"|\u212a|\u0308|\n|\x00", "|")
 	random := rand.New(rand.NewPCG(1, 2))
 	randomText := func() (text string) {
 		for range 1 + random.IntN(40) {
@@ -92,7 +90,6 @@ func TestVocabularyRulesOutNoMatch(t *testing.T) {
 		}
 		return text
 	}
-	wide := utf16.UTF16(utf16.BigEndian, utf16.UseBOM).NewEncoder()
 
 	const rounds = 10_000
 	found := 0
@@ -101,13 +98,6 @@ func TestVocabularyRulesOutNoMatch(t *testing.T) {
 		text := history + randomText()
 		if random.IntN(4) == 0 {
 			text = escapeRandomly(random, text)
-		}
-		value := text
-		switch random.IntN(8) {
-		case 0:
-			value, _ = wide.String(text)
-		case 1:
-			text = decode(singleByteEncoding, text)
 		}
 
 		// The phrase begins at any byte, and reads each backslash in any way.
@@ -124,7 +114,7 @@ func TestVocabularyRulesOutNoMatch(t *testing.T) {
 			phrase = append(phrase, encodeChar(r)...)
 			position = next
 		}
-		if checkVocabulary(t, string(phrase), history, value) {
+		if checkVocabulary(t, string(phrase), history, text) {
 			found++
 		}
 	}
@@ -136,7 +126,7 @@ func TestVocabularyRulesOutNoMatch(t *testing.T) {
 func FuzzVocabulary(f *testing.F) {
 	f.Add("Zürich 😀", `Z\u00fcrich \\ud83d\\ude00`)
 	f.Add("31mi", `\u0131m\\u0131`)
-	f.Add("ü", "\xff\xfe\xfc\x00")
+	f.Add("ü", "u\x00 \x00u\x00\x08\x03")
 	f.Fuzz(func(t *testing.T, phrase, value string) {
 		checkVocabulary(t, phrase, value[:len(value)/2], value)
 	})
@@ -155,10 +145,10 @@ func TestVocabularyVersion(t *testing.T) {
 	for r := range rune(1 << 17) {
 		text.WriteString("x" + string(r) + " ")
 	}
-	v := collectWords(text.String(), `a\nb\u00e9c\\u00e9d\\\u00e9 f00`, "\x80\xe4", "a\x00b\x00")
+	v := collectWords(text.String(), `a\nb\u00e9c\\u00e9d\\\u00e9 f00`, "a\x00b\x00")
 
 	got := fmt.Sprintf("%s %x %x", VocabularyVersion, crc32.ChecksumIEEE(v.Words), crc32.ChecksumIEEE(v.HexWords))
-	if want := "1-unicode-15.0.0 17c9b2f5 315de8ce"; got != want {
+	if want := "1-unicode-15.0.0 2b0a4c4d 315de8ce"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
