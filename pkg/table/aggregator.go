@@ -17,6 +17,9 @@ import (
 
 const maxGroupFields, maxSums, maxHistograms = 8, 16, 4
 
+// nullNumber stands for NULL among the results of [ReadNumbers], which are never negative.
+const nullNumber = -1
+
 var (
 	sampledRateColumn  = MustColumn("sampled_rate")
 	statusColumn       = MustColumn("status")
@@ -95,6 +98,7 @@ func (a *Aggregator) Aggregate(ctx context.Context, set RowSet, rows Selection) 
 	if len(rows) == 0 {
 		return s.partial, nil
 	}
+	s.numbers = make([]int64, len(rows))
 	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
 	for _, name := range a.query.GroupBy {
 		if err := s.splitByField(ctx, ParseField(name)); err != nil {
@@ -126,9 +130,10 @@ type aggregateScan struct {
 	set     RowSet
 	rows    Selection
 	partial *Partial
-	// groups and weights have an element for each of the rows. weights is nil if the query has none.
-	groups  []*partialGroup
-	weights []int64
+	// These have an element for each of the rows. numbers has the column that was read last. weights is nil if the query
+	// has none.
+	groups           []*partialGroup
+	numbers, weights []int64
 	// counted has each of the groups once.
 	counted []*partialGroup
 }
@@ -173,13 +178,16 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 	if len(s.steps) == 0 {
 		return nil
 	}
+	if err := ReadNumbers(ctx, s.set, TimeColumn, s.rows, s.numbers); err != nil {
+		return err
+	}
 	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
 	// The last split in each step saves most lookups, because a file has the rows of one team.
 	type split struct{ parent, child *partialGroup }
 	splits := make([]split, len(s.steps))
 	step := 0
-	return ScanIndexed(ctx, s.set, TimeColumn, s.rows, func(i int, value Value) {
-		if t := Timestamp(value.Int); t < s.steps[step] || t >= s.steps[step+1] {
+	for i, micros := range s.numbers {
+		if t := Timestamp(micros); t < s.steps[step] || t >= s.steps[step+1] {
 			// Only a file with a wrong name has a time outside the steps. It gets the nearest.
 			step, _ = slices.BinarySearch(s.steps[1:len(s.steps)-1], t+1)
 		}
@@ -191,15 +199,15 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 			splits[step] = split{parent, s.partial.lookup(groupKey{parent.values, s.steps[step]})}
 		}
 		s.groups[i] = splits[step].child
-	})
+	}
+	return nil
 }
 
 // count settles the groups, and counts their rows.
 func (s *aggregateScan) count(ctx context.Context) error {
 	if s.query.IsWeighted {
-		s.weights = slices.Repeat([]int64{1}, len(s.rows))
-		setWeight := func(i int, rate Value) { s.weights[i] = max(rate.Int, 1) }
-		if err := ScanIndexed(ctx, s.set, sampledRateColumn, s.rows, setWeight); err != nil {
+		s.weights = make([]int64, len(s.rows))
+		if err := ReadNumbers(ctx, s.set, sampledRateColumn, s.rows, s.weights); err != nil {
 			return err
 		}
 	}
@@ -226,72 +234,100 @@ func (s *aggregateScan) weight(i int) int64 {
 	if s.weights == nil {
 		return 1
 	}
-	return s.weights[i]
+	return max(s.weights[i], 1)
 }
 
 // sum computes the nth sum of each group.
 func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
-	return s.scanMeasure(ctx, name, func(i int, value Value) {
-		overflow, product := bits.Mul64(uint64(max(value.Int, 0)), uint64(s.weight(i)))
+	if err := s.readMeasure(ctx, name); err != nil {
+		return err
+	}
+	for i, number := range s.numbers {
+		if number == nullNumber {
+			continue
+		}
+		weight := s.weight(i)
+		overflow, product := bits.Mul64(uint64(number), uint64(weight))
 		if overflow > 0 || product > math.MaxInt64 {
 			product = math.MaxInt64
 		}
-		s.groups[i].totals.Sums[n].add(Sum{Total: int64(product), Count: s.weight(i)})
-	})
+		s.groups[i].totals.Sums[n].add(Sum{Total: int64(product), Count: weight})
+	}
+	return nil
 }
 
 // observe computes the nth histogram of each group. It links the rows of each group, so that it can build one histogram
 // at a time.
 func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
-	type observation struct{ bucket, previousRow int32 }
 	const noRow = -1
 
+	err := s.readMeasure(ctx, name)
+	if err != nil || slices.Max(s.numbers) == nullNumber {
+		return err
+	}
 	for _, group := range s.counted {
 		group.lastRow = noRow
 	}
-	var observations []observation
-	err := s.scanMeasure(ctx, name, func(i int, value Value) {
-		if observations == nil {
-			observations = make([]observation, len(s.rows))
-		}
-		observations[i] = observation{int32(bucketIndex(max(value.Int, 0))), s.groups[i].lastRow}
-		s.groups[i].lastRow = int32(i)
-	})
-	if err != nil || observations == nil {
-		return err
+	previousRows := make([]int32, len(s.rows))
+	for i, group := range s.groups {
+		previousRows[i], group.lastRow = group.lastRow, int32(i)
 	}
 
 	var counts bucketCounts
 	for _, group := range s.counted {
-		for i := group.lastRow; i != noRow; i = observations[i].previousRow {
-			counts.add(int(observations[i].bucket), s.weight(int(i)))
+		for i := group.lastRow; i != noRow; i = previousRows[i] {
+			if s.numbers[i] != nullNumber {
+				counts.add(s.numbers[i], s.weight(int(i)))
+			}
 		}
 		group.totals.Histograms[n] = counts.take()
 	}
 	return nil
 }
 
-// scanMeasure is ScanIndexed for one of measureNames.
-func (s *aggregateScan) scanMeasure(ctx context.Context, name string, visit func(int, Value)) error {
+// readMeasure reads one of measureNames into s.numbers.
+func (s *aggregateScan) readMeasure(ctx context.Context, name string) error {
 	if name != MissingTokens {
-		return ScanIndexed(ctx, s.set, MustColumn(name), s.rows, visit)
+		fillWithNull(s.numbers)
+		return ReadNumbers(ctx, s.set, MustColumn(name), s.rows, s.numbers)
 	}
-	missing, err := selectMissingTokens(ctx, s.set, s.rows)
+	missing, err := s.selectMissingTokens(ctx)
+	fillWithNull(s.numbers)
 	for _, row := range missing {
 		i, _ := slices.BinarySearch(s.rows, row)
-		visit(i, Value{Int: 1})
+		s.numbers[i] = 1
 	}
 	return err
 }
 
-// selectMissingTokens narrows a selection to the rows that have [MissingTokens].
-func selectMissingTokens(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+func fillWithNull(numbers []int64) {
+	for i := range numbers {
+		numbers[i] = nullNumber
+	}
+}
+
+// selectMissingTokens returns the rows that have [MissingTokens]. It overwrites s.numbers.
+func (s *aggregateScan) selectMissingTokens(ctx context.Context) (Selection, error) {
+	rows := s.rows
+	for _, column := range tokenColumns {
+		clear(s.numbers)
+		if err := ReadNumbers(ctx, s.set, column, rows, s.numbers); err != nil {
+			return nil, err
+		}
+		var uncounted Selection
+		for i, row := range rows {
+			if s.numbers[i] == 0 {
+				uncounted = append(uncounted, row)
+			}
+		}
+		rows = uncounted
+	}
+
 	isSet := func(Value) bool { return true }
 	matcher := Matcher{conditions: []condition{
-		{columns: tokenColumns, predicate: func(v Value) bool { return v.Int > 0 }, isNegated: true},
 		{columns: []*Column{statusColumn}, predicate: func(v Value) bool { return v.Int/100 == 2 }},
 		{columns: []*Column{requestModelColumn, modelColumn}, predicate: isSet},
 		{columns: []*Column{requestModelColumn, finishReasonColumn}, predicate: isSet},
 	}}
-	return matcher.Select(ctx, set, rows)
+	return matcher.Select(ctx, s.set, rows)
 }

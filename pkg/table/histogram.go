@@ -63,14 +63,10 @@ type bucketCounts struct {
 	isUsed [(numBuckets + 63) / 64]uint64
 }
 
-// bucketIndex numbers the buckets in ascending order. The value is not negative.
-func bucketIndex(value int64) int {
+// add counts a value that is not negative.
+func (c *bucketCounts) add(value, count int64) {
 	shift := max(bits.Len64(uint64(value))-bucketBits, 0)
-	return shift*bucketsPerPower + int(value>>shift)
-}
-
-// add takes a bucketIndex.
-func (c *bucketCounts) add(index int, count int64) {
+	index := uint(shift*bucketsPerPower) + uint(value>>shift)
 	c.counts[index] = addSaturating(c.counts[index], count)
 	c.isUsed[index/64] |= 1 << (index % 64)
 }

@@ -38,6 +38,20 @@ type IndexedRowSet interface {
 	Candidates(ctx context.Context, rows Selection, lookup Lookup) (Selection, error)
 }
 
+// NumberReader is a [RowSet] with a faster way than Scan to do what [ReadNumbers] does.
+type NumberReader interface {
+	ReadNumbers(ctx context.Context, column *Column, rows Selection, numbers []int64) error
+}
+
+// ReadNumbers sets numbers[i] to the value of an integer, boolean or time column in rows[i], or to 0 if that is negative.
+// For NULL, it leaves the element as it is.
+func ReadNumbers(ctx context.Context, set RowSet, column *Column, rows Selection, numbers []int64) error {
+	if reader, isReader := set.(NumberReader); isReader {
+		return reader.ReadNumbers(ctx, column, rows, numbers)
+	}
+	return ScanIndexed(ctx, set, column, rows, func(i int, value Value) { numbers[i] = max(value.Int, 0) })
+}
+
 // Lookup is a question to an index. One of its fields is set.
 type Lookup struct {
 	// Terms must each occur in one of [SearchedColumns].

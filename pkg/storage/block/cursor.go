@@ -153,6 +153,11 @@ func (c *cursor) nextIn(row int) (int, bool, error) {
 	}
 }
 
+// hasFinished is a cheap way to tell that nextIn would return false. It does not look beyond the current page.
+func (c *cursor) hasFinished(row int) bool {
+	return c.row == row && c.level < len(c.repetitions) && c.repetitions[c.level] == 0
+}
+
 func (c *cursor) vectorIndex(value int) int {
 	if c.isIndexed {
 		return int(c.indexes[value])

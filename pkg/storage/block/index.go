@@ -63,6 +63,10 @@ type indexedRows struct {
 	block *Block
 }
 
+func (r indexedRows) ReadNumbers(ctx context.Context, column *table.Column, rows table.Selection, into []int64) error {
+	return table.ReadNumbers(ctx, r.RowSet, column, rows, into)
+}
+
 func (r indexedRows) Candidates(
 	ctx context.Context, rows table.Selection, lookup table.Lookup,
 ) (table.Selection, error) {

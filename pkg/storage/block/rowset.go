@@ -24,7 +24,22 @@ func (b *Block) Scan(
 	ctx context.Context, column *table.Column, rows table.Selection, visit func(row int, value table.Value),
 ) error {
 	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows table.Selection) error {
-		return reader.scan(rows, visit)
+		if reader.keys == nil {
+			return reader.each(rows, func(row int, at position) { visit(row, reader.value(at)) })
+		}
+		// Charts group by an attribute, and copying the result of value would slow that down.
+		keys, values := &reader.keys.vector, &reader.values.vector
+		return reader.each(rows, func(row int, at position) {
+			visit(row, table.Value{Key: keys.text(at.key), Text: values.text(at.value)})
+		})
+	})
+}
+
+// ReadNumbers implements [table.NumberReader].
+func (b *Block) ReadNumbers(ctx context.Context, column *table.Column, rows table.Selection, numbers []int64) error {
+	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, selected table.Selection) error {
+		first, _ := slices.BinarySearch(rows, selected[0])
+		return reader.readNumbers(selected, numbers[first:])
 	})
 }
 
@@ -157,29 +172,22 @@ func (r *columnReader) close() {
 	}
 }
 
-// scan calls visit with every value in the rows that is not NULL.
-func (r *columnReader) scan(rows table.Selection, visit func(int, table.Value)) error {
-	// Copying the result of value would take as long as all the rest.
-	switch values := r.values; {
-	case r.keys != nil:
-		return r.eachEntry(rows, func(row int, at position) {
-			visit(row, table.Value{Key: r.keys.vector.text(at.key), Text: values.vector.text(at.value)})
-		})
-	case r.isNumeric():
-		for _, row := range rows {
-			if row >= values.endRow {
-				if err := values.seek(row); err != nil {
-					return err
-				}
-			}
+// readNumbers is [table.ReadNumbers].
+func (r *columnReader) readNumbers(rows table.Selection, numbers []int64) error {
+	values := r.values
+	for len(rows) > 0 {
+		if err := values.seek(rows[0]); err != nil {
+			return err
+		}
+		count, _ := slices.BinarySearch(rows, values.endRow)
+		for i, row := range rows[:count] {
 			if index, isSet := values.valueIn(row); isSet {
-				visit(row, table.Value{Int: r.number(index)})
+				numbers[i] = max(r.number(index), 0)
 			}
 		}
-		return nil
-	default:
-		return r.each(rows, func(row int, at position) { visit(row, table.Value{Text: values.vector.text(at.value)}) })
+		rows, numbers = rows[count:], numbers[count:]
 	}
+	return nil
 }
 
 // each calls visit with the position of every value in the rows that is not NULL.
@@ -202,7 +210,7 @@ func (r *columnReader) each(rows table.Selection, visit func(row int, at positio
 
 func (r *columnReader) eachEntry(rows table.Selection, visit func(row int, at position)) error {
 	for _, row := range rows {
-		for {
+		for !r.keys.hasFinished(row) || !r.values.hasFinished(row) {
 			key, hasKey, err := r.keys.nextIn(row)
 			if err != nil {
 				return err
@@ -296,7 +304,7 @@ func (c *verdictCache) matches(at position) bool {
 	// A writer can give up its dictionary in the middle of a chunk.
 	isIndexed := c.reader.values.isIndexed && (c.reader.keys == nil || c.reader.keys.isIndexed)
 	if !isIndexed && c.reader.isNumeric() {
-		return c.predicate(table.Value{Int: c.reader.number(at.value)}) // See columnReader.scan.
+		return c.predicate(table.Value{Int: c.reader.number(at.value)}) // This saves copying the result of value.
 	}
 	if !isIndexed {
 		return c.predicate(c.reader.value(at))

@@ -61,6 +61,14 @@ func assertAgreement(t *testing.T, random *rand.Rand, b *Block, rows table.Rows)
 			if !slices.Equal(scanAll(t, b, column, selection), scanAll(t, rows, column, selection)) {
 				t.Fatalf("Scan of %s in %d rows differs", column.Name, len(selection))
 			}
+			if column.Type == table.TypeInt || column.Type == table.TypeBool || column.Type == table.TypeTimestamp {
+				got, want := slices.Repeat([]int64{-1}, len(selection)), slices.Repeat([]int64{-1}, len(selection))
+				check(t, b.ReadNumbers(t.Context(), column, selection, got))
+				check(t, table.ReadNumbers(t.Context(), rows, column, selection, want))
+				if !slices.Equal(got, want) {
+					t.Fatalf("ReadNumbers of %s in %d rows differs", column.Name, len(selection))
+				}
+			}
 			for _, predicate := range randomPredicates(random, column) {
 				got, err := b.Match(t.Context(), column, selection, predicate)
 				check(t, err)

@@ -244,6 +244,10 @@ func (r evictingRows) Scan(
 	return r.check(r.block.Scan(ctx, column, rows, visit))
 }
 
+func (r evictingRows) ReadNumbers(ctx context.Context, column *table.Column, rows table.Selection, into []int64) error {
+	return r.check(table.ReadNumbers(ctx, r.block, column, rows, into))
+}
+
 func (r evictingRows) Read(
 	ctx context.Context, rows table.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
