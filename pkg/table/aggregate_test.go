@@ -8,6 +8,7 @@ package table_test
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -84,5 +85,28 @@ func TestHistogramHasTheDocumentedBuckets(t *testing.T) {
 	want := fmt.Sprintf("[{0 2} {1 1} {63 1} {64 2} {66 1} {126 1} {128 2} {132 1} {%d 1}]", int64(63<<57))
 	if got != want {
 		t.Errorf("got the minimums and counts %s, want %s", got, want)
+	}
+}
+
+func TestAggregateLargeSet(t *testing.T) {
+	aggregator, err := table.NewAggregator(table.AggregateQuery{
+		GroupBy: []string{"model"}, Sums: []string{"input_tokens"}, Limit: 1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The last row displaces the group of all others.
+	rows := slices.Repeat(table.Rows{{Model: "b", InputTokens: new(int64(2))}}, 150_000)
+	rows = append(rows, &table.Exchange{Model: "a", InputTokens: new(int64(5))})
+	partial, err := aggregator.Aggregate(t.Context(), rows, table.AllRows(rows))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := table.Aggregation{
+		Groups: []table.Group{{Values: []string{"a"}, Exchanges: 1, Weight: 1, Sums: []table.Sum{{Total: 5, Count: 1}}}},
+		Others: []table.Group{{Exchanges: 150_000, Weight: 150_000, Sums: []table.Sum{{Total: 300_000, Count: 150_000}}}},
+	}
+	if got := partial.Result(); fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

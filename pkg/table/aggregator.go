@@ -92,12 +92,29 @@ func (a *Aggregator) NewPartial() *Partial {
 	return newPartial(a.query.Limit, nil)
 }
 
-// Aggregate returns the result for some rows that match the filter. It takes up to 64 bytes for each while it runs.
+// Aggregate returns the result for some rows that match the filter. Besides the groups, it takes a few MiB while it runs.
 func (a *Aggregator) Aggregate(ctx context.Context, set RowSet, rows Selection) (*Partial, error) {
-	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
-	if len(rows) == 0 {
-		return s.partial, nil
+	// A scan takes about 40 bytes for each row, and a query has many at once.
+	const maxScanRows = 1 << 16
+
+	total := a.NewPartial()
+	for first := 0; first < len(rows); first += maxScanRows {
+		partial, err := a.scan(ctx, set, rows[first:min(first+maxScanRows, len(rows))])
+		switch {
+		case err != nil:
+			return nil, err
+		case first == 0:
+			total = partial
+		default:
+			total.Merge(partial)
+		}
 	}
+	return total, nil
+}
+
+// scan aggregates at least one row.
+func (a *Aggregator) scan(ctx context.Context, set RowSet, rows Selection) (*Partial, error) {
+	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
 	s.numbers = make([]int64, len(rows))
 	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
 	for _, name := range a.query.GroupBy {
@@ -124,7 +141,7 @@ func (a *Aggregator) Aggregate(ctx context.Context, set RowSet, rows Selection) 
 	return s.partial, nil
 }
 
-// aggregateScan is the progress of one call of Aggregate. All rows begin in one group, which is split field by field.
+// aggregateScan is the progress of one call of scan. All rows begin in one group, which is split field by field.
 type aggregateScan struct {
 	*Aggregator
 	set     RowSet
