@@ -170,7 +170,6 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 		group.chunks = append(group.chunks, chunk{
 			FileColumnChunk: columnChunk.(*parquet.FileColumnChunk),
 			metadata:        &metadata.Columns[i].MetaData,
-			footer:          &metadata.Columns[i],
 		})
 	}
 	for column, leaves := range b.layout {

@@ -28,7 +28,6 @@ type rowGroup struct {
 type chunk struct {
 	*parquet.FileColumnChunk
 	metadata *format.ColumnMetaData
-	footer   *format.ColumnChunk
 	// nullability is set only in the chunks of table.Columns.
 	nullability nullability
 }
