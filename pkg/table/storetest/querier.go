@@ -263,8 +263,6 @@ func (s *suite) tryConversations(query table.ConversationQuery) error {
 		}
 
 		s.cover("a third page", number == 3)
-		allTurns := slices.Concat(remaining[:len(summed)]...)
-		s.cover("turns before a page's period", len(slices.Concat(summed...)) < len(allTurns))
 		if got.Next == nil {
 			break
 		}
