@@ -130,8 +130,8 @@ func New(options Options) *Bucket {
 }
 
 // List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be read is
-// listed as one object in each day that is asked for, and opening that returns a table.UnreadableError. So it fails only
-// the callers that need its rows.
+// listed as one object in each day that is asked for, and opening that returns a table.UnreadableError. So it fails
+// only the callers that need its rows.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	// This comes first, because a merge deletes from the fallback bucket after its commit.
 	inFallback, err := b.fallback.List(ctx, prefix)

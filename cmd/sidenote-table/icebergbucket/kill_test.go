@@ -298,6 +298,7 @@ func (r *killRun) finish() {
 	wantListed(r.t, options.Buckets[0], len(r.processes))
 	got, err := audit.New(options).Verify(r.t.Context())
 	if got.Verdict != table.VerdictIntact || got.Intact != len(r.stored) || err != nil {
-		r.t.Errorf("got %s: %s, %q, %v, want %d intact rows", got.Verdict, got.RowCounts, got.Discrepancies, err, len(r.stored))
+		r.t.Errorf("got %s: %s, %q, %v, want %d intact rows",
+			got.Verdict, got.RowCounts, got.Discrepancies, err, len(r.stored))
 	}
 }

@@ -262,8 +262,8 @@ func (s *tableSweep) isExpiredStatistics(key string, content objstore.Reader) bo
 	})
 }
 
-// purgeFile deletes a file that no snapshot refers to, if Sidenote has uploaded it or it has expired statistics. Another
-// engine may yet commit any other file of its own, however old.
+// purgeFile deletes a file that no snapshot refers to, if Sidenote has uploaded it or it has expired statistics.
+// Another engine may yet commit any other file of its own, however old.
 func (s *tableSweep) purgeFile(ctx context.Context, key string) error {
 	if s.referenced[key] {
 		return errors.New("it is a delete file that still applies, or belongs to a snapshot that cannot expire: " +

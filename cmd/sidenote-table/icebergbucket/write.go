@@ -21,7 +21,8 @@ import (
 )
 
 // Commit implements objstore.Committer. Removed objects can be in the fallback bucket. They are deleted after the
-// commit, so the upload must supersede them. If the error matches table.ErrUnavailable, the commit may have taken effect.
+// commit, so the upload must supersede them. If the error matches table.ErrUnavailable, the commit may have taken
+// effect.
 func (b *Bucket) Commit(ctx context.Context, c objstore.Change) error {
 	var uploads []*upload
 	for _, added := range c.Added {
