@@ -234,6 +234,8 @@ func (r *killRun) runRound(round int) {
 	if isErasing && secondErr == nil {
 		r.erased = append(r.erased, victim)
 	}
+	// Unlike Sidenote, another engine would not ignore the inputs of a merge.
+	r.checkRequests(r.scanRequests("risk"))
 	for shard, p := range r.processes {
 		r.processes[shard] = p.restart()
 		r.check(r.processes[shard].server, fmt.Sprintf("kept-%d-%sb", shard, label))
@@ -262,14 +264,22 @@ func (r *killRun) completeErasure(victim string) {
 
 // check queries a server, which may have further rows in its head.
 func (r *killRun) check(s server, unflushed ...string) {
-	counts := map[string]int{}
+	var requests []string
 	for x, err := range s.Select(r.t.Context(), table.Query{}) {
 		if err != nil {
 			r.t.Errorf("query: %v", err)
 			return
 		}
-		if counts[x.Request]++; counts[x.Request] > 1 || slices.Contains(r.erased, x.Request) {
-			r.t.Errorf("got %s %d times, and the erased rows are %q", x.Request, counts[x.Request], r.erased)
+		requests = append(requests, x.Request)
+	}
+	r.checkRequests(requests, unflushed...)
+}
+
+func (r *killRun) checkRequests(requests []string, unflushed ...string) {
+	counts := map[string]int{}
+	for _, request := range requests {
+		if counts[request]++; counts[request] > 1 || slices.Contains(r.erased, request) {
+			r.t.Errorf("got %s %d times, and the erased rows are %q", request, counts[request], r.erased)
 		}
 	}
 	for _, request := range slices.Concat(r.stored, unflushed) {

@@ -180,8 +180,8 @@ func (w *warehouse) tableNames() []string {
 	return names
 }
 
-// wantRequests checks the sorted values of the column "request" that a reader of Iceberg finds in a team's table.
-func (w *warehouse) wantRequests(team, want string) {
+// scanRequests returns the sorted values of the column "request" that a reader of Iceberg finds in a team's table.
+func (w *warehouse) scanRequests(team string) []string {
 	w.t.Helper()
 	scan := w.load([]string{"sidenote", team}).Scan(icebergtable.WithSelectedFields("request"))
 	_, batches, err := scan.ToArrowRecords(w.t.Context())
@@ -194,7 +194,12 @@ func (w *warehouse) wantRequests(team, want string) {
 		}
 	}
 	slices.Sort(requests)
-	if got := strings.Join(requests, " "); got != want {
+	return requests
+}
+
+func (w *warehouse) wantRequests(team, want string) {
+	w.t.Helper()
+	if got := strings.Join(w.scanRequests(team), " "); got != want {
 		w.t.Errorf("table %s: got requests %q, want %q", team, got, want)
 	}
 }
