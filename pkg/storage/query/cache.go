@@ -14,7 +14,9 @@ import (
 )
 
 const (
-	maxCacheBytes = 64 << 20
+	// maxCacheBytes holds the charts of a month for 100 teams. A longer period fills any cache, and with GOGC=200 the
+	// process then grows by about five times this size.
+	maxCacheBytes = 16 << 20
 	// mapEntryBytes estimates the memory of a map entry, without the bytes of its strings.
 	mapEntryBytes = 64
 	// cacheEntryBytes estimates the memory of a cached result that is empty.

@@ -36,7 +36,7 @@ type Engine struct {
 
 var _ table.Querier = (*Engine)(nil)
 
-// NewEngine returns an engine that reads source. It caches about 64 MiB of partial results at most.
+// NewEngine returns an engine that reads source. It caches about 16 MiB of partial results at most.
 func NewEngine(source Source) *Engine {
 	return &Engine{source: source, cache: newResultCache(maxCacheBytes)}
 }
