@@ -8,77 +8,156 @@ package db
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log"
+	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	auditor "github.com/sidenote-dev/sidenote/pkg/storage/audit"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// These variables make the test binary a table that appends to itself.
 const (
-	childDirVariable   = "SIDENOTE_TEST_TABLE_DIR"
-	childFirstVariable = "SIDENOTE_TEST_TABLE_FIRST"
-	refusedLine        = "refused"
+	// childVariable has a childTask as JSON, and makes the test binary a table that appends to itself.
+	childVariable = "SIDENOTE_TEST_TABLE"
+	refusedLine   = "refused"
+	erasedPrefix  = "erased "
+
+	childRetentionDays = 5
+	expiredText        = "expired-question"
 )
 
 func TestMain(m *testing.M) {
-	if dir := os.Getenv(childDirVariable); dir != "" {
-		runChild(dir)
+	if encoded := os.Getenv(childVariable); encoded != "" {
+		var task childTask
+		exitIfFailed(json.Unmarshal([]byte(encoded), &task))
+		runChild(task)
 	}
 	os.Exit(m.Run())
 }
 
-// runChild appends exchanges for ever, and flushes all the time. It prints the number of each that is acknowledged.
-func runChild(dir string) {
-	const senders = 4
-	db, err := Open(Options{Dir: dir, FlushInterval: 5 * time.Millisecond, SegmentBytes: 2000})
+func exitIfFailed(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	first, _ := strconv.Atoi(os.Getenv(childFirstVariable))
+}
+
+// childTask is what one process does. It never ends by itself.
+type childTask struct {
+	Dir string
+	// It appends Count exchanges, from the number First on.
+	First, Count int
+	// Victims has the numbers of the exchanges that it erases.
+	Victims []int
+}
+
+// datedExchange changes between two past days, so that one of them settles and is merged while the other gets rows.
+// Every tenth exchange is too old to be retained.
+func datedExchange(number int) exchangeSpec {
+	spec := numberedExchange(number)
+	spec.time = time.Now().AddDate(0, 0, -1-number/15%2)
+	spec.request = "question-" + spec.id
+	if isExpired(number) {
+		spec.time = time.Now().AddDate(0, 0, -2*childRetentionDays)
+		spec.request = expiredText
+	}
+	return spec
+}
+
+func isExpired(number int) bool {
+	return number%10 == 0
+}
+
+// runChild flushes and merges all the time. It prints the number of each exchange that is acknowledged or erased.
+func runChild(task childTask) {
+	const senders = 4
+	db, err := Open(Options{
+		Dir: task.Dir, FlushInterval: 5 * time.Millisecond, SegmentBytes: 2000, RetentionDays: childRetentionDays,
+	})
+	exitIfFailed(err)
+	ctx := context.Background()
+
 	var sent atomic.Int64
 	for range senders {
 		go func() {
-			for {
-				spec := numberedExchange(first + int(sent.Add(1)) - 1)
-				spec.time = time.Now()
-				for spec.appendTo(context.Background(), db) != nil {
-					fmt.Println(refusedLine)
-					time.Sleep(time.Millisecond)
+			for i := int(sent.Add(1)) - 1; i < task.Count; i = int(sent.Add(1)) - 1 {
+				spec := datedExchange(task.First + i)
+				for _, kind := range bothKinds {
+					for db.Append(ctx, spec.event(kind, time.Now())) != nil {
+						fmt.Println(refusedLine)
+						time.Sleep(time.Millisecond)
+					}
 				}
 				fmt.Println(spec.number)
 			}
 		}()
 	}
-	db.Run(context.Background())
+	go func() {
+		for _, number := range task.Victims {
+			exitIfFailed(eraseAndExpire(ctx, db, number))
+			fmt.Println(erasedPrefix + strconv.Itoa(number))
+		}
+	}()
+	db.Run(ctx)
+}
+
+// eraseAndExpire also applies retention, for which Run would wait an hour.
+func eraseAndExpire(ctx context.Context, db *DB, number int) error {
+	erasure, err := db.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: datedExchange(number).request}})
+	if err != nil {
+		return err
+	}
+	if len(erasure.Remains) > 0 || len(erasure.Unreadable) > 0 {
+		return fmt.Errorf("the erasure is incomplete: %+v", erasure)
+	}
+	return db.cleanUp(ctx, time.Now().UTC().Truncate(24*time.Hour))
 }
 
 // supervisor runs one child after another on a directory.
 type supervisor struct {
-	t     *testing.T
-	dir   string
+	t   *testing.T
+	dir string
+
 	acked map[int]bool
+	// kept has the acknowledged exchanges that neither an erasure nor retention may remove.
+	kept map[int]bool
+	// victims has the exchanges whose erasure has not ended, and erased those whose erasure has.
+	victims, erased []int
 
 	child  *exec.Cmd
 	output *bufio.Scanner
 }
 
+func newSupervisor(t *testing.T) *supervisor {
+	return &supervisor{t: t, dir: t.TempDir(), acked: make(map[int]bool), kept: make(map[int]bool)}
+}
+
 // start resends from the first exchange that was not acknowledged, so that there are duplicates.
-func (s *supervisor) start() {
-	first := 1
-	for s.acked[first] {
-		first++
+func (s *supervisor) start(count int) {
+	task := childTask{Dir: s.dir, First: 1, Count: count, Victims: s.victims}
+	for s.acked[task.First] {
+		task.First++
 	}
+	encoded, err := json.Marshal(task)
+	check(s.t, err)
 	s.child = exec.CommandContext(s.t.Context(), os.Args[0])
-	s.child.Env = append(os.Environ(), childDirVariable+"="+s.dir, childFirstVariable+"="+strconv.Itoa(first))
+	s.child.Env = append(os.Environ(), childVariable+"="+string(encoded))
 	s.child.Stderr = os.Stderr
 	s.child.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	stdout, err := s.child.StdoutPipe()
@@ -96,11 +175,19 @@ func (s *supervisor) readLine() bool {
 }
 
 func (s *supervisor) record(line string) bool {
-	number, err := strconv.Atoi(line)
-	if err == nil {
-		s.acked[number] = true
+	if strings.HasPrefix(line, erasedPrefix) {
+		s.erased = append(s.erased, s.victims[0])
+		s.victims = s.victims[1:]
 	}
-	return err == nil
+	number, err := strconv.Atoi(line)
+	if err != nil {
+		return false
+	}
+	if !s.acked[number] && !isExpired(number) {
+		s.kept[number] = true
+	}
+	s.acked[number] = true
+	return true
 }
 
 func (s *supervisor) awaitAcks(count int) {
@@ -116,36 +203,99 @@ func (s *supervisor) kill() {
 	for s.output.Scan() {
 		s.record(s.output.Text())
 	}
-	_ = s.child.Wait() // It reports the signal.
+	if err := s.child.Wait(); s.child.ProcessState.Exited() {
+		s.t.Fatalf("the child has exited: %v", err)
+	}
 }
 
-func (s *supervisor) ackedIDs() (ids []string) {
-	for number := range s.acked {
+// chooseVictim makes the next children erase a random exchange, until one has finished that.
+func (s *supervisor) chooseVictim() {
+	if kept := slices.Collect(maps.Keys(s.kept)); len(kept) > 0 {
+		number := kept[rand.IntN(len(kept))]
+		delete(s.kept, number)
+		s.victims = append(s.victims, number)
+	}
+}
+
+func (s *supervisor) checkRows(rows []*table.Exchange) {
+	s.t.Helper()
+	var ids []string
+	for number := range s.kept {
 		ids = append(ids, numberedExchange(number).id)
 	}
-	return ids
+	checkOnce(s.t, rows, ids)
 }
 
-func (s *supervisor) checkAllAreFlushedOnce() {
-	check(s.t, openTable(s.t, Options{Dir: s.dir}).Close())
-	checkOnce(s.t, flushedRows(s.t, s.dir), s.ackedIDs())
-}
-
-func TestKilledProcess(t *testing.T) {
-	s := &supervisor{t: t, dir: t.TempDir(), acked: make(map[int]bool)}
-	for range 10 {
-		s.start()
-		s.awaitAcks(1 + rand.IntN(40))
-		s.kill()
-		checkOnce(t, flushedRows(t, s.dir), nil)
-		checkOnce(t, selectAll(t, openReadOnly(t, s.dir, nil)), s.ackedIDs())
+func (s *supervisor) checkIsGone(text string) {
+	s.t.Helper()
+	if paths := findOnDisk(s.t, s.dir, text); len(paths) > 0 {
+		s.t.Fatalf("%s is still in %q", text, paths)
 	}
-	s.checkAllAreFlushedOnce()
+}
+
+func (s *supervisor) hasMergedFile() bool {
+	blocks, err := openReadOnly(s.t, s.dir, nil).files.listBlocks(s.t.Context(), allTimes)
+	check(s.t, err)
+	return slices.ContainsFunc(blocks, func(f file) bool { return f.name.Kind() == block.KindMerged })
+}
+
+// checkFinalFiles lets a last table finish what the children have begun, and then reads its files as others would.
+func (s *supervisor) checkFinalFiles() {
+	t := s.t
+	db := openTable(t, Options{Dir: s.dir, RetentionDays: childRetentionDays})
+	check(t, db.Flush(t.Context()))
+	check(t, db.Compact(t.Context()))
+	for _, uptime := range []time.Duration{0, steadyAfter, 2 * steadyAfter} {
+		check(t, db.Tick(t.Context(), uptime))
+	}
+	check(t, db.Close())
+	rows := flushedRows(t, s.dir)
+	s.checkRows(rows)
+	s.checkIsGone(expiredText)
+	for _, number := range s.erased {
+		s.checkIsGone(datedExchange(number).request)
+	}
+
+	options := auditor.Options{Buckets: []objstore.Bucket{db.Bucket()}, Keys: []*seal.PublicKey{db.PublicKey()}}
+	result, err := auditor.New(options).Verify(t.Context())
+	check(t, err)
+	if result.Verdict != table.VerdictIntact || result.Intact != len(rows) {
+		t.Errorf("got the verdict %s with %s, want %d intact rows", result.Verdict, result.RowCounts, len(rows))
+	}
+}
+
+// A table is killed again and again while it flushes, merges, erases and applies retention, and is being read.
+func TestKilledProcess(t *testing.T) {
+	const minRounds, maxRounds, maxAcks = 10, 100, 40
+	s := newSupervisor(t)
+	hasMerged := false
+	for round := 0; round < minRounds || !hasMerged; round++ {
+		if round == maxRounds {
+			t.Fatal("no child has merged files")
+		}
+		s.chooseVictim()
+		s.start(maxAcks)
+		s.awaitAcks(1 + rand.IntN(maxAcks))
+		for round%3 == 2 && len(s.victims) > 0 {
+			s.readLine()
+		}
+		if round%2 == 1 {
+			s.checkRows(selectAll(t, openReadOnly(t, s.dir, nil)))
+		}
+		s.kill()
+
+		s.checkRows(selectAll(t, openReadOnly(t, s.dir, nil)))
+		if len(s.erased) > 0 {
+			s.checkIsGone(datedExchange(s.erased[len(s.erased)-1]).request)
+		}
+		hasMerged = hasMerged || s.hasMergedFile()
+	}
+	s.checkFinalFiles()
 }
 
 func TestFullDisk(t *testing.T) {
-	s := &supervisor{t: t, dir: t.TempDir(), acked: make(map[int]bool)}
-	s.start()
+	s := newSupervisor(t)
+	s.start(math.MaxInt)
 	limitFileSize := func(bytes uint64) {
 		limit := &unix.Rlimit{Cur: bytes, Max: unix.RLIM_INFINITY}
 		check(t, unix.Prlimit(s.child.Process.Pid, unix.RLIMIT_FSIZE, limit, nil))
@@ -162,5 +312,5 @@ func TestFullDisk(t *testing.T) {
 		s.awaitAcks(10)
 	}
 	s.kill()
-	s.checkAllAreFlushedOnce()
+	s.checkFinalFiles()
 }
