@@ -45,7 +45,7 @@ func BenchmarkErase(b *testing.B) {
 			}
 			database := openTable(b, b.TempDir(), bucket)
 			addRows(b, database, "first")
-			server.Latency.Store(int64(30 * time.Millisecond))
+			server.OnRequest.Store(new(func() { time.Sleep(30 * time.Millisecond) }))
 
 			flushes := 0
 			for b.Loop() {

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -39,8 +38,8 @@ type Server struct {
 	// Locked protects all versions by an object lock until RetainUntil, and LegalHold adds a legal hold to that.
 	Locked    atomic.Bool
 	LegalHold atomic.Bool
-	// Latency delays each request by this many nanoseconds.
-	Latency atomic.Int64
+	// OnRequest, if set, is called before each request is served, also concurrently.
+	OnRequest atomic.Pointer[func()]
 	// Requests counts all requests.
 	Requests atomic.Int64
 	// AccessKey, if set, is the only access key ID that the server accepts.
@@ -66,7 +65,9 @@ func Start(t testing.TB) *Server {
 	handler := gofakes3.New(s.Backend).Server()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.Requests.Add(1)
-		time.Sleep(time.Duration(s.Latency.Load()))
+		if onRequest := s.OnRequest.Load(); onRequest != nil {
+			(*onRequest)()
+		}
 		key := s.AccessKey.Load()
 		switch {
 		case s.Down.Load():
@@ -122,7 +123,7 @@ func (s *Server) CountVersions(part string) int {
 	return count
 }
 
-// Versions yields the key and the content of every version, current or not.
+// Versions yields the key and the content of every version, current or not. A table may be running.
 func (s *Server) Versions() iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		list, err := s.Backend.ListBucketVersions(BucketName, nil, nil)
@@ -135,6 +136,9 @@ func (s *Server) Versions() iter.Seq2[string, []byte] {
 				continue
 			}
 			object, err := s.Backend.GetObjectVersion(BucketName, version.Key, version.VersionID, nil)
+			if isPurged(err) {
+				continue
+			}
 			if err != nil {
 				s.t.Fatal(err)
 			}
@@ -182,6 +186,10 @@ func (s *Server) serveLockedVersion(w http.ResponseWriter, r *http.Request) {
 	if s.LegalHold.Load() {
 		w.Header().Set("X-Amz-Object-Lock-Legal-Hold", "ON")
 	}
+}
+
+func isPurged(err error) bool {
+	return gofakes3.HasErrorCode(err, gofakes3.ErrNoSuchVersion) || gofakes3.HasErrorCode(err, gofakes3.ErrNoSuchKey)
 }
 
 func deny(w http.ResponseWriter, message string) {
