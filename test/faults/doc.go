@@ -15,8 +15,8 @@ SPDX-License-Identifier: Apache-2.0
 // that they can fail.
 //
 // The tests named TestTable* do the same for the table server. They send it valid and malicious events, corrupt its
-// blocks and its head, skew its clock, and kill it: at random, and at each fsync of a flush or an erasure. Afterwards
-// every valid exchange must be present, and no erased data may remain.
+// blocks and its head, skew its clock, and kill it: at random, and at each fsync of a flush, a merge or an erasure.
+// Afterwards every valid exchange must be present once, no erased data may remain, and the seals must agree.
 //
 // To run each scenario once, or 50 times with different random choices:
 //

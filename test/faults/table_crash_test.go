@@ -21,7 +21,7 @@ import (
 	"testing"
 )
 
-// minSyncs is the least number of fsyncs of a flush or an erasure: they write at least a segment and a block, and sync
+// minSyncs is the least number of fsyncs of a flush, a merge or an erasure: they write at least two files, and sync
 // the content and the name of each.
 const minSyncs = 4
 
@@ -44,6 +44,7 @@ func TestTableSurvivesKillDuringFlush(t *testing.T) {
 			h.checkRows("Parquet files", h.scanFiles())
 		}
 		h.verify()
+		h.verifySeals()
 	})
 }
 
@@ -87,6 +88,36 @@ func TestTableSurvivesKillDuringErasure(t *testing.T) {
 			h.checkRows("Parquet files", h.scanFiles())
 		}
 		h.verify()
+		h.verifySeals()
+	})
+}
+
+// TestTableSurvivesKillDuringMerge does the same for a merge. An erasure follows before the next round, so it has to
+// reach the inputs that the kill has left, and the merge that is repeated must not bring its rows back.
+func TestTableSurvivesKillDuringMerge(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		h := newTableHarness(t, rng)
+		h.ageDays = 1
+		h.deliver(h.validEvents("regular-user", 1, sidenoteFormat))
+		h.flush(1)
+		for syncNumber, wasKilled := 1, true; wasKilled && !t.Failed(); syncNumber++ {
+			userID := fmt.Sprint("erased-user-", syncNumber)
+			h.deliver(h.validEvents(userID, 1, sidenoteFormat, kserveFormat))
+			h.deliver(h.validEvents("regular-user", 1, sidenoteFormat, kserveFormat))
+			h.flush(1)
+
+			wasKilled = h.killAtSync(syncNumber, "/stall/compact", nil)
+			h.verifyQueries()
+
+			eraseUser(h, userID)
+			h.checkNoPartialBlocks()
+			h.checkRows("Parquet files", h.scanFiles())
+			h.post("/compact")
+			h.checkRows("Parquet files", h.scanFiles())
+			h.checkIsMerged()
+		}
+		h.verify()
+		h.verifySeals()
 	})
 }
 

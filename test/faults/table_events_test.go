@@ -159,7 +159,7 @@ func (h *tableHarness) validEvents(userID string, exchangeCount int, formats ...
 			plan.requestBytes = h.rng.IntN(1000)
 		}
 
-		requestAttributes, responseAttributes := pickOne(h.rng, formats...)(plan, time.Now())
+		requestAttributes, responseAttributes := pickOne(h.rng, formats...)(plan, time.Now().AddDate(0, 0, -h.ageDays))
 		request := h.newValidEvent(requestAttributes, plan.body(requestDirection))
 		response := h.newValidEvent(responseAttributes, plan.body(responseDirection))
 		h.exchanges[plan.id()] = &expectedExchange{plan: plan, events: []tableEvent{request, response}}

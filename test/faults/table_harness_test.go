@@ -49,6 +49,8 @@ type tableHarness struct {
 	corruptFiles []string
 	// startDay is the UTC day on which the test began.
 	startDay time.Time
+	// ageDays is how many days in the past new exchanges are. The files of a past day are merged into one.
+	ageDays int
 	// clockSkew is the offset that the next flush applies to the server's clock.
 	clockSkew time.Duration
 
@@ -273,14 +275,19 @@ func (h *tableHarness) get(path string) tableResponse {
 func (h *tableHarness) flush(cycles int) {
 	path := "/flush?skew=" + url.QueryEscape(h.clockSkew.String())
 	for range cycles {
-		resp, ok := h.do(http.MethodPost, path, nil, nil)
-		if ok && resp.statusCode != http.StatusOK {
-			h.t.Errorf("flush: got status %d, want 200: %.300s", resp.statusCode, resp.body)
-		}
+		h.post(path)
 	}
 }
 
-// deliver sends events concurrently, as a Broker does. It also flushes periodically, unless the clock is skewed.
+// post asks the server for background work. Any goroutine may call it.
+func (h *tableHarness) post(path string) {
+	resp, ok := h.do(http.MethodPost, path, nil, nil)
+	if ok && resp.statusCode != http.StatusOK {
+		h.t.Errorf("%s: got status %d, want 200: %.300s", path, resp.statusCode, resp.body)
+	}
+}
+
+// deliver sends events concurrently, as a Broker does. It also flushes and merges, unless the clock is skewed.
 func (h *tableHarness) deliver(events []tableEvent) {
 	h.t.Helper()
 	indexes := make(chan int, len(events))
@@ -299,6 +306,7 @@ func (h *tableHarness) deliver(events []tableEvent) {
 				h.deliverOne(events[i])
 				if (i+1)%eventsPerFlush == 0 && h.clockSkew == 0 {
 					h.flush(1)
+					h.post("/compact")
 				}
 			}
 		})

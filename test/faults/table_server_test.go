@@ -35,7 +35,8 @@ const (
 	// listenerFD is the descriptor of the first entry in exec.Cmd.ExtraFiles.
 	listenerFD = 3
 	// stallHeader has the number of the fsync at which an operation stalls, counted from 1.
-	stallHeader = "Stall-At-Sync"
+	stallHeader   = "Stall-At-Sync"
+	retentionDays = 30
 )
 
 // tableServer is the table server under test. Unlike `sidenote table`, it uses a single port, keeps its segments small,
@@ -48,6 +49,8 @@ type tableServer struct {
 	// cycleMu serializes the flush cycles, and guards uptime.
 	cycleMu sync.Mutex
 	uptime  time.Duration
+	// compactMu serializes the rounds of compaction.
+	compactMu sync.Mutex
 }
 
 // runTableServer serves the inference table in dir, and never returns.
@@ -64,7 +67,7 @@ func runTableServer(dir string) {
 			Dir:           dir,
 			Syncer:        &s.syncer,
 			SegmentBytes:  20_000,
-			RetentionDays: 30,
+			RetentionDays: retentionDays,
 			Now:           func() time.Time { return time.Now().Add(time.Duration(s.clockSkew.Load())) },
 		},
 		Options: server.Options{Logger: zap.Must(zap.NewProduction())},
@@ -85,6 +88,9 @@ func runTableServer(dir string) {
 		ui.ServeHTTP(w, r)
 	})
 	mux.HandleFunc("POST /flush", s.handleFlush)
+	mux.HandleFunc("POST /compact", func(w http.ResponseWriter, _ *http.Request) { reportError(w, s.compact()) })
+	mux.HandleFunc("POST /expire", func(w http.ResponseWriter, _ *http.Request) { reportError(w, s.expire()) })
+	mux.Handle("POST /stall/compact", s.stallHandler(func(*http.Request) error { return s.compact() }))
 	mux.Handle("POST /stall/flush", s.stallHandler(func(*http.Request) error {
 		return s.DB.Flush(context.Background())
 	}))
@@ -105,7 +111,28 @@ func (s *tableServer) handleFlush(w http.ResponseWriter, r *http.Request) {
 	s.clockSkew.Store(int64(skew))
 	s.uptime += time.Minute
 	ctx := context.Background()
-	if err := errors.Join(parseErr, s.DB.Tick(ctx, s.uptime), s.DB.Flush(ctx)); err != nil {
+	reportError(w, errors.Join(parseErr, s.DB.Tick(ctx, s.uptime), s.DB.Flush(ctx)))
+}
+
+func (s *tableServer) compact() error {
+	s.compactMu.Lock()
+	defer s.compactMu.Unlock()
+	return s.DB.Compact(context.Background())
+}
+
+// expire lets enough hours pass for retention, which a process applies once a day.
+func (s *tableServer) expire() (err error) {
+	s.cycleMu.Lock()
+	defer s.cycleMu.Unlock()
+	for range 3 {
+		s.uptime += time.Hour
+		err = errors.Join(err, s.DB.Tick(context.Background(), s.uptime))
+	}
+	return err
+}
+
+func reportError(w http.ResponseWriter, err error) {
+	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}
 }
@@ -127,9 +154,7 @@ func (s *tableServer) stallHandler(operation func(*http.Request) error) http.Han
 			w.WriteHeader(http.StatusAccepted)
 		case err := <-done:
 			s.syncer.remaining.Store(0)
-			if err != nil {
-				http.Error(w, err.Error(), http.StatusInternalServerError)
-			}
+			reportError(w, err)
 		}
 	}
 }

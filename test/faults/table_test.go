@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -151,14 +152,61 @@ func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
 	})
 }
 
-// runKillScenario kills the server at random moments, first during ingestion and then during erasure.
+// runKillScenario kills the server at random moments: first during ingestion and merges, and then while merges,
+// retention, queries and an erasure run beside each other.
 func runKillScenario(h *tableHarness) {
-	const userID = "kill-test-user"
-	h.withRandomKills(func() { h.deliver(h.validEvents(userID, 500, sidenoteFormat, kserveFormat)) })
+	const userID, expiredUserID = "kill-test-user", "expired-user"
+	h.ageDays = 2 * retentionDays
+	expiredEvents := h.validEvents(expiredUserID, 50, sidenoteFormat, kserveFormat)
+	h.ageDays = 1
+	defer func() { h.ageDays = 0 }()
+	events := slices.Concat(
+		h.validEvents(userID, 300, sidenoteFormat, kserveFormat),
+		h.validEvents("kill-test-bystander", 100, sidenoteFormat, kserveFormat),
+	)
+	shuffle(h.rng, events)
+	h.withRandomKills(func() { h.deliver(events) })
+	// Retention runs once in each process, so one that has not run it yet must get these.
+	h.killAndRestart()
+	h.deliver(expiredEvents)
+	// Which of these exchanges a query finds beside retention is a matter of timing.
+	expired := h.takeExchanges(expiredUserID)
 	h.verify()
+	h.checkIsMerged()
 
-	h.withRandomKills(func() { eraseUser(h, userID) })
+	// These are too few events for deliver to merge their files.
+	for range 5 {
+		h.deliver(h.validEvents(userID, 10, sidenoteFormat, kserveFormat))
+		h.deliver(h.validEvents("kill-test-bystander", 10, sidenoteFormat, kserveFormat))
+	}
+	h.withRandomKills(func() {
+		var background sync.WaitGroup
+		defer background.Wait()
+		background.Go(func() { h.post("/compact") })
+		background.Go(func() { h.post("/expire") })
+		h.checkRows("Select", h.selectRows())
+		eraseUser(h, userID)
+		h.checkRows("Select", h.selectRows())
+	})
+	for id, exchange := range expired {
+		exchange.erased = true
+		h.exchanges[id] = exchange
+	}
 	h.verify()
+	h.checkIsMerged()
+	h.verifySeals()
+}
+
+// takeExchanges removes the exchanges of a user from the expected ones, and returns them.
+func (h *tableHarness) takeExchanges(userID string) map[string]*expectedExchange {
+	taken := make(map[string]*expectedExchange)
+	for id, exchange := range h.exchanges {
+		if exchange.userID() == userID {
+			taken[id] = exchange
+			delete(h.exchanges, id)
+		}
+	}
+	return taken
 }
 
 // runClockSkewScenario skews the server's clock for one flush cycle, halfway through a batch of events.

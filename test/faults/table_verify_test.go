@@ -15,6 +15,7 @@ import (
 	"html"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -24,6 +25,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -52,12 +55,49 @@ func (r tableRow) bodies() []string {
 func (h *tableHarness) verify() {
 	h.t.Helper()
 	h.flush(2)
+	// Other readers see the inputs of an interrupted merge until the next round.
+	h.post("/compact")
 
 	rowCount := h.verifyQueries()
 	h.verifyExport()
 	h.checkRows("Parquet files", h.scanFiles())
 	h.verifyWebUI(rowCount)
 	h.verifyMetrics()
+}
+
+// verifySeals runs `sidenote verify`, which must find nothing but the corrupt files, and no file with an unknown hash.
+func (h *tableHarness) verifySeals() {
+	h.t.Helper()
+	key := filepath.Join(h.dir, db.PublicKeyName)
+	output, err := exec.Command(cliBinary, "verify", "--from", h.dir, "--key", key, "--wait=0", "--output=json").Output()
+	var result table.Verification
+	if jsonErr := json.Unmarshal(output, &result); jsonErr != nil || err != nil && len(h.corruptFiles) == 0 {
+		h.t.Fatalf("verify: got %v and the output %s", err, output)
+	}
+	suspects := result.Rewritten
+	for _, discrepancy := range result.Discrepancies {
+		suspects = append(suspects, discrepancy.File)
+	}
+	isUnexplained := func(name string) bool { return !slices.Contains(h.corruptFiles, filepath.Base(name)) }
+	if slices.ContainsFunc(suspects, isUnexplained) {
+		h.t.Errorf("verify: got %s", output)
+	}
+}
+
+// checkIsMerged checks that the day of new exchanges has a single file, which is the result of a merge.
+func (h *tableHarness) checkIsMerged() {
+	h.t.Helper()
+	if !currentDay().Equal(h.startDay) {
+		return
+	}
+	day := block.DayPrefix + h.startDay.AddDate(0, 0, -h.ageDays).Format(time.DateOnly)
+	names, err := fs.Glob(os.DirFS(h.dir), day+"/*")
+	if err != nil || len(names) != 1 {
+		h.t.Fatalf("got the files %q, want one (error: %v)", names, err)
+	}
+	if name, err := block.ParseName(names[0]); err != nil || name.Kind() != block.KindMerged {
+		h.t.Errorf("got %s, want a merged file (error: %v)", names[0], err)
+	}
 }
 
 // verifyQueries checks the rows and their count through the API, and returns the count. It needs no flush.
