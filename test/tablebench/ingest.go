@@ -115,8 +115,11 @@ func (b *bench) ingest(ctx context.Context, dir string, xs iter.Seq[*table.Excha
 	}
 	var sent int64
 	used, err := b.withServer(ctx, dir, func(s *server) (err error) {
-		sent, err = send(ctx, s.eventsURL, xs, senders)
-		return err
+		if sent, err = send(ctx, s.eventsURL, xs, senders); err != nil {
+			return err
+		}
+		// A shutdown has too little time for a backlog of full segments.
+		return s.waitUntilIdle(ctx)
 	})
 	if err != nil {
 		return usage{}, err
