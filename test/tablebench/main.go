@@ -50,7 +50,7 @@ type options struct {
 // figures are the measurements of one build, by their names in the report.
 type figures map[string]float64
 
-// workloads measure one build. Each is in the file of its kind: ingest.go or query.go.
+// workloads measure one build.
 var workloads = map[string]func(*bench, context.Context) (figures, error){
 	"month":       (*bench).measureMonth,
 	"three-teams": (*bench).measureThreeTeams,

@@ -9,13 +9,10 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"maps"
-	"math"
 	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,9 +36,6 @@ const (
 // firstDay is fixed, so that generated tables can be reused. It is in the past, so that its days are compacted.
 var firstDay = time.Date(2026, time.November, 1, 0, 0, 0, 0, time.UTC)
 
-// curveDays are the numbers of busy days at which the curve has a point.
-var curveDays = []int{1, 3, 10}
-
 func (b *bench) month() traffic.Chats {
 	return traffic.Chats{Count: b.rows * 3 / 10, Start: firstDay, Interval: quietInterval, Teams: traffic.MaxTeams}
 }
@@ -62,24 +56,18 @@ func (b *bench) ensureTable(ctx context.Context, name string, chats traffic.Chat
 	if err := os.RemoveAll(unfinished); err != nil {
 		return "", err
 	}
-	compactionCPU, err := b.generate(ctx, unfinished, chats)
+	log.Printf("generating %d exchanges in %s", chats.Count, dir)
+	compactionCPU, cpu, err := execute(ctx, b.program("generate"), "-dir", unfinished,
+		"-count", strconv.Itoa(chats.Count), "-teams", strconv.Itoa(chats.Teams),
+		"-start", chats.Start.Format(time.RFC3339), "-interval", chats.Interval.String())
 	if err != nil {
 		return "", err
 	}
+	log.Printf("that took %.0f s of CPU, of which compaction: %s", cpu.Seconds(), compactionCPU)
 	if err := os.WriteFile(dir+compactionSuffix, []byte(compactionCPU), 0o600); err != nil {
 		return "", err
 	}
 	return dir, os.Rename(unfinished, dir)
-}
-
-// generate adds chats to a table, and returns the CPU time of their compaction in the format of [time.Duration].
-func (b *bench) generate(ctx context.Context, dir string, chats traffic.Chats, flags ...string) (string, error) {
-	log.Printf("generating %d exchanges in %s", chats.Count, dir)
-	flags = append(flags, "-dir", dir, "-count", strconv.Itoa(chats.Count), "-teams", strconv.Itoa(chats.Teams),
-		"-start", chats.Start.Format(time.RFC3339), "-interval", chats.Interval.String())
-	compactionCPU, cpu, err := execute(ctx, b.program("generate"), flags...)
-	log.Printf("that took %.0f s of CPU, of which compaction: %s", cpu.Seconds(), compactionCPU)
-	return compactionCPU, err
 }
 
 // measureMonth measures 30 quiet days, whose flushes leave many small files.
@@ -132,45 +120,15 @@ func (b *bench) measureDay(ctx context.Context) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.measureBusyDays(ctx, dir, 1, "")
-}
-
-// measureCurve measures a table while it grows. It skips the baseline, whose costs are known to grow with each file.
-func (b *bench) measureCurve(ctx context.Context) (figures, error) {
-	result := figures{}
-	if b.name == baseline {
-		return result, nil
-	}
-	dir, err := os.MkdirTemp(b.dir, "curve-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir)
-
-	for days := 1; days <= slices.Max(curveDays); days++ {
-		// A single flush leaves one file per team, as the compaction would, and writes each row only once.
-		if _, err := b.generate(ctx, dir, b.busyDay(days-1), fmt.Sprint("-segment-bytes=", math.MaxInt64)); err != nil {
-			return result, err
-		}
-		if !slices.Contains(curveDays, days) {
-			continue
-		}
-		point, err := b.measureBusyDays(ctx, dir, days, curveSuffix(days))
-		log.Print(point)
-		maps.Copy(result, point)
-		if err != nil {
-			return result, err
-		}
-	}
-	return result, nil
+	result, err := b.measureBusyDays(ctx, dir, 1, "")
+	result[daySize] = tableMegabytes(dir)
+	result[daySeals] = megabytes(filepath.Join(dir, "seals"))
+	return result, err
 }
 
 // measureBusyDays measures queries that concern all days of a table. It adds a suffix to the names of the figures.
 func (b *bench) measureBusyDays(ctx context.Context, dir string, days int, suffix string) (figures, error) {
-	result := figures{
-		daySize + suffix:  tableMegabytes(dir),
-		daySeals + suffix: megabytes(filepath.Join(dir, "seals")),
-	}
+	result := figures{}
 	word, id := b.busyDay(0).Needle()
 	until := b.busyDay(days - 1).End()
 	for name, query := range map[string]func(*server) error{

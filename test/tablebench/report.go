@@ -101,7 +101,7 @@ func (r reportRow) limit(baseline float64) float64 {
 // printReport prints the figures that were measured. A missed target is no error, because times depend on the machine.
 func printReport(w io.Writer, baseline, current figures, hasTargets bool) error {
 	rows := reportRows
-	for _, name := range []string{daySize, dayChart, daySearch, dayLookup, dayMemory} {
+	for _, name := range []string{dayChart, daySearch, dayLookup, dayMemory} {
 		for _, days := range curveDays {
 			rows = append(rows, reportRow{name: name + curveSuffix(days)})
 		}

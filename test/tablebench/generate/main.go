@@ -38,15 +38,14 @@ func main() {
 	flag.TextVar(&chats.Start, "start", time.Time{}, "`time` of the first exchange")
 	flag.DurationVar(&chats.Interval, "interval", time.Second, "time between two exchanges")
 	flag.IntVar(&chats.Teams, "teams", traffic.MaxTeams, "`number` of teams")
-	segmentBytes := flag.Int64("segment-bytes", db.DefaultSegmentBytes, "`size` at which a segment is flushed")
 	flag.Parse()
 
-	if err := generate(context.Background(), *dir, chats, *segmentBytes); err != nil {
+	if err := generate(context.Background(), *dir, chats); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func generate(ctx context.Context, dir string, chats traffic.Chats, maxSegmentBytes int64) (err error) {
+func generate(ctx context.Context, dir string, chats traffic.Chats) (err error) {
 	corpus, err := traffic.ReadCorpus(ctx)
 	if err != nil {
 		return err
@@ -90,7 +89,7 @@ func generate(ctx context.Context, dir string, chats traffic.Chats, maxSegmentBy
 		if isDue {
 			nextFlush = nextFlush.Add(flushInterval)
 		}
-		if isDue || segmentBytes >= maxSegmentBytes {
+		if isDue || segmentBytes >= db.DefaultSegmentBytes {
 			if err := flush(); err != nil {
 				return err
 			}
