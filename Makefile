@@ -192,6 +192,8 @@ bench: ## Measure throughput to a slow sink, and CPU, latency and memory against
 .PHONY: bench-table
 bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 4dd09359. Needs 4 GB.
 	go run ./test/tablebench
+	go -C cmd/sidenote-table test -run='^$$' -bench='Erase$$' -benchtime=1x ./cloudbucket
+	go -C cmd/sidenote-table test -run='^$$' -bench='Commit$$' -benchtime=20x ./icebergbucket
 
 .PHONY: bench-tail
 bench-tail: ## Measure the time from a response to its line in sidenote tail, through sidenote dev.
