@@ -105,6 +105,9 @@ func (b *bench) measureMonth(ctx context.Context) (figures, error) {
 
 // measureThreeTeams measures the size of the same month with three teams, whose files are larger.
 func (b *bench) measureThreeTeams(ctx context.Context) (figures, error) {
+	if b.name == baseline {
+		return figures{}, nil // No target is relative to it.
+	}
 	chats := b.month()
 	chats.Teams = 3
 	dir, err := b.ensureTable(ctx, "three-teams", chats)

@@ -71,7 +71,7 @@ var reportRows = []reportRow{
 	{name: ingestCPU, maxRatio: 1.1},
 	{name: ingestCompaction},
 	{name: ingestMemory},
-	{name: manySessionsSize, maxRatio: 2.0 / 5},
+	{name: manySessionsSize, maxRatio: 2.0 / 5, maxValue: 18.7},
 	{name: manySessionsCPU},
 	{name: manySessionsMemory},
 	{name: longSessionsSize},
