@@ -350,3 +350,22 @@ func TestRunningSelectReturnsNoErasedRow(t *testing.T) {
 		})
 	}
 }
+
+// The table of one team has rows of another if the team attribute was changed.
+func TestFileOfAnotherTeamIsCompactedAfterItWasListed(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket})
+	spec := numberedExchange(1)
+	spec.namespace = "guest"
+	check(t, spec.appendTo(t.Context(), db))
+	check(t, db.Flush(t.Context()))
+	compact(t, dir, "")
+
+	bucket.Before(onCall(objstoretest.OpOpen, 1, func() { compact(t, dir, "") }))
+	rows, err := collect(db.Select(t.Context(), table.Query{
+		Filter: table.Filter{Where: map[string]string{"namespace": "guest"}},
+	}))
+	check(t, err)
+	checkRows(t, rows, "x000001: question / answer")
+}

@@ -156,6 +156,9 @@ func (s *source) blockPartition(f file, listed fileList, conversationID string) 
 func isolate(partition query.Partition, matcher *table.Matcher) query.Partition {
 	open := func(ctx context.Context) (table.RowSet, func(), error) {
 		rows, release, err := partition.Open(ctx)
+		if errors.Is(err, query.ErrMoved) {
+			return nil, nil, err
+		}
 		if err != nil {
 			return table.Rows{}, nil, ctx.Err()
 		}
