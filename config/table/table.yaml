@@ -55,8 +55,7 @@ spec:
           resources:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 1Gi}
-          # GOGC=200 saves about a tenth of the CPU time. More saves little, and 400 takes 640 MiB for long chats.
-          env: [{name: GOMEMLIMIT, value: 800MiB}, {name: GOGC, value: "200"}, {name: TMPDIR, value: /data}]
+          env: [{name: GOMEMLIMIT, value: 800MiB}, {name: TMPDIR, value: /data}]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

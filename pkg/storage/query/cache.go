@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxCacheBytes holds the charts of a month for 100 teams. A longer period fills any cache, and with GOGC=200 the
-	// process then grows by about five times this size.
+	// maxCacheBytes holds the charts of a month for 100 teams. A longer period fills any cache, and the process then
+	// grows by several times this size.
 	maxCacheBytes = 16 << 20
 	// mapEntryBytes estimates the memory of a map entry, without the bytes of its strings.
 	mapEntryBytes = 64
