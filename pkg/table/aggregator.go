@@ -47,9 +47,8 @@ func NewAggregator(query AggregateQuery) (*Aggregator, error) {
 			maxGroupFields, maxSums, maxHistograms)
 	}
 	for _, name := range query.GroupBy {
-		isName := strings.TrimSpace(name) != "" && !strings.Contains(name, ",")
-		if !isName || name == anyIDField || name == TimeColumn.Name {
-			return nil, Invalidf("cannot group by %.100q: name one column or attribute, or use a step for the time", name)
+		if err := checkGroupField(name); err != nil {
+			return nil, err
 		}
 	}
 	for _, name := range slices.Concat(query.Sums, query.Histograms) {
@@ -62,6 +61,23 @@ func NewAggregator(query AggregateQuery) (*Aggregator, error) {
 		return nil, err
 	}
 	return &Aggregator{query: query, steps: steps}, nil
+}
+
+// checkGroupField refuses the names that would otherwise be taken for an attribute, and give one group without a value.
+func checkGroupField(name string) error {
+	column, isColumn := LookupColumn(name)
+	switch {
+	case name == "" || name != strings.TrimSpace(name) || strings.Contains(name, ","):
+		return Invalidf("cannot group by %.100q: name one column or attribute, without spaces around it", name)
+	case name == anyIDField:
+		return Invalidf("cannot group by %q, which stands for several columns: name one, such as trace_id", name)
+	case column == TimeColumn:
+		return Invalidf("cannot group by %q: use a step, such as day or 5m", name)
+	case isColumn && !isFilterable(column):
+		return Invalidf("cannot group by the column %q: use a short one such as model, or %sNAME for an attribute",
+			name, metadataPrefix)
+	}
+	return nil
 }
 
 // measureNames are the names that can have a sum or a histogram.

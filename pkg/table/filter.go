@@ -226,7 +226,8 @@ func ColumnFields() []string {
 
 // MetadataField returns the name of the field for a metadata attribute.
 func MetadataField(attribute string) string {
-	isTaken := !ParseField(attribute).IsMetadata() || !isFieldParameter(attribute) || attribute == TimeColumn.Name
+	_, isColumn := LookupColumn(attribute)
+	isTaken := isColumn || attribute == anyIDField || !isFieldParameter(attribute)
 	// The web UI and the API begin their own URL parameters with an underscore.
 	hasReservedPrefix := strings.HasPrefix(attribute, metadataPrefix) || strings.HasPrefix(attribute, "_")
 	if isTaken || hasReservedPrefix {

@@ -81,7 +81,7 @@ func TestParseFilterNamesWhatIsInvalid(t *testing.T) {
 
 func TestMetadataFieldNamesAnyAttribute(t *testing.T) {
 	for attribute, want := range map[string]string{
-		"team": "team", "request": "request", "service": "metadata.service", "id": "metadata.id",
+		"team": "team", "request": "metadata.request", "service": "metadata.service", "id": "metadata.id",
 		"since": "metadata.since", "_limit": "metadata._limit", "metadata.a": "metadata.metadata.a",
 	} {
 		got := table.MetadataField(attribute)

@@ -25,6 +25,7 @@ func (s *suite) checkAggregate() error {
 	period := table.Filter{Since: firstNoon, Until: Now}
 	invalid := []table.AggregateQuery{
 		{GroupBy: []string{""}}, {GroupBy: []string{"id"}}, {GroupBy: []string{"time"}},
+		{GroupBy: []string{"input"}}, {GroupBy: []string{"metadata"}}, {GroupBy: []string{"service", " model"}},
 		{Sums: []string{"model"}}, {Histograms: []string{TeamAttribute}},
 		{Limit: -1}, {Limit: table.MaxGroups + 1},
 		{Step: table.Day, Filter: table.Filter{Since: firstNoon}}, {Step: table.Day, Filter: table.Filter{Until: Now}},
