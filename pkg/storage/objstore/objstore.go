@@ -13,7 +13,6 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -143,15 +142,6 @@ type MaskedReader interface {
 	Reader
 	// IsDeleted reports whether the row with this number, counted from 0, is marked.
 	IsDeleted(row int) bool
-}
-
-// Directories returns the result of [Bucket.ListDirectories] for a result of [Bucket.List].
-func Directories(objects []Object) []string {
-	var directories []string
-	for _, object := range objects {
-		directories = append(directories, strings.SplitAfterN(object.Name, "/", 2)[0])
-	}
-	return slices.Compact(directories)
 }
 
 // ValidateName returns an error unless name is a clean relative path that satisfies [HasExtension].
