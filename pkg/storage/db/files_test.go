@@ -15,7 +15,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -31,19 +30,6 @@ func flushEach(t *testing.T, db *DB, count int) {
 		spec.conversation = fmt.Sprint("conversation-", number)
 		check(t, spec.appendTo(t.Context(), db))
 		check(t, db.Flush(t.Context()))
-	}
-}
-
-// copyBlock fills a directory with hourly blocks, going back from noon. Only their names differ.
-func copyBlock(t testing.TB, dir string, count int) {
-	var content bytes.Buffer
-	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon), CorrelationID: "copy"}})(&content))
-	for hours := range count {
-		x := &table.Exchange{Time: table.NewTimestamp(noon.Add(-time.Duration(hours) * time.Hour))}
-		name := block.NewName(block.NewPartition(x, ""), table.TimeRange{Min: x.Time, Max: x.Time}, uuid.New())
-		path := filepath.Join(dir, name.String())
-		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		check(t, os.WriteFile(path, content.Bytes(), 0o600))
 	}
 }
 
@@ -216,16 +202,5 @@ func TestCachesAreBounded(t *testing.T) {
 	}
 	if got := cache.filters.Len(); got == 0 || got == len(objects) || cache.filterBytes > maxBytes {
 		t.Errorf("got %d filters of %d bytes, want some, within %d bytes", got, cache.filterBytes, maxBytes)
-	}
-}
-
-func BenchmarkRecentRowsOfManyBlocks(b *testing.B) {
-	dir := b.TempDir()
-	copyBlock(b, dir, 5000)
-	db := openTable(b, Options{Dir: dir})
-	for b.Loop() {
-		if rows, err := collect(db.Select(b.Context(), table.Query{Limit: 1})); err != nil || len(rows) != 1 {
-			b.Fatalf("got %d rows, %v", len(rows), err)
-		}
 	}
 }
