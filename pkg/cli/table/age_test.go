@@ -126,7 +126,7 @@ func addDays(t *testing.T, bucket objstore.Bucket, days, daysWithRows int) {
 				})
 			}
 			times := table.TimeRange{Min: rows[0].Time, Max: rows[len(rows)-1].Time}
-			name := block.NewName(block.NewPartition(rows[0], "team"), times, uuid.UUID{1})
+			name := block.NewName(block.Partition{Namespace: "shop", TeamBy: "team", Team: team}, times, uuid.UUID{1})
 			err := bucket.Create(t.Context(), name.String(), func(w io.Writer) error {
 				if age >= daysWithRows {
 					return nil

@@ -27,7 +27,8 @@ var (
 )
 
 func nameOf(x *table.Exchange, teamBy string) Name {
-	return NewName(NewPartition(x, teamBy), table.TimeRange{Min: x.Time, Max: x.Time}, segment)
+	partition := Partition{Namespace: x.Namespace, TeamBy: teamBy, Team: x.Team(teamBy)}
+	return NewName(partition, table.TimeRange{Min: x.Time, Max: x.Time}, segment)
 }
 
 func teamRow(namespace, team string) *table.Exchange {

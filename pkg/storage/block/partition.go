@@ -26,15 +26,6 @@ type Partition struct {
 	Team   string
 }
 
-// NewPartition returns the partition of an exchange.
-func NewPartition(x *table.Exchange, teamBy string) Partition {
-	partition := Partition{Day: truncate(x.Time, day), Namespace: x.Namespace, TeamBy: teamBy}
-	if teamBy != "" {
-		partition.Team = x.Team(teamBy)
-	}
-	return partition
-}
-
 // Plan describes one block that a flush has to write.
 type Plan struct {
 	Name Name

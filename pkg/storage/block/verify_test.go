@@ -12,8 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/uuid"
-
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -77,7 +75,7 @@ func TestReadFileChecksTheName(t *testing.T) {
 		"no team":         {table.Exchange{Time: noon, Namespace: "a"}, false},
 	}
 	first := &table.Exchange{Time: noon, Namespace: "a", Metadata: risk}
-	file := NewName(NewPartition(first, "team"), table.TimeRange{Min: noon, Max: noon}, uuid.Nil)
+	file := nameOf(first, "team")
 	merged, err := ParseName(strings.Replace(file.String(), "_risk.", "_risk.m0002.", 1))
 	if err != nil || merged.Kind() != KindMerged {
 		t.Fatalf("got %v, %v, want a merged name", merged, err)
