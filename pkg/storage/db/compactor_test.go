@@ -28,6 +28,7 @@ import (
 func pastExchange(number int) exchangeSpec {
 	spec := userExchange(number)
 	spec.time = spec.time.AddDate(0, 0, -1)
+	spec.conversation = "chat"
 	return spec
 }
 
@@ -66,7 +67,22 @@ var queryKinds = map[string]func(*testing.T, table.Querier) int{
 	"count": func(t *testing.T, querier table.Querier) int {
 		total, err := table.Count(t.Context(), querier, table.Filter{Text: "question"})
 		check(t, err)
-		return int(total.Exchanges)
+		return total.Exchanges
+	},
+	"search": func(t *testing.T, querier table.Querier) int {
+		query := table.SearchQuery{Query: table.Query{Filter: table.Filter{Search: "answer"}}}
+		rows, err := collect(table.Exchanges(querier.Search(t.Context(), query)))
+		check(t, err)
+		checkOnce(t, rows, nil)
+		return len(rows)
+	},
+	"conversations": func(t *testing.T, querier table.Querier) (turns int) {
+		page, err := querier.Conversations(t.Context(), table.ConversationQuery{Limit: 10})
+		check(t, err)
+		for _, conversation := range page.Conversations {
+			turns += conversation.Turns
+		}
+		return turns
 	},
 }
 
