@@ -189,11 +189,7 @@ func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 
 // purgeAll purges the old versions of all scheduled files. It needs the rewrite lock.
 func (db *DB) purgeAll(ctx context.Context) error {
-	everything, err := table.Compile(table.Filter{})
-	if err != nil {
-		return err
-	}
-	remains, err := db.purger.purge(ctx, everything)
+	remains, err := db.purger.purgeNames(ctx, db.purger.scheduled())
 	if len(remains) > 0 {
 		db.options.Logger.Warn("old versions of deleted files remain in the bucket",
 			zap.Int("files", len(remains)), zap.String("first", remains[0]))
