@@ -95,7 +95,7 @@ func nameDays(name block.Name) dayRange {
 }
 
 // prefixDays returns a range that overlaps each manifest that can have a name with this prefix. It is narrow for the
-// prefix of a day, and for that of a month, such as "day=2026-12-".
+// prefix of a day.
 func prefixDays(prefix string) dayRange {
 	date, _, isComplete := strings.Cut(strings.TrimPrefix(prefix, block.DayPrefix), "/")
 	if midnight, err := time.Parse(time.DateOnly, date); err == nil {
@@ -103,9 +103,6 @@ func prefixDays(prefix string) dayRange {
 	}
 	if isComplete {
 		return unknownDay
-	}
-	if month, err := time.Parse("2006-01-", date); err == nil {
-		return dayRange{toDate(month), toDate(month.AddDate(0, 1, -1))}
 	}
 	return allDays
 }

@@ -158,11 +158,6 @@ func TestRequestsDoNotGrowWithTheTable(t *testing.T) {
 				t.Errorf("got %d objects, %v, want 64", len(objects), err)
 			}
 		})
-		measure("list a month", func() {
-			if objects, err := bucket.List(t.Context(), "day=2025-12-"); len(objects) != 1 || err != nil {
-				t.Errorf("got %d objects, %v, want 1", len(objects), err)
-			}
-		})
 		var inputs []objstore.Object
 		measure("flush", func() { inputs = append(inputs, create(t, bucket, 1, "a"), create(t, bucket, 2, "b")) })
 		measure("merge", func() { must(t, merge(t, bucket, inputs, "a", "b")) })

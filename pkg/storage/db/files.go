@@ -122,7 +122,9 @@ func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (file
 		if err != nil {
 			return nil, err
 		}
-		prefixes = choosePrefixes(directories, period)
+		prefixes = slices.DeleteFunc(directories, func(directory string) bool {
+			return !block.DirectoryTimes(directory).Overlaps(period)
+		})
 	}
 
 	parts := make([]fileList, len(prefixes))
@@ -132,8 +134,10 @@ func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (file
 		group.Go(func() error {
 			objects, err := s.bucket.List(ctx, prefix)
 			for _, object := range objects {
-				// ParseName accepts every Parquet file that has the prefix.
-				if name, err := block.ParseName(object.Name); err == nil {
+				// ParseName accepts every Parquet file that has the prefix. A file outside the directories is a prefix
+				// of its own, with which other names can begin.
+				name, err := block.ParseName(object.Name)
+				if err == nil && (period == allTimes || name.Directory() == prefix) {
 					parts[i] = append(parts[i], file{name: name, object: object})
 				}
 			}
@@ -144,35 +148,6 @@ func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (file
 		return nil, err
 	}
 	return slices.Concat(parts...), nil
-}
-
-// choosePrefixes returns sorted prefixes that cover those of the sorted directories that overlap a period, and no
-// others. Each prefix takes a request, so a whole month has only one, such as "day=2026-11-".
-func choosePrefixes(directories []string, period table.TimeRange) []string {
-	const monthLength = len(block.DayPrefix + "2006-01-")
-
-	var wanted []string
-	isPartial := make(map[string]bool)
-	for _, directory := range directories {
-		if block.DirectoryTimes(directory).Overlaps(period) {
-			wanted = append(wanted, directory)
-		} else {
-			isPartial[directory[:monthLength]] = true
-		}
-	}
-
-	var prefixes []string
-	for _, prefix := range wanted {
-		if hasDate := block.DirectoryTimes(prefix) != allTimes; hasDate && !isPartial[prefix[:monthLength]] {
-			prefix = prefix[:monthLength]
-		}
-		// A month also covers its directories that are no date, such as "day=2026-11-00/".
-		prefixes = slices.DeleteFunc(prefixes, func(other string) bool { return strings.HasPrefix(other, prefix) })
-		if len(prefixes) == 0 || !strings.HasPrefix(prefix, prefixes[len(prefixes)-1]) {
-			prefixes = append(prefixes, prefix)
-		}
-	}
-	return prefixes
 }
 
 // days returns the periods of the directories that have a date, oldest first.

@@ -37,22 +37,20 @@ func TestQueryListsOnlyItsPeriod(t *testing.T) {
 	dir := t.TempDir()
 	var content bytes.Buffer
 	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon)}})(&content))
-	directories := []string{"2026-10-31", "2026-11-00", "2026-11-01", "2026-11-30", "2026-11-31", "2026-12-01", "2026-12-21"}
-	for _, directory := range directories {
+	for _, directory := range []string{"2026-10-31", "2026-11-01", "2026-11-31", "2026-12-01", "2026-12-21"} {
 		check(t, os.Mkdir(filepath.Join(dir, "day="+directory), 0o700))
 		check(t, os.WriteFile(filepath.Join(dir, "day="+directory, "copy.parquet"), content.Bytes(), 0o600))
 	}
 	bucket := faultyDirectory(dir)
 	db := openTable(t, Options{Dir: dir, Bucket: bucket})
 
-	// The 0th and the 31st of November are no dates, so they can have rows of any day.
+	// The 31st of November is no date, so it can have rows of any day.
 	tests := []struct {
 		since, until string
 		want         []string
 	}{
-		{"2026-12-21T00:00", "2026-12-22T00:00", []string{"2026-11-00/", "2026-11-31/", "2026-12-21/"}},
-		{"2026-11-01T12:00", "2026-12-01T00:01", []string{"2026-11-", "2026-12-01/"}},
-		{"2026-10-01T00:00", "2026-11-02T00:00", []string{"2026-10-", "2026-11-00/", "2026-11-01/", "2026-11-31/"}},
+		{"2026-12-21T00:00", "2026-12-22T00:00", []string{"2026-11-31/", "2026-12-21/"}},
+		{"2026-11-01T12:00", "2026-12-01T00:01", []string{"2026-11-01/", "2026-11-31/", "2026-12-01/"}},
 	}
 	for _, tc := range tests {
 		var mu sync.Mutex
@@ -73,6 +71,17 @@ func TestQueryListsOnlyItsPeriod(t *testing.T) {
 		}
 	}
 	bucket.Before(nil)
+}
+
+func TestFileOutsideTheDirectoriesIsListedOnce(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"day=a.parquet", "day=a.parquet.parquet"} {
+		check(t, faultyDirectory(dir).Create(t.Context(), name, writeRows(table.Rows{{Time: table.NewTimestamp(noon)}})))
+	}
+	total, err := table.Count(t.Context(), openReadOnly(t, dir, nil), table.Filter{Since: noon})
+	if err != nil || total.Exchanges != 2 {
+		t.Errorf("got %+v, %v, want 2 exchanges", total, err)
+	}
 }
 
 func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
