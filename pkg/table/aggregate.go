@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// DefaultGroups and MaxGroups are the default and the highest [AggregateQuery.Limit].
+	// DefaultGroups is the default of [AggregateQuery.Limit].
 	DefaultGroups = 10_000
-	MaxGroups     = 50_000
+	// MaxGroups is the highest [AggregateQuery.Limit].
+	MaxGroups = 50_000
 
 	// MissingTokens can be summed like a column. It is 1 if an LLM has answered without token counts, and otherwise NULL:
 	//
