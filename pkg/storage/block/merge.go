@@ -77,6 +77,21 @@ func CompareSegments(a, b uuid.UUID) int {
 	return bytes.Compare(a[:], b[:])
 }
 
+// originOffset is where the origin begins in the ID of a segment. These 4 bytes are random in a head's first segment,
+// and the same in all that follow.
+const originOffset = 12
+
+// WithOrigin returns the ID of a new segment with the origin of an earlier one of the same head.
+func WithOrigin(id, earlier uuid.UUID) uuid.UUID {
+	copy(id[originOffset:], earlier[originOffset:])
+	return id
+}
+
+// HaveSameOrigin reports whether one head has created both segments.
+func HaveSameOrigin(a, b uuid.UUID) bool {
+	return bytes.Equal(a[originOffset:], b[originOffset:])
+}
+
 // Segments returns the IDs of the head segments that the rows are from, sorted by [CompareSegments]. The error is a
 // [table.UnreadableError] if the footer of a merged block does not agree with its name.
 func (b *Block) Segments() ([]uuid.UUID, error) {

@@ -18,7 +18,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -157,7 +156,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	own := ownBlocks{hasSuperseded: len(listed.superseded) > 0}
 	for _, f := range listed.blocks {
 		switch segment := f.name.Segment(); {
-		case segment == uuid.Nil || !head.HaveSameOrigin(segment, c.db.resumedSegment):
+		case segment == uuid.Nil || !block.HaveSameOrigin(segment, c.db.resumedSegment):
 		case snapshot.Segment(segment) != nil:
 			own.isFlushing = true
 		default:

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -180,7 +179,7 @@ func (s *fileStore) findMerged(ctx context.Context, blocks fileList, segments []
 	var merged []uuid.UUID
 	for _, f := range blocks {
 		mayHave := func(id uuid.UUID) bool {
-			return head.HaveSameOrigin(id, f.name.Segment()) && block.CompareSegments(id, f.name.Segment()) <= 0
+			return block.HaveSameOrigin(id, f.name.Segment()) && block.CompareSegments(id, f.name.Segment()) <= 0
 		}
 		if f.name.Kind() != block.KindMerged || !slices.ContainsFunc(segments, mayHave) {
 			continue

@@ -130,7 +130,7 @@ func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, e
 
 	lastID := v.head.Segments[len(v.head.Segments)-1].ID
 	for _, f := range v.blocks {
-		if id := f.name.Segment(); head.HaveSameOrigin(id, lastID) && block.CompareSegments(id, lastID) > 0 {
+		if id := f.name.Segment(); block.HaveSameOrigin(id, lastID) && block.CompareSegments(id, lastID) > 0 {
 			v.laterSegments[id] = true
 		}
 	}

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package head
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -117,22 +117,13 @@ func (h *Head) cut() error {
 	return h.ledger.checkpoint(h.openSegment().number - 1)
 }
 
-// originOffset is where the origin begins in the ID of a segment. These 4 bytes are random in a head's first segment,
-// and the same in all that follow.
-const originOffset = 12
-
-// HaveSameOrigin reports whether one head has created both segments.
-func HaveSameOrigin(a, b uuid.UUID) bool {
-	return bytes.Equal(a[originOffset:], b[originOffset:])
-}
-
 func (h *Head) createSegment() error {
 	id, err := uuid.NewV7()
 	if err != nil {
 		return fmt.Errorf("create segment: %w", err)
 	}
 	if previous := h.openSegment(); previous != nil {
-		copy(id[originOffset:], previous.id[originOffset:])
+		id = block.WithOrigin(id, previous.id)
 	}
 	h.lastNumber++
 	name := segmentName{number: h.lastNumber, id: id, extension: logExtension}
