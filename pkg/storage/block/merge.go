@@ -27,8 +27,9 @@ type Merge struct {
 	rows     concatenation
 }
 
-// NewMerge prepares the merge of two or more flushed or merged blocks of one partition, which must stay open. No
-// segment may be in two of them, and they may have [MaxSegments] together. The error is a [table.UnreadableError].
+// NewMerge prepares the merge of two or more flushed or merged blocks of one partition and origin, which must stay
+// open. No segment may be in two of them, and they may have [MaxSegments] together. The error is a
+// [table.UnreadableError].
 func NewMerge(inputs []*Block) (*Merge, error) {
 	m := new(Merge)
 	for i, input := range inputs {
@@ -177,7 +178,7 @@ func Superseded(names []Name, readSegments func(index int) ([]uuid.UUID, error))
 // mayHaveInput returns false if the names prove that a block of the same partition was not merged into this one.
 func (n Name) mayHaveInput(input Name) bool {
 	return input.numSegments < n.numSegments && n.times.Contains(input.times) &&
-		CompareSegments(input.segment, n.segment) <= 0
+		HaveSameOrigin(input.segment, n.segment) && CompareSegments(input.segment, n.segment) <= 0
 }
 
 func containsSegment(sorted []uuid.UUID, segment uuid.UUID) bool {

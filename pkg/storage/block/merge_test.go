@@ -19,7 +19,7 @@ import (
 )
 
 func numberedSegment(number int) uuid.UUID {
-	return uuid.MustParse(fmt.Sprintf("00000000-0000-7000-8000-%012d", number))
+	return uuid.MustParse(fmt.Sprintf("%08d-0000-7000-8000-000000000000", number))
 }
 
 // segmentName returns the name of a block with the rows of some segments, in ascending order.

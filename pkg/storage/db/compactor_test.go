@@ -259,3 +259,20 @@ func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
 		t.Errorf("%d files wait for the daily purge, want %d that this merge has not touched", got, want)
 	}
 }
+
+// The names leave no doubt, so a query that needs neither file must not pay for their footers.
+func TestListingOpensNoFileOfSeveralServers(t *testing.T) {
+	bucket := faultyDirectory(t.TempDir())
+	first := openTable(t, Options{Bucket: sharedBucket{bucket}, Servers: 2, Now: atNoon})
+	second := openTable(t, Options{Bucket: sharedBucket{bucket}, Servers: 2, Shard: 1, Now: atNoon})
+	flushPast(t, first, 2, 3)
+	flushPast(t, second, 1, 4, 5)
+	check(t, errors.Join(first.Compact(t.Context()), second.Compact(t.Context())))
+
+	before := bucket.Calls(objstoretest.OpOpen)
+	_, err := table.Count(t.Context(), first, table.Filter{Where: map[string]string{"namespace": "other"}})
+	check(t, err)
+	if opened := bucket.Calls(objstoretest.OpOpen) - before; opened > 0 {
+		t.Errorf("a query for another namespace has opened %d files", opened)
+	}
+}
