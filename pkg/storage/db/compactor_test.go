@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
@@ -274,5 +276,43 @@ func TestListingOpensNoFileOfSeveralServers(t *testing.T) {
 	check(t, err)
 	if opened := bucket.Calls(objstoretest.OpOpen) - before; opened > 0 {
 		t.Errorf("a query for another namespace has opened %d files", opened)
+	}
+}
+
+// fullVolume fails each write of a file.
+type fullVolume struct {
+	fsync.None
+}
+
+func (fullVolume) SyncFile(*os.File) error {
+	return syscall.ENOSPC
+}
+
+// The merged file has taken the last room, and only deleting files gives it back.
+func TestInterruptedMergeDoesNotKeepTheVolumeFull(t *testing.T) {
+	for name, test := range map[string]struct {
+		run  func(context.Context, *DB) error
+		want string
+	}{
+		"compaction": {func(ctx context.Context, db *DB) error { return db.Compact(ctx) }, "[2]"},
+		"retention":  {func(ctx context.Context, db *DB) error { return db.cleanUp(ctx, noon.AddDate(0, 0, 2)) }, "[]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			bucket := faultyDirectory(dir)
+			db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon, RetentionDays: 1})
+			flushPast(t, db, 1, 2)
+			bucket.Before(objstoretest.Fail(objstoretest.OpDelete, table.ErrUnavailable))
+			if err := db.Compact(t.Context()); rowsPerFile(t, dir) != "[1 1 2]" {
+				t.Fatalf("the merge was not interrupted: %v", err)
+			}
+			bucket.Before(nil)
+
+			db.state.syncer = fullVolume{}
+			err := test.run(t.Context(), db)
+			if got := rowsPerFile(t, dir); got != test.want {
+				t.Errorf("got files with %s rows, want %s: %v", got, test.want, err)
+			}
+		})
 	}
 }

@@ -45,7 +45,8 @@ func (p *purger) completeMerges(ctx context.Context, files *fileStore, period ta
 	if err != nil {
 		return listing{}, err
 	}
-	if err := p.schedule(listed.superseded); err != nil {
+	// Only deleting files makes room on a full volume. The names are saved by the next change of the state.
+	if err := p.schedule(listed.superseded); err != nil && !isVolumeFull(err) {
 		return listing{}, err
 	}
 	for _, f := range listed.superseded {

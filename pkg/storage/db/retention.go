@@ -125,11 +125,15 @@ func (r *retention) seal(ctx context.Context, seals *removalSealer, expired []fi
 		removals = append(removals, removal{file: f})
 	}
 	err := seals.seal(ctx, removals)
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if isVolumeFull(err) {
 		r.logger.Warn("the volume is full; deleting expired rows without listing them in a seal", zap.Error(err))
 		return nil
 	}
 	return err
+}
+
+func isVolumeFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // appendError only logs an unreadable file, because a retry cannot help.
