@@ -44,6 +44,8 @@ type compactor struct {
 	refused map[objstore.Object]bool
 	// unpurged has the names of the deleted inputs. The state has them too, for the purges of erasures and of each day.
 	unpurged []string
+	// interruptedDay is the day that was being compacted when a round was canceled, if any.
+	interruptedDay string
 
 	merges, failures atomic.Uint64
 }
@@ -76,6 +78,7 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 		isOver := block.DirectoryTimes(day).Max < table.NewTimestamp(c.db.options.Now())
 		err := c.compactDay(ctx, day, isOver && !days.hasFlushSince(day, quietSince))
 		if ctx.Err() != nil {
+			c.interruptedDay = day
 			return ctx.Err()
 		}
 		if err != nil {
@@ -84,6 +87,17 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 		}
 	}
 	return summarize(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+}
+
+// completeInterrupted deletes the inputs of a merge that the shutdown has interrupted, because other programs would see
+// their rows twice until the next start. It only logs a failure, which leaves them as a crash does.
+func (c *compactor) completeInterrupted(ctx context.Context) {
+	if c.interruptedDay == "" {
+		return
+	}
+	if _, err := c.listOwn(ctx, c.interruptedDay); err != nil {
+		c.db.options.Logger.Warn("the inputs of a merge may remain until the next start", zap.Error(err))
+	}
 }
 
 // compactDay merges until nothing is due. After a failure it does the other merges of the plan, and ends.

@@ -316,3 +316,27 @@ func TestInterruptedMergeDoesNotKeepTheVolumeFull(t *testing.T) {
 		})
 	}
 }
+
+// Other programs would count the rows twice for as long as the server is stopped.
+func TestShutdownCompletesAMerge(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+	flushPast(t, db, 1, 2)
+
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	bucket.After(func(op objstoretest.Op, name string) error {
+		if op == objstoretest.OpCreate && strings.HasPrefix(name, block.DayPrefix) {
+			stop()
+		}
+		return nil
+	})
+	if err := db.Compact(ctx); !errors.Is(err, context.Canceled) {
+		t.Fatalf("got error %v, want an interrupted merge", err)
+	}
+	check(t, db.Close())
+	if got := rowsPerFile(t, dir); got != "[2]" {
+		t.Errorf("got files with %s rows, want only the merged one", got)
+	}
+}

@@ -167,6 +167,7 @@ func (db *DB) Close() error {
 		err = fmt.Errorf("unflushed rows stay in %s until the next start: %w", db.options.Dir, err)
 	} else {
 		db.sealShutdown(ctx)
+		db.compactor.completeInterrupted(ctx)
 	}
 	return errors.Join(err, db.head.Close())
 }
