@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,8 @@ const (
 	quietFlushes = 2
 	// maxUnpurged bounds the inputs that wait for a purge, because each change of the state writes their names.
 	maxUnpurged = 2048
+	// maxRetryRounds bounds the rounds between two attempts at a merge that keeps failing.
+	maxRetryRounds = 64
 )
 
 // compactor merges the blocks that this table has written. Calls of its methods must not be concurrent.
@@ -42,6 +45,10 @@ type compactor struct {
 	sizes map[string]map[objstore.Object]block.Size
 	// refused has the blocks that cannot be merged.
 	refused map[objstore.Object]bool
+	// retries has the merges that have failed, by the name of their oldest input.
+	retries map[block.Name]retry
+	// round counts the rounds.
+	round int
 	// unpurged has the names of the deleted inputs. The state has them too, for the purges of erasures and of each day.
 	unpurged []string
 	// interruptedDay is the day that was being compacted when a round was canceled, if any.
@@ -50,18 +57,26 @@ type compactor struct {
 	merges, failures atomic.Uint64
 }
 
+// retry postpones a merge. Each attempt can take minutes, fill the volume and write a seal.
+type retry struct {
+	// delay doubles with each failure. Both fields are in rounds.
+	delay, notBefore int
+}
+
 func newCompactor(db *DB) *compactor {
 	return &compactor{
 		db:      db,
 		sizes:   make(map[string]map[objstore.Object]block.Size),
 		refused: make(map[objstore.Object]bool),
+		retries: make(map[block.Name]retry),
 	}
 }
 
 // Compact merges the blocks that this table has written, and purges the inputs. Each day that is over ends with as few
-// blocks as possible, without waiting for late rows as [DB.Run] does. It must not be called while Run is running, nor
-// concurrently.
+// blocks as possible, without waiting for late rows or after a failure as [DB.Run] does. It must not be called while
+// Run is running, nor concurrently.
 func (db *DB) Compact(ctx context.Context) error {
+	clear(db.compactor.retries)
 	return errors.Join(db.compactor.runRound(ctx, time.Now()), db.compactor.purge(ctx))
 }
 
@@ -72,6 +87,7 @@ func (db *DB) compactDue(ctx context.Context) error {
 // runRound compacts each uncompacted day. A day that is over is settled unless it had a flush after quietSince, which
 // is a time of the monotonic clock.
 func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
+	c.round++
 	errs := []error{c.purge(ctx)}
 	days := c.db.flusher.days
 	for _, day := range days.list() {
@@ -112,16 +128,17 @@ func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) 
 			return err
 		}
 		merges := planMerges(candidates, isSettled)
-		if len(merges) == 0 {
-			if isSettled {
-				return c.finishDay(ctx, day, own)
-			}
+		if len(merges) == 0 && isSettled {
+			return c.finishDay(ctx, day, own)
+		}
+		if merges = slices.DeleteFunc(merges, c.isPostponed); len(merges) == 0 {
 			return nil
 		}
 
 		var errs []error
 		for _, inputs := range merges {
 			if err := c.merge(ctx, inputs); err != nil && ctx.Err() == nil {
+				c.postpone(inputs)
 				errs = append(errs, err)
 			}
 		}
@@ -130,6 +147,15 @@ func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) 
 		}
 	}
 	return ctx.Err()
+}
+
+func (c *compactor) isPostponed(inputs []file) bool {
+	return c.round < c.retries[inputs[0].name].notBefore
+}
+
+func (c *compactor) postpone(inputs []file) {
+	delay := min(max(2*c.retries[inputs[0].name].delay, 1), maxRetryRounds)
+	c.retries[inputs[0].name] = retry{delay: delay, notBefore: c.round + delay}
 }
 
 // ownBlocks is the blocks that this table has written to one day.
@@ -286,6 +312,7 @@ func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks)
 		return err
 	}
 	delete(c.sizes, day)
+	maps.DeleteFunc(c.retries, func(name block.Name, _ retry) bool { return name.Directory() == day })
 	return c.db.flusher.days.remove(day)
 }
 
