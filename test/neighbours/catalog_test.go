@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -23,6 +24,7 @@ const catalogGuide = "../../docs/guides/iceberg-catalog.md"
 var (
 	// sparkSQLArgument matches the query in a spark-sql command line.
 	sparkSQLArgument = regexp.MustCompile(`-e '(SELECT .*)'`)
+	measuredFile     = regexp.MustCompile(`(?m)^file\t(\d+)\t(\S+)$`)
 	sqlCodeBlock     = regexp.MustCompile("(?s)```sql\n(.*?)```")
 )
 
@@ -119,13 +121,34 @@ func TestIcebergReadersReadLargePages(t *testing.T) {
 		assertOutput(t, cmd)
 	})
 
-	t.Run("Spark", func(t *testing.T) {
+	sparkAsOwner := func(t *testing.T, statements ...string) *exec.Cmd {
 		script := strings.ReplaceAll(strings.Join(statements, ";\n"), "FROM exchanges", "FROM company.sidenote.team_a")
-		assertOutput(t, sparkCommand(t, requireInstalled(t, "spark/bin/spark-sql"), samplesDir,
+		return sparkCommand(t, requireInstalled(t, "spark/bin/spark-sql"), samplesDir,
 			"--conf", "spark.sql.catalog.company.credential=sidenote:sidenote-secret",
 			"--conf", "spark.sql.catalog.company.s3.access-key-id=sidenote",
 			"--conf", "spark.sql.catalog.company.s3.secret-access-key=sidenote-secret",
-			"-e", script))
+			"-e", script)
+	}
+	t.Run("Spark", func(t *testing.T) {
+		assertOutput(t, sparkAsOwner(t, statements...))
+	})
+
+	// The table's properties give Spark the codec and the page size that remove the repeated history.
+	t.Run("Spark's rewrite stays small", func(t *testing.T) {
+		const measure = "SELECT 'file', file_size_in_bytes, file_path FROM company.sidenote.team_a.files"
+		output := runAndLog(t, sparkAsOwner(t, measure,
+			"CALL company.system.rewrite_data_files(table => 'sidenote.team_a', options => map('rewrite-all', 'true'))",
+			measure))
+		files := measuredFile.FindAllStringSubmatch(output, -1)
+		if len(files) != 2 || files[0][2] == files[1][2] {
+			t.Fatalf("got output %s, want one file before the rewrite and another after it", output)
+		}
+		before, _ := strconv.Atoi(files[0][1])
+		after, _ := strconv.Atoi(files[1][1])
+		t.Logf("the rewrite turned %d bytes into %d", before, after)
+		if after > 3*before {
+			t.Error("the file has more than tripled")
+		}
 	})
 }
 

@@ -46,6 +46,7 @@ func sendConversation(t *testing.T, eventsURL, namespace string) []parquetQuery 
 			"Time":          start.Add(time.Duration(turn) * time.Microsecond).UTC().Format(time.RFC3339Nano),
 		}
 		sendChatEvent(t, eventsURL, "request", attributes, request)
+		attributes["Durationms"] = fmt.Sprint(turn)
 		sendChatEvent(t, eventsURL, "response", attributes, `{"choices":[{"message":`+answer+`}]}`)
 	}
 
@@ -54,6 +55,11 @@ func sendConversation(t *testing.T, eventsURL, namespace string) []parquetQuery 
 			sql: "SELECT count(*) AS turns, count(DISTINCT conversation_id) AS conversations, " +
 				"sum(length(request)) AS bytes FROM exchanges WHERE conversation_id IS NOT NULL",
 			want: fmt.Sprint(conversationTurns, 1, totalBytes),
+		},
+		{
+			// Integers are stored as deltas, which some vectorized readers lack.
+			sql:  "SELECT correlation_id FROM exchanges WHERE duration_ms = 42",
+			want: "turn-42",
 		},
 		{
 			sql:    "SELECT correlation_id FROM exchanges WHERE request LIKE '%line 399 of file_77.go%' ORDER BY 1",
