@@ -7,6 +7,8 @@ package db
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -352,20 +354,39 @@ func TestRunningSelectReturnsNoErasedRow(t *testing.T) {
 }
 
 // The table of one team has rows of another if the team attribute was changed.
-func TestFileOfAnotherTeamIsCompactedAfterItWasListed(t *testing.T) {
-	dir := t.TempDir()
-	bucket := faultyDirectory(dir)
-	db := openTable(t, Options{Dir: dir, Bucket: bucket})
-	spec := numberedExchange(1)
-	spec.namespace = "guest"
-	check(t, spec.appendTo(t.Context(), db))
-	check(t, db.Flush(t.Context()))
-	compact(t, dir, "")
+func TestFileOfAnotherTeamIsCompactedDuringAQuery(t *testing.T) {
+	for _, op := range []objstoretest.Op{objstoretest.OpOpen, objstoretest.OpRead} {
+		t.Run(string(op), func(t *testing.T) {
+			dir := t.TempDir()
+			bucket := faultyDirectory(dir)
+			db := openTable(t, Options{Dir: dir, Bucket: bucket})
+			spec := numberedExchange(1)
+			spec.namespace = "guest"
+			check(t, spec.appendTo(t.Context(), db))
+			// A small file would be read whole when it is opened.
+			padding := numberedExchange(2)
+			noise := make([]byte, 1<<19)
+			_, _ = rand.Read(noise)
+			padding.response = hex.EncodeToString(noise)
+			check(t, padding.appendTo(t.Context(), db))
+			check(t, db.Flush(t.Context()))
+			compact(t, dir, "")
+			if op == objstoretest.OpRead {
+				selectAll(t, db) // The file stays open.
+			}
 
-	bucket.Before(onCall(objstoretest.OpOpen, 1, func() { compact(t, dir, "") }))
-	rows, err := collect(db.Select(t.Context(), table.Query{
-		Filter: table.Filter{Where: map[string]string{"namespace": "guest"}},
-	}))
-	check(t, err)
-	checkRows(t, rows, "x000001: question / answer")
+			var isCompacted atomic.Bool
+			bucket.Before(func(called objstoretest.Op, _ string) error {
+				if called != op || isCompacted.Swap(true) {
+					return nil
+				}
+				compact(t, dir, "")
+				return table.ErrNotFound
+			})
+			guests := table.Filter{Where: map[string]string{"namespace": "guest"}}
+			rows, err := collect(db.Select(t.Context(), table.Query{Filter: guests}))
+			check(t, err)
+			checkRows(t, rows, "x000001: question / answer")
+		})
+	}
 }

@@ -162,7 +162,9 @@ func isolate(partition query.Partition, matcher *table.Matcher) query.Partition 
 		if err != nil {
 			return table.Rows{}, nil, ctx.Err()
 		}
-		if matched, err := matcher.Select(ctx, rows, table.AllRows(rows)); err != nil || len(matched) == 0 {
+		matched, err := matcher.Select(ctx, rows, table.AllRows(rows))
+		// If the file has gone, the query's own read fails in the same way, and it opens the partition again.
+		if isGone := errors.Is(err, table.ErrNotFound); !isGone && (err != nil || len(matched) == 0) {
 			return table.Rows{}, release, nil
 		}
 		return rows, release, nil
