@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -367,8 +368,9 @@ func (s *simulation) eraseOperation() operation {
 func (s *simulation) injectFault() {
 	// Most operations have few syncs and calls, but an erasure has dozens.
 	nth := 1 + s.random.IntN(1<<s.random.IntN(6))
+	var calls atomic.Int64
 	failNth := func(objstoretest.Op, string) error {
-		if nth--; nth == 0 {
+		if calls.Add(1) == int64(nth) {
 			return table.ErrUnavailable
 		}
 		return nil
