@@ -23,6 +23,9 @@ func TestConformance(t *testing.T) {
 }
 
 func TestConformanceWithoutIndex(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it has no concurrency that TestConformance lacks")
+	}
 	checkConformance(t, func(t *testing.T) objstore.Bucket {
 		return unindexedBucket{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})}
 	})
