@@ -52,7 +52,7 @@ func TestRunIsAccessible(t *testing.T) {
 	b := newBrowser(t)
 	b.navigate(server.loginURL())
 	runURL := evaluate[string](b, `document.querySelector("`+rowLinkSelector+`").href`)
-	b.navigate(runURL + "?search=needle#match")
+	b.navigate(runURL + "&search=needle#match")
 	b.waitVisible(`//li[@id="turn-1"]//mark[@id="match"]`)
 	b.waitVisible(`//li[@id="turn-1"]//span[starts-with(., "Policy?")]`)
 	assertNoAxeViolations(b, axeSource, "run")

@@ -52,7 +52,7 @@ func TestScreenshots(t *testing.T) {
 
 	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]
 		.find(row => row.innerText.includes("kettle")).querySelector("`+rowLinkSelector+`").href`)
-	b.navigate(runURL + "?search=" + wrongAmount)
+	b.navigate(runURL + "&search=" + wrongAmount)
 	b.saveScreenshot("agent-run.png", 976, 1020)
 
 	classifier := newTestServer(t)
