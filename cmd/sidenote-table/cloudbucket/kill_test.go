@@ -329,7 +329,7 @@ func startTable(t *testing.T, dir, bucketURL string) *tableProcess {
 // sender sends a request event and a response event in turn.
 type sender struct {
 	name string
-	// time is that of all its exchanges.
+	// time is the time of all its exchanges.
 	time time.Time
 	// acknowledged counts events.
 	acknowledged atomic.Int64

@@ -42,7 +42,7 @@ var errUnmanaged = errors.New("this Iceberg table exists and is not managed by S
 type teamTable struct {
 	*icebergtable.Table
 	name string
-	// manifests are those of the current snapshot.
+	// manifests are the current snapshot's manifests.
 	manifests []manifest
 
 	// storage is the cloud bucket that has the data files.
@@ -158,7 +158,7 @@ func (c *tableCache) read(ctx context.Context, team *teamTable, use func(*teamTa
 }
 
 // collect joins the results of a function for all tables. It returns the faults as [tableCache.all] does, including
-// those of the function.
+// the faults that the function returns.
 func collect[T any](
 	ctx context.Context, c *tableCache, list func(*teamTable) ([]T, error),
 ) ([]T, map[string]error, error) {

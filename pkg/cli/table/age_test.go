@@ -111,7 +111,7 @@ func newCountedTable(t *testing.T) (embedded.Options, *countingBucket) {
 	return embedded.Options{DB: db.Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}, TeamBy: "team"}}, bucket
 }
 
-// addDays adds two files a day, each of 40 conversations with two turns. To save time, only those of the latest
+// addDays adds two files a day, each of 40 conversations with two turns. To save time, only the files of the latest
 // daysWithRows have any bytes.
 func addDays(t *testing.T, bucket objstore.Bucket, days, daysWithRows int) {
 	t.Helper()

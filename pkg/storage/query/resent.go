@@ -26,7 +26,7 @@ func newTurnID(x *table.Exchange) turnID {
 	return turnID{conversationID: x.ConversationID, key: x.Key()}
 }
 
-// dayID stands for the turns that are folded together: those of one conversation on one day in UTC.
+// dayID stands for the turns that are folded together: the turns of one conversation on one day in UTC.
 type dayID struct {
 	conversationID string
 	day            table.TimeRange
