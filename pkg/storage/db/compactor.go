@@ -338,7 +338,8 @@ func (c *compactor) purge(ctx context.Context) error {
 			return err
 		}
 
-		c.db.options.Logger.Warn("old versions of merged files remain in the bucket",
+		c.db.options.Logger.Warn(
+			"old versions of merged files remain in the bucket; allow deleting versions, or add a lifecycle rule",
 			zap.Int("files", len(scheduled)-len(others)), zap.Strings("example", remains[:min(len(remains), 1)]))
 		if len(scheduled) <= maxUnpurged {
 			return nil
