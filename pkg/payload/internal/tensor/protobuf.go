@@ -15,7 +15,9 @@ import (
 
 // The field numbers of KServe's open_inference_grpc.proto.
 const (
-	fieldModelName, fieldID, fieldTensors, fieldRawOutputs, fieldRawInputs = 1, 3, 5, 6, 7
+	fieldModelName, fieldID, fieldParameters, fieldTensors, fieldRawOutputs, fieldRawInputs = 1, 3, 4, 5, 6, 7
+
+	fieldMapKey, fieldMapValue, fieldBoolParameter = 1, 2, 1
 
 	fieldTensorName, fieldTensorDatatype, fieldTensorShape, fieldTensorContents = 1, 2, 3, 5
 
@@ -54,6 +56,18 @@ func ParseProtobuf(message []byte, isRequest bool) Protobuf {
 	}
 	p.IsMalformed = fields.isMalformed
 	return p
+}
+
+// BoolParameter reports whether the message has a parameter of this name with the value true.
+func (p Protobuf) BoolParameter(name string) bool {
+	parameters := fieldScanner{rest: p.message}
+	for parameters.scanTo(fieldParameters) {
+		if string(findField(parameters.value, fieldMapKey)) == name {
+			value, _ := protowire.ConsumeVarint(findField(findField(parameters.value, fieldMapValue), fieldBoolParameter))
+			return value != 0
+		}
+	}
+	return false
 }
 
 // Tensors yields the inputs of a request, or the outputs of a response.
@@ -134,6 +148,15 @@ func decodeVarints(kind Kind, packed []byte) iter.Seq[Value] {
 			rest = rest[n:]
 		}
 	}
+}
+
+// findField returns the value of the first field with the given number, or nil.
+func findField(message []byte, number protowire.Number) []byte {
+	fields := fieldScanner{rest: message}
+	if !fields.scanTo(number) {
+		return nil
+	}
+	return fields.value
 }
 
 // fieldScanner reads the fields of a message. The value of a scalar is its encoding, so a repeated field reads the same
