@@ -267,8 +267,8 @@ func TestGRPCEvents(t *testing.T) {
 	}, {
 		name:         "bidirectional streaming",
 		call:         pingPongCall(ping, ping),
-		wantRequest:  "request " + wantGRPCData(t, ping, ping),
-		wantResponse: responseOK + wantGRPCData(t, chunk, chunk),
+		wantRequest:  "request unsplit=protocol " + wantGRPCData(t, ping, ping),
+		wantResponse: responseOK + "unsplit=protocol " + wantGRPCData(t, chunk, chunk),
 	}}
 
 	h := newGRPCHarness(t, insecure.NewCredentials(), insecure.NewCredentials())

@@ -86,7 +86,7 @@ func sendRaw(t *testing.T, h *agenttest.Harness, rawRequest string) {
 func describeEvent(e agenttest.Event) string {
 	const maxInlineBytes = 200
 	attributeNames := []string{
-		"statuscode", "grpcstatus", "omitted", "partial", "inferenceheaderlen",
+		"statuscode", "grpcstatus", "omitted", "unsplit", "partial", "inferenceheaderlen",
 		"genaiinputtokens", "genaifinishreasons",
 	}
 

@@ -63,6 +63,9 @@ type Status struct {
 	Omitted map[string]uint64 `json:"omitted"`
 	// OmittedAttributes counts the attributes that were omitted from events because they were invalid or too large.
 	OmittedAttributes uint64 `json:"omittedAttributes"`
+	// Unsplit counts the connections and gRPC calls whose messages were not logged one by one, keyed by the value of
+	// the "unsplit" attribute.
+	Unsplit map[string]uint64 `json:"unsplit"`
 	// MemoryUsed is the memory reserved for events, in bytes.
 	MemoryUsed int64 `json:"memoryUsed"`
 	// MemoryLimit is the upper bound of MemoryUsed.

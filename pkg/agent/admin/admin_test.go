@@ -75,6 +75,7 @@ func exampleStatus() admin.Status {
 			Filtered: map[string]uint64{"path": 4},
 		},
 		Omitted: map[string]uint64{"size": 3},
+		Unsplit: map[string]uint64{"protocol": 1},
 	}
 }
 

@@ -66,6 +66,13 @@ var Metrics = []Metric{
 		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Omitted) },
 	},
 	{
+		Name:  "sidenote_connections_unsplit_total",
+		Type:  TypeCounter,
+		Help:  "Total number of WebSockets and gRPC streams whose messages were not logged one by one, by reason.",
+		Label: "reason",
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Unsplit) },
+	},
+	{
 		Name: "sidenote_attributes_omitted_total",
 		Type: TypeCounter,
 		Help: "Total number of attributes that were omitted from events because they were invalid or too large.",

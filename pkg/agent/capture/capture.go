@@ -226,6 +226,7 @@ func (c *Capture) Status() admin.Status {
 		Settings:          c.settingsStatus.snapshot(),
 		Omitted:           omitted,
 		OmittedAttributes: c.recorder.OmittedAttributes(),
+		Unsplit:           c.recorder.UnsplitCounts(),
 		MemoryUsed:        memoryUsed,
 		MemoryLimit:       c.limiter.Limit(),
 		OpenRequests:      int64(openRequests),
@@ -401,7 +402,9 @@ func (c *Capture) deliveryConfig() delivery.Config {
 // reportData is the JSON data of a report event.
 type reportData struct {
 	delivery.Stats
-	Final bool `json:"final"`
+	// Unsplit is admin.Status.Unsplit.
+	Unsplit map[string]uint64 `json:"unsplit,omitempty"`
+	Final   bool              `json:"final"`
 }
 
 func (c *Capture) setReportBuilder(builder *event.Builder) {
@@ -456,7 +459,7 @@ func (c *Capture) sendProbeReport() {
 // newReportLocked returns a report of the current statistics. c.reportMu must be held.
 func (c *Capture) newReportLocked() *event.Event {
 	c.reports.Add(1)
-	report := reportData{Stats: c.sender.Stats(), Final: c.hasSentFinalReport}
+	report := reportData{Stats: c.sender.Stats(), Unsplit: c.recorder.UnsplitCounts(), Final: c.hasSentFinalReport}
 	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and a boolean.
 	return c.reportBuilder.Report(data, uuid.NewString(), time.Now())
 }

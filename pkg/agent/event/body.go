@@ -51,6 +51,9 @@ type Body struct {
 	Complete bool
 	// Omitted is one of the Omitted* reasons if the event must not carry the body, and empty otherwise.
 	Omitted string
+	// Unsplit is one of the Unsplit* reasons if messages of the connection were not logged one by one, and empty
+	// otherwise.
+	Unsplit string
 
 	// TryReserve, if set, tries to reserve memory for use while the event is built, and reports whether it succeeded.
 	// size is the total in addition to Data, not an increment.
@@ -80,6 +83,11 @@ func (b *Body) IsEventStream() bool {
 // IsJSON reports whether the content type is application/json.
 func (b *Body) IsJSON() bool {
 	return parseMediaType(b.ContentType) == contentTypeJSON
+}
+
+// IsGRPC reports whether the content type is that of gRPC, whose body is a sequence of length-prefixed messages.
+func (b *Body) IsGRPC() bool {
+	return isGRPC(b.ContentType)
 }
 
 func (b *Body) reserve(size int64) bool {

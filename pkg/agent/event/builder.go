@@ -256,6 +256,8 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 	}
 	if b.usesKServeProfile() {
 		attributes = b.appendKServeAttributes(attributes, exchange, timestamp)
+	} else {
+		attributes = appendAttribute(attributes, metadata.Unsplit, c.unsplitReason)
 	}
 	if len(c.data) == 0 {
 		return New(b.limitAttributes(attributes, omittedAttributes, ""), "", nil)

@@ -19,6 +19,8 @@ type content struct {
 	contentType string
 	// inferenceHeaderLength is Body.InferenceHeaderLength.
 	inferenceHeaderLength string
+	// unsplitReason is Body.Unsplit.
+	unsplitReason string
 
 	// omittedReason is one of the Omitted* reasons, or empty.
 	omittedReason string
@@ -66,6 +68,7 @@ func (b *Builder) decodeResponse(exchange *Exchange, response *Response) content
 // classify decides whether the body is complete, and whether it is omitted. decodeErr is the error from Body.decode.
 func (c *content) classify(body *Body, decodeErr error) {
 	c.inferenceHeaderLength = body.InferenceHeaderLength
+	c.unsplitReason = body.Unsplit
 
 	// For an LLM response, valid JSON is not enough: it may be the first line of a stream.
 	isLLMResponse := c.decoded.Operation != payload.OperationNone

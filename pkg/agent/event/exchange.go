@@ -231,14 +231,18 @@ func filterQuery(rawQuery string) (query string, isPartial bool) {
 	return strings.Join(parameters, "&"), isPartial
 }
 
-// EventOverhead returns the memory, in bytes, to reserve for one event of the exchange, in addition to its data.
-func (x *Exchange) EventOverhead() int64 {
+// EventOverhead returns the memory, in bytes, to reserve for the event of one of the exchange's bodies, in addition to
+// its data.
+func (x *Exchange) EventOverhead(body *Body) int64 {
 	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
 	for _, attribute := range x.headerAttributes {
 		stringBytes += len(attribute.Value)
 	}
 	extensions := x.maxExtensions
 	if x.Chain != "" {
+		extensions++
+	}
+	if body.Unsplit != "" {
 		extensions++
 	}
 	if x.DecodesBodies() {

@@ -15,6 +15,14 @@ const (
 	OmittedIncomplete = "incomplete" // The request was interrupted, or the model responded before reading all of it.
 )
 
+// Reasons why the messages of a connection were not logged one by one. They are the values of the unsplit attribute.
+const (
+	UnsplitProtocol = "protocol" // The agent does not know the protocol of the upgrade or the client-streaming call.
+	UnsplitMemory   = "memory"   // The memory limit was reached, so the agent stopped watching the connection.
+	UnsplitFrame    = "frame"    // A frame could not be read, so the agent stopped watching the connection.
+	UnsplitPairing  = "pairing"  // Responses could not be paired with their requests with certainty.
+)
+
 // Reasons why an event was lost. A lost event leaves a gap in agentsequence.
 const (
 	LostMemory   = "memory"   // There was no memory for the event, even without its body.

@@ -17,6 +17,9 @@ const OmittedAttributes = "omittedattributes"
 // Unpaired is the name of the extension that is "true" if the agent sends no other event for the same exchange.
 const Unpaired = "unpaired"
 
+// Unsplit is the name of the extension that says why the messages of a connection were not logged one by one.
+const Unsplit = "unsplit"
+
 var reservedNames = toSet(
 	// CloudEvents 1.0 context attributes, and the data field of the JSON format.
 	"id", "source", "specversion", "type", "datacontenttype", "dataschema", "subject", "time", "data",
@@ -35,7 +38,7 @@ var reservedNames = toSet(
 	"genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",
 	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "merged", "namespace",
-	"omitted", OmittedAttributes, "partial", "revision", "statuscode", Unpaired, "urlquery", "urlquerypartial",
+	"omitted", OmittedAttributes, "partial", "revision", "statuscode", Unpaired, Unsplit, "urlquery", "urlquerypartial",
 	// Attributes that other payload loggers set. Reusing them would confuse a subscriber that receives both.
 	"annotations", "endpoint", "metadata", "modelid", "protocol", "requestid",
 )

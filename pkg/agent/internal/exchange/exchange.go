@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
@@ -47,6 +48,7 @@ type exchange struct {
 	requestHeader   http.Header
 	isProtocolFinal bool
 	requestScanner  requestScanner
+	grpcWatcher     grpcWatcher
 	responseDecoder responseDecoder
 	// response holds the status and timing of the response. Its Body field is unused.
 	response event.Response
@@ -94,6 +96,10 @@ func (x *exchange) onRequestRead(chunk []byte, readErr error) {
 		return
 	}
 
+	if x.grpcWatcher.beginsSecondMessage(x.requestBody.Size, chunk) {
+		x.requestBody.Unsplit = event.UnsplitProtocol
+		x.recorder.recordUnsplit(event.UnsplitProtocol)
+	}
 	x.recordRequestChunkLocked(chunk)
 	x.requestBody.updateComplete(readErr)
 	if x.requestBody.Complete {
@@ -118,6 +124,8 @@ func (x *exchange) onResponseHeaders(response *http.Response) {
 	if response.StatusCode == http.StatusSwitchingProtocols {
 		x.responseBody.Omitted = event.OmittedUpgrade
 		x.responseBody.Complete = true
+		x.responseBody.Unsplit = event.UnsplitProtocol
+		x.recorder.recordUnsplit(event.UnsplitProtocol)
 	}
 }
 
@@ -207,6 +215,8 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	response := x.response
 	response.Stream = x.responseDecoder.stream
 	response.Body = x.responseBody.Body
+	// The request event may have been filtered.
+	response.Unsplit = cmp.Or(response.Unsplit, x.requestBody.Unsplit)
 
 	switch {
 	case x.config.Mode == agentconfig.ModeRequest:

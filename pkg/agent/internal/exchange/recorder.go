@@ -53,6 +53,7 @@ type Recorder struct {
 	mu            sync.Mutex
 	inFlight      map[*exchange]struct{}
 	omittedCounts map[string]uint64
+	unsplitCounts map[string]uint64
 }
 
 // configSnapshot is the configuration that an exchange uses from start to finish, even if the settings change.
@@ -86,6 +87,7 @@ func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *
 		loops:         newLoopDetector(),
 		inFlight:      make(map[*exchange]struct{}),
 		omittedCounts: make(map[string]uint64),
+		unsplitCounts: make(map[string]uint64),
 	}
 }
 
@@ -133,6 +135,14 @@ func (r *Recorder) OmittedCounts() map[string]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.omittedCounts)
+}
+
+// UnsplitCounts returns the number of connections whose messages were not logged one by one, keyed by the
+// event.Unsplit* reason. A gRPC call counts as a connection.
+func (r *Recorder) UnsplitCounts() map[string]uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.unsplitCounts)
 }
 
 // OmittedAttributes returns the number of attributes that events have listed in omittedattributes.
@@ -190,6 +200,7 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 			contentLength: -1,
 		},
 	}
+	x.grpcWatcher.isWatching = x.requestBody.IsGRPC()
 	if request.ContentLength == 0 {
 		// There is no body to read, so the request is already complete.
 		x.onRequestRead(nil, nil)
@@ -285,6 +296,14 @@ func (r *Recorder) recordOmitted(reason string) {
 	r.omittedCounts[reason]++
 }
 
+// recordUnsplit counts a connection whose messages are not logged one by one. Call it once for each connection and
+// event.Unsplit* reason, whether or not the connection has events.
+func (r *Recorder) recordUnsplit(reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unsplitCounts[reason]++
+}
+
 func (r *Recorder) track(x *exchange) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -308,5 +327,5 @@ func (j *eventJob) buildEvent() (e *event.Event, reason string) {
 
 // eventSize returns the number of bytes to reserve for the job's event with the given data.
 func (j *eventJob) eventSize(data []byte) int64 {
-	return j.info.EventOverhead() + int64(cap(data))
+	return j.info.EventOverhead(j.body) + int64(cap(data))
 }

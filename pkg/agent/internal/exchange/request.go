@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"encoding/binary"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -24,6 +26,25 @@ type requestScanner struct {
 func (s *requestScanner) stop() {
 	s.reservation.Release()
 	*s = requestScanner{hasStarted: true}
+}
+
+// grpcWatcher notices that a gRPC request has more than one message. It needs no captured data.
+type grpcWatcher struct {
+	isWatching bool
+	// prefix precedes the first message: a compression flag, and the message's length as a big-endian uint32.
+	prefix [5]byte
+}
+
+// beginsSecondMessage reports whether chunk, which is at offset in the body, has the first byte of the second message.
+func (w *grpcWatcher) beginsSecondMessage(offset int64, chunk []byte) bool {
+	if !w.isWatching {
+		return false
+	}
+	prefixBytes := int64(len(w.prefix))
+	copy(w.prefix[min(offset, prefixBytes):], chunk)
+	firstMessageEnd := prefixBytes + int64(binary.BigEndian.Uint32(w.prefix[1:]))
+	w.isWatching = offset+int64(len(chunk)) <= firstMessageEnd
+	return !w.isWatching
 }
 
 // recordRequestChunkLocked captures a chunk of the request. Once the request no longer fits, it scans it instead.
