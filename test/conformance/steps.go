@@ -59,7 +59,7 @@ var Steps = []Step{
 	{Row: "genaioperation", Check: checkGenAIOperation},
 	{Row: "mcpmethod, genaitool", Check: checkMCPToolCall},
 	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
-	{Row: "clientrequestid, traceparent", Check: checkTraceContext},
+	{Row: "clientrequestid, traceparent, clienttraceparent", Check: checkTraceContext},
 	{Row: "sessionid", Check: checkSessionID},
 	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
@@ -307,7 +307,7 @@ func checkInferenceHeaderLength(f *Fixture) {
 func checkTraceContext(f *Fixture) {
 	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	events := f.Call(Exchange{Header: http.Header{"Traceparent": {traceparent}}})
-	f.ExpectAll(events, map[string]string{"traceparent": traceparent})
+	f.ExpectAll(events, map[string]string{"traceparent": traceparent, "clienttraceparent": traceparent})
 }
 
 func checkSessionID(f *Fixture) {

@@ -159,6 +159,7 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 	}
 	if traceParent := request.Header.Get("Traceparent"); traceParentPattern.MatchString(traceParent) {
 		attributes = appendAttribute(attributes, "traceparent", traceParent)
+		attributes = appendAttribute(attributes, metadata.ClientTraceParent, traceParent)
 	}
 
 	// The session comes last, so that it cannot displace the owner's attributes.

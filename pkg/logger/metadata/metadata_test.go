@@ -39,7 +39,7 @@ func TestValidateName(t *testing.T) {
 		// Malformed.
 		strings.Repeat("a", MaxNameLength+1), "", "2v", "Team", "cost-center",
 		// Reserved.
-		"id", "traceparent", "correlationid", "knativearrivaltime", "requestid",
+		"id", "traceparent", "clienttraceparent", "correlationid", "knativearrivaltime", "requestid",
 	}
 	for _, name := range invalidNames {
 		if ValidateName(name) == nil {

@@ -20,6 +20,10 @@ const Unpaired = "unpaired"
 // Unsplit is the name of the extension that says why the messages of a connection were not logged one by one.
 const Unsplit = "unsplit"
 
+// ClientTraceParent is the name of the extension that repeats traceparent. The RabbitMQ Broker takes traceparent and
+// tracestate for its own, and does not deliver them (eventing-rabbitmq, NewMessageFromDelivery in pkg/rabbit).
+const ClientTraceParent = "clienttraceparent"
+
 var reservedNames = toSet(
 	// CloudEvents 1.0 context attributes, and the data field of the JSON format.
 	"id", "source", "specversion", "type", "datacontenttype", "dataschema", "subject", "time", "data",
@@ -33,7 +37,7 @@ var reservedNames = toSet(
 	"traceparent", "tracestate",
 	// Attributes that the agent sets (docs/reference/events.md).
 	"agentchain", "agenthops", "agentinstance", "agentsequence",
-	"clientrequestid", "component", "durationms", EncodedAttributes, "grpcstatus",
+	"clientrequestid", ClientTraceParent, "component", "durationms", EncodedAttributes, "grpcstatus",
 	"genaicachedtokens", "genaicachewritetokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms",
 	"genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",

@@ -261,6 +261,10 @@ func TestIdentityComesFromTheBodyIfNoAttributeHasIt(t *testing.T) {
 			path: "/mcp", request: mcpCall("01"), want: identity{traceID: otherTraceID},
 			attributes: []string{"traceparent", "00-" + otherTraceID + "-" + spanID + "-00"},
 		},
+		"traceparent dropped by the Broker": {
+			path: chatPath, request: `{}`, want: identity{traceID: traceID, spanID: spanID},
+			attributes: []string{"clienttraceparent", "00-" + traceID + "-" + spanID + "-01"},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, redacting(test.redact...))

@@ -110,7 +110,8 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 	x.RequestID = attributes.text("clientrequestid")
 	// KServe's logger gives both events the same ID instead.
 	x.CorrelationID = cmp.Or(attributes.text("correlationid"), cloudEvent.ID())
-	x.TraceID, x.SpanID = parseTraceParent(attributes.text("traceparent"))
+	traceParent := cmp.Or(attributes.text(metadata.ClientTraceParent), attributes.text("traceparent"))
+	x.TraceID, x.SpanID = parseTraceParent(traceParent)
 	x.SampledRate = attributes.integer("sampledrate")
 }
 
