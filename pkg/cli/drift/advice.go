@@ -31,7 +31,8 @@ func (r *driftRun) explainNoService(ctx context.Context) error {
 		return err
 	}
 	if len(earlier.Services) == 0 {
-		return fmt.Errorf("%s. Drift needs rows of features: KServe V1, the Open Inference Protocol, MLflow or CSV", problem)
+		return fmt.Errorf("%s. Drift needs rows of features: KServe V1, the Open Inference Protocol, MLflow, CSV "+
+			"or plain JSON", problem)
 	}
 
 	latest, err := r.edgeTime(ctx, earlier.Services[0], drift.Period{Until: r.query.Current.Since}, false)

@@ -32,19 +32,23 @@ type series struct {
 // isDataFrameList reports whether each element of a list is a data frame.
 func isDataFrameList(list gjson.Result) bool {
 	for _, object := range rawjson.Elements(list) {
-		length := 0
-		for _, value := range rawjson.Fields(object) {
-			count := seriesLength(value)
-			if count == 0 || length > 0 && count != length {
-				return false
-			}
-			length = count
-		}
-		if length == 0 {
+		if !isDataFrame(object) {
 			return false
 		}
 	}
 	return true
+}
+
+func isDataFrame(object gjson.Result) bool {
+	length := 0
+	for _, value := range rawjson.Fields(object) {
+		count := seriesLength(value)
+		if count == 0 || length > 0 && count != length {
+			return false
+		}
+		length = count
+	}
+	return length > 0
 }
 
 // seriesLength returns the number of values in a series, and 0 for other JSON.

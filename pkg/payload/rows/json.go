@@ -19,8 +19,8 @@ import (
 // maxObjectDepth limits the objects within a record.
 const maxObjectDepth = 8
 
-// parseJSON parses KServe V1, MLflow, and the Open Inference Protocol with or without binary tensors.
-func (p *parser) parseJSON(body payload.Body, role bodyRole) layouts {
+// parseJSON parses KServe V1, MLflow, the Open Inference Protocol with or without binary tensors, and plain JSON.
+func (p *parser) parseJSON(body payload.Body, role bodyRole, batchRows int) layouts {
 	document, binary, ok := validDocument(body)
 	switch {
 	case !ok:
@@ -28,16 +28,13 @@ func (p *parser) parseJSON(body payload.Body, role bodyRole) layouts {
 	case role == roleRequest:
 		return p.parseRequest(document, binary)
 	default:
-		return p.parseResponse(document, binary)
+		return p.parseResponse(document, binary, batchRows)
 	}
 }
 
 func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
-	problem := ProblemFormat
 	for name, value := range rawjson.Fields(document) {
 		switch {
-		case name == "messages", name == "prompt", name == "text_input":
-			problem = ProblemLLM
 		case value.Type != gjson.JSON:
 			continue
 		case name == "inputs" && isTensorList(value):
@@ -57,11 +54,11 @@ func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
 			return p.parseSplit(value)
 		}
 	}
-	return noLayout(problem)
+	return p.parsePlainRequest(document)
 }
 
-func (p *parser) parseResponse(document gjson.Result, binary []byte) layouts {
-	if document.IsArray() {
+func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows int) layouts {
+	if !document.IsObject() {
 		return p.parseBatch(document)
 	}
 	for name, value := range rawjson.Fields(document) {
@@ -72,7 +69,7 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte) layouts {
 			return p.parseBatch(value)
 		}
 	}
-	return noLayout(ProblemFormat)
+	return p.parsePlainResponse(document, batchRows)
 }
 
 // parseInputs is parseBatch with the two forms that only requests have: lists of records, and data frames.
@@ -144,16 +141,23 @@ func (p *parser) addRecords(records gjson.Result) {
 		if p.hasFailed() || p.records.isTooLarge {
 			return
 		}
-		p.records.startRow()
-		for name, value := range p.leaves(record) {
-			if value.IsArray() {
-				p.records.setList(name, p.addScalars(value))
-			} else {
-				p.records.set(column{name: name, index: noIndex}, p.jsonCell(&value))
-			}
-			if p.records.isTooLarge {
-				return
-			}
+		p.addRecord(record)
+	}
+}
+
+func (p *parser) addRecord(record gjson.Result) {
+	p.records.startRow()
+	for name, value := range p.leaves(record) {
+		if startsWith(value.Raw, "[[") && seriesLength(value) == 1 {
+			value = value.Get("0") // Such as scikit-learn's probabilities for one row.
+		}
+		if value.IsArray() {
+			p.records.setList(name, p.addScalars(value))
+		} else {
+			p.records.set(column{name: name, index: noIndex}, p.jsonCell(&value))
+		}
+		if p.records.isTooLarge {
+			return
 		}
 	}
 }

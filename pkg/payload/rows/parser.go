@@ -31,14 +31,16 @@ const (
 )
 
 // parse returns the layouts of a body, which are valid until the next call. The body's shape decides its format,
-// because custom servers accept the usual formats at any path.
-func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole) layouts {
+// because custom servers accept the usual formats at any path. For a response, batchRows is [layouts.batchRows] of its
+// request.
+func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole, batchRows int) layouts {
 	p.problem = ProblemNone
 	p.cells = p.cells[:0]
 	p.arrays = p.arrays[:0]
 	p.records.reset()
 
 	var result layouts
+	text := rawjson.View(body.Data)
 	switch {
 	case decoder.Family() == payload.FamilyLLM, decoder.Family() == payload.FamilyAgent:
 		p.fail(ProblemLLM)
@@ -48,8 +50,8 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 		result = p.parseProtobuf(body.Data, role)
 	case body.IsCSV():
 		result = p.parseCSV(body.Data)
-	case rawjson.StartsWithContainer(rawjson.View(body.Data)):
-		result = p.parseJSON(body, role)
+	case rawjson.StartsWithContainer(text), role == roleResponse && rawjson.IsValid(text):
+		result = p.parseJSON(body, role, batchRows)
 	case body.IsForm(), !rawjson.IsText(body.Data):
 		p.fail(ProblemBinary)
 	default:

@@ -39,13 +39,16 @@ type Source struct {
 func (r *Reader) Read(source Source) *Batch {
 	featureNames := strings.TrimSpace(cmp.Or(r.FeatureNames, source.FeatureNames))
 
-	request := r.request.parse(source.Decoder, source.Request, roleRequest)
+	if isLLMResponse(source.Response) {
+		return r.noRows(ProblemLLM)
+	}
+	request := r.request.parse(source.Decoder, source.Request, roleRequest, 0)
 	if request.preferred.problem != ProblemNone && request.alternative.rowCount == 0 {
 		return r.noRows(request.preferred.problem)
 	}
 	response := noLayout(ProblemFailed)
 	if !source.HasFailed {
-		response = r.response.parse(source.Decoder, source.Response, roleResponse)
+		response = r.response.parse(source.Decoder, source.Response, roleResponse, request.batchRows())
 	}
 
 	features := chooseFeatures(request, response, countNames(featureNames))

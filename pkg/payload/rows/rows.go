@@ -4,7 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package rows reads the exchanges of predictive models as tables: one row per instance, with its features and outputs.
-// It reads KServe V1, the Open Inference Protocol, MLflow and CSV. Bodies are untrusted, and the package does no I/O.
+// It reads KServe V1, the Open Inference Protocol, MLflow, CSV and plain JSON. Bodies are untrusted, and the package
+// does no I/O.
 package rows
 
 import "strconv"
@@ -48,11 +49,11 @@ type Problem string
 // The problems of a request, of a response, and of given names.
 const (
 	ProblemNone Problem = ""
-	// ProblemLLM is an exchange of payload.FamilyLLM or payload.FamilyAgent.
+	// ProblemLLM is an exchange of payload.FamilyLLM or payload.FamilyAgent, or one that looks like it.
 	ProblemLLM Problem = "LLM or agent traffic"
 	// ProblemNoBody is a body that is empty, was omitted, or has not arrived.
 	ProblemNoBody Problem = "no body stored"
-	// ProblemFormat is a body that is not KServe V1, the Open Inference Protocol, MLflow or CSV.
+	// ProblemFormat is a body that is not JSON, CSV or a message of the Open Inference Protocol.
 	ProblemFormat Problem = "unknown format"
 	// ProblemMalformed is a body that is cut off, has bad syntax, or has other data than its shape says.
 	ProblemMalformed Problem = "malformed body"

@@ -26,7 +26,8 @@ import (
 func textBody(text string) payload.Body { return payload.Body{Data: []byte(text)} }
 
 // parseSource reads the directive "rows", with the arguments path, names and failed. A line "=>"
-// separates the request from the response. A body is binary if it begins with "base64 ", and CSV with "csv ".
+// separates the request from the response. A body is binary if it begins with "base64 ", CSV with "csv ", and a
+// stream with "events ".
 func parseSource(t testing.TB, d *datadriven.TestData) rows.Source {
 	request, response, _ := strings.Cut(d.Input, "\n=>\n")
 	source := rows.Source{Request: parseBody(t, request), Response: parseBody(t, response)}
@@ -50,6 +51,9 @@ func parseSource(t testing.TB, d *datadriven.TestData) rows.Source {
 func parseBody(t testing.TB, text string) payload.Body {
 	if table, isCSV := strings.CutPrefix(text, "csv "); isCSV {
 		return payload.Body{ContentType: "text/csv", Data: []byte(table)}
+	}
+	if events, isStream := strings.CutPrefix(text, "events "); isStream {
+		return payload.Body{ContentType: "text/event-stream", Data: []byte(events)}
 	}
 	encoded, isBinary := strings.CutPrefix(text, "base64 ")
 	if !isBinary {

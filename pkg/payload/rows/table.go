@@ -104,6 +104,16 @@ func isDefaultHeader(names []string) bool {
 type layouts struct {
 	preferred   table
 	alternative alternative
+	// isRecord reports that the body is a single row, and not a batch of one.
+	isRecord bool
+}
+
+// batchRows returns the number of rows of a body that is a batch, and 0 if it may be a single row.
+func (l layouts) batchRows() int {
+	if l.isRecord || l.alternative.isAsLikely {
+		return 0
+	}
+	return l.preferred.rowCount()
 }
 
 // alternative is the second layout of a body. The zero value has no rows, and stands for a body with one layout.

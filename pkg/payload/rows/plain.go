@@ -1,0 +1,97 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rows
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// parsePlainRequest parses JSON without the envelope of a protocol, as applications on FastAPI or Flask take it.
+func (p *parser) parsePlainRequest(document gjson.Result) layouts {
+	switch {
+	case hasLLMField(document), document.IsArray() && hasLLMField(document.Get("0")):
+		return noLayout(ProblemLLM)
+	case document.IsArray():
+		return p.parseInputs(document)
+	default:
+		return p.parseObject(document)
+	}
+}
+
+// parsePlainResponse parses an object without the envelope of a protocol. In the answer to a batch, the lists with one
+// element per row are the outputs. The other fields, such as a count or a version, describe the whole batch.
+func (p *parser) parsePlainResponse(object gjson.Result, batchRows int) layouts {
+	// Applications catch exceptions and return them with status 200. A number may be the error of an estimate.
+	if message := object.Get("error"); message.Str != "" || startsWith(message.Raw, `{"`) {
+		return noLayout(ProblemFailed)
+	}
+	if startsWith(object.Raw, `{"explanations"`) { // KServe's :explain must not mix with the predictions.
+		return noLayout(ProblemFormat)
+	}
+	if batchRows == 0 {
+		return p.parseObject(object)
+	}
+	for name, value := range p.leaves(object) {
+		switch {
+		case !value.IsArray() || seriesLength(value) != batchRows:
+		case startsWith(value.Raw, "[{"):
+			return p.parseRecords(value)
+		default:
+			p.addList(name, value)
+		}
+	}
+	if len(p.arrays) == 0 {
+		return p.parseObject(object)
+	}
+	return layouts{preferred: joinArrays(p.arrays, false)}
+}
+
+// parseObject parses an object that wraps a list of records, has columns of the same length, or else is one record.
+func (p *parser) parseObject(object gjson.Result) layouts {
+	var last gjson.Result
+	fieldCount, hasOnlyLists := 0, true
+	for _, value := range rawjson.Fields(object) {
+		last = value
+		fieldCount++
+		hasOnlyLists = hasOnlyLists && value.IsArray()
+	}
+	switch {
+	case fieldCount == 1 && startsWith(last.Raw, "[{"):
+		return p.parseRecords(last)
+	case hasOnlyLists && isDataFrame(object):
+		return p.parseBatch(object)
+	default:
+		p.addRecord(object)
+		return layouts{preferred: p.records.table(), isRecord: true}
+	}
+}
+
+// hasLLMField reports whether a request that has no known protocol is meant for a language model or its tokenizer. The
+// type of a value counts, because a feature can have the same name: "messages": 12.
+func hasLLMField(request gjson.Result) bool {
+	for name, value := range rawjson.Fields(request) {
+		switch name {
+		case "messages", "prompt", "text_input", "inputs", "sampling_params", "tokens":
+			if value.Type == gjson.String || value.Type == gjson.JSON {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isLLMResponse reports whether a response is a stream of events, or comes from a tokenizer. The requests for both can
+// look like a record: {"content":"Hi"}.
+func isLLMResponse(response payload.Body) bool {
+	text := rawjson.View(response.Data)
+	isStream := strings.HasPrefix(response.ContentType, "text/event-stream")
+	return isStream || startsWith(text, `{"tokens":[`)
+}
