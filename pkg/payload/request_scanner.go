@@ -8,6 +8,8 @@ package payload
 import (
 	"bytes"
 	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // formEdgeBytes is how much of each end of a form is kept. The file is usually either its first or its last part.
@@ -21,7 +23,7 @@ type RequestScanner struct {
 	decoder     Decoder
 	contentType string
 	// abridger has a JSON body. head and tail have the ends of any other body, and do not overlap.
-	abridger   *abridger
+	abridger   *rawjson.Abridger
 	head, tail []byte
 }
 
@@ -35,11 +37,11 @@ func (s *RequestScanner) Write(chunk []byte) {
 	if s.abridger == nil && len(s.head) == 0 {
 		chunk = bytes.TrimLeft(chunk, leadingSpace)
 		if bytes.HasPrefix(chunk, []byte("{")) {
-			s.abridger = &abridger{}
+			s.abridger = &rawjson.Abridger{}
 		}
 	}
 	if s.abridger != nil {
-		s.abridger.write(view(chunk))
+		s.abridger.Write(view(chunk))
 		return
 	}
 
@@ -53,16 +55,16 @@ func (s *RequestScanner) Write(chunk []byte) {
 func (s *RequestScanner) Metadata() Metadata {
 	body := Body{ContentType: s.contentType, Data: slices.Concat(s.head, s.tail)}
 	if s.abridger != nil {
-		body.Data = s.abridger.output
+		body.Data = s.abridger.Bytes()
 	}
 	return s.decoder.RequestMetadata(body)
 }
 
 // MemoryBytes returns an upper estimate of the memory that the RequestScanner holds. It is at most 256 KiB.
 func (s *RequestScanner) MemoryBytes() int64 {
-	size := abridgerBytes + cap(s.head) + cap(s.tail)
+	size := cap(s.head) + cap(s.tail)
 	if s.abridger != nil {
-		size += cap(s.abridger.output)
+		size += s.abridger.MemoryBytes()
 	}
 	return int64(size)
 }

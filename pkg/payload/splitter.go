@@ -53,7 +53,7 @@ type splitter struct {
 	scanner rawjson.ValueScanner
 	// pending has the beginning of the current frame. Once that exceeds maxFrameBytes, abridger has it instead.
 	pending  []byte
-	abridger *abridger
+	abridger *rawjson.Abridger
 
 	// What the body had besides frames.
 	hasEvents, hasRetry, hasOtherText bool
@@ -146,12 +146,12 @@ func (s *splitter) skipDelimiter(c byte) {
 
 func (s *splitter) buffer(text string) {
 	if s.abridger == nil && len(text) > s.maxFrameBytes-len(s.pending) {
-		s.abridger = &abridger{}
-		s.abridger.write(view(s.pending))
+		s.abridger = &rawjson.Abridger{}
+		s.abridger.Write(view(s.pending))
 		s.pending = nil
 	}
 	if s.abridger != nil {
-		s.abridger.write(text)
+		s.abridger.Write(text)
 	} else {
 		s.pending = append(s.pending, text...)
 	}
@@ -170,7 +170,7 @@ func (s *splitter) endFrame(text string, state frameState) {
 		text = view(s.pending)
 	}
 	if s.abridger != nil {
-		text, state = view(s.abridger.output), frameAbridged
+		text, state = view(s.abridger.Bytes()), frameAbridged
 	}
 
 	if s.framing == framingLines {
@@ -218,7 +218,7 @@ func isFieldNamePrefix(text string) bool {
 func (s *splitter) memoryBytes() int64 {
 	size := cap(s.pending)
 	if s.abridger != nil {
-		size += cap(s.abridger.output) + abridgerBytes
+		size += s.abridger.MemoryBytes()
 	}
 	return int64(size)
 }
@@ -260,101 +260,4 @@ func parseLine(line string) (kind lineKind, data string) {
 		return lineIgnored, ""
 	}
 	return lineOther, ""
-}
-
-const (
-	maxAbridgedStringBytes = 256
-	// maxAbridgedArrayBytes limits a nested array. maxAbridgedObjectBytes limits an object below the second level,
-	// and an array on the second level, such as the choices.
-	maxAbridgedArrayBytes  = 4 << 10
-	maxAbridgedObjectBytes = 32 << 10
-	// maxAbridgedBytes limits the result. A frame that exceeds it is lost.
-	maxAbridgedBytes = 128 << 10
-	// abridgerBytes is an upper bound for the size of an abridger without its output.
-	abridgerBytes = 1 << 10
-)
-
-// abridger shortens JSON of any size as it arrives, so that its metadata can still be read. It replaces long strings
-// with "...", and empties long arrays and objects.
-type abridger struct {
-	output  []byte
-	scanner rawjson.StringScanner
-	depth   int
-	// starts has where each open container begins in output, and stringStart where the current string does.
-	starts      [maxDepth]int
-	stringStart int
-	// isSkippingString and skippedDepth are set while the rest of a string or of a container is dropped.
-	isSkippingString bool
-	skippedDepth     int
-}
-
-func (a *abridger) write(text string) {
-	for i := 0; i < len(text) && len(a.output) < maxAbridgedBytes; i++ {
-		c := text[i]
-		wasInString := a.scanner.InString
-		switch {
-		case !a.scanner.Step(c):
-			a.writeStructure(c)
-		case a.skippedDepth == 0:
-			a.writeString(c, !wasInString)
-		}
-	}
-}
-
-func (a *abridger) writeString(c byte, isFirst bool) {
-	if isFirst {
-		a.stringStart = len(a.output)
-		a.isSkippingString = false
-	}
-	if a.isSkippingString {
-		return
-	}
-	a.output = append(a.output, c)
-	if len(a.output)-a.stringStart > maxAbridgedStringBytes {
-		a.output = append(a.output[:a.stringStart], `"..."`...)
-		a.isSkippingString = true
-	}
-}
-
-func (a *abridger) writeStructure(c byte) {
-	switch c {
-	case ' ', '\t', '\r', '\n':
-		return
-	case '{', '[':
-		a.depth++
-		if a.skippedDepth == 0 {
-			a.starts[a.depth-1] = len(a.output)
-			a.output = append(a.output, c)
-			if a.depth == maxDepth {
-				a.skippedDepth = a.depth
-			}
-		}
-		return
-	case '}', ']':
-		if a.depth == a.skippedDepth {
-			a.skippedDepth = 0
-		}
-		a.depth = max(a.depth-1, 0)
-	case ',':
-		if a.skippedDepth == 0 && a.isContainerTooLong() {
-			a.output = a.output[:a.starts[a.depth-1]+1]
-			a.skippedDepth = a.depth
-		}
-	}
-	if a.skippedDepth == 0 {
-		a.output = append(a.output, c)
-	}
-}
-
-func (a *abridger) isContainerTooLong() bool {
-	if a.depth < 2 {
-		return false
-	}
-	start := a.starts[a.depth-1]
-	size := len(a.output) - start
-	isArray := a.output[start] == '['
-	if a.depth == 2 {
-		return isArray && size > maxAbridgedObjectBytes
-	}
-	return size > maxAbridgedObjectBytes || isArray && size > maxAbridgedArrayBytes
 }

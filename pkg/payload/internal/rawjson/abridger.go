@@ -1,0 +1,115 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rawjson
+
+const (
+	maxAbridgedDepth       = 32
+	maxAbridgedStringBytes = 256
+	// maxAbridgedArrayBytes limits a nested array. maxAbridgedObjectBytes limits an object below the second level,
+	// and an array on the second level, such as the choices.
+	maxAbridgedArrayBytes  = 4 << 10
+	maxAbridgedObjectBytes = 32 << 10
+	// maxAbridgedBytes limits the result. A frame that exceeds it is lost.
+	maxAbridgedBytes = 128 << 10
+	// abridgerBytes is an upper bound for the size of an Abridger without its output.
+	abridgerBytes = 1 << 10
+)
+
+// Abridger shortens JSON of any size as it arrives, so that its metadata can still be read. It replaces long strings
+// with "...", and empties long arrays and objects.
+type Abridger struct {
+	output  []byte
+	scanner StringScanner
+	depth   int
+	// starts has where each open container begins in output, and stringStart where the current string does.
+	starts      [maxAbridgedDepth]int
+	stringStart int
+	// isSkippingString and skippedDepth are set while the rest of a string or of a container is dropped.
+	isSkippingString bool
+	skippedDepth     int
+}
+
+// Write abridges the next part of the JSON.
+func (a *Abridger) Write(text string) {
+	for i := 0; i < len(text) && len(a.output) < maxAbridgedBytes; i++ {
+		c := text[i]
+		wasInString := a.scanner.InString
+		switch {
+		case !a.scanner.Step(c):
+			a.writeStructure(c)
+		case a.skippedDepth == 0:
+			a.writeString(c, !wasInString)
+		}
+	}
+}
+
+// Bytes returns the result so far, which has at most 128 KiB.
+func (a *Abridger) Bytes() []byte {
+	return a.output
+}
+
+// MemoryBytes returns an upper bound for the memory that the Abridger holds.
+func (a *Abridger) MemoryBytes() int {
+	return abridgerBytes + cap(a.output)
+}
+
+func (a *Abridger) writeString(c byte, isFirst bool) {
+	if isFirst {
+		a.stringStart = len(a.output)
+		a.isSkippingString = false
+	}
+	if a.isSkippingString {
+		return
+	}
+	a.output = append(a.output, c)
+	if len(a.output)-a.stringStart > maxAbridgedStringBytes {
+		a.output = append(a.output[:a.stringStart], `"..."`...)
+		a.isSkippingString = true
+	}
+}
+
+func (a *Abridger) writeStructure(c byte) {
+	switch c {
+	case ' ', '\t', '\r', '\n':
+		return
+	case '{', '[':
+		a.depth++
+		if a.skippedDepth == 0 {
+			a.starts[a.depth-1] = len(a.output)
+			a.output = append(a.output, c)
+			if a.depth == maxAbridgedDepth {
+				a.skippedDepth = a.depth
+			}
+		}
+		return
+	case '}', ']':
+		if a.depth == a.skippedDepth {
+			a.skippedDepth = 0
+		}
+		a.depth = max(a.depth-1, 0)
+	case ',':
+		if a.skippedDepth == 0 && a.isContainerTooLong() {
+			a.output = a.output[:a.starts[a.depth-1]+1]
+			a.skippedDepth = a.depth
+		}
+	}
+	if a.skippedDepth == 0 {
+		a.output = append(a.output, c)
+	}
+}
+
+func (a *Abridger) isContainerTooLong() bool {
+	if a.depth < 2 {
+		return false
+	}
+	start := a.starts[a.depth-1]
+	size := len(a.output) - start
+	isArray := a.output[start] == '['
+	if a.depth == 2 {
+		return isArray && size > maxAbridgedObjectBytes
+	}
+	return size > maxAbridgedObjectBytes || isArray && size > maxAbridgedArrayBytes
+}
