@@ -147,7 +147,7 @@ type ConversationPage struct {
 type Conversation struct {
 	// Latest is the last exchange, without its bodies. Its texts are cut to an [Excerpt].
 	Latest *Exchange `json:"latest"`
-	// FirstInput is an [Excerpt] of the input of the first exchange. It is empty unless that is earlier than Latest.
+	// FirstInput is an [Excerpt] of the first input that is not empty, among the exchanges earlier than Latest.
 	FirstInput string `json:"first_input,omitempty"`
 	// Start is the time of the first exchange.
 	Start        Timestamp `json:"start"`

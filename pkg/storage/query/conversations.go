@@ -266,6 +266,8 @@ type turnTotals struct {
 	table.Conversation
 	// index is the conversation's among the candidates of a turnLookup.
 	index int
+	// inputTime is the time of the turn that FirstInput is from.
+	inputTime table.Timestamp
 }
 
 func singleTurn(x *table.Exchange) turnTotals {
@@ -304,11 +306,19 @@ func (t *turnTotals) addModel(name string) {
 	t.Models = slices.Insert(kept, index, strings.Clone(name))
 }
 
-func (t *turnTotals) add(other turnTotals) {
-	// Partitions finish in any order, so the text decides a tie.
-	if t.Turns == 0 || other.Start < t.Start || other.Start == t.Start && other.FirstInput < t.FirstInput {
-		t.Start, t.FirstInput = other.Start, other.FirstInput
+// addInput keeps the earliest input that is not empty. Partitions finish in any order, so the text decides a tie.
+func (t *turnTotals) addInput(at table.Timestamp, input string) {
+	isEarlier := at < t.inputTime || at == t.inputTime && input < t.FirstInput
+	if input != "" && (t.FirstInput == "" || isEarlier) {
+		t.inputTime, t.FirstInput = at, strings.Clone(input)
 	}
+}
+
+func (t *turnTotals) add(other turnTotals) {
+	if t.Turns == 0 || other.Start < t.Start {
+		t.Start = other.Start
+	}
+	t.addInput(other.inputTime, other.FirstInput)
 	t.Turns += other.Turns
 	t.Failures += other.Failures
 	t.InputTokens = addTokens(t.InputTokens, other.InputTokens)
@@ -401,35 +411,41 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 		}
 	}
 
-	err = l.readFirstInputs(ctx, set, rows, totals, totalsByRow)
+	err = l.readFirstInputs(ctx, set, rows, totalsByRow)
 	return slices.Collect(maps.Values(totals)), err
 }
 
-// readFirstInputs sets FirstInput in the totals of a partition. It reads one text for each conversation, and none for
-// a conversation of one turn.
+// readFirstInputs sets FirstInput in the totals of a partition. It reads the input of each conversation's first turn,
+// and those of later turns only if that is empty, as after a warm-up. It reads none for a conversation of one turn.
 func (l *turnLookup) readFirstInputs(
-	ctx context.Context, set table.RowSet, rows table.Selection, totals map[int]*turnTotals, totalsByRow []*turnTotals,
+	ctx context.Context, set table.RowSet, rows table.Selection, totalsByRow []*turnTotals,
 ) error {
-	isWanted := make(map[*turnTotals]bool)
-	for index, total := range totals {
-		isWanted[total] = total.Start < l.candidates[index].Time
-	}
-
-	var firstRows table.Selection
-	var firstTotals []*turnTotals
+	times := make([]table.Timestamp, len(rows))
 	err := table.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
-		if total := totalsByRow[i]; isWanted[total] && table.Timestamp(value.Int) == total.Start {
-			isWanted[total] = false
-			firstRows = append(firstRows, rows[i])
-			firstTotals = append(firstTotals, total)
-		}
+		times[i] = table.Timestamp(value.Int)
 	})
 	if err != nil {
 		return err
 	}
-	return table.ScanIndexed(ctx, set, inputColumn, firstRows, func(i int, value table.Value) {
-		firstTotals[i].FirstInput = strings.Clone(table.Excerpt(value.Text))
-	})
+
+	for _, wantsFirstTurns := range []bool{true, false} {
+		var selected table.Selection
+		var indexes []int
+		for i, total := range totalsByRow {
+			isWanted := total.FirstInput == "" && (times[i] == total.Start) == wantsFirstTurns
+			if isWanted && times[i] < l.candidates[total.index].Time {
+				selected = append(selected, rows[i])
+				indexes = append(indexes, i)
+			}
+		}
+		err := table.ScanIndexed(ctx, set, inputColumn, selected, func(i int, value table.Value) {
+			totalsByRow[indexes[i]].addInput(times[indexes[i]], table.Excerpt(value.Text))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // matchTurns applies the filter last, because it can include a search of the bodies.

@@ -94,12 +94,14 @@ func TestLongConversationIsOneLine(t *testing.T) {
 		x.Input, x.Request = strings.Repeat("word\n", 100), "{}"
 		sets[i/10] = append(sets[i/10], x)
 	}
+	// A warm-up has no input.
+	sets[0][0].Input, sets[0][1].Input = "", "First"
 	_, engine := newStorage(t, sets...)
 
 	latest := *sets[19][9]
 	latest.Input, latest.Request = strings.Repeat("word ", 60)+"…", ""
 	expectEqual(t, "pages", listPages(t, engine, table.ConversationQuery{Limit: 1}, nil), [][]table.Conversation{{{
-		Latest: &latest, FirstInput: latest.Input, Start: table.NewTimestamp(noon),
+		Latest: &latest, FirstInput: "First", Start: table.NewTimestamp(noon),
 		Turns: 200, Failures: 4, InputTokens: 20000, OutputTokens: 19900,
 	}}})
 }

@@ -309,12 +309,22 @@ func (m model) last() *row {
 	return m[len(m)-1]
 }
 
+// firstWithInput returns the first turn that has an input and is earlier than the last one, or nil.
+func (m model) firstWithInput() *row {
+	for _, r := range m {
+		if excerpt(r.Input) != "" && r.Time < m.last().Time {
+			return r
+		}
+	}
+	return nil
+}
+
 // summarize sums up the turns of one conversation.
 func (m model) summarize() table.Conversation {
 	c := table.Conversation{Latest: m.last().project(table.WithoutBodies), Start: m[0].Time, Turns: len(m)}
 	c.Latest.Input, c.Latest.Output = excerpt(c.Latest.Input), excerpt(c.Latest.Output)
-	if c.Start < c.Latest.Time {
-		c.FirstInput = excerpt(m[0].Input)
+	if first := m.firstWithInput(); first != nil {
+		c.FirstInput = excerpt(first.Input)
 	}
 	for _, r := range m {
 		c.InputTokens += orZero(r.InputTokens)

@@ -309,9 +309,10 @@ func normalizeConversations(got []table.Conversation, remaining []model) {
 		}
 	}
 	for i, turns := range remaining[:min(len(remaining), len(got))] {
-		isFirst := func(r *row) bool { return r.Time == turns[0].Time && excerpt(r.Input) == got[i].FirstInput }
-		if turns[0].Time < turns.last().Time && slices.ContainsFunc(turns, isFirst) {
-			got[i].FirstInput = excerpt(turns[0].Input)
+		first := turns.firstWithInput()
+		isFirst := func(r *row) bool { return r.Time == first.Time && excerpt(r.Input) == got[i].FirstInput }
+		if first != nil && got[i].FirstInput != "" && slices.ContainsFunc(turns, isFirst) {
+			got[i].FirstInput = excerpt(first.Input)
 		}
 	}
 }
