@@ -144,7 +144,7 @@ func (d Decoder) Merge(body Body) ([]byte, error) {
 func (d Decoder) DecodeRequest(body Body) Payload {
 	p := Payload{Metadata: d.RequestMetadata(body)}
 	d.protocol.decodeRequest(d, body, &p)
-	if len(p.Messages) == 0 && p.Text == "" {
+	if len(p.Messages) == 0 && p.Text == "" && !p.IsWarmUp {
 		decodeGeneric(body, false, &p)
 	}
 	return p
@@ -156,7 +156,9 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	stream := d.readStream(body, 0)
 	p := Payload{Metadata: stream.Metadata()}
 	stream.protocol.decodeResponse(d, body, &p)
-	if len(p.Messages) == 0 && p.Text == "" && p.ErrorMessage == "" {
+	// A stored response without output, as that of a warm-up, has only settings.
+	isStored := p.Completion == Complete && p.Protocol.StoresResponses()
+	if len(p.Messages) == 0 && p.Text == "" && p.ErrorMessage == "" && !isStored {
 		decodeGeneric(body, p.IsStream || strings.Contains(strings.ToLower(d.path), "stream"), &p)
 	}
 	if p.ResponseID == "" {

@@ -454,3 +454,20 @@ func TestMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestWebSocketFieldsAreNoParameters(t *testing.T) {
+	request := textBody(`{"type":"response.create","stream_id":"a","model":"m","input":"Hi","temperature":0}`)
+	got := payload.ForPath("/v1/responses").DecodeRequest(request).Parameters
+	if len(got) != 1 || got[0].Name != "temperature" {
+		t.Errorf("got parameters %v, want only the temperature", got)
+	}
+}
+
+func TestWarmUpHasNoOutput(t *testing.T) {
+	response := textBody(events(
+		`{"type":"response.created","response":{"id":"resp_1","status":"in_progress","output":[]}}`,
+		`{"type":"response.completed","response":{"id":"resp_1","status":"completed","output":[]}}`))
+	if got := payload.ForPath("/v1/responses").DecodeResponse(response); got.Output() != "" || got.Failure() != "" {
+		t.Errorf("got output %q and failure %q, want neither", got.Output(), got.Failure())
+	}
+}

@@ -160,6 +160,8 @@ type Payload struct {
 	ResponseID, PreviousResponseID string
 	// ServerConversationID names the history that the server keeps, and that a request continues.
 	ServerConversationID string
+	// IsWarmUp reports that a request asks for no output. The server keeps its messages for a request that continues it.
+	IsWarmUp bool
 
 	// Messages is what the model reads, in order, or one message per choice of a response.
 	Messages []llm.Message

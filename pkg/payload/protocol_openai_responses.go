@@ -7,6 +7,7 @@ package payload
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -18,6 +19,10 @@ import (
 
 // ProtocolOpenAIResponses is OpenAI's Responses API.
 const ProtocolOpenAIResponses Protocol = "openai-responses"
+
+// responseCreate is the type of a request on a WebSocket. Such a message has the fields of an HTTP request, and is
+// always answered with a stream.
+const responseCreate = "response.create"
 
 // openAIResponses decodes OpenAI's Responses API.
 type openAIResponses struct {
@@ -158,6 +163,23 @@ func (openAIResponses) finishMerge(m *merger, s *summary) {
 	output.sortedObjects()
 }
 
+func (r openAIResponses) readSettings(d Decoder, request gjson.Result, s *Settings) {
+	r.openAIStyle.readSettings(d, request, s)
+	s.Stream = s.Stream || request.Get("type").Str == responseCreate
+}
+
+func (r openAIResponses) decodeRequest(d Decoder, body Body, p *Payload) {
+	r.openAIStyle.decodeRequest(d, body, p)
+	if !slices.Contains(p.Parameters, llm.Parameter{Name: "type", Value: responseCreate}) {
+		return
+	}
+	// This parameter stays, because it explains why the response is empty.
+	p.IsWarmUp = slices.Contains(p.Parameters, llm.Parameter{Name: "generate", Value: "false"})
+	p.Parameters = slices.DeleteFunc(p.Parameters, func(parameter llm.Parameter) bool {
+		return parameter.Name == "type" || parameter.Name == "stream_id"
+	})
+}
+
 func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
 		eventType := frame.Get("type").Str
@@ -194,6 +216,9 @@ func collectResponseDelta(c *collector, eventType string, at position, delta gjs
 }
 
 func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
+	if request.Get("generate").Raw == "false" && request.Get("type").Str == responseCreate {
+		return ReplayWarmUp
+	}
 	// A background request only returns an ID, and leaves a job running.
 	if firstField(request, "previous_response_id", "conversation").Exists() || request.Get("background").Bool() {
 		return ReplayServerState
@@ -204,6 +229,24 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 		}
 	}
 	return remoteToolsBlocker(request)
+}
+
+// HTTPBody returns the body with which a request is sent over HTTP. That of a WebSocket message loses the fields that
+// only a WebSocket has, and asks for a stream. Any other body is returned as it is.
+func HTTPBody(body []byte) []byte {
+	request := parseView(body)
+	if request.Get("type").Str != responseCreate || !isValidJSON(view(body)) {
+		return body
+	}
+	converted := []byte{'{'}
+	for name, value := range fields(request) {
+		switch name {
+		case "type", "stream_id", "generate", "stream":
+		default:
+			converted = fmt.Appendf(appendQuoted(converted, name), ":%s,", value.Raw)
+		}
+	}
+	return append(converted, `"stream":true}`...)
 }
 
 // remoteToolsBlocker recognises a request for which the server would call the tools of a remote MCP server again.

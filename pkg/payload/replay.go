@@ -25,6 +25,7 @@ const (
 	ReplayManagement  ReplayBlocker = "management call"
 	ReplayAgentCall   ReplayBlocker = "MCP or A2A call"
 	ReplayServerState ReplayBlocker = "depends on server state"
+	ReplayWarmUp      ReplayBlocker = "WebSocket warm-up"
 )
 
 var storedResources = concatLists(llmProtocols, llmProtocol.storedResources)

@@ -104,6 +104,22 @@ func TestWithModel(t *testing.T) {
 	}
 }
 
+func TestHTTPBody(t *testing.T) {
+	for _, test := range []struct{ body, want string }{
+		{
+			` {"type": "response.create", "stream_id": "a", "generate": true, "input": [{"type": "message"}], "n": 1.0}`,
+			`{"input":[{"type": "message"}],"n":1.0,"stream":true}`,
+		},
+		{`{"stream":false,"type":"response.create"}`, `{"stream":true}`},
+		{`{"type": "other", "stream_id": "a"}`, `{"type": "other", "stream_id": "a"}`},
+		{`{"type":"response.create","input":"a`, `{"type":"response.create","input":"a`},
+	} {
+		if got := payload.HTTPBody([]byte(test.body)); string(got) != test.want {
+			t.Errorf("%s: got %s, want %s", test.body, got, test.want)
+		}
+	}
+}
+
 func TestWithModelInAForm(t *testing.T) {
 	form := func(model string) string {
 		return "--b\r\nContent-Disposition: form-data; name=\"prompt\"\r\n\r\nmodel\r\n" +

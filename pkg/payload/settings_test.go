@@ -36,6 +36,7 @@ func TestRequestSettings(t *testing.T) {
 			`{"max_output_tokens":7,"reasoning":{"effort":"high"},"text":{"format":{"type":"text"}}}`,
 			payload.Settings{MaxTokens: new(int64(7)), ReasoningLevel: "high", OutputType: "text"},
 		},
+		"OpenAI Responses on a WebSocket": {"/v1/responses", `{"type":"response.create"}`, payload.Settings{Stream: true}},
 		"embeddings": {
 			"/v1/embeddings",
 			`{"encoding_format":"base64","dimensions":256}`,

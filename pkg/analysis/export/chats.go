@@ -81,6 +81,9 @@ func newChatWriter(out io.Writer) *chatWriter {
 func (w *chatWriter) add(x *table.Exchange) error {
 	d, reason := readDialogue(x)
 	tails := w.tails.take(responseKey{scope: d.scope, id: x.ResponseID})
+	if d.isWarmUp && len(tails) == 0 {
+		reason = reasonChatEmpty
+	}
 	if reason != "" {
 		w.summary.skip(reason, 1)
 		w.skipAll(tails, reasonMissingHistory)
@@ -91,10 +94,14 @@ func (w *chatWriter) add(x *table.Exchange) error {
 		return w.advance(d)
 	}
 
+	history := d.messages
+	if !d.isWarmUp {
+		history = append(history, d.answers[0].message)
+	}
 	tails[0].exchanges++
 	for _, tail := range tails {
 		// The instructions and tools of an earlier response do not carry over.
-		tail.messages = slices.Concat(d.messages, []lineMessage{d.answers[0].message}, tail.messages)
+		tail.messages = slices.Concat(history, tail.messages)
 		tail.previousResponseID = d.previousResponseID
 		if err := w.advance(tail); err != nil {
 			return err
@@ -124,7 +131,10 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 		d.answers = append(d.answers, newAnswer(choice))
 	}
 	hasMessage := func(a answer) bool { return a.message.Role != "" }
-	if !slices.ContainsFunc(d.answers, hasMessage) {
+	hasAnswer := slices.ContainsFunc(d.answers, hasMessage)
+	// A server that does not know warm-ups answers them.
+	d.isWarmUp = d.isWarmUp && !hasAnswer
+	if !hasAnswer && !d.isWarmUp {
 		return d, d.answers[0].skipReason
 	}
 	if x.Redacted && d.hasRedactedMessage() {

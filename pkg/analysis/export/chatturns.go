@@ -30,6 +30,8 @@ type chat struct {
 	tools        []llm.Tool
 	// previousResponseID is the response whose history precedes the messages, or "".
 	previousResponseID string
+	// isWarmUp is true for a request without an answer, whose messages only precede those of a later one.
+	isWarmUp bool
 }
 
 // answer is a choice of a response. With a reason to skip it, its message is zero, unless all of an unfinished or
@@ -50,7 +52,7 @@ func newChat(request payload.Payload) (c chat, skipReason string) {
 			preamble.add(message)
 		}
 	}
-	c = chat{messages: history.finish(), previousResponseID: request.PreviousResponseID}
+	c = chat{messages: history.finish(), previousResponseID: request.PreviousResponseID, isWarmUp: request.IsWarmUp}
 	for _, message := range preamble.finish() {
 		c.instructions = cmp.Or(message.Content, c.instructions)
 	}
@@ -68,6 +70,7 @@ func newChat(request payload.Payload) (c chat, skipReason string) {
 	switch {
 	case skipReason != "":
 		return chat{}, skipReason
+	case c.isWarmUp:
 	case len(c.messages) == 0:
 		return chat{}, reasonsByInexactness[llm.Unreadable]
 	case c.messages[len(c.messages)-1].Role == llm.RoleAssistant:

@@ -59,6 +59,11 @@ func TestRequestsAreSentAsRecorded(t *testing.T) {
 			endpoint: Endpoint{Model: "n"},
 			want:     "POST /v1/models/n:predict " + jsonHeader + ` {"a":{"model":"m"}, "model" : "n","b":1.0}`,
 		},
+		"WebSocket turn": {
+			recorded: table.Exchange{Path: "/a", Request: `{"type":"response.create","stream_id":"s","model":"m"}`},
+			endpoint: Endpoint{Model: "n"},
+			want:     "POST /a " + jsonHeader + ` {"model":"n","stream":true}`,
+		},
 		"binary tensors": {
 			recorded: table.Exchange{Path: "/a", RequestBinary: []byte("{}\x01"), RequestJSONBytes: new(int64(2))},
 			want:     "POST /a map[Content-Type:[application/json] Inference-Header-Content-Length:[2]] {}\x01",

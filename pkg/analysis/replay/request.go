@@ -37,7 +37,7 @@ type Request struct {
 // NewRequest rebuilds a recorded request for an endpoint.
 func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 	path := recorded.Path
-	body := recorded.RequestBody().Data
+	body := payload.HTTPBody(recorded.RequestBody().Data)
 	if endpoint.Model != "" {
 		path, body = payload.WithModel(path, body, endpoint.Model)
 	}

@@ -13,6 +13,7 @@ import (
 
 func TestSkipReason(t *testing.T) {
 	const management, agentCall, serverState = "management call", "MCP or A2A call", "depends on server state"
+	const warmUp = "WebSocket warm-up"
 	for name, test := range map[string]struct {
 		path, body string
 		modify     func(*table.Exchange)
@@ -22,6 +23,8 @@ func TestSkipReason(t *testing.T) {
 		"unknown API":    {path: "/predict", body: `{"a":1}`},
 		"first response": {path: "/v1/responses", body: `{"input":"a","previous_response_id":null}`},
 		"next response":  {path: "/v1/responses", body: `{"input":"a","previous_response_id":"r"}`, want: serverState},
+		"WebSocket turn": {path: "/v1/responses", body: `{"type":"response.create","input":"a","generate":true}`},
+		"warm-up":        {path: "/v1/responses", body: `{"type":"response.create","generate":false}`, want: warmUp},
 		"ollama cp":      {path: "/api/copy", body: `{"source":"a","destination":"b"}`, want: management},
 		"ollama stop":    {path: "/api/generate", body: `{"model":"a","keep_alive":0}`, want: management},
 		"model unload":   {path: "/v2/repository/models/m/unload", want: management},

@@ -522,6 +522,7 @@ func TestPreviousResponseID(t *testing.T) {
 	fullHistory := responsesTurn(input(question, reply, user("Go on")), "resp_2", outputText("No."))
 	queued := responsesTurn(input(question), "resp_1")
 	poll := turn{path: responsesPath + "/resp_1", response: start.response}
+	warmUp := responsesTurn(`{"type":"response.create","model":"m","input":[],"generate":false}`, "resp_1")
 
 	for name, test := range map[string]struct {
 		want  string
@@ -538,6 +539,7 @@ func TestPreviousResponseID(t *testing.T) {
 		"other team":          {"ab", []turn{start, successor("resp_1", "resp_2").with("team", "sales")}},
 		"other namespace":     {"ab", []turn{start, successor("resp_1", "resp_2").with("namespace", "b")}},
 		"background response": {"aaa", []turn{queued, poll, successor("resp_1", "resp_2")}},
+		"warm-up":             {"aaa", []turn{warmUp, successor("resp_1", "resp_2"), successor("resp_2", "resp_3")}},
 		"KServe's logger":     {"aa", []turn{start.at(noPath), successor("resp_1", "resp_2").at(noPath)}},
 	} {
 		if got := letterPattern(t, idsInOrder(t, PipelineOptions{TeamBy: "team"}, test.turns)); got != test.want {
