@@ -16,6 +16,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
+// The classes of Brokers that filter otherwise than Eventing's own. The names are from pkg/reconciler/broker of
+// eventing-rabbitmq, and control-plane/pkg/kafka/broker_class.go of eventing-kafka-broker.
+const (
+	classRabbitMQ        = "RabbitMQBroker"
+	classKafka           = "Kafka"
+	classKafkaNamespaced = "KafkaNamespaced"
+)
+
 // Broker is a Broker of Knative Eventing.
 type Broker struct {
 	metav1.ObjectMeta `json:"metadata"`
@@ -30,6 +38,15 @@ type Broker struct {
 		// Policies are the EventPolicies that apply.
 		Policies []loggerspec.ObjectReference `json:"policies"`
 	} `json:"status"`
+}
+
+// class returns the name of the Broker's implementation, or "" for a nil Broker. Eventing's webhook writes the
+// cluster's default into a Broker that names none.
+func (b *Broker) class() string {
+	if b == nil {
+		return ""
+	}
+	return b.Annotations["eventing.knative.dev/broker.class"]
 }
 
 // isInMemory reports whether the Broker uses the in-memory channel, which answers a sender only after its subscribers

@@ -7,9 +7,12 @@ package check
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 )
 
 // maxQuotedRunes is how much of a filter or of an attribute's value a message shows.
@@ -31,9 +34,43 @@ func describeMismatch(s *Snapshot, m *Model, match *triggerMatch, isRequired boo
 // failMismatch is the failure for a Trigger that should receive the model's events, and does not.
 func failMismatch(s *Snapshot, m *Model, match *triggerMatch) Result {
 	name := s.qualify(match.Namespace, match.Name)
-	return failuref("Trigger %s has %s", name, match.describeDifference()).about(name).
-		withRemedy("Change the filter, or the attributes that the model gets from %s:\nkubectl -n %s edit trigger %s",
-			m.Logger, match.Namespace, match.Name)
+	failure := failuref("Trigger %s has %s", name, match.describeDifference()).about(name)
+	if match.class == classRabbitMQ {
+		return failure.withRemedy("Recreate the Trigger with other values in spec.filter.attributes, none of them empty, "+
+			"or change the attributes that the model gets from %s.", m.Logger)
+	}
+	return failure.withRemedy(
+		"Change the filter, or the attributes that the model gets from %s:\nkubectl -n %s edit trigger %s",
+		m.Logger, match.Namespace, match.Name)
+}
+
+// failIgnoredFilters is the failure for a Trigger of a RabbitMQ Broker that has spec.filters. The Trigger must be
+// recreated, because that Broker's webhook refuses changes of spec.filter (RabbitTrigger.Validate in eventing-rabbitmq).
+func failIgnoredFilters(t *Trigger, name string) Result {
+	failure := failuref("Trigger %s gets every event: the RabbitMQ Broker ignores its spec.filters", name)
+	if len(t.Spec.Filter.Attributes) > 0 {
+		failure = failuref("only spec.filter of Trigger %s applies: the RabbitMQ Broker ignores its spec.filters", name)
+	}
+
+	exact, isExact := triggerfilter.ToAttributes(t.Spec.Filters)
+	// The chart sidenote-table divides the events by prefixes of this attribute.
+	isShard := strings.Contains(t.formatFilter(), `"prefix":{"agentinstance":`)
+	switch {
+	case isExact:
+		// The new Trigger must not get more than the old one.
+		attributes := make(map[string]string)
+		maps.Copy(attributes, t.Spec.Filter.Attributes)
+		maps.Copy(attributes, exact)
+		encoded, _ := json.Marshal(attributes) // Maps of strings always encode.
+		return failure.withRemedy("Recreate the Trigger with this in place of spec.filters:\nfilter: {attributes: %s}",
+			encoded)
+	case isShard:
+		return failure.withRemedy("This Broker cannot divide the events among several table servers, so each stores all " +
+			"of them. Run one, with the chart's value tables=1, or use the Kafka Broker.")
+	default:
+		return failure.withRemedy("This Broker matches only exact values. Recreate the Trigger with those in " +
+			"spec.filter.attributes and without spec.filters, and test the rest in the subscriber. Or use the Kafka Broker.")
+	}
 }
 
 // describeDifference returns the filter beside the attributes that fail it:
@@ -85,7 +122,7 @@ func (t *triggerMatch) describeAttribute(name string, sets []filteredSet) string
 	}
 }
 
-// formatFilter returns the filter that applies, spec.filters or else spec.filter, as one line of JSON.
+// formatFilter returns spec.filters, or else spec.filter, as one line of JSON.
 func (t *Trigger) formatFilter() string {
 	var filter any = t.Spec.Filter
 	if len(t.Spec.Filters) > 0 {

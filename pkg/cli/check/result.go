@@ -37,7 +37,7 @@ const (
 	Info Status = "info"
 	// Warning means that events arrive, but something needs attention.
 	Warning Status = "warning"
-	// Failure means that events do not arrive, or that a part of Sidenote is down.
+	// Failure means that events do not arrive, that a filter is ignored, or that a part of Sidenote is down.
 	Failure Status = "failure"
 	// Skipped means that the step was not decided, because it could not be read or follows a failure.
 	Skipped Status = "skipped"

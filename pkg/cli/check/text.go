@@ -128,7 +128,8 @@ func formatResult(result Result) string {
 	if result.Remedy != "" {
 		lines = nil
 		for line := range strings.SplitSeq(result.Remedy, "\n") {
-			if program, _, _ := strings.Cut(line, " "); program == "kubectl" || program == "sidenote" {
+			// Commands and YAML are meant to be copied.
+			if word, _, _ := strings.Cut(line, " "); word == "kubectl" || word == "sidenote" || word == "filter:" {
 				lines = append(lines, line)
 			} else {
 				lines = append(lines, wrap(line, lineWidth+1-len(continued))...)

@@ -37,8 +37,7 @@ type Trigger struct {
 	Spec              struct {
 		Broker    string                      `json:"broker"`
 		BrokerRef *loggerspec.ObjectReference `json:"brokerRef"`
-		// Filter applies only if Filters is empty.
-		Filter struct {
+		Filter    struct {
 			Attributes map[string]string `json:"attributes"`
 		} `json:"filter"`
 		Filters    []json.RawMessage      `json:"filters"`
@@ -54,15 +53,34 @@ type Trigger struct {
 	compileErr error
 }
 
-func (t *Trigger) filter() (*triggerfilter.Filter, error) {
+// filter returns what the Trigger's Broker, which has the given class, lets pass.
+func (t *Trigger) filter(class string) (*triggerfilter.Filter, error) {
 	if t.compiled == nil && t.compileErr == nil {
-		filters := t.Spec.Filters
-		if len(filters) == 0 {
-			filters = triggerfilter.FromAttributes(t.Spec.Filter.Attributes)
-		}
-		t.compiled, t.compileErr = triggerfilter.CompileAll(filters)
+		t.compiled, t.compileErr = triggerfilter.CompileAll(t.effectiveFilters(class))
 	}
 	return t.compiled, t.compileErr
+}
+
+// effectiveFilters returns what a Broker of a class makes of spec.filter and spec.filters, in the form of the latter.
+// An unknown class is taken to behave as Eventing's own Broker (filterEvent in its pkg/broker/filter).
+func (t *Trigger) effectiveFilters(class string) []json.RawMessage {
+	attributes := maps.Clone(t.Spec.Filter.Attributes)
+	switch {
+	case class == classRabbitMQ:
+		// Only spec.filter becomes the binding to a headers exchange (reconcileBinding in eventing-rabbitmq). That
+		// compares an empty value literally, and has the content type under another name.
+		for name, value := range attributes {
+			if value == "" || name == "datacontenttype" {
+				return []json.RawMessage{json.RawMessage(`{"cesql": "FALSE"}`)}
+			}
+		}
+	case len(t.Spec.Filters) > 0:
+		return t.Spec.Filters
+	case class == classKafka, class == classKafkaNamespaced:
+		// An empty value does not even require the attribute (AttributesFilter.java in eventing-kafka-broker).
+		maps.DeleteFunc(attributes, func(_, value string) bool { return value == "" })
+	}
+	return triggerfilter.FromAttributes(attributes)
 }
 
 func (t *Trigger) broker() destination {
@@ -170,6 +188,8 @@ type filteredSet struct {
 // triggerMatch is what one Trigger receives from one model.
 type triggerMatch struct {
 	*Trigger
+	// class is that of the Trigger's Broker.
+	class string
 	// err is why the filter cannot be evaluated.
 	err error
 	// verdict is the best one among the events of exchanges, and kinds are those that have it.
@@ -181,13 +201,13 @@ type triggerMatch struct {
 	otherKinds []string
 }
 
-func matchTrigger(trigger *Trigger, exchanges, others []eventSet) *triggerMatch {
-	filter, err := trigger.filter()
+func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) *triggerMatch {
+	filter, err := trigger.filter(class)
 	if err != nil {
-		return &triggerMatch{Trigger: trigger, err: err, verdict: triggerfilter.Depends}
+		return &triggerMatch{Trigger: trigger, class: class, err: err, verdict: triggerfilter.Depends}
 	}
 
-	match := &triggerMatch{Trigger: trigger}
+	match := &triggerMatch{Trigger: trigger, class: class}
 	for _, set := range exchanges {
 		explanation := filter.Explain(set.Events)
 		match.sets = append(match.sets, filteredSet{set, explanation})
@@ -229,8 +249,9 @@ func (t *triggerMatch) getsEvents() bool { return t.getsExchanges() || len(t.oth
 func (s *Snapshot) matchTriggers(m *Model) []*triggerMatch {
 	if m.matches == nil {
 		exchanges, others := s.eventSets(m)
-		for _, trigger := range s.triggersFor(s.sinkDestination(m)) {
-			m.matches = append(m.matches, matchTrigger(trigger, exchanges, others))
+		sink := s.sinkDestination(m)
+		for _, trigger := range s.triggersFor(sink) {
+			m.matches = append(m.matches, matchTrigger(trigger, s.findBroker(sink).class(), exchanges, others))
 		}
 	}
 	return m.matches
@@ -295,6 +316,10 @@ func checkRequiredTriggers(s *Snapshot, logged [][]Result) []Result {
 // checkTrigger describes one match. isRequired is true if the user expects it to match.
 func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) Result {
 	subject := s.qualify(match.Namespace, match.Name)
+	if match.class == classRabbitMQ && len(match.Spec.Filters) > 0 {
+		return failIgnoredFilters(match.Trigger, subject).about(subject)
+	}
+
 	ready := match.Status.Condition("Ready")
 	// The subscriber's step has more to say about a subscriber that is missing.
 	isUnready := !ready.IsTrue() && !match.Status.Condition("SubscriberResolved").IsFalse()

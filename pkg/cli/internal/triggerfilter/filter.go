@@ -80,8 +80,8 @@ func (f *Filter) Matches(event *cloudevents.Event) (matches bool) {
 	return f.root.matches(normalized)
 }
 
-// FromAttributes converts a Trigger's legacy spec.filter.attributes to the equivalent spec.filters. An empty value
-// matches any event that has the attribute. Eventing ignores the legacy filter if spec.filters is not empty.
+// FromAttributes converts a Trigger's spec.filter.attributes to the equivalent spec.filters. An empty value
+// matches any event that has the attribute. Eventing ignores spec.filter if spec.filters is not empty.
 func FromAttributes(attributes map[string]string) []json.RawMessage {
 	var filters []json.RawMessage
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
@@ -93,6 +93,29 @@ func FromAttributes(attributes map[string]string) []json.RawMessage {
 		filters = append(filters, filterJSON)
 	}
 	return filters
+}
+
+// ToAttributes converts a Trigger's spec.filters to the equivalent spec.filter.attributes. ok is false unless they
+// consist of "exact" and "all", and require one value, which is not empty, for each attribute.
+func ToAttributes(filters []json.RawMessage) (attributes map[string]string, ok bool) {
+	attributes = make(map[string]string)
+	for pending := slices.Clone(filters); len(pending) > 0; pending = pending[1:] {
+		var filter struct {
+			Exact map[string]string `json:"exact"`
+			All   []json.RawMessage `json:"all"`
+		}
+		if err := json.Unmarshal(pending[0], &filter); err != nil || len(filter.Exact)+len(filter.All) == 0 {
+			return nil, false
+		}
+		for name, value := range filter.Exact {
+			if other, isRepeated := attributes[name]; value == "" || (isRepeated && other != value) {
+				return nil, false
+			}
+			attributes[name] = value
+		}
+		pending = append(pending, filter.All...)
+	}
+	return attributes, true
 }
 
 // compileFilter compiles a JSON object whose only key is the filter dialect.
