@@ -24,6 +24,15 @@ const (
 	classKafkaNamespaced = "KafkaNamespaced"
 )
 
+// dispatcherName is the Deployment through which the events of all in-memory Brokers pass.
+const dispatcherName = "imc-dispatcher"
+
+// Channel is an InMemoryChannel of Knative Eventing.
+type Channel struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Status            ObjectStatus `json:"status"`
+}
+
 // Broker is a Broker of Knative Eventing.
 type Broker struct {
 	metav1.ObjectMeta `json:"metadata"`
@@ -90,7 +99,37 @@ func checkBroker(s *Snapshot, m *Model) []Result {
 		return []Result{failuref("%s is not the host of %s", sink.origin, name).
 			withRemedy("Set the sink in %s to %s", m.Logger, broker.Status.Address.URL)}
 	}
+	if broker.isInMemory() {
+		if remedy, isDown := diagnoseDispatcher(s, broker); isDown {
+			return []Result{failuref("%s cannot deliver: its dispatcher, %s, has no ready pod", name, dispatcherName).
+				withRemedy("%s", remedy)}
+		}
+	}
 	return []Result{okf("%s is ready", name)}
+}
+
+// diagnoseDispatcher reports whether the dispatcher of an in-memory Broker is known to be down. The Broker stays ready
+// meanwhile, because it asks only whether its channel has an address (PropagateTriggerChannelReadiness in Eventing).
+func diagnoseDispatcher(s *Snapshot, broker *Broker) (remedy string, isDown bool) {
+	if deployment := findNamed(s.System.Items, dispatcherName); deployment != nil {
+		kubectl := "kubectl -n " + deployment.Namespace
+		if desiredReplicas(deployment.Spec.Replicas) == 0 {
+			return kubectl + " scale deploy " + dispatcherName + " --replicas=1", true
+		}
+		return "See why:\n" + kubectl + " describe deploy " + dispatcherName, deployment.Status.ReadyReplicas == 0
+	}
+
+	// The Deployment is gone, or the user may read only the Broker's namespace. The channel reports on it there.
+	channels := s.objectsIn(broker.Namespace).Channels.Items
+	channel := findNamed(channels, broker.Status.Annotations["knative.dev/channelName"])
+	if channel == nil {
+		return "", false
+	}
+	dispatcher := channel.Status.Condition("DispatcherReady")
+	isMissing := dispatcher.IsFalse() && dispatcher.Reason == "DispatcherDeploymentDoesNotExist"
+	remedy = fmt.Sprintf("It is a Deployment of Knative Eventing. Show its administrator:\n"+
+		"kubectl -n %s describe inmemorychannel %s", channel.Namespace, channel.Name)
+	return remedy, isMissing || channel.Status.Condition("EndpointsReady").IsFalse()
 }
 
 func missingBrokerRemedy(m *Model, sink destination, others []Broker) string {

@@ -149,6 +149,7 @@ func (s *Snapshot) qualify(namespace, name string) string {
 // NamespaceObjects are the objects of one namespace that events can pass on their way from an agent.
 type NamespaceObjects struct {
 	Brokers  List[Broker]
+	Channels List[Channel]
 	Triggers List[Trigger]
 	// Services and EndpointSlices omit those that Knative Serving creates.
 	Services        List[corev1.Service]
@@ -176,7 +177,7 @@ func (s *Snapshot) objectsIn(namespace string) *NamespaceObjects {
 	for _, err := range []*error{
 		&objects.Brokers.Err, &objects.Triggers.Err, &objects.Services.Err, &objects.EndpointSlices.Err,
 		&objects.KnativeServices.Err, &objects.Deployments.Err, &objects.Pods.Err, &objects.Claims.Err,
-		&objects.NetworkPolicies.Err,
+		&objects.NetworkPolicies.Err, &objects.Channels.Err,
 	} {
 		*err = errTooManyNamespaces
 	}
@@ -201,6 +202,7 @@ func (c *collector) readNamespace(s *Snapshot, namespace string) {
 
 	const notKnative = "!" + serviceLabelKey
 	list(c, &objects.Brokers, resource{"eventing.knative.dev", "v1", "brokers"}, namespace)
+	list(c, &objects.Channels, resource{"messaging.knative.dev", "v1", "inmemorychannels"}, namespace)
 	list(c, &objects.Triggers, resource{"eventing.knative.dev", "v1", "triggers"}, namespace)
 	listSelected(c, &objects.Services, resource{"", "v1", "services"}, namespace, withLabels(notKnative))
 	listSelected(c, &objects.EndpointSlices, resource{"discovery.k8s.io", "v1", "endpointslices"}, namespace,
