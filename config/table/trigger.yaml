@@ -6,6 +6,9 @@ apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata:
   name: sidenote-table
+  annotations:
+    # Otherwise the RabbitMQ Broker sends one event at a time, and each waits for the table server's disk.
+    rabbitmq.eventing.knative.dev/parallelism: "32"
 spec:
   broker: default
   # Retry for over 7 minutes, with pauses of up to 30 s, to outlast a restart of the table server. This replaces the
