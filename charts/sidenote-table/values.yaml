@@ -15,7 +15,8 @@ secret: ""
 teamBy: ""
 
 # The number of table servers to shard events across, up to 16. More than one requires a catalog,
-# which combines their data.
+# which combines their data, and a Broker that supports spec.filters. The RabbitMQ Broker does not:
+# each server would store all events.
 tables: 1
 
 # The retention period, such as 30d. Data is deleted a day at a time. By default, it is kept

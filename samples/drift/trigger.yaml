@@ -11,8 +11,8 @@ metadata:
   namespace: sidenote-quickstart
 spec:
   broker: default
-  filters:
-    - exact: {type: io.kubeflow.serving.inference.drift, team: ai-platform}
+  filter:
+    attributes: {type: io.kubeflow.serving.inference.drift, team: ai-platform}
   # A drift event is sent once a day, so do not let a restart of the subscriber lose it.
   delivery:
     retry: 30

@@ -43,7 +43,7 @@ metadata:
   namespace: sidenote-kserve
 spec:
   broker: default
-  filters:
-    - exact: {team: ai-platform}
+  filter:
+    attributes: {team: ai-platform}
   subscriber:
     ref: {apiVersion: v1, kind: Service, name: ai-platform}

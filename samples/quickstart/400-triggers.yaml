@@ -10,8 +10,8 @@ metadata:
   namespace: sidenote-quickstart
 spec:
   broker: default
-  filters:
-    - exact: {team: ai-platform}
+  filter:
+    attributes: {team: ai-platform}
   subscriber:
     ref: {apiVersion: v1, kind: Service, name: ai-platform}
 ---
@@ -22,7 +22,7 @@ metadata:
   namespace: sidenote-quickstart
 spec:
   broker: default
-  filters:
-    - exact: {team: fraud-detection}
+  filter:
+    attributes: {team: fraud-detection}
   subscriber:
     ref: {apiVersion: v1, kind: Service, name: fraud-detection}

@@ -437,6 +437,9 @@ func TestPrintYAMLRoundTrip(t *testing.T) {
 	if err := dev.PrintYAML(dev.Options{Metadata: []string{"team=risk: 1"}, Stdout: &manifests}); err != nil {
 		t.Fatal(err)
 	}
+	if want := "  filter:\n    attributes:\n      team: 'risk: 1'\n"; !strings.Contains(manifests.String(), want) {
+		t.Errorf("got no filter that every Broker applies, want\n%s\nin\n%s", want, &manifests)
+	}
 	// Add the subject of the LoggerBinding.
 	manifests.WriteString("---\napiVersion: serving.knative.dev/v1\nkind: Service\nmetadata: {name: model}\n")
 

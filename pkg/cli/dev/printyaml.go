@@ -59,19 +59,16 @@ func newLoggerBindingObject(m *model) map[string]any {
 	}
 }
 
-// newTriggerObject returns a Trigger that filters on the model's metadata.
+// newTriggerObject returns a Trigger that filters on the model's metadata. It uses spec.filter, because the RabbitMQ
+// Broker ignores spec.filters.
 func newTriggerObject(m *model) map[string]any {
-	filters := []any{}
-	for _, name := range slices.Sorted(maps.Keys(m.Settings.Metadata)) {
-		filters = append(filters, map[string]any{"exact": map[string]string{name: m.Settings.Metadata[name]}})
-	}
 	return map[string]any{
 		"apiVersion": "eventing.knative.dev/v1",
 		"kind":       "Trigger",
 		"metadata":   map[string]any{"name": m.Name},
 		"spec": map[string]any{
-			"broker":  "default",
-			"filters": filters,
+			"broker": "default",
+			"filter": map[string]any{"attributes": m.Settings.Metadata},
 			"subscriber": map[string]any{
 				"ref": map[string]string{"apiVersion": "v1", "kind": "Service", "name": "my-subscriber"},
 			},
