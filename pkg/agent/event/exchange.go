@@ -17,23 +17,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-const (
-	// maxClientIDBytes limits IDs that come from request headers. It is checked separately because a bounded
-	// repetition in clientIDPattern would need 100 KiB of memory.
-	maxClientIDBytes = 128
+// maxLLMExtensions is the most extensions that describe an LLM or MCP call on one event.
+const maxLLMExtensions = 12
 
-	// maxLLMExtensions is the most extensions that describe an LLM or MCP call on one event.
-	maxLLMExtensions = 12
-)
-
-var (
-	clientIDPattern    = regexp.MustCompile(`^[0-9A-Za-z._:/-]+$`)
-	traceParentPattern = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
-
-	// allowedQueryPattern matches the query parameters that affect a model's behavior and do not hold secrets, such as
-	// API versions and response formats.
-	allowedQueryPattern = regexp.MustCompile(`^(api-version|version|beta|alt|format|stream|model|task)=[\w.,:-]*$`)
-)
+// allowedQueryPattern matches the query parameters that affect a model's behavior and do not hold secrets, such as
+// API versions and response formats.
+var allowedQueryPattern = regexp.MustCompile(`^(api-version|version|beta|alt|format|stream|model|task)=[\w.,:-]*$`)
 
 // Exchange holds what the request event and the response event of one exchange have in common. It does not reference
 // the http.Request, so queued events do not retain the request's headers.
@@ -103,7 +92,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
 	}
-	if eventID := request.Header.Get("Ce-Id"); isValidClientID(eventID) {
+	if eventID := request.Header.Get("Ce-Id"); metadata.IsValidClientID(eventID) {
 		exchange.clientEventID = eventID
 	}
 
@@ -154,10 +143,10 @@ func (x *Exchange) DecodesBodies() bool {
 // settings name. It skips denied values. omitted names those that are invalid, or too large for the remaining metadata
 // size limit.
 func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []Attribute, omitted []string) {
-	if requestID := request.Header.Get("X-Request-Id"); isValidClientID(requestID) {
+	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, "clientrequestid", requestID)
 	}
-	if traceParent := request.Header.Get("Traceparent"); traceParentPattern.MatchString(traceParent) {
+	if traceParent := request.Header.Get("Traceparent"); metadata.IsValidTraceParent(traceParent) {
 		attributes = appendAttribute(attributes, "traceparent", traceParent)
 		attributes = appendAttribute(attributes, metadata.ClientTraceParent, traceParent)
 	}
@@ -203,10 +192,6 @@ func headerValue(request *http.Request, name string) string {
 		return request.Host
 	}
 	return strings.Join(request.Header[name], ", ")
-}
-
-func isValidClientID(id string) bool {
-	return len(id) <= maxClientIDBytes && clientIDPattern.MatchString(id)
 }
 
 // requestPath returns the path as the client sent it, because net/http may escape it differently. If that is not a

@@ -7,10 +7,21 @@ package metadata
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 )
 
-const maxHeaderNameBytes = 256
+const (
+	maxHeaderNameBytes = 256
+	// maxClientIDBytes limits IDs that come from request headers. It is checked separately because a bounded
+	// repetition in clientIDPattern would need 100 KiB of memory.
+	maxClientIDBytes = 128
+)
+
+var (
+	clientIDPattern    = regexp.MustCompile(`^[0-9A-Za-z._:/-]+$`)
+	traceParentPattern = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
+)
 
 // credentialHeaders are always rejected, regardless of the cluster's denylist.
 var credentialHeaders = toSet("authorization", "proxy-authorization", "cookie", "set-cookie")
@@ -41,4 +52,14 @@ func isToken(s string) bool {
 // SessionHeaders returns the request headers in which coding agents name their session, in order of precedence.
 func SessionHeaders() []string {
 	return []string{"X-Claude-Code-Session-Id", "Session-Id"}
+}
+
+// IsValidClientID reports whether an ID from a request header has 1 to 128 letters, digits or characters of "._:/-".
+func IsValidClientID(id string) bool {
+	return len(id) <= maxClientIDBytes && clientIDPattern.MatchString(id)
+}
+
+// IsValidTraceParent reports whether value has the form of the header traceparent of W3C Trace Context.
+func IsValidTraceParent(value string) bool {
+	return traceParentPattern.MatchString(value)
 }
