@@ -22,7 +22,7 @@ type Exchange struct {
 	// milliseconds. NULL for all other responses.
 	FirstChunkMS *int64 `json:"first_chunk_ms,omitempty" column:"3,scalar"`
 	// Status is the HTTP status code of the response. NULL if the model server did not respond, without a response
-	// event, and for KServe's logger.
+	// event, and if KServe's logger sent none.
 	Status int64 `json:"status,omitempty" column:"4,label"`
 	// GRPCStatus is the gRPC status code, where 0 means OK. NULL if the response has none, as for plain HTTP.
 	GRPCStatus *int64 `json:"grpc_status,omitempty" column:"5,label"`
@@ -178,7 +178,8 @@ type Exchange struct {
 	Salt string `json:"salt,omitempty" column:"58,scalar"`
 
 	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and
-	// genaitool, and omittedattributes if the agent omitted any. Never NULL, but empty if there are no such attributes.
+	// genaitool, and omittedattributes if the agent omitted any. The headers that KServe's logger sends have names such
+	// as header.x_tenant. Never NULL, but empty if there are no such attributes.
 	Metadata map[string]string `json:"metadata,omitempty" column:"55,label"`
 }
 
@@ -187,7 +188,7 @@ func (x *Exchange) Key() Key {
 	return Key{Time: x.Time, CorrelationID: x.CorrelationID}
 }
 
-// HasFailed reports whether the exchange has a failure event.
+// HasFailed reports whether the client got no usable response.
 func (x *Exchange) HasFailed() bool {
 	return x.Failed != nil && *x.Failed
 }

@@ -152,6 +152,9 @@ func (h *Handler) store(ctx context.Context, sender grant, cloudEvent *cloudeven
 		return refusal
 	}
 	event.Exchange.Namespace = namespace
+	if isFromKServeLogger(&event.Exchange) {
+		setKServeColumns(event, newAttributes(cloudEvent), h.options.Pipeline.teamBy)
+	}
 	isTruncated := event.Exchange.Sanitize()
 	h.options.Pipeline.prepareEvent(event)
 

@@ -27,6 +27,7 @@ type PipelineOptions struct {
 type Pipeline struct {
 	redactor      redactor
 	conversations *conversations
+	teamBy        string
 	// largeMu is held while a large exchange is processed, which takes a multiple of its size in memory.
 	largeMu sync.Mutex
 }
@@ -37,7 +38,11 @@ func NewPipeline(options PipelineOptions) (*Pipeline, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Pipeline{redactor: redactor{names: names}, conversations: newConversations(options.TeamBy)}, nil
+	return &Pipeline{
+		redactor:      redactor{names: names},
+		conversations: newConversations(options.TeamBy),
+		teamBy:        options.TeamBy,
+	}, nil
 }
 
 // prepareEvent does all that is possible with one event, so that little is left for FinalizeRow.
@@ -63,6 +68,10 @@ func (p *Pipeline) prepareEvent(event *table.Event) {
 // request, and sets ConversationID. Call it after a join or an expiry, and again after a backfill. Until
 // then, an event has a ConversationID only if one can be derived from that event alone.
 func (p *Pipeline) FinalizeRow(x *table.Exchange) {
+	if hasUnrecognizedAnswer(x) {
+		setResponseMetadata(x)
+		x.Sanitize()
+	}
 	if p.redactor.redactInputRepeats(x) {
 		x.DecodeBodies()
 	}

@@ -1,0 +1,151 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// KServe's logger copies any header that the owner lists, so the table applies the agent's default rules for secrets.
+// It also denies the other names that gateways use for keys, because no setting can add them here.
+var (
+	deniedHeaders      = append(metadata.DefaultDenylist(), "*-key", "*auth", "*signature*")
+	deniedHeaderValues = metadata.DefaultDeniedValues()
+)
+
+// isFromKServeLogger is false for an agent with the profile kserve, which sends its usual attributes too.
+func isFromKServeLogger(x *table.Exchange) bool {
+	return x.Agent == "" && x.Path == ""
+}
+
+// setKServeColumns sets the columns for which an agent sends attributes, and KServe's logger does not. Like an
+// agent, it reads the bodies before redaction.
+func setKServeColumns(event *table.Event, attributes attributes, teamBy string) {
+	x := &event.Exchange
+	setHeaderColumns(x, parseLoggedHeaders(attributes.text("metadata")), teamBy)
+
+	switch event.Kind {
+	case table.KindRequest:
+		if decoder := x.Decoder(); decoder.Family() == payload.FamilyLLM {
+			x.RequestModel = cmp.Or(x.RequestModel, decoder.RequestMetadata(x.RequestBody()).RequestModel)
+			x.Model = x.RequestModel
+		}
+	case table.KindResponse:
+		// With logAllResponses, an error is a response event too: kserve/kserve#6036.
+		x.Failed = new(x.Status >= http.StatusMultipleChoices)
+		x.ResponseType = correctResponseType(x.ResponseType, x.Response)
+		setResponseMetadata(x)
+	}
+}
+
+// parseLoggedHeaders returns the headers in the attribute metadata, such as {"X-Tenant":["acme"]}, by their canonical
+// names. It skips secrets and invalid values, and what exceeds the limits of an agent's metadata.
+func parseLoggedHeaders(attribute string) map[string]string {
+	var logged map[string][]string
+	_ = json.Unmarshal([]byte(attribute), &logged) // Its lists of strings are kept even if it has other values.
+
+	headers := map[string]string{}
+	remainingBytes := metadata.MaxTotalBytes
+	names := slices.Sorted(maps.Keys(logged))
+	for _, name := range names[:min(len(names), metadata.MaxAttributes)] {
+		value := strings.Join(logged[name], ", ")
+		size := len(name) + len(value)
+		isValid := metadata.ValidateHeader(name) == nil && value != "" && metadata.ValidateValue(value) == nil
+		if !isValid || size > remainingBytes {
+			continue
+		}
+		_, hasDeniedName := deniedHeaders.Match(name)
+		_, hasDeniedValue := deniedHeaderValues.Match(value)
+		if !hasDeniedName && !hasDeniedValue {
+			headers[http.CanonicalHeaderKey(name)] = value
+			remainingBytes -= size
+		}
+	}
+	return headers
+}
+
+// setHeaderColumns stores the headers that have no column of their own as metadata, such as header.x_tenant. A
+// client chooses them, so they must not decide the team. No attribute has a dot in its name, so that also holds for a
+// later --team-by.
+func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy string) {
+	for _, name := range metadata.SessionHeaders() {
+		x.SessionID = cmp.Or(x.SessionID, headers[name])
+		delete(headers, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		value := headers[name]
+		key := "header." + strings.ReplaceAll(strings.ToLower(name), "-", "_")
+		_, isTaken := x.Metadata[key]
+		switch {
+		case name == "X-Request-Id" && metadata.IsValidClientID(value):
+			x.RequestID = value
+		case name == "Traceparent" && metadata.IsValidTraceParent(value):
+			x.TraceID, x.SpanID = parseTraceParent(value)
+		case key != teamBy && !isTaken:
+			x.Metadata[key] = value
+		}
+	}
+}
+
+// correctResponseType returns the content type of a response that KServe's logger labelled with that of its request.
+// body is empty if the response is binary.
+func correctResponseType(requestType, body string) string {
+	body = strings.TrimSpace(body)
+	switch {
+	case strings.HasPrefix(body, "{"), strings.HasPrefix(body, "["):
+		return "application/json"
+	case strings.HasPrefix(body, "data:"), strings.HasPrefix(body, "event:"), strings.HasPrefix(body, ":"):
+		return "text/event-stream"
+	default:
+		return requestType
+	}
+}
+
+// hasUnrecognizedAnswer reports whether KServe's logger sent an LLM's response that has no protocol's shape, such as an
+// error. Only its request tells how to read it. A redacted value must not be taken for a model or an error.
+func hasUnrecognizedAnswer(x *table.Exchange) bool {
+	isRecognized := x.InputTokens != nil || x.FinishReason != "" || x.ErrorType != ""
+	return isFromKServeLogger(x) && x.RequestModel != "" && !isRecognized && !x.Redacted
+}
+
+// setResponseMetadata sets the model, the tokens and the failure that the response body reports.
+func setResponseMetadata(x *table.Exchange) {
+	body := x.ResponseBody()
+	if len(body.Data) == 0 {
+		return
+	}
+	response := x.Decoder().ResponseMetadata(body)
+	x.FinishReason = cmp.Or(x.FinishReason, strings.Join(response.FinishReasons, ","))
+	x.ErrorType = cmp.Or(x.ErrorType, response.Failure())
+	if x.ErrorType != "" {
+		x.Failed = new(true)
+	}
+	if response.Protocol.Family() != payload.FamilyLLM {
+		return
+	}
+	x.Model = cmp.Or(response.ResponseModel, x.Model)
+	setCount(&x.InputTokens, response.Usage.InputTokens)
+	setCount(&x.CachedTokens, response.Usage.CachedTokens)
+	setCount(&x.CacheWriteTokens, response.Usage.CacheWriteTokens)
+	setCount(&x.OutputTokens, response.Usage.OutputTokens)
+	setCount(&x.ReasoningTokens, response.Usage.ReasoningTokens)
+}
+
+// setCount leaves the column NULL for a count that was not reported.
+func setCount(column **int64, count int64) {
+	if count > 0 {
+		*column = &count
+	}
+}
