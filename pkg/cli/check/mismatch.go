@@ -45,7 +45,7 @@ func failMismatch(s *Snapshot, m *Model, match *triggerMatch) Result {
 }
 
 // failIgnoredFilters is the failure for a Trigger of a RabbitMQ Broker that has spec.filters. The Trigger must be
-// recreated, because that Broker's webhook refuses changes of spec.filter (RabbitTrigger.Validate in eventing-rabbitmq).
+// recreated, because that Broker refuses changes of spec.filter (RabbitTrigger.Validate in eventing-rabbitmq).
 func failIgnoredFilters(t *Trigger, name string) Result {
 	failure := failuref("Trigger %s gets every event: the RabbitMQ Broker ignores its spec.filters", name)
 	if len(t.Spec.Filter.Attributes) > 0 {
