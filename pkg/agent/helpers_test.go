@@ -8,6 +8,7 @@ package agent_test
 import (
 	"bytes"
 	"compress/gzip"
+	"compress/zlib"
 	"fmt"
 	"io"
 	"net/http"
@@ -135,7 +136,7 @@ func eventKinds(sink *agenttest.Sink) []string {
 	return kinds
 }
 
-// compress encodes a body with the content encoding gzip, br or zstd. It flushes between the parts.
+// compress encodes a body with the content encoding gzip, deflate, br or zstd. It flushes between the parts.
 func compress(t *testing.T, encoding string, parts ...string) string {
 	t.Helper()
 	var buffer bytes.Buffer
@@ -146,6 +147,8 @@ func compress(t *testing.T, encoding string, parts ...string) string {
 	switch encoding {
 	case "gzip":
 		writer = gzip.NewWriter(&buffer)
+	case "deflate":
+		writer = zlib.NewWriter(&buffer)
 	case "br":
 		writer = brotli.NewWriter(&buffer)
 	case "zstd":

@@ -236,8 +236,15 @@ func encodingCases(t *testing.T) []outcomeCase {
 
 	return []outcomeCase{
 		supportedEncoding("gzip"),
+		supportedEncoding("deflate"),
 		supportedEncoding("br"),
 		supportedEncoding("zstd"),
+		{
+			name:        "gRPC message with deflate",
+			header:      http.Header{"Content-Type": {"application/grpc"}, "Grpc-Encoding": {"deflate"}},
+			body:        "\x01" + grpcFrame(compress(t, "deflate", "message"))[1:],
+			wantRequest: "request application/protobuf message",
+		},
 		{
 			name:         "error with gzip",
 			model:        respondEncoded(http.StatusNotFound, contentTypeText, "gzip", compress(t, "gzip", "no")),

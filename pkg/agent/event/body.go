@@ -7,7 +7,9 @@ package event
 
 import (
 	"bytes"
+	"compress/flate"
 	"compress/gzip"
+	"compress/zlib"
 	"encoding/json"
 	"errors"
 	"io"
@@ -137,8 +139,8 @@ func (b *Body) decompress(data []byte, encoding string, maxBytes int64) ([]byte,
 
 // windowBytes returns the memory to reserve for a decompressor.
 func windowBytes(encoding string) int64 {
-	if encoding == "gzip" {
-		return 0 // Its 32 KiB window is negligible.
+	if encoding == "gzip" || encoding == "deflate" {
+		return 0 // Their 32 KiB window is negligible.
 	}
 	return maxWindowBytes
 }
@@ -169,15 +171,25 @@ func newDecompressor(compressed compressedReader, encoding string) (io.ReadClose
 	case "gzip":
 		return gzip.NewReader(compressed)
 
+	case "deflate":
+		firstByte, err := peekByte(compressed)
+		if err != nil {
+			return nil, err
+		}
+		// HTTP and gRPC mean the zlib format, but some senders leave its header out (RFC 9110, section 8.4.1.2).
+		// The header begins with the method 8, which as raw data would be a stored block with stray padding bits.
+		if firstByte&0x0f == 8 {
+			return zlib.NewReader(compressed)
+		}
+		return flate.NewReader(compressed), nil
 	case "br":
-		firstByte, err := compressed.ReadByte()
+		firstByte, err := peekByte(compressed)
 		if err != nil {
 			return nil, err
 		}
 		if 1<<brotliWindowBits(firstByte) > maxWindowBytes {
 			return nil, errUnsupportedEncoding
 		}
-		_ = compressed.UnreadByte() // It cannot fail after ReadByte.
 		return io.NopCloser(brotli.NewReader(compressed)), nil
 
 	case "zstd":
@@ -193,6 +205,14 @@ func newDecompressor(compressed compressedReader, encoding string) (io.ReadClose
 	default:
 		return nil, errUnsupportedEncoding
 	}
+}
+
+func peekByte(reader io.ByteScanner) (byte, error) {
+	next, err := reader.ReadByte()
+	if err != nil {
+		return 0, err
+	}
+	return next, reader.UnreadByte()
 }
 
 // brotliWindowBits decodes WBITS, the base-2 logarithm of the window size, from the first byte of a brotli stream

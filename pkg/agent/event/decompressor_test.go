@@ -7,10 +7,13 @@ package event_test
 
 import (
 	"bytes"
+	"compress/flate"
 	"compress/gzip"
+	"compress/zlib"
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/andybalholm/brotli"
@@ -27,6 +30,10 @@ func compressBody(t *testing.T, encoding string, body []byte) []byte {
 	switch encoding {
 	case "gzip":
 		writer = gzip.NewWriter(&buffer)
+	case "deflate":
+		writer = zlib.NewWriter(&buffer)
+	case "raw deflate":
+		writer, _ = flate.NewWriter(&buffer, flate.DefaultCompression) // Only the level can be invalid.
 	case "br":
 		writer = brotli.NewWriter(&buffer)
 	default:
@@ -53,19 +60,20 @@ func decompressInChunks(w io.Writer, encoding string, compressed []byte, chunkBy
 
 func TestDecompressorDoesNotDependOnChunks(t *testing.T) {
 	body := []byte(agenttest.ChatStream(1000).Body())
-	for _, encoding := range []string{"gzip", "br", "zstd"} {
-		compressed := compressBody(t, encoding, body)
+	for _, format := range []string{"gzip", "deflate", "raw deflate", "br", "zstd"} {
+		compressed := compressBody(t, format, body)
+		encoding := strings.TrimPrefix(format, "raw ")
 		for _, chunkBytes := range []int{1, 100, len(compressed)} {
 			var got bytes.Buffer
 			err := decompressInChunks(&got, encoding, compressed, chunkBytes)
 			if err != nil || !bytes.Equal(got.Bytes(), body) {
 				t.Errorf("%s in chunks of %d: got %d bytes and error %v, want the body",
-					encoding, chunkBytes, got.Len(), err)
+					format, chunkBytes, got.Len(), err)
 			}
 
 			err = decompressInChunks(io.Discard, encoding, compressed[:len(compressed)/2], chunkBytes)
 			if !errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Errorf("truncated %s in chunks of %d: got error %v, want unexpected EOF", encoding, chunkBytes, err)
+				t.Errorf("truncated %s in chunks of %d: got error %v, want unexpected EOF", format, chunkBytes, err)
 			}
 		}
 	}
