@@ -224,6 +224,11 @@ func TestFilteredEvents(t *testing.T) {
 		header:       http.Header{"Content-Type": {"application/grpc"}},
 		wantFiltered: map[string]uint64{"path": 2},
 	}, {
+		name:         "discovery over gRPC",
+		path:         "/inference.GRPCInferenceService/ModelConfig",
+		header:       http.Header{"Content-Type": {"application/grpc"}},
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
 		name:      "explicitly selected management call",
 		settings:  "paths: ['/api/*']",
 		path:      "/api/copy",

@@ -43,6 +43,9 @@ func (openInference) routes() []Route {
 		}},
 		{"Open Inference Protocol", RouteDiscovery, http.MethodPost, []string{
 			"/v2/repository/index", "/inference.GRPCInferenceService/RepositoryIndex",
+			"/inference.GRPCInferenceService/ModelConfig", "/inference.GRPCInferenceService/ModelStatistics",
+			"/inference.GRPCInferenceService/SystemSharedMemoryStatus",
+			"/inference.GRPCInferenceService/CudaSharedMemoryStatus",
 		}},
 	}
 }
