@@ -7,6 +7,7 @@ package replay
 
 import (
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
@@ -18,7 +19,7 @@ import (
 // empty if the request can be replayed. The exchange must have been read with its bodies.
 func SkipReason(x *table.Exchange) string {
 	switch {
-	case strings.HasPrefix(x.RequestType, "application/grpc"):
+	case isGRPC(x):
 		return "gRPC"
 	case x.ResponseOmitted == "upgrade":
 		return "WebSocket"
@@ -41,4 +42,13 @@ func SkipReason(x *table.Exchange) string {
 		return "query parameters not recorded"
 	}
 	return ""
+}
+
+// grpcMethodPattern matches /PACKAGE.SERVICE/METHOD.
+var grpcMethodPattern = regexp.MustCompile(`^/[\w.]+\.\w+/\w+$`)
+
+// isGRPC also recognises a call without a response. A single message is stored as application/protobuf.
+func isGRPC(x *table.Exchange) bool {
+	isMessage := x.RequestType == "application/protobuf" && grpcMethodPattern.MatchString(x.Path)
+	return isMessage || x.GRPCStatus != nil || strings.HasPrefix(x.RequestType, "application/grpc")
 }

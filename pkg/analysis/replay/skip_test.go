@@ -45,6 +45,14 @@ func TestSkipReason(t *testing.T) {
 			path: "/", want: "request body not stored",
 			modify: func(x *table.Exchange) { x.RequestBytes = nil },
 		},
+		"gRPC status": {path: "/", want: "gRPC", modify: func(x *table.Exchange) { x.GRPCStatus = new(int64(0)) }},
+		"gRPC message without a response": {
+			path: "/inference.GRPCInferenceService/ModelStreamInfer", want: "gRPC",
+			modify: func(x *table.Exchange) { x.RequestType = "application/protobuf" },
+		},
+		"protobuf over HTTP": {
+			path: "/v1/predict", modify: func(x *table.Exchange) { x.RequestType = "application/protobuf" },
+		},
 		"gRPC":      {path: "/", want: "gRPC", modify: func(x *table.Exchange) { x.RequestType = "application/grpc" }},
 		"WebSocket": {path: "/", want: "WebSocket", modify: func(x *table.Exchange) { x.ResponseOmitted = "upgrade" }},
 		"DELETE":    {path: "/", want: "DELETE request", modify: func(x *table.Exchange) { x.Method = "DELETE" }},
