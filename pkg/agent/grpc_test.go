@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,7 +49,7 @@ type grpcModel struct {
 
 func (m *grpcModel) UnaryCall(ctx context.Context, request *testpb.SimpleRequest) (*testpb.SimpleResponse, error) {
 	if code := request.GetResponseStatus().GetCode(); code != 0 {
-		return nil, status.Error(codes.Code(code), "requested error")
+		return nil, status.Error(codes.Code(code), "no model \"Ü\"\n100%")
 	}
 	if request.GetResponseSize() == hangUntilCanceled {
 		close(m.hanging)
@@ -252,18 +253,20 @@ func TestGRPCEvents(t *testing.T) {
 		call:         unaryCall(failingUnaryRequest),
 		wantCode:     codes.NotFound,
 		wantRequest:  "request " + wantGRPCData(t, failingUnaryRequest),
-		wantResponse: "failure statuscode=200 grpcstatus=5",
+		wantResponse: "failure statuscode=200 grpcstatus=5 text/plain; charset=utf-8 no model \"Ü\"\n100%",
 	}, {
 		name:         "server streaming",
 		call:         serverStreamingCall(streamRequest),
 		wantRequest:  "request " + wantGRPCData(t, streamRequest),
 		wantResponse: responseOK + wantGRPCData(t, chunk, chunk, chunk),
 	}, {
-		name:         "server streaming error",
-		call:         serverStreamingCall(failingStreamRequest),
-		wantCode:     codes.Aborted,
-		wantRequest:  "request " + wantGRPCData(t, failingStreamRequest),
-		wantResponse: "failure statuscode=200 grpcstatus=10 " + wantGRPCData(t, chunk, chunk, chunk),
+		name:        "server streaming error",
+		call:        serverStreamingCall(failingStreamRequest),
+		wantCode:    codes.Aborted,
+		wantRequest: "request " + wantGRPCData(t, failingStreamRequest),
+		wantResponse: "failure statuscode=200 grpcstatus=10 application/grpc-web " +
+			strings.Repeat(grpcFrame(marshalProto(t, chunk)), 3) +
+			"\x80\x00\x00\x00\x30grpc-status: 10\r\ngrpc-message: requested error\r\n",
 	}, {
 		name:         "bidirectional streaming",
 		call:         pingPongCall(ping, ping),
@@ -281,6 +284,18 @@ func TestGRPCEvents(t *testing.T) {
 			checkEvents(t, waitForNextExchange(h.Sink, previousCount), test.wantRequest, test.wantResponse)
 		})
 	}
+}
+
+func TestGRPCMessageObeysThePayloadSetting(t *testing.T) {
+	model := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/grpc")
+		w.Header().Set("Grpc-Status", "5")
+		w.Header().Set("Grpc-Message", "no such user")
+	})
+	h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings("payload: None"))
+	h.Post("/shop.Shop/Ask", grpcFrame("m"))
+	checkEvents(t, waitForNextExchange(h.Sink, 0),
+		"request omitted=policy", "failure statuscode=200 grpcstatus=5 omitted=policy")
 }
 
 // expiringContext is a context whose deadline expires when expired is closed, however long that takes.

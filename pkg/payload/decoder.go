@@ -153,6 +153,10 @@ func (d Decoder) DecodeRequest(body Body) Payload {
 // DecodeResponse decodes a response in full. Of a stream that broke off, it returns what arrived. It allocates up to
 // ten times the size of the body.
 func (d Decoder) DecodeResponse(body Body) Payload {
+	var grpcError string
+	if hasMediaType(body.ContentType, "application/grpc-web") {
+		body.Data, grpcError = CutGRPCError(body.Data)
+	}
 	stream := d.readStream(body, 0)
 	p := Payload{Metadata: stream.Metadata()}
 	stream.protocol.decodeResponse(d, body, &p)
@@ -164,7 +168,16 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	if p.ResponseID == "" {
 		p.ResponseID = firstID(body.Data)
 	}
+	p.ErrorMessage = joinLines(p.ErrorMessage, grpcError)
 	return p
+}
+
+// joinLines joins two texts with a line break, unless one is empty.
+func joinLines(first, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return first + "\n" + second
 }
 
 func hasAnySuffix(s string, suffixes ...string) bool {

@@ -165,7 +165,7 @@ type Payload struct {
 
 	// Messages is what the model reads, in order, or one message per choice of a response.
 	Messages []llm.Message
-	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAgent.
+	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAgent, or among gRPC messages.
 	ErrorMessage string
 	// Tools are the tools that a request offers, and Parameters its other settings, sorted by name.
 	Tools      []llm.Tool
@@ -199,14 +199,11 @@ func (p Payload) Input() string {
 	return cmp.Or(lastMessage, p.Text)
 }
 
-// Output returns the texts, the tool calls and the error message of a response, one per line, or Text if there are
-// no messages.
+// Output returns the texts and the tool calls of a response, or else Text, and then its error message, one per
+// line.
 func (p Payload) Output() string {
-	lines := p.partLines(llm.PartText, llm.PartToolCall)
-	if p.ErrorMessage != "" {
-		lines = append(lines, p.ErrorMessage)
-	}
-	return cmp.Or(strings.Join(lines, "\n"), p.Text)
+	generated := strings.Join(p.partLines(llm.PartText, llm.PartToolCall), "\n")
+	return joinLines(cmp.Or(generated, p.Text), p.ErrorMessage)
 }
 
 // Reasoning returns how the model arrived at a response: its thoughts, sources, and results of server-side tools.

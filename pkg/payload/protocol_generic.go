@@ -54,6 +54,8 @@ func (generic) observe(frame gjson.Result, s *summary) {
 // decodeGeneric sets the texts of a body in which the protocol's decoder found none.
 func decodeGeneric(body Body, isStream bool, p *Payload) {
 	switch {
+	case body.IsProtobuf():
+		// A length or a tag can look like the start of a form or of JSON.
 	case isForm(body.Data):
 		p.SearchText = formText(body.Data)
 		p.setText(p.SearchText)
@@ -66,7 +68,7 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 			return
 		}
 	}
-	if !isText(body.Data) || hasMediaType(body.ContentType, "application/grpc") {
+	if !isText(body.Data) || body.IsProtobuf() {
 		p.SearchText = embeddedStrings(body.Data)
 		return
 	}

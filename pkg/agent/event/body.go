@@ -97,12 +97,22 @@ func (b *Body) reserve(size int64) bool {
 }
 
 // decode returns the decompressed body and its content type. A gRPC body with exactly one message is unwrapped to that
-// message. If the compressed data is truncated, decode returns what it could decompress, with io.ErrUnexpectedEOF.
+// message, and one with only an error to its text. If the compressed data is truncated, decode returns what it could
+// decompress, with io.ErrUnexpectedEOF.
 func (b *Body) decode(maxBytes int64) (data []byte, contentType string, err error) {
 	data, err = b.decompress(b.Data, b.ContentEncoding, maxBytes)
 
+	if !isGRPC(b.ContentType) {
+		return data, b.ContentType, err
+	}
+	frames, grpcError := payload.CutGRPCError(data)
 	message, isCompressed, ok := parseSingleGRPCMessage(data)
-	if !ok || !isGRPC(b.ContentType) {
+	switch {
+	case grpcError != "" && len(frames) == 0:
+		return []byte(grpcError), contentTypeText, err
+	case grpcError != "":
+		return data, strings.Replace(parseMediaType(b.ContentType), "grpc", "grpc-web", 1), err
+	case !ok:
 		return data, b.ContentType, err
 	}
 	if isCompressed {

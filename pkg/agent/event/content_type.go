@@ -12,6 +12,7 @@ import (
 
 const (
 	contentTypeJSON        = "application/json"
+	contentTypeText        = "text/plain; charset=utf-8"
 	contentTypeProtobuf    = "application/protobuf"
 	contentTypeOctetStream = "application/octet-stream"
 	contentTypeEventStream = "text/event-stream"
@@ -31,7 +32,7 @@ func parseMediaType(contentType string) string {
 func normalizeContentType(contentType string) string {
 	// Skip parsing for the most common values.
 	switch contentType {
-	case contentTypeJSON, "application/json; charset=utf-8", "text/plain; charset=utf-8", contentTypeOctetStream:
+	case contentTypeJSON, "application/json; charset=utf-8", contentTypeText, contentTypeOctetStream:
 		return contentType
 	}
 

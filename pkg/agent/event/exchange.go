@@ -70,6 +70,8 @@ type Response struct {
 	Status int
 	// GRPCStatus is the grpc-status header or trailer, or empty if there was none.
 	GRPCStatus string
+	// grpcMessage is the grpc-message that came with GRPCStatus.
+	grpcMessage string
 	// FirstByteAt is when the first byte of the body arrived, or zero if none did.
 	FirstByteAt time.Time
 	// EndedAt is when the exchange finished.

@@ -7,7 +7,10 @@ package event
 
 import (
 	"encoding/binary"
+	"net/http"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 const (
@@ -17,6 +20,25 @@ const (
 
 	grpcStatusOK = "0"
 )
+
+// ReadGRPCStatus records the status of a gRPC call, if a header or a trailer has it.
+func (r *Response) ReadGRPCStatus(header http.Header) {
+	if status := header.Get("Grpc-Status"); status != "" {
+		r.GRPCStatus = status
+		r.grpcMessage = header.Get("Grpc-Message")
+	}
+}
+
+// TakeGRPCError removes the grpc-message of a failed call from the response, and returns it as the last frame of the
+// body, which has the given content type. It returns nil if there is none.
+func (r *Response) TakeGRPCError(contentType string) []byte {
+	message := r.grpcMessage
+	r.grpcMessage = ""
+	if message == "" || r.GRPCStatus == grpcStatusOK || !isGRPC(contentType) {
+		return nil
+	}
+	return payload.GRPCTrailerFrame(r.GRPCStatus, message)
+}
 
 func isGRPC(contentType string) bool {
 	mediaType := parseMediaType(contentType)

@@ -118,7 +118,7 @@ func (x *exchange) onResponseHeaders(response *http.Response) {
 	x.detectProtocolLocked(x.requestBody.Data)
 	x.responseBody.maxBytes = x.config.responseCaptureLimit(x.info)
 	x.response.Status = response.StatusCode
-	x.response.GRPCStatus = response.Header.Get("Grpc-Status")
+	x.response.ReadGRPCStatus(response.Header)
 	x.responseBody.Body = event.NewBody(response.Header)
 	x.responseBody.contentLength = response.ContentLength
 	if response.StatusCode == http.StatusSwitchingProtocols {
@@ -207,9 +207,9 @@ func (x *exchange) finishRequestLocked() {
 // finishResponseLocked queues or filters the response or failure event.
 func (x *exchange) finishResponseLocked(trailer http.Header) {
 	x.response.EndedAt = x.recorder.now()
-	if status := trailer.Get("Grpc-Status"); status != "" {
-		x.response.GRPCStatus = status
-	}
+	x.response.ReadGRPCStatus(trailer)
+	// The error message may repeat the input, so it becomes a part of the body, and obeys the same settings and limits.
+	x.responseBody.write(x.response.TakeGRPCError(x.responseBody.ContentType))
 	x.finishDecodingLocked()
 	defer x.responseDecoder.stop()
 	response := x.response

@@ -37,7 +37,6 @@ type Protobuf struct {
 
 // ParseProtobuf reads a message with or without its gRPC prefix.
 func ParseProtobuf(message []byte, isRequest bool) Protobuf {
-	const grpcPrefixBytes = 5
 	if len(message) >= grpcPrefixBytes && message[0] == 0 { // No protobuf field begins with 0.
 		message = message[grpcPrefixBytes:]
 	}

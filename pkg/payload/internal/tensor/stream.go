@@ -5,7 +5,21 @@ SPDX-License-Identifier: Apache-2.0
 
 package tensor
 
-import "github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+import (
+	"encoding/binary"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+const (
+	// grpcPrefixBytes is the size of the prefix of a gRPC message: a flag, and the length in four bytes.
+	grpcPrefixBytes = 5
+	// MaxJoinedTensors limits the result of JoinOutputs.
+	MaxJoinedTensors = 100
+	// maxJoinedTexts limits the elements of a joined BYTES tensor. The last one takes the rest.
+	maxJoinedTexts = 128
+)
 
 // The field numbers of ModelStreamInferResponse in Triton's grpc_service.proto.
 const fieldErrorMessage, fieldInferResponse = 1, 2
@@ -41,4 +55,100 @@ func ParseStreamResponse(message []byte) StreamResponse {
 	response.IsMalformed = fields.isMalformed
 	response.IsFinal = response.BoolParameter("triton_final_response")
 	return response
+}
+
+// CutFrame returns the first message of a gRPC body without its prefix, or what is there of it, and the further frames.
+func CutFrame(body []byte) (message, rest []byte) {
+	if len(body) < grpcPrefixBytes {
+		return nil, nil
+	}
+	end := min(grpcPrefixBytes+int64(binary.BigEndian.Uint32(body[1:])), int64(len(body)))
+	return body[grpcPrefixBytes:end], body[end:]
+}
+
+// StreamResponses yields the responses to a request of ModelStreamInfer. body is one message, or several with prefixes.
+func StreamResponses(body []byte) iter.Seq[StreamResponse] {
+	return func(yield func(StreamResponse) bool) {
+		if len(body) > 0 && body[0] != 0 { // No protobuf field begins with 0.
+			yield(ParseStreamResponse(body))
+			return
+		}
+		for rest := body; len(rest) > 0 && rest[0] == 0; {
+			var message []byte
+			message, rest = CutFrame(rest)
+			if !yield(ParseStreamResponse(message)) {
+				return
+			}
+		}
+	}
+}
+
+// JoinOutputs returns the outputs of StreamResponses. The pieces of an output that several responses have
+// become one tensor: BYTES are joined element by element, and numbers form one row.
+func JoinOutputs(body []byte) []Tensor {
+	// A body has the responses to several requests if the agent could not pair them.
+	type outputKey struct{ model, id, name, datatype string }
+	var keys []outputKey
+	joiners := map[outputKey]*joiner{}
+	for response := range StreamResponses(body) {
+		for piece := range response.Tensors() {
+			key := outputKey{response.Model, response.ID, piece.Name, piece.Datatype}
+			if j := joiners[key]; j != nil {
+				j.add(piece)
+			} else if len(keys) < MaxJoinedTensors {
+				keys = append(keys, key)
+				joiners[key] = &joiner{tensor: piece}
+			}
+		}
+	}
+
+	outputs := make([]Tensor, len(keys))
+	for i, key := range keys {
+		outputs[i] = joiners[key].result()
+	}
+	return outputs
+}
+
+// joiner joins the pieces of one output.
+type joiner struct {
+	// tensor is the first piece. Once there are several, it has the numbers so far, and texts has the BYTES.
+	tensor     Tensor
+	hasSeveral bool
+	texts      [][]byte
+}
+
+func (j *joiner) add(piece Tensor) {
+	if !j.hasSeveral {
+		first := j.tensor
+		j.hasSeveral = true
+		j.tensor.raw, j.tensor.contents = nil, nil
+		j.add(first)
+	}
+	if piece.Datatype != "BYTES" {
+		j.tensor.raw = append(j.tensor.raw, piece.raw...)
+		j.tensor.contents = append(j.tensor.contents, piece.contents...)
+		return
+	}
+	index := 0
+	for value := range piece.Values() {
+		if index == len(j.texts) {
+			j.texts = append(j.texts, nil)
+		}
+		j.texts[index] = append(j.texts[index], value.Bytes...)
+		index = min(index+1, maxJoinedTexts-1)
+	}
+}
+
+func (j *joiner) result() Tensor {
+	t := j.tensor
+	for _, text := range j.texts {
+		t.raw = append(littleEndian.AppendUint32(t.raw, uint32(len(text))), text...)
+	}
+	if j.hasSeveral && t.Datatype != "BYTES" {
+		t.Shape = []int64{1, 0}
+		for range t.Values() {
+			t.Shape[1]++
+		}
+	}
+	return t
 }

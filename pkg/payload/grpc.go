@@ -1,0 +1,63 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"encoding/binary"
+	"net/url"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+)
+
+// gRPC-Web has a call's trailer at the end of the body, in a frame with this flag
+// (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-WEB.md).
+const grpcTrailerFlag = 0x80
+
+// GRPCTrailerFrame returns the frame that ends a failed call in gRPC-Web. The arguments are the values of grpc-status
+// and grpc-message, as they were sent.
+func GRPCTrailerFrame(status, message string) []byte {
+	trailer := "grpc-status: " + status + "\r\ngrpc-message: " + message + "\r\n"
+	return append(binary.BigEndian.AppendUint32([]byte{grpcTrailerFlag}, uint32(len(trailer))), trailer...)
+}
+
+// CutGRPCError splits a body that ends with a GRPCTrailerFrame into the frames before it, and the decoded grpc-message
+// as valid UTF-8. For any other body it returns data and "".
+func CutGRPCError(data []byte) (frames []byte, message string) {
+	var lastFrame, trailer []byte
+	for rest := data; len(rest) > 0; {
+		lastFrame = rest
+		trailer, rest = tensor.CutFrame(rest)
+	}
+	if len(lastFrame) == 0 || lastFrame[0] != grpcTrailerFlag {
+		return data, ""
+	}
+	message = trailerField(trailer, "grpc-message")
+	if message == "" || trailerField(trailer, "grpc-status") == "0" {
+		return data, ""
+	}
+	// gRPC requires that a message with an invalid escape is kept.
+	if decoded, err := url.PathUnescape(message); err == nil {
+		message = decoded
+	}
+	return data[:len(data)-len(lastFrame)], strings.Clone(validUTF8(message))
+}
+
+func trailerField(trailer []byte, name string) string {
+	for line := range strings.Lines(view(trailer)) {
+		if value, found := strings.CutPrefix(line, name+":"); found {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
+}
+
+// IsProtobuf reports whether the content type is that of protobuf, with or without gRPC prefixes. It can be valid UTF-8,
+// but is never readable as it is.
+func (b Body) IsProtobuf() bool {
+	return hasMediaType(b.ContentType, "application/protobuf", "application/grpc") &&
+		!strings.Contains(b.ContentType, "+json")
+}
