@@ -50,17 +50,25 @@ func (openInference) routes() []Route {
 	}
 }
 
-const grpcInferMethod = "GRPCInferenceService/ModelInfer"
+const (
+	grpcInferMethod       = "GRPCInferenceService/ModelInfer"
+	grpcStreamInferMethod = "GRPCInferenceService/ModelStreamInfer"
+)
 
 // IsGRPCInfer reports whether the bodies are the protobuf messages of the Open Inference Protocol.
 func (d Decoder) IsGRPCInfer() bool {
-	return strings.HasSuffix(d.path, grpcInferMethod)
+	return hasAnySuffix(d.path, grpcInferMethod, grpcStreamInferMethod)
+}
+
+// IsGRPCStreamInfer reports whether the exchange is one request of a ModelStreamInfer call, with its responses.
+func (d Decoder) IsGRPCStreamInfer() bool {
+	return strings.HasSuffix(d.path, grpcStreamInferMethod)
 }
 
 func (openInference) matchPath(path string) (Operation, bool) {
 	isHTTP := strings.Contains(path, "/v2/models/") &&
 		hasAnySuffix(path, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream")
-	return OperationNone, isHTTP || strings.HasSuffix(path, grpcInferMethod)
+	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, grpcStreamInferMethod)
 }
 
 func (openInference) matchRequest(request Request) (Operation, bool) {
@@ -99,9 +107,40 @@ func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
 }
 
 func (openInference) decodeResponse(d Decoder, body Body, p *Payload) {
-	message := parseInferenceMessage(d, body, false)
-	p.ResponseModel, p.ResponseID = message.Model, message.ID
+	switch {
+	case d.IsGRPCInfer() && hasMediaType(body.ContentType, "text/", "application/json"):
+		// It is the error of a call without messages, or that of a proxy.
+	case d.IsGRPCStreamInfer():
+		decodeStreamResponses(body, p)
+	default:
+		message := parseInferenceMessage(d, body, false)
+		p.ResponseModel, p.ResponseID = message.Model, message.ID
+		message.describe(body, p)
+	}
+}
+
+// decodeStreamResponses decodes the responses to one request of ModelStreamInfer as if they were one response.
+func decodeStreamResponses(body Body, p *Payload) {
+	var model, id string
+	var errorLines, pieces strings.Builder
+	for response := range tensor.StreamResponses(body.Data) {
+		model, id = cmp.Or(model, response.Model), cmp.Or(id, response.ID)
+		if response.Error != "" {
+			errorLines.WriteString(validUTF8(response.Error) + "\n")
+		}
+		for piece := range response.Tensors() {
+			writeTensorStrings(&pieces, piece)
+		}
+	}
+	message := inferenceMessage{Model: clipLabel(model), ID: clipLabel(id), tensors: tensor.JoinOutputs(body.Data)}
 	message.describe(body, p)
+	p.ResponseModel, p.ResponseID = message.Model, message.ID
+	p.ErrorMessage = strings.TrimSuffix(errorLines.String(), "\n")
+	p.IsStream = true
+	// A piece can end with a word as well as within one.
+	if separated := strings.TrimSuffix(pieces.String(), "\n"); separated != p.SearchText {
+		p.SearchText = joinLines(p.SearchText, separated)
+	}
 }
 
 // The limits of the readable form of binary tensors.
@@ -254,18 +293,22 @@ func encodable(element any, number float64) any {
 func tensorStrings(tensors []tensor.Tensor) string {
 	var lines strings.Builder
 	for _, t := range tensors {
-		for value := range t.Values() {
-			if value.Kind != tensor.Bytes {
-				continue
-			}
-			if isText(value.Bytes) {
-				lines.WriteString(validUTF8(view(value.Bytes)) + "\n")
-			} else if embedded := embeddedStrings(value.Bytes); embedded != "" {
-				lines.WriteString(embedded + "\n")
-			}
-		}
+		writeTensorStrings(&lines, t)
 	}
 	return strings.TrimSuffix(lines.String(), "\n")
+}
+
+func writeTensorStrings(lines *strings.Builder, t tensor.Tensor) {
+	for value := range t.Values() {
+		if value.Kind != tensor.Bytes {
+			continue
+		}
+		if isText(value.Bytes) {
+			lines.WriteString(validUTF8(view(value.Bytes)) + "\n")
+		} else if embedded := embeddedStrings(value.Bytes); embedded != "" {
+			lines.WriteString(embedded + "\n")
+		}
+	}
 }
 
 // binaryTensorsValue returns a response in the form of ResponseValue, with the binary tensors in their places.

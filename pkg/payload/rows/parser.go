@@ -46,6 +46,8 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 		p.fail(ProblemLLM)
 	case len(body.Data) == 0:
 		p.fail(ProblemNoBody)
+	case decoder.IsGRPCStreamInfer() && role == roleResponse:
+		result = p.parseStreamResponses(body.Data)
 	case decoder.IsGRPCInfer():
 		result = p.parseProtobuf(body.Data, role)
 	case body.IsCSV():

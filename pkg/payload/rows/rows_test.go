@@ -144,7 +144,10 @@ func checkRows(t *testing.T, batch *rows.Batch) {
 }
 
 func FuzzRows(f *testing.F) {
-	paths := []string{"", "/invocations", "/inference.GRPCInferenceService/ModelInfer"}
+	paths := []string{
+		"", "/invocations", "/inference.GRPCInferenceService/ModelInfer",
+		"/inference.GRPCInferenceService/ModelStreamInfer",
+	}
 	files, err := filepath.Glob("testdata/*")
 	if err != nil {
 		f.Fatal(err)

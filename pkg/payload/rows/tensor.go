@@ -7,6 +7,7 @@ package rows
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/tidwall/gjson"
 
@@ -21,6 +22,20 @@ func (p *parser) parseProtobuf(data []byte, role bodyRole) layouts {
 		return noLayout(ProblemMalformed)
 	}
 	return p.parseTensors(message.Tensors())
+}
+
+// parseStreamResponses parses the responses to one request of ModelStreamInfer.
+func (p *parser) parseStreamResponses(data []byte) layouts {
+	for response := range tensor.StreamResponses(data) {
+		if response.IsMalformed {
+			return noLayout(ProblemMalformed)
+		}
+	}
+	outputs := tensor.JoinOutputs(data)
+	if len(outputs) == tensor.MaxJoinedTensors {
+		return noLayout(ProblemTooLarge)
+	}
+	return p.parseTensors(slices.Values(outputs))
 }
 
 // parseTensors parses the inputs or outputs of the Open Inference Protocol.
