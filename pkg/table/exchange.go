@@ -5,6 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 
 package table
 
+import "strconv"
+
 // Exchange is one row of the inference table: a request together with its response.
 //
 // Each field is a column, and this struct is the only list of them. The tags are described at [Column], and the field
@@ -191,6 +193,25 @@ func (x *Exchange) Key() Key {
 // HasFailed reports whether the client got no usable response.
 func (x *Exchange) HasFailed() bool {
 	return x.Failed != nil && *x.Failed
+}
+
+// grpcStatusNames is indexed by the codes of https://grpc.io/docs/guides/status-codes.
+var grpcStatusNames = []string{
+	"OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS",
+	"PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED",
+	"INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
+}
+
+// GRPCError returns the status of a gRPC call that ended with an error, such as "gRPC NOT_FOUND", or "".
+func (x *Exchange) GRPCError() string {
+	switch {
+	case x.GRPCStatus == nil || *x.GRPCStatus <= 0:
+		return ""
+	case *x.GRPCStatus < int64(len(grpcStatusNames)):
+		return "gRPC " + grpcStatusNames[*x.GRPCStatus]
+	default:
+		return "gRPC " + strconv.FormatInt(*x.GRPCStatus, 10)
+	}
 }
 
 // Team returns the team that owns the exchange: the value of the metadata attribute teamBy, or the namespace if teamBy

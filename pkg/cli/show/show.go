@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -170,8 +171,8 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 		{"input", x.Input},
 		{"reasoning", x.Reasoning},
 		{"output", x.Output},
-		{"request", formatBody(x.Request, x.RequestBinary)},
-		{"response", formatBody(x.Response, x.ResponseBinary)},
+		{"request", formatBody(x.RequestBody(), x.Request)},
+		{"response", formatBody(x.ResponseBody(), x.Response)},
 	} {
 		// The indentation keeps a payload from imitating a section.
 		if section.content != "" {
@@ -181,12 +182,17 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 	return printer.PrintWithHeading(out, x, printer.FormatHeading(x)+"\n"+text.String())
 }
 
-func formatBody(text string, binary []byte) string {
+// formatBody formats a body. text is its text column, which is empty for binary data.
+func formatBody(body payload.Body, text string) string {
 	// Indenting takes memory in proportion to the size times the depth of a body.
 	const maxIndentedBytes = 8 << 10
 
-	if len(binary) > 0 {
-		return fmt.Sprintf("(%s of binary data, which -o json prints as base64)", strutil.Count(len(binary), "byte"))
+	size := strutil.Count(len(body.Data), "byte")
+	switch {
+	case text == "" && len(body.Data) > 0:
+		return fmt.Sprintf("(%s of binary data, which -o json prints as base64)", size)
+	case text != "" && body.IsProtobuf():
+		return fmt.Sprintf("(%s of protobuf, which -o json prints)", size)
 	}
 	var indented bytes.Buffer
 	if len(text) <= maxIndentedBytes && json.Indent(&indented, []byte(text), "", "  ") == nil {

@@ -38,6 +38,24 @@ func TestShowPrintsTheExchangeThatFindNames(t *testing.T) {
 	clitest.CheckResult(t, cli.RunWithInput(t, "", "show", " ", "--from", source.URL), 2, "must not be blank")
 }
 
+func TestShowPrintsAGRPCError(t *testing.T) {
+	source := clitest.NewTable(t)
+	event := cloudevents.New()
+	event.SetID("call")
+	event.SetSource("my-model")
+	event.SetType("io.kubeflow.serving.inference.failure")
+	event.SetSubject("/inference.GRPCInferenceService/ModelStreamInfer")
+	event.SetExtension("statuscode", "200")
+	event.SetExtension("grpcstatus", "2")
+	event.SetDataContentType("application/protobuf")
+	event.DataEncoded = []byte("\x0a\x09no memory")
+	if err := source.Handler.Ingest(t.Context(), &event); err != nil {
+		t.Fatal(err)
+	}
+	clitest.CheckResult(t, cli.Run(t, "show call --from "+source.URL), 0,
+		"  gRPC UNKNOWN  ", "output:\n  no memory\n", "(11 bytes of protobuf")
+}
+
 func TestShowRefusesAnAmbiguousID(t *testing.T) {
 	source := clitest.NewTable(t)
 	now := time.Now()

@@ -118,6 +118,8 @@ func formatOutcome(x *table.Exchange) string {
 	switch {
 	case x.Failed == nil:
 		outcome = "pending"
+	case *x.Failed && x.GRPCError() != "":
+		outcome = x.GRPCError()
 	case *x.Failed && x.Status/100 == 2:
 		outcome = strconv.FormatInt(x.Status, 10) + " broken"
 	case x.Status != 0:

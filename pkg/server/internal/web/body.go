@@ -37,8 +37,9 @@ type body struct {
 	// Omitted is the reason why the body is not stored.
 	Omitted string
 
-	text   string
-	binary []byte
+	text       string
+	binary     []byte
+	isProtobuf bool
 	// readable is the input or the output.
 	readable string
 }
@@ -53,6 +54,7 @@ func requestBody(x *table.Exchange) body {
 		Omitted:     x.RequestOmitted,
 		text:        x.Request,
 		binary:      x.RequestBinary,
+		isProtobuf:  x.RequestBody().IsProtobuf(),
 		readable:    x.Input,
 	}
 }
@@ -67,6 +69,7 @@ func responseBody(x *table.Exchange) body {
 		Omitted:     x.ResponseOmitted,
 		text:        x.Response,
 		binary:      x.ResponseBinary,
+		isProtobuf:  x.ResponseBody().IsProtobuf(),
 		readable:    x.Output,
 	}
 }
@@ -137,7 +140,7 @@ type bodyView struct {
 func newBodyView(b body, isFormatted bool) bodyView {
 	text := b.text
 	if isFormatted {
-		if b.IsBinary() {
+		if b.IsBinary() || b.isProtobuf && b.readable != "" {
 			text = b.readable
 		}
 		text = indentJSON(text)

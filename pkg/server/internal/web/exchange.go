@@ -209,6 +209,9 @@ func errorMessage(x *table.Exchange) string {
 		return ""
 	}
 	text := payload.ErrorMessage([]byte(x.Response))
+	if body := x.ResponseBody(); body.IsProtobuf() {
+		text = x.Decoder().DecodeResponse(body).ErrorMessage
+	}
 	if text == x.Response {
 		return ""
 	}

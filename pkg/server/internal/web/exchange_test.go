@@ -81,6 +81,17 @@ func TestErrorMessageIsExtracted(t *testing.T) {
 	getExchange(t, x, "").assertContains("<p class=\"error-message\">Traceback\nline 2</p>")
 }
 
+func TestGRPCErrorIsShown(t *testing.T) {
+	x := newExchange(1, "/inference.GRPCInferenceService/ModelStreamInfer", "", "\x0a\x09no memory")
+	x.ResponseType, x.Output = "application/protobuf", "no memory"
+	x.Failed, x.Status, x.GRPCStatus = new(true), 200, new(int64(2))
+	p := getExchange(t, x, "")
+	p.assertContains(">gRPC UNKNOWN<", `<p class="error-message">no memory</p>`)
+	if strings.Contains(p.body, "\x09no memory") {
+		t.Error("the page has the raw protobuf")
+	}
+}
+
 func TestMarkdownIsRenderedSafely(t *testing.T) {
 	sparseTable := strings.Repeat("|a", 100) + "|\n" + strings.Repeat("|-", 100) + "|\n" + strings.Repeat("b\n", 500)
 	tests := map[string]struct{ output, want, unwanted string }{

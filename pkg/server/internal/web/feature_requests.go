@@ -140,7 +140,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 		x := match.Exchange
 		view.Requests = append(view.Requests, featureRequest{
 			URL:          exchangePath(x.Key()),
-			Exchange:     &table.Exchange{Time: x.Time, Status: x.Status, Failed: x.Failed},
+			Exchange:     &table.Exchange{Time: x.Time, Status: x.Status, GRPCStatus: x.GRPCStatus, Failed: x.Failed},
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,
 			Value:        strutil.Truncate(match.FirstValue.String(), maxValueBytes),

@@ -110,6 +110,8 @@ func newStatusBadge(x *table.Exchange) statusBadge {
 	switch {
 	case x.Failed == nil:
 		return statusBadge{Class: "pending", Label: "…", Title: "No response event has arrived"}
+	case x.HasFailed() && x.GRPCError() != "":
+		return statusBadge{Class: "error", Label: x.GRPCError(), Title: "Failed"}
 	case x.HasFailed() && x.Status == 0:
 		return statusBadge{Class: "error", Label: "failed", Title: "The model did not respond"}
 	case x.HasFailed() && x.Status < 300:
