@@ -11,13 +11,14 @@ import (
 	"net/http"
 )
 
-// drainBufferBytes is the buffer size for reading the rest of a response that the client no longer receives.
+// drainBufferBytes is the buffer size for reading the rest of a body that is no longer forwarded.
 const drainBufferBytes = 4 << 10
 
 // Transport returns a transport that sends requests through next and records them and their responses as they stream.
 // It does not modify or read ahead. A chunk of a long stream is decoded after the caller has received it, at the start
 // of a later Read. If a client disconnects after an LLM's complete output but before the end of the response, closing
-// the response body blocks for up to a second to record the token usage.
+// the response body blocks for up to a second to record the token usage. A request that fails before its body has been
+// read blocks for up to a second to record the rest.
 func (r *Recorder) Transport(next http.RoundTripper) http.RoundTripper {
 	return recordingTransport{next: next, recorder: r}
 }
@@ -44,11 +45,7 @@ func (t recordingTransport) RoundTrip(request *http.Request) (*http.Response, er
 		cancelUpstream()
 	}
 
-	request = request.WithContext(upstreamCtx)
-	if request.Body != nil && request.Body != http.NoBody {
-		request.Body = &requestBodyReader{ReadCloser: request.Body, exchange: x}
-	}
-	response, err := t.next.RoundTrip(request)
+	response, err := x.roundTrip(t.next, request.WithContext(upstreamCtx))
 	if err != nil {
 		finish(nil)
 		return nil, err
@@ -65,18 +62,6 @@ func (t recordingTransport) RoundTrip(request *http.Request) (*http.Response, er
 		onClose:    func() { finish(response.Trailer) },
 	}
 	return response, nil
-}
-
-// requestBodyReader reports every Read of a request body to its exchange.
-type requestBodyReader struct {
-	io.ReadCloser
-	exchange *exchange
-}
-
-func (r *requestBodyReader) Read(p []byte) (int, error) {
-	n, err := r.ReadCloser.Read(p)
-	r.exchange.onRequestRead(p[:n], err)
-	return n, err
 }
 
 // responseBodyReader reports every Read of a response body to its exchange, and finishes the exchange on Close.

@@ -1,0 +1,120 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"io"
+	"net/http"
+	"sync"
+	"time"
+)
+
+// requestGracePeriod is how long a failure is held back while the client is still sending its request.
+const requestGracePeriod = time.Second
+
+// requestBodyReader reports every Read of a request body to its exchange.
+//
+// A model server that is down or overloaded fails a request without reading it, and those are the requests that one
+// wants to replay. So if the transport closes the body early, the reader reads the rest itself. That must happen before
+// the client sees the failure, because it then stops sending, and the HTTP server discards what has arrived.
+type requestBodyReader struct {
+	io.ReadCloser
+	exchange *exchange
+	// expectsContinue is true if the client sends its body only on request. The first Read makes that request.
+	expectsContinue bool
+	// readMu keeps the chunks in order. The HTTP/2 transport may still be in Read when it calls Close.
+	readMu sync.Mutex
+	// done is closed once there is no reason to wait for more of the body.
+	done     chan struct{}
+	doneOnce sync.Once
+}
+
+// roundTrip sends request through next, and reports its body to the exchange. It replaces request.Body. If the request
+// fails before its body has been read, roundTrip waits for the rest, within maxPayloadBytes and requestGracePeriod.
+func (x *exchange) roundTrip(next http.RoundTripper, request *http.Request) (*http.Response, error) {
+	if request.Body == nil || request.Body == http.NoBody {
+		return next.RoundTrip(request)
+	}
+	body := &requestBodyReader{
+		ReadCloser:      request.Body,
+		exchange:        x,
+		expectsContinue: request.Header.Get("Expect") != "",
+		done:            make(chan struct{}),
+	}
+	defer body.stopWaiting()
+	request.Body = body
+
+	response, err := next.RoundTrip(request)
+	if err != nil || hasFailureHeaders(response) {
+		body.waitForRest()
+	}
+	return response, err
+}
+
+// hasFailureHeaders reports whether a response is a failure, as far as its status and headers tell.
+func hasFailureHeaders(response *http.Response) bool {
+	grpcStatus := response.Header.Get("Grpc-Status")
+	return response.StatusCode >= http.StatusBadRequest || grpcStatus != "" && grpcStatus != "0"
+}
+
+func (r *requestBodyReader) Read(p []byte) (int, error) {
+	r.readMu.Lock()
+	defer r.readMu.Unlock()
+
+	n, err := r.ReadCloser.Read(p)
+	r.exchange.onRequestRead(p[:n], err)
+	if err != nil || !r.needsRest() {
+		r.stopWaiting()
+	}
+	return n, err
+}
+
+// Close reads the rest of the body, if it is needed, and closes it.
+func (r *requestBodyReader) Close() error {
+	if r.needsRest() {
+		// A Read cannot be interrupted from here. It ends when the HTTP server has finished the request.
+		go func() {
+			buffer := make([]byte, drainBufferBytes)
+			for r.needsRest() {
+				_, _ = r.Read(buffer)
+			}
+		}()
+		r.waitForRest()
+	}
+	return r.ReadCloser.Close()
+}
+
+// needsRest reports whether the request event lacks a part of the body that is worth waiting for.
+func (r *requestBodyReader) needsRest() bool {
+	select {
+	case <-r.done:
+		return false
+	default:
+	}
+
+	x := r.exchange
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	isWithheld := r.expectsContinue && x.requestBody.Size == 0
+	isTooLarge := x.requestBody.Size > x.config.MaxPayloadBytes
+	return !x.requestDone && x.config.hasRequestEvent(x.info) && !isWithheld && !isTooLarge
+}
+
+// waitForRest blocks while the rest of the body is needed, for at most requestGracePeriod over all calls.
+func (r *requestBodyReader) waitForRest() {
+	if !r.needsRest() {
+		return
+	}
+	select {
+	case <-r.done:
+	case <-time.After(requestGracePeriod):
+		r.stopWaiting()
+	}
+}
+
+func (r *requestBodyReader) stopWaiting() {
+	r.doneOnce.Do(func() { close(r.done) })
+}
