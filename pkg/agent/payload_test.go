@@ -176,8 +176,11 @@ func TestOutcomeFromBody(t *testing.T) {
 		name: "stream without its end", path: chatPath, contentType: contentTypeSSE, response: token,
 		wantKind: "failure", want: map[string]string{"genaierrortype": "incomplete"},
 	}, {
-		name: "stream of an unknown protocol", path: "/stream", contentType: contentTypeSSE, response: token,
-		wantKind: "response",
+		name: "stream of an unknown protocol", path: "/stream", contentType: contentTypeSSE,
+		response: `data: {"token":"a"}` + "\n\n", wantKind: "response",
+	}, {
+		name: "stream without its end at an unknown path", path: "/stream", contentType: contentTypeSSE, response: token,
+		wantKind: "failure", want: map[string]string{"genaierrortype": "incomplete"},
 	}, {
 		name: "unknown encoding", path: chatPath, contentType: contentTypeSSE, encoding: "x", response: "?",
 		wantKind: "response", want: map[string]string{"omitted": "encoding"},

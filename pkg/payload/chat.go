@@ -22,15 +22,6 @@ var (
 	naturalEnds  = concatLists(chatProtocols, chatProtocol.naturalEnds)
 )
 
-// IsChat reports whether an exchange is a chat. The response, which may be empty, decides for a request without a
-// path that has only an input, as one for embeddings does too.
-func (d Decoder) IsChat(response Body) bool {
-	if d.operation == OperationNone && d.Family() == FamilyLLM {
-		return d.ResponseMetadata(response).Protocol.StoresResponses()
-	}
-	return d.operation == OperationChat
-}
-
 // DecodeChat is DecodeRequest for a reader who needs exactly what the model was given. It keeps what DecodeRequest
 // drops or changes for the sake of people:
 //

@@ -24,13 +24,14 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"github.com/tidwall/gjson"
 )
 
 // Request is what Detect knows about a request. Every field is optional.
 type Request struct {
 	Method string
-	// Path is as the client sent it, without the query. It is empty if it is unknown, as with KServe's logger. Then
-	// the bodies alone decide.
+	// Path is as the client sent it, without the query. It is empty if it is unknown, as with KServe's logger.
 	Path string
 	// Header is not retained. Without it, protocols at unusual paths are recognised by the body.
 	Header http.Header
@@ -52,31 +53,30 @@ type Decoder struct {
 	method    string
 	// path is rawPath without its escapes, which is what a server routes by.
 	path, rawPath string
+	// isPathKnown reports whether the path is that of a protocol.
+	isPathKnown bool
+	// isTentative reports whether the shape of the response can still change the protocol. It changes to fallback if
+	// the response is not an LLM's.
+	isTentative bool
+	fallback    protocol
 	// isBrief is set by Brief, and isVerbatim by DecodeChat.
 	isBrief, isVerbatim bool
 }
 
-// Detect recognises the protocol of a request: by its path, or else by its headers or the shape of its body. So a
-// client cannot change how a known path is decoded. The result for an unknown protocol is ProtocolGeneric.
+// Detect recognises the protocol of a request by its path, its headers and the shape of its body. The result for an
+// unknown protocol is ProtocolGeneric. Call ForResponse if you have the response too.
 func Detect(request Request) Decoder {
-	d := Decoder{protocol: generic{}, method: request.Method, rawPath: request.Path}
+	d := Decoder{protocol: generic{}, method: request.Method, path: request.Path, rawPath: request.Path}
 	if unescaped, err := url.PathUnescape(request.Path); err == nil {
-		request.Path = unescaped
-	}
-	d.path = request.Path
-	for _, candidate := range protocols {
-		if operation, ok := candidate.matchPath(request.Path); ok {
-			d.protocol, d.operation = candidate, operation
-			return d
-		}
+		d.path = unescaped
 	}
 	for _, candidate := range protocols {
-		if operation, ok := candidate.matchRequest(request); ok {
-			d.protocol, d.operation = candidate, operation
-			return d
+		if operation, ok := candidate.matchPath(d.path); ok {
+			d.protocol, d.operation, d.isPathKnown = candidate, operation, true
+			break
 		}
 	}
-	return d
+	return d.ForRequest(request.Header, request.Body)
 }
 
 // ForPath is Detect for a caller that only knows the path.
@@ -84,19 +84,100 @@ func ForPath(path string) Decoder {
 	return Detect(Request{Path: path})
 }
 
-// ForResponse is for a caller that has a response without its request. If the protocol is still unknown, it recognises
-// A2A, which is served at any path, by the first frame.
-func (d Decoder) ForResponse(body Body) Decoder {
-	if d.Family() != FamilyGeneric {
+// ForRequest continues Detect for a caller that did not have the body then. No shape takes a request away from
+// FamilyLLM or FamilyAgent, so a client cannot hide a call by adding fields to it.
+func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
+	if !d.isPathKnown && d.Family() != FamilyAgent {
+		request := Request{Method: d.method, Path: d.path, Header: header, Body: body}
+		for _, candidate := range nonLLMProtocols {
+			if candidate.matchRequest(request) {
+				d.protocol = candidate
+				break
+			}
+		}
+	}
+
+	// Another method fetches or changes a stored response, whose tokens have been counted.
+	isPost := d.method == http.MethodPost || d.method == ""
+	key := firstKey(body.Data)
+	hasFeatures := key == "instances" || strings.HasPrefix(key, "dataframe_") || d.Protocol() == ProtocolOpenInference
+	d.fallback = d.protocol
+	d.isTentative = isPost && !hasFeatures && d.Family() != FamilyLLM && d.Family() != FamilyAgent
+	mayBeResponseCreate := d.Family() == FamilyLLM && strings.Contains(view(body.Data), `.create"`)
+	if !d.isTentative && !mayBeResponseCreate {
 		return d
 	}
-	for frame := range jsonFrames(view(body.Data)) {
-		if (jsonRPC{}).matchResponse(frame) && (a2a{}).matchResponse(frame) {
-			d.protocol = a2a{}
+
+	request := readShape(view(body.Data))
+	switch {
+	case request.isResponseCreate():
+		d.protocol, d.operation, d.isTentative = openAIResponses{}, OperationChat, false
+	case request != nil && d.isTentative:
+		if api, operation := request.requestAPI(); api != nil {
+			d.protocol, d.operation = api, operation
 		}
-		break
 	}
 	return d
+}
+
+// ForResponse lets the response decide what the path has left open. One in the shape of an LLM API, or with token
+// counts, makes the exchange LLM traffic. Any other JSON that is no error shows that it is none, as when a server only
+// counts the tokens of a chat. A2A, which is served at any path, is recognised too.
+func (d Decoder) ForResponse(body Body) Decoder {
+	text := view(body.Data)
+	mayBeA2A := d.Family() == FamilyGeneric && strings.Contains(text, `"jsonrpc"`)
+	if !mayBeA2A && !(d.isTentative && d.MayDecode(body.Data)) {
+		return d
+	}
+	isEvent := !startsWithJSON(text)
+	for frame := range jsonFrames(text) {
+		if mayBeA2A && (jsonRPC{}).matchResponse(frame) && (a2a{}).matchResponse(frame) {
+			d.protocol, d.isTentative = a2a{}, false
+		}
+		if !d.isTentative {
+			break
+		}
+		d = d.forFrame(frame, isEvent)
+	}
+	return d
+}
+
+// forFrame is ForResponse for a tentative Decoder and one frame, which is a server-sent event or a JSON document.
+func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
+	response := readShape(frame.Raw)
+	api, operation := response.responseAPI()
+	switch {
+	case api != nil:
+		d.protocol, d.operation, d.isTentative = api, operation, false
+	case isEvent && d.Family() == FamilyLLM: // A stream may begin with a ping, or with the results of a filter.
+	case response.hasTokenUsage():
+		d.protocol, d.operation = openAIEmbeddings{}, OperationNone
+	case d.Family() == FamilyLLM && !isErrorResponse(frame):
+		d.protocol, d.operation = d.fallback, OperationNone
+	}
+	return d
+}
+
+// isErrorResponse recognises the errors of OpenAI's API, of FastAPI and of older versions of vLLM.
+func isErrorResponse(frame gjson.Result) bool {
+	return firstField(frame, "error", "detail").Exists() || frame.Get("object").Str == "error"
+}
+
+// IsTentative reports whether ForResponse can still change the protocol.
+func (d Decoder) IsTentative() bool {
+	return d.isTentative
+}
+
+// HasMetadata reports whether the bodies must be read for their Metadata. Those of predictive models have none, except
+// that Triton's generate extension reports errors with status 200.
+func (d Decoder) HasMetadata() bool {
+	return d.Family() == FamilyLLM || d.Family() == FamilyAgent || d.isGenerate()
+}
+
+// MayDecode reports whether a request or a response that begins with head can have Metadata. It is much faster than
+// looking for that.
+func (d Decoder) MayDecode(head []byte) bool {
+	return d.HasMetadata() || d.isTentative && mayBeLLM(head)
 }
 
 // Brief returns a decoder that saves time on long histories. Its payloads may lack Tools, and the Messages between
@@ -129,8 +210,8 @@ func (d Decoder) RequestMetadata(body Body) Metadata {
 	return metadata
 }
 
-// ResponseMetadata returns the metadata of a response, which may be a stream whatever its content type is. Outside
-// FamilyLLM and FamilyAgent, only server-sent events are read.
+// ResponseMetadata returns the metadata of a response, which may be a stream whatever its content type is. Its shape
+// counts as in ForResponse. Unless MayDecode is true, only server-sent events are read.
 func (d Decoder) ResponseMetadata(body Body) Metadata {
 	return d.readStream(body, 0).Metadata()
 }
@@ -160,9 +241,9 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	stream := d.readStream(body, 0)
 	p := Payload{Metadata: stream.Metadata()}
 	stream.protocol.decodeResponse(d, body, &p)
-	// A stored response without output, as that of a warm-up, has only settings.
-	isStored := p.Completion == Complete && p.Protocol.StoresResponses()
-	if len(p.Messages) == 0 && p.Text == "" && p.ErrorMessage == "" && !isStored {
+	// The other strings in the frames of an answer without text are bookkeeping.
+	isEmptyAnswer := stream.isRecognized && p.Operation.GeneratesText()
+	if len(p.Messages) == 0 && p.Text == "" && p.ErrorMessage == "" && !isEmptyAnswer {
 		decodeGeneric(body, p.IsStream || strings.Contains(strings.ToLower(d.path), "stream"), &p)
 	}
 	if p.ResponseID == "" {

@@ -151,7 +151,7 @@ func TestMergeable(t *testing.T) {
 			true,
 		},
 		{"two fragments", "/v1/chat/completions", []string{delta(`{"content":"a"}`), delta(`{"content":"b"}`)}, true},
-		{"two fragments elsewhere", "/v1/other", []string{delta(`{"content":"a"}`), delta(`{"content":"b"}`)}, false},
+		{"two fragments elsewhere", "/v1/other", []string{delta(`{"content":"a"}`), delta(`{"content":"b"}`)}, true},
 		{
 			"a character in two frames", "/v1/chat/completions",
 			[]string{delta(`{"content":"\ud83d"}`), delta(`{"content":"\ude00"}`)},
@@ -320,7 +320,7 @@ func TestOutput(t *testing.T) {
 		},
 		{"a proxy's error", chat, `upstream connect error`, `upstream connect error`},
 		{"another path", "/v1/models/iris:predict", `{"choices":[{"text":"Hello"}]}`, ``},
-		{"no path", "", `{"choices":[{"text":"Hello"}]}`, `Hello`},
+		{"no path", "", `{"choices":[{"text":"Hello","finish_reason":"stop"}]}`, `Hello`},
 		{"no path, and no language model", "", `{"predictions":["Hello"],"message":"Hello"}`, ``},
 	} {
 		response := payload.ForPath(test.path).DecodeResponse(textBody(test.body))
@@ -439,7 +439,7 @@ func TestMessages(t *testing.T) {
 			`{"messages":[{"role":"system","content":"Be brief."},{"role":"user","content":"cut o`,
 			`system: Be brief. | user: cut o`,
 		},
-		{"another path", "/v1/models/iris:predict", `{"messages":[{"role":"user","content":"Hello"}]}`, ``},
+		{"another path", "/v1/models/iris:predict", `{"messages":[{"role":"user","content":"Hello"}]}`, `user: Hello`},
 		{"no path", "", `{"messages":[{"role":"user","content":"Hello"}]}`, `user: Hello`},
 		{"no path, and no language model", "", `{"instances":["Hello"]}`, ``},
 	} {

@@ -25,14 +25,13 @@ const (
 // about secrets, redaction and replay, which each decoder must give.
 type openAIStyle struct{}
 
-func (openAIStyle) family() Family                         { return FamilyLLM }
-func (openAIStyle) matchRequest(Request) (Operation, bool) { return OperationNone, false }
-func (openAIStyle) hasWholeFrames() bool                   { return false }
-func (openAIStyle) streamsAsArray() bool                   { return false }
-func (openAIStyle) allowsTemplate(*summary) bool           { return false }
-func (openAIStyle) fetchesResponse(string) bool            { return false }
-func (openAIStyle) merge(_ gjson.Result, m *merger)        { m.fail(ErrNotMergeable) }
-func (openAIStyle) finishMerge(*merger, *summary)          {}
+func (openAIStyle) family() Family                  { return FamilyLLM }
+func (openAIStyle) hasWholeFrames() bool            { return false }
+func (openAIStyle) streamsAsArray() bool            { return false }
+func (openAIStyle) allowsTemplate(*summary) bool    { return false }
+func (openAIStyle) fetchesResponse(string) bool     { return false }
+func (openAIStyle) merge(_ gjson.Result, m *merger) { m.fail(ErrNotMergeable) }
+func (openAIStyle) finishMerge(*merger, *summary)   {}
 
 func (openAIStyle) mergeRule(name string) mergeRule {
 	switch name {
@@ -74,9 +73,11 @@ var promptFields = [...]promptField{
 	{"system", llm.RoleSystem}, {"instructions", llm.RoleSystem},
 	{"tools", "tools"}, {"functions", "tools"},
 	{"documents", "documents"}, {"texts", "documents"}, {"input_extra", "documents"},
+	{"items", "documents"}, {"text_2", "documents"}, {"data_2", "documents"},
 	{"prediction", "prediction"}, {"suffix", "suffix"}, {"input_suffix", "suffix"},
 	{"messages", llm.RoleUser}, {"input_prefix", llm.RoleUser}, {"prompt", llm.RoleUser}, {"input", llm.RoleUser},
 	{"content", llm.RoleUser}, {"query", llm.RoleUser},
+	{"queries", llm.RoleUser}, {"text_1", llm.RoleUser}, {"data_1", llm.RoleUser},
 }
 
 func (openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
@@ -113,6 +114,9 @@ func (openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 
 	for i, value := range values {
 		name, role := promptFields[i].name, promptFields[i].role
+		if name == "texts" && d.operation == OperationEmbeddings {
+			role = llm.RoleUser // There is no query.
+		}
 		c := collector{isVerbatim: d.isVerbatim, isOutsideHistory: name != "messages" && name != "input"}
 		switch {
 		case role == "tools":

@@ -42,6 +42,11 @@ const (
 	OperationTranscription  Operation = "transcription"
 )
 
+// GeneratesText reports whether the model answers with a text or with calls of tools.
+func (o Operation) GeneratesText() bool {
+	return o == OperationChat || o == OperationTextCompletion
+}
+
 // Completion says whether a response reached the end that its protocol defines.
 type Completion int
 
@@ -106,11 +111,16 @@ func (m Metadata) Failure() string {
 	return m.ErrorType
 }
 
+// IsLLM reports whether the body is of FamilyLLM. It may lack an Operation, as the response of a classifier does.
+func (m Metadata) IsLLM() bool {
+	return m.Operation != OperationNone || m.Protocol.Family() == FamilyLLM
+}
+
 // Attributes yields the names and values of the event attributes that are set. The models and the error type are
-// attributes only if there is an Operation.
+// attributes only if IsLLM.
 func (m Metadata) Attributes() iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
-		isLLM := m.Operation != OperationNone
+		isLLM := m.IsLLM()
 		attributes := [...]struct {
 			name, value string
 			applies     bool

@@ -17,11 +17,10 @@ import (
 // A decoder is in exactly one of these lists, whose type makes the compiler ask it for all that it must know. Decoders
 // are tried in this order.
 var (
-	chatProtocols = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
-	llmProtocols  = extend(chatProtocols, []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}})
-	protocols     = extend(llmProtocols, []protocol{
-		a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{},
-	})
+	chatProtocols   = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
+	llmProtocols    = extend(chatProtocols, []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}})
+	nonLLMProtocols = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
+	protocols       = extend(llmProtocols, extend(nonLLMProtocols, []protocol(nil)))
 )
 
 // protocol is the decoder of one protocol. Implementations are stateless.
@@ -37,9 +36,6 @@ type protocol interface {
 
 	// matchPath reports whether the path belongs to the protocol.
 	matchPath(path string) (Operation, bool)
-	// matchRequest reports whether the headers or the body do. It is called for every request at an unknown path, so
-	// it must reject a large body without reading it.
-	matchRequest(request Request) (Operation, bool)
 	// matchResponse reports whether a response, or a frame of one, has the protocol's shape.
 	matchResponse(frame gjson.Result) bool
 	// routes returns the requests of the protocol that are not inference.
@@ -69,8 +65,17 @@ type protocol interface {
 	volatileFields() []string
 }
 
+// nonLLMProtocol is a protocol outside FamilyLLM.
+type nonLLMProtocol interface {
+	protocol
+
+	// matchRequest reports whether the headers or the body belong to the protocol. It is called for every request at an
+	// unknown path, so it must reject a large body without reading it.
+	matchRequest(request Request) bool
+}
+
 // llmProtocol is a protocol of FamilyLLM. Servers and gateways mix these APIs, so the lists and maps of all
-// implementations apply to each.
+// implementations apply to each, and shape.go tells them apart.
 type llmProtocol interface {
 	protocol
 
@@ -167,7 +172,6 @@ func (p Protocol) StoresResponses() bool {
 type baseProtocol struct{}
 
 func (baseProtocol) matchPath(string) (Operation, bool)                { return OperationNone, false }
-func (baseProtocol) matchRequest(Request) (Operation, bool)            { return OperationNone, false }
 func (baseProtocol) matchResponse(gjson.Result) bool                   { return false }
 func (baseProtocol) routes() []Route                                   { return nil }
 func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata)      {}

@@ -93,16 +93,16 @@ func isA2ATaskPath(path string) bool {
 	return hasAnySuffix(task, ":cancel", ":subscribe") || strings.Contains(task, "/pushNotificationConfigs")
 }
 
-func (a2a) matchRequest(request Request) (Operation, bool) {
+func (a2a) matchRequest(request Request) bool {
 	if request.Header.Get("A2a-Version") != "" {
-		return OperationNone, true
+		return true
 	}
 	method := rpcMethod(request.Body.Data)
 	if method == "tasks/get" || method == "tasks/cancel" {
 		// MCP has the same methods, with a taskId.
-		return OperationNone, parseView(request.Body.Data).Get("params.id").Exists()
+		return parseView(request.Body.Data).Get("params.id").Exists()
 	}
-	return OperationNone, slices.Contains(a2aMethods, method) || strings.Contains(method, "ushNotificationConfig")
+	return slices.Contains(a2aMethods, method) || strings.Contains(method, "ushNotificationConfig")
 }
 
 func (a2a) matchResponse(frame gjson.Result) bool {

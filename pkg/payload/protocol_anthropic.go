@@ -52,31 +52,6 @@ func (anthropic) matchPath(path string) (Operation, bool) {
 	return OperationChat, strings.HasSuffix(path, "/v1/messages")
 }
 
-// matchRequest recognises the API behind a gateway, on Vertex AI and on Bedrock.
-func (anthropic) matchRequest(request Request) (Operation, bool) {
-	if hasAnySuffix(request.Path, "/count_tokens", "/count-tokens:rawPredict", "/batches", "-response-stream") {
-		return OperationNone, false
-	}
-	hasHeader := request.Header.Get("Anthropic-Version") != ""
-	if hasHeader && strings.HasSuffix(request.Path, "/messages") {
-		return OperationChat, true
-	}
-
-	switch firstKey(request.Body.Data) {
-	case "anthropic_version", "max_tokens", "messages", "model", "system", "stream":
-	default:
-		if !hasHeader {
-			return OperationNone, false
-		}
-	}
-	body := parseView(request.Body.Data)
-	if !body.Get("messages").IsArray() {
-		return OperationNone, false
-	}
-	isMessagesPath := strings.HasSuffix(request.Path, "/messages") && body.Get("max_tokens").Exists()
-	return OperationChat, hasHeader || isMessagesPath || body.Get("anthropic_version").Exists()
-}
-
 func (anthropic) matchResponse(frame gjson.Result) bool {
 	frameType := frame.Get("type").Str
 	isMessage := frameType == "message" && frame.Get("content").IsArray()
@@ -92,12 +67,12 @@ func (anthropic) observe(frame gjson.Result, s *summary) {
 		observeAnthropicMessage(frame.Get("delta"), s)
 		observeAnthropicMessage(frame, s)
 	case "message_stop":
-		s.hasFinalEvent = true
+		s.hasFinalEvent, s.needsFinishReason = true, true
 	case "error":
 		s.observeError(frame.Get("error"))
 		s.setError()
 	case "message":
-		s.observeChoice(0, "")
+		s.needsFinishReason = true
 		observeAnthropicMessage(frame, s)
 	default:
 		observeAnthropicMessage(frame, s)

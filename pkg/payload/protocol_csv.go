@@ -24,8 +24,8 @@ type csvTable struct {
 func (csvTable) name() Protocol { return ProtocolCSV }
 func (csvTable) family() Family { return FamilyPredictive }
 
-func (csvTable) matchRequest(request Request) (Operation, bool) {
-	return OperationNone, request.Body.IsCSV()
+func (csvTable) matchRequest(request Request) bool {
+	return request.Body.IsCSV()
 }
 
 // IsCSV reports whether the content type is text/csv.

@@ -81,10 +81,6 @@ func (gemini) matchPath(path string) (Operation, bool) {
 	return OperationEmbeddings, hasAnySuffix(path, ":embedContent", ":batchEmbedContents")
 }
 
-func (gemini) matchRequest(request Request) (Operation, bool) {
-	return OperationChat, request.Path == "" && parseView(request.Body.Data).Get("contents.0.parts").IsArray()
-}
-
 func (gemini) matchResponse(frame gjson.Result) bool {
 	return frame.Get("candidates.0").IsObject() || hasAnyField(frame, "usageMetadata", "promptFeedback")
 }

@@ -23,8 +23,8 @@ func (jsonRPC) name() Protocol           { return ProtocolJSONRPC }
 func (jsonRPC) family() Family           { return FamilyAgent }
 func (jsonRPC) volatileFields() []string { return []string{"id"} }
 
-func (jsonRPC) matchRequest(request Request) (Operation, bool) {
-	return OperationNone, rpcMethod(request.Body.Data) != ""
+func (jsonRPC) matchRequest(request Request) bool {
+	return rpcMethod(request.Body.Data) != ""
 }
 
 func (jsonRPC) matchResponse(frame gjson.Result) bool {

@@ -26,8 +26,8 @@ func (kserveV1) matchPath(path string) (Operation, bool) {
 	return OperationNone, hasAnySuffix(path, ":predict", ":explain") && strings.Contains(path, "/models/")
 }
 
-func (kserveV1) matchRequest(request Request) (Operation, bool) {
-	return OperationNone, request.Path == "" && firstKey(request.Body.Data) == "instances"
+func (kserveV1) matchRequest(request Request) bool {
+	return request.Path == "" && firstKey(request.Body.Data) == "instances"
 }
 
 func (kserveV1) matchResponse(frame gjson.Result) bool {

@@ -46,14 +46,14 @@ func (mcp) matchPath(path string) (Operation, bool) {
 	return OperationNone, hasAnySuffix(path, "/mcp", "/mcp/")
 }
 
-func (mcp) matchRequest(request Request) (Operation, bool) {
+func (mcp) matchRequest(request Request) bool {
 	for _, name := range [...]string{"Mcp-Method", "Mcp-Protocol-Version", "Mcp-Session-Id"} {
 		if request.Header.Get(name) != "" {
-			return OperationNone, true
+			return true
 		}
 	}
 	method := rpcMethod(request.Body.Data)
-	return OperationNone, method == "initialize" || method == "ping" || hasAnyPrefix(method,
+	return method == "initialize" || method == "ping" || hasAnyPrefix(method,
 		"tools/", "resources/", "prompts/", "notifications/", "completion/", "logging/", "server/", "subscriptions/",
 		"tasks/")
 }

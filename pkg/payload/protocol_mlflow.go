@@ -19,7 +19,7 @@ func (mlflow) name() Protocol { return ProtocolMLflow }
 func (mlflow) family() Family { return FamilyPredictive }
 
 // matchRequest has the path too, because SageMaker containers serve any protocol at /invocations.
-func (mlflow) matchRequest(request Request) (Operation, bool) {
+func (mlflow) matchRequest(request Request) bool {
 	isDataFrame := strings.HasPrefix(firstKey(request.Body.Data), "dataframe_")
-	return OperationNone, isDataFrame || strings.HasSuffix(request.Path, "/invocations")
+	return isDataFrame || strings.HasSuffix(request.Path, "/invocations")
 }

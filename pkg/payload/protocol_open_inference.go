@@ -65,17 +65,22 @@ func (d Decoder) IsGRPCStreamInfer() bool {
 	return strings.HasSuffix(d.path, grpcStreamInferMethod)
 }
 
+// isGenerate reports whether the path is of Triton's generate extension, whose bodies have one field for each tensor.
+func (d Decoder) isGenerate() bool {
+	return d.Protocol() == ProtocolOpenInference && hasAnySuffix(d.path, "/generate", "/generate_stream")
+}
+
 func (openInference) matchPath(path string) (Operation, bool) {
 	isHTTP := strings.Contains(path, "/v2/models/") &&
 		hasAnySuffix(path, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream")
 	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, grpcStreamInferMethod)
 }
 
-func (openInference) matchRequest(request Request) (Operation, bool) {
+func (openInference) matchRequest(request Request) bool {
 	if request.Body.JSONBytes > 0 {
-		return OperationNone, true
+		return true
 	}
-	return OperationNone, request.Path == "" && parseView(request.Body.Data).Get("inputs.0.datatype").Exists()
+	return request.Path == "" && parseView(request.Body.Data).Get("inputs.0.datatype").Exists()
 }
 
 func (openInference) matchResponse(frame gjson.Result) bool {
@@ -101,6 +106,9 @@ func clipLabel(text string) string {
 }
 
 func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
+	if d.isGenerate() {
+		p.setText(validUTF8(parseCopy(body.Data).Get("text_input").Str))
+	}
 	message := parseInferenceMessage(d, body, true)
 	p.RequestModel = cmp.Or(message.Model, p.RequestModel)
 	message.describe(body, p)
@@ -112,6 +120,8 @@ func (openInference) decodeResponse(d Decoder, body Body, p *Payload) {
 		// It is the error of a call without messages, or that of a proxy.
 	case d.IsGRPCStreamInfer():
 		decodeStreamResponses(body, p)
+	case d.isGenerate():
+		decodeGenerated(body, p)
 	default:
 		message := parseInferenceMessage(d, body, false)
 		p.ResponseModel, p.ResponseID = message.Model, message.ID
@@ -140,6 +150,23 @@ func decodeStreamResponses(body Body, p *Payload) {
 	// A piece can end with a word as well as within one.
 	if separated := strings.TrimSuffix(pieces.String(), "\n"); separated != p.SearchText {
 		p.SearchText = joinLines(p.SearchText, separated)
+	}
+}
+
+// decodeGenerated reads a response of the generate extension. Triton's backends for LLMs call their text text_output.
+// Of other models, the output is all the strings in a stream that are not about the model.
+func decodeGenerated(body Body, p *Payload) {
+	hasText := false
+	collectResponse(body, p, func(c *collector, frame gjson.Result) {
+		setLabel(&p.ResponseModel, frame.Get("model_name"))
+		text := frame.Get("text_output")
+		hasText = hasText || text.Exists()
+		c.read(position{field: "text"}, text)
+		c.read(position{choice: errorChoice}, frame.Get("error"))
+	})
+	if !hasText && p.IsStream {
+		p.Messages, p.ErrorMessage = nil, ""
+		p.Text = JoinFrames(Replace(body.Data, findPatterns(body.Data, openInference{}.volatileFields()), "null"))
 	}
 }
 

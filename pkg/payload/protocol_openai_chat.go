@@ -76,25 +76,6 @@ func (openAIChat) matchPath(path string) (Operation, bool) {
 	return OperationTextCompletion, strings.HasSuffix(path, "/completions")
 }
 
-// matchRequest accepts the request of any LLM API if the path is unknown. The response then tells which API it is.
-func (openAIChat) matchRequest(request Request) (Operation, bool) {
-	if request.Path != "" {
-		return OperationNone, false
-	}
-	body := parseView(request.Body.Data)
-	switch {
-	case !body.IsObject():
-		return OperationNone, false
-	case body.Get("messages").Exists():
-		return OperationChat, true
-	case !body.Get("model").Exists():
-		return OperationNone, false
-	case body.Get("prompt").Exists():
-		return OperationTextCompletion, true
-	}
-	return OperationNone, hasAnyField(body, "input", "query")
-}
-
 func (openAIChat) matchResponse(frame gjson.Result) bool {
 	return frame.Get("choices").IsArray()
 }

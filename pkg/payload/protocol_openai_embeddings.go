@@ -5,16 +5,13 @@ SPDX-License-Identifier: Apache-2.0
 
 package payload
 
-import (
-	"strings"
-
-	"github.com/tidwall/gjson"
-)
+import "github.com/tidwall/gjson"
 
 // ProtocolOpenAIEmbeddings is embeddings and reranking.
 const ProtocolOpenAIEmbeddings Protocol = "openai-embeddings"
 
-// openAIEmbeddings decodes OpenAI's embeddings, and the rerank API that the same servers offer.
+// openAIEmbeddings decodes OpenAI's embeddings, and the other APIs of the same servers that generate nothing, such as
+// those that rerank, score and classify.
 type openAIEmbeddings struct {
 	openAIStyle
 }
@@ -34,7 +31,7 @@ func (openAIEmbeddings) matchPath(path string) (Operation, bool) {
 	if hasAnySuffix(path, "/rerank", "/reranking") {
 		return OperationRerank, true
 	}
-	return OperationEmbeddings, strings.HasSuffix(path, "/embeddings")
+	return OperationEmbeddings, hasAnySuffix(path, "/embeddings", "/v2/embed") // Cohere's answer has no model.
 }
 
 func (openAIEmbeddings) matchResponse(frame gjson.Result) bool {
@@ -43,7 +40,7 @@ func (openAIEmbeddings) matchResponse(frame gjson.Result) bool {
 
 func (openAIEmbeddings) observe(frame gjson.Result, s *summary) {
 	for name, value := range fields(frame) {
-		if name == "meta" { // Cohere's rerank API
+		if name == "meta" { // Cohere
 			s.observeUsage(value)
 		}
 		s.observeCommon(name, value)

@@ -105,7 +105,7 @@ func (d Decoder) OutputRepeats(response []byte) []Span {
 // The request does not show whether a text of those exchanges was redacted.
 func (d Decoder) EncodedHistory(request []byte) []Span {
 	patterns := concatLists(llmProtocols, func(p llmProtocol) []string {
-		if p.name() == d.Protocol() || d.Family() == FamilyLLM && d.path == "" {
+		if p.name() == d.Protocol() || d.Family() == FamilyLLM && d.isTentative {
 			return p.encodedHistory()
 		}
 		return nil

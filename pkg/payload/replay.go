@@ -53,10 +53,12 @@ func isRecordedManagementCall(method, prefix, path string) bool {
 // ReplayBlocker reports whether a request has side effects or depends on the state of the server. The Decoder must
 // have been detected with the method and the body. Whether the query was recorded is for the caller to check.
 func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
+	// A shape can add a reason, and never removes one.
+	byPath := Detect(Request{Method: d.method, Path: d.rawPath})
 	switch {
 	case d.Family() == FamilyAgent, isA2ATaskPath(d.path):
 		return ReplayAgentCall
-	case d.method == http.MethodDelete, d.isManagementCall():
+	case d.method == http.MethodDelete, byPath.isManagementCall():
 		return ReplayManagement
 	case strings.Contains(d.path, "/responses/resp_"):
 		return ReplayServerState
@@ -64,7 +66,12 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 		// Gradio answers the first with only an ID, and sends the output in the second.
 		return ReplayServerState
 	}
-	return d.protocol.replayBlocker(d, parseView(request.Data))
+	for _, reading := range [...]Decoder{byPath, byPath.ForRequest(nil, request), d} {
+		if blocker := reading.protocol.replayBlocker(reading, parseView(request.Data)); blocker != ReplaySafe {
+			return blocker
+		}
+	}
+	return ReplaySafe
 }
 
 // isManagementCall also accepts a prefix before a known route, such as the /ollama of a gateway.

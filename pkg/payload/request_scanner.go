@@ -51,13 +51,17 @@ func (s *RequestScanner) Write(chunk []byte) {
 	s.tail = slices.Delete(s.tail, 0, max(0, len(s.tail)-formEdgeBytes))
 }
 
-// Metadata returns the metadata of the body so far.
+// Metadata returns the metadata of the body so far, whose shape counts as in ForRequest.
 func (s *RequestScanner) Metadata() Metadata {
 	body := Body{ContentType: s.contentType, Data: slices.Concat(s.head, s.tail)}
 	if s.abridger != nil {
 		body.Data = s.abridger.Bytes()
 	}
-	return s.decoder.RequestMetadata(body)
+	decoder := s.decoder
+	if !decoder.HasMetadata() {
+		decoder = decoder.ForRequest(nil, body)
+	}
+	return decoder.RequestMetadata(body)
 }
 
 // MemoryBytes returns an upper estimate of the memory that the RequestScanner holds. It is at most 256 KiB.

@@ -20,23 +20,8 @@ var llmVolatileFields = concatLists(llmProtocols, llmProtocol.volatileFields)
 // Generated returns the texts and the tool calls that an LLM has generated, without the IDs of the calls. It is empty
 // for any other response, and if the LLM generated neither.
 func (d Decoder) Generated(body Body) []llm.Part {
-	isUnknownAPI := d.Family() != FamilyLLM
-	if isUnknownAPI {
-		var exists bool
-		if d.protocol, exists = detectLLMProtocol(body); !exists {
-			return nil
-		}
-	}
-
 	response := d.DecodeResponse(body)
-	// KServe's logger does not report the path, so only the body can tell a chat.
-	isGeneration := d.operation == OperationChat || d.operation == OperationTextCompletion || d.path == "" ||
-		response.IsStream
-	if isUnknownAPI && d.path != "" {
-		// Any API may have a field such as "choices".
-		isGeneration = len(response.FinishReasons) > 0
-	}
-	if !isGeneration {
+	if !response.Operation.GeneratesText() && !(response.IsLLM() && response.IsStream) {
 		return nil
 	}
 
@@ -52,19 +37,6 @@ func (d Decoder) Generated(body Body) []llm.Part {
 	return parts
 }
 
-// detectLLMProtocol returns the LLM API whose shape the first frame of a response has.
-func detectLLMProtocol(body Body) (protocol, bool) {
-	for frame := range jsonFrames(view(body.Data)) {
-		for _, candidate := range llmProtocols {
-			if candidate.matchResponse(frame) {
-				return candidate, true
-			}
-		}
-		break
-	}
-	return nil, false
-}
-
 // ResponseValue returns a response as a tree for comparison, without the fields that differ between equal answers,
 // such as IDs and durations. JSON becomes map[string]any, []any, json.Number, string, bool and nil. A json.Number may
 // be NaN or Infinity. Binary tensors become the data of their outputs, with float64 for floating-point types. CSV
@@ -73,6 +45,7 @@ func detectLLMProtocol(body Body) (protocol, bool) {
 //
 // Unlike a Payload, the tree is not truncated, and can take 50 times the size of the body.
 func (d Decoder) ResponseValue(body Body) any {
+	d = d.ForResponse(body)
 	if d.Family() == FamilyLLM {
 		if merged, err := d.Merge(body); err == nil {
 			body.Data = merged
@@ -116,19 +89,12 @@ func frameValues(text string) (frames []any, isStream bool) {
 
 func (d Decoder) deleteVolatileFields(response any) {
 	patterns := d.protocol.volatileFields()
-	if d.Family() == FamilyLLM || hasTokenUsage(response) {
+	if d.Family() == FamilyLLM {
 		patterns = slices.Concat(patterns, llmVolatileFields)
 	}
 	for _, pattern := range patterns {
 		deleteFields(response, pattern)
 	}
-}
-
-// hasTokenUsage recognises the envelope of OpenAI's API, which vLLM also uses for /classify, /score and /pooling.
-func hasTokenUsage(response any) bool {
-	fields, _ := response.(map[string]any)
-	usage, _ := fields["usage"].(map[string]any)
-	return usage["prompt_tokens"] != nil && fields["model"] != nil
 }
 
 // deleteFields removes the fields that match a pattern, in which * is any element of a list.

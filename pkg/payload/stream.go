@@ -48,7 +48,7 @@ type StreamOptions struct {
 type Stream struct {
 	decoder     Decoder
 	contentType string
-	// protocol starts as the decoder's. It changes if the first frames have the shape of a related protocol.
+	// protocol follows the decoder's. It also changes if the first frames have the shape of a related protocol.
 	protocol protocol
 	// isRecognized reports whether a frame had the shape of protocol.
 	isRecognized bool
@@ -69,13 +69,13 @@ func (d Decoder) NewStream(options StreamOptions) *Stream {
 	s.setProtocol(d.protocol)
 	s.merger.maxBytes = min(options.MaxMergedBytes, math.MaxInt32/8)
 	s.splitter.consumer = s
-	s.splitter.eventsOnly = !s.hasDefinedEnd() && !s.hasUnknownPath()
+	s.splitter.eventsOnly = s.readsOnlyEvents() && !d.isTentative
 	s.splitter.maxFrameBytes = baseFrameBytes
 
 	switch {
 	case options.MaxMergedBytes <= 0:
 		s.merger.fail(ErrDiscarded)
-	case d.Family() != FamilyLLM && !s.hasUnknownPath():
+	case d.Family() != FamilyLLM && !d.isTentative:
 		s.merger.fail(ErrNotMergeable)
 	default:
 		// The last frame of a Responses stream has the whole output, and escapes can triple its size.
@@ -93,6 +93,7 @@ func (s *Stream) setProtocol(p protocol) {
 func (d Decoder) readStream(body Body, maxMergedBytes int64) *Stream {
 	s := d.NewStream(StreamOptions{ContentType: body.ContentType, MaxMergedBytes: maxMergedBytes})
 	s.splitter.maxFrameBytes = math.MaxInt
+	s.splitter.eventsOnly = s.readsOnlyEvents() && !d.MayDecode(body.Data)
 	s.splitter.write(body.Data, true)
 	s.isClosed = true
 	return s
@@ -181,6 +182,11 @@ func (s *Stream) hasUnknownPath() bool {
 	return s.decoder.path == ""
 }
 
+// readsOnlyEvents reports whether a JSON document says nothing about the outcome, even if it has a field named error.
+func (s *Stream) readsOnlyEvents() bool {
+	return !s.decoder.HasMetadata() && !s.hasUnknownPath()
+}
+
 func (s *Stream) isStream() bool {
 	switch {
 	case s.splitter.hasEvents:
@@ -250,10 +256,15 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 	}
 
 	frame := gjson.Parse(data)
-	s.frameCount++
 	if !s.isRecognized {
 		s.recognize(frame)
 	}
+	if !s.splitter.hasEvents && s.readsOnlyEvents() {
+		s.merger.fail(ErrNotMergeable)
+		s.limitFrameBytes()
+		return
+	}
+	s.frameCount++
 	s.protocol.observe(frame, &s.summary)
 	if s.merger.accepts(data) {
 		s.merger.template.reset()
@@ -275,6 +286,14 @@ func (s *Stream) limitFrameBytes() {
 // recognize checks the shape of a frame. A server may answer in the shape of another LLM API than the path suggests,
 // as llama.cpp does at /completions.
 func (s *Stream) recognize(frame gjson.Result) {
+	if s.decoder.isTentative {
+		s.decoder = s.decoder.forFrame(frame, s.splitter.hasEvents)
+		s.setProtocol(s.decoder.protocol)
+		s.isRecognized = !s.decoder.isTentative
+		if s.isRecognized || s.readsOnlyEvents() {
+			return
+		}
+	}
 	if s.protocol.matchResponse(frame) {
 		s.isRecognized = true
 		return
@@ -285,7 +304,7 @@ func (s *Stream) recognize(frame gjson.Result) {
 	family := s.protocol.family()
 	for _, candidate := range protocols {
 		isRelated := family == FamilyLLM && candidate.family() == FamilyLLM
-		isUnknown := family == FamilyGeneric && s.hasUnknownPath()
+		isUnknown := family == FamilyGeneric && s.hasUnknownPath() && candidate.family() != FamilyLLM
 		if (isRelated || isUnknown) && candidate.matchResponse(frame) {
 			s.setProtocol(candidate)
 			s.isRecognized = true

@@ -41,6 +41,8 @@ type summary struct {
 	perChoice choiceOutput
 
 	hasFinalEvent bool
+	// needsFinishReason reports whether the answer has ended in an API that always says why.
+	needsFinishReason bool
 	// expectsMore reports whether the latest frame announced another one.
 	expectsMore bool
 	// isSubscription reports whether the stream delivers notifications, and so has no defined end.
@@ -261,9 +263,11 @@ func (s *summary) hasEnded() bool {
 	return s.hasFinalEvent || len(s.finishReasons) > 0 && !slices.Contains(s.finishReasons, "")
 }
 
-// isAbandoned recognises an answer that Ollama gave up: it has no finish reason, and its usage is all zeros.
+// isAbandoned recognises an answer that the server gave up. It has no finish reason, which is the only sign in vLLM's
+// Messages API. Ollama's usage is also all zeros.
 func (s *summary) isAbandoned() bool {
-	return len(s.finishReasons) > 0 && s.finishedChoices() == 0 && s.hasUsage && s.usage == Usage{}
+	hasZeroUsage := len(s.finishReasons) > 0 && s.hasUsage && s.usage == Usage{}
+	return s.finishedChoices() == 0 && (s.needsFinishReason || hasZeroUsage)
 }
 
 func (s *summary) listFinishReasons(completion Completion) []string {

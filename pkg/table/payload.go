@@ -21,15 +21,43 @@ const RedactedValue = "***"
 
 // Decoder returns the decoder for the protocol of the exchange, which may consist of one event.
 func (x *Exchange) Decoder() payload.Decoder {
-	request := payload.Request{Method: x.Method, Path: x.Path, Body: x.RequestBody()}
+	return x.detect(x.RequestBody()).ForResponse(x.ResponseBody())
+}
+
+func (x *Exchange) detect(body payload.Body) payload.Decoder {
+	request := payload.Request{Method: x.Method, Path: x.Path, Body: body}
 	if method := x.Metadata["mcpmethod"]; method != "" {
 		request.Header = map[string][]string{"Mcp-Method": {method}}
 	}
-	decoder := payload.Detect(request)
-	if len(request.Body.Data) == 0 {
-		return decoder.ForResponse(x.ResponseBody())
+	return payload.Detect(request)
+}
+
+// ReconcileBodies repairs a row whose events were decoded one by one, if the response has changed the meaning of the
+// request or the other way round. See [payload.Decoder.ForResponse].
+func (x *Exchange) ReconcileBodies() {
+	request, response := x.RequestBody(), x.ResponseBody()
+	byPath := payload.ForPath(x.Path)
+	if !byPath.IsTentative() || len(request.Data) == 0 || len(response.Data) == 0 {
+		return
 	}
-	return decoder
+	byRequest := x.detect(request)
+	joint := byRequest.ForResponse(response)
+	isLLM := joint.Family() == payload.FamilyLLM
+	agrees := func(d payload.Decoder) bool {
+		return d.Operation() == joint.Operation() && (d.Family() == payload.FamilyLLM) == isLLM
+	}
+	if agrees(byRequest) && agrees(byPath.ForResponse(response)) {
+		return
+	}
+
+	x.DecodeBodies()
+	if isLLM && x.RequestModel == "" {
+		x.RequestModel = joint.RequestMetadata(request).RequestModel
+		x.Model = cmp.Or(x.Model, x.RequestModel)
+	}
+	if joint.Operation() != payload.OperationChat {
+		x.ConversationID = ""
+	}
 }
 
 // RequestBody returns the request body, whichever column holds it. Its Data is not a copy, and must not be modified.

@@ -139,7 +139,7 @@ func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason stri
 			attributes = appendAttribute(attributes, "urlquerypartial", "true")
 		}
 	}
-	if exchange.DecodesBodies() {
+	if c.decoded.Protocol != "" {
 		attributes = appendPayloadAttributes(attributes, c.decoded)
 		call := payload.Metadata{MCPMethod: c.decoded.MCPMethod, ToolName: c.decoded.ToolName}
 		exchange.mcpAttributes = appendPayloadAttributes(nil, call)
@@ -190,20 +190,19 @@ func responseAttributes(exchange *Exchange, response *Response, decoded *payload
 	attributes = appendNonZero(attributes, "statuscode", response.Status)
 	attributes = appendAttribute(attributes, "grpcstatus", response.GRPCStatus)
 
-	if !exchange.DecodesBodies() {
+	isLLM := decoded.IsLLM()
+	if !isLLM && !exchange.decoder.HasMetadata() {
 		return attributes
 	}
 
 	attributes = appendPayloadAttributes(attributes, *decoded)
-	hasOperation := decoded.Operation != payload.OperationNone
-	isLLMStream := hasOperation && decoded.IsStream
-	if isLLMStream && !response.FirstByteAt.IsZero() {
+	if isLLM && decoded.IsStream && !response.FirstByteAt.IsZero() {
 		timeToFirstChunk := response.FirstByteAt.Sub(exchange.ReceivedAt)
 		attributes = appendAttribute(attributes, "genaifirstchunkms", formatMilliseconds(timeToFirstChunk))
 	}
 
 	attributes = append(attributes, exchange.mcpAttributes...)
-	if !hasOperation && metadata.ValidateValue(decoded.ErrorType) == nil {
+	if !isLLM && metadata.ValidateValue(decoded.ErrorType) == nil {
 		attributes = appendAttribute(attributes, "genaierrortype", decoded.ErrorType)
 	}
 	return attributes

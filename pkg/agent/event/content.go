@@ -46,11 +46,15 @@ func (b *Builder) decodeRequest(exchange *Exchange, body *Body) content {
 	c := content{data: data, contentType: contentType}
 	c.classify(body, err)
 
+	decoder, request := exchange.decoder, payload.Body{ContentType: contentType, Data: data}
+	if body.IsCompressed() && decoder.IsTentative() {
+		decoder = decoder.ForRequest(nil, request)
+	}
 	switch {
 	case body.ScannedMetadata != nil:
 		c.decoded = *body.ScannedMetadata
-	case exchange.DecodesBodies():
-		c.decoded = exchange.decoder.RequestMetadata(payload.Body{ContentType: contentType, Data: data})
+	case decoder.HasMetadata():
+		c.decoded = decoder.RequestMetadata(request)
 	}
 	return c
 }

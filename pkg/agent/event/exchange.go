@@ -89,7 +89,11 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		isPathTruncated: len(path) > metadata.MaxValueBytes,
 		isQueryTooLong:  len(request.URL.RawQuery) > metadata.MaxValueBytes,
 	}
-	exchange.detect(request.Header, nil)
+	exchange.decoder = payload.Detect(payload.Request{
+		Method: exchange.Method,
+		Path:   cmp.Or(exchange.Path, "/"), // An empty path would mean that it is unknown.
+		Header: request.Header,
+	})
 	exchange.headerAttributes, exchange.omittedHeaderAttributes = b.extractHeaderAttributes(request)
 	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
@@ -113,20 +117,11 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	return exchange
 }
 
-func (x *Exchange) detect(header http.Header, body []byte) {
-	x.decoder = payload.Detect(payload.Request{
-		Method: x.Method,
-		Path:   cmp.Or(x.Path, "/"), // An empty path would mean that it is unknown.
-		Header: header,
-		Body:   payload.Body{Data: body},
-	})
-}
-
-// DetectByBody recognises the protocol by the request body, which may be truncated, if the path and the headers did
-// not tell. It must not be called once an event of the exchange is being built.
-func (x *Exchange) DetectByBody(header http.Header, body []byte) {
-	if len(body) > 0 && x.decoder.Family() == payload.FamilyGeneric {
-		x.detect(header, body)
+// DetectByBody lets the shape of the request body, which may be truncated, decide the protocol. It must not be called
+// once an event of the exchange is being built.
+func (x *Exchange) DetectByBody(body []byte) {
+	if len(body) > 0 {
+		x.decoder = x.decoder.ForRequest(nil, payload.Body{Data: body})
 	}
 }
 
@@ -135,10 +130,9 @@ func (x *Exchange) Decoder() payload.Decoder {
 	return x.decoder
 }
 
-// DecodesBodies reports whether the bodies are parsed for attributes, which is the case for LLM and agent protocols.
-func (x *Exchange) DecodesBodies() bool {
-	family := x.decoder.Family()
-	return family == payload.FamilyLLM || family == payload.FamilyAgent
+// MayDecode reports whether a body that begins with head, as it was sent, may have to be parsed for attributes.
+func (x *Exchange) MayDecode(body *Body, head []byte) bool {
+	return x.decoder.MayDecode(head) || x.decoder.IsTentative() && body.IsCompressed()
 }
 
 // extractHeaderAttributes returns the attributes for the tracing and session headers, and for the headers that the
@@ -233,7 +227,7 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 	if body.Unsplit != "" {
 		extensions++
 	}
-	if x.DecodesBodies() {
+	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions
 	}
 	return Overhead(extensions) + int64(stringBytes)
@@ -242,7 +236,7 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 // HasSuccessStatus reports whether the response is known to be a success without parsing its body. It is false for
 // LLM and agent protocols and for event streams, whose bodies can contain an error despite a 2xx status.
 func (r *Response) HasSuccessStatus(exchange *Exchange) bool {
-	bodyMayContainError := exchange.DecodesBodies() || r.IsEventStream()
+	bodyMayContainError := r.IsEventStream() || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
 	return r.Complete && !r.hasErrorStatus() && !bodyMayContainError
 }
 

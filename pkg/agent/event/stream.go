@@ -39,7 +39,8 @@ func (b *Builder) canMerge(exchange *Exchange) bool {
 	operation := exchange.decoder.Operation()
 	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
 	sendsBody := exchange.Sampled && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile()
-	return exchange.decoder.Family() == payload.FamilyLLM && canStream && sendsBody
+	mayBeLLM := exchange.decoder.Family() == payload.FamilyLLM || exchange.decoder.IsTentative()
+	return mayBeLLM && canStream && sendsBody
 }
 
 // readResponseMetadata sets c.decoded, and c.stream if the response may be merged. decodeErr is the error from
@@ -50,18 +51,19 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 	isDecodedInFull := isCapturedInFull && decodeErr == nil
 	outgrewLimit := errors.Is(decodeErr, errBodyTooLarge) || errors.Is(decodeErr, errMemoryLimit)
 	isJSON := bytes.HasPrefix(c.data, []byte("{")) || bytes.HasPrefix(c.data, []byte("["))
+	mayDecode := response.Stream != nil || exchange.decoder.MayDecode(c.data)
 
 	switch {
 	case response.Stream != nil:
 		c.stream = response.Stream
 		isDecodedInFull = true
-	case !exchange.DecodesBodies() && (isJSON || len(c.data) == 0):
+	case !mayDecode && (isJSON || len(c.data) == 0):
 		return // Of other protocols, only server-sent events can report an error.
-	case outgrewLimit && exchange.DecodesBodies():
+	case outgrewLimit && mayDecode:
 		c.data = nil
 		c.stream = b.NewStream(exchange, c.contentType)
 		isDecodedInFull = b.decompressInto(c.stream, body) && isCapturedInFull
-	case b.settings.Streams == agentconfig.StreamMerged && b.canMerge(exchange) && isCapturedInFull:
+	case b.settings.Streams == agentconfig.StreamMerged && mayDecode && b.canMerge(exchange) && isCapturedInFull:
 		c.stream = b.NewStream(exchange, c.contentType)
 		if !copyToStream(c.stream, c.data, body, c.decompressedBytes(body)) {
 			c.stream = nil

@@ -12,6 +12,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -116,7 +117,7 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
 	isUnknown := x.Path == "" && len(request.Data) == 0
 	switch {
-	case !isUnknown && !decoder.IsChat(response):
+	case !isUnknown && decoder.Operation() != payload.OperationChat:
 		return d, reasonNoChat
 	case x.HasFailed():
 		return d, reasonChatFailed

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -99,11 +98,6 @@ func (c *comparison) compareResponses(a, b *table.Exchange) {
 		return
 	}
 	c.compareValues("", a.Decoder().ResponseValue(a.ResponseBody()), b.Decoder().ResponseValue(b.ResponseBody()))
-}
-
-func generatesText(decoder payload.Decoder) bool {
-	operation := decoder.Operation()
-	return operation == payload.OperationChat || operation == payload.OperationTextCompletion
 }
 
 // comparison walks two trees, and sums up how much their leaves changed.

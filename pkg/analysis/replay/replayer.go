@@ -113,7 +113,7 @@ func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 // evaluate sets the difference and the outcome of a request that succeeded both times.
 func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 	result.Difference = r.options.Comparer.Compare(result.Recorded, result.Replayed)
-	if r.baseline != nil && generatesText(result.Recorded.Decoder()) {
+	if r.baseline != nil && result.Recorded.Decoder().Operation().GeneratesText() {
 		r.discountNoise(ctx, result)
 	}
 
@@ -124,7 +124,7 @@ func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 		result.Replayed.Outcome = OutcomeSame
 	default:
 		result.Replayed.Outcome = OutcomeChanged
-		if r.options.Judge != nil && generatesText(result.Recorded.Decoder()) {
+		if r.options.Judge != nil && result.Recorded.Decoder().Operation().GeneratesText() {
 			r.askJudge(ctx, result)
 		}
 	}

@@ -122,7 +122,7 @@ func (b *ReportBuilder) addNetChange(recorded *table.Exchange, delta int) {
 	api := serviceAPI{
 		namespace: recorded.Namespace,
 		service:   recorded.Service,
-		operation: payload.ForPath(recorded.Path).Operation(),
+		operation: recorded.Decoder().Operation(),
 	}
 	b.netChanges[api] += delta
 }

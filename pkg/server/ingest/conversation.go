@@ -73,7 +73,7 @@ func (c *conversations) observeRequest(x *table.Exchange, request payload.Payloa
 	switch {
 	case link.kind == linkComplete:
 		x.ConversationID = formatID(c.scoped(x, link.digest))
-	case mayBeChat(x):
+	case request.Operation == payload.OperationChat:
 		c.links.Add(c.bodyKey(x, x.Request), link)
 	}
 }
@@ -83,7 +83,7 @@ func (c *conversations) observeResponse(x *table.Exchange, response payload.Payl
 	switch {
 	case x.SessionID != "":
 		x.ConversationID = formatID(c.sessionID(x))
-	case mayBeChat(x):
+	case response.Operation == payload.OperationChat:
 		c.answers.Add(c.bodyKey(x, x.Response), newAnswer(nil, response))
 	}
 }
@@ -97,7 +97,7 @@ func (c *conversations) assign(x *table.Exchange) {
 	x.ConversationID = formatID(id)
 
 	// The IDs of other APIs cannot be continued, and would only displace those that can.
-	if x.ResponseID != "" && (x.Path == "" || payload.ForPath(x.Path).Protocol().StoresResponses()) {
+	if x.ResponseID != "" && x.Decoder().Protocol().StoresResponses() {
 		c.byResponse.Add(c.scoped(x, responseDigest(x.ResponseID)), id)
 	}
 }
@@ -110,7 +110,7 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 	if id, isKnown := parseID(x.ConversationID); isKnown && id != c.ownID(x) {
 		return id, true
 	}
-	if !mayBeChat(x) {
+	if x.Decoder().Operation() != payload.OperationChat {
 		return table.Digest{}, false
 	}
 
@@ -122,19 +122,11 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 		return c.lookupConversation(predecessor, predecessor), true
 	case linkQuestion, linkPrefill:
 		return c.openingID(x, link, c.decodeAnswer(x, link)), true
-	case linkInput:
-		answer := c.decodeAnswer(x, link)
-		return c.openingID(x, link, answer), answer.isStored
 	default:
 		// A chat without messages may fetch a response that was generated earlier.
 		fetched := c.scoped(x, responseDigest(x.ResponseID))
 		return c.lookupConversation(fetched, c.ownID(x)), hasChatPath(x)
 	}
-}
-
-// mayBeChat is true for all exchanges of KServe's logger, which sends no path.
-func mayBeChat(x *table.Exchange) bool {
-	return x.Path == "" || hasChatPath(x) || x.Decoder().Operation() == payload.OperationChat
 }
 
 func hasChatPath(x *table.Exchange) bool {

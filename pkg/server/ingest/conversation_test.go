@@ -106,7 +106,7 @@ func toolCall(id, name, arguments string) string {
 }
 
 func anthropicTurn(request string, content ...string) turn {
-	response := `{"type":"message","content":` + list(content...) + `}`
+	response := `{"type":"message","stop_reason":"end_turn","content":` + list(content...) + `}`
 	return turn{path: anthropicPath, request: request, response: response}
 }
 
@@ -684,5 +684,40 @@ func TestRecordedConversations(t *testing.T) {
 				t.Errorf("conversations = %s, want aa", got)
 			}
 		})
+	}
+}
+
+// The events of an exchange are decoded as they arrive, but only both together tell what it is.
+func TestResponseDecidesRow(t *testing.T) {
+	history := `{"messages":` + list(user("Hi"), assistant("Ho"), user("Bye")) + `}`
+	batch := `{"messages":` + list(list(user("Hi")), list(user("Bye"))) + `}`
+	for name, test := range map[string]struct {
+		request, response    string
+		wantInput, wantModel string
+		isConversation       bool
+	}{
+		"embedding": {`{"model":"m","input":"Hi"}`, `{"object":"list","data":[{"embedding":[1]}]}`, "Hi", "m", false},
+		"Responses": {
+			`{"model":"m","input":"Hi"}`,
+			`{"object":"response","output":[{"type":"message","content":[{"type":"output_text","text":"Ho"}]}]}`,
+			"Hi", "m", true,
+		},
+		"batch":           {batch, `{"choices":[{"message":{"content":"Ho"}}]}`, "Hi\nBye", "", true},
+		"count of tokens": {history, `{"count":3}`, history, "", false},
+		"prediction":      {`{"model":"m","input":"Hi"}`, `{"label":1}`, `{"model":"m","input":"Hi"}`, "", false},
+	} {
+		for _, order := range []string{"request first", "response first"} {
+			t.Run(name+"/"+order, func(t *testing.T) {
+				events := newExchange(1, "/invocations", test.request, test.response)
+				if order == "response first" {
+					slices.Reverse(events)
+				}
+				x := newFixture(t, PipelineOptions{}).row(events...)
+				isConversation := x.ConversationID != ""
+				if x.Input != test.wantInput || x.RequestModel != test.wantModel || isConversation != test.isConversation {
+					t.Errorf("got input %q, model %q and conversation %q", x.Input, x.RequestModel, x.ConversationID)
+				}
+			})
+		}
 	}
 }

@@ -31,15 +31,10 @@ const (
 	linkQuestion
 	// linkPrefill is linkQuestion with an answer that begins in the request, and continues in the response.
 	linkPrefill
-	// linkInput is linkQuestion if the server stores the response, as the Responses API does. Without a path, such a
-	// request looks like one for embeddings.
-	linkInput
 )
 
 func newLink(request payload.Payload) link {
-	isChat := request.Operation == payload.OperationChat
-	isAmbiguous := request.Operation == payload.OperationNone && request.Protocol.HasChats()
-	if !isChat && !isAmbiguous {
+	if request.Operation != payload.OperationChat {
 		return link{}
 	}
 	if id := request.ServerConversationID; id != "" && id != table.RedactedValue {
@@ -57,8 +52,6 @@ func newLink(request payload.Payload) link {
 		return link{kind: linkComplete, digest: turnDigest(opening.question, digestAnswer(opening.answer))}
 	case len(opening.answer) > 0:
 		return link{kind: linkPrefill, digest: opening.question}
-	case isAmbiguous:
-		return link{kind: linkInput, digest: opening.question}
 	default:
 		return link{kind: linkQuestion, digest: opening.question}
 	}
@@ -68,13 +61,11 @@ func newLink(request payload.Payload) link {
 type answer struct {
 	digest table.Digest
 	exists bool
-	// isStored reports whether the protocol stores responses.
-	isStored bool
 }
 
 // newAnswer takes the first of several choices, because the response does not show which one the client will keep.
 func newAnswer(prefill []llm.Part, response payload.Payload) answer {
-	result := answer{isStored: response.Protocol.StoresResponses()}
+	var result answer
 	if len(response.Messages) == 0 || response.ErrorType != "" {
 		return result
 	}

@@ -75,6 +75,7 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	if p.redactor.redactInputRepeats(x) {
 		x.DecodeBodies()
 	}
+	x.ReconcileBodies()
 	p.conversations.assign(x)
 }
 

@@ -153,7 +153,7 @@ func TestRedactionOfContentParts(t *testing.T) {
 
 func TestRedactionOfOllamaContext(t *testing.T) {
 	const request = `{"model":"m","prompt":"Go on","context":[1,2]}`
-	const response = `{"response":"OK","done":true,"context":[1,2,3]}`
+	const response = `{"model":"m","response":"OK","done":true,"context":[1,2,3]}`
 	redacted := strings.NewReplacer("[1,2]", `"***"`, "[1,2,3]", `"***"`).Replace
 	for name, test := range map[string]struct {
 		path                      string
@@ -162,7 +162,8 @@ func TestRedactionOfOllamaContext(t *testing.T) {
 	}{
 		"follow-up":     {"/api/generate", []string{"password"}, redacted(request), redacted(response)},
 		"without names": {"/api/generate", nil, request, response},
-		"another API":   {"/predict", []string{"password"}, request, response},
+		"another path":  {"/invocations", []string{"password"}, redacted(request), redacted(response)},
+		"another API":   {"/v2/models/m/infer", []string{"password"}, request, response},
 	} {
 		for _, order := range []string{"request first", "response first"} {
 			t.Run(name+"/"+order, func(t *testing.T) {

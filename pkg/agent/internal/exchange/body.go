@@ -8,6 +8,7 @@ package exchange
 import (
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
@@ -45,6 +46,17 @@ func (b *bodyBuffer) write(chunk []byte) {
 		b.discard()
 		b.Omitted = event.OmittedMemory
 	}
+}
+
+// head returns the beginning of the body, given its next chunk. Unless less has arrived, it has detectionBytes or more.
+func (b *bodyBuffer) head(chunk []byte) []byte {
+	switch {
+	case len(b.Data) == 0:
+		return chunk
+	case len(b.Data) >= detectionBytes:
+		return b.Data
+	}
+	return slices.Concat(b.Data, chunk[:min(len(chunk), detectionBytes)])
 }
 
 // makeRoom grows Data for size more bytes, and reports whether the next write captures all of them.

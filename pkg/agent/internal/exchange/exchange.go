@@ -41,11 +41,9 @@ type exchange struct {
 	mayHaveFrames atomic.Bool
 
 	// mu guards the fields below.
-	mu           sync.Mutex
-	requestBody  bodyBuffer
-	responseBody bodyBuffer
-	// requestHeader is kept until isProtocolFinal.
-	requestHeader   http.Header
+	mu              sync.Mutex
+	requestBody     bodyBuffer
+	responseBody    bodyBuffer
 	isProtocolFinal bool
 	requestScanner  requestScanner
 	grpcWatcher     grpcWatcher

@@ -20,7 +20,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // maxQueuedJobs caps the queue of events to build, however large the memory limit is.
@@ -184,11 +183,10 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 	info.Sampled, info.SampledRate = sample(config.Sampling.Percent)
 
 	x = &exchange{
-		recorder:      r,
-		config:        config,
-		info:          info,
-		requestHeader: request.Header,
-		skipIfEmpty:   decision == logRequestIfNotEmpty,
+		recorder:    r,
+		config:      config,
+		info:        info,
+		skipIfEmpty: decision == logRequestIfNotEmpty,
 		requestBody: bodyBuffer{
 			Body:          event.NewBody(request.Header),
 			reservation:   r.limiter.Reserve(0),
@@ -214,7 +212,7 @@ func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
 
 // needsBodies reports whether events carry the bodies, or attributes that are derived from them.
 func (c *configSnapshot) needsBodies(info *event.Exchange) bool {
-	return c.Payload == agentconfig.PayloadAll || info.DecodesBodies()
+	return c.Payload == agentconfig.PayloadAll || info.Decoder().HasMetadata()
 }
 
 // requestCaptureLimit returns how many bytes of the request to capture.
@@ -222,7 +220,7 @@ func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
 	switch {
 	case c.hasRequestEvent(info) && c.needsBodies(info):
 		return c.MaxPayloadBytes
-	case info.Decoder().Family() == payload.FamilyGeneric:
+	case info.Decoder().IsTentative():
 		// The protocol decides whether the response is a failure.
 		return detectionBytes
 	default:
@@ -233,10 +231,16 @@ func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
 // responseCaptureLimit returns how many bytes of the response to capture. It is captured even if the exchange is not
 // sampled, because it may turn out to be a failure.
 func (c *configSnapshot) responseCaptureLimit(info *event.Exchange) int64 {
-	if c.Mode == agentconfig.ModeRequest || !c.needsBodies(info) {
+	switch {
+	case c.Mode == agentconfig.ModeRequest:
+		return 0
+	case c.needsBodies(info):
+		return c.MaxPayloadBytes
+	case info.Decoder().IsTentative():
+		return detectionBytes
+	default:
 		return 0
 	}
-	return c.MaxPayloadBytes
 }
 
 // recordExchangeFiltered counts both events of an exchange as filtered.

@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// detectionBytes is how much of a request is captured only to recognise its protocol.
+// detectionBytes is how much of a body is captured only to recognise its protocol.
 const detectionBytes = 4 << 10
 
 // requestScanner finds the model of a request that is not captured in full.
@@ -52,12 +52,9 @@ func (x *exchange) recordRequestChunkLocked(chunk []byte) {
 	body, scan := &x.requestBody, &x.requestScanner
 	if !scan.hasStarted && body.maxBytes > 0 && !body.makeRoom(len(chunk)) {
 		scan.hasStarted = true
-		if len(body.Data) > 0 {
-			x.detectProtocolLocked(body.Data)
-		} else {
-			x.detectProtocolLocked(chunk)
-		}
-		if x.info.DecodesBodies() && x.config.hasRequestEvent(x.info) && !body.IsCompressed() {
+		head := body.head(chunk)
+		x.detectProtocolLocked(head)
+		if x.config.hasRequestEvent(x.info) && !body.IsCompressed() && x.info.Decoder().MayDecode(head) {
 			scan.reservation = x.recorder.limiter.Reserve(0)
 			scan.scanner = x.info.Decoder().NewRequestScanner(body.ContentType)
 			scan.scanner.Write(body.Data)
@@ -80,6 +77,5 @@ func (x *exchange) detectProtocolLocked(data []byte) {
 		return
 	}
 	x.isProtocolFinal = true
-	x.info.DetectByBody(x.requestHeader, data)
-	x.requestHeader = nil
+	x.info.DetectByBody(data)
 }

@@ -35,6 +35,8 @@ type responseDecoder struct {
 	hasStarted bool
 	// decompressor is nil unless the response is compressed.
 	decompressor *event.Decompressor
+	// isSpeculative is true until the first decompressed bytes have shown that the response is worth decoding.
+	isSpeculative bool
 	// pending is a copy of the chunks that have yet to be decoded.
 	pending []byte
 	// reservation accounts for stream, decompressor and pending.
@@ -94,6 +96,7 @@ func (x *exchange) startDecodingLocked() {
 	}
 
 	captured := body.Data // The reservation may release the frames.
+	decoder.isSpeculative = true
 	decoder.decompressor = event.NewDecompressor(body.ContentEncoding)
 	x.reserveForDecoderLocked()
 	if decoder.stream != nil {
@@ -111,6 +114,11 @@ func (x *exchange) decodeLocked(chunk []byte, isLast bool) {
 	}
 
 	for decompressed := range decoder.decompressor.Decompress(chunk, isLast) {
+		if decoder.isSpeculative && !x.info.Decoder().MayDecode(decompressed) {
+			decoder.stop()
+			return
+		}
+		decoder.isSpeculative = false
 		decoder.stream.Write(decompressed)
 		x.reserveForDecoderLocked()
 		if decoder.stream == nil {
@@ -129,19 +137,23 @@ func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	if body.maxBytes == 0 {
 		return false
 	}
+	hasMetadata := x.info.Decoder().HasMetadata()
+	isTooLarge := hasMetadata && body.contentLength > body.maxBytes
 	if body.IsCompressed() {
 		// A decompressor can take more memory than the compressed frames, so it starts only when they do not fit.
-		return x.info.DecodesBodies() && (body.contentLength > body.maxBytes || !body.makeRoom(len(chunk)))
+		return x.info.MayDecode(&body.Body, nil) && (isTooLarge || !body.makeRoom(len(chunk)))
 	}
 	start := body.Data
 	if len(start) == 0 {
 		start = chunk
 	}
 	hasEvents := body.IsEventStream() || bytes.HasPrefix(start, []byte("data:"))
-	if !x.info.DecodesBodies() && !hasEvents {
-		return false
+	if !hasMetadata && !hasEvents {
+		// The shape is judged once, by all that fits.
+		isWhole := body.Size == int64(len(body.Data))
+		return isWhole && !body.makeRoom(len(chunk)) && x.info.Decoder().MayDecode(body.head(chunk))
 	}
-	if body.contentLength > body.maxBytes || !body.makeRoom(len(chunk)) {
+	if isTooLarge || !body.makeRoom(len(chunk)) {
 		return true
 	}
 

@@ -1,0 +1,63 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange_test
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+)
+
+// discardingSender releases the memory of events.
+type discardingSender struct{ fakeSender }
+
+func (*discardingSender) Enqueue(_ *event.Event, reservation *memory.Reservation) {
+	reservation.Release()
+}
+
+// BenchmarkPredictiveExchange measures an exchange that is no LLM traffic, from its request to its two events.
+func BenchmarkPredictiveExchange(b *testing.B) {
+	numbers := strings.Repeat("0.125,", 170) + "1"
+	records := strings.Repeat(`{"age":41,"income":52000},`, 40) + "{}"
+	for _, test := range []struct {
+		name, path, body string
+		payload          agentconfig.Payload
+	}{
+		{"instances", predictPath, `{"instances":[` + numbers + `]}`, agentconfig.PayloadAll},
+		{"instances without payload", predictPath, `{"instances":[` + numbers + `]}`, agentconfig.PayloadNone},
+		{"numbers", "/predict", `{"input":[` + numbers + `]}`, agentconfig.PayloadAll},
+		{"numbers without payload", "/predict", `{"input":[` + numbers + `]}`, agentconfig.PayloadNone},
+		{"numbers with a model", "/predict", `{"model":"m","input":[` + numbers + `]}`, agentconfig.PayloadAll},
+		{"records", "/predict", `{"rows":[` + records + `]}`, agentconfig.PayloadAll},
+	} {
+		b.Run(test.name, func(b *testing.B) {
+			settings := agentconfig.Default().SettingsFor("", nil)
+			settings.Off, settings.Payload = false, test.payload
+			recorder := exchange.NewRecorder(&discardingSender{}, memory.NewLimiter(1<<20), time.Now)
+			recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))
+			transport := recorder.Transport(roundTripperFunc(echo))
+			b.ReportAllocs()
+			for b.Loop() {
+				request, _ := http.NewRequest(http.MethodPost, "http://model"+test.path, bytes.NewBufferString(test.body))
+				response, err := transport.RoundTrip(request)
+				if err != nil {
+					b.Fatal(err)
+				}
+				_, _ = io.Copy(io.Discard, response.Body)
+				response.Body.Close()
+				buildQueuedEvents(recorder)
+			}
+		})
+	}
+}

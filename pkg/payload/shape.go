@@ -1,0 +1,174 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+const (
+	// maxShapeFields limits the fields of a shape. An LLM API has less than a hundred.
+	maxShapeFields = 256
+	// arrayHeadBytes is how much of an array is searched for the first frame of a stream.
+	arrayHeadBytes = 1 << 10
+)
+
+// mayBeLLM rules out most bodies of predictive models, several times faster than parsing them would. data may be the
+// beginning of a request, of a response or of a stream.
+func mayBeLLM(data []byte) bool {
+	text := strings.TrimLeft(view(data), leadingSpace)
+	switch {
+	case strings.HasPrefix(text, "{"):
+		return mentionsLLMField(text)
+	case strings.HasPrefix(text, "["):
+		return mentionsLLMField(text[:min(len(text), arrayHeadBytes)])
+	}
+	return hasAnyPrefix(text, "data:", "event:", "id:", "retry:", ":")
+}
+
+// mentionsLLMField reports whether JSON has, at any depth, a field that one of the shapes in this file requires, or
+// one that can be long and precede those.
+func mentionsLLMField(text string) bool {
+	for {
+		colon := strings.IndexByte(text, ':')
+		if colon < 0 {
+			return false
+		}
+		end := colon - 1
+		for end > 0 && text[end] <= ' ' {
+			end--
+		}
+		end = max(end, 0)
+		name := text[strings.LastIndexByte(text[:end], '"')+1 : end]
+		text = text[colon+1:]
+
+		switch name {
+		case "model", "messages", "contents", "prompt", "role", "system", "instructions", "tools",
+			"object", "choices", "candidates", "usage", "usageMetadata", "stop", "stop_reason", "embeddings",
+			"billed_units":
+			return true
+		case "input":
+			if hasAnyPrefix(strings.TrimLeft(text, " \t\r\n["), `"`, "{") { // Numbers are features.
+				return true
+			}
+		}
+	}
+}
+
+// shape has the top-level fields of a JSON object, as views of it. It saves a scan of the object for each field.
+type shape map[string]gjson.Result
+
+// readShape returns nil for what is not an object, or is certainly no LLM traffic. text may be truncated.
+func readShape(text string) shape {
+	text = strings.TrimLeft(text, leadingSpace)
+	if !strings.HasPrefix(text, "{") || !mentionsLLMField(text) {
+		return nil
+	}
+	s := shape{}
+	for name, value := range fields(gjson.Parse(text)) {
+		if len(s) == maxShapeFields {
+			break
+		}
+		s[name] = value
+	}
+	return s
+}
+
+// has reports whether one of the fields is there and is not null.
+func (s shape) has(names ...string) bool {
+	for _, name := range names {
+		if s[name].Type != gjson.Null {
+			return true
+		}
+	}
+	return false
+}
+
+// first returns the first element of a list, or of the first list in it, if that is an object.
+func (s shape) first(name string) gjson.Result {
+	list := s[name]
+	if !list.IsArray() {
+		return gjson.Result{}
+	}
+	rest := strings.TrimLeft(list.Raw, " \t\r\n[")
+	if !strings.HasPrefix(rest, "{") {
+		return gjson.Result{}
+	}
+	return gjson.Parse(rest) // Get stops at the end of the element.
+}
+
+func (s shape) isResponseCreate() bool {
+	return s["type"].Str == responseCreate && s.has("input", "model")
+}
+
+// requestAPI returns the LLM API whose shape a request has, or nil. A model and an input are not enough, because
+// predictive models have fields with these names too.
+func (s shape) requestAPI() (llmProtocol, Operation) {
+	hasModel := s["model"].Type == gjson.String
+	// The abridger empties a long list.
+	hasMessages := s.first("messages").Get("role").Exists() || hasModel && s["messages"].Raw == "[]"
+	hasInput := hasModel && s.has("input")
+	switch {
+	case hasMessages && s.has("anthropic_version", "system", "mcp_servers", "container"):
+		return anthropic{}, OperationChat
+	case hasMessages:
+		return openAIChat{}, OperationChat
+	case s.first("contents").Get("parts").IsArray():
+		return gemini{}, OperationChat
+	case hasInput && s.has("encoding_format"):
+		return openAIEmbeddings{}, OperationEmbeddings
+	case hasInput && s.has("instructions", "previous_response_id", "max_output_tokens"),
+		s.first("input").Get("role").Exists() && s.first("input").Get("content").Exists():
+		return openAIResponses{}, OperationChat
+	case s.has("prompt") && (hasModel || s.has("max_tokens", "n_predict")):
+		return openAIChat{}, OperationTextCompletion
+	}
+	return nil, OperationNone
+}
+
+// responseAPI returns the LLM API whose shape a response or a frame has, or nil. It asks for more than
+// protocol.matchResponse, which only has to tell LLM APIs apart: a recommender has "choices" or "candidates" too.
+func (s shape) responseAPI() (llmProtocol, Operation) {
+	kind, choice, item := s["type"].Str, s.first("choices"), s.first("data")
+	isOllama := s["done"].IsBool() && s.has("model")
+	isList := s["object"].Str == "list"
+	isBilled := s["meta"].Get("billed_units").IsObject() // Cohere
+	switch {
+	case choice.Get("delta").IsObject(), choice.Get("message").IsObject():
+		return openAIChat{}, OperationChat
+	case s["object"].Str == "text_completion", choice.Get("finish_reason").Exists():
+		return openAIChat{}, OperationTextCompletion
+	case s["object"].Str == "response", strings.HasPrefix(kind, "response.") && s.has("response"):
+		return openAIResponses{}, OperationChat
+	case kind == "message" && s["content"].IsArray() && s.has("role", "stop_reason"), kind == "message_start":
+		return anthropic{}, OperationChat
+	case s.first("candidates").Get("content.parts").IsArray(), s.has("usageMetadata") && !s.has("embedding", "embeddings"):
+		return gemini{}, OperationChat
+	case isOllama && s["message"].IsObject():
+		return ollama{}, OperationChat
+	case isOllama && s.has("response"):
+		return ollama{}, OperationTextCompletion
+	case s.has("embeddings") && s.has("prompt_eval_count"):
+		return ollama{}, OperationEmbeddings
+	case s["stop"].IsBool() && s.has("content") && s.has("id_slot", "tokens_predicted"):
+		return llamaCpp{}, OperationTextCompletion
+	case isList && (item.Get("object").Str == "pooling" || item.Get("embedding").Exists()), isBilled && s.has("embeddings"):
+		return openAIEmbeddings{}, OperationEmbeddings
+	case isList && item.Get("object").Str == "score",
+		(isBilled || s.has("usage")) && s.first("results").Get("relevance_score").Exists():
+		return openAIEmbeddings{}, OperationRerank
+	}
+	return nil, OperationNone
+}
+
+// hasTokenUsage reports whether a response counts tokens as one of the LLM APIs does.
+func (s shape) hasTokenUsage() bool {
+	var counts tokenCounts
+	counts.read(s["usage"], maxUsageDepth)
+	return counts != tokenCounts{}
+}
