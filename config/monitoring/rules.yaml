@@ -29,6 +29,25 @@ spec:
           About {{ $value | printf "%.0f" }} events were lost in the last 10 minutes (reason: {{ $labels.reason }}).
           The model is not affected.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventslost
+    - alert: SidenoteConnectionsUnsplit
+      # A new counter counts in full, as above.
+      expr: |
+        sum by (namespace, service, reason) (
+            (
+              last_over_time(sidenote_connections_unsplit_total[10m])
+                unless
+              present_over_time(sidenote_connections_unsplit_total[1h] offset 10m)
+            )
+          or
+            increase(sidenote_connections_unsplit_total[10m])
+        ) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: Sidenote is not logging every exchange of {{ $labels.namespace }}/{{ $labels.service }}.
+        description: >-
+          The messages of about {{ $value | printf "%.0f" }} WebSockets or gRPC streams of the last 10 minutes were not
+          logged one by one (reason: {{ $labels.reason }}). The model is not affected.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteconnectionsunsplit
     - alert: SidenoteSinkFailing
       expr: max by (namespace, service) (sidenote_sink_failing_seconds) > 300
       labels: {severity: warning}

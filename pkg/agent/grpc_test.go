@@ -357,3 +357,33 @@ func TestGRPCEarlyResponseCompletesRequest(t *testing.T) {
 		t.Errorf("got event %q, want %q", got, want)
 	}
 }
+
+// Neither the count nor the report depends on a captured body, on an event, or on the end of the call.
+func TestOpenClientStreamIsReportedAsUnsplit(t *testing.T) {
+	h := newGRPCHarness(t, insecure.NewCredentials(), insecure.NewCredentials(),
+		`--settings={service: m, payload: None, sampling: {percent: 0.0001}}`)
+	stream, err := h.client.FullDuplexCall(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []uint64{0, 1, 1} {
+		if err := stream.Send(&testpb.StreamingOutputCallRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := stream.Recv(); err != nil {
+			t.Fatal(err)
+		}
+		if got := h.Status().Unsplit["protocol"]; got != want {
+			t.Errorf("after message %d: got %d unsplit connections, want %d", i+1, got, want)
+		}
+	}
+	if err := stream.CloseSend(); err != nil {
+		t.Fatal(err)
+	}
+
+	h.Terminate()
+	const want = `"unsplit":{"protocol":1},"unsplitSinceLastReport":true`
+	if got := string(h.Sink.WaitForKind("report").Data()); !strings.Contains(got, want) {
+		t.Errorf("got report %s, want it to contain %s", got, want)
+	}
+}

@@ -54,6 +54,7 @@ type Status struct {
 		Filtered     map[string]uint64
 	}
 	Omitted        map[string]uint64
+	Unsplit        map[string]uint64
 	MemoryUsed     int64
 	OpenRequests   int64
 	SettingsErrors uint64

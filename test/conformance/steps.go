@@ -63,6 +63,7 @@ var Steps = []Step{
 	{Row: "sessionid", Check: checkSessionID},
 	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
+	{Row: "unsplit", Check: checkUnsplit},
 	{Row: "agenthops", Check: checkAgentHops},
 	{Row: "agentchain", Check: checkAgentChain},
 	{Row: "agentinstance, agentsequence", Check: checkInstanceAndSequence},
@@ -211,6 +212,15 @@ func checkOmitted(f *Fixture) {
 
 	oversized := Exchange{Path: predictPath, Body: strings.Repeat(" ", 800_000) + predictRequest}
 	f.Expect(f.Call(oversized)["request"], map[string]string{"omitted": "size", "data": ""})
+}
+
+func checkUnsplit(f *Fixture) {
+	const grpcMessage = "\x00\x00\x00\x00\x01m"
+	for body, want := range map[string]string{grpcMessage: "", grpcMessage + grpcMessage: "protocol"} {
+		call := echoExchange("/x", body)
+		call.Header.Set("Content-Type", "application/grpc")
+		f.ExpectAll(f.Call(call), map[string]string{"unsplit": want})
+	}
 }
 
 func checkOmittedAttributes(f *Fixture) {

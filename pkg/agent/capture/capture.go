@@ -404,7 +404,9 @@ type reportData struct {
 	delivery.Stats
 	// Unsplit is admin.Status.Unsplit.
 	Unsplit map[string]uint64 `json:"unsplit,omitempty"`
-	Final   bool              `json:"final"`
+	// UnsplitSinceLastReport is true if such a connection was open at any time since the previous report.
+	UnsplitSinceLastReport bool `json:"unsplitSinceLastReport,omitempty"`
+	Final                  bool `json:"final"`
 }
 
 func (c *Capture) setReportBuilder(builder *event.Builder) {
@@ -459,8 +461,13 @@ func (c *Capture) sendProbeReport() {
 // newReportLocked returns a report of the current statistics. c.reportMu must be held.
 func (c *Capture) newReportLocked() *event.Event {
 	c.reports.Add(1)
-	report := reportData{Stats: c.sender.Stats(), Unsplit: c.recorder.UnsplitCounts(), Final: c.hasSentFinalReport}
-	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and a boolean.
+	report := reportData{
+		Stats:                  c.sender.Stats(),
+		Unsplit:                c.recorder.UnsplitCounts(),
+		UnsplitSinceLastReport: c.recorder.TakeUnsplit(),
+		Final:                  c.hasSentFinalReport,
+	}
+	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and booleans.
 	return c.reportBuilder.Report(data, uuid.NewString(), time.Now())
 }
 

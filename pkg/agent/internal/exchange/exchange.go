@@ -35,6 +35,8 @@ type exchange struct {
 	// skipIfEmpty is true if the request looks like a health check, and is logged only if it has a body. See
 	// logRequestIfNotEmpty.
 	skipIfEmpty bool
+	// clientCtx is done once the request has been served, which after an upgrade is when the connection closes.
+	clientCtx context.Context
 	// cancelUpstream cancels the request to the model server.
 	cancelUpstream context.CancelFunc
 	// mayHaveFrames is true if releaseFramesLocked may free memory. It is written under mu, but read without it.
@@ -96,7 +98,7 @@ func (x *exchange) onRequestRead(chunk []byte, readErr error) {
 
 	if x.grpcWatcher.beginsSecondMessage(x.requestBody.Size, chunk) {
 		x.requestBody.Unsplit = event.UnsplitProtocol
-		x.recorder.recordUnsplit(event.UnsplitProtocol)
+		context.AfterFunc(x.clientCtx, x.recorder.recordUnsplit(event.UnsplitProtocol))
 	}
 	x.recordRequestChunkLocked(chunk)
 	x.requestBody.updateComplete(readErr)
@@ -123,7 +125,7 @@ func (x *exchange) onResponseHeaders(response *http.Response) {
 		x.responseBody.Omitted = event.OmittedUpgrade
 		x.responseBody.Complete = true
 		x.responseBody.Unsplit = event.UnsplitProtocol
-		x.recorder.recordUnsplit(event.UnsplitProtocol)
+		context.AfterFunc(x.clientCtx, x.recorder.recordUnsplit(event.UnsplitProtocol))
 	}
 }
 

@@ -53,6 +53,9 @@ type Recorder struct {
 	inFlight      map[*exchange]struct{}
 	omittedCounts map[string]uint64
 	unsplitCounts map[string]uint64
+	// openUnsplit is how many of unsplitCounts are still open. hadUnsplit is the next result of TakeUnsplit.
+	openUnsplit int
+	hadUnsplit  bool
 }
 
 // configSnapshot is the configuration that an exchange uses from start to finish, even if the settings change.
@@ -144,6 +147,15 @@ func (r *Recorder) UnsplitCounts() map[string]uint64 {
 	return maps.Clone(r.unsplitCounts)
 }
 
+// TakeUnsplit reports whether a connection of UnsplitCounts was open at any time since the previous call.
+func (r *Recorder) TakeUnsplit() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	hadUnsplit := r.hadUnsplit
+	r.hadUnsplit = r.openUnsplit > 0
+	return hadUnsplit
+}
+
 // OmittedAttributes returns the number of attributes that events have listed in omittedattributes.
 func (r *Recorder) OmittedAttributes() uint64 {
 	return r.omittedAttributes.Load()
@@ -187,6 +199,7 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 		config:      config,
 		info:        info,
 		skipIfEmpty: decision == logRequestIfNotEmpty,
+		clientCtx:   request.Context(),
 		requestBody: bodyBuffer{
 			Body:          event.NewBody(request.Header),
 			reservation:   r.limiter.Reserve(0),
@@ -301,11 +314,18 @@ func (r *Recorder) recordOmitted(reason string) {
 }
 
 // recordUnsplit counts a connection whose messages are not logged one by one. Call it once for each connection and
-// event.Unsplit* reason, whether or not the connection has events.
-func (r *Recorder) recordUnsplit(reason string) {
+// event.Unsplit* reason, whether or not the connection has events. Call onClose once the connection has closed.
+func (r *Recorder) recordUnsplit(reason string) (onClose func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.unsplitCounts[reason]++
+	r.openUnsplit++
+	r.hadUnsplit = true
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.openUnsplit--
+	}
 }
 
 func (r *Recorder) track(x *exchange) {

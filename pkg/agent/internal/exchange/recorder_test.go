@@ -10,9 +10,13 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
+	"testing/synctest"
 	"time"
 	"unsafe"
 	"weak"
@@ -107,6 +111,33 @@ func buildQueuedEvents(recorder *exchange.Recorder) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	recorder.Run(ctx)
+}
+
+func TestUnsplitConnectionCountsWhileItIsOpen(t *testing.T) {
+	message := "\x00\x00\x00\x01\x00" + strings.Repeat("m", 256)
+	for body, isUnsplit := range map[string]bool{message: false, message + "\x00": true} {
+		synctest.Test(t, func(t *testing.T) {
+			recorder := newRecorder(new(fakeSender), memory.NewLimiter(1<<20), time.Now)
+			ctx, closeConnection := context.WithCancel(t.Context())
+			defer closeConnection()
+			request := httptest.NewRequestWithContext(ctx, http.MethodPost, "/a.B/C",
+				iotest.OneByteReader(strings.NewReader(body)))
+			request.Header.Set("Content-Type", "application/grpc+proto")
+			response, err := recorder.Transport(roundTripperFunc(echo)).RoundTrip(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+
+			got := []bool{recorder.TakeUnsplit(), recorder.TakeUnsplit()}
+			closeConnection()
+			synctest.Wait()
+			got = append(got, recorder.TakeUnsplit(), recorder.TakeUnsplit())
+			if want := []bool{isUnsplit, isUnsplit, isUnsplit, false}; !slices.Equal(got, want) {
+				t.Errorf("%d bytes: got %v, want %v", len(body), got, want)
+			}
+		})
+	}
 }
 
 // A panic loses events, but neither fails the request nor leaks memory.
