@@ -61,6 +61,9 @@ type Completeness struct {
 	Conflicts uint64 `json:"conflicts"`
 	// Unnumbered is true if some events have no sequence numbers, because they come from KServe's logger.
 	Unnumbered bool `json:"unnumbered"`
+	// Unsplit is true if a WebSocket or a gRPC stream was open whose messages were not logged one by one. Its exchanges
+	// are missing, but leave no gap.
+	Unsplit bool `json:"unsplit"`
 
 	// ProvenUntil is the time up to which every loss is counted. Later losses may be invisible. It is never after the
 	// end of Day or in the future. It is not after Day if nothing is proven for that day.
@@ -71,7 +74,8 @@ type Completeness struct {
 
 // NeedsAttention reports whether events are missing or conflict, or whether there are signs of an uncounted loss.
 func (c Completeness) NeedsAttention() bool {
-	return c.Missing > 0 || c.MissingAtStart > 0 || c.Conflicts > 0 || c.Limit == LimitSilent || c.Limit == LimitGap
+	hasUncountedLoss := c.Unsplit || c.Limit == LimitSilent || c.Limit == LimitGap
+	return c.Missing > 0 || c.MissingAtStart > 0 || c.Conflicts > 0 || hasUncountedLoss
 }
 
 // String returns the verdict in words, with times in UTC. It says "complete" only for the period that is proven.
@@ -86,6 +90,9 @@ func (c Completeness) String() string {
 	}
 	if c.Conflicts > 0 {
 		parts = append(parts, fmt.Sprintf("%d may be forged (conflicting sequence numbers)", c.Conflicts))
+	}
+	if c.Unsplit {
+		parts = append(parts, "messages of a WebSocket or gRPC stream were not logged one by one")
 	}
 
 	isClean := len(parts) == 0
@@ -112,6 +119,7 @@ func (c *Completeness) Merge(other Completeness) {
 	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)
 	c.Conflicts += other.Conflicts
 	c.Unnumbered = c.Unnumbered || other.Unnumbered
+	c.Unsplit = c.Unsplit || other.Unsplit
 	c.AddProof(other.ProvenUntil, other.Limit)
 }
 

@@ -25,6 +25,9 @@ type Event struct {
 	ReceivedAt time.Time
 	// IsFinal is true for the last report of an agent.
 	IsFinal bool
+	// ReportsUnsplit is true for a report which says that, since the previous one, a connection was open whose messages
+	// were not logged one by one.
+	ReportsUnsplit bool
 	// IsUnpaired is true if the sender says that the exchange has no other event.
 	IsUnpaired bool
 	// Exchange holds the columns that this event supplies. A report supplies only the identity of its sender.

@@ -135,6 +135,9 @@ type Exchange struct {
 	// Protocol response, from the header Inference-Header-Content-Length. NULL without that header.
 	ResponseJSONBytes *int64 `json:"response_json_bytes,omitempty" column:"43,scalar"`
 
+	// Unsplit is why the messages of the exchange's WebSocket or gRPC stream were not logged one by one: protocol,
+	// memory, frame or pairing. Such a row is not one whole exchange. NULL otherwise.
+	Unsplit string `json:"unsplit,omitempty" column:"62,label"`
 	// Redacted is true if a value or a body was removed at ingest, because of --redact or because it is a credential.
 	// NULL otherwise.
 	Redacted bool `json:"redacted,omitempty" column:"44,scalar"`

@@ -13,6 +13,10 @@ const FeatureNamesAttribute = "featurenames"
 // Rows returns the features and outputs of the exchange, which are valid until the reader's next use. Features that the
 // request does not name get the reader's FeatureNames, or else the names in the attribute featurenames.
 func (x *Exchange) Rows(reader *rows.Reader) *rows.Batch {
+	if x.Unsplit != "" {
+		none := rows.Frame{Problem: UnsplitSummary}
+		return &rows.Batch{Features: none, Outputs: none}
+	}
 	return reader.Read(rows.Source{
 		Decoder:      x.Decoder(),
 		Request:      x.RequestBody(),

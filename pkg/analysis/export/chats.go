@@ -117,6 +117,8 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
 	isUnknown := x.Path == "" && len(request.Data) == 0
 	switch {
+	case x.Unsplit != "":
+		return d, table.UnsplitSummary
 	case !isUnknown && decoder.Operation() != payload.OperationChat:
 		return d, reasonNoChat
 	case x.HasFailed():

@@ -21,8 +21,8 @@ func SkipReason(x *table.Exchange) string {
 	switch {
 	case isGRPC(x):
 		return "gRPC"
-	case x.ResponseOmitted == "upgrade":
-		return "WebSocket"
+	case x.Unsplit != "":
+		return table.UnsplitSummary
 	case x.RequestBytes == nil:
 		return "request body not stored"
 	case x.Path == "":

@@ -53,9 +53,12 @@ func TestSkipReason(t *testing.T) {
 		"protobuf over HTTP": {
 			path: "/v1/predict", modify: func(x *table.Exchange) { x.RequestType = "application/protobuf" },
 		},
-		"gRPC":      {path: "/", want: "gRPC", modify: func(x *table.Exchange) { x.RequestType = "application/grpc" }},
-		"WebSocket": {path: "/", want: "WebSocket", modify: func(x *table.Exchange) { x.ResponseOmitted = "upgrade" }},
-		"DELETE":    {path: "/", want: "DELETE request", modify: func(x *table.Exchange) { x.Method = "DELETE" }},
+		"gRPC": {path: "/", want: "gRPC", modify: func(x *table.Exchange) { x.RequestType = "application/grpc" }},
+		"unsplit": {
+			path: "/", want: "messages not logged one by one",
+			modify: func(x *table.Exchange) { x.Unsplit = "protocol" },
+		},
+		"DELETE": {path: "/", want: "DELETE request", modify: func(x *table.Exchange) { x.Method = "DELETE" }},
 	} {
 		x := newExchange(test.path, test.body, `{}`)
 		x.Method = "POST"

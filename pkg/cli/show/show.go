@@ -168,6 +168,7 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 	}
 
 	for _, section := range []struct{ name, content string }{
+		{"warning", table.ExplainUnsplit(x.Unsplit)},
 		{"input", x.Input},
 		{"reasoning", x.Reasoning},
 		{"output", x.Output},

@@ -557,7 +557,7 @@ components:
     Completeness:
       type: object
       additionalProperties: false
-      required: [day, namespace, service, missing, missing_at_start, conflicts, unnumbered, proven_until, limit]
+      required: [day, namespace, service, missing, missing_at_start, conflicts, unnumbered, unsplit, proven_until, limit]
       properties:
         day: {type: string, format: date-time}
         namespace: {type: string}
@@ -566,6 +566,7 @@ components:
         missing_at_start: {type: integer, description: The sequence numbers below the lowest that has arrived.}
         conflicts: {type: integer, description: The events that have the sequence number of another event.}
         unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}
+        unsplit: {type: boolean, description: Messages of a WebSocket or gRPC stream were not logged one by one.}
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}
         limit:
           description: Why the proof ends before the day does. Empty if it does not.

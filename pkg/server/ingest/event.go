@@ -60,9 +60,10 @@ func convertEvent(cloudEvent *cloudevents.Event, kind table.EventKind, now, late
 	case table.KindResponse, table.KindFailure:
 		setResponseColumns(event, cloudEvent, attributes)
 	case table.KindReport:
-		var report struct{ Final bool }
+		var report struct{ Final, UnsplitSinceLastReport bool }
 		_ = json.Unmarshal(cloudEvent.Data(), &report) // Its sequence number counts even if its data is unreadable.
 		event.IsFinal = report.Final
+		event.ReportsUnsplit = report.UnsplitSinceLastReport
 	}
 	return event
 }
@@ -113,6 +114,7 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 	traceParent := cmp.Or(attributes.text(metadata.ClientTraceParent), attributes.text("traceparent"))
 	x.TraceID, x.SpanID = parseTraceParent(traceParent)
 	x.SampledRate = attributes.integer("sampledrate")
+	x.Unsplit = attributes.text(metadata.Unsplit)
 }
 
 func setRequestColumns(event *table.Event, cloudEvent *cloudevents.Event, attributes attributes) {

@@ -92,6 +92,15 @@ func TestReports(t *testing.T) {
 	}
 }
 
+func TestReportTellsOfUnsplitConnections(t *testing.T) {
+	for data, want := range map[string]bool{`{"unsplitSinceLastReport":true}`: true, `{"unsplit":{"frame":1}}`: false} {
+		got := newFixture(t, PipelineOptions{}).ingest(newEvent(table.KindReport, 2, "", data))
+		if got.ReportsUnsplit != want {
+			t.Errorf("%s: got %t, want %t", data, got.ReportsUnsplit, want)
+		}
+	}
+}
+
 // newKServeEvent has no path, status, sequence number or correlation ID.
 func newKServeEvent(kind table.EventKind, id, data, annotations string) *cloudevents.Event {
 	event := cloudevents.New()

@@ -302,6 +302,7 @@ func (s *sealer) countLosses(now time.Time) []seal.Counts {
 			MissingAtStart: total.MissingAtStart,
 			Conflicts:      total.Conflicts,
 			Unnumbered:     total.Unnumbered,
+			Unsplit:        total.Unsplit,
 		})
 	}
 	return counts

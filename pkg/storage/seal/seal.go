@@ -137,6 +137,7 @@ type Counts struct {
 	MissingAtStart uint64 `json:"missing_at_start"`
 	Conflicts      uint64 `json:"conflicts"`
 	Unnumbered     bool   `json:"unnumbered,omitempty"`
+	Unsplit        bool   `json:"unsplit,omitempty"`
 }
 
 // Group describes the [Content] of a seal for one day.

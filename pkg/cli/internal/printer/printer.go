@@ -42,11 +42,14 @@ func NewText(out io.Writer, sort table.Sort) func(table.Hit) error {
 }
 
 // PrintWithHeading prints the description of an exchange.
-// On a terminal, its first line is bold, or red for a failure.
+// On a terminal, its first line is bold, red for a failure, or yellow if messages were not logged one by one.
 func PrintWithHeading(out io.Writer, x *table.Exchange, text string) error {
 	style := terminal.Bold
-	if x.HasFailed() {
+	switch {
+	case x.HasFailed():
 		style = terminal.Red
+	case x.Unsplit != "":
+		style = terminal.Yellow
 	}
 	heading, details, _ := strings.Cut(text, "\n")
 	return terminal.WriteSection(out, style, heading, details)
@@ -80,6 +83,9 @@ func FormatHit(hit table.Hit, sort table.Sort) string {
 	}
 	if output := table.Excerpt(x.Output); output != "" && outputs == nil {
 		outputs = []string{formatField("output", strutil.Preview(output))}
+	}
+	if x.Unsplit != "" {
+		outputs = append(outputs, formatField("warning", table.ExplainUnsplit(x.Unsplit)))
 	}
 	return heading + "\n" + strings.Join(slices.Concat(inputs, others, outputs), "")
 }

@@ -79,6 +79,8 @@ func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string 
 		return strutil.Count(total.Missing, "event") + " missing" + period
 	case total.MissingAtStart > 0:
 		return strutil.Count(total.MissingAtStart, "event") + " lost, or older than the table"
+	case total.Unsplit:
+		return "Some messages" + period + " were not logged one by one"
 	case total.NeedsAttention():
 		return "Events may be missing after " + provenUntil
 	case total.Unnumbered || !hasVerdict:

@@ -51,6 +51,11 @@ func TestCompleteness(t *testing.T) {
 			wantLink:        "6 events missing",
 			wantHighlighted: []int{0, 1},
 		},
+		"unsplit connection": {
+			verdicts:        []table.Completeness{{Unsplit: true}, running},
+			wantLink:        "Some messages were not logged one by one",
+			wantHighlighted: []int{0},
+		},
 		"conflicts": {
 			verdicts:        []table.Completeness{{Conflicts: 1, Missing: 4}},
 			wantLink:        "1 event may be forged",
@@ -74,8 +79,8 @@ func TestCompleteness(t *testing.T) {
 
 			assertEqual(t, "link", c.get("/").find(`id="completeness"[^>]*>([^<]*)`), tc.wantLink)
 			p := c.get("/complete")
-			assertEqual(t, "rows", p.findAll(`<td(?: class="error")?>([^<]*)`), wantRows)
-			assertEqual(t, "highlighted rows", p.findAll(`<td class="error">([^<]*)`), wantHighlighted)
+			assertEqual(t, "rows", p.findAll(`<td(?: class="error")?>([^<\n]*)`), wantRows)
+			assertEqual(t, "highlighted rows", p.findAll(`<td class="error">([^<\n]*)`), wantHighlighted)
 			p.assertContains("As of 2026-12-21 12:10:30", "no event and no report arrived", "last report")
 		})
 	}

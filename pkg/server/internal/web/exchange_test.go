@@ -75,6 +75,25 @@ func TestStatusIsShown(t *testing.T) {
 	}
 }
 
+func TestUnsplitExchangeHasItsRemedy(t *testing.T) {
+	for reason, remedy := range map[string]string{
+		"protocol": "use HTTP", "memory": "more memory", "frame": "could not read", "pairing": "an ID", "new": "",
+	} {
+		x := newExchange(1, "/ws", "", "")
+		x.Unsplit = reason
+		store := newStore(x, newExchange(2, "/other", "", ""))
+		store.verdicts = []table.Completeness{{Day: now.AddDate(0, 0, -1), Service: x.Service, Unsplit: true}}
+		c := newClient(t, store)
+
+		list := c.get(c.get("/complete").find(`href="([^"]*)">Show why`))
+		assertEqual(t, "rows", list.rowInputs(), []string{"/ws"})
+		for _, p := range []page{list, c.get(pathOf(x))} {
+			p.assertContains("not logged one by one", remedy)
+			p.assertLacks("status success")
+		}
+	}
+}
+
 func TestErrorMessageIsExtracted(t *testing.T) {
 	x := newExchange(1, "/v1/models/m:predict", `{}`, `{"error":"Traceback\nline 2"}`)
 	x.Failed = new(true)

@@ -108,6 +108,8 @@ type statusBadge struct {
 func newStatusBadge(x *table.Exchange) statusBadge {
 	code := strconv.FormatInt(x.Status, 10)
 	switch {
+	case x.Unsplit != "" && !x.HasFailed():
+		return statusBadge{Class: "warning", Label: "unsplit", Title: "Messages were not logged one by one"}
 	case x.Failed == nil:
 		return statusBadge{Class: "pending", Label: "…", Title: "No response event has arrived"}
 	case x.HasFailed() && x.GRPCError() != "":

@@ -179,6 +179,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"tokens":     formatExchangeTokens,
 		"count":      strutil.Count[int],
 		"status":     newStatusBadge,
+		"unsplit":    table.ExplainUnsplit,
 
 		"isDownload":  func() bool { return false },
 		"inlineStyle": loadInlineStyle,

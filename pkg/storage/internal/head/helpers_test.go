@@ -86,6 +86,7 @@ func newEvent(line string, now time.Time) *table.Event {
 	x.CorrelationID = correlationID
 	x.UserID = options["user"]
 	x.Model = options["model"]
+	x.Unsplit = options["unsplit"]
 	if team := options["team"]; team != "" {
 		x.Metadata = map[string]string{"team": team}
 	}
@@ -103,6 +104,7 @@ func newEvent(line string, now time.Time) *table.Event {
 		x.ResponseSequence = int64(sequence)
 		x.Failed = new(event.Kind == table.KindFailure)
 	case table.KindReport:
+		event.ReportsUnsplit, x.Unsplit = x.Unsplit != "", ""
 	}
 	return event
 }

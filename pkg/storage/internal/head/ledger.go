@@ -66,6 +66,8 @@ type receipt struct {
 
 	isReport bool
 	isFinal  bool
+	// isUnsplit means that the event tells of a connection whose messages were not logged one by one.
+	isUnsplit bool
 	// isConflict means that another event had the same sequence number before.
 	isConflict bool
 	// lacksBody means that another copy of the event may still bring its body, and isLateCopy that this is that copy.
@@ -84,6 +86,7 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		receivedAt: table.NewTimestamp(event.ReceivedAt),
 		isReport:   event.Kind == table.KindReport,
 		isFinal:    event.IsFinal,
+		isUnsplit:  event.ReportsUnsplit || x.Unsplit != "",
 	}
 	if event.Sequence == 0 {
 		r.sender = table.NewDigest("service", x.Namespace, x.Service)

@@ -225,7 +225,7 @@ func (r *record) appendFields(buf []byte) []byte {
 	}
 
 	c := r.receipt
-	buf = append(buf, packFlags(c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy))
+	buf = append(buf, packFlags(c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit))
 	buf = append(buf, c.eventID[:]...)
 	buf = append(buf, c.sender[:]...)
 	buf = binary.AppendUvarint(buf, c.sequence)
@@ -356,7 +356,7 @@ func (d *decoder) record() (r record) {
 	}
 
 	c := new(receipt)
-	d.flags(&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy)
+	d.flags(&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit)
 	d.fill(c.eventID[:])
 	d.fill(c.sender[:])
 	c.sequence = d.uint()

@@ -41,6 +41,8 @@ type senderDay struct {
 	First     table.Timestamp `json:"first"`
 	Last      table.Timestamp `json:"last"`
 	Conflicts uint64          `json:"conflicts,omitempty"`
+	// FirstUnsplit is the time of the first event that told of an unsplit connection, or 0 if none did.
+	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
 }
 
 func startOfDay(t time.Time) time.Time {
@@ -65,6 +67,9 @@ func (h *senderHistory) add(r *receipt) {
 	day.Last = max(day.Last, r.sentAt)
 	if r.isConflict {
 		day.Conflicts++
+	}
+	if r.isUnsplit {
+		day.FirstUnsplit = min(cmp.Or(day.FirstUnsplit, r.sentAt), r.sentAt)
 	}
 }
 
@@ -171,6 +176,7 @@ func (v *verdicts) addLosses(s *sender, day senderDay, counted uint64) {
 		return
 	}
 	verdict.Conflicts += day.Conflicts
+	verdict.Unsplit = verdict.Unsplit || day.FirstUnsplit != 0
 	verdict.Missing = table.SaturatingAdd(verdict.Missing, s.countMissing(counted, day.Highest))
 	// The sequence numbers of two days can overlap, because a request is numbered once its body has been read. Gaps in
 	// the overlap were counted on the earlier day.
@@ -182,6 +188,10 @@ func (v *verdicts) addLosses(s *sender, day senderDay, counted uint64) {
 // addMidnight proves a day to its end, unless events are missing between it and the sender's next day.
 func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64) {
 	date := startOfDay(day.First.Time())
+	// The first report after midnight also tells of the connections before it.
+	if nextDay.FirstUnsplit != 0 && nextDay.FirstUnsplit.Time().Before(date.Add(oneDay+silenceTimeout)) {
+		v.at(s, date).Unsplit = true
+	}
 	if s.countMissing(counted, nextDay.Lowest) == 0 {
 		v.at(s, date).AddProof(date.Add(oneDay), table.LimitNone)
 		return
