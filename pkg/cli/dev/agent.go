@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
@@ -100,6 +101,15 @@ func (a *localAgent) shutdown(ctx context.Context) {
 
 	a.StopServing()
 	<-a.done
+}
+
+// printUnsplit warns of the connections whose messages were not logged one by one, which may have had no events.
+func (a *localAgent) printUnsplit(out io.Writer) {
+	counts := a.Status().Unsplit
+	for _, reason := range slices.Sorted(maps.Keys(counts)) {
+		connections := strutil.Count(counts[reason], "connection")
+		fmt.Fprintf(out, "Warning: %s to %s: %s\n", connections, a.modelName, table.ExplainUnsplit(reason))
+	}
 }
 
 // lossError describes what the agent has lost, or returns nil. It must be called after shutdown.

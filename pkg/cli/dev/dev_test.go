@@ -531,6 +531,57 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 	}
 }
 
+func TestUnsplitConnectionIsVisible(t *testing.T) {
+	const warning = "Messages were not logged one by one, because the agent does not know their protocol. Let the client"
+	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Upgrade") != "" {
+			agenttest.EchoTunnel(w, r)
+		}
+	}))
+	defer model.Close()
+	dir := t.TempDir()
+	output, stop := startDev(t, dev.Options{SaveDir: dir, Targets: []string{model.URL}})
+
+	request, err := http.NewRequest(http.MethodGet, waitForMatch(t, output, agentURLPattern)+"/ws", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _ = io.WriteString(response.Body.(io.Writer), "hello\n")
+	response.Body.Close()
+	waitForMatch(t, output, "warning +"+warning)
+	stop()
+	waitForMatch(t, output, `Warning: 1 connection to \S+: `+warning)
+
+	id, _, _ := strings.Cut(runTableCommand("find", "--from", dir), " ")
+	file := filepath.Join(t.TempDir(), "export")
+	for command, want := range map[string]string{
+		"find":                                 warning,
+		"show " + id:                           warning,
+		"export --output " + file + ".parquet": table.UnsplitSummary,
+		"export --format chats --output " + file + ".jsonl": table.UnsplitSummary,
+	} {
+		args := append(strings.Fields(command), "--from", dir)
+		if got := runTableCommand(args[0], args[1:]...); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want it to contain %q", command, got, want)
+		}
+	}
+
+	reopened, err := db.Open(db.Options{Dir: dir, Syncer: fsync.None{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reopened.Close()
+	verdicts, err := reopened.Completeness(t.Context(), time.Time{})
+	if err != nil || len(verdicts) == 0 || !verdicts[0].Unsplit {
+		t.Errorf("got completeness %v and error %v, want an unsplit connection", verdicts, err)
+	}
+}
+
 func TestSavedExchangesSurviveRestart(t *testing.T) {
 	startDay := time.Now().UTC().YearDay()
 	dir := t.TempDir()

@@ -196,6 +196,9 @@ func (p *pipeline) shutdown() error {
 
 	// No more events can arrive. Flush the exchanges that are still waiting for their second event.
 	p.printer.flush()
+	for _, agent := range p.agents {
+		agent.printUnsplit(p.options.Stderr)
+	}
 	tableErr := p.table.close(p.abortCtx)
 
 	return errors.Join(p.lossError(), tableErr)

@@ -191,12 +191,18 @@ func (p *eventPrinter) printExchange(x exchange) {
 		addRow("output", p.formatBody(x.response, decoder.DecodeResponse, payload.Payload.Output))
 		addRow("model", formatTokenUsage(x.response))
 	}
+	// A response event repeats the reason of its request.
+	unsplitReason := extension(x.lastEvent(), metadata.Unsplit)
+	addRow("warning", table.ExplainUnsplit(unsplitReason))
 	addRow("metadata", formatMetadata(x.lastEvent()))
 	addRow("triggers", strings.Join(p.topology.matchingTriggers(x.model, x.lastEvent()), ", "))
 
 	style := terminal.Bold
-	if eventKind(x.lastEvent()) == kindFailure {
+	switch {
+	case eventKind(x.lastEvent()) == kindFailure:
 		style = terminal.Red
+	case unsplitReason != "":
+		style = terminal.Yellow
 	}
 	p.printSummary(style, p.formatHeading(x), summary.String())
 }
