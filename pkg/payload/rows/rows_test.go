@@ -44,7 +44,7 @@ func parseSource(t testing.TB, d *datadriven.TestData) rows.Source {
 			t.Fatalf("%s: unknown argument %s", d.Pos, arg.Key)
 		}
 	}
-	source.Decoder = payload.Detect(payload.Request{Path: path, Body: source.Request})
+	source.Decoder = payload.Detect(payload.Request{Path: path, Body: source.Request}).ForResponse(source.Response)
 	return source
 }
 

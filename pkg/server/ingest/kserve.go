@@ -132,7 +132,7 @@ func setResponseMetadata(x *table.Exchange) {
 	if x.ErrorType != "" {
 		x.Failed = new(true)
 	}
-	if response.Protocol.Family() != payload.FamilyLLM {
+	if !response.IsLLM() {
 		return
 	}
 	x.Model = cmp.Or(response.ResponseModel, x.Model)

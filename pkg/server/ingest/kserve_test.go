@@ -41,6 +41,11 @@ func TestKServeLoggerBodies(t *testing.T) {
 			response: `{"object":"list","data":[{"embedding":[1]}],"usage":{"prompt_tokens":7}}`,
 			want:     "asked 7 - false",
 		},
+		"classifier": {
+			request:  `{"model":"asked","input":"Hi"}`,
+			response: `{"model":"m","data":[{"label":"a"}],"usage":{"prompt_tokens":7}}`,
+			want:     "m 7 - false",
+		},
 		"MCP": {
 			request:  `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"add"}}`,
 			response: `{"jsonrpc":"2.0","id":1,"result":{"content":[],"isError":true}}`,
@@ -51,7 +56,8 @@ func TestKServeLoggerBodies(t *testing.T) {
 	} {
 		response := newKServeEvent(table.KindResponse, "1", test.response, "")
 		response.SetExtension("statuscode", test.status)
-		x := newFixture(t, redacting(test.redact...)).row(newKServeEvent(table.KindRequest, "1", test.request, ""), response)
+		request := newKServeEvent(table.KindRequest, "1", test.request, "")
+		x := newFixture(t, redacting(test.redact...)).row(request, response)
 
 		got := fmt.Sprintln(x.Model, formatCount(x.InputTokens), formatCount(x.OutputTokens), x.FinishReason, *x.Failed,
 			x.ErrorType)
