@@ -137,7 +137,7 @@ type Exchange struct {
 
 	// Unsplit is why the messages of the exchange's WebSocket or gRPC stream were not logged one by one: protocol,
 	// memory, frame or pairing. Such a row is not one whole exchange. NULL otherwise.
-	Unsplit string `json:"unsplit,omitempty" column:"62,label"`
+	Unsplit string `json:"unsplit,omitempty" column:"61,label"`
 	// Redacted is true if a value or a body was removed at ingest, because of --redact or because it is a credential.
 	// NULL otherwise.
 	Redacted bool `json:"redacted,omitempty" column:"44,scalar"`
