@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package multiplex
+
+import (
+	"errors"
+	"io"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+const (
+	// smallMessageBytes is the size of the buffer that a messageReader always has.
+	smallMessageBytes = 4 << 10
+	// inflaterBytes is the memory of a decompressor, which is held only during a message.
+	inflaterBytes = 48 << 10
+)
+
+// messageReader reads the messages of one direction. The libraries for frames and compression pull their input from an
+// io.Reader, so they run in a coroutine that is suspended whenever it needs the next chunk.
+type messageReader struct {
+	memory *memoryAccount
+	// deliver receives each message.
+	deliver func(Message) error
+	// maxBytes returns the size above which a message is TooLarge.
+	maxBytes func() int64
+	// isJSON says that a message that is not whole is abridged. Otherwise only its start is kept.
+	isJSON bool
+
+	resume  func() (struct{}, bool)
+	stop    func()
+	suspend func(struct{}) bool
+	input   []byte
+	// hasEnded is true once the coroutine has been told that no more input follows.
+	hasEnded bool
+	// isAbandoned says that the rest of the current message was sent, but not seen.
+	isAbandoned bool
+	err         error
+
+	smallBuffer [smallMessageBytes]byte
+	// messageBytes is the memory that is reserved for the current message.
+	messageBytes int
+}
+
+// start creates the coroutine, which calls readFrames until that fails. readFrames reads the frames of at most one
+// message from r, and passes their content to readMessage.
+func (r *messageReader) start(readFrames func() error) {
+	r.resume, r.stop = iter.Pull(func(suspend func(struct{}) bool) {
+		r.suspend = suspend
+		for r.err == nil {
+			r.err = readFrames()
+		}
+	})
+}
+
+// write runs the coroutine until it has consumed chunk.
+func (r *messageReader) write(chunk []byte) error {
+	r.input = chunk
+	r.resume()
+	r.input = nil
+	return r.err
+}
+
+// Read implements io.Reader for the coroutine.
+func (r *messageReader) Read(p []byte) (int, error) {
+	for len(r.input) == 0 && len(p) > 0 {
+		if r.hasEnded || !r.suspend(struct{}{}) {
+			r.hasEnded = true
+			return 0, io.EOF
+		}
+	}
+	n := copy(p, r.input)
+	r.input = r.input[n:]
+	return n, nil
+}
+
+// readMessage reads the content of one message, and delivers it. skip consumes what content has left of the frames.
+// Only JSON is always read to its end.
+func (r *messageReader) readMessage(content io.Reader, skip func() error) error {
+	defer func() {
+		r.memory.release(r.messageBytes)
+		r.messageBytes = 0
+	}()
+
+	m, err := r.buffer(content)
+	if err == nil && m.Omission != NotOmitted && r.isJSON {
+		m.Data, err = r.abridge(m.Data, content)
+	}
+	if err == nil {
+		err = skip()
+	}
+
+	switch {
+	case r.hasEnded && !r.isAbandoned:
+		m.Omission = Truncated
+	case err != nil:
+		return err
+	}
+	return errors.Join(r.deliver(m), err)
+}
+
+// buffer reads content until it ends, or until the size limit or the memory limit is reached.
+func (r *messageReader) buffer(content io.Reader) (Message, error) {
+	data := r.smallBuffer[:0]
+	for {
+		if len(data) == cap(data) {
+			// One more byte shows whether a message has exactly the maximum size.
+			capacity := int(min(2*int64(len(data)), r.maxBytes()+1))
+			if capacity <= len(data) {
+				return Message{Data: data, Omission: TooLarge}, nil
+			}
+			// Both buffers exist during the copy.
+			if !r.memory.addForBody(capacity) {
+				return Message{Data: data, Omission: NoMemory}, nil
+			}
+			data = append(make([]byte, 0, capacity), data...)
+			r.memory.release(r.messageBytes)
+			r.messageBytes = capacity
+		}
+
+		n, err := content.Read(data[len(data):cap(data)])
+		data = data[:len(data)+n]
+		if errors.Is(err, io.EOF) {
+			return Message{Data: data}, nil
+		}
+		if err != nil {
+			return Message{Data: data}, err
+		}
+	}
+}
+
+// abridge returns the abridged form of a JSON message that begins with start, and continues in rest.
+func (r *messageReader) abridge(start []byte, rest io.Reader) ([]byte, error) {
+	var abridger rawjson.Abridger
+	abridger.Write(rawjson.View(start))
+	for {
+		n, err := rest.Read(r.smallBuffer[:])
+		abridger.Write(rawjson.View(r.smallBuffer[:n]))
+		if !r.memory.add(abridger.MemoryBytes() - r.messageBytes) {
+			return nil, ErrMemoryLimit
+		}
+		r.messageBytes = abridger.MemoryBytes()
+
+		if errors.Is(err, io.EOF) {
+			return abridger.Bytes(), nil
+		}
+		if err != nil {
+			return abridger.Bytes(), err
+		}
+	}
+}

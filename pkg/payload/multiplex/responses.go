@@ -1,0 +1,161 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package multiplex
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// responsesPairer assigns the messages of the Responses API to exchanges. Each response.create is a request. The server
+// answers the requests of one stream_id in order, and repeats that field in its events. The source is the types
+// ResponsesClientEvent and ResponsesServerEvent of OpenAI's Python SDK 3.76.
+type responsesPairer struct {
+	*Splitter
+	// hasStreamIDs is true once a request has had a stream_id. Until then, no event is searched for one.
+	hasStreamIDs bool
+	// failedIDHash identifies the response that an error event has ended last.
+	failedIDHash uint64
+}
+
+func (p *responsesPairer) onRequest(m Message) error {
+	request := gjson.Parse(rawjson.View(m.Data))
+	isCreate := request.IsObject() && request.Get("type").Str == "response.create"
+	if !p.isRecognized {
+		// The Realtime API has a response.create too, with its settings in a nested object.
+		p.isRecognized = isCreate && (request.Get("model").Exists() || request.Get("input").Exists())
+	}
+
+	switch {
+	case !p.isRecognized:
+		return ErrUnknownProtocol
+	case !isCreate && m.Omission != Truncated: // The type may be in the part that is missing.
+		p.observer.SkipMessage()
+		return nil
+	}
+
+	streamID := request.Get("stream_id").Str
+	p.hasStreamIDs = p.hasStreamIDs || streamID != ""
+	x, err := p.lanes.start(streamID, &m)
+	if err != nil {
+		return err
+	}
+	x.hasDefinedEnd = true
+	return nil
+}
+
+func (p *responsesPairer) onResponse(m Message) error {
+	if !p.isRecognized {
+		return ErrUnknownProtocol
+	}
+	if m.Omission == Truncated {
+		return nil
+	}
+	event := gjson.Parse(rawjson.View(m.Data))
+	if !event.IsObject() {
+		p.observer.SkipMessage()
+		return nil
+	}
+
+	var streamID string
+	if p.hasStreamIDs {
+		streamID = event.Get("stream_id").Str
+	}
+	eventType := event.Get("type").Str
+	if eventType == "error" || eventType == "response.error" {
+		p.onError(streamID, event, m)
+		return nil
+	}
+
+	var responseIDHash uint64
+	if !strings.HasSuffix(eventType, ".delta") {
+		responseIDHash = hash(event.Get("response.id").Str)
+	}
+	if responseIDHash != 0 && responseIDHash == p.failedIDHash {
+		// OpenAI repeats an error event as response.failed.
+		if eventType != "response.failed" {
+			p.observer.SkipMessage()
+		}
+		return nil
+	}
+
+	x, err := p.findExchange(streamID, responseIDHash)
+	if x == nil {
+		return err
+	}
+	isLast := slices.Contains(finalEventTypes, eventType)
+	p.lanes.respond(x, asServerSentEvent(m))
+	if isLast {
+		p.lanes.end(x, Finished)
+	}
+	return nil
+}
+
+var finalEventTypes = []string{"response.completed", "response.incomplete", "response.failed"}
+
+// findExchange returns the exchange of an event. It is nil for an event between two responses, such as a keepalive.
+// responseIDHash is 0 if the event does not name its response.
+func (p *responsesPairer) findExchange(streamID string, responseIDHash uint64) (*openExchange, error) {
+	x := p.lanes.oldest(streamID)
+	if responseIDHash == 0 {
+		return x, nil
+	}
+	if x != nil && x.responseIDHash != 0 && x.responseIDHash != responseIDHash {
+		// The previous response has ended in a way that is not known here. The later ones must not shift.
+		p.lanes.end(x, Finished)
+		x = p.lanes.oldest(streamID)
+	}
+	if x == nil {
+		// After response.steer, the server starts a response by itself.
+		var err error
+		if x, err = p.lanes.start(streamID, nil); err != nil {
+			return nil, err
+		}
+		x.hasDefinedEnd = true
+	}
+	x.responseIDHash = responseIDHash
+	return x, nil
+}
+
+// onError ends an exchange with an error event. An error with a status rejects a request, as that status does over
+// HTTP. An error without any open request concerns only the connection, such as its maximum age.
+func (p *responsesPairer) onError(streamID string, event gjson.Result, m Message) {
+	x := p.lanes.oldest(streamID)
+	if x == nil {
+		return
+	}
+
+	status := int(event.Get("status").Int())
+	waiting := slices.IndexFunc(x.lane.open, func(x *openExchange) bool { return x.responseIDHash == 0 })
+	isRejection := status >= 400 && status <= 599 && waiting >= 0 && !event.Get("sequence_number").Exists()
+	if isRejection {
+		x = x.lane.open[waiting]
+	}
+	if isRejection && !x.isAnswered {
+		m.Status = status
+	} else {
+		m = asServerSentEvent(m)
+	}
+	p.failedIDHash = x.responseIDHash
+	p.lanes.respond(x, m)
+	p.lanes.end(x, Finished)
+}
+
+// asServerSentEvent returns the event that carries the JSON of m over HTTP. It overwrites m.Data.
+func asServerSentEvent(m Message) Message {
+	// JSON has line breaks only between its tokens.
+	for i, c := range m.Data {
+		if c == '\n' || c == '\r' {
+			m.Data[i] = ' '
+		}
+	}
+	m.Data = append(slices.Insert(m.Data, 0, []byte("data: ")...), "\n\n"...)
+	return m
+}

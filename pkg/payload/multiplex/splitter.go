@@ -1,0 +1,206 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package multiplex splits a connection that carries many inferences into exchanges. It knows two protocols: OpenAI's
+// Responses API over WebSocket, and the gRPC method ModelStreamInfer of the Open Inference Protocol.
+//
+// A Splitter works in two steps. A frame reader for each direction turns bytes into messages (websocket.go, grpc.go),
+// and a pairer assigns the messages to exchanges (responses.go, streaminfer.go). It does no I/O and has no clock. No
+// result depends on how the bytes are divided into chunks.
+package multiplex
+
+import "errors"
+
+// The reasons why a Splitter stops. Any other error means that a frame is unreadable.
+var (
+	// ErrUnknownProtocol means that a WebSocket does not carry the Responses API.
+	ErrUnknownProtocol = errors.New("unknown protocol")
+	// ErrMemoryLimit means that there is no memory to follow the connection, even without bodies.
+	ErrMemoryLimit = errors.New("memory limit reached")
+)
+
+const (
+	// idleBytes is the memory of an idle Splitter: its two coroutines and their buffers.
+	idleBytes = 16 << 10
+	// minReservedBytes has room for a few exchanges, so that a quiet connection is followed while memory is exhausted.
+	minReservedBytes = idleBytes + 4<<10
+)
+
+// Direction says who has sent some bytes.
+type Direction int
+
+// The directions of a connection.
+const (
+	FromClient Direction = iota
+	FromServer
+)
+
+// Omission says why a Message is not whole.
+type Omission int
+
+const (
+	// NotOmitted is a whole message.
+	NotOmitted Omission = iota
+	// TooLarge is a message that no event could carry.
+	TooLarge
+	// NoMemory is a message that did not fit the memory limit.
+	NoMemory
+	// Truncated is a message during which the connection ended.
+	Truncated
+)
+
+// Message is a request, or a part of a response, as it would be in the body of an HTTP exchange: JSON, a server-sent
+// event, or an uncompressed gRPC message with its prefix.
+type Message struct {
+	// Data is only valid during the call that receives it. If the message is not whole, Data is good for its metadata
+	// alone: it is abridged JSON, or the start of a protobuf message.
+	Data     []byte
+	Omission Omission
+	// Status is the HTTP status with which the server rejects a request, or 0. Data is then the whole body, as JSON.
+	Status int
+}
+
+// Outcome says how an exchange has ended.
+type Outcome int
+
+const (
+	// Finished means that the response has ended. A response of the Responses API may still contain an error.
+	Finished Outcome = iota
+	// Failed means that the last gRPC message is an error.
+	Failed
+	// Interrupted means that the connection has ended before the response.
+	Interrupted
+	// Unpaired means that the rest of the response cannot be told from the responses to other requests.
+	Unpaired
+	// Abandoned means that the Splitter has stopped, while the exchange goes on.
+	Abandoned
+)
+
+// Ending says how a connection has ended.
+type Ending int
+
+const (
+	// Broken is a gRPC call that has failed.
+	Broken Ending = iota
+	// Canceled is a gRPC call that the client has left, and any end of a WebSocket.
+	Canceled
+	// Completed is a gRPC call with the status OK.
+	Completed
+)
+
+// Observer receives what a Splitter finds, and provides its limits.
+type Observer interface {
+	// StartExchange begins an exchange. request is nil for responses that belong to no known request.
+	StartExchange(request *Message) Exchange
+	// SkipMessage reports a message that has content, but is part of no exchange.
+	SkipMessage()
+	// MaxPayloadBytes returns the size of the largest body that an event can carry.
+	MaxPayloadBytes() int64
+	// IsMemoryShort reports whether exchanges that may be finished should end.
+	IsMemoryShort() bool
+}
+
+// Exchange receives the response to one request. The last call is End.
+type Exchange interface {
+	Respond(part Message)
+	End(outcome Outcome)
+}
+
+// Reservation is the share of a memory limit that a Splitter holds. Its methods set the size in bytes, and report
+// whether the limit allows that. ResizeWithHeadroom is used for bodies, and may fail sooner.
+type Reservation interface {
+	Resize(size int64) bool
+	ResizeWithHeadroom(size int64) bool
+}
+
+// Splitter follows one connection. It must be closed or abandoned, and is not safe for concurrent use.
+type Splitter struct {
+	observer Observer
+	memory   *memoryAccount
+	lanes    *laneSet
+	readers  [2]*messageReader
+	// isRecognized is true once the path or the first message has shown the protocol.
+	isRecognized bool
+}
+
+func newSplitter(observer Observer, reservation Reservation) (*Splitter, error) {
+	memory := &memoryAccount{reservation: reservation}
+	if !memory.add(idleBytes) {
+		return nil, ErrMemoryLimit
+	}
+	return &Splitter{observer: observer, memory: memory, lanes: newLaneSet(observer, memory)}, nil
+}
+
+// Write reads the next bytes of one direction, which it does not retain. Calls must be in the order in which the bytes
+// passed, so that a request precedes its response. After an error, only Abandon may be called.
+func (s *Splitter) Write(direction Direction, chunk []byte) error {
+	err := s.readers[direction].write(chunk)
+	if err != nil && !s.isRecognized {
+		return ErrUnknownProtocol
+	}
+	return err
+}
+
+// Close ends the open exchanges, because the connection has ended. It releases the memory. It returns
+// ErrUnknownProtocol if no message has shown the protocol.
+func (s *Splitter) Close(ending Ending) error {
+	s.stopReaders()
+	s.lanes.endAll(func(x *openExchange) Outcome {
+		mayBeFinished := x.isAnswered && !x.hasDefinedEnd
+		if ending == Completed || ending == Canceled && mayBeFinished {
+			return Finished
+		}
+		return Interrupted
+	})
+	s.memory.reservation.Resize(0)
+	if !s.isRecognized {
+		return ErrUnknownProtocol
+	}
+	return nil
+}
+
+// Abandon ends the open exchanges, although the connection goes on. It releases the memory.
+func (s *Splitter) Abandon() {
+	for _, reader := range s.readers {
+		reader.isAbandoned = true
+	}
+	s.stopReaders()
+	s.lanes.endAll(func(*openExchange) Outcome { return Abandoned })
+	s.memory.reservation.Resize(0)
+}
+
+func (s *Splitter) stopReaders() {
+	for _, reader := range s.readers {
+		reader.stop()
+	}
+}
+
+// memoryAccount adds up what the parts of a Splitter hold.
+type memoryAccount struct {
+	reservation Reservation
+	bytes       int64
+}
+
+// add reserves memory without which the Splitter cannot go on.
+func (a *memoryAccount) add(size int) bool {
+	return a.addWith(a.reservation.Resize, size)
+}
+
+// addForBody reserves memory without which a message only loses its body.
+func (a *memoryAccount) addForBody(size int) bool {
+	return a.addWith(a.reservation.ResizeWithHeadroom, size)
+}
+
+func (a *memoryAccount) addWith(resize func(int64) bool, size int) bool {
+	if !resize(max(a.bytes+int64(size), minReservedBytes)) {
+		return false
+	}
+	a.bytes += int64(size)
+	return true
+}
+
+func (a *memoryAccount) release(size int) {
+	a.add(-size)
+}

@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package multiplex
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+)
+
+// finalResponseParameter is how a request asks a decoupled model to mark the end of its responses.
+const finalResponseParameter = "triton_enable_empty_final_response"
+
+// responseOrder is what the responses so far say about their order.
+type responseOrder int
+
+const (
+	orderUnknown responseOrder = iota
+	// orderOfRequests means that each request has had exactly one response, as from an ordinary model.
+	orderOfRequests
+	// orderArbitrary means that a model is decoupled: it sends any number of responses, at any time.
+	orderArbitrary
+)
+
+// streamInferPairer assigns the messages of ModelStreamInfer to exchanges. Requests with the same ID share a lane, and
+// so do all requests without one. Measured with Triton 2.51:
+//
+//   - An ordinary model sends one response, which is marked as final, in the order of the requests.
+//   - A decoupled model need not mark the end of its responses, unless the request asks for that.
+//   - An error is the last response. If the request was rejected, the error names no model.
+type streamInferPairer struct {
+	*Splitter
+	order responseOrder
+}
+
+func (p *streamInferPairer) onRequest(m Message) error {
+	request := tensor.ParseProtobuf(m.Data, true)
+	id := strings.Clone(request.ID)
+	modelHash := hash(request.Model)
+	hasDefinedEnd := request.BoolParameter(finalResponseParameter)
+
+	// For a client that waits for each answer, this keeps the unpaired responses to one request together.
+	if x := p.lanes.oldest(id); x != nil && x.hasNoRequest {
+		p.lanes.end(x, Finished)
+	}
+
+	m = addGRPCPrefix(m)
+	x, err := p.lanes.start(id, &m)
+	if err != nil {
+		return err
+	}
+	x.modelHash = modelHash
+	x.hasDefinedEnd = hasDefinedEnd
+	return nil
+}
+
+func (p *streamInferPairer) onResponse(m Message) error {
+	response := tensor.ParseStreamResponse(m.Data)
+	isError := response.Error != ""
+	isLast := isError || response.IsFinal
+	switch {
+	case !isLast:
+		p.order = orderArbitrary
+	case p.order == orderUnknown && response.Model != "":
+		p.order = orderOfRequests
+	}
+
+	x, err := p.findExchange(response)
+	if err != nil {
+		return err
+	}
+	if m.Omission == Truncated {
+		p.lanes.end(x, Interrupted)
+		return nil
+	}
+	if !x.isAnswered {
+		p.relieveMemory(x.lane)
+	}
+	p.lanes.respond(x, addGRPCPrefix(m))
+	if !isLast {
+		return nil
+	}
+
+	x.lane.unpairedRequests = max(x.lane.unpairedRequests-1, 0)
+	if isError {
+		p.lanes.end(x, Failed)
+	} else {
+		p.lanes.end(x, Finished)
+	}
+	return nil
+}
+
+// findExchange returns the exchange of a response. If the request is not certain, it ends the exchanges that may be
+// meant, and returns one without a request.
+func (p *streamInferPairer) findExchange(response tensor.StreamResponse) (*openExchange, error) {
+	l := p.lanes.byKey[response.ID]
+	if l == nil && len(p.lanes.byKey) == 1 {
+		// MLServer gives a request an ID if the client has not.
+		l = p.lanes.byKey[""]
+	}
+	if l == nil {
+		return p.lanes.start(response.ID, nil)
+	}
+	if x := p.pair(l, response); x != nil {
+		return x, nil
+	}
+
+	for len(l.open) > 0 {
+		l.unpairedRequests++
+		p.lanes.end(l.open[0], Unpaired)
+	}
+	return p.lanes.start(l.key, nil)
+}
+
+// pair returns the exchange in a lane to which a response certainly belongs, or nil.
+func (p *streamInferPairer) pair(l *lane, response tensor.StreamResponse) *openExchange {
+	if len(l.open) == 1 && (l.unpairedRequests == 0 || l.open[0].hasNoRequest) {
+		return l.open[0]
+	}
+	if l.unpairedRequests > 0 {
+		return nil
+	}
+
+	modelHash := hash(response.Model)
+	isRejection := response.Error != "" && response.Model == ""
+	isCandidate := func(x *openExchange) bool { return isRejection && !x.isAnswered || x.modelHash == modelHash }
+	i := slices.IndexFunc(l.open, isCandidate)
+	if i < 0 || p.order != orderOfRequests && slices.ContainsFunc(l.open[i+1:], isCandidate) {
+		return nil
+	}
+	return l.open[i]
+}
+
+// relieveMemory ends the exchanges that have been silent for longest, and whose end the server may never mark. It is
+// called once for each answer and ends two, so that their memory shrinks. It spares the lane that is being answered.
+func (p *streamInferPairer) relieveMemory(current *lane) {
+	for range 2 {
+		oldest := p.lanes.endless.Front()
+		if oldest == nil || !p.observer.IsMemoryShort() {
+			return
+		}
+		x := oldest.Value.(*openExchange)
+		if x.lane == current {
+			return
+		}
+		if x.lane.key == "" && !x.hasNoRequest {
+			x.lane.unpairedRequests++ // A late response must not go to the next request.
+		}
+		p.lanes.end(x, Finished)
+	}
+}
