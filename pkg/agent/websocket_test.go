@@ -61,7 +61,8 @@ func TestWebSocketIsProxied(t *testing.T) {
 		t.Errorf("after the half-close: got %q and error %v, want EOF", rest, err)
 	}
 
-	checkEvents(t, h.Sink.WaitForEvents(2), "request", "response statuscode=101 omitted=upgrade unsplit=protocol")
+	checkEvents(t, h.Sink.WaitForEvents(2),
+		"request unsplit=protocol", "response statuscode=101 omitted=upgrade unsplit=protocol")
 }
 
 // After an upgrade to h2c, requests would bypass logging, so the agent removes the Upgrade header.

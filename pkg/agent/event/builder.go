@@ -250,7 +250,8 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 		attributes = appendAttribute(attributes, "partial", "true")
 	}
 	// Only a failure is sent for an exchange that is not sampled.
-	if b.isAlwaysUnpaired() || kind == kindFailure && !exchange.Sampled {
+	lacksRequestEvent := kind == kindFailure && !exchange.Sampled || exchange.HasNoRequest && !b.usesKServeProfile()
+	if b.isAlwaysUnpaired() || lacksRequestEvent {
 		attributes = appendAttribute(attributes, metadata.Unpaired, "true")
 	}
 	if b.usesKServeProfile() {

@@ -39,6 +39,8 @@ type Exchange struct {
 	Sampled bool
 	// SampledRate is the number of exchanges that a sampled one represents, or 0 if sampling is disabled.
 	SampledRate int
+	// HasNoRequest is true for responses on a connection that belong to no known request.
+	HasNoRequest bool
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
 	// Chain is the value of ChainAttribute. It is empty if Hops is 0.
@@ -225,7 +227,7 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 		extensions++
 	}
 	if body.Unsplit != "" {
-		extensions++
+		extensions += 2 // With unpaired.
 	}
 	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions

@@ -30,6 +30,7 @@ const usageGracePeriod = time.Second
 type exchange struct {
 	recorder *Recorder
 	config   *configSnapshot
+	now      func() time.Time
 	// info is what the request event and the response event have in common.
 	info *event.Exchange
 	// skipIfEmpty is true if the request looks like a health check, and is logged only if it has a body. See
@@ -124,8 +125,6 @@ func (x *exchange) onResponseHeaders(response *http.Response) {
 	if response.StatusCode == http.StatusSwitchingProtocols {
 		x.responseBody.Omitted = event.OmittedUpgrade
 		x.responseBody.Complete = true
-		x.responseBody.Unsplit = event.UnsplitProtocol
-		context.AfterFunc(x.clientCtx, x.recorder.recordUnsplit(event.UnsplitProtocol))
 	}
 }
 
@@ -140,7 +139,7 @@ func (x *exchange) onResponseRead(chunk []byte, readErr error) (isBatchFull bool
 
 	if len(chunk) > 0 {
 		if x.responseBody.Size == 0 {
-			x.response.FirstByteAt = x.recorder.now()
+			x.response.FirstByteAt = x.now()
 		}
 		x.recordResponseChunkLocked(chunk)
 	}
@@ -206,7 +205,7 @@ func (x *exchange) finishRequestLocked() {
 
 // finishResponseLocked queues or filters the response or failure event.
 func (x *exchange) finishResponseLocked(trailer http.Header) {
-	x.response.EndedAt = x.recorder.now()
+	x.response.EndedAt = x.now()
 	x.response.ReadGRPCStatus(trailer)
 	// The error message may repeat the input, so it becomes a part of the body, and obeys the same settings and limits.
 	x.responseBody.write(x.response.TakeGRPCError(x.responseBody.ContentType))
@@ -251,20 +250,30 @@ func (x *exchange) filterEvent(body *bodyBuffer, reason string) {
 // must be deferred directly, or recover has no effect.
 func (x *exchange) recoverAndUnlock() {
 	defer x.mu.Unlock()
-	if recover() == nil {
-		return
+	if recover() != nil {
+		x.loseLocked(event.LostPanic)
 	}
+}
 
+// lose counts the outstanding events as lost, and finishes the exchange.
+func (x *exchange) lose(reason string) {
+	x.mu.Lock()
+	x.loseLocked(reason)
+	x.mu.Unlock()
+	x.finish(nil)
+}
+
+func (x *exchange) loseLocked(reason string) {
 	if !x.requestDone {
 		x.requestDone = true
 		x.requestBody.discard()
 		x.requestScanner.stop()
-		x.recorder.sender.RecordLost(event.LostPanic)
+		x.recorder.sender.RecordLost(reason)
 	}
 	if !x.responseDone {
 		x.responseDone = true
 		x.responseBody.discard()
 		x.responseDecoder.stop()
-		x.recorder.sender.RecordLost(event.LostPanic)
+		x.recorder.sender.RecordLost(reason)
 	}
 }

@@ -51,6 +51,7 @@ type Recorder struct {
 	// mu guards the fields below.
 	mu            sync.Mutex
 	inFlight      map[*exchange]struct{}
+	connections   map[*connection]struct{}
 	omittedCounts map[string]uint64
 	unsplitCounts map[string]uint64
 	// openUnsplit is how many of unsplitCounts are still open. hadUnsplit is the next result of TakeUnsplit.
@@ -88,6 +89,7 @@ func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *
 		jobs:          make(chan *eventJob, queueSize),
 		loops:         newLoopDetector(),
 		inFlight:      make(map[*exchange]struct{}),
+		connections:   make(map[*connection]struct{}),
 		omittedCounts: make(map[string]uint64),
 		unsplitCounts: make(map[string]uint64),
 	}
@@ -114,15 +116,23 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// InFlight returns the number of exchanges that are being recorded.
+// InFlight returns the number of exchanges that are being recorded, and of connections that are being watched.
 func (r *Recorder) InFlight() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.inFlight)
+	return len(r.inFlight) + len(r.connections)
 }
 
-// AbortAll cancels the exchanges that are being recorded and queues their events.
+// AbortAll cancels the exchanges that are being recorded and queues their events. It stops watching connections.
 func (r *Recorder) AbortAll() {
+	r.mu.Lock()
+	connections := maps.Clone(r.connections)
+	r.mu.Unlock()
+	for c := range connections {
+		c.cancel()
+		<-c.done
+	}
+
 	r.mu.Lock()
 	inFlight := maps.Clone(r.inFlight)
 	r.mu.Unlock()
@@ -162,7 +172,7 @@ func (r *Recorder) OmittedAttributes() uint64 {
 }
 
 // startExchange starts recording a request. It returns nil if the request is filtered, or after a panic.
-func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
+func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, receivedAt time.Time) (x *exchange) {
 	defer func() {
 		if recover() != nil {
 			x = nil
@@ -171,7 +181,6 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 		}
 	}()
 
-	config := r.config.Load()
 	decision := filterRequest(request, &config.Settings)
 	switch {
 	case decision == skipRequest:
@@ -182,7 +191,7 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 		return nil
 	}
 
-	info := config.builder.NewExchange(request, uuid.NewString(), r.now())
+	info := config.builder.NewExchange(request, uuid.NewString(), receivedAt)
 	info.Hops = countHops(request.Header)
 	if info.Hops > 0 {
 		chain, isLoop := r.loops.observe(request.Header, info.Hops, info.ReceivedAt)
@@ -197,6 +206,7 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 	x = &exchange{
 		recorder:    r,
 		config:      config,
+		now:         r.now,
 		info:        info,
 		skipIfEmpty: decision == logRequestIfNotEmpty,
 		clientCtx:   request.Context(),
@@ -338,6 +348,18 @@ func (r *Recorder) untrack(x *exchange) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.inFlight, x)
+}
+
+func (r *Recorder) trackConnection(c *connection) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.connections[c] = struct{}{}
+}
+
+func (r *Recorder) untrackConnection(c *connection) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.connections, c)
 }
 
 // buildEvent builds the job's event. If the event is nil, reason is why it was filtered. Otherwise reason is why its

@@ -146,10 +146,11 @@ func TestPanicLosesOnlyEvents(t *testing.T) {
 		name string
 		// panicOnClockCall is the 1-based number of the call to the clock that panics.
 		panicOnClockCall int
+		panicInBuilder   bool
 		panicInSender    bool
 		wantLost         int
 	}{
-		{name: "at the start of the exchange", panicOnClockCall: 1, wantLost: 2},
+		{name: "at the start of the exchange", panicInBuilder: true, wantLost: 2},
 		{name: "at the first response byte", panicOnClockCall: 2, wantLost: 1},
 		{name: "at the end of the response", panicOnClockCall: 3, wantLost: 1},
 		{name: "in the sender", panicInSender: true, wantLost: 1},
@@ -167,6 +168,9 @@ func TestPanicLosesOnlyEvents(t *testing.T) {
 			sender := &fakeSender{panicOnce: test.panicInSender}
 			limiter := memory.NewLimiter(1 << 20)
 			recorder := newRecorder(sender, limiter, clock)
+			if test.panicInBuilder {
+				recorder.Configure(agentconfig.Settings{}, nil)
+			}
 
 			response := post(t, recorder, echo, predictPath, io.NopCloser(strings.NewReader("{}")))
 			if body, err := io.ReadAll(response.Body); string(body) != "{}" || err != nil {

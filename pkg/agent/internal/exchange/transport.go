@@ -9,6 +9,10 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/payload/multiplex"
 )
 
 // drainBufferBytes is the buffer size for reading the rest of a body that is no longer forwarded.
@@ -19,6 +23,8 @@ const drainBufferBytes = 4 << 10
 // of a later Read. If a client disconnects after an LLM's complete output but before the end of the response, closing
 // the response body blocks for up to a second to record the token usage. A request that fails before its body has been
 // read blocks for up to a second to record the rest.
+//
+// The messages of a WebSocket or a ModelStreamInfer call are split into exchanges in the background.
 func (r *Recorder) Transport(next http.RoundTripper) http.RoundTripper {
 	return recordingTransport{next: next, recorder: r}
 }
@@ -29,7 +35,19 @@ type recordingTransport struct {
 }
 
 func (t recordingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
-	x := t.recorder.startExchange(request)
+	switch {
+	case isWebSocketHandshake(request):
+		return t.watchWebSocket(request)
+	case request.Body != nil && multiplex.IsStreamInfer(request.URL.Path, request.Header):
+		return t.watchStreamInfer(request)
+	default:
+		return t.record(request, t.recorder.now())
+	}
+}
+
+// record sends a request that is one exchange.
+func (t recordingTransport) record(request *http.Request, receivedAt time.Time) (*http.Response, error) {
+	x := t.recorder.startExchange(request, t.recorder.config.Load(), receivedAt)
 	if x == nil {
 		return t.next.RoundTrip(request)
 	}
@@ -53,7 +71,10 @@ func (t recordingTransport) RoundTrip(request *http.Request) (*http.Response, er
 
 	x.onResponseHeaders(response)
 	if response.StatusCode == http.StatusSwitchingProtocols {
-		finish(nil) // The traffic after an upgrade is not recorded.
+		// Only queue-proxy permits upgrades other than to WebSocket. Their traffic is not recorded.
+		x.setUnsplit(event.UnsplitProtocol)
+		context.AfterFunc(x.clientCtx, t.recorder.recordUnsplit(event.UnsplitProtocol))
+		finish(nil)
 		return response, nil
 	}
 	response.Body = &responseBodyReader{

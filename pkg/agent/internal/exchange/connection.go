@@ -1,0 +1,305 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/payload/multiplex"
+)
+
+var errPanic = errors.New("recovered from a panic")
+
+// connection watches a WebSocket or a gRPC call that carries many exchanges. The proxy's goroutines only copy the bytes
+// into a queue. The connection's own goroutine passes them to a multiplex.Splitter, and records each exchange that the
+// Splitter finds as if it were an HTTP request.
+//
+// A connection is watched even while logging is off, because the settings can change, and frames cannot be read from
+// the middle. It has events of its own only to say that messages were not logged, or that a call failed before any.
+type connection struct {
+	recorder *Recorder
+	queue    *chunkQueue
+	// opening is the request that opened the connection, at openedAt.
+	opening  *http.Request
+	openedAt time.Time
+	// request stands for each request on the connection, and contentType for the type of each response.
+	request     *http.Request
+	contentType string
+	// response has the status and the header that the server has sent for the connection, or is nil before that.
+	response atomic.Pointer[http.Response]
+	// done is closed when the connection is no longer watched.
+	done chan struct{}
+
+	// The fields below belong to the connection's goroutine.
+
+	// current is the chunk that is being split.
+	current chunk
+	// end is how the connection has ended, once it has.
+	end          connectionEnd
+	hasExchanges bool
+	// unsplitReasons are the event.Unsplit* reasons for which the connection has been counted.
+	unsplitReasons map[string]bool
+}
+
+// connectionEnd says why no more chunks follow.
+type connectionEnd struct {
+	// err is set if the connection goes on, but cannot be watched.
+	err    error
+	ending multiplex.Ending
+	// trailer has the status of a gRPC call that the server has ended, and is nil otherwise.
+	trailer http.Header
+	endedAt time.Time
+}
+
+// newSplitterFunc returns the Splitter for the protocol of a connection.
+type newSplitterFunc func(multiplex.Observer, multiplex.Reservation) (*multiplex.Splitter, error)
+
+// newConnection returns a connection that is ready to watch. Its exchanges have the header of opening, with the given
+// content types and without compression.
+func (r *Recorder) newConnection(opening *http.Request, openedAt time.Time, requestType, responseType string) *connection {
+	opening = opening.Clone(opening.Context())
+	opening.ContentLength = -1
+
+	request := opening.Clone(opening.Context())
+	request.Method = http.MethodPost
+	request.Header.Set("Content-Type", requestType)
+	request.Header.Del("Content-Encoding")
+
+	return &connection{
+		recorder:       r,
+		queue:          newChunkQueue(r.limiter),
+		opening:        opening,
+		openedAt:       openedAt,
+		request:        request,
+		contentType:    responseType,
+		done:           make(chan struct{}),
+		unsplitReasons: map[string]bool{},
+	}
+}
+
+// watch starts the connection's goroutine, which ends with the connection at the latest.
+func (c *connection) watch(newSplitter newSplitterFunc) {
+	c.recorder.trackConnection(c)
+	stopWatchingClient := context.AfterFunc(c.opening.Context(), c.cancel)
+	go func() {
+		defer close(c.done)
+		defer c.recorder.untrackConnection(c)
+		defer stopWatchingClient()
+		c.run(newSplitter)
+	}()
+}
+
+// setResponse records the status and the header of the server's response.
+func (c *connection) setResponse(response *http.Response) {
+	c.response.Store(&http.Response{StatusCode: response.StatusCode, Header: response.Header.Clone(), ContentLength: -1})
+}
+
+// onData records bytes that are about to be forwarded.
+func (c *connection) onData(direction multiplex.Direction, data []byte) {
+	if len(data) > 0 {
+		c.queue.push(chunk{direction: direction, data: data, passedAt: c.recorder.now(), config: c.recorder.config.Load()})
+	}
+}
+
+// onEnd records the end of the connection. Only the first call has an effect.
+func (c *connection) onEnd(ending multiplex.Ending, trailer http.Header) {
+	c.queue.close(connectionEnd{ending: ending, trailer: trailer, endedAt: c.recorder.now()})
+}
+
+// cancel records an end that the server has not caused.
+func (c *connection) cancel() {
+	c.onEnd(multiplex.Canceled, nil)
+}
+
+func (c *connection) run(newSplitter newSplitterFunc) {
+	c.current = chunk{passedAt: c.openedAt, config: c.recorder.config.Load()}
+	reservation := c.recorder.limiter.Reserve(0)
+	defer reservation.Release()
+
+	splitter, err := newSplitter(c, reservation)
+	if err == nil {
+		err = withRecovery(func() error { return c.split(splitter) })
+	}
+	c.queue.discard()
+	if err == nil {
+		return
+	}
+
+	c.end = connectionEnd{err: err}
+	if splitter != nil {
+		_ = withRecovery(func() error {
+			splitter.Abandon()
+			return nil
+		})
+	}
+	if errors.Is(err, errPanic) {
+		c.recorder.sender.RecordLost(event.LostPanic)
+	}
+	c.reportUnsplit(unsplitReason(err))
+}
+
+// split passes the chunks to splitter until the connection ends. It returns an error if it has to stop before that.
+func (c *connection) split(splitter *multiplex.Splitter) error {
+	for {
+		batch, end := c.queue.take()
+		for _, chunk := range batch {
+			c.current = chunk
+			if err := splitter.Write(chunk.direction, chunk.data); err != nil {
+				return err
+			}
+		}
+		c.current.data = nil
+		if end == nil {
+			continue
+		}
+		if end.err != nil {
+			return end.err
+		}
+
+		c.end = *end
+		c.current = chunk{passedAt: end.endedAt, config: c.recorder.config.Load()}
+		err := splitter.Close(end.ending)
+		if end.ending == multiplex.Broken && !c.hasExchanges {
+			c.recordFailedCall()
+		}
+		return err
+	}
+}
+
+// withRecovery returns errPanic if fn panics. The panic value may contain a payload.
+func withRecovery(fn func() error) (err error) {
+	defer func() {
+		if recover() != nil {
+			err = errPanic
+		}
+	}()
+	return fn()
+}
+
+// unsplitReason returns the event.Unsplit* reason for the error that has stopped the watching.
+func unsplitReason(err error) string {
+	switch {
+	case errors.Is(err, multiplex.ErrUnknownProtocol):
+		return event.UnsplitProtocol
+	case errors.Is(err, multiplex.ErrMemoryLimit):
+		return event.UnsplitMemory
+	default:
+		return event.UnsplitFrame
+	}
+}
+
+// omittedReason returns the event.Omitted* reason of a response that was not seen to its end.
+func omittedReason(unsplitReason string) string {
+	if unsplitReason == event.UnsplitMemory {
+		return event.OmittedMemory
+	}
+	return event.OmittedEncoding
+}
+
+// reportUnsplit sends events for the connection itself, which say that messages were not logged.
+func (c *connection) reportUnsplit(reason string) {
+	if c.unsplitReasons[reason] {
+		return
+	}
+	x := c.startExchange(c.opening, c.openedAt, func() time.Time { return c.openedAt })
+	if x == nil {
+		return
+	}
+	c.countUnsplit(reason)
+
+	x.requestBody.Unsplit = reason
+	x.onRequestRead(nil, io.EOF)
+	if response := c.response.Load(); response != nil && response.StatusCode == http.StatusSwitchingProtocols {
+		x.onResponseHeaders(response)
+	} else {
+		x.onResponseHeaders(&http.Response{StatusCode: http.StatusOK})
+		x.abandonResponse(omittedReason(reason))
+	}
+	x.finish(nil)
+}
+
+func (c *connection) countUnsplit(reason string) {
+	if !c.unsplitReasons[reason] {
+		c.unsplitReasons[reason] = true
+		context.AfterFunc(c.opening.Context(), c.recorder.recordUnsplit(reason))
+	}
+}
+
+// recordFailedCall sends events for a gRPC call that has failed before its first request, as for a wrong credential.
+func (c *connection) recordFailedCall() {
+	if x := c.startExchange(c.opening, c.openedAt, func() time.Time { return c.end.endedAt }); x != nil {
+		c.interrupt(x, false)
+	}
+}
+
+// interrupt finishes an exchange with the end of the connection.
+func (c *connection) interrupt(x *exchange, isAnswered bool) {
+	response := c.response.Load()
+	if !isAnswered && response != nil && response.StatusCode != http.StatusSwitchingProtocols {
+		x.onResponseHeaders(response)
+	}
+	if c.end.trailer != nil {
+		x.onResponseRead(nil, io.EOF)
+	}
+	x.finish(c.end.trailer)
+}
+
+// startExchange starts an exchange with the settings of the current chunk, and with now as its clock. It returns nil
+// if the exchange is filtered.
+func (c *connection) startExchange(request *http.Request, receivedAt time.Time, now func() time.Time) *exchange {
+	x := c.recorder.startExchange(request, c.current.config, receivedAt)
+	if x != nil {
+		x.now = now
+		x.cancelUpstream = func() {} // The connection outlives its exchanges.
+		c.recorder.track(x)
+	}
+	return x
+}
+
+// StartExchange implements multiplex.Observer.
+func (c *connection) StartExchange(request *multiplex.Message) multiplex.Exchange {
+	c.hasExchanges = true
+	s := &splitExchange{connection: c, activeAt: c.current.passedAt}
+	s.exchange = c.startExchange(c.request, s.activeAt, func() time.Time { return s.activeAt })
+	if s.exchange == nil {
+		return ignoredExchange{}
+	}
+
+	// Unlike HTTP requests, the exchanges on a connection are not limited in number.
+	s.reservation = c.recorder.limiter.Reserve(event.MinOverhead)
+	switch {
+	case s.reservation == nil:
+		s.exchange.lose(event.LostMemory)
+		return ignoredExchange{}
+	case request == nil:
+		c.countUnsplit(event.UnsplitPairing)
+		s.exchange.skipRequest()
+	default:
+		s.exchange.onRequestMessage(request.Data, omittedReasons[request.Omission])
+	}
+	return s
+}
+
+// SkipMessage implements multiplex.Observer.
+func (c *connection) SkipMessage() {
+	c.reportUnsplit(event.UnsplitProtocol)
+}
+
+// MaxPayloadBytes implements multiplex.Observer.
+func (c *connection) MaxPayloadBytes() int64 {
+	return c.current.config.MaxPayloadBytes
+}
+
+// IsMemoryShort implements multiplex.Observer. The other half of the memory is for bodies and for pending events.
+func (c *connection) IsMemoryShort() bool {
+	return c.recorder.limiter.Used() > c.recorder.limiter.Limit()/2
+}

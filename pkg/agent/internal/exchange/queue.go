@@ -1,0 +1,125 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"bytes"
+	"sync"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/payload/multiplex"
+)
+
+const (
+	// batchDelay is how long the chunks of a response wait for more, unless they reach batchBytes.
+	batchDelay = 50 * time.Millisecond
+	// chunkOverheadBytes is the memory of a queued chunk, apart from its data.
+	chunkOverheadBytes = 128
+	// minQueueBytes stays reserved, so that a quiet connection is followed while memory is exhausted.
+	minQueueBytes = batchBytes
+)
+
+// chunk is a copy of bytes that have passed, with the time and the settings of that moment.
+type chunk struct {
+	direction multiplex.Direction
+	data      []byte
+	passedAt  time.Time
+	config    *configSnapshot
+}
+
+// chunkQueue hands the chunks of both directions of a connection to one consumer, in batches. Producers never wait: a
+// chunk that does not fit the memory limit closes the queue. It is safe for concurrent use.
+type chunkQueue struct {
+	// batchDue fires when the consumer should take the chunks.
+	batchDue *time.Timer
+
+	// mu guards the fields below.
+	mu     sync.Mutex
+	chunks []chunk
+	// waitingBytes is the memory of chunks, and takenBytes the memory of the batch that the consumer has.
+	waitingBytes, takenBytes int64
+	reservation              *memory.Reservation
+	// end is nil while the queue is open.
+	end *connectionEnd
+}
+
+func newChunkQueue(limiter *memory.Limiter) *chunkQueue {
+	q := &chunkQueue{batchDue: time.NewTimer(batchDelay), reservation: limiter.Reserve(0)}
+	q.reserveLocked(0)
+	return q
+}
+
+// push queues a copy of c.data. It has no effect on a closed queue.
+func (q *chunkQueue) push(c chunk) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.end != nil {
+		return
+	}
+
+	before := q.waitingBytes
+	after := before + int64(len(c.data)) + chunkOverheadBytes
+	if !q.reserveLocked(q.takenBytes + after) {
+		q.closeLocked(connectionEnd{err: multiplex.ErrMemoryLimit, endedAt: c.passedAt})
+		return
+	}
+	c.data = bytes.Clone(c.data)
+	q.chunks = append(q.chunks, c)
+	q.waitingBytes = after
+
+	// A request ends the wait, so that the turns of a fast conversation are not sent at once, and overtake each other.
+	switch {
+	case c.direction == multiplex.FromClient, before < batchBytes && after >= batchBytes:
+		q.batchDue.Reset(0)
+	case before == 0:
+		q.batchDue.Reset(batchDelay)
+	}
+}
+
+// close says that no chunk follows. Only the first call has an effect.
+func (q *chunkQueue) close(end connectionEnd) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.end == nil {
+		q.closeLocked(end)
+	}
+}
+
+func (q *chunkQueue) closeLocked(end connectionEnd) {
+	q.end = &end
+	q.batchDue.Reset(0)
+}
+
+// take releases the previous batch, and waits for the next one. end is not nil for the last batch.
+func (q *chunkQueue) take() (batch []chunk, end *connectionEnd) {
+	q.mu.Lock()
+	q.takenBytes = 0
+	q.reserveLocked(q.waitingBytes)
+	q.mu.Unlock()
+
+	<-q.batchDue.C
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	batch, q.chunks = q.chunks, nil
+	q.takenBytes, q.waitingBytes = q.waitingBytes, 0
+	return batch, q.end
+}
+
+// discard closes the queue, and releases all its memory. take must not be called afterwards.
+func (q *chunkQueue) discard() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.end = &connectionEnd{}
+	q.chunks = nil
+	q.batchDue.Stop()
+	q.reservation.Release()
+}
+
+func (q *chunkQueue) reserveLocked(size int64) bool {
+	return q.reservation.Resize(max(size, minQueueBytes))
+}

@@ -1,0 +1,154 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/payload/multiplex"
+)
+
+var (
+	omittedReasons = map[multiplex.Omission]string{
+		multiplex.TooLarge:  event.OmittedSize,
+		multiplex.NoMemory:  event.OmittedMemory,
+		multiplex.Truncated: event.OmittedIncomplete,
+	}
+
+	// One exchange of a gRPC stream has no status of its own. These are the ones that it would have as a call: OK, and
+	// UNKNOWN for an error without a code.
+	okTrailer     = http.Header{"Grpc-Status": {"0"}}
+	failedTrailer = http.Header{"Grpc-Status": {"2"}}
+)
+
+// splitExchange reports one exchange of a connection to an exchange, as recordingTransport does for an HTTP request. It
+// implements multiplex.Exchange, and is used only by the connection's goroutine.
+type splitExchange struct {
+	connection *connection
+	exchange   *exchange
+	// reservation accounts for the exchange while it is open.
+	reservation *memory.Reservation
+	// activeAt is the exchange's clock: when its last message passed.
+	activeAt   time.Time
+	isAnswered bool
+}
+
+func (s *splitExchange) Respond(part multiplex.Message) {
+	s.activeAt = s.connection.current.passedAt
+	if part.Status != 0 {
+		s.startResponse(part.Status, contentTypeJSON)
+	} else {
+		s.startResponse(http.StatusOK, s.connection.contentType)
+	}
+	if part.Omission != multiplex.NotOmitted {
+		s.exchange.omitResponse(omittedReasons[part.Omission])
+	}
+	if isBatchFull := s.exchange.onResponseRead(part.Data, nil); isBatchFull {
+		s.exchange.onResponseForwarded()
+	}
+}
+
+func (s *splitExchange) startResponse(status int, contentType string) {
+	if !s.isAnswered {
+		s.isAnswered = true
+		header := http.Header{"Content-Type": {contentType}}
+		s.exchange.onResponseHeaders(&http.Response{StatusCode: status, Header: header, ContentLength: -1})
+	}
+}
+
+func (s *splitExchange) End(outcome multiplex.Outcome) {
+	c, x := s.connection, s.exchange
+	s.reservation.Release() // The response event needs it.
+	// An answer that nothing marked as the last one has ended with its last message, however long ago that was.
+	if outcome == multiplex.Interrupted || !s.isAnswered {
+		s.activeAt = c.current.passedAt
+	}
+	if outcome == multiplex.Interrupted {
+		c.interrupt(x, s.isAnswered)
+		return
+	}
+
+	s.startResponse(http.StatusOK, c.contentType)
+	var trailer http.Header
+	switch {
+	case outcome == multiplex.Abandoned:
+		reason := unsplitReason(c.end.err)
+		x.setUnsplit(reason)
+		x.abandonResponse(omittedReason(reason))
+	case outcome == multiplex.Failed:
+		trailer = failedTrailer
+	case c.contentType == contentTypeGRPC:
+		trailer = okTrailer
+	}
+	if outcome == multiplex.Unpaired {
+		c.countUnsplit(event.UnsplitPairing)
+		x.setUnsplit(event.UnsplitPairing)
+	}
+	x.onResponseRead(nil, io.EOF)
+	x.finish(trailer)
+}
+
+// ignoredExchange is an exchange that is filtered or lost.
+type ignoredExchange struct{}
+
+func (ignoredExchange) Respond(multiplex.Message) {}
+func (ignoredExchange) End(multiplex.Outcome)     {}
+
+// onRequestMessage records a request that is one message. If omittedReason is set, data only provides the metadata.
+func (x *exchange) onRequestMessage(data []byte, omittedReason string) {
+	x.mu.Lock()
+	x.requestBody.Omitted = omittedReason
+	x.requestBody.contentLength = int64(len(data))
+	x.mu.Unlock()
+	x.onRequestRead(data, io.EOF)
+}
+
+// skipRequest makes the exchange one that consists of responses whose request is not known.
+func (x *exchange) skipRequest() {
+	x.mu.Lock()
+	defer x.recoverAndUnlock()
+	x.requestDone = true
+	x.info.HasNoRequest = true
+	x.requestBody.Unsplit = event.UnsplitPairing
+}
+
+// setUnsplit sets the event.Unsplit* reason of the response.
+func (x *exchange) setUnsplit(reason string) {
+	x.mu.Lock()
+	defer x.recoverAndUnlock()
+	x.responseBody.Unsplit = reason
+}
+
+// omitResponse gives up the body of the response. What follows is still decoded for its metadata.
+func (x *exchange) omitResponse(reason string) {
+	x.mu.Lock()
+	defer x.recoverAndUnlock()
+
+	body, decoder := &x.responseBody, &x.responseDecoder
+	if !decoder.hasStarted && body.maxBytes > 0 && x.info.Decoder().HasMetadata() {
+		x.startDecodingLocked()
+	}
+	if decoder.stream != nil {
+		decoder.stream.DiscardMerged()
+	}
+	body.discard()
+	body.Omitted = reason
+}
+
+// abandonResponse gives up a response whose end will not be seen. It becomes a complete body of no type, because the
+// part that was seen would look like a failure.
+func (x *exchange) abandonResponse(omittedReason string) {
+	x.mu.Lock()
+	defer x.recoverAndUnlock()
+
+	x.responseDecoder.stop()
+	x.responseBody.discard()
+	x.responseBody.Body = event.Body{Omitted: omittedReason, Unsplit: x.responseBody.Unsplit, Complete: true}
+}

@@ -1,0 +1,191 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/multiplex"
+)
+
+const (
+	contentTypeJSON        = "application/json"
+	contentTypeEventStream = "text/event-stream"
+	contentTypeGRPC        = "application/grpc"
+)
+
+func isWebSocketHandshake(request *http.Request) bool {
+	isUpgrade := request.Method == http.MethodGet && strings.EqualFold(request.Header.Get("Upgrade"), "websocket")
+	return isUpgrade && request.ContentLength == 0
+}
+
+// watchWebSocket sends a handshake. If the server accepts it, the connection is watched. Otherwise the handshake is an
+// ordinary exchange.
+func (t recordingTransport) watchWebSocket(request *http.Request) (*http.Response, error) {
+	openedAt := t.recorder.now()
+	response, err := t.next.RoundTrip(request)
+
+	var conn io.ReadWriteCloser
+	if err == nil && response.StatusCode == http.StatusSwitchingProtocols {
+		conn, _ = response.Body.(io.ReadWriteCloser)
+	}
+	if conn == nil {
+		t.next = completedRoundTrip{response: response, err: err}
+		return t.record(request, openedAt)
+	}
+
+	c := t.recorder.newConnection(request, openedAt, contentTypeJSON, contentTypeEventStream)
+	c.setResponse(response)
+	c.watch(func(observer multiplex.Observer, reservation multiplex.Reservation) (*multiplex.Splitter, error) {
+		return multiplex.NewWebSocket(c.opening.URL.Path, c.response.Load().Header, observer, reservation)
+	})
+	response.Body = &webSocketTap{ReadWriteCloser: conn, connection: c}
+	return response, nil
+}
+
+// completedRoundTrip is a transport that returns the result of an earlier round trip.
+type completedRoundTrip struct {
+	response *http.Response
+	err      error
+}
+
+func (t completedRoundTrip) RoundTrip(*http.Request) (*http.Response, error) {
+	return t.response, t.err
+}
+
+// webSocketTap is the connection to the model server after an upgrade.
+type webSocketTap struct {
+	io.ReadWriteCloser
+	connection *connection
+}
+
+func (t *webSocketTap) Read(p []byte) (int, error) {
+	n, err := t.ReadWriteCloser.Read(p)
+	t.connection.onData(multiplex.FromServer, p[:n])
+	return n, err
+}
+
+// Write queues p first, so that no response can overtake its request in the queue.
+func (t *webSocketTap) Write(p []byte) (int, error) {
+	t.connection.onData(multiplex.FromClient, p)
+	return t.ReadWriteCloser.Write(p)
+}
+
+// CloseWrite is how httputil.ReverseProxy passes on a half-close.
+func (t *webSocketTap) CloseWrite() error {
+	if conn, ok := t.ReadWriteCloser.(interface{ CloseWrite() error }); ok {
+		return conn.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+func (t *webSocketTap) Close() error {
+	t.connection.cancel()
+	return t.ReadWriteCloser.Close()
+}
+
+// watchStreamInfer sends a call of ModelStreamInfer, and watches it.
+func (t recordingTransport) watchStreamInfer(request *http.Request) (*http.Response, error) {
+	c := t.recorder.newConnection(request, t.recorder.now(), contentTypeGRPC, contentTypeGRPC)
+	encoding := func(direction multiplex.Direction) string {
+		if direction == multiplex.FromClient {
+			return c.opening.Header.Get("Grpc-Encoding")
+		}
+		return c.response.Load().Header.Get("Grpc-Encoding")
+	}
+	c.watch(func(observer multiplex.Observer, reservation multiplex.Reservation) (*multiplex.Splitter, error) {
+		return multiplex.NewStreamInfer(encoding, observer, reservation)
+	})
+
+	requests := &grpcRequestTap{ReadCloser: request.Body, connection: c}
+	request = request.WithContext(request.Context())
+	request.Body = requests
+	response, err := t.next.RoundTrip(request)
+	if err != nil {
+		requests.onCallError(err)
+		return nil, err
+	}
+
+	c.setResponse(response)
+	isGRPC := strings.HasPrefix(response.Header.Get("Content-Type"), contentTypeGRPC)
+	if response.StatusCode != http.StatusOK || !isGRPC {
+		c.onEnd(multiplex.Broken, nil)
+		return response, nil
+	}
+	response.Body = &grpcResponseTap{ReadCloser: response.Body, response: response, requests: requests}
+	return response, nil
+}
+
+// grpcRequestTap is the request body of a gRPC call that is watched.
+type grpcRequestTap struct {
+	io.ReadCloser
+	connection *connection
+	// readErr is the error that has ended the body, or nil.
+	readErr atomic.Pointer[error]
+}
+
+func (t *grpcRequestTap) Read(p []byte) (int, error) {
+	n, err := t.ReadCloser.Read(p)
+	t.connection.onData(multiplex.FromClient, p[:n])
+	if err != nil && !errors.Is(err, io.EOF) {
+		t.readErr.Store(new(err))
+	}
+	return n, err
+}
+
+// onCallError ends the call with an error of the transport. When a client cancels, the transport can fail with the
+// error of the request body before the request's context is done.
+func (t *grpcRequestTap) onCallError(err error) {
+	readErr := t.readErr.Load()
+	if t.connection.opening.Context().Err() != nil || readErr != nil && errors.Is(err, *readErr) {
+		t.connection.cancel()
+	} else {
+		t.connection.onEnd(multiplex.Broken, nil)
+	}
+}
+
+// grpcResponseTap is the response body of a gRPC call that is watched.
+type grpcResponseTap struct {
+	io.ReadCloser
+	response *http.Response
+	requests *grpcRequestTap
+}
+
+func (t *grpcResponseTap) Read(p []byte) (int, error) {
+	n, err := t.ReadCloser.Read(p)
+	t.requests.connection.onData(multiplex.FromServer, p[:n])
+	switch {
+	case errors.Is(err, io.EOF):
+		t.onTrailer()
+	case err != nil:
+		t.requests.onCallError(err)
+	}
+	return n, err
+}
+
+// onTrailer ends the call with its status, which is in the header if the call has no messages.
+func (t *grpcResponseTap) onTrailer() {
+	c := t.requests.connection
+	trailer := http.Header{}
+	for _, name := range []string{"Grpc-Status", "Grpc-Message"} {
+		trailer.Set(name, cmp.Or(t.response.Trailer.Get(name), c.response.Load().Header.Get(name)))
+	}
+	if trailer.Get("Grpc-Status") == okTrailer.Get("Grpc-Status") {
+		c.onEnd(multiplex.Completed, trailer)
+	} else {
+		c.onEnd(multiplex.Broken, trailer)
+	}
+}
+
+func (t *grpcResponseTap) Close() error {
+	t.requests.connection.cancel()
+	return t.ReadCloser.Close()
+}
