@@ -14,25 +14,32 @@ import (
 const (
 	// maxShapeFields limits the fields of a shape. An LLM API has less than a hundred.
 	maxShapeFields = 256
-	// arrayHeadBytes is how much of an array is searched for the first frame of a stream.
-	arrayHeadBytes = 1 << 10
+	// edgeBytes is how much of each end of a body is searched for the fields of an LLM API.
+	edgeBytes = 4 << 10
 )
 
-// mayBeLLM rules out most bodies of predictive models, several times faster than parsing them would. data may be the
+// mayBeLLM rules out most bodies of predictive models, without parsing them. data may be the
 // beginning of a request, of a response or of a stream.
 func mayBeLLM(data []byte) bool {
 	text := strings.TrimLeft(view(data), leadingSpace)
-	switch {
-	case strings.HasPrefix(text, "{"):
-		return mentionsLLMField(text)
-	case strings.HasPrefix(text, "["):
-		return mentionsLLMField(text[:min(len(text), arrayHeadBytes)])
+	if startsWithJSON(text) {
+		return mayHaveLLMShape(text)
 	}
 	return hasAnyPrefix(text, "data:", "event:", "id:", "retry:", ":")
 }
 
+// mayHaveLLMShape takes constant time. What is long in a body is the value of a field, so there are names at its ends.
+func mayHaveLLMShape(text string) bool {
+	head := text[:min(len(text), edgeBytes)]
+	if mentionsLLMField(head) {
+		return true
+	}
+	const maxNameBytes = 32
+	return len(text) > edgeBytes && mentionsLLMField(text[max(len(text)-edgeBytes, edgeBytes-maxNameBytes):])
+}
+
 // mentionsLLMField reports whether JSON has, at any depth, a field that one of the shapes in this file requires, or
-// one that can be long and precede those.
+// one that can be long and precede those. Too many predictive models have a field "model".
 func mentionsLLMField(text string) bool {
 	for {
 		colon := strings.IndexByte(text, ':')
@@ -48,10 +55,14 @@ func mentionsLLMField(text string) bool {
 		text = text[colon+1:]
 
 		switch name {
-		case "model", "messages", "contents", "prompt", "role", "system", "instructions", "tools",
-			"object", "choices", "candidates", "usage", "usageMetadata", "stop", "stop_reason", "embeddings",
+		case "messages", "contents", "prompt", "role", "system", "instructions", "tools",
+			"object", "choices", "candidates", "usage", "usageMetadata", "done", "stop", "stop_reason", "embeddings",
 			"billed_units":
 			return true
+		case "type":
+			if hasAnyPrefix(strings.TrimLeft(text, leadingSpace), `"response.`, `"message`) {
+				return true
+			}
 		case "input":
 			if hasAnyPrefix(strings.TrimLeft(text, " \t\r\n["), `"`, "{") { // Numbers are features.
 				return true
@@ -66,7 +77,7 @@ type shape map[string]gjson.Result
 // readShape returns nil for what is not an object, or is certainly no LLM traffic. text may be truncated.
 func readShape(text string) shape {
 	text = strings.TrimLeft(text, leadingSpace)
-	if !strings.HasPrefix(text, "{") || !mentionsLLMField(text) {
+	if !strings.HasPrefix(text, "{") || !mayHaveLLMShape(text) {
 		return nil
 	}
 	s := shape{}
