@@ -152,15 +152,15 @@ func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 	case isEvent && d.Family() == FamilyLLM: // A stream may begin with a ping, or with the results of a filter.
 	case response.hasTokenUsage():
 		d.protocol, d.operation = openAIEmbeddings{}, OperationNone
-	case d.Family() == FamilyLLM && !isErrorResponse(frame):
+	case d.Family() == FamilyLLM && !isErrorResponse(frame) && isValidJSON(frame.Raw):
 		d.protocol, d.operation = d.fallback, OperationNone
 	}
 	return d
 }
 
-// isErrorResponse recognises the errors of OpenAI's API, of FastAPI and of older versions of vLLM.
+// isErrorResponse recognises the errors of OpenAI's API, of FastAPI, and of gateways.
 func isErrorResponse(frame gjson.Result) bool {
-	return firstField(frame, "error", "detail").Exists() || frame.Get("object").Str == "error"
+	return firstField(frame, "error", "detail").Exists() || frame.Get("message").Type == gjson.String
 }
 
 // IsTentative reports whether ForResponse can still change the protocol.

@@ -58,6 +58,8 @@ func TestShapes(t *testing.T) {
 		{"a turn without input", "/ws", `{"model":"m","type": "response.create"}`, ``, "openai-responses chat 0 * "},
 		{"a late field", "/x", `{"x":"` + strings.Repeat("x", 9000) + `",` + messages + `}`, ``, "openai-chat chat 0 Hi "},
 		{"a rejected chat", "/invocations", chat, `{"error":{"message":"Too long"}}`, "openai-chat chat 0 Hi Too long"},
+		{"a gateway's error", "/x", chat, `{"message":"Forbidden"}`, "openai-chat chat 0 Hi Forbidden"},
+		{"a truncated answer", "/x", chat, `{"id":"c","obj`, "openai-chat chat 0 Hi *"},
 		{"a chat without a model", "/x", `{` + messages + `}`, ``, "openai-chat chat 0 Hi "},
 		{"Gemini", "/x", `{"contents":[{"parts":[{"text":"Hi"}]}]}`, ``, "gemini chat 0 Hi "},
 		{

@@ -185,6 +185,9 @@ func (p *eventPrinter) printExchange(x exchange) {
 	decoder := payload.ForPath(x.lastEvent().Subject())
 	if x.request != nil {
 		decoder = payload.Detect(payload.Request{Path: x.request.Subject(), Body: eventBody(x.request)})
+		if x.response != nil {
+			decoder = decoder.ForResponse(eventBody(x.response))
+		}
 		addRow("input", p.formatBody(x.request, decoder.DecodeRequest, payload.Payload.Input))
 	}
 	if x.response != nil {

@@ -125,12 +125,8 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 	default:
 		// A chat without messages may fetch a response that was generated earlier.
 		fetched := c.scoped(x, responseDigest(x.ResponseID))
-		return c.lookupConversation(fetched, c.ownID(x)), hasChatPath(x)
+		return c.lookupConversation(fetched, c.ownID(x)), true
 	}
-}
-
-func hasChatPath(x *table.Exchange) bool {
-	return payload.ForPath(x.Path).Operation() == payload.OperationChat
 }
 
 func (c *conversations) decodeLink(x *table.Exchange) link {
