@@ -168,7 +168,8 @@ func (s shape) responseAPI() (llmProtocol, Operation) {
 		return ollama{}, OperationEmbeddings
 	case s["stop"].IsBool() && s.has("content") && s.has("id_slot", "tokens_predicted"):
 		return llamaCpp{}, OperationTextCompletion
-	case isList && (item.Get("object").Str == "pooling" || item.Get("embedding").Exists()), isBilled && s.has("embeddings"):
+	case isList && (item.Get("object").Str == "pooling" || item.Get("embedding").Exists()),
+		isBilled && s.has("embeddings"):
 		return openAIEmbeddings{}, OperationEmbeddings
 	case isList && item.Get("object").Str == "score",
 		(isBilled || s.has("usage")) && s.first("results").Get("relevance_score").Exists():

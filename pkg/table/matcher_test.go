@@ -146,7 +146,7 @@ func TestWhatAPersonReadsIsFound(t *testing.T) {
 			response: `data: {"model_name":"m","text_output":"Dear Erika\n"}` + "\n\n" +
 				`data: {"model_name":"m","text_output":" **Muster"}` + "\n\n" +
 				`data: {"model_name":"m","text_output":"mann**"}` + "\n\n",
-			wantInput: `{"text_input":"Greet"}`, wantOutput: "m\nDear Erika\n **Mustermann**",
+			wantInput: "Greet", wantOutput: "Dear Erika\n **Mustermann**",
 			phrases: []string{"Erika Mustermann", "dear erika"},
 		},
 		{
