@@ -154,7 +154,7 @@ install_venv kserve kserve==0.21.0 scikit-learn==1.9.1
 install_venv mlserver mlserver==1.7.1 scikit-learn==1.9.1
 install_venv mlflow mlflow==3.18.0 scikit-learn==1.9.1
 # Triton runs models in the system's Python, regardless of the PATH.
-venv_python=/usr/bin/python3 install_venv triton nvidia-pytriton==0.7.0 scikit-learn==1.9.1
+venv_python=/usr/bin/python3 install_venv triton nvidia-pytriton==0.7.0 tritonclient==2.75.0 scikit-learn==1.9.1
 install_venv llama xllamacpp==2026.10.11549 gguf==0.19.0 huggingface_hub==2.8.0
 install_llama_model distilbert/distilgpt2 chat F16 Q4_0
 install_llama_model sentence-transformers/all-MiniLM-L6-v2 embeddings F16 Q8_0 Q4_0
