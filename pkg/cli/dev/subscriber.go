@@ -179,16 +179,22 @@ func (s *httpSubscriber) post(ctx context.Context, event *cloudevents.Event) (*c
 		return nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
-	if err != nil {
-		return nil, fmt.Errorf("read response: %w", err)
+	isAccepted := response.StatusCode/100 == 2
+	if isAccepted && s.isSink {
+		return nil, nil
 	}
-	if response.StatusCode/100 != 2 {
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
+	if !isAccepted {
 		return nil, fmt.Errorf("%s: %s", response.Status, strutil.Preview(string(body)))
+	}
+	if err != nil {
+		fmt.Fprintf(s.stderr, "Delivered event %s to %s, but failed to read the reply: %v\n", event.ID(), s.name, err)
+		s.stalled = errors.Is(context.Cause(ctx), errSubscriberStalled)
+		return nil, nil
 	}
 
 	hasReply := len(body) > 0 || response.Header.Get("Ce-Specversion") != ""
-	if !hasReply || s.isSink {
+	if !hasReply {
 		return nil, nil
 	}
 	reply, err := binding.ToEvent(ctx, cehttp.NewMessage(response.Header, io.NopCloser(bytes.NewReader(body))))

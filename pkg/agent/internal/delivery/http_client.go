@@ -15,9 +15,7 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http"
 	"net/url"
-	"syscall"
 	"time"
 
 	"github.com/cloudevents/sdk-go/v2/protocol"
@@ -32,6 +30,10 @@ import (
 const (
 	defaultTimeout       = 30 * time.Second
 	defaultMaxRetryAfter = 20 * time.Second
+
+	// responseGracePeriod is how long the client waits for what follows a 2xx status, only to reuse the connection, and
+	// for a response after a failed write.
+	responseGracePeriod = 100 * time.Millisecond
 
 	// maxConnections exceeds maxConcurrency because stalled attempts keep their connections.
 	maxConnections = 2 * maxConcurrency
@@ -201,9 +203,10 @@ func (c *httpClient) tryRoundTrip(startTime time.Time, request *event.HTTPMessag
 			err = writeIfIdle(conn, deadline, request)
 		}
 	}
-	if err == nil {
-		err = readFinalResponse(reader, response)
-	} else if hasEarlyFailure(err, reader, response) {
+	switch {
+	case err == nil:
+		err = readFinalResponse(conn, reader, response)
+	case !errors.Is(err, errStaleConnection) && hasEarlyResponse(conn, reader, response):
 		c.pool.CloseConn(pooledConn)
 		return nil
 	}
@@ -218,25 +221,51 @@ func (c *httpClient) tryRoundTrip(startTime time.Time, request *event.HTTPMessag
 	return err
 }
 
-// hasEarlyFailure reports whether the server responded with an error status before it closed the connection during the
-// write of a request, as many do with one that is too large. If so, response is that response.
-func hasEarlyFailure(writeErr error, reader *bufio.Reader, response *fasthttp.Response) bool {
-	wasClosedByServer := errors.Is(writeErr, syscall.EPIPE) || errors.Is(writeErr, syscall.ECONNRESET)
-	return wasClosedByServer && readFinalResponse(reader, response) == nil &&
-		response.StatusCode() >= http.StatusBadRequest
+// hasEarlyResponse reports whether the server responded without reading the whole request, as many do with one that is
+// too large. If so, response is that response.
+func hasEarlyResponse(conn net.Conn, reader *bufio.Reader, response *fasthttp.Response) bool {
+	return conn.SetReadDeadline(time.Now().Add(responseGracePeriod)) == nil &&
+		readFinalResponse(conn, reader, response) == nil
 }
 
-// readFinalResponse reads the first response whose status is not 1xx.
-func readFinalResponse(reader *bufio.Reader, response *fasthttp.Response) error {
+// readFinalResponse reads the first response whose status is not 1xx. After a 2xx status the sink has the event, so
+// whatever goes wrong then is no error, and only marks the connection for closing.
+func readFinalResponse(conn net.Conn, reader *bufio.Reader, response *fasthttp.Response) error {
 	for range maxResponsesPerRequest {
-		if err := response.ReadLimitBody(reader, maxResponseBodyBytes); err != nil {
-			return redactReadError(err)
-		}
-		if response.StatusCode() >= http.StatusOK {
+		switch status := peekStatus(reader); status / 100 {
+		case 1:
+			if err := response.Header.Read(reader); err != nil {
+				return redactReadError(err)
+			}
+		case 2:
+			_ = conn.SetReadDeadline(time.Now().Add(responseGracePeriod)) // If this fails, so does the read.
+			if response.ReadLimitBody(reader, maxResponseBodyBytes) != nil {
+				response.SetStatusCode(status)
+				response.SetConnectionClose()
+			}
+			return nil
+		default:
+			if err := response.ReadLimitBody(reader, maxResponseBodyBytes); err != nil {
+				return redactReadError(err)
+			}
 			return nil
 		}
 	}
 	return errTooManyInformational
+}
+
+// peekStatus returns the status code of the next response without consuming it, or 0 if there is no valid status line.
+func peekStatus(reader *bufio.Reader) int {
+	const codeStart, codeEnd = len("HTTP/1.1 "), len("HTTP/1.1 200")
+	line, err := reader.Peek(codeEnd + 1)
+	if err != nil || !bytes.HasPrefix(line, []byte("HTTP/1.")) || line[codeEnd] > ' ' {
+		return 0
+	}
+	status, err := fasthttp.ParseUint(line[codeStart:codeEnd])
+	if err != nil {
+		return 0
+	}
+	return status
 }
 
 // redactReadError makes an error from fasthttp safe to log. Such errors quote the response, which may echo a payload.

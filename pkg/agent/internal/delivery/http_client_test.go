@@ -19,6 +19,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -283,9 +284,9 @@ func (l bufferingListener) Accept() (net.Conn, error) {
 // A response may echo an event's payload, so it must not appear in the log.
 func TestMalformedResponseIsNotLogged(t *testing.T) {
 	responses := []string{
-		"HTTP/1.1 200 OK\r\nContent-Length: secret\r\n\r\n",
-		"HTTP/1.1 200 OK\r\nsecret\r\n\r\n",
-		"HTTP/1.1 200 OK\r\nA: secret",
+		"HTTP/1.1 400 Bad Request\r\nContent-Length: secret\r\n\r\n",
+		"HTTP/1.1 400 Bad Request\r\nsecret\r\n\r\n",
+		"HTTP/1.1 400 Bad Request\r\nA: secret",
 	}
 	for _, response := range responses {
 		sinkURL := startRawSink(t, func(conn net.Conn, _ string) {
@@ -305,6 +306,46 @@ func TestMalformedResponseIsNotLogged(t *testing.T) {
 			if got := fmt.Sprint(logEntry.ContextMap()); strings.Contains(got, "secret") {
 				t.Errorf("got log fields %s, want no part of the response", got)
 			}
+		}
+	}
+}
+
+func TestSuccessStatusCountsWhateverFollows(t *testing.T) {
+	const okLine = "HTTP/1.1 200 OK\r\n"
+	responses := map[string]string{
+		"only the status line":  okLine,
+		"malformed header":      okLine + "Content-Length: x\r\n\r\n",
+		"oversized header":      okLine + "A: " + strings.Repeat("a", 10_000) + "\r\n\r\n",
+		"short body":            okLine + "Content-Length: 10\r\n\r\nx",
+		"broken chunk":          okLine + "Transfer-Encoding: chunked\r\n\r\nx\r\n",
+		"body without a length": okLine + "\r\nx",
+		"after 100 Continue":    "HTTP/1.1 100 Continue\r\n\r\n" + okLine + "Content-Length: 10\r\n\r\n",
+	}
+	for name, response := range responses {
+		for _, ending := range []string{"stall", "close"} {
+			t.Run(name+", "+ending, func(t *testing.T) {
+				var attempts atomic.Int64
+				sinkURL := startRawSink(t, func(conn net.Conn, _ string) {
+					if attempts.Add(1) > 1 {
+						fmt.Fprint(conn, badRequestResponse)
+						return
+					}
+					fmt.Fprint(conn, response)
+					if ending == "close" {
+						conn.Close()
+					}
+				})
+				sender := startSender(t, newConfig(sinkURL))
+
+				// The second event shows that the first one's response is not mistaken for its own.
+				sender.enqueue("accepted")
+				sender.drainAndCheckMemory()
+				sender.enqueue("rejected")
+
+				if stats := sender.drainAndCheckMemory(); stats.Sent != 1 || stats.Lost[event.LostRejected] != 1 {
+					t.Errorf("got %+v, want 1 sent and 1 rejected", stats)
+				}
+			})
 		}
 	}
 }
