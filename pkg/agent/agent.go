@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/http"
 	"runtime/debug"
 	"strconv"
 	"sync"
@@ -29,6 +30,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/proxy"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
@@ -125,7 +127,13 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		PollInterval:    env.PollInterval,
 		DrainTimeout:    env.DrainTimeout,
 	})
-	maxRequests := min(requestLimitForMemory(eventCapture.Status().MemoryLimit), maxModelConns)
+	proxyConfig := proxy.Config{
+		Target:        config.Target,
+		WrapTransport: eventCapture.Transport,
+		MaxRequests:   min(requestLimitForMemory(eventCapture.Status().MemoryLimit), maxModelConns),
+		MaxConns:      maxClientConns,
+		IsProbe:       func(r *http.Request) bool { return exchange.IsProbe(r, config.ProbePath) },
+	}
 
 	servingStopped, stopServing := context.WithCancel(context.Background())
 	return &Agent{
@@ -133,7 +141,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		env:      env,
 		logger:   env.Logger,
 		capture:  eventCapture,
-		proxy:    proxy.New(config.Target, eventCapture.Transport, maxRequests, maxClientConns, env.Logger),
+		proxy:    proxy.New(proxyConfig, env.Logger),
 		keyPair:  &keyPair{dir: config.TLSDir, logger: env.Logger},
 		draining: make(chan struct{}),
 

@@ -85,7 +85,13 @@ func TestPanicLogsOnlyStack(t *testing.T) {
 	}
 	logs := new(agenttest.SyncBuffer)
 	panickingTransport := func(http.RoundTripper) http.RoundTripper { return (*http.Transport)(nil) }
-	p := proxy.New(agentconfig.Default().Target, panickingTransport, 1, 2, newJSONLogger(logs, zap.DebugLevel))
+	config := proxy.Config{
+		Target:        agentconfig.Default().Target,
+		WrapTransport: panickingTransport,
+		MaxRequests:   1,
+		MaxConns:      2,
+	}
+	p := proxy.New(config, newJSONLogger(logs, zap.DebugLevel))
 	go func() { _ = p.Serve(listener) }()
 	defer p.Shutdown(t.Context())
 

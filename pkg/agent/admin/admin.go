@@ -72,7 +72,7 @@ type Status struct {
 	MemoryLimit int64 `json:"memoryLimit"`
 	// OpenRequests is the number of in-flight requests.
 	OpenRequests int64 `json:"openRequests"`
-	// RequestLimit is the number of in-flight requests at which the agent stops accepting connections.
+	// RequestLimit is the number of in-flight requests at which further requests wait.
 	RequestLimit int64 `json:"requestLimit"`
 	// SettingsErrors counts invalid arguments and invalid dynamic settings.
 	SettingsErrors uint64 `json:"settingsErrors"`

@@ -135,7 +135,7 @@ var Metrics = []Metric{
 	{
 		Name: "sidenote_requests_limit",
 		Type: TypeGauge,
-		Help: "Maximum number of in-flight requests. At this limit, the agent stops accepting new connections.",
+		Help: "Maximum number of in-flight requests. At this limit, further requests wait, except for probes.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.RequestLimit) },
 	},
 	{

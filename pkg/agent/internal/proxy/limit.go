@@ -11,12 +11,28 @@ import (
 	"time"
 )
 
-// evictIdleAfter applies while the connection limit is reached. It is both how long the listener waits for a free slot
-// before it closes idle client connections, and how long a connection must have been idle to be closed.
-const evictIdleAfter = time.Second
+const (
+	// maxProbes is how many probes may be in flight beyond the request limit. Any client can imitate a probe.
+	maxProbes = 8
 
-// limitListener applies backpressure. It accepts a connection only while the proxy has a free connection slot and a
-// free request slot.
+	// A probe can only be reached by accepting the connections ahead of it, and their requests take memory while they
+	// wait. waitingBytesPerSlot is how much they may take for each request slot. It comes out of the margin between
+	// GOMEMLIMIT and the container's limit.
+	waitingBytesPerSlot = 40 << 10
+	// waitingRequestBytes is the memory of a waiting request without its body.
+	waitingRequestBytes = 16 << 10
+	// socketBufferBytes is Linux's default for how much of an unread body a socket holds. It counts against the
+	// container's limit once the connection is accepted.
+	socketBufferBytes = 128 << 10
+
+	// limitCheckInterval is how often the listener checks the limits while one of them is reached.
+	limitCheckInterval = 100 * time.Millisecond
+	// evictIdleAfter is how long a client connection must have had no request to be closed at the connection limit.
+	evictIdleAfter = time.Second
+)
+
+// limitListener applies backpressure. It accepts a connection only while the proxy has a free connection slot and room
+// for another waiting request.
 type limitListener struct {
 	net.Listener
 	proxy        *Proxy
@@ -24,27 +40,58 @@ type limitListener struct {
 }
 
 func (l limitListener) Accept() (net.Conn, error) {
-	for !l.waitForSlot(l.proxy.connSlots) {
-		l.proxy.evictIdleConns()
-	}
-	for !l.waitForSlot(l.proxy.requestSlots) {
-		// Requests cannot be evicted, so keep waiting.
+	for !l.waitForRoom() {
+		if len(l.proxy.connSlots) == cap(l.proxy.connSlots) {
+			l.proxy.evictIdleConns()
+		}
 	}
 	return l.Listener.Accept()
 }
 
-// waitForSlot waits until the semaphore has a free slot, but does not hold that slot. It returns false if it times out
-// after evictIdleAfter.
-func (l limitListener) waitForSlot(slots chan struct{}) bool {
+// waitForRoom waits until a connection may be accepted. It returns false if it times out after limitCheckInterval.
+func (l limitListener) waitForRoom() bool {
+	connSlots := l.proxy.connSlots
+	if l.proxy.waitingBytes.Load() >= waitingBytesPerSlot*int64(l.proxy.MaxInFlight()) {
+		connSlots = nil // Never ready.
+	}
 	select {
-	case slots <- struct{}{}:
-		<-slots
+	case connSlots <- struct{}{}:
+		<-connSlots
 		return true
 	case <-l.shuttingDown:
 		// http.Server.Shutdown blocks until Accept returns, so let Accept fail on the closed listener.
 		return true
-	case <-time.After(evictIdleAfter):
+	case <-time.After(limitCheckInterval):
 		return false
+	}
+}
+
+// acquireSlot waits until a request may be forwarded, and returns the semaphore in which it then holds a slot. It
+// returns false if the request is canceled first.
+func (p *Proxy) acquireSlot(r *http.Request) (slots chan struct{}, ok bool) {
+	select {
+	case p.requestSlots <- struct{}{}:
+		return p.requestSlots, true
+	default:
+	}
+
+	var probeSlots chan struct{} // Other requests never get a slot of a nil channel.
+	if p.isProbe(r) {
+		probeSlots = p.probeSlots
+	}
+	size := int64(waitingRequestBytes + socketBufferBytes)
+	if r.ContentLength >= 0 {
+		size = waitingRequestBytes + min(r.ContentLength, socketBufferBytes)
+	}
+	p.waitingBytes.Add(size)
+	defer p.waitingBytes.Add(-size)
+	select {
+	case p.requestSlots <- struct{}{}:
+		return p.requestSlots, true
+	case probeSlots <- struct{}{}:
+		return probeSlots, true
+	case <-r.Context().Done():
+		return nil, false
 	}
 }
 
@@ -55,6 +102,7 @@ func (p *Proxy) trackConn(conn net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
 		p.connSlots <- struct{}{}
+		p.idleSince.Store(conn, time.Now())
 	case http.StateIdle:
 		p.idleSince.Store(conn, time.Now())
 	case http.StateClosed, http.StateHijacked:

@@ -36,8 +36,13 @@ func startProxy(t *testing.T, model http.Handler, maxRequests int, logger *zap.L
 		t.Fatal(err)
 	}
 
-	noCapture := func(transport http.RoundTripper) http.RoundTripper { return transport }
-	p := proxy.New(target, noCapture, maxRequests, 2*maxRequests, logger)
+	p := proxy.New(proxy.Config{
+		Target:        target,
+		WrapTransport: func(transport http.RoundTripper) http.RoundTripper { return transport },
+		MaxRequests:   maxRequests,
+		MaxConns:      2 * maxRequests,
+		IsProbe:       func(*http.Request) bool { return false },
+	}, logger)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -131,6 +136,26 @@ func TestIdleConnectionsAreClosedAtLimit(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Connections that never send a request must not keep a probe out.
+func TestSilentConnectionsAreClosedAtLimit(t *testing.T) {
+	_, proxyURL := startProxy(t, agenttest.Predictor(), 1, zap.NewNop())
+	for range 2 {
+		conn, err := net.Dial("tcp", strings.TrimPrefix(proxyURL, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+	}
+
+	client := agenttest.HTTP1Client(t)
+	client.Timeout = 50 * time.Second // After a minute, the connections would time out anyway.
+	response, err := client.Get(proxyURL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
 }
 
 // Shutdown must return even if the listener is waiting for a slot and the model server never responds.

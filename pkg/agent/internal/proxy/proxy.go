@@ -53,10 +53,15 @@ type Proxy struct {
 	upstream  *upstreamTransport
 	transport http.RoundTripper
 
-	// requestSlots and connSlots are semaphores for in-flight requests and client connections.
+	// requestSlots, probeSlots and connSlots are semaphores for in-flight requests, for probes that found no request
+	// slot, and for client connections.
 	requestSlots chan struct{}
+	probeSlots   chan struct{}
 	connSlots    chan struct{}
-	// idleSince maps each idle net.Conn to the time.Time at which it became idle.
+	isProbe      func(*http.Request) bool
+	// waitingBytes estimates the memory of the requests that wait for a slot.
+	waitingBytes atomic.Int64
+	// idleSince maps each net.Conn without a request to the time.Time at which it was accepted or became idle.
 	idleSince     sync.Map
 	totalRequests atomic.Uint64
 	// keepAlivesDisabled is true while DisableKeepAlives runs.
@@ -67,24 +72,32 @@ type Proxy struct {
 	cancelRequests context.CancelFunc
 }
 
-// New returns a proxy for the model server at the scheme and host of target. It calls wrapTransport once with the
-// transport to the model server, and sends every request through the result. Requests beyond maxRequests and client
-// connections beyond maxConns wait; they are never rejected.
-func New(
-	target *url.URL,
-	wrapTransport func(http.RoundTripper) http.RoundTripper,
-	maxRequests, maxConns int,
-	logger *zap.Logger,
-) *Proxy {
+// Config configures a Proxy.
+type Config struct {
+	// Target has the scheme and host of the model server.
+	Target *url.URL
+	// WrapTransport is called once with the transport to the model server. Every request is sent through the result.
+	WrapTransport func(http.RoundTripper) http.RoundTripper
+	// Requests beyond MaxRequests and client connections beyond MaxConns wait; they are never rejected.
+	MaxRequests int
+	MaxConns    int
+	// IsProbe selects the requests of which a few may exceed MaxRequests, so that a busy pod stays ready.
+	IsProbe func(*http.Request) bool
+}
+
+// New returns a proxy that is ready to Serve.
+func New(config Config, logger *zap.Logger) *Proxy {
 	baseCtx, cancelRequests := context.WithCancel(context.Background())
-	upstream := newUpstreamTransport(target.Scheme, logger)
+	upstream := newUpstreamTransport(config.Target.Scheme, logger)
 	p := &Proxy{
-		target:         target,
+		target:         config.Target,
 		logger:         logger,
 		upstream:       upstream,
-		transport:      wrapTransport(upstream),
-		requestSlots:   make(chan struct{}, maxRequests),
-		connSlots:      make(chan struct{}, maxConns),
+		transport:      config.WrapTransport(upstream),
+		requestSlots:   make(chan struct{}, config.MaxRequests),
+		probeSlots:     make(chan struct{}, maxProbes),
+		connSlots:      make(chan struct{}, config.MaxConns),
+		isProbe:        config.IsProbe,
 		cancelRequests: cancelRequests,
 	}
 
@@ -142,12 +155,11 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	select {
-	case p.requestSlots <- struct{}{}:
-		defer func() { <-p.requestSlots }()
-	case <-r.Context().Done():
+	slots, ok := p.acquireSlot(r)
+	if !ok {
 		return
 	}
+	defer func() { <-slots }()
 	p.totalRequests.Add(1)
 
 	request := &proxiedRequest{proxy: p, writer: &responseWriter{ResponseWriter: w}, inbound: r}

@@ -1,0 +1,113 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agent_test
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+)
+
+// busyRequestLimit is the request limit of newBusyHarness.
+const busyRequestLimit = 32
+
+// newBusyHarness returns an agent at its request limit. Its model server never responds to the path /hang, and counts
+// those requests.
+func newBusyHarness(t *testing.T, args ...string) (h *agenttest.Harness, hanging *atomic.Int64) {
+	t.Helper()
+	hanging = new(atomic.Int64)
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/hang" {
+			hanging.Add(1)
+			waitForCancellation(w, r)
+		}
+	})
+	launcher := agenttest.InProcess(func(args []string, proxy, admin net.Listener, _ io.Writer) agenttest.Instance {
+		config, configErrs := loggerspec.ParseArguments(args)
+		return agent.New(config, configErrs, agent.Environment{
+			Logger:        zap.NewNop(),
+			MaxOpenFiles:  4 * busyRequestLimit,
+			Listener:      proxy,
+			AdminListener: admin,
+		})
+	})
+	h = agenttest.NewHarness(t, launcher, agenttest.WithModel(model), agenttest.WithArgs(args...))
+
+	startHangingRequests(t, h, busyRequestLimit, "client")
+	agenttest.Eventually(t, "the request limit is reached", func() bool { return hanging.Load() == busyRequestLimit })
+	return h, hanging
+}
+
+func startHangingRequests(t *testing.T, h *agenttest.Harness, count int, userAgent string) {
+	for range count {
+		conn := h.Dial()
+		t.Cleanup(func() { conn.Close() })
+		fmt.Fprintf(conn, "GET /hang HTTP/1.1\r\nHost: h\r\nUser-Agent: %s\r\n\r\n", userAgent)
+	}
+}
+
+func TestProbesPassAtRequestLimit(t *testing.T) {
+	const kubelet = "kube-probe/1.33"
+	tests := []struct{ name, probePath, path, header, value string }{
+		{name: "kubelet", probePath: "/up", path: "/up", header: "User-Agent", value: kubelet},
+		{name: "own user agent", probePath: "/up?a=1", path: "/up?a=1", header: "User-Agent", value: "mine"},
+		{name: "liveness", probePath: "/up", path: "/livez", header: "User-Agent", value: kubelet},
+		{name: "unknown path", path: "/up", header: "User-Agent", value: kubelet},
+		{name: "KServe", path: "/", header: "K-Network-Probe", value: "queue"},
+		{name: "gRPC", path: "/grpc.health.v1.Health/Check", header: "Content-Type", value: "application/grpc"},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			h, _ := newBusyHarness(t, "--probe-path="+test.probePath)
+			startHangingRequests(t, h, 10, "client")
+			if test.probePath != "" {
+				startHangingRequests(t, h, 10, kubelet)
+			}
+
+			client, method, body := agenttest.HTTP1Client(t), http.MethodGet, ""
+			if test.name == "gRPC" {
+				client, method, body = agenttest.HTTP2Client(t), http.MethodPost, "\x00\x00\x00\x00\x00"
+			}
+			request, err := http.NewRequest(method, h.URL+test.path, strings.NewReader(body))
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.Header.Set(test.header, test.value)
+			response, err := client.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+			if response.StatusCode != http.StatusOK {
+				t.Errorf("got status %d, want 200", response.StatusCode)
+			}
+		})
+	}
+}
+
+func TestImitatedProbesAreLimited(t *testing.T) {
+	const want = busyRequestLimit + 8
+	h, hanging := newBusyHarness(t)
+
+	startHangingRequests(t, h, 20, "kube-probe/1.33")
+	agenttest.Eventually(t, "some have reached the model server", func() bool { return hanging.Load() >= want })
+	// The agent answers this itself, after it has accepted the others.
+	h.Do(http.MethodGet, "/", http.Header{"K-Network-Probe": {"queue"}}, nil)
+
+	if got := hanging.Load(); got != want {
+		t.Errorf("got %d requests at the model server, want %d", got, want)
+	}
+}
