@@ -78,6 +78,9 @@ func (p *responsesPairer) onResponse(m Message) error {
 	if !strings.HasSuffix(eventType, ".delta") {
 		responseIDHash = hash(event.Get("response.id").Str)
 	}
+	if eventType == "response.created" && responseIDHash == p.failedIDHash {
+		p.failedIDHash = 0 // The server uses the ID again.
+	}
 	if responseIDHash != 0 && responseIDHash == p.failedIDHash {
 		// OpenAI repeats an error event as response.failed.
 		if eventType != "response.failed" {
