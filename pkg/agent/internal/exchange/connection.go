@@ -115,7 +115,7 @@ func (c *connection) onEnd(ending multiplex.Ending, trailer http.Header) {
 	c.queue.close(connectionEnd{ending: ending, trailer: trailer, endedAt: c.recorder.now()})
 }
 
-// cancel records an end that the server has not caused.
+// cancel records the end of a WebSocket, or an end of a gRPC call that the server has not caused.
 func (c *connection) cancel() {
 	c.onEnd(multiplex.Canceled, nil)
 }

@@ -49,8 +49,10 @@ type exchange struct {
 	responseBody    bodyBuffer
 	isProtocolFinal bool
 	requestScanner  requestScanner
-	grpcWatcher     grpcWatcher
-	responseDecoder responseDecoder
+	// mayBeClientStream is true for a gRPC request, until grpcWatcher has seen its second message.
+	mayBeClientStream bool
+	grpcWatcher       grpcWatcher
+	responseDecoder   responseDecoder
 	// response holds the status and timing of the response. Its Body field is unused.
 	response event.Response
 	// requestDone and responseDone are true once the corresponding event has been queued, filtered or lost.
@@ -97,7 +99,8 @@ func (x *exchange) onRequestRead(chunk []byte, readErr error) {
 		return
 	}
 
-	if x.grpcWatcher.beginsSecondMessage(x.requestBody.Size, chunk) {
+	if x.mayBeClientStream && x.grpcWatcher.observe(chunk) > 0 {
+		x.mayBeClientStream = false
 		x.requestBody.Unsplit = event.UnsplitProtocol
 		context.AfterFunc(x.clientCtx, x.recorder.recordUnsplit(event.UnsplitProtocol))
 	}
@@ -106,6 +109,14 @@ func (x *exchange) onRequestRead(chunk []byte, readErr error) {
 	if x.requestBody.Complete {
 		x.finishRequestLocked()
 	}
+}
+
+// needsRequest implements requestObserver.
+func (x *exchange) needsRequest() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	isTooLarge := x.requestBody.Size > x.config.MaxPayloadBytes
+	return !x.requestDone && x.config.hasRequestEvent(x.info) && !isTooLarge
 }
 
 // onResponseHeaders records the status and headers of the response.

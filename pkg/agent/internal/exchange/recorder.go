@@ -221,7 +221,7 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 			contentLength: -1,
 		},
 	}
-	x.grpcWatcher.isWatching = x.requestBody.IsGRPC()
+	x.mayBeClientStream = x.requestBody.IsGRPC()
 	if request.ContentLength == 0 {
 		// There is no body to read, so the request is already complete.
 		x.onRequestRead(nil, nil)

@@ -28,23 +28,20 @@ func (s *requestScanner) stop() {
 	*s = requestScanner{hasStarted: true}
 }
 
-// grpcWatcher notices that a gRPC request has more than one message. It needs no captured data.
+// grpcWatcher follows the first message of a gRPC request. It needs no captured data.
 type grpcWatcher struct {
-	isWatching bool
 	// prefix precedes the first message: a compression flag, and the message's length as a big-endian uint32.
 	prefix [5]byte
+	size   int64
 }
 
-// beginsSecondMessage reports whether chunk, which is at offset in the body, has the first byte of the second message.
-func (w *grpcWatcher) beginsSecondMessage(offset int64, chunk []byte) bool {
-	if !w.isWatching {
-		return false
-	}
+// observe takes the next chunk, and returns how many bytes have followed the first message. The result is negative
+// until that message has ended.
+func (w *grpcWatcher) observe(chunk []byte) int64 {
 	prefixBytes := int64(len(w.prefix))
-	copy(w.prefix[min(offset, prefixBytes):], chunk)
-	firstMessageEnd := prefixBytes + int64(binary.BigEndian.Uint32(w.prefix[1:]))
-	w.isWatching = offset+int64(len(chunk)) <= firstMessageEnd
-	return !w.isWatching
+	copy(w.prefix[min(w.size, prefixBytes):], chunk)
+	w.size += int64(len(chunk))
+	return w.size - prefixBytes - int64(binary.BigEndian.Uint32(w.prefix[1:]))
 }
 
 // recordRequestChunkLocked captures a chunk of the request. Once the request no longer fits, it scans it instead.

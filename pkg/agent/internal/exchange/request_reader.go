@@ -9,22 +9,31 @@ import (
 	"io"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // requestGracePeriod is how long a failure is held back while the client is still sending its request.
 const requestGracePeriod = time.Second
 
-// requestBodyReader reports every Read of a request body to its exchange.
+// requestObserver records a request body. Implementations must be safe for concurrent use.
+type requestObserver interface {
+	// onRequestRead records the result of a Read.
+	onRequestRead(chunk []byte, readErr error)
+	// needsRequest reports whether more of the body is worth waiting for after a failure.
+	needsRequest() bool
+}
+
+// requestBodyReader reports every Read of a request body to its observer.
 //
 // A model server that is down or overloaded fails a request without reading it, and those are the requests that one
 // wants to replay. So if the transport closes the body early, the reader reads the rest itself. That must happen before
 // the client sees the failure, because it then stops sending, and the HTTP server discards what has arrived.
 type requestBodyReader struct {
 	io.ReadCloser
-	exchange *exchange
-	// expectsContinue is true if the client sends its body only on request. The first Read makes that request.
-	expectsContinue bool
+	observer requestObserver
+	// isWithheld is true while a client with "Expect: 100-continue" has sent nothing. A Read would ask it to.
+	isWithheld atomic.Bool
 	// readMu keeps the chunks in order. The HTTP/2 transport may still be in Read when it calls Close.
 	readMu sync.Mutex
 	// done is closed once there is no reason to wait for more of the body.
@@ -32,18 +41,18 @@ type requestBodyReader struct {
 	doneOnce sync.Once
 }
 
-// roundTrip sends request through next, and reports its body to the exchange. It replaces request.Body. If the request
+// roundTrip sends request through next, and reports its body to observer. It replaces request.Body. If the request
 // fails before its body has been read, roundTrip waits for the rest, within maxPayloadBytes and requestGracePeriod.
-func (x *exchange) roundTrip(next http.RoundTripper, request *http.Request) (*http.Response, error) {
+func roundTrip(next http.RoundTripper, request *http.Request, observer requestObserver) (*http.Response, error) {
 	if request.Body == nil || request.Body == http.NoBody {
 		return next.RoundTrip(request)
 	}
 	body := &requestBodyReader{
-		ReadCloser:      request.Body,
-		exchange:        x,
-		expectsContinue: request.Header.Get("Expect") != "",
-		done:            make(chan struct{}),
+		ReadCloser: request.Body,
+		observer:   observer,
+		done:       make(chan struct{}),
 	}
+	body.isWithheld.Store(request.Header.Get("Expect") != "")
 	defer body.stopWaiting()
 	request.Body = body
 
@@ -65,7 +74,10 @@ func (r *requestBodyReader) Read(p []byte) (int, error) {
 	defer r.readMu.Unlock()
 
 	n, err := r.ReadCloser.Read(p)
-	r.exchange.onRequestRead(p[:n], err)
+	if n > 0 {
+		r.isWithheld.Store(false)
+	}
+	r.observer.onRequestRead(p[:n], err)
 	if err != nil || !r.needsRest() {
 		r.stopWaiting()
 	}
@@ -95,12 +107,7 @@ func (r *requestBodyReader) needsRest() bool {
 	default:
 	}
 
-	x := r.exchange
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	isWithheld := r.expectsContinue && x.requestBody.Size == 0
-	isTooLarge := x.requestBody.Size > x.config.MaxPayloadBytes
-	return !x.requestDone && x.config.hasRequestEvent(x.info) && !isWithheld && !isTooLarge
+	return !r.isWithheld.Load() && r.observer.needsRequest()
 }
 
 // waitForRest blocks while the rest of the body is needed, for at most requestGracePeriod over all calls.

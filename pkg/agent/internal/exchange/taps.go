@@ -70,6 +70,9 @@ type webSocketTap struct {
 func (t *webSocketTap) Read(p []byte) (int, error) {
 	n, err := t.ReadWriteCloser.Read(p)
 	t.connection.onData(multiplex.FromServer, p[:n])
+	if err != nil {
+		t.connection.cancel() // The proxy passes on a half-close, and waits for the client to close too.
+	}
 	return n, err
 }
 
@@ -105,10 +108,8 @@ func (t recordingTransport) watchStreamInfer(request *http.Request) (*http.Respo
 		return multiplex.NewStreamInfer(encoding, observer, reservation)
 	})
 
-	requests := &grpcRequestTap{ReadCloser: request.Body, connection: c}
-	request = request.WithContext(request.Context())
-	request.Body = requests
-	response, err := t.next.RoundTrip(request)
+	requests := &grpcRequestTap{connection: c}
+	response, err := roundTrip(t.next, request.WithContext(request.Context()), requests)
 	if err != nil {
 		requests.onCallError(err)
 		return nil, err
@@ -124,21 +125,29 @@ func (t recordingTransport) watchStreamInfer(request *http.Request) (*http.Respo
 	return response, nil
 }
 
-// grpcRequestTap is the request body of a gRPC call that is watched.
+// grpcRequestTap is the requestObserver of a gRPC call that is watched.
 type grpcRequestTap struct {
-	io.ReadCloser
 	connection *connection
+	watcher    grpcWatcher
+	// hasWaitedEnough is true once the first message has ended, or has become too large to be logged.
+	hasWaitedEnough atomic.Bool
 	// readErr is the error that has ended the body, or nil.
 	readErr atomic.Pointer[error]
 }
 
-func (t *grpcRequestTap) Read(p []byte) (int, error) {
-	n, err := t.ReadCloser.Read(p)
-	t.connection.onData(multiplex.FromClient, p[:n])
-	if err != nil && !errors.Is(err, io.EOF) {
-		t.readErr.Store(new(err))
+func (t *grpcRequestTap) onRequestRead(chunk []byte, readErr error) {
+	t.connection.onData(multiplex.FromClient, chunk)
+	if t.watcher.observe(chunk) >= 0 || t.watcher.size > t.connection.recorder.config.Load().MaxPayloadBytes {
+		t.hasWaitedEnough.Store(true)
 	}
-	return n, err
+	if readErr != nil && !errors.Is(readErr, io.EOF) {
+		t.readErr.Store(new(readErr))
+	}
+}
+
+// needsRequest asks only for the first message, because a client does not say whether more will follow.
+func (t *grpcRequestTap) needsRequest() bool {
+	return !t.hasWaitedEnough.Load()
 }
 
 // onCallError ends the call with an error of the transport. When a client cancels, the transport can fail with the

@@ -38,7 +38,7 @@ func (t recordingTransport) RoundTrip(request *http.Request) (*http.Response, er
 	switch {
 	case isWebSocketHandshake(request):
 		return t.watchWebSocket(request)
-	case request.Body != nil && multiplex.IsStreamInfer(request.URL.Path, request.Header):
+	case multiplex.IsStreamInfer(request.URL.Path, request.Header):
 		return t.watchStreamInfer(request)
 	default:
 		return t.record(request, t.recorder.now())
@@ -63,7 +63,7 @@ func (t recordingTransport) record(request *http.Request, receivedAt time.Time) 
 		cancelUpstream()
 	}
 
-	response, err := x.roundTrip(t.next, request.WithContext(upstreamCtx))
+	response, err := roundTrip(t.next, request.WithContext(upstreamCtx), x)
 	if err != nil {
 		finish(nil)
 		return nil, err
