@@ -20,6 +20,8 @@ import (
 const (
 	// maxIndexedResponses is how many responses a previous_response_id can refer to.
 	maxIndexedResponses = 100_000
+	// maxAwaitedResponses is how many turns can overtake their predecessors.
+	maxAwaitedResponses = 10_000
 	// maxCachedBodies should cover the events that wait for the other event of their exchange.
 	maxCachedBodies = 20_000
 )
@@ -34,7 +36,8 @@ const (
 //     or else from the response;
 //  5. its own key, if it is a chat.
 //
-// Only the third depends on earlier exchanges, so all others agree between servers and in any order of arrival.
+// Only previous_response_id depends on other exchanges, so all else agrees between servers and in any order of arrival.
+// If a turn overtakes the response that it continues, that response joins the turn's conversation instead.
 //
 // An event gets its ID on arrival if it suffices for one. The rest is left to assign, which runs under the head's lock
 // and so should not decode bodies. It finds what it needs of them in two caches, and decodes only after a miss.
@@ -42,6 +45,8 @@ type conversations struct {
 	teamBy string
 	// byResponse maps a scoped response ID to its conversation.
 	byResponse *lru.Cache[table.Digest, table.Digest]
+	// awaited does the same for responses that have not arrived, but that a request has continued.
+	awaited *lru.Cache[table.Digest, table.Digest]
 
 	// links and answers are keyed by bodyKey.
 	links   *lru.Cache[uint64, link]
@@ -52,11 +57,13 @@ type conversations struct {
 func newConversations(teamBy string) *conversations {
 	// New fails only for a size that is not positive.
 	byResponse, _ := lru.New[table.Digest, table.Digest](maxIndexedResponses)
+	awaited, _ := lru.New[table.Digest, table.Digest](maxAwaitedResponses)
 	links, _ := lru.New[uint64, link](maxCachedBodies)
 	answers, _ := lru.New[uint64, answer](maxCachedBodies)
 	return &conversations{
 		teamBy:     teamBy,
 		byResponse: byResponse,
+		awaited:    awaited,
 		links:      links,
 		answers:    answers,
 		seed:       maphash.MakeSeed(),
@@ -119,13 +126,18 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 		return c.scoped(x, link.digest), true
 	case linkPrevious:
 		predecessor := c.scoped(x, link.digest)
-		return c.lookupConversation(predecessor, predecessor), true
+		if id, isKnown := c.byResponse.Get(predecessor); isKnown {
+			return id, true
+		}
+		id := c.joinSuccessor(x, predecessor)
+		c.awaited.Add(predecessor, id)
+		return id, true
 	case linkQuestion, linkPrefill:
-		return c.openingID(x, link, c.decodeAnswer(x, link)), true
+		return c.joinSuccessor(x, c.openingID(x, link, c.decodeAnswer(x, link))), true
 	default:
 		// A chat without messages may fetch a response that was generated earlier.
 		fetched := c.scoped(x, responseDigest(x.ResponseID))
-		return c.lookupConversation(fetched, c.ownID(x)), true
+		return c.lookupConversation(fetched, c.joinSuccessor(x, c.ownID(x))), true
 	}
 }
 
@@ -160,6 +172,18 @@ func (c *conversations) bodyKey(x *table.Exchange, body string) uint64 {
 // lookupConversation returns the conversation of a scoped response ID, or fallback if that is unknown.
 func (c *conversations) lookupConversation(response, fallback table.Digest) table.Digest {
 	if id, isKnown := c.byResponse.Get(response); isKnown {
+		return id
+	}
+	return fallback
+}
+
+// joinSuccessor returns the conversation of a turn that continues x, but has arrived first. Without one, it returns
+// fallback.
+func (c *conversations) joinSuccessor(x *table.Exchange, fallback table.Digest) table.Digest {
+	if x.ResponseID == "" {
+		return fallback
+	}
+	if id, isAwaited := c.awaited.Get(c.scoped(x, responseDigest(x.ResponseID))); isAwaited {
 		return id
 	}
 	return fallback
