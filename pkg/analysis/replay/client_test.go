@@ -50,6 +50,9 @@ func TestRequestsAreSentAsRecorded(t *testing.T) {
 		"no body":           {recorded: table.Exchange{Path: "/a"}, want: "GET /a map[] "},
 		"POST without body": {recorded: table.Exchange{Method: "POST", Path: "/a"}, want: "POST /a map[] "},
 		"base URL with /v1": {recorded: table.Exchange{Path: "/v1/a"}, basePath: "/v1", want: "GET /v1/a map[] "},
+		"base URL with a prefix and /v1": {
+			recorded: table.Exchange{Path: "/v1/a"}, basePath: "/api/v1", want: "GET /api/v1/a map[] ",
+		},
 		"base URL with a prefix": {
 			recorded: table.Exchange{Path: "/v1/a"}, basePath: "/my%2Fgateway/",
 			want: "GET /my%2Fgateway/v1/a map[] ",

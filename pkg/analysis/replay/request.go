@@ -81,12 +81,8 @@ func requestURL(base *url.URL, path string) *url.URL {
 	if !egress.IsRequestPath(path) {
 		path = ""
 	}
-	// Base URLs are often copied with /v1, which the recorded path already has.
-	prefix := strings.TrimSuffix(base.EscapedPath(), "/")
-	if !strings.HasPrefix(path, prefix+"/") {
-		path = prefix + path
-	}
 	rawPath, rawQuery, hasQuery := strings.Cut(path, "?")
+	rawPath = egress.JoinPath(base, rawPath)
 
 	// Opaque is sent verbatim, unless it starts with "//" and therefore looks like a host.
 	target := &url.URL{Scheme: base.Scheme, Host: base.Host, RawQuery: rawQuery, ForceQuery: hasQuery}

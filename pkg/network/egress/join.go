@@ -40,3 +40,25 @@ func IsRequestPath(s string) bool {
 func isForbiddenInPath(r rune) bool {
 	return r <= ' ' || r == 0x7f || r == '#'
 }
+
+// JoinPath returns the escaped path at which a server with the given base URL serves an escaped request path. The path
+// "/" is the base URL itself. Nothing is repeated if the request path already starts with the base path, or with the
+// /v1 in which the base URLs of OpenAI-compatible servers end.
+func JoinPath(base *url.URL, path string) string {
+	prefix := strings.TrimSuffix(base.EscapedPath(), "/")
+	switch {
+	case hasPathPrefix(path, prefix):
+		return path
+	case path == "/":
+		return base.EscapedPath()
+	case hasPathPrefix(path, "/v1"):
+		return strings.TrimSuffix(prefix, "/v1") + path
+	default:
+		return prefix + path
+	}
+}
+
+// hasPathPrefix reports whether path starts with the segments of prefix, which must not end in a slash.
+func hasPathPrefix(path, prefix string) bool {
+	return strings.HasPrefix(path+"/", prefix+"/")
+}
