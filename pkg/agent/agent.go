@@ -83,6 +83,9 @@ type Environment struct {
 	// Listener and AdminListener, if set, are used instead of opening Config.Port and Config.AdminPort.
 	Listener      net.Listener
 	AdminListener net.Listener
+	// ExternalTarget is set if Config.Target is not in the agent's pod. The agent then verifies its certificate, serves
+	// without waiting for it, and sends requests through the returned transport. Events do not show what that changes.
+	ExternalTarget func(next http.RoundTripper) http.RoundTripper
 }
 
 // Agent is the sidecar. It can be run only once.
@@ -134,6 +137,12 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		MaxConns:      maxClientConns,
 		IsProbe:       func(r *http.Request) bool { return exchange.IsProbe(r, config.ProbePath) },
 	}
+	if env.ExternalTarget != nil {
+		proxyConfig.VerifyTLS = true
+		proxyConfig.WrapTransport = func(next http.RoundTripper) http.RoundTripper {
+			return eventCapture.Transport(env.ExternalTarget(next))
+		}
+	}
 
 	servingStopped, stopServing := context.WithCancel(context.Background())
 	return &Agent{
@@ -184,7 +193,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer stopCapture()
 	background.Go(func() { a.capture.Run(captureCtx) })
 
-	if !a.waitForModel(ctx) {
+	if a.env.ExternalTarget == nil && !a.waitForModel(ctx) {
 		return nil
 	}
 	if a.config.TLSDir != "" {

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/url"
 	"slices"
 	"time"
 
@@ -56,9 +57,7 @@ func startAgent(ctx context.Context, m *model, brokerURL string, options Options
 	config := agentconfig.Default()
 	config.BufferBytes = bufferBytes
 	config.Settings = agentSettings(m, brokerURL)
-	if err := config.SetTarget(m.targetURL); err != nil {
-		return nil, fmt.Errorf("invalid --target: %w", err)
-	}
+	config.Target = &url.URL{Scheme: m.target.baseURL.Scheme, Host: m.target.baseURL.Host}
 
 	listener, err := listenLoopback(options.Port)
 	if err != nil {
@@ -72,10 +71,11 @@ func startAgent(ctx context.Context, m *model, brokerURL string, options Options
 
 	a := &localAgent{
 		Agent: agent.New(config, nil, agent.Environment{
-			Logger:        newErrorLogger(options.Stderr),
-			Listener:      listener,
-			AdminListener: adminListener,
-			DrainTimeout:  noTimeout,
+			Logger:         newErrorLogger(options.Stderr),
+			Listener:       listener,
+			AdminListener:  adminListener,
+			DrainTimeout:   noTimeout,
+			ExternalTarget: m.target.transport,
 		}),
 		modelName: m.Name,
 		url:       "http://" + listener.Addr().String(),

@@ -7,6 +7,9 @@ package dev
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -59,10 +62,14 @@ func printBanner(w io.Writer, topology *topology, uiURL string) {
 func printClientInstructions(ctx context.Context, w io.Writer, m *model) {
 	server := serverInfo{name: "sample model", examplePath: v1PredictPath(m.Name), exampleBody: samplemodel.Request}
 	if !m.isSample {
-		if !waitForModelServer(ctx, w, m.targetURL) {
+		if !waitForModelServer(ctx, w, m) {
 			return
 		}
-		server = detectServer(ctx, m.targetURL)
+		server = detectServer(ctx, m.target)
+		if m.target.hasV1Suffix && len(server.clientEnv) == 0 {
+			// A hosted API does not list its models without the client's key.
+			server.clientEnv = []baseURLVariable{openAIBaseURL}
+		}
 	}
 	if ctx.Err() != nil {
 		return
@@ -71,7 +78,7 @@ func printClientInstructions(ctx context.Context, w io.Writer, m *model) {
 	var instructions strings.Builder
 	fmt.Fprintf(&instructions, "\n%s: %s", m.Name, server.name)
 	if !m.isSample {
-		fmt.Fprintf(&instructions, " at %s", m.targetURL)
+		fmt.Fprintf(&instructions, " at %s", m.target)
 	}
 	fmt.Fprintf(&instructions, "\n  Send requests to this URL instead: %s\n", m.agentURL)
 	switch {
@@ -86,12 +93,19 @@ func printClientInstructions(ctx context.Context, w io.Writer, m *model) {
 	_, _ = io.WriteString(w, instructions.String())
 }
 
-// waitForModelServer blocks until a model server accepts connections, and prints a hint after the second failed
-// attempt. It returns false if ctx is done first.
-func waitForModelServer(ctx context.Context, w io.Writer, targetURL string) bool {
-	for attempt := 1; !isListening(ctx, targetURL); attempt++ {
-		if attempt == 2 {
-			fmt.Fprintf(w, "\nWaiting for the model server at %s. Check that it is running on that port.\n", targetURL)
+// waitForModelServer blocks until a model server accepts connections. From the second failed attempt on, it prints a
+// hint whenever there is a new one. It returns false if ctx is done first.
+func waitForModelServer(ctx context.Context, w io.Writer, m *model) bool {
+	var lastHint string
+	for attempt := 1; ; attempt++ {
+		err := checkConnection(ctx, m.target.baseURL)
+		if err == nil {
+			return true
+		}
+		if hint := connectionHint(err); attempt > 1 && hint != lastHint && ctx.Err() == nil {
+			lastHint = hint
+			fmt.Fprintf(w, "\nWaiting for the model server at %s. %s\n  Until then, requests to %s fail.\n",
+				m.target, hint, m.agentURL)
 		}
 		select {
 		case <-ctx.Done():
@@ -99,7 +113,21 @@ func waitForModelServer(ctx context.Context, w io.Writer, targetURL string) bool
 		case <-time.After(modelPollInterval):
 		}
 	}
-	return true
+}
+
+// connectionHint says what to do about an error of checkConnection.
+func connectionHint(err error) string {
+	if _, isUnknownCA := errors.AsType[x509.UnknownAuthorityError](err); isUnknownCA {
+		return "Its certificate is not trusted. Add its CA to the system's certificates, or on Linux name its file " +
+			"in SSL_CERT_FILE, and restart."
+	}
+	if _, isInvalid := errors.AsType[*tls.CertificateVerificationError](err); isInvalid {
+		return "Its certificate is not trusted. Check that it is valid for that host, and has not expired."
+	}
+	if _, isPlain := errors.AsType[tls.RecordHeaderError](err); isPlain {
+		return "It does not use TLS. Use http:// in --target."
+	}
+	return "Check that it is running on that host and port."
 }
 
 // unsafePathChar matches the characters that may have a special meaning in a URL or in a shell.

@@ -38,6 +38,9 @@ prints how many and exits with status 1.`
 const devExample = `  # Log the traffic of a running model server:
   sidenote dev --target http://localhost:11434 --metadata team=ai-platform
 
+  # Log the calls to a hosted API. The client sends its key as usual:
+  sidenote dev --target https://api.openai.com/v1
+
   # Use your cluster manifests. Triggers with a subscriber URL receive events:
   sidenote dev -f config/ --target my-model=http://localhost:8000
 
@@ -79,7 +82,8 @@ func NewCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&options.Targets, "target", nil,
 		"`URL` of the model server, or NAME=URL for a model in the manifests. Can be repeated. "+
-			"It can end in /v1: requests keep the path that the client sent. "+
+			"It can use https and have a base path, as for a hosted API or a gateway. "+
+			"Credentials in the URL or in a client's headers and query are passed on, and not stored. "+
 			"A model without a target is served by a built-in sample model")
 	flags.StringArrayVar(&options.Metadata, "metadata", nil,
 		"attribute to add to every event, as `NAME=VALUE`. Can be repeated")

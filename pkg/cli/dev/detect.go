@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -23,7 +24,6 @@ import (
 )
 
 const (
-	dialTimeout           = time.Second
 	probeTimeout          = 3 * time.Second
 	maxProbeResponseBytes = 4 << 20
 	// maxExampleElements is the size of the largest tensor that is printed in an example request.
@@ -53,24 +53,37 @@ type baseURLVariable struct {
 	path string
 }
 
-// isListening reports whether a model server accepts TCP connections. targetURL comes from normalizeTargetURL.
-func isListening(ctx context.Context, targetURL string) bool {
-	target, err := url.Parse(targetURL)
-	if err != nil {
-		return false
+var openAIBaseURL = baseURLVariable{name: "OPENAI_BASE_URL", path: "/v1"}
+
+// checkConnection returns an error unless a model server accepts a connection, and has a trusted certificate if it
+// uses TLS.
+func checkConnection(ctx context.Context, baseURL *url.URL) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+
+	dial := new(net.Dialer).DialContext
+	if baseURL.Scheme == "https" {
+		dial = new(tls.Dialer).DialContext
 	}
-	dialer := net.Dialer{Timeout: dialTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), "80")))
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(baseURL.Hostname(), cmp.Or(baseURL.Port(), baseURL.Scheme)))
 	if err != nil {
-		return false
+		return err
 	}
 	conn.Close()
-	return true
+	return nil
 }
 
 // detectServer identifies a model server by probing the discovery endpoints of common servers.
-func detectServer(ctx context.Context, targetURL string) serverInfo {
-	p := &serverProber{client: &http.Client{Timeout: probeTimeout}, baseURL: targetURL}
+func detectServer(ctx context.Context, t *target) serverInfo {
+	transport := new(http.Transport)
+	defer transport.CloseIdleConnections()
+	client := &http.Client{
+		Transport: t.transport(transport),
+		Timeout:   probeTimeout,
+		// The transport would send the credentials along.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	p := &serverProber{client: client, origin: t.baseURL.Scheme + "://" + t.baseURL.Host}
 	detectors := []func(context.Context) (serverInfo, bool){
 		p.detectByModelList,
 		p.detectV2,
@@ -93,15 +106,17 @@ func detectServer(ctx context.Context, targetURL string) serverInfo {
 
 // serverProber sends discovery requests to one model server.
 type serverProber struct {
-	client  *http.Client
-	baseURL string
+	client *http.Client
+	// origin is the scheme and host of the server. The client adds the base path.
+	origin string
 }
 
 func (p *serverProber) send(ctx context.Context, method, path, body string) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, method, p.baseURL+path, strings.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, p.origin+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
+	request.Host = "localhost" // As in a request to the agent.
 	return p.client.Do(request)
 }
 
@@ -139,7 +154,7 @@ func (p *serverProber) detectByModelList(ctx context.Context) (serverInfo, bool)
 	case hasList && len(list.OpenAIModels) > 0:
 		server := serverInfo{
 			name:      "OpenAI-compatible API",
-			clientEnv: []baseURLVariable{{name: "OPENAI_BASE_URL", path: "/v1"}},
+			clientEnv: []baseURLVariable{openAIBaseURL},
 		}
 		server.examplePath, server.exampleBody = p.openAIExample(ctx, list.OpenAIModels, isOllama)
 		if isOllama {

@@ -43,6 +43,7 @@ const (
 
 	// Patterns for the output of dev.Run.
 	agentURLPattern = `instead: (\S+)`
+	downURLPattern  = `requests to (\S+) fail`
 	uiURLPattern    = `Web UI: (\S+)`
 	exchangePattern = ` in \d+ ms`
 )
@@ -259,6 +260,8 @@ func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
 	targetURL := "http://" + modelAddress
 	output, _ := startDev(t, dev.Options{Targets: []string{targetURL}, Metadata: []string{"team=risk, and=others"}})
 	waitForMatch(t, output, "Waiting for the model server at "+regexp.QuoteMeta(targetURL))
+	postJSON(t, waitForMatch(t, output, downURLPattern)+"/v1/completions", `{"prompt":"Anyone there?"}`)
+	waitForMatch(t, output, "(?s)502 .*input     Anyone there")
 
 	listener, err := net.Listen("tcp", modelAddress)
 	if err != nil {
@@ -395,16 +398,16 @@ func TestInvalidOptions(t *testing.T) {
 		options dev.Options
 		wantErr string
 	}{
-		"target with credentials": {
-			options: dev.Options{Targets: []string{"https://user:" + password + "@example.com"}},
+		"target with another scheme": {
+			options: dev.Options{Targets: []string{"ftp://user:" + password + "@example.com"}},
 			wantErr: "--target",
 		},
-		"target with a path": {
-			options: dev.Options{Targets: []string{"http://h:1/v1/chat/completions"}},
-			wantErr: "http://h:1",
+		"two targets": {
+			options: dev.Options{Targets: []string{"h:1", "h:2?key=" + password}},
+			wantErr: "http://h:2",
 		},
 		"target for an unknown model": {
-			options: dev.Options{Files: []string{quickstartDir}, Targets: []string{"other=http://h:1"}},
+			options: dev.Options{Files: []string{quickstartDir}, Targets: []string{"other=u:" + password + "@h:1"}},
 			wantErr: "my-model",
 		},
 		"reserved attribute": {

@@ -160,8 +160,11 @@ func (p *pipeline) startAgents() error {
 	}
 	for _, m := range p.topology.models {
 		if m.isSample {
-			m.targetURL, err = p.startServer(samplemodel.New())
+			sampleURL, err := p.startServer(samplemodel.New())
 			if err != nil {
+				return err
+			}
+			if m.target, err = parseTarget(sampleURL); err != nil {
 				return err
 			}
 		}

@@ -102,7 +102,7 @@ func (p *pipeline) registerModels() error {
 	for _, m := range p.topology.models {
 		model := table.Model{Namespace: m.Namespace, Source: m.Service, AgentURL: m.agentURL}
 		if !m.isSample { // The port of a sample model means nothing after this run.
-			model.ServerURLs = []string{m.targetURL}
+			model.ServerURLs = []string{m.target.String()}
 		}
 		if err := p.table.DB.RegisterModel(model); err != nil {
 			return fmt.Errorf("record the URL of model %s: %w", m.Name, err)

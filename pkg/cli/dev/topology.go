@@ -38,8 +38,8 @@ type model struct {
 	manifest.Model
 	// isSample is true if the model has no --target and is served by the built-in sample model.
 	isSample bool
-	// targetURL is the URL of the model server. For a sample model it is set at startup.
-	targetURL string
+	// target is the model server. For a sample model it is set at startup.
+	target *target
 	// agentURL is the URL that clients call. It is set at startup.
 	agentURL string
 	// brokerPath selects the Broker that receives the events.
@@ -99,72 +99,51 @@ func readManifests(paths []string) (*manifest.Manifests, error) {
 }
 
 // parseTargets maps model names to the URLs in the --target flags.
-func parseTargets(flagValues []string) (map[string]string, error) {
-	targets := make(map[string]string)
+func parseTargets(flagValues []string) (map[string]*target, error) {
+	targets := make(map[string]*target)
 	for _, flagValue := range flagValues {
 		name, rawURL, hasName := strings.Cut(flagValue, "=")
-		// With a slash before it, the equals sign is part of the URL.
-		if !hasName || strings.Contains(name, "/") {
+		// After one of these characters, the equals sign is part of the URL.
+		if !hasName || strings.ContainsAny(name, "/:?") {
 			name, rawURL = unnamedTarget, flagValue
 		}
 
-		targetURL, err := normalizeTargetURL(rawURL)
+		parsed, err := parseTarget(rawURL)
 		if err != nil {
 			return nil, err
 		}
 		if _, isDuplicate := targets[name]; isDuplicate {
-			return nil, fmt.Errorf("invalid --target %s: the model already has a target", flagValue)
+			return nil, fmt.Errorf("invalid --target %s: the model already has a target", parsed)
 		}
-		targets[name] = targetURL
+		targets[name] = parsed
 	}
 	return targets, nil
 }
 
-// normalizeTargetURL returns a model server's URL as http://HOST[:PORT]. Errors do not quote the input, because it
-// may contain credentials.
-func normalizeTargetURL(rawURL string) (string, error) {
-	if !strings.Contains(rawURL, "://") {
-		rawURL = "http://" + rawURL
-	}
-	target, err := url.Parse(rawURL)
-	if err != nil || target.Scheme != "http" || target.Host == "" || target.User != nil {
-		return "", errors.New("invalid --target: must be an http URL without credentials, " +
-			"such as http://localhost:8000")
-	}
-	// The base URL of an OpenAI-compatible server ends in /v1. Clients send that prefix, and the agent forwards it.
-	path := strings.Trim(target.Path, "/")
-	isBaseURL := path == "" || path == "v1"
-	if !isBaseURL || target.RawQuery != "" {
-		return "", fmt.Errorf("invalid --target: must not have a query, or a path other than /v1: use http://%s",
-			target.Host)
-	}
-	return "http://" + target.Host, nil
-}
-
-// assignTargets sets the targetURL of each model from targets, which is keyed by model name, and deletes the entries
+// assignTargets sets the target of each model from targets, which is keyed by model name, and deletes the entries
 // that it uses. If two models share a name, only the first gets the target. An unnamed target is valid only if there is
 // exactly one model. Any unused entry is an error.
-func (t *topology) assignTargets(targets map[string]string) error {
+func (t *topology) assignTargets(targets map[string]*target) error {
 	var modelNames []string
 	for _, m := range t.models {
 		modelNames = append(modelNames, m.Name)
 
-		if targetURL, found := targets[m.Name]; found && m.Name != unnamedTarget {
-			m.targetURL = targetURL
+		if named, found := targets[m.Name]; found && m.Name != unnamedTarget {
+			m.target = named
 			delete(targets, m.Name)
 		}
-		if targetURL, found := targets[unnamedTarget]; found && len(t.models) == 1 {
-			m.targetURL = targetURL
+		if unnamed, found := targets[unnamedTarget]; found && len(t.models) == 1 {
+			m.target = unnamed
 			delete(targets, unnamedTarget)
 		}
-		m.isSample = m.targetURL == ""
+		m.isSample = m.target == nil
 	}
 
 	if len(targets) > 0 {
 		name := slices.Sorted(maps.Keys(targets))[0]
-		targetURL := targets[name]
+		unused := targets[name]
 		return fmt.Errorf("invalid --target %s: no model named %q has a logger: use NAME=%s, where NAME is one of %s",
-			targetURL, name, targetURL, strings.Join(modelNames, ", "))
+			unused, name, unused, strings.Join(modelNames, ", "))
 	}
 	return nil
 }

@@ -76,6 +76,9 @@ type Proxy struct {
 type Config struct {
 	// Target has the scheme and host of the model server.
 	Target *url.URL
+	// VerifyTLS verifies the certificate of an https Target. A model server in the same pod may have one that is valid
+	// only for the pod's name, not for the loopback address.
+	VerifyTLS bool
 	// WrapTransport is called once with the transport to the model server. Every request is sent through the result.
 	WrapTransport func(http.RoundTripper) http.RoundTripper
 	// Requests beyond MaxRequests and client connections beyond MaxConns wait; they are never rejected.
@@ -88,7 +91,7 @@ type Config struct {
 // New returns a proxy that is ready to Serve.
 func New(config Config, logger *zap.Logger) *Proxy {
 	baseCtx, cancelRequests := context.WithCancel(context.Background())
-	upstream := newUpstreamTransport(config.Target.Scheme, logger)
+	upstream := newUpstreamTransport(config, logger)
 	p := &Proxy{
 		target:         config.Target,
 		logger:         logger,

@@ -37,12 +37,12 @@ type upstreamTransport struct {
 	logger *zap.Logger
 }
 
-func newUpstreamTransport(scheme string, logger *zap.Logger) *upstreamTransport {
-	http1 := newHTTPTransport()
+func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport {
+	http1 := newHTTPTransport(config.VerifyTLS)
 	http1.Protocols.SetHTTP1(true)
 
-	http2 := newHTTPTransport()
-	if scheme == "https" {
+	http2 := newHTTPTransport(config.VerifyTLS)
+	if config.Target.Scheme == "https" {
 		// The client negotiated HTTP/2 with the agent, but the model server may support only HTTP/1.
 		http2.Protocols.SetHTTP1(true)
 		http2.Protocols.SetHTTP2(true)
@@ -54,13 +54,13 @@ func newUpstreamTransport(scheme string, logger *zap.Logger) *upstreamTransport 
 
 // newHTTPTransport returns a transport with no protocol enabled yet. It ignores HTTP_PROXY, because the model server
 // is in the same pod.
-func newHTTPTransport() *http.Transport {
+func newHTTPTransport(verifyTLS bool) *http.Transport {
 	return &http.Transport{
-		Protocols:   new(http.Protocols),
-		HTTP2:       newHTTP2Config(),
-		DialContext: dialUpstream,
-		// The model server's certificate may be valid only for the pod's name, not for the loopback address.
-		TLSClientConfig:     &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // https targets are loopback only.
+		Protocols:           new(http.Protocols),
+		HTTP2:               newHTTP2Config(),
+		DialContext:         dialUpstream,
+		TLSClientConfig:     &tls.Config{InsecureSkipVerify: !verifyTLS}, //nolint:gosec // See Config.VerifyTLS.
+		TLSHandshakeTimeout: dialTimeout,
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: maxIdleUpstreamConns,
 		IdleConnTimeout:     upstreamIdleTimeout,
@@ -91,9 +91,13 @@ func (t *upstreamTransport) closeIdleConns() {
 	t.http2.CloseIdleConnections()
 }
 
+// isDialError reports whether the model server cannot be reached, has an untrusted certificate, or lacks TLS.
 func isDialError(err error) bool {
-	var opErr *net.OpError
-	return errors.As(err, &opErr) && opErr.Op == "dial"
+	opErr, isNetwork := errors.AsType[*net.OpError](err)
+	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	header, isMalformed := errors.AsType[tls.RecordHeaderError](err)
+	lacksTLS := isMalformed && header.Conn != nil // Conn is set only for the first record.
+	return isNetwork && opErr.Op == "dial" || isUntrusted || lacksTLS
 }
 
 func newBadGatewayResponse(r *http.Request, message string) *http.Response {

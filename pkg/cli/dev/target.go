@@ -1,0 +1,149 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+)
+
+// target is a model server, a gateway or a hosted API. Its agent's URL stands in for its base URL.
+type target struct {
+	// baseURL has the scheme, the host and the base path. It may be printed and stored.
+	baseURL *url.URL
+	// hasV1Suffix is true if the URL was given as that of an OpenAI-compatible API.
+	hasV1Suffix bool
+	// user and query may be credentials. They are only ever sent to the target.
+	user  *url.Userinfo
+	query url.Values
+}
+
+// parseTarget parses the URL in a --target flag. The error does not quote it, because it may contain credentials.
+func parseTarget(rawURL string) (*target, error) {
+	errInvalid := errors.New("invalid --target: must be an http or https URL, such as http://localhost:8000, " +
+		"with any special characters in a password or a query percent-encoded")
+	if !strings.Contains(rawURL, "://") {
+		rawURL = "http://" + rawURL
+	}
+	parsed, err := url.Parse(rawURL)
+	if err != nil {
+		return nil, errInvalid
+	}
+	query, err := url.ParseQuery(parsed.RawQuery)
+	isHTTP := parsed.Scheme == "http" || parsed.Scheme == "https"
+	if err != nil || !isHTTP || parsed.Hostname() == "" || parsed.Fragment != "" {
+		return nil, errInvalid
+	}
+
+	path := strings.TrimSuffix(parsed.Path, "/")
+	baseURL := &url.URL{Scheme: parsed.Scheme, Host: parsed.Host}
+	// A server at /v1 has other routes beside it, such as Ollama's /api/chat, so its clients send whole paths.
+	if path != "" && path != "/v1" {
+		baseURL.Path = parsed.Path
+		baseURL.RawPath = parsed.RawPath
+	}
+	return &target{baseURL: baseURL, hasV1Suffix: strings.HasSuffix(path, "/v1"), user: parsed.User, query: query}, nil
+}
+
+// String returns the base URL, without credentials.
+func (t *target) String() string {
+	return t.baseURL.String()
+}
+
+// transport returns a transport that turns a request to the agent into the same request to the target.
+func (t *target) transport(next http.RoundTripper) http.RoundTripper {
+	return targetTransport{target: t, next: next}
+}
+
+type targetTransport struct {
+	*target
+	next http.RoundTripper
+}
+
+func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error) {
+	request := inbound.Clone(inbound.Context())
+	request.Trailer = inbound.Trailer // Its values arrive after the body.
+	t.addBasePath(request.URL)
+
+	// Any other host is meant for a gateway, or is that of a web page whose name resolves to this machine.
+	if isLocalHost(request.Host) {
+		request.Host = t.baseURL.Host
+		origin := request.Header.Get("Origin")
+		isSameOrigin := origin == "http://"+inbound.Host
+		if isSameOrigin {
+			request.Header.Set("Origin", t.baseURL.Scheme+"://"+t.baseURL.Host)
+		}
+		if origin == "" || isSameOrigin { // Other web pages must not use the credentials.
+			t.addCredentials(request)
+		}
+	}
+
+	response, err := t.next.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	t.rewriteLocation(response.Header, inbound.Host)
+	return response, nil
+}
+
+func (t *target) addBasePath(requestURL *url.URL) {
+	if requestURL.Opaque != "" { // The agent keeps a path here that net/url would escape.
+		requestURL.Opaque = egress.JoinPath(t.baseURL, requestURL.Opaque)
+		return
+	}
+	requestURL.RawPath = egress.JoinPath(t.baseURL, requestURL.EscapedPath())
+	requestURL.Path, _ = url.PathUnescape(requestURL.RawPath) // Both of its parts are validly escaped.
+}
+
+// addCredentials adds the user and the query parameters of the target's URL, unless the client has sent its own.
+func (t *target) addCredentials(request *http.Request) {
+	if t.user != nil && request.Header.Get("Authorization") == "" {
+		password, _ := t.user.Password()
+		request.SetBasicAuth(t.user.Username(), password)
+	}
+
+	sent := request.URL.Query()
+	missing := make(url.Values)
+	for name, values := range t.query {
+		if !sent.Has(name) {
+			missing[name] = values
+		}
+	}
+	if len(missing) > 0 {
+		request.URL.RawQuery = strings.TrimPrefix(request.URL.RawQuery+"&"+missing.Encode(), "&")
+	}
+}
+
+// rewriteLocation points a redirect within the base URL at the agent, so that the next request is logged too. A
+// redirect to a path outside the base URL gets the target's host, because the agent would prefix that path.
+func (t *target) rewriteLocation(header http.Header, agentHost string) {
+	location, err := url.Parse(header.Get("Location"))
+	if err != nil || !strings.HasPrefix(location.Path, "/") {
+		return
+	}
+	resolved := t.baseURL.ResolveReference(location)
+	isTarget := resolved.Scheme == t.baseURL.Scheme && resolved.Host == t.baseURL.Host
+	isInBase := egress.JoinPath(t.baseURL, resolved.EscapedPath()) == resolved.EscapedPath()
+	switch {
+	case isTarget && !isInBase:
+		header.Set("Location", resolved.String())
+	case isTarget && location.Host != "":
+		resolved.Scheme = "http"
+		resolved.Host = agentHost
+		header.Set("Location", resolved.String())
+	}
+}
+
+// isLocalHost reports whether the Host header of a request names this machine, also from within a container.
+func isLocalHost(host string) bool {
+	name := (&url.URL{Host: host}).Hostname()
+	return name == "localhost" || name == "host.docker.internal" || net.ParseIP(name).IsLoopback()
+}
