@@ -35,6 +35,10 @@ type Abridger struct {
 // Write abridges the next part of the JSON.
 func (a *Abridger) Write(text string) {
 	for i := 0; i < len(text) && len(a.output) < maxAbridgedBytes; i++ {
+		isDropping := a.isSkippingString || a.skippedDepth > 0
+		if isDropping && a.scanner.InString && !a.scanner.isEscaped {
+			i += plainStringBytes(text[i:])
+		}
 		c := text[i]
 		wasInString := a.scanner.InString
 		switch {
