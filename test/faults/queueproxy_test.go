@@ -118,6 +118,21 @@ func TestQueueProxyToleratesBadConfig(t *testing.T) {
 	}
 }
 
+// TestQueueProxyLogsRequestWhileModelIsDown checks that a request keeps its body although the model never reads it.
+func TestQueueProxyLogsRequestWhileModelIsDown(t *testing.T) {
+	t.Parallel()
+	h := agenttest.NewHarness(t, agenttest.QueueProxy(queueProxyBinary, "models/"+agenttest.Source))
+	h.Model.Close()
+
+	body := `"` + strings.Repeat("x", 300_000) + `"`
+	if status, _ := h.Post(predictPath, body); status != http.StatusBadGateway {
+		t.Errorf("got status %d, want 502", status)
+	}
+	if got := h.Sink.WaitForKind("request").Data(); string(got) != body {
+		t.Errorf("got %d bytes in the request event, want the %d bytes of the request", len(got), len(body))
+	}
+}
+
 // TestQueueProxyWaitsForHTTP1Stream checks that shutdown waits indefinitely for an HTTP/1.1 stream.
 func TestQueueProxyWaitsForHTTP1Stream(t *testing.T) {
 	t.Parallel()
