@@ -40,11 +40,13 @@ func postForStatus(client *http.Client, url string, body io.Reader) int {
 func TestRequestIsLoggedWhileModelIsDown(t *testing.T) {
 	h := newCrashedHarness(t)
 	body := jsonString(300_000)
+	bodies := map[string]func() io.Reader{"fixed": fixedLength(body), "chunked": chunked(body)}
 	for protocol, newClient := range agenttest.Clients {
-		for framing, newBody := range map[string]func() io.Reader{"fixed": fixedLength(body), "chunked": chunked(body)} {
+		for framing, newBody := range bodies {
 			t.Run(protocol+" "+framing, func(t *testing.T) {
 				previousCount := len(h.Sink.Events())
-				if status := postForStatus(newClient(t), h.URL+predictPath, newBody()); status != http.StatusBadGateway {
+				status := postForStatus(newClient(t), h.URL+predictPath, newBody())
+				if status != http.StatusBadGateway {
 					t.Errorf("got status %d, want 502", status)
 				}
 				if request := waitForNextExchange(h.Sink, previousCount)[0]; string(request.Data()) != body {
