@@ -169,6 +169,7 @@ install_venv evidently evidently==0.7.23 pandas==3.0.6 pyarrow==27.0.0 duckdb==2
 
 # Agent frameworks.
 install_venv agents 'pydantic-ai-slim[openai]==2.82.0' langgraph==1.3.6 langchain-openai==1.8.11 openai==3.76.1
+install_venv openai openai==3.76.1 openai-agents==0.28.0 websockets==17.4 uvicorn==0.58.0 starlette==1.11.2
 
 # Fine-tuning.
 if [[ ! -x ${install_dir}/trl/bin/trl ]]; then
