@@ -186,8 +186,8 @@ down: ## Stop that cluster. Its binaries are kept.
 ##@ Benchmarks (run them on an idle machine)
 
 .PHONY: bench
-bench: ## Measure throughput to a slow sink, and CPU, latency and memory against KServe's agent.
-	@go run ./test/compare -throughput -cost
+bench: ## Measure throughput to a slow sink, long connections, and CPU, latency and memory against KServe's agent.
+	@go run ./test/compare -throughput -connections -cost
 
 .PHONY: bench-table
 bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 4dd09359. Needs 4 GB.

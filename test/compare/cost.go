@@ -230,7 +230,7 @@ func (b *costBenchmark) sampleLoad(ctx context.Context, v *variant, load workloa
 func (b *costBenchmark) runBurst(
 	ctx context.Context, client *http.Client, v *variant, load workload, duration time.Duration,
 ) ([]time.Duration, error) {
-	eventsBefore := b.sinkEventCount()
+	eventsBefore := sinkEventCount(b.sink)
 	latencies := generateLoad(ctx, client, v.queueProxy.url(predictPath), load, duration)
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -243,19 +243,25 @@ func (b *costBenchmark) runBurst(
 	}
 
 	wantEvents := 2 * len(latencies)
-	for polls := 0; b.sinkEventCount()-eventsBefore < wantEvents; polls++ {
-		if sleep(ctx, sinkPollInterval) != nil || polls == maxSinkPolls {
-			gotEvents := b.sinkEventCount() - eventsBefore
-			log.Printf("%s: the sink received only %d of %d events", v.name, gotEvents, wantEvents)
-			break
-		}
+	if gotEvents := waitForEvents(ctx, b.sink, eventsBefore+wantEvents) - eventsBefore; gotEvents < wantEvents {
+		log.Printf("%s: the sink received only %d of %d events", v.name, gotEvents, wantEvents)
 	}
 	return latencies, nil
 }
 
+// waitForEvents polls the sink process until it has received count events, and returns how many it has.
+func waitForEvents(ctx context.Context, sink *process, count int) int {
+	for range maxSinkPolls {
+		if sinkEventCount(sink) >= count || sleep(ctx, sinkPollInterval) != nil {
+			break
+		}
+	}
+	return sinkEventCount(sink)
+}
+
 // sinkEventCount returns the number of events that the sink process has received, or 0 if it cannot be reached.
-func (b *costBenchmark) sinkEventCount() int {
-	resp, err := http.Get(b.sink.url("/"))
+func sinkEventCount(sink *process) int {
+	resp, err := http.Get(sink.url("/"))
 	if err != nil {
 		return 0
 	}

@@ -7,7 +7,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // By default it stops the sink for ten seconds under load, and reports how many events each agent delivered or lost.
 // With -cost it reports CPU time, latency and memory relative to a queue-proxy without logging. With -throughput it
-// reports the highest rate that Sidenote's agent delivers to a slow sink. The two flags can be combined.
+// reports the highest rate that Sidenote's agent delivers to a slow sink. With -connections it reports what logging
+// costs on a WebSocket and on a gRPC stream, next to HTTP requests. The three flags can be combined.
 //
 // Run it from the repository root. It reads /proc, so it requires Linux.
 package main
@@ -39,10 +40,11 @@ type binaries struct {
 
 // options holds the command-line flags.
 type options struct {
-	sidenoteAgent     string
-	kserveAgent       string
-	measureCost       bool
-	measureThroughput bool
+	sidenoteAgent      string
+	kserveAgent        string
+	measureCost        bool
+	measureThroughput  bool
+	measureConnections bool
 }
 
 func main() {
@@ -54,7 +56,9 @@ func main() {
 	flag.BoolVar(&opts.measureCost, "cost", false, "measure CPU time, latency and memory; requires an idle machine")
 	flag.BoolVar(&opts.measureThroughput, "throughput", false,
 		"find the highest rate without loss for a sink with 100 ms of latency; requires an idle machine")
-	sinkAddress := flag.String("sink", "", "internal: run as the sink process of -cost, on this host:port")
+	flag.BoolVar(&opts.measureConnections, "connections", false,
+		"measure CPU time and memory for many exchanges on one connection; requires an idle machine")
+	sinkAddress := flag.String("sink", "", "internal: run as the sink process, on this host:port")
 	flag.Parse()
 
 	if *sinkAddress != "" {
@@ -86,10 +90,16 @@ func run(ctx context.Context, opts options) error {
 		if err := measureThroughput(ctx, bins.sidenoteAgent); err != nil {
 			return err
 		}
-		if !opts.measureCost {
-			return nil
+		fmt.Println()
+	}
+	if opts.measureConnections {
+		if err := measureConnections(ctx, bins.sidenoteAgent); err != nil {
+			return err
 		}
 		fmt.Println()
+	}
+	if (opts.measureThroughput || opts.measureConnections) && !opts.measureCost {
+		return nil
 	}
 
 	if bins.kserveAgent == "" {

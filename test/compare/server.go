@@ -31,8 +31,11 @@ func startServer(address string, handler http.Handler) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
+	protocols.SetUnencryptedHTTP2(true)
 	s := &server{
-		Server:  &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute},
+		Server:  &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute, Protocols: protocols},
 		address: listener.Addr().String(),
 	}
 	go func() { _ = s.Serve(listener) }()
