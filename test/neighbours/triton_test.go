@@ -106,6 +106,13 @@ var tritonCalls = map[string]tritonCall{
 		wantOpen:    []string{"decoupled e|fail: E\n" + modelError},
 		wantClosed:  []string{"decoupled a|slow|b: ASLOWB", "decoupled c|d: CD"},
 	},
+	"decoupled, pipelined without IDs": {
+		Requests:    []tritonRequest{decoupled("", "hang", 0), decoupled("", "fail", 1)},
+		IsPipelined: true, Cancels: true,
+		wantOpen: []string{
+			"decoupled hang:  (pairing)", "decoupled fail:  (pairing)", "decoupled : " + modelError + " (pairing)",
+		},
+	},
 	"both, pipelined with IDs, the final flag and deflate": {
 		Requests:    []tritonRequest{decoupled("1", "a|slow|b", 4), ordinary("2", compressible), decoupled("3", "c|d", 3)},
 		IsPipelined: true, AsksForFinal: true, Compression: "deflate",

@@ -38,7 +38,7 @@ func NewStreamInfer(encoding func(Direction) string, observer Observer, reservat
 	}
 
 	s.isRecognized = true
-	inferences := &streamInferPairer{Splitter: s}
+	inferences := &streamInferPairer{Splitter: s, orders: map[uint64]responseOrder{}}
 	s.readers = [...]*messageReader{
 		FromClient: {memory: s.memory, deliver: inferences.onRequest, maxBytes: observer.MaxPayloadBytes},
 		FromServer: {memory: s.memory, deliver: inferences.onResponse, maxBytes: observer.MaxPayloadBytes},

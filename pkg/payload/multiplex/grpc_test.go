@@ -39,6 +39,8 @@ func trueParameter(name string) string {
 //	id=ID, model=NAME   The default model is "m".
 //	final               A request asks for a final response, or a response is one.
 //	error, rejected     An error of the model, or an error that names no model.
+//	warning             An error of the model that is marked as not final.
+//	empty               The message has no tensor.
 //	large               The message exceeds maxPayloadBytes.
 //	bare                The response is a ModelInferResponse, as from MLServer.
 func inferMessage(line string) write {
@@ -58,8 +60,12 @@ func inferMessage(line string) write {
 		message += trueParameter("triton_enable_empty_final_response")
 	case has("final"), has("error"):
 		message += trueParameter("triton_final_response")
+	case has("warning"):
+		message += field(4, field(1, "triton_final_response"), field(2, "\x08\x00"))
 	}
-	message += field(5, field(1, name))
+	if !has("empty") {
+		message += field(5, field(1, name))
+	}
 	if has("large") {
 		message += field(6, strings.Repeat("x", 2*maxPayloadBytes))
 	}
@@ -69,7 +75,7 @@ func inferMessage(line string) write {
 		return write{multiplex.FromClient, []byte(message)}
 	case has("rejected"):
 		message = field(1, name) + field(2, field(3, options["id"]))
-	case has("error"):
+	case has("error"), has("warning"):
 		message = field(1, name) + field(2, message)
 	case !has("bare"):
 		message = field(2, message)
@@ -148,6 +154,28 @@ var streamInferTests = map[string]struct {
 	"a rejection may overtake": {
 		lines: []string{"> a", "> b", "no rejected", "x final"},
 		want:  []string{"a -> unpaired", "b -> unpaired", "? -> no failed", "? -> x finished", "close"},
+	},
+	"an error does not show that a model answers in order": {
+		lines: []string{"> a", "> b", "oops error"},
+		want:  []string{"a -> unpaired", "b -> unpaired", "? -> oops failed", "close"},
+	},
+	"only a decoupled model sends an empty response": {
+		lines: []string{"> a final", "> b final", "end final empty"},
+		want:  []string{"a -> unpaired", "b -> unpaired", "? ->  finished", "close"},
+	},
+	"what follows an error does not go to the next request": {
+		lines: []string{"> a final", "oops warning", "> b final", "x", "end final"},
+		want:  []string{"a -> oops failed", "b -> unpaired", "? -> x end finished", "close"},
+	},
+	"each model has its own order": {
+		lines: []string{
+			"> a id=1 model=d", "x id=1 model=d", "> b", "> c", "y final", "z final", "> d model=e", "> e", "no rejected",
+		},
+		ending: multiplex.Completed,
+		want: []string{
+			"b -> y finished", "c -> z finished", "d -> unpaired", "e -> unpaired", "? -> no failed", "close",
+			"a -> x finished",
+		},
 	},
 	"a decoupled model answers two requests at once, and later one": {
 		lines: []string{"> a final", "> b final", "x", "end final", "y", "end final", "> c final", "z", "end final"},

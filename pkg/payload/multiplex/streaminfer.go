@@ -15,8 +15,11 @@ import (
 // finalResponseParameter is how a request asks a decoupled model to mark the end of its responses.
 const finalResponseParameter = "triton_enable_empty_final_response"
 
-// responseOrder is what the responses so far say about their order.
+// responseOrder is what a model's responses so far say about their order.
 type responseOrder int
+
+// orderEntryBytes is the memory of an entry in streamInferPairer.orders.
+const orderEntryBytes = 48
 
 const (
 	orderUnknown responseOrder = iota
@@ -31,10 +34,12 @@ const (
 //
 //   - An ordinary model sends one response, which is marked as final, in the order of the requests.
 //   - A decoupled model need not mark the end of its responses, unless the request asks for that.
-//   - An error is the last response. If the request was rejected, the error names no model.
+//   - An error is the last response, unless a decoupled model marks it as not final. If the request was rejected, the
+//     error names no model, and keeps its place among the responses of ordinary models.
 type streamInferPairer struct {
 	*Splitter
-	order responseOrder
+	// orders is keyed by the hash of a model's name.
+	orders map[uint64]responseOrder
 }
 
 func (p *streamInferPairer) onRequest(m Message) error {
@@ -62,11 +67,8 @@ func (p *streamInferPairer) onResponse(m Message) error {
 	response := tensor.ParseStreamResponse(m.Data)
 	isError := response.Error != ""
 	isLast := isError || response.IsFinal
-	switch {
-	case !isLast:
-		p.order = orderArbitrary
-	case p.order == orderUnknown && response.Model != "":
-		p.order = orderOfRequests
+	if err := p.observeOrder(response); err != nil {
+		return err
 	}
 
 	x, err := p.findExchange(response)
@@ -85,11 +87,36 @@ func (p *streamInferPairer) onResponse(m Message) error {
 		return nil
 	}
 
-	x.lane.unpairedRequests = max(x.lane.unpairedRequests-1, 0)
+	switch {
+	case !response.MayContinue:
+		x.lane.unpairedRequests = max(x.lane.unpairedRequests-1, 0)
+	case x.lane.key == "" && !x.hasNoRequest:
+		x.lane.unpairedRequests++ // What follows the error must not go to the next request.
+	}
 	if isError {
 		p.lanes.end(x, Failed)
 	} else {
 		p.lanes.end(x, Finished)
+	}
+	return nil
+}
+
+// observeOrder records what a response says about its model. A final error says nothing, because both kinds of model
+// send one.
+func (p *streamInferPairer) observeOrder(response tensor.StreamResponse) error {
+	if response.Error != "" && !response.MayContinue {
+		return nil
+	}
+	modelHash := hash(response.Model)
+	order := p.orders[modelHash]
+	if order == orderUnknown && !p.memory.add(orderEntryBytes) {
+		return ErrMemoryLimit
+	}
+	switch {
+	case !response.IsFinal || !response.HasTensors():
+		p.orders[modelHash] = orderArbitrary
+	case order == orderUnknown:
+		p.orders[modelHash] = orderOfRequests
 	}
 	return nil
 }
@@ -129,7 +156,11 @@ func (p *streamInferPairer) pair(l *lane, response tensor.StreamResponse) *openE
 	isRejection := response.Error != "" && response.Model == ""
 	isCandidate := func(x *openExchange) bool { return isRejection && !x.isAnswered || x.modelHash == modelHash }
 	i := slices.IndexFunc(l.open, isCandidate)
-	if i < 0 || p.order != orderOfRequests && slices.ContainsFunc(l.open[i+1:], isCandidate) {
+	if i < 0 {
+		return nil
+	}
+	mayBeOvertaken := p.orders[l.open[i].modelHash] != orderOfRequests
+	if mayBeOvertaken && slices.ContainsFunc(l.open[i+1:], isCandidate) {
 		return nil
 	}
 	return l.open[i]

@@ -59,14 +59,26 @@ func ParseProtobuf(message []byte, isRequest bool) Protobuf {
 
 // BoolParameter reports whether the message has a parameter of this name with the value true.
 func (p Protobuf) BoolParameter(name string) bool {
+	value, _ := p.lookUpBool(name)
+	return value
+}
+
+func (p Protobuf) lookUpBool(name string) (value, exists bool) {
 	parameters := fieldScanner{rest: p.message}
 	for parameters.scanTo(fieldParameters) {
 		if string(findField(parameters.value, fieldMapKey)) == name {
-			value, _ := protowire.ConsumeVarint(findField(findField(parameters.value, fieldMapValue), fieldBoolParameter))
-			return value != 0
+			parameter := findField(parameters.value, fieldMapValue)
+			number, _ := protowire.ConsumeVarint(findField(parameter, fieldBoolParameter))
+			return number != 0, true
 		}
 	}
-	return false
+	return false, false
+}
+
+// HasTensors reports whether Tensors yields any.
+func (p Protobuf) HasTensors() bool {
+	fields := fieldScanner{rest: p.message}
+	return fields.scanTo(fieldTensors)
 }
 
 // Tensors yields the inputs of a request, or the outputs of a response.

@@ -29,8 +29,9 @@ type StreamResponse struct {
 	Protobuf
 	// Error is Triton's error_message.
 	Error string
-	// IsFinal is Triton's parameter triton_final_response: the request gets no further response.
-	IsFinal bool
+	// IsFinal and MayContinue report that Triton's parameter triton_final_response is true, or is false. If it is
+	// true, the request gets no further response. A rejected request and MLServer have no such parameter.
+	IsFinal, MayContinue bool
 }
 
 // ParseStreamResponse reads a response of ModelStreamInfer, or its beginning, without the gRPC prefix. It does not
@@ -53,7 +54,8 @@ func ParseStreamResponse(message []byte) StreamResponse {
 		return StreamResponse{Protobuf: ParseProtobuf(message, false)}
 	}
 	response.IsMalformed = fields.isMalformed
-	response.IsFinal = response.BoolParameter("triton_final_response")
+	isFinal, exists := response.lookUpBool("triton_final_response")
+	response.IsFinal, response.MayContinue = isFinal, exists && !isFinal
 	return response
 }
 
