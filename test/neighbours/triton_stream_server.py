@@ -37,7 +37,9 @@ for name, config in MODELS.items():
     (model / "config.pbtxt").write_text(CONFIG + config)
     shutil.copy(Path(__file__).with_name("triton_stream_model.py"), model / "1/model.py")
 
-Path(shutil.copy(stub, triton / "backends/python")).chmod(0o755)
+backend = triton / "backends/python"
+if not (backend / stub.name).exists():  # It cannot be overwritten while another Triton runs it.
+    Path(shutil.copy(stub, backend)).chmod(0o755)
 program = triton / "bin/tritonserver"
 program.chmod(0o755)
 # The models find NumPy through the PATH.
