@@ -55,8 +55,8 @@ func trailerField(trailer []byte, name string) string {
 	return ""
 }
 
-// IsProtobuf reports whether the content type is that of protobuf, with or without gRPC prefixes. It can be valid UTF-8,
-// but is never readable as it is.
+// IsProtobuf reports whether the content type is that of protobuf, with or without gRPC prefixes. It can be valid
+// UTF-8, but is never readable as it is.
 func (b Body) IsProtobuf() bool {
 	return hasMediaType(b.ContentType, "application/protobuf", "application/grpc") &&
 		!strings.Contains(b.ContentType, "+json")

@@ -3,13 +3,15 @@
 
 """Calls the models of triton_stream_server.py with tritonclient.
 
-Each line of stdin is a call as JSON: see tritonCall in triton_test.go. The script prints the results as a JSON list, and
-keeps the stream open until the next line. Then it ends the call, and prints the results that came afterwards.
+Each line of stdin is a call as JSON: see tritonCall in triton_test.go. The script prints the results as a JSON list,
+and keeps the stream open until the next line. Then it ends the call, and prints the results that came afterwards.
 """
 
 import json
+import os
 import queue
 import sys
+import traceback
 
 import numpy as np
 from tritonclient import grpc, http
@@ -84,6 +86,10 @@ def infer(call):
     report([])
 
 
-for line in sys.stdin:
-    call = json.loads(line)
-    (infer if call["Unary"] else stream)(call)
+try:
+    for line in sys.stdin:
+        call = json.loads(line)
+        (infer if call["Unary"] else stream)(call)
+except Exception:
+    traceback.print_exc()
+    os._exit(1)  # The threads of an open stream would keep the process alive.

@@ -107,11 +107,12 @@ var tritonCalls = map[string]tritonCall{
 		wantClosed:  []string{"decoupled a|slow|b: ASLOWB", "decoupled c|d: CD"},
 	},
 	"decoupled, pipelined without IDs": {
-		Requests:    []tritonRequest{decoupled("", "hang", 0), decoupled("", "fail", 1)},
-		IsPipelined: true, Cancels: true,
+		Requests:    []tritonRequest{decoupled("", "slow", 1), decoupled("", "fail", 1)},
+		IsPipelined: true,
 		wantOpen: []string{
-			"decoupled hang:  (pairing)", "decoupled fail:  (pairing)", "decoupled : " + modelError + " (pairing)",
+			"decoupled slow:  (pairing)", "decoupled fail:  (pairing)", "decoupled : " + modelError + " (pairing)",
 		},
+		wantClosed: []string{"decoupled : SLOW (pairing)"},
 	},
 	"both, pipelined with IDs, the final flag and deflate": {
 		Requests:    []tritonRequest{decoupled("1", "a|slow|b", 4), ordinary("2", compressible), decoupled("3", "c|d", 3)},
