@@ -144,6 +144,8 @@ func (o *typedObject) isReadable(name string, value gjson.Result) bool {
 	switch {
 	case name == "logprobs", name == "headers", name == "authorization", name == "authorization_token":
 		return false
+	case name == "internal_chat_message_metadata_passthrough": // Codex
+		return false
 	case value.IsObject():
 		return true // The parameters of a tool can have any name.
 	case slices.Contains(o.readable, name):
