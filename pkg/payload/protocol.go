@@ -149,12 +149,6 @@ func (p Protocol) HasWholeFrames() bool {
 	return p.implementation().hasWholeFrames()
 }
 
-// HasChats reports whether the protocol has requests with a history. It may have other operations too.
-func (p Protocol) HasChats() bool {
-	_, isChat := p.implementation().(chatProtocol)
-	return isChat
-}
-
 // AssignsCallIDs reports whether the server gives each tool call an ID that the client must send back. Where the ID is
 // optional, clients invent or drop it, and a history does not show whose it is.
 func (p Protocol) AssignsCallIDs() bool {
