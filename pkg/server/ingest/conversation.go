@@ -136,8 +136,10 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 		return c.joinSuccessor(x, c.openingID(x, link, c.decodeAnswer(x, link))), true
 	default:
 		// A chat without messages may fetch a response that was generated earlier.
-		fetched := c.scoped(x, responseDigest(x.ResponseID))
-		return c.lookupConversation(fetched, c.joinSuccessor(x, c.ownID(x))), true
+		if id, isKnown := c.byResponse.Get(c.scoped(x, responseDigest(x.ResponseID))); isKnown {
+			return id, true
+		}
+		return c.joinSuccessor(x, c.ownID(x)), true
 	}
 }
 
@@ -167,14 +169,6 @@ func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
 // bodyKey identifies a body together with the path, which decides how it is decoded. Tenants share no entries.
 func (c *conversations) bodyKey(x *table.Exchange, body string) uint64 {
 	return maphash.Comparable(c.seed, [4]string{x.Namespace, x.Team(c.teamBy), x.Path, body})
-}
-
-// lookupConversation returns the conversation of a scoped response ID, or fallback if that is unknown.
-func (c *conversations) lookupConversation(response, fallback table.Digest) table.Digest {
-	if id, isKnown := c.byResponse.Get(response); isKnown {
-		return id
-	}
-	return fallback
 }
 
 // joinSuccessor returns the conversation of a turn that continues x, but has arrived first. Without one, it returns
