@@ -10,7 +10,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 )
 
 // gRPC-Web has a call's trailer at the end of the body, in a frame with this flag
@@ -30,7 +30,7 @@ func CutGRPCError(data []byte) (frames []byte, message string) {
 	var lastFrame, trailer []byte
 	for rest := data; len(rest) > 0; {
 		lastFrame = rest
-		trailer, rest = tensor.CutFrame(rest)
+		trailer, rest = grpcframe.Cut(rest)
 	}
 	if len(lastFrame) == 0 || lastFrame[0] != grpcTrailerFlag {
 		return data, ""

@@ -6,20 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
-	"encoding/binary"
 	"net/http"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 )
 
-const (
-	// grpcPrefixBytes is the size of the prefix of each gRPC message: a one-byte compression flag and a four-byte
-	// big-endian length (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md).
-	grpcPrefixBytes = 5
-
-	grpcStatusOK = "0"
-)
+const grpcStatusOK = "0"
 
 // ReadGRPCStatus records the status of a gRPC call, if a header or a trailer has it.
 func (r *Response) ReadGRPCStatus(header http.Header) {
@@ -53,24 +47,19 @@ func grpcMessageContentType(bodyContentType string) string {
 	return contentTypeProtobuf
 }
 
-// grpcFrameSize returns the size of the first message in body, including its prefix. The prefix must be complete.
-func grpcFrameSize(body []byte) int64 {
-	return grpcPrefixBytes + int64(binary.BigEndian.Uint32(body[1:]))
-}
-
 // parseSingleGRPCMessage returns the message of a gRPC body that consists of exactly one. On the wire, a unary call
 // cannot be distinguished from a stream with one message.
 func parseSingleGRPCMessage(body []byte) (message []byte, isCompressed, ok bool) {
-	if len(body) < grpcPrefixBytes || grpcFrameSize(body) != int64(len(body)) {
+	if len(body) < grpcframe.PrefixBytes || grpcframe.Size(body) != int64(len(body)) {
 		return nil, false, false
 	}
-	return body[grpcPrefixBytes:], body[0] == 1, true
+	return body[grpcframe.PrefixBytes:], body[0] == 1, true
 }
 
 // endsAtGRPCMessageBoundary reports whether body consists only of complete gRPC messages.
 func endsAtGRPCMessageBoundary(body []byte) bool {
-	for len(body) >= grpcPrefixBytes {
-		size := grpcFrameSize(body)
+	for len(body) >= grpcframe.PrefixBytes {
+		size := grpcframe.Size(body)
 		if size > int64(len(body)) {
 			return false
 		}

@@ -14,11 +14,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-)
 
-// grpcPrefixBytes is the size of the prefix of each gRPC message: a one-byte compression flag and a four-byte
-// big-endian length (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md).
-const grpcPrefixBytes = 5
+	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
+)
 
 // IsStreamInfer reports whether a request is a call of ModelStreamInfer with protobuf messages.
 func IsStreamInfer(path string, header http.Header) bool {
@@ -54,7 +52,7 @@ func NewStreamInfer(encoding func(Direction) string, observer Observer, reservat
 type grpcReader struct {
 	messages *messageReader
 	encoding func() string
-	prefix   [grpcPrefixBytes]byte
+	prefix   [grpcframe.PrefixBytes]byte
 	frame    io.LimitedReader
 }
 
@@ -62,7 +60,7 @@ func (r *grpcReader) readFrame() error {
 	if _, err := io.ReadFull(r.messages, r.prefix[:]); err != nil {
 		return fmt.Errorf("read message prefix: %w", err)
 	}
-	r.frame = io.LimitedReader{R: r.messages, N: int64(binary.BigEndian.Uint32(r.prefix[1:]))}
+	r.frame = io.LimitedReader{R: r.messages, N: grpcframe.Size(r.prefix[:]) - grpcframe.PrefixBytes}
 
 	switch flag := r.prefix[0]; flag {
 	case 0:
@@ -107,7 +105,7 @@ func (r *grpcReader) skipFrame() error {
 
 // addGRPCPrefix returns m as an uncompressed message in the body of a gRPC call.
 func addGRPCPrefix(m Message) Message {
-	var prefix [grpcPrefixBytes]byte
+	var prefix [grpcframe.PrefixBytes]byte
 	binary.BigEndian.PutUint32(prefix[1:], uint32(len(m.Data)))
 	m.Data = slices.Insert(m.Data, 0, prefix[:]...)
 	return m

@@ -6,10 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
-	"encoding/binary"
-
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 )
 
 // detectionBytes is how much of a body is captured only to recognise its protocol.
@@ -30,18 +29,16 @@ func (s *requestScanner) stop() {
 
 // grpcWatcher follows the first message of a gRPC request. It needs no captured data.
 type grpcWatcher struct {
-	// prefix precedes the first message: a compression flag, and the message's length as a big-endian uint32.
-	prefix [5]byte
+	prefix [grpcframe.PrefixBytes]byte
 	size   int64
 }
 
 // observe takes the next chunk, and returns how many bytes have followed the first message. The result is negative
 // until that message has ended.
 func (w *grpcWatcher) observe(chunk []byte) int64 {
-	prefixBytes := int64(len(w.prefix))
-	copy(w.prefix[min(w.size, prefixBytes):], chunk)
+	copy(w.prefix[min(w.size, grpcframe.PrefixBytes):], chunk)
 	w.size += int64(len(chunk))
-	return w.size - prefixBytes - int64(binary.BigEndian.Uint32(w.prefix[1:]))
+	return w.size - grpcframe.Size(w.prefix[:])
 }
 
 // recordRequestChunkLocked captures a chunk of the request. Once the request no longer fits, it scans it instead.

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
@@ -37,8 +38,8 @@ type Protobuf struct {
 
 // ParseProtobuf reads a message with or without its gRPC prefix.
 func ParseProtobuf(message []byte, isRequest bool) Protobuf {
-	if len(message) >= grpcPrefixBytes && message[0] == 0 { // No protobuf field begins with 0.
-		message = message[grpcPrefixBytes:]
+	if len(message) >= grpcframe.PrefixBytes && message[0] == 0 { // No protobuf field begins with 0.
+		message = message[grpcframe.PrefixBytes:]
 	}
 	p := Protobuf{message: message, rawField: fieldRawOutputs}
 	if isRequest {

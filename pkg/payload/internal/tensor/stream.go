@@ -6,15 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package tensor
 
 import (
-	"encoding/binary"
 	"iter"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 const (
-	// grpcPrefixBytes is the size of the prefix of a gRPC message: a flag, and the length in four bytes.
-	grpcPrefixBytes = 5
 	// MaxJoinedTensors limits the result of JoinOutputs.
 	MaxJoinedTensors = 100
 	// maxJoinedTexts limits the elements of a joined BYTES tensor. The last one takes the rest.
@@ -59,15 +57,6 @@ func ParseStreamResponse(message []byte) StreamResponse {
 	return response
 }
 
-// CutFrame returns the first message of a gRPC body without its prefix, or what is there of it, and the further frames.
-func CutFrame(body []byte) (message, rest []byte) {
-	if len(body) < grpcPrefixBytes {
-		return nil, nil
-	}
-	end := min(grpcPrefixBytes+int64(binary.BigEndian.Uint32(body[1:])), int64(len(body)))
-	return body[grpcPrefixBytes:end], body[end:]
-}
-
 // StreamResponses yields the responses to a request of ModelStreamInfer. body is one message, or several with prefixes.
 func StreamResponses(body []byte) iter.Seq[StreamResponse] {
 	return func(yield func(StreamResponse) bool) {
@@ -77,7 +66,7 @@ func StreamResponses(body []byte) iter.Seq[StreamResponse] {
 		}
 		for rest := body; len(rest) > 0 && rest[0] == 0; {
 			var message []byte
-			message, rest = CutFrame(rest)
+			message, rest = grpcframe.Cut(rest)
 			if !yield(ParseStreamResponse(message)) {
 				return
 			}
