@@ -88,9 +88,9 @@ func hasLLMField(request gjson.Result) bool {
 	return false
 }
 
-// isLLMResponse reports whether a response is a stream of events, or comes from a tokenizer. The requests for both can
+// isStreamOrTokens reports whether a response is a stream of events, or comes from a tokenizer. The requests for both can
 // look like a record: {"content":"Hi"}.
-func isLLMResponse(response payload.Body) bool {
+func isStreamOrTokens(response payload.Body) bool {
 	text := rawjson.View(response.Data)
 	isStream := strings.HasPrefix(response.ContentType, "text/event-stream")
 	return isStream || startsWith(text, `{"tokens":[`)

@@ -39,7 +39,7 @@ type Source struct {
 func (r *Reader) Read(source Source) *Batch {
 	featureNames := strings.TrimSpace(cmp.Or(r.FeatureNames, source.FeatureNames))
 
-	if isLLMResponse(source.Response) {
+	if isStreamOrTokens(source.Response) {
 		return r.noRows(ProblemLLM)
 	}
 	request := r.request.parse(source.Decoder, source.Request, roleRequest, 0)

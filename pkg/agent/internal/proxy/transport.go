@@ -79,7 +79,7 @@ func (t *upstreamTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 
 	response, err := transport.RoundTrip(r)
-	if isDialError(err) && r.Context().Err() == nil {
+	if isConnectError(err) && r.Context().Err() == nil {
 		t.logger.Warn("failed to connect to the model server", zap.Error(err))
 		return newBadGatewayResponse(r, err.Error()), nil
 	}
@@ -91,8 +91,8 @@ func (t *upstreamTransport) closeIdleConns() {
 	t.http2.CloseIdleConnections()
 }
 
-// isDialError reports whether the model server cannot be reached, has an untrusted certificate, or lacks TLS.
-func isDialError(err error) bool {
+// isConnectError reports whether the model server cannot be reached, has an untrusted certificate, or lacks TLS.
+func isConnectError(err error) bool {
 	opErr, isNetwork := errors.AsType[*net.OpError](err)
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	header, isMalformed := errors.AsType[tls.RecordHeaderError](err)
