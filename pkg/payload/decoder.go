@@ -53,7 +53,7 @@ type Decoder struct {
 	method    string
 	// path is rawPath without its escapes, which is what a server routes by.
 	path, rawPath string
-	// isPathKnown reports whether the path is that of a protocol.
+	// isPathKnown reports whether the path belongs to a protocol.
 	isPathKnown bool
 	// isTentative reports whether the shape of the response can still change the protocol. It changes to fallback if
 	// the response is not an LLM's.
@@ -168,7 +168,7 @@ func (d Decoder) IsTentative() bool {
 	return d.isTentative
 }
 
-// HasMetadata reports whether the bodies must be read for their Metadata. Those of predictive models have none, except
+// HasMetadata reports whether the bodies must be read for their Metadata. Predictive models have none, except
 // that Triton's generate extension reports errors with status 200.
 func (d Decoder) HasMetadata() bool {
 	return d.Family() == FamilyLLM || d.Family() == FamilyAgent || d.isGenerate()

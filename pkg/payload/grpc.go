@@ -55,7 +55,7 @@ func trailerField(trailer []byte, name string) string {
 	return ""
 }
 
-// IsProtobuf reports whether the content type is that of protobuf, with or without gRPC prefixes. It can be valid
+// IsProtobuf reports whether the content type says protobuf, with or without gRPC prefixes. Such a body can be valid
 // UTF-8, but is never readable as it is.
 func (b Body) IsProtobuf() bool {
 	return hasMediaType(b.ContentType, "application/protobuf", "application/grpc") &&

@@ -117,7 +117,7 @@ func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
 func (openInference) decodeResponse(d Decoder, body Body, p *Payload) {
 	switch {
 	case d.IsGRPCInfer() && hasMediaType(body.ContentType, "text/", "application/json"):
-		// It is the error of a call without messages, or that of a proxy.
+		// It is the error of a call without messages, or a proxy's error.
 	case d.IsGRPCStreamInfer():
 		decodeStreamResponses(body, p)
 	case d.isGenerate():

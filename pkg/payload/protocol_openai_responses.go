@@ -231,7 +231,7 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 	return remoteToolsBlocker(request)
 }
 
-// HTTPBody returns the body with which a request is sent over HTTP. That of a WebSocket message loses the fields that
+// HTTPBody returns the body with which a request is sent over HTTP. A WebSocket message loses the fields that
 // only a WebSocket has, and asks for a stream. Any other body is returned as it is.
 func HTTPBody(body []byte) []byte {
 	request := parseView(body)

@@ -18,8 +18,8 @@ const (
 	edgeBytes = 4 << 10
 )
 
-// mayBeLLM rules out most bodies of predictive models, without parsing them. data may be the
-// beginning of a request, of a response or of a stream.
+// mayBeLLM rules out most bodies of predictive models, without parsing them. data may be the beginning of a request, of
+// a response or of a stream.
 func mayBeLLM(data []byte) bool {
 	text := strings.TrimLeft(view(data), leadingSpace)
 	if startsWithJSON(text) {

@@ -9,7 +9,7 @@ package table
 const UnsplitSummary = "messages not logged one by one"
 
 // ExplainUnsplit returns sentences that say what is missing for a value of the column unsplit, and the remedy. The
-// values are those of docs/reference/events.md. It returns "" for an empty one.
+// values are listed in docs/reference/events.md. It returns "" for an empty one.
 func ExplainUnsplit(reason string) string {
 	const prefix = "Messages were not logged one by one"
 	switch reason {

@@ -87,7 +87,7 @@ func (b *Body) IsJSON() bool {
 	return parseMediaType(b.ContentType) == contentTypeJSON
 }
 
-// IsGRPC reports whether the content type is that of gRPC, whose body is a sequence of length-prefixed messages.
+// IsGRPC reports whether the body has gRPC's content type, and so is a sequence of length-prefixed messages.
 func (b *Body) IsGRPC() bool {
 	return isGRPC(b.ContentType)
 }

@@ -30,7 +30,7 @@ type chat struct {
 	tools        []llm.Tool
 	// previousResponseID is the response whose history precedes the messages, or "".
 	previousResponseID string
-	// isWarmUp is true for a request without an answer, whose messages only precede those of a later one.
+	// isWarmUp is true for a request without an answer, whose messages only precede a later request.
 	isWarmUp bool
 }
 

@@ -188,7 +188,7 @@ type filteredSet struct {
 // triggerMatch is what one Trigger receives from one model.
 type triggerMatch struct {
 	*Trigger
-	// class is that of the Trigger's Broker.
+	// class is the Broker's class.
 	class string
 	// err is why the filter cannot be evaluated.
 	err error

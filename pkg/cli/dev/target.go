@@ -19,7 +19,7 @@ import (
 type target struct {
 	// baseURL has the scheme, the host and the base path. It may be printed and stored.
 	baseURL *url.URL
-	// hasV1Suffix is true if the URL was given as that of an OpenAI-compatible API.
+	// hasV1Suffix is true if the URL ends in /v1, as the base URL of an OpenAI-compatible API does.
 	hasV1Suffix bool
 	// user and query may be credentials. They are only ever sent to the target.
 	user  *url.Userinfo
@@ -73,7 +73,7 @@ func (t targetTransport) RoundTrip(inbound *http.Request) (*http.Response, error
 	request.Trailer = inbound.Trailer // Its values arrive after the body.
 	t.addBasePath(request.URL)
 
-	// Any other host is meant for a gateway, or is that of a web page whose name resolves to this machine.
+	// Any other host is meant for a gateway, or belongs to a web page whose name resolves to this machine.
 	if isLocalHost(request.Host) {
 		request.Host = t.baseURL.Host
 		origin := request.Header.Get("Origin")

@@ -99,7 +99,7 @@ func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy strin
 	}
 }
 
-// correctResponseType returns the content type of a response that KServe's logger labelled with that of its request.
+// correctResponseType returns the content type of a response, which KServe's logger labels with the request's type.
 // body is empty if the response is binary.
 func correctResponseType(requestType, body string) string {
 	body = strings.TrimSpace(body)

@@ -416,7 +416,7 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 }
 
 // readFirstInputs sets FirstInput in the totals of a partition. It reads the input of each conversation's first turn,
-// and those of later turns only if that is empty, as after a warm-up. It reads none for a conversation of one turn.
+// and later inputs only if that is empty, as after a warm-up. It reads none for a conversation of one turn.
 func (l *turnLookup) readFirstInputs(
 	ctx context.Context, set table.RowSet, rows table.Selection, totalsByRow []*turnTotals,
 ) error {

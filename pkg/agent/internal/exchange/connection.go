@@ -65,7 +65,9 @@ type newSplitterFunc func(multiplex.Observer, multiplex.Reservation) (*multiplex
 
 // newConnection returns a connection that is ready to watch. Its exchanges have the header of opening, with the given
 // content types and without compression.
-func (r *Recorder) newConnection(opening *http.Request, openedAt time.Time, requestType, responseType string) *connection {
+func (r *Recorder) newConnection(
+	opening *http.Request, openedAt time.Time, requestType, responseType string,
+) *connection {
 	opening = opening.Clone(opening.Context())
 	opening.ContentLength = -1
 

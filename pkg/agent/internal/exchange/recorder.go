@@ -3,8 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package exchange records exchanges (an HTTP request with its response) as they pass through a transport. It applies
-// the filters and sampling, copies the bodies, and builds the events off the request path.
+// Package exchange records exchanges as they pass through a transport. An exchange is a request with its response, over
+// HTTP or as messages of a WebSocket or a gRPC stream. The package applies the filters and sampling, copies the bodies,
+// and builds the events off the request path.
 package exchange
 
 import (

@@ -53,7 +53,7 @@ func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport 
 }
 
 // newHTTPTransport returns a transport with no protocol enabled yet. It ignores HTTP_PROXY, because the model server
-// is in the same pod.
+// is usually in the same pod.
 func newHTTPTransport(verifyTLS bool) *http.Transport {
 	return &http.Transport{
 		Protocols:           new(http.Protocols),
