@@ -192,7 +192,8 @@ func TestSettingsReachAnOpenConnection(t *testing.T) {
 	server := newFakeSettingsServer(t)
 	server.setSettings("off: true")
 	events := responsesEvents(1)
-	h := newHarness(t, agenttest.WithModel(responsesModel(events...)), agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	h := newHarness(t, agenttest.WithModel(responsesModel(events...)),
+		agenttest.WithArgs(server.urlFlag(testService), rootFlag))
 	waitForStatus(t, h, "logging is off", func(s admin.Status) bool { return s.Settings.Off })
 	conn := dialSocket(t, h, responsesPath, nil, true)
 	takeTurn(t, conn, createRequest("unlogged"), events)

@@ -245,8 +245,8 @@ func field(number protowire.Number, parts ...[]byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), slices.Concat(parts...))
 }
 
-// inferMessage returns the fields that a ModelInferRequest shares with a ModelInferResponse, and the raw contents of its
-// only tensor, whose field number differs.
+// inferMessage returns the fields that a ModelInferRequest shares with a ModelInferResponse, and the raw contents of
+// its only tensor, whose field number differs.
 func inferMessage(n int, contentsField protowire.Number) []byte {
 	const elements = 240
 	tensor := field(5, field(1, []byte("x")), field(2, []byte("FP32")), field(3, protowire.AppendVarint(nil, elements)))

@@ -185,7 +185,9 @@ var streamInferTests = map[string]struct {
 	},
 	"a decoupled model may finish in any order": {
 		lines: []string{"> a final", "x", "end final", "> b", "> c", "z final", "y final"},
-		want:  []string{"a -> x end finished", "b -> unpaired", "c -> unpaired", "? -> z finished", "? -> y finished", "close"},
+		want: []string{
+			"a -> x end finished", "b -> unpaired", "c -> unpaired", "? -> z finished", "? -> y finished", "close",
+		},
 	},
 	"a decoupled model and the client's defaults": {
 		lines:  []string{"> a", "x1", "x2", "> b", "y1", "y2", "> c", "z1"},

@@ -88,8 +88,8 @@ func hasLLMField(request gjson.Result) bool {
 	return false
 }
 
-// isStreamOrTokens reports whether a response is a stream of events, or comes from a tokenizer. The requests for both can
-// look like a record: {"content":"Hi"}.
+// isStreamOrTokens reports whether a response is a stream of events, or comes from a tokenizer. The requests for both
+// can look like a record: {"content":"Hi"}.
 func isStreamOrTokens(response payload.Body) bool {
 	text := rawjson.View(response.Data)
 	isStream := strings.HasPrefix(response.ContentType, "text/event-stream")
