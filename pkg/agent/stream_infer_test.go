@@ -7,6 +7,7 @@ package agent_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -172,7 +173,7 @@ func TestStreamInferEnds(t *testing.T) {
 		"the client closes": {
 			end: func(s *inferStream) {
 				_ = s.CloseSend()
-				if _, err := receiveRaw(s); err != io.EOF {
+				if _, err := receiveRaw(s); !errors.Is(err, io.EOF) {
 					s.t.Errorf("got %v, want EOF", err)
 				}
 			},

@@ -34,8 +34,8 @@ type connection struct {
 	// request stands for each request on the connection, and contentType for the type of each response.
 	request     *http.Request
 	contentType string
-	// response has the status and the header that the server has sent for the connection, or is nil before that.
-	response atomic.Pointer[http.Response]
+	// response is what the server has sent for the connection, or nil before that.
+	response atomic.Pointer[responseHead]
 	// done is closed when the connection is no longer watched.
 	done chan struct{}
 
@@ -48,6 +48,11 @@ type connection struct {
 	hasExchanges bool
 	// unsplitReasons are the event.Unsplit* reasons for which the connection has been counted.
 	unsplitReasons map[string]bool
+}
+
+// responseHead is a response with only its status and its header. It has no body to close.
+type responseHead struct {
+	http.Response
 }
 
 // connectionEnd says why no more chunks follow.
@@ -102,7 +107,8 @@ func (c *connection) watch(newSplitter newSplitterFunc) {
 
 // setResponse records the status and the header of the server's response.
 func (c *connection) setResponse(response *http.Response) {
-	c.response.Store(&http.Response{StatusCode: response.StatusCode, Header: response.Header.Clone(), ContentLength: -1})
+	head := http.Response{StatusCode: response.StatusCode, Header: response.Header.Clone(), ContentLength: -1}
+	c.response.Store(&responseHead{head})
 }
 
 // onData records bytes that are about to be forwarded.
@@ -221,7 +227,7 @@ func (c *connection) reportUnsplit(reason string) {
 	x.requestBody.Unsplit = reason
 	x.onRequestRead(nil, io.EOF)
 	if response := c.response.Load(); response != nil && response.StatusCode == http.StatusSwitchingProtocols {
-		x.onResponseHeaders(response)
+		x.onResponseHeaders(&response.Response)
 	} else {
 		x.onResponseHeaders(&http.Response{StatusCode: http.StatusOK})
 		x.abandonResponse(omittedReason(reason))
@@ -247,7 +253,7 @@ func (c *connection) recordFailedCall() {
 func (c *connection) interrupt(x *exchange, isAnswered bool) {
 	response := c.response.Load()
 	if !isAnswered && response != nil && response.StatusCode != http.StatusSwitchingProtocols {
-		x.onResponseHeaders(response)
+		x.onResponseHeaders(&response.Response)
 	}
 	if c.end.trailer != nil {
 		x.onResponseRead(nil, io.EOF)
