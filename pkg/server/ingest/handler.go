@@ -153,7 +153,7 @@ func (h *Handler) store(ctx context.Context, sender grant, cloudEvent *cloudeven
 	}
 	event.Exchange.Namespace = namespace
 	if isFromKServeLogger(&event.Exchange) {
-		setKServeColumns(event, newAttributes(cloudEvent), h.options.Pipeline.teamBy)
+		setKServeColumns(event, newAttributes(cloudEvent), h.options.Pipeline)
 	}
 	isTruncated := event.Exchange.Sanitize()
 	h.options.Pipeline.prepareEvent(event)

@@ -32,9 +32,11 @@ func isFromKServeLogger(x *table.Exchange) bool {
 
 // setKServeColumns sets the columns for which an agent sends attributes, and KServe's logger does not. Like an
 // agent, it reads the bodies before redaction.
-func setKServeColumns(event *table.Event, attributes attributes, teamBy string) {
+func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipeline) {
 	x := &event.Exchange
-	setHeaderColumns(x, parseLoggedHeaders(attributes.text("metadata")), teamBy)
+	headers := parseLoggedHeaders(attributes.text("metadata"))
+	maps.DeleteFunc(headers, func(name, value string) bool { return pipeline.redactor.names.occurIn(name + ": " + value) })
+	setHeaderColumns(x, headers, pipeline.teamBy)
 
 	switch event.Kind {
 	case table.KindRequest:

@@ -114,6 +114,7 @@ func TestKServeLoggerHeaders(t *testing.T) {
 			headers:      `{"team":["a"],"namespace":["b"],"Owner":["c"]}`,
 			wantMetadata: map[string]string{"header.team": "a", "header.namespace": "b"},
 		},
+		"redacted":         {headers: `{"X-Card-Number":["4711"],"Baggage":["cardNumber=4711"]}`},
 		"name of the team": {headers: `{"Team":["a"]}`, teamBy: "header.team"},
 		"too large": {
 			headers:      fmt.Sprintf(`{"A":["a%s"],"B":[%[1]q],"C":[%[1]q],"D":[%[1]q],"E":[%[1]q]}`, kilobyte),
@@ -122,7 +123,7 @@ func TestKServeLoggerHeaders(t *testing.T) {
 	} {
 		event := newKServeEvent(table.KindRequest, "1", "{}", `{"header.owner":"risk"}`)
 		event.SetExtension("metadata", test.headers)
-		x := newFixture(t, PipelineOptions{TeamBy: test.teamBy}).row(event)
+		x := newFixture(t, PipelineOptions{TeamBy: test.teamBy, Redact: []string{"card_number"}}).row(event)
 
 		want := map[string]string{"header.owner": "risk"}
 		maps.Copy(want, test.wantMetadata)
