@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
@@ -110,9 +111,18 @@ func correctResponseType(requestType, body string) string {
 		return "application/json"
 	case strings.HasPrefix(body, "data:"), strings.HasPrefix(body, "event:"), strings.HasPrefix(body, ":"):
 		return "text/event-stream"
+	case endsInNumericCell(body):
+		return "text/csv"
 	default:
 		return requestType
 	}
+}
+
+// endsInNumericCell reports whether a number follows the last comma or line break. CSV of only text looks like prose.
+func endsInNumericCell(body string) bool {
+	separator := strings.LastIndexAny(body, ",\n")
+	_, err := strconv.ParseFloat(body[separator+1:], 64)
+	return separator >= 0 && err == nil
 }
 
 // hasUnrecognizedAnswer reports whether KServe's logger sent an LLM's response that has no protocol's shape, such as an

@@ -75,15 +75,21 @@ func formatCount(count *int64) string {
 }
 
 func TestKServeLoggerResponseType(t *testing.T) {
-	for body, want := range map[string]string{
-		`{"predictions":[1]}`: "application/json",
-		"data: {}\n\n":        "text/event-stream",
-		"1\n0\n":              "text/csv",
+	const csvType, jsonType = "text/csv", "application/json"
+	for _, test := range []struct{ requestType, body, want string }{
+		{csvType, `{"predictions":[1]}`, jsonType},
+		{csvType, "data: {}\n\n", "text/event-stream"},
+		{csvType, "1\n0\n", csvType},
+		{jsonType, "1\n0\n", csvType},
+		{jsonType, "label,score\r\ncat,0.9\r\n", csvType},
+		{jsonType, "0.9", jsonType},
+		{jsonType, `"cat"`, jsonType},
+		{jsonType, "Internal Server Error", jsonType},
 	} {
-		event := newKServeEvent(table.KindResponse, "1", body, "")
-		event.SetDataContentType("text/csv")
-		if got := newFixture(t, PipelineOptions{}).row(event).ResponseType; got != want {
-			t.Errorf("%q: got %s, want %s", body, got, want)
+		event := newKServeEvent(table.KindResponse, "1", test.body, "")
+		event.SetDataContentType(test.requestType)
+		if got := newFixture(t, PipelineOptions{}).row(event).ResponseType; got != test.want {
+			t.Errorf("%q after %s: got %s, want %s", test.body, test.requestType, got, test.want)
 		}
 	}
 }
