@@ -121,8 +121,8 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 }
 
 // ForResponse lets the response decide what the path has left open. One in the shape of an LLM API, or with token
-// counts, makes the exchange LLM traffic. Any other JSON that is no error shows that it is none, as when a server only
-// counts the tokens of a chat. A2A, which is served at any path, is recognised too.
+// counts or OpenAI's error, makes the exchange LLM traffic. Any other JSON that is no error shows that it is none, as
+// when a server only counts the tokens of a chat. A2A, which is served at any path, is recognised too.
 func (d Decoder) ForResponse(body Body) Decoder {
 	text := view(body.Data)
 	mayBeA2A := d.Family() == FamilyGeneric && strings.Contains(text, `"jsonrpc"`)
@@ -150,7 +150,7 @@ func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 	case api != nil:
 		d.protocol, d.operation, d.isTentative = api, operation, false
 	case isEvent && d.Family() == FamilyLLM: // A stream may begin with a ping, or with the results of a filter.
-	case response.hasTokenUsage():
+	case response.hasTokenUsage(), d.Family() != FamilyLLM && response.isOpenAIError():
 		d.protocol, d.operation = openAIEmbeddings{}, OperationNone
 	case d.Family() == FamilyLLM && !isErrorResponse(frame) && isValidJSON(frame.Raw):
 		d.protocol, d.operation = d.fallback, OperationNone

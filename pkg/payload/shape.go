@@ -57,7 +57,7 @@ func mentionsLLMField(text string) bool {
 		switch name {
 		case "messages", "contents", "prompt", "role", "system", "instructions", "tools",
 			"object", "choices", "candidates", "usage", "usageMetadata", "done", "stop", "stop_reason", "embeddings",
-			"billed_units":
+			"billed_units", "param":
 			return true
 		case "type":
 			if hasAnyPrefix(strings.TrimLeft(text, leadingSpace), `"response.`, `"message`) {
@@ -183,4 +183,10 @@ func (s shape) hasTokenUsage() bool {
 	var counts tokenCounts
 	counts.read(s["usage"], maxUsageDepth)
 	return counts != tokenCounts{}
+}
+
+// isOpenAIError reports whether a response has all the fields of an error of OpenAI's API. Any may be null.
+func (s shape) isOpenAIError() bool {
+	details := s["error"]
+	return details.Get("message").Exists() && details.Get("type").Exists() && details.Get("param").Exists()
 }

@@ -92,6 +92,11 @@ func TestShapes(t *testing.T) {
 			"token IDs", "/inference/v1/generate", `{"token_ids":[1]}`,
 			`{"choices":[{"finish_reason":"stop","token_ids":[2]}],` + usage + `}`, "openai-chat text_completion 3 * ",
 		},
+		{
+			"a rejected score", "/score", `{"text_1":"Hi","text_2":["Ho"]}`,
+			`{"error":{"message":"Too long","type":"BadRequestError","param":null}}`, "openai-embeddings  0 Hi Too long",
+		},
+		{"an application's error", "/x", `{"age":41}`, `{"error":{"message":"No","param":"age"}}`, "generic  0 * *"},
 		{"only usage", "/x", `{"q":1}`, `{"label":"a",` + usage + `}`, "openai-embeddings  3 * *"},
 		{
 			"a stream without text", chatPath, chat,
