@@ -11,6 +11,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -284,4 +285,32 @@ func TestRejectedHandshakeIsAnExchange(t *testing.T) {
 	defer conn.Close()
 	requestUpgrade(t, conn, "websocket", http.StatusUnauthorized)
 	checkEvents(t, h.Sink.WaitForEvents(2), "request", "failure statuscode=401 text/plain no key")
+}
+
+// Together, the compression windows of these connections would need more than the whole buffer.
+func TestIdleConnectionsLeaveRoomForBodies(t *testing.T) {
+	const connections = 12
+	events := responsesEvents(1)
+	h := newHarness(t, agenttest.WithModel(responsesModel(events...)), agenttest.WithArgs("--buffer-bytes=1048576"))
+	var conns []*websocket.Conn
+	for i := range connections {
+		conns = append(conns, dialSocket(t, h, responsesPath, nil, true))
+		takeTurn(t, conns[i], createRequest("a"), events)
+		agenttest.Eventually(t, "the turn is delivered", func() bool {
+			status := h.Status()
+			return status.Events.Sent >= uint64(2*(i+1)) && status.Events.Pending == 0
+		})
+	}
+
+	request := createRequest(strings.Repeat("x", 60_000))
+	takeTurn(t, conns[0], request, events)
+	for _, conn := range conns {
+		conn.Close()
+	}
+	if got := h.WaitIdle().Unsplit["memory"]; got == 0 || got == connections {
+		t.Errorf("got %d of %d connections that are not watched, want some", got, connections)
+	}
+	if !slices.ContainsFunc(h.Sink.Events(), func(e agenttest.Event) bool { return string(e.Data()) == request }) {
+		t.Error("got no event with the body of the last request")
+	}
 }

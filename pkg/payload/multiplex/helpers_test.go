@@ -52,6 +52,7 @@ type observer struct {
 func (o *observer) SkipMessage()           { o.lines = append(o.lines, "skipped") }
 func (o *observer) MaxPayloadBytes() int64 { return maxPayloadBytes }
 func (o *observer) IsMemoryShort() bool    { return o.isMemoryShort }
+func (o *observer) Retain(int) bool        { return true }
 
 func (o *observer) Resize(size int64) bool             { return o.resize(size, o.memoryLimit) }
 func (o *observer) ResizeWithHeadroom(size int64) bool { return o.resize(size, o.memoryLimit*15/16) }

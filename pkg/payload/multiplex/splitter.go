@@ -100,6 +100,8 @@ type Observer interface {
 	MaxPayloadBytes() int64
 	// IsMemoryShort reports whether exchanges that may be finished should end.
 	IsMemoryShort() bool
+	// Retain reports whether the Splitter may hold size more bytes of its Reservation until the connection ends.
+	Retain(size int) bool
 }
 
 // Exchange receives the response to one request. The last call is End.
@@ -126,8 +128,8 @@ type Splitter struct {
 }
 
 func newSplitter(observer Observer, reservation Reservation) (*Splitter, error) {
-	memory := &memoryAccount{reservation: reservation}
-	if !memory.add(idleBytes) {
+	memory := &memoryAccount{reservation: reservation, retain: observer.Retain}
+	if !memory.retain(minReservedBytes) || !memory.add(idleBytes) {
 		return nil, ErrMemoryLimit
 	}
 	return &Splitter{observer: observer, memory: memory, lanes: newLaneSet(observer, memory)}, nil
@@ -181,6 +183,8 @@ func (s *Splitter) stopReaders() {
 type memoryAccount struct {
 	reservation Reservation
 	bytes       int64
+	// retain is Observer.Retain.
+	retain func(size int) bool
 }
 
 // add reserves memory without which the Splitter cannot go on.

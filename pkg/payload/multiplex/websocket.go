@@ -143,7 +143,7 @@ func (w *slidingWindow) allocate(memory *memoryAccount) bool {
 		return true
 	}
 	capacity := w.size + w.size/4 // The spare capacity saves moving the data at each write.
-	if !memory.add(capacity) {
+	if !memory.retain(capacity) || !memory.add(capacity) {
 		return false
 	}
 	w.data = make([]byte, 0, capacity)

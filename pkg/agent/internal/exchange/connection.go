@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/payload/multiplex"
 )
 
@@ -48,6 +49,8 @@ type connection struct {
 	hasExchanges bool
 	// unsplitReasons are the event.Unsplit* reasons for which the connection has been counted.
 	unsplitReasons map[string]bool
+	// retained is the connection's share of Recorder.retainedLimiter.
+	retained *memory.Reservation
 }
 
 // responseHead is a response with only its status and its header. It has no body to close.
@@ -132,6 +135,8 @@ func (c *connection) run(newSplitter newSplitterFunc) {
 	c.current = chunk{passedAt: c.openedAt, config: c.recorder.config.Load()}
 	reservation := c.recorder.limiter.Reserve(0)
 	defer reservation.Release()
+	c.retained = c.recorder.retainedLimiter.Reserve(0)
+	defer c.retained.Release()
 
 	splitter, err := newSplitter(c, reservation)
 	if err == nil {
@@ -305,6 +310,11 @@ func (c *connection) SkipMessage() {
 // MaxPayloadBytes implements multiplex.Observer.
 func (c *connection) MaxPayloadBytes() int64 {
 	return c.current.config.MaxPayloadBytes
+}
+
+// Retain implements multiplex.Observer. The first call also accounts for the queue.
+func (c *connection) Retain(size int) bool {
+	return c.retained.Resize(max(c.retained.Bytes(), minQueueBytes) + int64(size))
 }
 
 // IsMemoryShort implements multiplex.Observer. The other half of the memory is for bodies and for pending events.

@@ -46,6 +46,9 @@ type Recorder struct {
 	config  atomic.Pointer[configSnapshot]
 	jobs    chan *eventJob
 	loops   *loopDetector
+	// retainedLimiter caps the part of limiter that connections hold even while they are idle. No delivery frees that
+	// memory, so it could otherwise keep every event from having a body.
+	retainedLimiter *memory.Limiter
 
 	omittedAttributes atomic.Uint64
 
@@ -93,6 +96,8 @@ func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *
 		connections:   make(map[*connection]struct{}),
 		omittedCounts: make(map[string]uint64),
 		unsplitCounts: make(map[string]uint64),
+
+		retainedLimiter: memory.NewLimiter(limiter.Limit() / 4 * 3),
 	}
 }
 
