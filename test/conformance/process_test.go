@@ -29,6 +29,9 @@ func TestContract(t *testing.T) {
 		withQueueProxy := local
 		withQueueProxy.Launch = agenttest.QueueProxy(binary, "shop/"+agenttest.Source)
 		withQueueProxy.RunSteps(t)
+
+		t.Run("WebSocket", func(t *testing.T) { testWebSocketTurns(t, withQueueProxy.Launch) })
+		t.Run("ModelStreamInfer", func(t *testing.T) { testStreamInfer(t, withQueueProxy.Launch) })
 	})
 }
 
