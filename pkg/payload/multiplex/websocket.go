@@ -126,7 +126,8 @@ func (r *webSocketReader) readCompressedMessage() error {
 
 	// A sender may end a message with a final block of its own, which leaves bytes that the inflater does not read.
 	return r.messages.readMessage(io.TeeReader(inflater, &r.window), func() error {
-		_, err := io.Copy(io.Discard, compressed)
+		// The wrapper hides WriteTo, which allocates 32 KiB at each call.
+		_, err := io.Copy(io.Discard, struct{ io.Reader }{compressed})
 		return err
 	})
 }
