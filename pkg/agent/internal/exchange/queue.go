@@ -15,12 +15,14 @@ import (
 )
 
 const (
-	// batchDelay is how long the chunks of a response wait for more, unless they reach batchBytes.
+	// batchDelay is how long chunks wait for more, unless they reach flushBytes. Waking the consumer and the
+	// sender costs more than splitting a small exchange.
 	batchDelay = 50 * time.Millisecond
+	flushBytes = 64 << 10
 	// chunkOverheadBytes is the memory of a queued chunk, apart from its data.
 	chunkOverheadBytes = 128
 	// minQueueBytes stays reserved, so that a quiet connection is followed while memory is exhausted.
-	minQueueBytes = batchBytes
+	minQueueBytes = 8 << 10
 )
 
 // chunk is a copy of bytes that have passed, with the time and the settings of that moment.
@@ -34,8 +36,9 @@ type chunk struct {
 // chunkQueue hands the chunks of both directions of a connection to one consumer, in batches. Producers never wait: a
 // chunk that does not fit the memory limit closes the queue. It is safe for concurrent use.
 type chunkQueue struct {
-	// batchDue fires when the consumer should take the chunks.
+	// Either of these tells the consumer to take the chunks.
 	batchDue *time.Timer
+	flushed  chan struct{}
 
 	// mu guards the fields below.
 	mu     sync.Mutex
@@ -48,7 +51,11 @@ type chunkQueue struct {
 }
 
 func newChunkQueue(limiter *memory.Limiter) *chunkQueue {
-	q := &chunkQueue{batchDue: time.NewTimer(batchDelay), reservation: limiter.Reserve(0)}
+	q := &chunkQueue{
+		batchDue:    time.NewTimer(batchDelay),
+		flushed:     make(chan struct{}, 1),
+		reservation: limiter.Reserve(0),
+	}
 	q.reserveLocked(0)
 	return q
 }
@@ -71,12 +78,19 @@ func (q *chunkQueue) push(c chunk) {
 	q.chunks = append(q.chunks, c)
 	q.waitingBytes = after
 
-	// A request ends the wait, so that the turns of a fast conversation are not sent at once, and overtake each other.
-	switch {
-	case c.direction == multiplex.FromClient, before < batchBytes && after >= batchBytes:
-		q.batchDue.Reset(0)
-	case before == 0:
+	if before == 0 {
 		q.batchDue.Reset(batchDelay)
+	}
+	if after >= flushBytes {
+		q.flush()
+	}
+}
+
+// flush lets the consumer take the chunks without waiting for more.
+func (q *chunkQueue) flush() {
+	select {
+	case q.flushed <- struct{}{}:
+	default:
 	}
 }
 
@@ -91,7 +105,7 @@ func (q *chunkQueue) close(end connectionEnd) {
 
 func (q *chunkQueue) closeLocked(end connectionEnd) {
 	q.end = &end
-	q.batchDue.Reset(0)
+	q.flush()
 }
 
 // take releases the previous batch, and waits for the next one. end is not nil for the last batch.
@@ -101,7 +115,10 @@ func (q *chunkQueue) take() (batch []chunk, end *connectionEnd) {
 	q.reserveLocked(q.waitingBytes)
 	q.mu.Unlock()
 
-	<-q.batchDue.C
+	select {
+	case <-q.batchDue.C:
+	case <-q.flushed:
+	}
 
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -79,6 +79,8 @@ func (t *webSocketTap) Read(p []byte) (int, error) {
 // Write queues p first, so that no response can overtake its request in the queue.
 func (t *webSocketTap) Write(p []byte) (int, error) {
 	t.connection.onData(multiplex.FromClient, p)
+	// The quick turns of a conversation would overtake each other if their events were sent in one batch.
+	defer t.connection.queue.flush()
 	return t.ReadWriteCloser.Write(p)
 }
 
