@@ -134,7 +134,8 @@ func TestEventOverheadCoversHeapUsage(t *testing.T) {
 				event.SetSequence(e, 1)
 				return e
 			})
-			if want := exchange.EventOverhead(&body); got <= queueEntryBytes || got > want {
+			built, _ := builder.Response(exchange, response)
+			if want := min(exchange.EventOverhead(&body), exchange.BuiltEventOverhead(built)); got <= queueEntryBytes || got > want {
 				t.Errorf("profile %s with %d metadata attributes: got %d bytes per event, want %d to %d",
 					profile, count, got, queueEntryBytes+1, want)
 			}

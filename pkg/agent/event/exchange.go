@@ -218,10 +218,6 @@ func filterQuery(rawQuery string) (query string, isPartial bool) {
 // EventOverhead returns the memory, in bytes, to reserve for the event of one of the exchange's bodies, in addition to
 // its data.
 func (x *Exchange) EventOverhead(body *Body) int64 {
-	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
-	for _, attribute := range x.headerAttributes {
-		stringBytes += len(attribute.Value)
-	}
 	extensions := x.maxExtensions
 	if x.Chain != "" {
 		extensions++
@@ -232,7 +228,21 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 	if x.decoder.HasMetadata() || x.decoder.IsTentative() {
 		extensions += maxLLMExtensions
 	}
-	return Overhead(extensions) + int64(stringBytes)
+	return Overhead(extensions) + x.stringBytes()
+}
+
+// BuiltEventOverhead is EventOverhead once the event exists. It is less if the body was not an LLM's after all.
+func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
+	const laterExtensions = 1 // agentsequence
+	return Overhead(len(e.Extensions())+laterExtensions) + x.stringBytes()
+}
+
+func (x *Exchange) stringBytes() int64 {
+	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
+	for _, attribute := range x.headerAttributes {
+		stringBytes += len(attribute.Value)
+	}
+	return int64(stringBytes)
 }
 
 // HasSuccessStatus reports whether the response is known to be a success without parsing its body. It is false for

@@ -280,7 +280,7 @@ func (r *Recorder) recordExchangeFiltered(reason string) {
 
 // enqueue queues a job without blocking. If the memory limit is reached or the queue is full, the event is lost.
 func (r *Recorder) enqueue(job *eventJob) {
-	if job.reservation.Resize(job.eventSize(job.body.Data)) {
+	if job.reservation.Resize(job.info.EventOverhead(job.body) + int64(cap(job.body.Data))) {
 		select {
 		case r.jobs <- job:
 			return
@@ -319,7 +319,7 @@ func (r *Recorder) process(job *eventJob) {
 		r.recordOmitted(reason)
 	}
 	r.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
-	job.reservation.Resize(job.eventSize(e.Data()))
+	job.reservation.Resize(job.info.BuiltEventOverhead(e) + int64(cap(e.Data())))
 	r.sender.Enqueue(e, job.reservation)
 }
 
@@ -375,9 +375,4 @@ func (j *eventJob) buildEvent() (e *event.Event, reason string) {
 		return j.builder.Response(j.info, j.response)
 	}
 	return j.builder.Request(j.info, j.body)
-}
-
-// eventSize returns the number of bytes to reserve for the job's event with the given data.
-func (j *eventJob) eventSize(data []byte) int64 {
-	return j.info.EventOverhead(j.body) + int64(cap(data))
 }
