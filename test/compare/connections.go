@@ -26,7 +26,7 @@ const (
 	exchangesPerRound = 1000
 	// earlyRounds is when memory is measured first. By then the heap has reached its usual size.
 	earlyRounds = 2
-	// exchangeInterval is that of the workload with small bodies. A client that falls behind does not wait.
+	// exchangeInterval gives the rate of the workload with small bodies. A client that falls behind does not wait.
 	exchangeInterval = time.Millisecond
 )
 

@@ -239,7 +239,7 @@ func serveWebSocket(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// field encodes a protobuf field that has a string, bytes or a message. The numbers are those of KServe's
+// field encodes a protobuf field that has a string, bytes or a message. The numbers come from KServe's
 // grpc_predict_v2.proto and Triton's grpc_service.proto.
 func field(number protowire.Number, parts ...[]byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), slices.Concat(parts...))
