@@ -141,6 +141,9 @@ type Exchange struct {
 	// Redacted is true if a value or a body was removed at ingest, because of --redact or because it is a credential.
 	// NULL otherwise.
 	Redacted bool `json:"redacted,omitempty" column:"44,scalar"`
+	// RequestRedacted is true if redaction removed a value from the body or the query of the request, so that the row
+	// no longer has what the model received. NULL otherwise.
+	RequestRedacted bool `json:"request_redacted,omitempty" column:"62,scalar"`
 
 	// RequestID is the client's X-Request-Id header. NULL if the client sent no valid one.
 	RequestID string `json:"request_id,omitempty" column:"45,scalar"`

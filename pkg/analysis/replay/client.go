@@ -136,6 +136,7 @@ func copyRequest(recorded *table.Exchange) *table.Exchange {
 		RequestBytes:     recorded.RequestBytes,
 		RequestJSONBytes: recorded.RequestJSONBytes,
 		Redacted:         recorded.Redacted,
+		RequestRedacted:  recorded.RequestRedacted,
 	}
 }
 

@@ -29,6 +29,11 @@ type redactor struct {
 
 // redact redacts the query and the bodies of an exchange. It does not update the columns that derive from them.
 func (r redactor) redact(x *table.Exchange) {
+	query, request := x.Query, x.RequestBody().Data
+	defer func() {
+		x.RequestRedacted = x.RequestRedacted || x.Query != query || !bytes.Equal(x.RequestBody().Data, request)
+	}()
+
 	redactCredentials(x)
 	if len(r.names) == 0 {
 		return

@@ -56,6 +56,9 @@ func TestCredentialsAreRedactedByDefault(t *testing.T) {
 			if want := strings.Contains(test.request+test.response, "SECRET"); x.Redacted != want {
 				t.Errorf("redacted = %t, want %t", x.Redacted, want)
 			}
+			if want := strings.Contains(test.request, "SECRET"); x.RequestRedacted != want {
+				t.Errorf("request_redacted = %t, want %t", x.RequestRedacted, want)
+			}
 			checkNoSecret(t, x)
 		})
 	}
@@ -369,7 +372,7 @@ func TestPrepareReplayResult(t *testing.T) {
 		Path: "/api/generate", Model: "caf\uFFFD", ConversationID: "recorded",
 		Request:  `{"prompt":"Hi","pin":"***"}`,
 		Response: `{"response":"OK","done":true,"context":"***"}`,
-		Input:    "Hi", Output: "OK", Redacted: true,
+		Input:    "Hi", Output: "OK", Redacted: true, RequestRedacted: true,
 	}
 	if diff := cmp.Diff(want, x); diff != "" {
 		t.Errorf("result (-want +got):\n%s", diff)

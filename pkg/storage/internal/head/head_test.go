@@ -204,7 +204,7 @@ func decodedEvent(line string) *table.Event {
 		x.RequestBinary, x.RequestType = []byte{1}, "a/b"
 		x.RequestBytes, x.RequestJSONBytes = new(int64(1)), new(int64(2))
 		x.Input, x.SearchText, x.UserID, x.SessionID, x.ConversationID = "input", "first", "ann", "session", "chat"
-		x.TraceID, x.SpanID, x.Redacted = "trace", "span", true
+		x.TraceID, x.SpanID, x.Redacted, x.RequestRedacted = "trace", "span", true, true
 	}
 	if x.Response != "" {
 		x.ResponseBinary, x.ResponseType = []byte{2}, "c/d"
