@@ -1,0 +1,165 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package unescape
+
+import (
+	"bytes"
+	"encoding/base64"
+	"iter"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	// dataURLMarker precedes the data of a data URL (RFC 2397).
+	dataURLMarker = ";base64,"
+	// minUndeclaredChars is the length below which too many words are base64 by chance.
+	minUndeclaredChars = 8
+	// maxIDChars is the length of a hash of 512 bits. The smallest PNG is longer.
+	maxIDChars = 88
+	// minLineChars is the shortest length at which encoders wrap their lines.
+	minLineChars = 60
+	// sniffedChars is how much is decoded to rule out text, so that an image costs no memory.
+	sniffedChars = 64
+)
+
+var (
+	// contentKey matches the fields in which Anthropic, Gemini, OpenAI, A2A and MCP send a file.
+	contentKey = regexp.MustCompile(`(data|bytes|blob|raw)$`)
+	// textlessKey matches the fields whose binary values are no content: IDs, signatures and vectors.
+	textlessKey = regexp.MustCompile(`(^id|_id|signature|embedding)$`)
+)
+
+// Blob is base64 in a string.
+type Blob struct {
+	// Start and End are its range of bytes, without the prefix of a data URL.
+	Start, End int
+	// Text is the decoded content. It is empty unless IsText is true: see [DecodeBase64].
+	Text   string
+	IsText bool
+}
+
+// Blobs yields the base64 in a string of JSON, in ascending order. value is unquoted. key is the name of its field, and
+// is empty for an element of an array, and for text outside JSON. These count as base64:
+//
+//   - The data of each data URL, anywhere in the string.
+//   - The whole string, if the key has b64 or base64 in it.
+//   - The whole string, if it has at least 8 characters, and decodes to text.
+//   - The whole string, if it looks like encoded bytes, and is either longer than any ID, or in a field that is named
+//     like content. Signatures and embeddings do not count.
+func Blobs(key, value string) iter.Seq[Blob] {
+	return func(yield func(Blob) bool) {
+		if value != "" && base64Length(value, true) == len(value) {
+			if blob, isBase64 := wholeBlob(key, value); isBase64 {
+				yield(blob)
+			}
+			return
+		}
+		for end := 0; ; {
+			distance := strings.Index(value[end:], dataURLMarker)
+			if distance < 0 {
+				return
+			}
+			start := end + distance + len(dataURLMarker)
+			// In prose, the next line is not a part of the URL.
+			isFirst := end == 0 && strings.HasPrefix(value, "data:")
+			isWhole := isFirst && start+base64Length(value[start:], true) == len(value)
+			end = start + base64Length(value[start:], isWhole)
+			if end > start && !yield(newBlob(value, start, end)) {
+				return
+			}
+		}
+	}
+}
+
+func newBlob(value string, start, end int) Blob {
+	text, isText := DecodeBase64(value[start:end])
+	return Blob{Start: start, End: end, Text: text, IsText: isText}
+}
+
+// wholeBlob decides about a string that has only the characters of base64, as most words and IDs do.
+func wholeBlob(key, value string) (blob Blob, isBase64 bool) {
+	key = strings.ToLower(key)
+	isDeclared := strings.Contains(key, "b64") || strings.Contains(key, "base64")
+	if !isDeclared && (len(value) < minUndeclaredChars || !strings.ContainsFunc(value, unicode.IsUpper)) {
+		return Blob{}, false
+	}
+	blob = newBlob(value, 0, len(value))
+	return blob, isDeclared || blob.IsText || isEncodedFile(key, value)
+}
+
+// isEncodedFile tells encoded bytes from hexadecimal digits, a sequence of amino acids, a list of words, and an ID.
+func isEncodedFile(key, value string) bool {
+	firstLine := value
+	if end := strings.IndexAny(value[:min(len(value), minLineChars)], "\r\n"); end >= 0 {
+		firstLine = value[:end]
+	}
+	hasShortLines := len(firstLine) < len(strings.TrimSpace(value))
+	if hasShortLines || !strings.ContainsFunc(value, unicode.IsLower) || !strings.ContainsAny(value, "0123456789+/=") {
+		return false
+	}
+	if len(value) > maxIDChars {
+		return !textlessKey.MatchString(key)
+	}
+	return len(firstLine)%4 == 0 && contentKey.MatchString(key)
+}
+
+// base64Length returns how many bytes at the beginning of a text are of either alphabet of RFC 4648, or padding.
+func base64Length(text string, allowsLineBreaks bool) int {
+	isPadded := false
+	for i := range len(text) {
+		c := text[i]
+		switch {
+		case isBase64Char[c] && !isPadded:
+		case c == '=' && i > 0:
+			isPadded = true
+		case allowsLineBreaks && (c == '\n' || c == '\r'):
+		default:
+			return i
+		}
+	}
+	return len(text)
+}
+
+// isBase64Char is a table, because the branches of comparisons are unpredictable in an image.
+var isBase64Char = func() (table [256]bool) {
+	for c := range table {
+		table[c] = isAlphanumeric(byte(c)) || strings.ContainsRune("+/-_", rune(c))
+	}
+	return table
+}()
+
+// DecodeBase64 decodes either alphabet of RFC 4648, with or without padding and line breaks. It returns a text only if
+// the content is UTF-8 without the control characters of binary data, and is no PDF, which can encode its text in ASCII.
+func DecodeBase64(encoded string) (text string, isText bool) {
+	encoded = strings.TrimRight(encoded, "=\r\n")
+	if len(encoded) > sniffedChars {
+		var buffer [sniffedChars]byte
+		if head, _ := decodeBase64(buffer[:0], encoded[:sniffedChars]); bytes.ContainsFunc(head, isBinaryControl) {
+			return "", false
+		}
+	}
+	data, err := decodeBase64(make([]byte, 0, sniffedChars), encoded)
+	isPDF := bytes.HasPrefix(data, []byte("%PDF-"))
+	if err != nil || isPDF || !utf8.Valid(data) || bytes.ContainsFunc(data, isBinaryControl) {
+		return "", false
+	}
+	return string(data), true
+}
+
+func decodeBase64(buffer []byte, unpadded string) ([]byte, error) {
+	if strings.Contains(unpadded, "-") || strings.Contains(unpadded, "_") {
+		return base64.RawURLEncoding.AppendDecode(buffer, []byte(unpadded))
+	}
+	return base64.RawStdEncoding.AppendDecode(buffer, []byte(unpadded))
+}
+
+// isBinaryControl reports whether a character is a control character that texts do not have. Logs have escapes.
+func isBinaryControl(r rune) bool {
+	return r < ' ' && !unicode.IsSpace(r) && r != '\x1b'
+}
