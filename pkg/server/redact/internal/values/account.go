@@ -1,0 +1,160 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package values
+
+import "strings"
+
+// cardShapes are the ways in which cards are printed, the longest first.
+var cardShapes = withHyphens("9999 9999 9999 9999 999", "9999 9999 9999 9999", "9999 999999 99999",
+	"9999 9999 9999 999", "9999 999999 9999", "9999 9999 9999 99")
+
+// issuers has the ranges of leading digits, and the usual length, of the large networks (ISO/IEC 7812).
+var issuers = []struct {
+	from, to string
+	length   int
+}{
+	{"4000", "4999", 16}, // Visa
+	{"5100", "5599", 16}, // Mastercard
+	{"2221", "2720", 16}, // Mastercard
+	{"2200", "2204", 16}, // Mir
+	{"3400", "3499", 15}, // American Express
+	{"3700", "3799", 15}, // American Express
+	{"3000", "3059", 14}, // Diners Club
+	{"3600", "3699", 14}, // Diners Club
+	{"3800", "3999", 14}, // Diners Club
+	{"3528", "3589", 16}, // JCB
+	{"6011", "6011", 16}, // Discover
+	{"6440", "6599", 16}, // Discover, RuPay
+	{"6200", "6299", 16}, // UnionPay
+}
+
+var cardLabels = strings.Fields("card cards cc creditcard pan visa mastercard maestro amex " +
+	"karte kreditkarte kartennummer carte tarjeta 卡 カード 카드")
+
+func withHyphens(shapes ...string) []string {
+	for _, shape := range shapes {
+		shapes = append(shapes, strings.ReplaceAll(shape, " ", "-"))
+	}
+	return shapes
+}
+
+func findCard(text string, i int) (start, end int) {
+	end = skip(text, i, isDigit)
+	if end-i != 4 {
+		if end-i >= 12 && end-i <= 19 && isCard(text, i, end) {
+			return i, end
+		}
+		return 0, 0
+	}
+	for _, shape := range cardShapes {
+		if end := matchShape(text, i, shape); end > 0 && isCard(text, i, end) {
+			return i, end
+		}
+	}
+	return 0, 0
+}
+
+// isCard needs more than the check digit, which one number in ten has: a known issuer, or a label.
+func isCard(text string, start, end int) bool {
+	length, sum := 0, 0
+	for i := end - 1; i >= start; i-- {
+		if isDigit(text[i]) {
+			// Luhn's algorithm doubles every second digit from the right, and adds up the digits of the results.
+			value := int(text[i]-'0') << (length % 2)
+			sum += value/10 + value%10
+			length++
+		}
+	}
+	if sum%10 != 0 || sum == 0 || continuesRight(text, end) {
+		return false
+	}
+	isUnixTime := text[start] == '1' && length%3 == 1
+	if !isUnixTime && labelled(text, start, 6, cardLabels) {
+		return true
+	}
+	inTable := start >= 5 && matchShape(text, start-5, "9999 9999") > 0 && matchShape(text, end, " 9999") > 0
+	if inTable || continuesLeft(text, start) {
+		return false
+	}
+	prefix, isGrouped := text[start:start+4], end-start > length
+	for _, issuer := range issuers {
+		if issuer.from <= prefix && prefix <= issuer.to {
+			return length == issuer.length || isGrouped && length == 19
+		}
+	}
+	return false
+}
+
+// ibanLengths has the length of each country's IBANs, from SWIFT's registry for ISO 13616.
+var ibanLengths = func() (lengths [26][26]int) {
+	for length, countries := range map[int]string{
+		15: "NO", 16: "BE", 18: "DK FI FK FO GL NL SD", 19: "MK SI", 20: "AT BA EE KZ LT LU MN XK", 21: "CH HR LI LV",
+		22: "BG BH CR DE GB GE IE ME RS VA", 23: "AE GI IL IQ OM SO TL", 24: "AD CZ ES MD PK RO SA SE SK TN VG",
+		25: "LY PT ST", 26: "IS TR", 27: "BI DJ FR GR IT MC MR SM", 28: "AL AZ BY CY DO GT HN HU LB NI PL SV",
+		29: "BR EG PS QA UA", 30: "JO KW MU YE", 31: "MT SC", 32: "LC", 33: "RU",
+	} {
+		for country := range strings.FieldsSeq(countries) {
+			lengths[country[0]-'A'][country[1]-'A'] = length
+		}
+	}
+	return lengths
+}()
+
+func findIBAN(text string, i int) (start, end int) {
+	if !isDigit(at(text, i+2)) || !isDigit(at(text, i+3)) || !isLetter(text[i+1]) {
+		return 0, 0
+	}
+	length := ibanLengths[letterIndex(text[i])][letterIndex(text[i+1])]
+	if length == 0 {
+		return 0, 0
+	}
+	end = i + 4
+	for range length - 4 {
+		if b, size := separator(text, end); b == ' ' || b == '-' {
+			end += size
+		}
+		if !isAlnum(at(text, end)) {
+			return 0, 0
+		}
+		end++
+	}
+	inUUID := at(text, i+8) == '-' || at(text, i-1) == '-' && isHex(at(text, i-2))
+	if inUUID || isAlnum(at(text, end)) || mod97(mod97(0, text[i+4:end]), text[i:i+4]) != 1 {
+		return 0, 0
+	}
+	return i, end
+}
+
+func letterIndex(letter byte) int { return int(letter|0x20) - 'a' }
+
+// mod97 continues the checksum of ISO 7064, in which the letters count as 10 to 35.
+func mod97(remainder int, text string) int {
+	for _, b := range []byte(text) {
+		if isDigit(b) {
+			remainder = (remainder*10 + int(b-'0')) % 97
+		} else if isLetter(b) {
+			remainder = (remainder*100 + 10 + letterIndex(b)) % 97
+		}
+	}
+	return remainder
+}
+
+var ssnLabels = strings.Fields("ssn ssns social itin")
+
+// findSSN needs a label unless the number has its hyphens. It includes taxpayer numbers, which start with 9.
+func findSSN(text string, i int) (start, end int) {
+	end = matchShape(text, i, "999-99-9999")
+	if end == 0 || continuesLeft(text, i) {
+		end = max(end, matchShape(text, i, "999 99 9999"), matchShape(text, i, "999999999"))
+		if end == 0 || !labelled(text, i, 5, ssnLabels) {
+			return 0, 0
+		}
+	}
+	if text[i:i+3] == "000" || continuesRight(text, end) {
+		return 0, 0
+	}
+	return i, end
+}

@@ -1,0 +1,156 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package values
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// fileExtensions are no top-level domains, but end names with an @, such as icon@2x.png and getty@tty1.service.
+var fileExtensions = strings.Fields("png jpg jpeg gif svg webp js css json service socket slice timer")
+
+// findEmail finds the address around the @ at i.
+func findEmail(text string, i int) (start, end int) {
+	start, end = localPartStart(text, i), domainEnd(text, i+1)
+	if start == i || end == 0 {
+		return 0, 0
+	}
+	domain := text[i+1 : end]
+	release := strings.TrimPrefix(domain, "v")
+	dot := skip(release, 0, isDigit)
+	isVersion := dot > 0 && at(release, dot) == '.' && isDigit(at(release, dot+1))
+	isFile := isLabel(domain[strings.LastIndexByte(domain, '.')+1:], fileExtensions)
+	isRemote := text[start:i] == "git" || at(text, end) == ':' && isOneOf(at(text, end+1), "/~")
+	user := start
+	if at(text, start-1) == ':' {
+		user = skipBack(text, start-1, isBase64URL)
+	}
+	inURL := strings.HasSuffix(text[:user], "://")
+	if isVersion || isFile || isRemote || inURL {
+		return 0, 0
+	}
+	return start, end
+}
+
+// localPartStart returns the start of the local part that ends at i, which is a letter, a digit or an underscore.
+func localPartStart(text string, i int) int {
+	start := i
+	for previous := rune(0); i > 0; {
+		r, size := utf8.DecodeLastRuneInString(text[:i])
+		i -= size
+		switch {
+		case r == '_' || continuesWord(previous, r):
+			start, previous = i, r
+		case !strings.ContainsRune(".+-%'’", r):
+			return start
+		}
+	}
+	return start
+}
+
+// domainEnd returns the end of the domain name at i, or 0. Its last label has two or more letters.
+func domainEnd(text string, i int) int {
+	end, previous := 0, rune(0)
+	lastLabel := -1 // How many letters follow the last dot, or -1 if anything else does.
+	for n, r := range text[i:] {
+		switch {
+		case r == '.' && previous != 0:
+			previous, lastLabel = 0, 0
+		case r == '-' && previous != 0:
+			lastLabel = -1
+		case !continuesWord(previous, r):
+			return end
+		case lastLabel < 0 || unicode.IsDigit(r):
+			previous, lastLabel = r, -1
+		default:
+			previous = r
+			if lastLabel++; lastLabel >= 2 {
+				end = i + n + utf8.RuneLen(r)
+			}
+		}
+	}
+	return end
+}
+
+// continuesWord reports whether r belongs to the same word as its neighbour, which is 0 if there is none. Scripts that
+// put no space around an address end a word in another script.
+func continuesWord(neighbour, r rune) bool {
+	inWord := unicode.IsLetter(r) || unicode.IsDigit(r) || unicode.IsMark(r)
+	return inWord && (neighbour == 0 || isUnspaced(neighbour) == isUnspaced(r))
+}
+
+func isUnspaced(r rune) bool {
+	return r >= utf8.RuneSelf &&
+		(r == 'ー' || unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai))
+}
+
+var (
+	ipLabels      = strings.Fields("ip ips ipv addr address host server client dns ping")
+	versionLabels = strings.Fields("version ver v release build section")
+)
+
+// findIPv4 leaves loopback addresses, netmasks and 0.0.0.0, which identify nobody, and what looks like a version.
+func findIPv4(text string, i int) (start, end int) {
+	var octets [4]int
+	end = i - 1
+	for n := range octets {
+		first := end + 1
+		end = skip(text, first, isDigit)
+		if end == first || end-first > 3 || n < 3 && at(text, end) != '.' {
+			return 0, 0
+		}
+		if octets[n], _ = strconv.Atoi(text[first:end]); octets[n] > 255 {
+			return 0, 0
+		}
+	}
+	before, after := at(text, i-1), at(text, end)
+	isLonger := before == '.' && isDigit(at(text, i-2)) || after == '.' && isDigit(at(text, end+1)) || isAlnum(after)
+	if isLonger || octets[0] == 0 || octets[0] == 127 || octets[0] == 255 {
+		return 0, 0
+	}
+	hasPortOrPrefix := isOneOf(after, ":/") && isDigit(at(text, end+1))
+	followsName := isOneOf(before, "/-_") && isAlnum(at(text, i-2)) && !isDigit(at(text, i-2)) ||
+		before == '=' && isOneOf(at(text, i-2), "=<>~")
+	isSmall := max(octets[0], octets[1], octets[2]) < 10 || octets[1]+octets[2]+octets[3] == 0
+	isVersion := followsName || isSmall || labelled(text, i, 1, versionLabels)
+	if isVersion && !hasPortOrPrefix && !labelled(text, i, 2, ipLabels) {
+		return 0, 0
+	}
+	return i, end
+}
+
+// findIPv6 finds the forms of RFC 4291, section 2.2. An IPv4 address at the end is left to findIPv4.
+func findIPv6(text string, i int) (start, end int) {
+	groups, longest, compressed := 0, 0, false
+	for next := i; groups < 8; {
+		last := skip(text, next, isHex)
+		if last == next || last-next > 4 || isAlnum(at(text, last)) {
+			break
+		}
+		groups, longest, end = groups+1, max(longest, last-next), last
+		if !compressed && strings.HasPrefix(text[end:], "::") {
+			compressed, end = true, end+2
+			next = end
+		} else if at(text, end) == ':' {
+			next = end + 1
+		} else {
+			break
+		}
+	}
+	// MAC addresses and fingerprints have groups of two digits.
+	if longest < 3 || groups < 2 || groups < 8 && !compressed {
+		return 0, 0
+	}
+	// Short addresses differ from a::b and x[100::2] by a prefix that is in use: 2000::/3, fc00::/7 or fe80::/10.
+	hasPrefix := isOneOf(text[i], "23fF") && skip(text, i, isHex) == i+4 && strings.ContainsAny(text[i:end], digits)
+	if groups < 4 && !hasPrefix {
+		return 0, 0
+	}
+	return i, end
+}

@@ -1,0 +1,147 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package values
+
+import "strings"
+
+// Without its country code, a number has at least 7 digits. With it, it has at most 15 (ITU-T E.164).
+const minPhoneDigits, maxPhoneDigits = 7, 15
+
+var (
+	// phoneLabels make a phone number of any digits.
+	phoneLabels = strings.Fields("phone phones telephone tel mobile cell cellphone fax whatsapp " +
+		"telefon telefonnummer telefono telefone fono celular 电话 手机 電話 携帯 전화 тел Тел")
+	// phoneHints have other meanings too, so they make a phone number only of digits in groups.
+	phoneHints = strings.Fields("call called calling dial ring text sms message messages reach contact answering " +
+		"office desk")
+
+	northAmericanShapes = []string{"999-999-9999", "999.999.9999", "9-999-999-9999", "9.999.999.9999", "999-999-999-9999"}
+	// notPhoneShapes begin dates and social security numbers.
+	notPhoneShapes = []string{"9999-99-99", "99-99-9999", "9999.99.99", "99.99.9999", "999-99-9999"}
+)
+
+// phoneNumber is a run of groups of digits, which may be a phone number.
+type phoneNumber struct {
+	start, end           int
+	digits, groups, dots int
+	// firstGroup and longestGroup count digits.
+	firstGroup, longestGroup int
+}
+
+// findPhone returns the longest run of groups at i that is a phone number, with its extension.
+func findPhone(text string, i int) (start, end int) {
+	if !isDigit(text[i]) && isAlnum(at(text, i-1)) {
+		return 0, 0
+	}
+	n := phoneNumber{start: i, end: i}
+	for n.readGroup(text) {
+		if n.digits < minPhoneDigits {
+			continue
+		}
+		last := extensionEnd(text, n.end)
+		isTime := at(text, last) == ':' && isDigit(at(text, last+1))
+		if !isTime && !continuesRight(text, last) && n.isPhone(text) {
+			end = last
+		}
+	}
+	return i, end
+}
+
+// readGroup adds the next group, as in "+46", " (0)", "8" or "-571", and reports whether there was one.
+func (n *phoneNumber) readGroup(text string) bool {
+	i := n.end
+	b, size := separator(text, i)
+	isAreaSlash := b == '/' && n.groups == 1 && text[n.start] == '0' && n.digits > 2
+	if n.groups == 0 && b == '+' || n.groups > 0 && isOneOf(b, " -.") || isAreaSlash {
+		i += size
+	}
+	inParentheses := at(text, i) == '(' && n.groups < 2
+	if inParentheses {
+		i++
+		if n.groups == 0 && at(text, i) == '+' {
+			i++
+		}
+	}
+	end := skip(text, i, isDigit)
+	length := end - i
+	if length == 0 || n.digits+length > maxPhoneDigits || inParentheses && at(text, end) != ')' {
+		return false
+	}
+	if inParentheses {
+		end++
+	}
+	if b == '.' {
+		n.dots++
+	}
+	if n.groups == 0 {
+		n.firstGroup = length
+	}
+	n.end, n.digits, n.groups, n.longestGroup = end, n.digits+length, n.groups+1, max(n.longestGroup, length)
+	return true
+}
+
+func (n *phoneNumber) isPhone(text string) bool {
+	number := text[n.start:n.end]
+	for _, shape := range notPhoneShapes {
+		if matchShape(number, 0, shape) > 0 {
+			return false
+		}
+	}
+	isFraction := n.dots == 1 && (number[0] != '+' || n.digits < 11)
+	isIPv4 := n.dots == 3 && n.longestGroup <= 3
+	if isFraction || isIPv4 || n.longestGroup == 1 || strings.HasSuffix(number, ")") {
+		return false
+	}
+	if n.hasPhoneForm(text) && !continuesLeft(text, n.start) {
+		return true
+	}
+	if n.groups == 1 {
+		return labelled(text, n.start, 3, phoneLabels)
+	}
+	if labelled(text, n.start, 5, phoneLabels) || labelled(text, n.start, 4, phoneHints) {
+		return true
+	}
+	// Signatures put the label last: "555 0100 (office)".
+	next := skip(text, n.end, func(b byte) bool { return isOneOf(b, " -(") })
+	word := text[next:skip(text, next, isLetter)]
+	return !continuesLeft(text, n.start) && (isLabel(word, phoneLabels) || strings.EqualFold(word, "office"))
+}
+
+// hasPhoneForm reports whether the number needs no label.
+func (n *phoneNumber) hasPhoneForm(text string) bool {
+	number := strings.TrimPrefix(text[n.start:n.end], "(")
+	switch {
+	case strings.HasPrefix(number, "+1"):
+		return n.digits == 11 && n.dots != 1
+	case number[0] == '+':
+		return number[1] != '0' && n.dots != 1 && (n.digits >= 10 || n.groups > 2)
+	case text[n.start] == '(':
+		// An area code, but not the year in a citation.
+		isAreaCode := n.firstGroup == 2 || n.firstGroup == 3 || n.firstGroup > 3 && number[0] == '0'
+		return isAreaCode && n.digits >= 9 && n.digits <= 11 && n.groups > 2
+	}
+	for _, shape := range northAmericanShapes {
+		if matchShape(number, 0, shape) == len(number) {
+			return true
+		}
+	}
+	// Most countries dial 0 before an area code, and 00 before a country code.
+	isNational := number[0] == '0' && number[1] != '0' && n.digits >= 10 && n.digits <= 11
+	isInternational := strings.HasPrefix(number, "00") && number[2] > '0' && n.digits >= 12 && n.groups > 2
+	inTable := at(text, n.start-1) == ' ' && isDigit(at(text, n.start-2)) ||
+		at(text, n.end) == ' ' && isDigit(at(text, n.end+1))
+	return (isNational || isInternational) && n.firstGroup >= 2 && n.firstGroup <= 5 && !inTable
+}
+
+// extensionEnd returns the end of an extension such as "x12" or " ext. 12" at i, or i.
+func extensionEnd(text string, i int) int {
+	for _, mark := range []string{"x", " x", " ext. ", " ext "} {
+		if strings.HasPrefix(text[i:], mark) && isDigit(at(text, i+len(mark))) {
+			return skip(text, i+len(mark), isDigit)
+		}
+	}
+	return i
+}

@@ -1,0 +1,151 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package values
+
+import "strings"
+
+// apiKeys has the forms of keys and tokens: a prefix, and then at least so many characters of a class. The lengths are
+// below the real ones, so that a key is found although it was cut off.
+var apiKeys = []struct {
+	prefixes []string
+	class    func(byte) bool
+	length   int
+}{
+	// OpenAI (sk-proj-), Anthropic (sk-ant-) and the services that imitate them: the keys that their consoles issue.
+	{[]string{"sk-"}, isBase64URL, 20},
+	// AWS access key IDs: "IAM identifiers" in the IAM User Guide.
+	{[]string{"AKIA", "ASIA"}, func(b byte) bool { return isUpper(b) || isDigit(b) }, 16},
+	// GitHub: "GitHub's token formats" in "About authentication to GitHub".
+	{[]string{"ghp_", "gho_", "ghu_", "ghs_", "ghr_", "github_pat_"}, isBase64URL, 20},
+	// GitLab: "Token prefixes" in "GitLab token overview".
+	{[]string{"glpat-", "gloas-", "gldt-", "glrt-", "glcbt-", "glptt-", "glagent-"}, isDottedBase64URL, 20},
+	// Slack: "Token types" in its API documentation.
+	{[]string{"xoxb-", "xoxp-", "xoxe-", "xapp-"}, isBase64URL, 20},
+	// Google: API keys, OAuth access tokens and client secrets, as its authentication guides show them.
+	{[]string{"AIza", "ya29.", "GOCSPX-"}, isDottedBase64URL, 20},
+	// Stripe: secret, restricted and webhook keys, in "API keys". Publishable keys are no secret.
+	{[]string{"sk_live_", "sk_test_", "rk_live_", "rk_test_", "whsec_"}, isAlnum, 20},
+	// Hugging Face: "User access tokens" in the documentation of the Hub.
+	{[]string{"hf_"}, isAlnum, 30},
+}
+
+func isDottedBase64URL(b byte) bool { return isBase64URL(b) || b == '.' }
+
+func findAPIKey(text string, i int) (start, end int) {
+	for _, key := range apiKeys {
+		for _, prefix := range key.prefixes {
+			if text[i] == prefix[0] && strings.HasPrefix(text[i:], prefix) {
+				return i, tokenEnd(text, i+len(prefix), key.class, key.length)
+			}
+		}
+	}
+	return 0, 0
+}
+
+// findBearerToken finds the token of RFC 6750, section 2.1.
+func findBearerToken(text string, i int) (start, end int) {
+	const scheme = "bearer "
+	start = i + len(scheme)
+	if start > len(text) || !strings.EqualFold(text[i:start], scheme) {
+		return 0, 0
+	}
+	return start, tokenEnd(text, start, func(b byte) bool { return isAlnum(b) || isOneOf(b, "-._~+/=") }, 8)
+}
+
+// tokenEnd returns the end of the run of a class at i, without a full stop. It returns 0 if the run is too short, or if
+// it starts with words, as in sk-toggleable__label-arrow and "Bearer YOUR_ACCESS_TOKEN".
+func tokenEnd(text string, i int, class func(byte) bool, minLength int) int {
+	const sampleSize, longestWord = 64, 15
+	sample := text[i:skip(text[:min(len(text), i+sampleSize)], i, class)]
+	numerals, capitals, word, hasLongWord := 0, 0, 0, false
+	for n, b := range []byte(sample) {
+		if word++; !isAlnum(b) {
+			word = 0
+		}
+		hasLongWord = hasLongWord || word > longestWord
+		if isDigit(b) {
+			numerals++
+		} else if isUpper(b) && isLower(at(sample, n-1)) {
+			capitals++
+		}
+	}
+	if len(sample) < minLength || !hasLongWord && numerals+capitals < 3 {
+		return 0
+	}
+	return skipBack(text, skip(text, i, class), func(b byte) bool { return b == '.' })
+}
+
+// findJWT finds a signed token (RFC 7519) by the dot at i between two JSON objects, which start with eyJ in base64.
+func findJWT(text string, i int) (start, end int) {
+	if !strings.HasPrefix(text[i:], ".eyJ") {
+		return 0, 0
+	}
+	start = skipBack(text, i, isBase64URL)
+	header := strings.Index(text[start:i], "eyJ")
+	if header < 0 {
+		return 0, 0
+	}
+	end = skip(text, i+1, isBase64URL)
+	if at(text, end) == '.' && isBase64URL(at(text, end+1)) {
+		end = skip(text, end+1, isBase64URL)
+	}
+	return start + header, end
+}
+
+// findURLPassword finds the password in the user information after the :// at i (RFC 3986, section 3.2.1).
+func findURLPassword(text string, i int) (start, end int) {
+	if !strings.HasPrefix(text[i:], "://") {
+		return 0, 0
+	}
+	i += len("://")
+	authority := text[i:skip(text, i, func(b byte) bool { return b > ' ' && !isOneOf(b, `/"<>`) })]
+	start, end = strings.IndexByte(authority, ':')+1, strings.LastIndexByte(authority, '@')
+	if start == 0 || start >= end {
+		return 0, 0
+	}
+	password := authority[start:end]
+	isTemplate := password == "%s" || password[0] == '{' || strings.HasPrefix(password, "${")
+	if isTemplate || strings.Trim(password, "*") == "" {
+		return 0, 0
+	}
+	return i + start, i + end
+}
+
+// findPrivateKey finds a key in the form of RFC 7468, OpenSSH or OpenPGP. One that was cut off ends with its base64.
+func findPrivateKey(text string, i int) (start, end int) {
+	const begin, dashes = "-----BEGIN ", "-----"
+	if !strings.HasPrefix(text[i:], begin) {
+		return 0, 0
+	}
+	inLabel := func(b byte) bool { return isUpper(b) || isDigit(b) || b == ' ' }
+	body := skip(text, i+len(begin), inLabel)
+	if !strings.Contains(text[i:body], "PRIVATE KEY") || !strings.HasPrefix(text[body:], dashes) {
+		return 0, 0
+	}
+	body += len(dashes)
+	limit := len(text)
+	if n := strings.Index(text[body:], dashes); n >= 0 {
+		limit = body + n
+	}
+	// Code and prose mention the first line too. A key has runs of base64 that are longer than words.
+	const longestWord, longestGap = 15, 128
+	last := body
+	for next := body; next < limit && next-last < longestGap; next++ {
+		run := skip(text, next, func(b byte) bool { return isAlnum(b) || isOneOf(b, "+/=") })
+		if run-next > longestWord || run == len(text) && run > next && text[next-1] == '\n' {
+			last = run
+		}
+		next = run
+	}
+	if strings.HasPrefix(text[limit:], "-----END ") && (last > body || limit-body > 1 && text[limit-1] == '\n') {
+		last = skip(text, limit+len(dashes), inLabel)
+		last = skip(text[:min(len(text), last+len(dashes))], last, func(b byte) bool { return b == '-' })
+	}
+	if last == body {
+		return 0, 0
+	}
+	return i, last
+}

@@ -1,0 +1,148 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package values
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	digits    = "0123456789"
+	hexDigits = digits + "ABCDEFabcdef"
+	letters   = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+)
+
+func isDigit(b byte) bool     { return '0' <= b && b <= '9' }
+func isLower(b byte) bool     { return 'a' <= b && b <= 'z' }
+func isUpper(b byte) bool     { return 'A' <= b && b <= 'Z' }
+func isLetter(b byte) bool    { return isLower(b) || isUpper(b) }
+func isAlnum(b byte) bool     { return isLetter(b) || isDigit(b) }
+func isHex(b byte) bool       { return isDigit(b) || 'a' <= b && b <= 'f' || 'A' <= b && b <= 'F' }
+func isBase64URL(b byte) bool { return isAlnum(b) || b == '-' || b == '_' }
+
+func isOneOf(b byte, set string) bool { return strings.IndexByte(set, b) >= 0 }
+
+// at returns text[i], or 0 outside the text.
+func at(text string, i int) byte {
+	if i < 0 || i >= len(text) {
+		return 0
+	}
+	return text[i]
+}
+
+// skip returns the end of the run of bytes of a class that starts at i.
+func skip(text string, i int, class func(byte) bool) int {
+	for i < len(text) && class(text[i]) {
+		i++
+	}
+	return i
+}
+
+// skipBack returns the start of the run of bytes of a class that ends at i.
+func skipBack(text string, i int, class func(byte) bool) int {
+	for i > 0 && class(text[i-1]) {
+		i--
+	}
+	return i
+}
+
+// nextToken returns the start of the token after the one at i. The escapes \n, \r and \t of quoted text separate
+// tokens, as the characters that they stand for do.
+func nextToken(text string, i int) int {
+	if text[i] == '\\' && isOneOf(at(text, i+1), "nrt") {
+		return i + 2
+	}
+	return max(i+1, skip(text, i, isAlnum))
+}
+
+// separator returns the character at i and its size. Every kind of space is ' ', and every kind of dash is '-'.
+func separator(text string, i int) (b byte, size int) {
+	if b := at(text, i); b < utf8.RuneSelf {
+		return b, 1
+	}
+	r, size := utf8.DecodeRuneInString(text[i:])
+	switch {
+	case unicode.Is(unicode.Zs, r):
+		return ' ', size
+	case unicode.Is(unicode.Pd, r):
+		return '-', size
+	}
+	return 0, size
+}
+
+// matchShape returns the end of the text at i that has a shape, or 0. In a shape, 9 is any digit.
+func matchShape(text string, i int, shape string) int {
+	for _, want := range []byte(shape) {
+		b, size := separator(text, i)
+		if isDigit(b) {
+			b = '9'
+		}
+		if b != want {
+			return 0
+		}
+		i += size
+	}
+	if isDigit(at(text, i)) {
+		return 0
+	}
+	return i
+}
+
+// continuesLeft reports whether the number at start is the tail of a fraction, a version or an identifier.
+func continuesLeft(text string, start int) bool {
+	joiner, before := at(text, start-1), at(text, start-2)
+	return joiner == '.' && isDigit(before) || isOneOf(joiner, "-_") && isBase64URL(before) && before != '-'
+}
+
+// continuesRight reports whether the number before end is the head of a fraction, a version or an identifier. A plain
+// word may follow a hyphen, as in "555-0100-Fax".
+func continuesRight(text string, end int) bool {
+	switch next := at(text, end); next {
+	case '.':
+		return isDigit(at(text, end+1))
+	case '-', '_':
+		return isDigit(at(text, skip(text, end+1, isLetter)))
+	default:
+		return isAlnum(next)
+	}
+}
+
+// labelled reports whether one of the labels is among the last n words before start, with no other number in between.
+// The words of phoneNumber and phone_number count singly. A label outside ASCII need not be a whole word.
+func labelled(text string, start, n int, labels []string) bool {
+	const reach = 48
+	text = text[max(0, start-reach):start]
+	text = text[skipBack(text, len(text), func(b byte) bool { return !isDigit(b) }):]
+	for _, label := range labels {
+		if label[0] >= utf8.RuneSelf && strings.Contains(text, label) {
+			return true
+		}
+	}
+	inWord := func(b byte) bool { return isLetter(b) }
+	for ; n > 0 && text != ""; n-- {
+		end := skipBack(text, len(text), func(b byte) bool { return !inWord(b) })
+		start := skipBack(text, end, isLower)
+		if start == end {
+			start = skipBack(text, end, isUpper)
+		} else if isUpper(at(text, start-1)) {
+			start--
+		}
+		if isLabel(text[start:end], labels) {
+			return true
+		}
+		text = text[:start]
+	}
+	return false
+}
+
+func isLabel(word string, labels []string) bool {
+	return slices.ContainsFunc(labels, func(label string) bool {
+		return len(label) == len(word) && strings.EqualFold(label, word)
+	})
+}

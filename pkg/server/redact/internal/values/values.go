@@ -1,0 +1,231 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package values finds personal values and secrets in text, by their form, their checksum and their neighbours.
+package values
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// placeholders has the placeholder of each kind. All but the last are the names of Presidio's entities.
+var placeholders = map[string]string{
+	"email":  "<EMAIL_ADDRESS>",
+	"phone":  "<PHONE_NUMBER>",
+	"card":   "<CREDIT_CARD>",
+	"iban":   "<IBAN_CODE>",
+	"ssn":    "<US_SSN>",
+	"ip":     "<IP_ADDRESS>",
+	"secret": "<SECRET>",
+}
+
+// Kinds returns the kinds of values that a Finder knows.
+func Kinds() []string {
+	return []string{"email", "phone", "card", "iban", "ssn", "ip", "secret"}
+}
+
+// A rule finds one form of value. It is tried at each token that begins with one of the bytes in first. A token is a
+// run of ASCII letters and digits, or any other single byte.
+type rule struct {
+	kind  string
+	first string
+	// find returns the value at or around text[i], or an empty span. To keep the search linear, it must not read the
+	// same long stretch of text for many tokens without returning it.
+	find func(text string, i int) (start, end int)
+}
+
+// rules names the more certain form first, which decides the placeholder if two find the same span.
+var rules = [...]rule{
+	{"secret", letters, findAPIKey},
+	{"secret", "Bb", findBearerToken},
+	{"secret", ".", findJWT},
+	{"secret", ":", findURLPassword},
+	{"secret", "-", findPrivateKey},
+	{"email", "@", findEmail},
+	{"iban", letters, findIBAN},
+	{"card", digits, findCard},
+	{"ssn", digits, findSSN},
+	{"ip", digits, findIPv4},
+	{"ip", hexDigits, findIPv6},
+	{"phone", digits + "+(", findPhone},
+}
+
+// maxRounds bounds how often Find searches the text between the values that it has found.
+const maxRounds = 4
+
+var patternName = regexp.MustCompile(`^\w+$`)
+
+// Match is a value in a text.
+type Match struct {
+	// Start and End are byte offsets: the value is text[Start:End].
+	Start, End int
+	// Placeholder is what replaces the value, such as "<EMAIL_ADDRESS>".
+	Placeholder string
+}
+
+// Finder finds values in text. It is safe for concurrent use.
+type Finder struct {
+	// rules has, for the first byte of a token, the indexes of the rules to try.
+	rules        [256][]int
+	patterns     []pattern
+	placeholders []string
+}
+
+type pattern struct {
+	regexp      *regexp.Regexp
+	placeholder string
+}
+
+// NewFinder returns a Finder for some of Kinds, and for patterns of the form NAME=REGEXP, in RE2 syntax. Its errors
+// are for users, and name the flag.
+func NewFinder(kinds, patterns []string) (*Finder, error) {
+	f := &Finder{}
+	for _, kind := range kinds {
+		placeholder, ok := placeholders[kind]
+		if !ok {
+			return nil, fmt.Errorf("--redact-values: unknown kind %q: use %s, or add your own with --redact-pattern",
+				kind, strings.Join(Kinds(), ", "))
+		}
+		f.placeholders = append(f.placeholders, placeholder)
+	}
+	for index, r := range rules {
+		if slices.Contains(kinds, r.kind) {
+			for _, b := range []byte(r.first) {
+				f.rules[b] = append(f.rules[b], index)
+			}
+		}
+	}
+	for _, flag := range patterns {
+		p, err := parsePattern(flag)
+		if err != nil {
+			return nil, fmt.Errorf("--redact-pattern %q: %w", flag, err)
+		}
+		f.patterns = append(f.patterns, p)
+		f.placeholders = append(f.placeholders, p.placeholder)
+	}
+	return f, nil
+}
+
+func parsePattern(flag string) (pattern, error) {
+	name, expr, ok := strings.Cut(flag, "=")
+	if !ok || !patternName.MatchString(name) {
+		return pattern{}, errors.New("write NAME=REGEXP with a NAME of letters, digits and underscores, " +
+			"such as EMPLOYEE_ID=E[0-9]{6}")
+	}
+	re, err := regexp.Compile(expr)
+	if err != nil {
+		return pattern{}, fmt.Errorf("%w: use RE2 syntax, see https://golang.org/s/re2syntax", err)
+	}
+	if re.MatchString("") {
+		return pattern{}, errors.New("it matches the empty string: require a character, for example with + instead of *")
+	}
+	return pattern{regexp: re, placeholder: "<" + name + ">"}, nil
+}
+
+// Find returns the values in text, which need not be valid UTF-8, in order. Values that overlap become one match, with
+// the placeholder of the first. The Finder's own placeholders are never values, and never evidence for one.
+//
+// The kinds take time in proportion to the text. Find allocates only if it finds something.
+func (f *Finder) Find(text string) []Match {
+	found := f.appendPatterns(nil, text)
+	found = f.appendKinds(found, text, 0, len(text))
+	// A number that is joined to another value looks like a part of an identifier, until that value is gone.
+	for round, known := 1, 0; len(found) > known; round++ {
+		found = merge(found)
+		if round == maxRounds {
+			break
+		}
+		known = len(found)
+		start := 0
+		for _, m := range found[:known] {
+			found = f.appendKinds(found, text, start, m.Start)
+			start = m.End
+		}
+		found = f.appendKinds(found, text, start, len(text))
+	}
+	return found
+}
+
+func (f *Finder) appendPatterns(found []Match, text string) []Match {
+	for _, p := range f.patterns {
+		// The first placeholder that ends after the start of the match.
+		keptStart, keptEnd := 0, 0
+		for _, span := range p.regexp.FindAllStringIndex(text, -1) {
+			start, end := span[0], span[1]
+			for keptEnd <= start && keptEnd < len(text) {
+				keptStart, keptEnd = f.nextPlaceholder(text, keptEnd)
+			}
+			inPlaceholder := keptStart <= start && end <= keptEnd
+			if start < end && !inPlaceholder {
+				found = append(found, Match{start, end, p.placeholder})
+			}
+		}
+	}
+	return found
+}
+
+// appendKinds searches text[start:end]. What lies between two placeholders is a text of its own.
+func (f *Finder) appendKinds(found []Match, text string, start, end int) []Match {
+	for start < end {
+		keptStart, keptEnd := f.nextPlaceholder(text[:end], start)
+		found = f.appendRules(found, text[start:keptStart], start)
+		start = keptEnd
+	}
+	return found
+}
+
+func (f *Finder) appendRules(found []Match, text string, offset int) []Match {
+	var resume [len(rules)]int
+	for i := 0; i < len(text); i = nextToken(text, i) {
+		for _, index := range f.rules[text[i]] {
+			if i < resume[index] {
+				continue
+			}
+			if start, end := rules[index].find(text, i); start < end {
+				found = append(found, Match{offset + start, offset + end, placeholders[rules[index].kind]})
+				resume[index] = end
+			}
+		}
+	}
+	return found
+}
+
+// nextPlaceholder returns the first placeholder in text[from:], or the empty span at the end of the text.
+func (f *Finder) nextPlaceholder(text string, from int) (start, end int) {
+	for {
+		n := strings.IndexByte(text[from:], '<')
+		if n < 0 {
+			return len(text), len(text)
+		}
+		start = from + n
+		for _, placeholder := range f.placeholders {
+			if strings.HasPrefix(text[start:], placeholder) {
+				return start, start + len(placeholder)
+			}
+		}
+		from = start + 1
+	}
+}
+
+// merge sorts matches and joins those that overlap, in place.
+func merge(found []Match) []Match {
+	slices.SortStableFunc(found, func(a, b Match) int {
+		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(b.End, a.End))
+	})
+	merged := found[:1]
+	for _, m := range found[1:] {
+		if last := &merged[len(merged)-1]; m.Start < last.End {
+			last.End = max(last.End, m.End)
+		} else {
+			merged = append(merged, m)
+		}
+	}
+	return merged
+}
