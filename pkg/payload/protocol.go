@@ -59,6 +59,9 @@ type protocol interface {
 	// hasWholeFrames reports that no text continues from one frame of a stream to the next.
 	hasWholeFrames() bool
 
+	// inferencePaths returns the paths at which a POST only asks a model for an answer. A * matches one segment. They
+	// are all that replay sends by default, so a path at which a request can change the server must not be among them.
+	inferencePaths() []string
 	// replayBlocker returns why a request must not be sent again, or ReplaySafe.
 	replayBlocker(d Decoder, request gjson.Result) ReplayBlocker
 	// volatileFields returns the patterns of the response fields that differ between two equal answers.
@@ -94,8 +97,6 @@ type llmProtocol interface {
 
 	// fetchesResponse reports whether a request only fetches an earlier response, whose usage was counted then.
 	fetchesResponse(path string) bool
-	// storedResources returns the paths of the collections in which requests store or change something.
-	storedResources() []string
 	// encodedHistory returns the patterns of the request fields that have earlier exchanges as token IDs.
 	encodedHistory() []string
 	// settingAliases maps the names of settings to OpenAI's, which Settings.readField knows, or to settingGroup.
@@ -177,6 +178,7 @@ func (baseProtocol) inputRepeats() []string                            { return 
 func (baseProtocol) outputRepeats() []string                           { return nil }
 func (baseProtocol) partLists() map[string]partListReader              { return nil }
 func (baseProtocol) hasWholeFrames() bool                              { return false }
+func (baseProtocol) inferencePaths() []string                          { return nil }
 func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
 func (baseProtocol) volatileFields() []string                          { return nil }
 

@@ -87,12 +87,6 @@ func (a2a) matchPath(path string) (Operation, bool) {
 	return OperationNone, hasAnySuffix(path, "/message:send", "/message:stream")
 }
 
-// isA2ATaskPath reports whether a path of the REST binding acts on an existing task.
-func isA2ATaskPath(path string) bool {
-	_, task, _ := strings.Cut(path, "/tasks/")
-	return hasAnySuffix(task, ":cancel", ":subscribe") || strings.Contains(task, "/pushNotificationConfigs")
-}
-
 func (a2a) matchRequest(request Request) bool {
 	if request.Header.Get("A2a-Version") != "" {
 		return true

@@ -23,12 +23,11 @@ type anthropic struct {
 	openAIStyle
 }
 
-func (anthropic) name() Protocol            { return ProtocolAnthropic }
-func (anthropic) routes() []Route           { return nil }
-func (anthropic) outputRepeats() []string   { return nil }
-func (anthropic) encodedHistory() []string  { return nil }
-func (anthropic) volatileFields() []string  { return []string{"content.*.signature"} }
-func (anthropic) storedResources() []string { return []string{"/v1/messages/batches"} }
+func (anthropic) name() Protocol           { return ProtocolAnthropic }
+func (anthropic) routes() []Route          { return nil }
+func (anthropic) outputRepeats() []string  { return nil }
+func (anthropic) encodedHistory() []string { return nil }
+func (anthropic) volatileFields() []string { return []string{"content.*.signature"} }
 
 func (anthropic) credentials() []string {
 	return []string{
@@ -50,6 +49,10 @@ func (anthropic) settingAliases() map[string]string {
 
 func (anthropic) matchPath(path string) (Operation, bool) {
 	return OperationChat, strings.HasSuffix(path, "/v1/messages")
+}
+
+func (anthropic) inferencePaths() []string {
+	return []string{"/v1/messages"}
 }
 
 func (anthropic) matchResponse(frame gjson.Result) bool {

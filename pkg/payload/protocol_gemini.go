@@ -56,10 +56,6 @@ func (gemini) volatileFields() []string {
 	}
 }
 
-func (gemini) storedResources() []string {
-	return []string{"/v1beta/cachedContents", "/v1beta/files"}
-}
-
 func (gemini) settingAliases() map[string]string {
 	return map[string]string{
 		"generationConfig": settingGroup, "generation_config": settingGroup,
@@ -79,6 +75,11 @@ func (gemini) matchPath(path string) (Operation, bool) {
 		return OperationChat, true
 	}
 	return OperationEmbeddings, hasAnySuffix(path, ":embedContent", ":batchEmbedContents")
+}
+
+func (gemini) inferencePaths() []string {
+	models := []string{"/v1/models/*", "/v1beta/models/*", "/publishers/*/models/*"}
+	return joinPaths(models, ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents")
 }
 
 func (gemini) matchResponse(frame gjson.Result) bool {

@@ -26,6 +26,10 @@ func (kserveV1) matchPath(path string) (Operation, bool) {
 	return OperationNone, hasAnySuffix(path, ":predict", ":explain") && strings.Contains(path, "/models/")
 }
 
+func (kserveV1) inferencePaths() []string {
+	return joinPaths([]string{"/v1/models/*", "/v1/models/*/versions/*", "/v1/models/*/labels/*"}, ":predict", ":explain")
+}
+
 func (kserveV1) matchRequest(request Request) bool {
 	return request.Path == "" && firstKey(request.Body.Data) == "instances"
 }

@@ -25,7 +25,6 @@ func (llamaCpp) inputRepeats() []string               { return []string{"prompt"
 func (llamaCpp) outputRepeats() []string              { return []string{"tokens", "completion_probabilities"} }
 func (llamaCpp) encodedHistory() []string             { return nil }
 func (llamaCpp) partLists() map[string]partListReader { return nil }
-func (llamaCpp) storedResources() []string            { return nil }
 func (llamaCpp) settingAliases() map[string]string {
 	return map[string]string{"n_predict": "max_tokens"}
 }
@@ -51,6 +50,10 @@ func (llamaCpp) matchPath(path string) (Operation, bool) {
 		return OperationTextCompletion, true
 	}
 	return OperationEmbeddings, path == "/embedding"
+}
+
+func (llamaCpp) inferencePaths() []string {
+	return []string{"/completion", "/infill", "/embedding"}
 }
 
 func (llamaCpp) matchResponse(frame gjson.Result) bool {

@@ -18,6 +18,10 @@ type mlflow struct {
 func (mlflow) name() Protocol { return ProtocolMLflow }
 func (mlflow) family() Family { return FamilyPredictive }
 
+func (mlflow) inferencePaths() []string {
+	return []string{"/invocations"}
+}
+
 // matchRequest has the path too, because SageMaker containers serve any protocol at /invocations.
 func (mlflow) matchRequest(request Request) bool {
 	isDataFrame := strings.HasPrefix(firstKey(request.Body.Data), "dataframe_")

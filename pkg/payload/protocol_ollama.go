@@ -30,7 +30,6 @@ func (ollama) inputRepeats() []string               { return []string{"context"}
 func (ollama) outputRepeats() []string              { return []string{"context", "logprobs"} }
 func (ollama) encodedHistory() []string             { return []string{"context"} }
 func (ollama) partLists() map[string]partListReader { return nil }
-func (ollama) storedResources() []string            { return nil }
 
 func (ollama) routes() []Route {
 	return []Route{
@@ -68,6 +67,10 @@ func (ollama) matchPath(path string) (Operation, bool) {
 		return OperationTextCompletion, true
 	}
 	return OperationEmbeddings, hasAnySuffix(path, "/api/embed", "/api/embeddings")
+}
+
+func (ollama) inferencePaths() []string {
+	return []string{"/api/chat", "/api/generate", "/api/embed", "/api/embeddings"}
 }
 
 func (ollama) matchResponse(frame gjson.Result) bool {

@@ -76,6 +76,23 @@ func (openInference) matchPath(path string) (Operation, bool) {
 	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, grpcStreamInferMethod)
 }
 
+func (openInference) inferencePaths() []string {
+	models := []string{"/v2/models/*", "/v2/models/*/versions/*"}
+	return joinPaths(models, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream")
+}
+
+// replayBlocker recognises Triton's shared-memory extension, in which a tensor is in the memory of the server.
+func (openInference) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
+	for _, list := range [...]string{"inputs", "outputs"} {
+		for _, tensor := range elements(request.Get(list)) {
+			if tensor.Get("parameters.shared_memory_region").Exists() {
+				return ReplaySharedMemory
+			}
+		}
+	}
+	return ReplaySafe
+}
+
 func (openInference) matchRequest(request Request) bool {
 	if request.Body.JSONBytes > 0 {
 		return true

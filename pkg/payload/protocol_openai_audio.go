@@ -29,7 +29,6 @@ func (openAIAudio) outputRepeats() []string              { return []string{"segm
 func (openAIAudio) encodedHistory() []string             { return nil }
 func (openAIAudio) partLists() map[string]partListReader { return nil }
 func (openAIAudio) volatileFields() []string             { return nil }
-func (openAIAudio) storedResources() []string            { return nil }
 func (openAIAudio) settingAliases() map[string]string    { return nil }
 
 func (openAIAudio) matchPath(path string) (Operation, bool) {
@@ -37,6 +36,10 @@ func (openAIAudio) matchPath(path string) (Operation, bool) {
 		return OperationTranscription, true
 	}
 	return OperationNone, strings.HasSuffix(path, "/audio/speech")
+}
+
+func (openAIAudio) inferencePaths() []string {
+	return joinPaths(openAIBasePaths, "/audio/transcriptions", "/audio/translations", "/audio/speech")
 }
 
 func (openAIAudio) matchResponse(frame gjson.Result) bool {

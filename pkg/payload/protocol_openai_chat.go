@@ -62,18 +62,15 @@ func (openAIChat) volatileFields() []string {
 	}
 }
 
-func (openAIChat) storedResources() []string {
-	return []string{
-		"/v1/files", "/v1/uploads", "/v1/batches", "/v1/vector_stores", "/v1/fine_tuning", "/v1/assistants",
-		"/v1/threads",
-	}
-}
-
 func (openAIChat) matchPath(path string) (Operation, bool) {
 	if strings.HasSuffix(path, "/chat/completions") {
 		return OperationChat, true
 	}
 	return OperationTextCompletion, strings.HasSuffix(path, "/completions")
+}
+
+func (openAIChat) inferencePaths() []string {
+	return joinPaths(openAIBasePaths, "/chat/completions", "/completions")
 }
 
 func (openAIChat) matchResponse(frame gjson.Result) bool {

@@ -24,7 +24,6 @@ func (openAIEmbeddings) outputRepeats() []string              { return nil }
 func (openAIEmbeddings) encodedHistory() []string             { return nil }
 func (openAIEmbeddings) partLists() map[string]partListReader { return nil }
 func (openAIEmbeddings) volatileFields() []string             { return []string{"meta"} }
-func (openAIEmbeddings) storedResources() []string            { return nil }
 func (openAIEmbeddings) settingAliases() map[string]string    { return nil }
 
 func (openAIEmbeddings) matchPath(path string) (Operation, bool) {
@@ -32,6 +31,10 @@ func (openAIEmbeddings) matchPath(path string) (Operation, bool) {
 		return OperationRerank, true
 	}
 	return OperationEmbeddings, hasAnySuffix(path, "/embeddings", "/v2/embed") // Cohere's answer has no model.
+}
+
+func (openAIEmbeddings) inferencePaths() []string {
+	return append(joinPaths(openAIBasePaths, "/embeddings", "/rerank", "/reranking"), "/v2/embed", "/v2/rerank")
 }
 
 func (openAIEmbeddings) matchResponse(frame gjson.Result) bool {

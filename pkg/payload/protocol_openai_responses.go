@@ -29,10 +29,9 @@ type openAIResponses struct {
 	openAIStyle
 }
 
-func (openAIResponses) name() Protocol            { return ProtocolOpenAIResponses }
-func (openAIResponses) routes() []Route           { return nil }
-func (openAIResponses) encodedHistory() []string  { return nil }
-func (openAIResponses) storedResources() []string { return []string{"/v1/conversations"} }
+func (openAIResponses) name() Protocol           { return ProtocolOpenAIResponses }
+func (openAIResponses) routes() []Route          { return nil }
+func (openAIResponses) encodedHistory() []string { return nil }
 
 // credentials are in responses too, which repeat the tools of their request.
 func (openAIResponses) credentials() []string {
@@ -70,6 +69,10 @@ func (openAIResponses) settingAliases() map[string]string {
 
 func (r openAIResponses) matchPath(path string) (Operation, bool) {
 	return OperationChat, hasAnySuffix(path, "/responses", "/responses/compact") || r.fetchesResponse(path)
+}
+
+func (openAIResponses) inferencePaths() []string {
+	return joinPaths(openAIBasePaths, "/responses", "/responses/compact")
 }
 
 func (openAIResponses) fetchesResponse(path string) bool {

@@ -7,8 +7,8 @@ package payload
 
 import (
 	"encoding/json"
-	"net/http"
 	"net/url"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,91 +21,70 @@ type ReplayBlocker string
 
 // The reasons not to replay a request.
 const (
-	ReplaySafe        ReplayBlocker = ""
-	ReplayManagement  ReplayBlocker = "management call"
-	ReplayAgentCall   ReplayBlocker = "MCP or A2A call"
-	ReplayServerState ReplayBlocker = "depends on server state"
-	ReplayWarmUp      ReplayBlocker = "WebSocket warm-up"
+	ReplaySafe         ReplayBlocker = ""
+	ReplayManagement   ReplayBlocker = "management call"
+	ReplayAgentCall    ReplayBlocker = "MCP or A2A call"
+	ReplayServerState  ReplayBlocker = "depends on server state"
+	ReplaySharedMemory ReplayBlocker = "shared memory"
+	ReplayWarmUp       ReplayBlocker = "WebSocket warm-up"
 )
 
-var storedResources = concatLists(llmProtocols, llmProtocol.storedResources)
+var inferencePaths = concatLists(protocols, protocol.inferencePaths)
 
-// recordedManagementPaths are management calls that are not in Routes, so they stay in the log. The patterns have the
-// syntax of Route.Paths.
-var recordedManagementPaths = []string{
-	// LiteLLM. Bedrock's /model/*/invoke is inference, and a gateway may route by /team/*.
-	"/key/**", "/user/*", "/team/*", "/team/*/callback", "/team/*/disable_logging", "/model/*", "/model/*/update",
-	// Triton
-	"/v2/systemsharedmemory/**", "/v2/cudasharedmemory/**", "/v2/logging", "/v2/trace/setting",
-	"/v2/models/*/trace/setting",
-}
+// openAIBasePaths precede the endpoints of OpenAI's API. The last two are KServe's and Azure's.
+var openAIBasePaths = []string{"", "/v1", "/openai/v1", "/openai/deployments/*"}
 
-// isRecordedManagementCall looks up the path that follows a prefix.
-func isRecordedManagementCall(method, prefix, path string) bool {
-	isRead := method == http.MethodGet || method == http.MethodHead
-	beginsWithModelName := strings.HasSuffix(prefix, "/models") // As in /v2/models/model/generate.
-	if isRead || beginsWithModelName {
-		return false
+// joinPaths returns each base followed by each suffix.
+func joinPaths(bases []string, suffixes ...string) []string {
+	var paths []string
+	for _, base := range bases {
+		for _, suffix := range suffixes {
+			paths = append(paths, base+suffix)
+		}
 	}
-	return slices.ContainsFunc(recordedManagementPaths, func(pattern string) bool { return matchRoute(pattern, path) })
+	return paths
 }
 
-// ReplayBlocker reports whether a request has side effects or depends on the state of the server. The Decoder must
-// have been detected with the method and the body. Whether the query was recorded is for the caller to check.
+// plainPath matches a path that all servers divide into the same segments: none is empty or begins with a dot, and none
+// has an escape, a backslash or a semicolon.
+var plainPath = regexp.MustCompile(`^(/[\w-][\w.:@-]*)+$`)
+
+// MatchInferencePath reports whether an untrusted, escaped path ends with a path that a decoder lists as inference, and
+// whether a prefix comes before that, as with a gateway. A listed path of one segment, such as /responses, is too
+// common to count after a prefix.
+func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
+	// Some clients escape the colon in /v1/models/NAME:predict.
+	requestPath = strings.ReplaceAll(requestPath, "%3A", ":")
+	if !plainPath.MatchString(requestPath) {
+		return false, false
+	}
+	segments := strings.Split(requestPath, "/")[1:]
+	for _, pattern := range inferencePaths {
+		length := strings.Count(pattern, "/")
+		start := max(len(segments)-length, 0)
+		matches, _ := path.Match(pattern, "/"+strings.Join(segments[start:], "/")) // The patterns are constant and valid.
+		if matches && start == 0 {
+			return true, false
+		}
+		hasPrefix = hasPrefix || matches && length > 1
+	}
+	return hasPrefix, hasPrefix
+}
+
+// ReplayBlocker reports whether the body of a request asks for side effects, or depends on the state of the server. The
+// Decoder must have been detected with the method and the body. The path is for the caller to check.
 func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
+	if d.Family() == FamilyAgent {
+		return ReplayAgentCall
+	}
 	// A shape can add a reason, and never removes one.
 	byPath := Detect(Request{Method: d.method, Path: d.rawPath})
-	switch {
-	case d.Family() == FamilyAgent, isA2ATaskPath(d.path):
-		return ReplayAgentCall
-	case d.method == http.MethodDelete, byPath.isManagementCall():
-		return ReplayManagement
-	case strings.Contains(d.path, "/responses/resp_"):
-		return ReplayServerState
-	case hasAnySuffix(d.path, "/queue/join", "/queue/data"):
-		// Gradio answers the first with only an ID, and sends the output in the second.
-		return ReplayServerState
-	}
 	for _, reading := range [...]Decoder{byPath, byPath.ForRequest(nil, request), d} {
 		if blocker := reading.protocol.replayBlocker(reading, parseView(request.Data)); blocker != ReplaySafe {
 			return blocker
 		}
 	}
 	return ReplaySafe
-}
-
-// isManagementCall also accepts a prefix before a known route, such as the /ollama of a gateway.
-func (d Decoder) isManagementCall() bool {
-	if d.Family() != FamilyGeneric {
-		return false
-	}
-	// llama.cpp runs its built-in tools, such as write_file, at this path. The calls are recorded, like MCP calls.
-	if strings.HasSuffix(d.path, "/tools") {
-		return true
-	}
-	for _, resource := range storedResources {
-		if strings.Contains(d.path+"/", resource+"/") {
-			return true
-		}
-	}
-	method := d.method
-	if method == "" {
-		method = http.MethodPost
-	}
-	path := strings.TrimSuffix(d.path, "/")
-	suffix := path
-	for suffix != "" {
-		prefix := strings.TrimSuffix(path, suffix)
-		if ClassifyRoute(method, suffix) == RouteManagement || isRecordedManagementCall(method, prefix, suffix) {
-			return true
-		}
-		next := strings.IndexByte(suffix[1:], '/')
-		if next < 0 {
-			break
-		}
-		suffix = suffix[next+1:]
-	}
-	return false
 }
 
 var modelInPath = regexp.MustCompile(`/(models|deployments)/[^/:]+`)

@@ -15,56 +15,25 @@ import (
 )
 
 func TestRoutes(t *testing.T) {
-	for _, test := range []struct {
-		request string
-		kind    payload.RouteKind
-		blocker payload.ReplayBlocker
-	}{
-		{"POST /api/copy", payload.RouteManagement, payload.ReplayManagement},
-		{"POST /gateway/api/copy", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v2/repository/models/m/unload", payload.RouteManagement, payload.ReplayManagement},
-		{"POST /v1/files", payload.RouteInference, payload.ReplayManagement},
-		{"DELETE /anything", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v1/responses/resp_1/cancel", payload.RouteInference, payload.ReplayServerState},
-		{"POST /mcp", payload.RouteInference, payload.ReplayAgentCall},
-		{"DELETE /api/user/keys/abc", payload.RouteManagement, payload.ReplayManagement},
-		{"GET /api/experimental/model-recommendations", payload.RouteDiscovery, payload.ReplaySafe},
-		{"POST /tools", payload.RouteInference, payload.ReplayManagement},
-		{"HEAD /api/tags", payload.RouteDiscovery, payload.ReplaySafe},
-		{"GET /assets/js/app.js", payload.RouteStatic, payload.ReplaySafe},
-		{"POST /assets/app.js", payload.RouteInference, payload.ReplaySafe},
-		{"GET /assets/../predict", payload.RouteInference, payload.ReplaySafe},
-		{"POST /api/blobs/../chat", payload.RouteInference, payload.ReplaySafe},
-		{"POST /v1/chat/completions", payload.RouteInference, payload.ReplaySafe},
-		{"POST /v1/tasks/1:cancel", payload.RouteInference, payload.ReplayAgentCall},
-		{"POST /tasks/1/pushNotificationConfigs", payload.RouteInference, payload.ReplayAgentCall},
-		{"POST /tasks/summarize", payload.RouteInference, payload.ReplaySafe},
-		{"POST /api%2Fcopy", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v1/%66iles", payload.RouteInference, payload.ReplayManagement},
-		{"POST /user/new", payload.RouteInference, payload.ReplayManagement},
-		{"POST /key/regenerate", payload.RouteInference, payload.ReplayManagement},
-		{"POST /key/k/regenerate", payload.RouteInference, payload.ReplayManagement},
-		{"POST /gateway/team/new", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v2/systemsharedmemory/region/r/register", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v2/cudasharedmemory/unregister", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v2/trace/setting", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v2/models/m/trace/setting", payload.RouteInference, payload.ReplayManagement},
-		{"POST /v2/logging", payload.RouteInference, payload.ReplayManagement},
-		{"PATCH /model/1/update", payload.RouteInference, payload.ReplayManagement},
-		{"GET /user/info", payload.RouteInference, payload.ReplaySafe},
-		{"POST /model/m/invoke", payload.RouteInference, payload.ReplaySafe},
-		{"POST /team/a/predict", payload.RouteInference, payload.ReplaySafe},
-		{"POST /v2/models/model/generate", payload.RouteInference, payload.ReplaySafe},
-		{"POST /gradio_api/queue/join", payload.RouteInference, payload.ReplayServerState},
-		{"POST /%6dcp", payload.RouteInference, payload.ReplayAgentCall},
+	for request, want := range map[string]payload.RouteKind{
+		"POST /api/copy":                              payload.RouteManagement,
+		"POST /gateway/api/copy":                      payload.RouteInference,
+		"POST /v2/repository/models/m/unload":         payload.RouteManagement,
+		"DELETE /anything":                            payload.RouteInference,
+		"DELETE /api/user/keys/abc":                   payload.RouteManagement,
+		"GET /api/experimental/model-recommendations": payload.RouteDiscovery,
+		"HEAD /api/tags":                              payload.RouteDiscovery,
+		"GET /assets/js/app.js":                       payload.RouteStatic,
+		"POST /assets/app.js":                         payload.RouteInference,
+		"GET /assets/../predict":                      payload.RouteInference,
+		"POST /api/blobs/../chat":                     payload.RouteInference,
+		"POST /v1/chat/completions":                   payload.RouteInference,
+		"POST /api%2Fcopy":                            payload.RouteInference,
+		"POST /user/new":                              payload.RouteInference,
 	} {
-		method, path, _ := strings.Cut(test.request, " ")
-		if got := payload.ClassifyRoute(method, path); got != test.kind {
-			t.Errorf("%s: got route %q, want %q", test.request, got, test.kind)
-		}
-		decoder := payload.Detect(payload.Request{Method: method, Path: path})
-		if got := decoder.ReplayBlocker(payload.Body{}); got != test.blocker {
-			t.Errorf("%s: got blocker %q, want %q", test.request, got, test.blocker)
+		method, path, _ := strings.Cut(request, " ")
+		if got := payload.ClassifyRoute(method, path); got != want {
+			t.Errorf("%s: got route %q, want %q", request, got, want)
 		}
 	}
 }

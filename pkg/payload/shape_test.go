@@ -150,7 +150,7 @@ func starIfJSON(text string) string {
 	return text
 }
 
-func TestShapeNeverAllowsReplay(t *testing.T) {
+func TestShapeAddsReplayBlockers(t *testing.T) {
 	const (
 		chat   = `{"model":"m","messages":[{"role":"user","content":"Hi"}]`
 		answer = `{"choices":[{"message":{"content":"Ho"}}]}`
@@ -160,9 +160,6 @@ func TestShapeNeverAllowsReplay(t *testing.T) {
 		want                    payload.ReplayBlocker
 	}{
 		{"/invocations", chat + `}`, answer, payload.ReplaySafe},
-		{"/v1/threads/runs", chat + `}`, answer, payload.ReplayManagement},
-		{"/gateway/api/create", chat + `}`, ``, payload.ReplayManagement},
-		{"/v1/files", `{"dataframe_split":{}}`, ``, payload.ReplayManagement},
 		{"/x", chat + `,"mcp_servers":[{}]}`, answer, payload.ReplayAgentCall},
 		{"/v1/messages", `{"type":"response.create","model":"m","mcp_servers":[{}]}`, ``, payload.ReplayAgentCall},
 		{"/x", `{"input":"Hi","background":true}`, `{"object":"response"}`, payload.ReplayServerState},

@@ -42,7 +42,7 @@ func TestSendAgainKeepsTheBytes(t *testing.T) {
 	for i, body := range bodies {
 		at := start.Add(time.Duration(i) * time.Second)
 		server.addEvents(
-			newEvent("request", i+1, at, body, "subject", "/predict"),
+			newEvent("request", i+1, at, body, "subject", "/invocations"),
 			newEvent("response", i+1, at, `{}`, "statuscode", "200"),
 		)
 		b.navigate(server.url)
@@ -66,7 +66,7 @@ func TestCompareFromTheList(t *testing.T) {
 	server := newTestServer(t)
 	for i, name := range []string{"Erika", "Max"} {
 		server.addEvents(
-			newEvent("request", i+1, time.Now(), `{"model":"a","name":"`+name+`"}`, "subject", "/predict"),
+			newEvent("request", i+1, time.Now(), `{"model":"a","name":"`+name+`"}`, "subject", "/invocations"),
 			newEvent("response", i+1, time.Now(), `{"name":"Dr. `+name+`"}`, "statuscode", "200"),
 		)
 	}

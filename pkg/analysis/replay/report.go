@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -27,6 +28,9 @@ type Report struct {
 	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
 	Failures map[string]int `json:"failures,omitempty"`
 	Skipped  map[string]int `json:"skipped,omitempty"`
+	// UnknownPaths counts the requests that were skipped with [ReasonUnknownPath] by their path. After 100 paths, the
+	// rest is counted as "other".
+	UnknownPaths map[string]int `json:"unknownPaths,omitempty"`
 	// Retries counts the attempts that the target refused with status 429 or 503, and that were repeated.
 	Retries int `json:"retries,omitempty"`
 	// Problems counts the failures of the baseline and the judge by reason.
@@ -108,6 +112,30 @@ func (r *Report) FailedShare() float64 {
 	return float64(r.Outcomes[OutcomeFailed]) / float64(max(r.Requests, 1))
 }
 
+// PathHint returns a sentence that ends with the flags that would include the UnknownPaths, the most frequent first and
+// quoted for a POSIX shell. It is empty if there are none.
+func (r *Report) PathHint() string {
+	var flags []string
+	for _, path := range keysByCount(r.UnknownPaths) {
+		if path != overflowKey {
+			flags = append(flags, "--path "+quoteForShell(path))
+		}
+	}
+	if len(flags) == 0 {
+		return ""
+	}
+	return "To include paths, add only those that have no side effects: " + strings.Join(flags, " ")
+}
+
+var plainShellWord = regexp.MustCompile(`^[\w./:@%-]+$`)
+
+func quoteForShell(word string) string {
+	if plainShellWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
 // Text formats the report for a terminal.
 func (r *Report) Text() string {
 	var text reportText
@@ -118,6 +146,9 @@ func (r *Report) Text() string {
 		text.line("retries", "%d after status 429 or 503", r.Retries)
 	}
 	text.reasons("skipped", r.Skipped)
+	if hint := r.PathHint(); hint != "" {
+		text.line("", "%s", hint)
+	}
 
 	noise := ""
 	if r.BaselineNoise > 0 {

@@ -33,6 +33,7 @@ type ReportBuilder struct {
 	retries       int
 	outcomes      counter
 	skipped       counter
+	unknownPaths  counter
 	problems      counter
 	changedFields counter
 	failureKinds  counter
@@ -57,10 +58,13 @@ type serviceAPI struct {
 }
 
 // Skip counts a request that was not sent.
-func (b *ReportBuilder) Skip(reason string) {
+func (b *ReportBuilder) Skip(x *table.Exchange, reason string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.skipped.add(reason)
+	if reason == ReasonUnknownPath {
+		b.unknownPaths.add(x.Path)
+	}
 }
 
 // Interrupt marks the report as incomplete.
@@ -160,6 +164,7 @@ func (b *ReportBuilder) Report() *Report {
 	defer b.mu.Unlock()
 
 	report := b.summary()
+	report.UnknownPaths = maps.Clone(b.unknownPaths)
 	report.Problems = maps.Clone(b.problems)
 	report.ChangedFields = maps.Clone(b.changedFields)
 	report.TopFindings = slices.Clone(b.findings)

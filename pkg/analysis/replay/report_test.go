@@ -90,7 +90,7 @@ func TestReportFormats(t *testing.T) {
 		result.Failure = &Failure{Kind: "500", Message: message}
 		builder.Add(result)
 	}
-	builder.Skip("gRPC")
+	builder.Skip(&table.Exchange{}, "gRPC")
 	builder.Interrupt(errors.New("stopped"))
 	report := builder.Report()
 	report.WebURL = "http://table"

@@ -47,9 +47,7 @@ func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 
 	// The empty User-Agent suppresses the default of net/http.
 	header := http.Header{"User-Agent": {""}}
-	defaultMethod := http.MethodGet
 	if len(body) > 0 {
-		defaultMethod = http.MethodPost
 		header.Set("Content-Type", cmp.Or(recorded.RequestType, "application/json"))
 	}
 	if recorded.RequestJSONBytes != nil {
@@ -58,8 +56,15 @@ func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 	for name, values := range endpoint.Header {
 		header[http.CanonicalHeaderKey(name)] = values
 	}
-	method := cmp.Or(recorded.Method, defaultMethod)
-	return Request{Method: method, URL: requestURL(endpoint.URL, path), Header: header, Body: body}
+	return Request{Method: requestMethod(recorded), URL: requestURL(endpoint.URL, path), Header: header, Body: body}
+}
+
+// requestMethod infers the method of an event that names none from its body.
+func requestMethod(recorded *table.Exchange) string {
+	if len(recorded.RequestBody().Data) > 0 {
+		return cmp.Or(recorded.Method, http.MethodPost)
+	}
+	return cmp.Or(recorded.Method, http.MethodGet)
 }
 
 func newRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {

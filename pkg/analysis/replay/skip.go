@@ -8,6 +8,7 @@ package replay
 import (
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
@@ -15,22 +16,39 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// ReasonUnknownPath is the [SkipReason] of a request that would be replayed if its path were allowed.
+const ReasonUnknownPath = "not a known inference path"
+
+// refusedStatuses mean that the client had no right to make a request, or that the server has no such route.
+var refusedStatuses = []int64{
+	http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed,
+}
+
 // SkipReason returns why the request of an exchange must not or cannot be replayed, as a phrase for a report. It is
 // empty if the request can be replayed. The exchange must have been read with its bodies.
-func SkipReason(x *table.Exchange) string {
+//
+// Anyone who reaches a model can put a request into the table, and a replay adds the operator's credentials. So only a
+// POST is sent, to a known inference path or to one of allowedPaths, which are compared byte for byte.
+func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 	switch {
 	case isGRPC(x):
 		return "gRPC"
 	case x.Unsplit != "":
 		return table.UnsplitSummary
+	case slices.Contains(refusedStatuses, x.Status):
+		return "refused with 401, 403, 404 or 405"
+	case x.RequestRedacted:
+		return "request was redacted"
 	case x.RequestBytes == nil:
 		return "request body not stored"
 	case x.Path == "":
 		return "no path (logged by KServe's logger)"
-	case !egress.IsRequestPath(x.Path):
+	case !egress.IsRequestPath(x.Path + "?" + x.Query), strings.Contains(x.Path, "?"):
 		return "invalid path"
-	case x.Method == http.MethodDelete:
-		return "DELETE request"
+	case dotSegment.MatchString(x.Path):
+		return "path with dot segments"
+	case requestMethod(x) != http.MethodPost:
+		return "not a POST request"
 	case x.Metadata["mcpmethod"] != "":
 		// The agent also recognizes MCP by its headers, which are not recorded.
 		return string(payload.ReplayAgentCall)
@@ -41,8 +59,22 @@ func SkipReason(x *table.Exchange) string {
 	if x.QueryPartial {
 		return "query parameters not recorded"
 	}
+	if !isInference(x) && !slices.Contains(allowedPaths, x.Path) {
+		return ReasonUnknownPath
+	}
 	return ""
 }
+
+// isInference accepts a prefix only if the recorded server has confirmed it with a success. The lack of a refusal is
+// not enough, because a client can hang up before the response.
+func isInference(x *table.Exchange) bool {
+	isListed, hasPrefix := payload.MatchInferencePath(x.Path)
+	return isListed && (!hasPrefix || x.Status/100 == 2)
+}
+
+// dotSegment matches "." and ".." as any server or proxy may read them: escaped any number of times, between
+// backslashes, or before parameters.
+var dotSegment = regexp.MustCompile(`(?i)([/\\]|%(25)*(2f|5c))(\.|%(25)*2e){1,2}($|[/\\;?]|%(25)*(2f|5c|3b|3f|23|00))`)
 
 // grpcMethodPattern matches /PACKAGE.SERVICE/METHOD.
 var grpcMethodPattern = regexp.MustCompile(`^/[\w.]+\.\w+/\w+$`)

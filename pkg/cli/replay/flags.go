@@ -45,6 +45,7 @@ type replayFlags struct {
 	limit           int
 	includesResent  bool
 	allowsSameModel bool
+	allowedPaths    []string
 
 	targetURL       string
 	targetModel     string
@@ -76,6 +77,7 @@ type replayConfig struct {
 	limit           int
 	includesResent  bool
 	allowsSameModel bool
+	allowedPaths    []string
 
 	options replay.Options
 	// judge has no URL without --judge.
@@ -97,6 +99,9 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 	flags.BoolVar(&f.allowsSameModel, "to-same-model", false,
 		"allow --to to be the model that served the recorded requests. By default such requests are skipped, "+
 			"unless --as-model names another model")
+	flags.StringArrayVar(&f.allowedPaths, "path", nil,
+		"also replay the POST requests to this exact `path`, such as /predict. Can be repeated. "+
+			"By default only the inference paths of known APIs are replayed")
 
 	flags.StringVar(&f.targetURL, "to", "",
 		"base `URL` of the new model, to which the recorded path is appended. Required")
@@ -151,6 +156,7 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 		limit:           f.limit,
 		includesResent:  f.includesResent,
 		allowsSameModel: f.allowsSameModel,
+		allowedPaths:    f.allowedPaths,
 		options: replay.Options{
 			Target:       replay.Endpoint{Model: f.targetModel},
 			Comparer:     replay.Comparer{AbsoluteTolerance: f.absoluteTolerance, IgnoredFields: f.ignoredFields},
@@ -190,6 +196,11 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 }
 
 func (f *replayFlags) validate() error {
+	for _, path := range f.allowedPaths {
+		if !strings.HasPrefix(path, "/") || strings.Contains(path, "?") {
+			return fmt.Errorf("invalid --path %q: must be a path without a query, such as /predict", path)
+		}
+	}
 	switch {
 	case f.targetURL == "":
 		return errors.New("--to is required: set it to the base URL of the new model, such as http://new-model")

@@ -45,6 +45,9 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 another model, oldest first. Then report how its outputs, failures, latency and
 token usage differ from the recorded ones.
 
+Only POST requests are sent, to the inference paths of known APIs and to those
+that --path names. The report counts the other requests by reason.
+
 The command exits with status 1 if --max-failed or --max-changed is exceeded. By
 default, that is when any output changed, or any request fails that succeeded
 before. It exits with status 2 if it could not run, or could not check a limit.`,
@@ -93,7 +96,7 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	case runErr != nil:
 		return runErr
 	default:
-		return noRequestsError(ctx, source, config.filter, report.Skipped)
+		return noRequestsError(ctx, source, config.filter, report)
 	}
 }
 
@@ -142,17 +145,20 @@ func printReport(out io.Writer, report *replay.Report, asJSON bool) error {
 }
 
 // noRequestsError explains why nothing was replayed. A replay of nothing must not pass in CI.
-func noRequestsError(ctx context.Context, source *tableclient.Table, filter table.Filter, skipped map[string]int) error {
+func noRequestsError(ctx context.Context, source *tableclient.Table, filter table.Filter, report *replay.Report) error {
 	if err := table.CheckFields(ctx, source, filter); err != nil {
 		return err
 	}
 	var reasons []string
-	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
-		reasons = append(reasons, fmt.Sprintf("%d × %s", skipped[reason], reason))
+	for _, reason := range slices.Sorted(maps.Keys(report.Skipped)) {
+		reasons = append(reasons, fmt.Sprintf("%d × %s", report.Skipped[reason], reason))
 	}
 	details := ""
 	if len(reasons) > 0 {
 		details = " (skipped: " + strings.Join(reasons, ", ") + ")"
+	}
+	if hint := report.PathHint(); hint != "" {
+		return fmt.Errorf("no replayable requests in %s%s. %s", source.Name, details, hint)
 	}
 	return fmt.Errorf("no replayable requests in %s%s: check the filters with sidenote find", source.Name, details)
 }

@@ -72,7 +72,7 @@ var replayCases = []replayCase{
 		`{"id":"1","choices":[{"text":"It is London."}]}`,
 	},
 	{
-		"/predict",
+		"/invocations",
 		`{"label":"cat","request":{"id":"a"}}`,
 		`{"label":"cat","request":{"id":"b"}}`,
 		`{"label":"dog","request":{"id":"a"}}`,
@@ -210,7 +210,7 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 
 func TestReplayHasAnAbsoluteTolerance(t *testing.T) {
 	source := clitest.NewTable(t)
-	source.AddExchange(1, "/predict", `{"score":0.00030}`)
+	source.AddExchange(1, "/invocations", `{"score":0.00030}`)
 	model := clitest.ServeHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"score":0.00031}`) })
 	for flags, wantStatus := range map[string]int{"": 0, "--absolute-tolerance 0": 1} {
 		if _, got := replayJSON(t, "--from %s --to %s %s", source.URL, model, flags); got.Status() != wantStatus {
@@ -221,22 +221,33 @@ func TestReplayHasAnAbsoluteTolerance(t *testing.T) {
 
 func TestReplaySelectsRequests(t *testing.T) {
 	source := clitest.NewTable(t)
-	source.AddExchange(4, "/last", "1")
-	source.AddExchange(1, "/api/copy", "1")
+	source.AddExchange(4, "/v1/completions", "1")
+	source.AddExchange(1, "/it's;$(x)", "1")
 	source.AddExchange(2, "@127.0.0.1:9/v1", "1")
-	source.AddExchange(3, "/first", "1")
-	source.AddEvent(5, "request", "/pending", "1")
+	source.AddExchange(3, "/predict", "1")
+	source.AddEvent(5, "request", "/v1/embeddings", "1")
 
-	for flags, wantPaths := range map[string]string{"": "/first /last ", "--limit 1": "/first "} {
+	const hostileFlag = `--path '/it'\''s;$(x)'`
+	for _, test := range []struct{ flags, wantPaths, wantOutput string }{
+		{"", "/v1/completions ", "2 × not a known inference path\n           1 × invalid path\n"},
+		{"", "/v1/completions ", "side effects: " + hostileFlag + " --path /predict\n"},
+		{"--path /predict", "/predict /v1/completions ", "side effects: " + hostileFlag + "\n"},
+		{"--path /predict --limit 1", "/predict ", "1 × invalid path"},
+		{"--where path=/predict", "", "side effects: --path /predict"},
+		{"--path predict", "", `invalid --path "predict"`},
+	} {
 		var paths atomic.Value
 		paths.Store("")
 		model := clitest.ServeHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
 			paths.Store(fmt.Sprint(paths.Load(), r.URL.Path, " "))
 		})
-		got := cli.Run(t, fmt.Sprintf("replay --max-changed 1 --from %s --to %s %s", source.URL, model, flags))
-		const wantSkipped = "skipped    1 × invalid path\n           1 × management call\n"
-		if got.Err != nil || paths.Load() != wantPaths || !strings.Contains(got.Stdout, wantSkipped) {
-			t.Errorf("%q: the model got %q, want %q and two skipped requests\n%s", flags, paths.Load(), wantPaths, got)
+		got := cli.Run(t, fmt.Sprintf("replay --max-changed 1 --from %s --to %s %s", source.URL, model, test.flags))
+		output := fmt.Sprint(got.Stdout, got.Err)
+		if (got.Err != nil) != (test.wantPaths == "") || paths.Load() != test.wantPaths {
+			t.Errorf("%q: the model got %q, want %q\n%s", test.flags, paths.Load(), test.wantPaths, got)
+		}
+		if !strings.Contains(output, test.wantOutput) {
+			t.Errorf("%q: got %q, want it to contain %q", test.flags, output, test.wantOutput)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func (r *replayRun) selectExchanges(ctx context.Context, models []table.Model) i
 				return
 			}
 			if reason := r.skipReason(models, x); reason != "" {
-				r.report.Skip(reason)
+				r.report.Skip(x, reason)
 				continue
 			}
 			if !yield(x, nil) {
@@ -137,7 +137,7 @@ func (r *replayRun) skipReason(models []table.Model, x *table.Exchange) string {
 	if !r.config.allowsSameModel && replay.IsSameModel(models, x, target.URL) && !replay.RenamesModel(x, target.Model) {
 		return sameModelReason
 	}
-	return replay.SkipReason(x)
+	return replay.SkipReason(x, r.config.allowedPaths...)
 }
 
 // keepResults completes the file and the upload, and sets the report's WebURL. A failed upload is only a warning,

@@ -79,7 +79,10 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		if err != nil {
 			return err
 		}
-		if view.SkipReason = replay.SkipReason(x); view.SkipReason != "" {
+		// The form suits a request that is sent by default, if there is one.
+		view.SkipReason = replay.SkipReason(x)
+		needsUnknownPath := view.SkipReason == replay.ReasonUnknownPath && !latest.hasKnownPath
+		if view.SkipReason != "" && !needsUnknownPath {
 			continue
 		}
 		target, err := s.newTargetForm(r, x)
@@ -89,6 +92,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		if len(view.Models) > 0 {
 			target.RecordedModel = ""
 		}
+		target.UnknownPaths = slices.Sorted(maps.Keys(latest.unknownPaths))
 		view.Target = &target
 		if target.NamesModel {
 			view.Arguments = "--to " + shellWord(target.URL) + " --as-model " + placeholderModel
@@ -113,10 +117,18 @@ type latestExchanges struct {
 	hasMore bool
 	// models has the names that the requests ask for.
 	models map[string]bool
+	// unknownPaths has the paths that are not known as inference, and hasKnownPath is whether there are others.
+	unknownPaths map[string]bool
+	hasKnownPath bool
 }
 
 func selectLatest(r *request) (latestExchanges, error) {
-	latest := latestExchanges{filter: r.filter.Filter, keys: make(map[table.Key]bool), models: make(map[string]bool)}
+	latest := latestExchanges{
+		filter:       r.filter.Filter,
+		keys:         make(map[table.Key]bool),
+		models:       make(map[string]bool),
+		unknownPaths: make(map[string]bool),
+	}
 	query := table.Query{Filter: r.filter.Filter, SkipPending: true, Projection: table.ShortColumns}
 	for x, err := range selectListed(r.Context(), r.querier, query) {
 		if err != nil {
@@ -134,6 +146,12 @@ func selectLatest(r *request) (latestExchanges, error) {
 		latest.count++
 		if x.RequestModel != "" {
 			latest.models[x.RequestModel] = true
+		}
+		switch replay.SkipReason(x) {
+		case "":
+			latest.hasKnownPath = true
+		case replay.ReasonUnknownPath:
+			latest.unknownPaths[x.Path] = true
 		}
 	}
 	return latest, nil
@@ -255,7 +273,7 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	write("compare-start", progress)
 
 	job := &replayJob{target: target}
-	job.exchanges = replayableExchanges(latest.read(r.Context(), r.querier, true), &job.report)
+	job.exchanges = replayableExchanges(latest.read(r.Context(), r.querier, true), r.PostForm[allowedPathField], &job.report)
 	job.onResult = func() {
 		summary := job.report.Summary()
 		progress.Done = summary.Requests
@@ -278,7 +296,7 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 
 // replayableExchanges counts the others in the report.
 func replayableExchanges(
-	exchanges iter.Seq2[*table.Exchange, error], report *replay.ReportBuilder,
+	exchanges iter.Seq2[*table.Exchange, error], allowedPaths []string, report *replay.ReportBuilder,
 ) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		for x, err := range exchanges {
@@ -286,8 +304,8 @@ func replayableExchanges(
 				yield(nil, err)
 				return
 			}
-			if reason := replay.SkipReason(x); reason != "" {
-				report.Skip(reason)
+			if reason := replay.SkipReason(x, allowedPaths...); reason != "" {
+				report.Skip(x, reason)
 			} else if !yield(x, nil) {
 				return
 			}

@@ -134,7 +134,7 @@ func TestResultsAreRankedAndLinked(t *testing.T) {
 	c := newClient(t, store)
 
 	c.get("/replays").assertContains(title)
-	report.assertContains(title, "1 skipped: management call", "<del>499.0</del>", "<ins>49.9</ins>")
+	report.assertContains(title, "1 skipped: not a known inference path", "<del>499.0</del>", "<ins>49.9</ins>")
 	assertEqual(t, "rows", report.rowInputs(), []string{"refused", "amount", "reworded", "slightly reworded", "same"})
 
 	urls := slices.Concat([]string{""}, report.rowURLs(), []string{""})

@@ -46,10 +46,14 @@ func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
 		return err
 	}
 
+	if replay.SkipReason(x) == replay.ReasonUnknownPath {
+		target.UnknownPaths = []string{x.Path}
+	}
+
 	view := resendFormView{
 		ExchangeURL: exchangePath(x.Key()),
 		DownloadURL: requestBody(x).URL,
-		SkipReason:  replay.SkipReason(x),
+		SkipReason:  replay.SkipReason(x, x.Path),
 		Target:      target,
 		Request:     editableRequest(x),
 		Curl:        curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, x)),
@@ -125,7 +129,7 @@ func submittedExchange(r *request) (*table.Exchange, error) {
 	if err != nil {
 		return nil, err
 	}
-	if reason := replay.SkipReason(x); reason != "" {
+	if reason := replay.SkipReason(x, r.PostForm[allowedPathField]...); reason != "" {
 		return nil, table.Invalidf("cannot replay the request: %s", reason)
 	}
 	if r.PostForm.Has("request") {

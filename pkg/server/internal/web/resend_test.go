@@ -59,7 +59,8 @@ func TestResendSendsTheEditedRequest(t *testing.T) {
 
 	authorizationByKey := map[string]string{"": "", "secret": "Bearer secret", " Basic secret ": "Basic secret"}
 	for apiKey, authorization := range authorizationByKey {
-		p := resend(t, x, url.Values{"url": {modelURL}, "request": {"{\r\n2}"}, "api_key": {apiKey}})
+		form := url.Values{"url": {modelURL}, "request": {"{\r\n2}"}, "api_key": {apiKey}, "allowed_path": {x.Path}}
+		p := resend(t, x, form)
 		p.assertStatus(http.StatusOK)
 		p.assertContains("old", "new", "</html>")
 		p.assertLacks("secret")
@@ -121,7 +122,9 @@ func TestResendIsRefused(t *testing.T) {
 	modelURL, requests := startRecorder(t, "{}")
 	chat := newChat(1, "Why?", "So")
 	management := newExchange(2, "/api/copy", `{"source":"a","destination":"b"}`, `{}`)
-	store := newStore(chat, management)
+	refused := newChat(3, "Why?", "So")
+	refused.Status = http.StatusUnauthorized
+	store := newStore(chat, management, refused)
 
 	tests := map[string]struct {
 		exchange      *table.Exchange
@@ -131,7 +134,8 @@ func TestResendIsRefused(t *testing.T) {
 	}{
 		"not HTTP":        {chat, "file:///etc/hosts", true, "invalid model URL"},
 		"own pod":         {chat, modelURL, false, "Service"},
-		"management call": {management, modelURL, true, "management call"},
+		"management call": {management, modelURL, true, "not a known inference path"},
+		"refused":         {refused, modelURL, true, "refused with 401"},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -145,10 +149,28 @@ func TestResendIsRefused(t *testing.T) {
 	}
 
 	for _, suffix := range []string{"", "/resend"} {
-		p := getExchange(t, management, suffix)
-		p.assertContains("Cannot be replayed: management call")
+		p := getExchange(t, refused, suffix)
+		p.assertContains("Cannot be replayed: refused with 401")
 		p.assertLacks("/resend", "<form")
 	}
+}
+
+func TestUnknownPathsAreSentOnlyIfSelected(t *testing.T) {
+	const checkboxPattern = `name="allowed_path" type="checkbox" value="([^"]*)">`
+	modelURL, requests := startRecorder(t, "{}")
+	chat, own := newChat(1, "Why?", "So"), newExchange(2, "/predict", "{}", "{}")
+	c := newClient(t, newStore(chat, own, newExchange(3, "/pause", "{}", "{}"), newExchange(4, "/../a", "{}", "{}")))
+
+	c.get(pathOf(chat) + "/resend").assertLacks("allowed_path")
+	assertEqual(t, "paths of one", c.get(pathOf(own)+"/resend").findAll(checkboxPattern), []string{"/predict"})
+	assertEqual(t, "paths of all", c.get("/compare").findAll(checkboxPattern), []string{"/pause", "/predict"})
+
+	c.submit("/compare", url.Values{"url": {modelURL}, "allowed_path": {"/predict", "/../a"}})
+	var paths []string
+	for range len(requests) {
+		paths = append(paths, (<-requests).Path)
+	}
+	assertEqual(t, "sent paths", paths, []string{chatPath, "/predict"})
 }
 
 func TestResendReportsAMissingResponse(t *testing.T) {
@@ -174,8 +196,8 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 	const multipart = "--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\none\ntwo\r\n--b--\r\n"
 	const tensorHeader = `{"inputs":[{"name":"x","shape":[4],"datatype":"UINT8","parameters":{"binary_data_size":4}}]}`
 	tests := map[string]struct {
-		method, path, query, contentType, body string
-		jsonBytes                              *int64
+		path, query, contentType, body string
+		jsonBytes                      *int64
 	}{
 		"compact JSON":       {body: `{"instances":[1,2],"a":{"b":"\u00e9<"}}`},
 		"JSON with CRLF":     {body: "{\r\n\"a\": 1\r\n}\r\n"},
@@ -192,11 +214,7 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 		"here document":      {body: "a\n.\nEND\nb\n"},
 		"query":              {query: "alt=sse&a=%20b+c&d='$HOME'", body: "{}"},
 		"pattern in a query": {query: "a[1-3]={b,c}", body: "{}"},
-		"unusual path":       {path: "/v1/../a%2Fb//it's[1-3]é\u0085", body: "{}"},
-		"PUT":                {method: http.MethodPut, body: "{}"},
-		"GET":                {method: http.MethodGet},
-		"GET with a body":    {method: http.MethodGet, body: "{}"},
-		"HEAD":               {method: http.MethodHead},
+		"unusual path":       {path: "/v1/.a/a%2Fb//it's[1-3]é\u0085", body: "{}"},
 		"POST without body":  {},
 		"above one argument": {body: strings.Repeat("0123456789'", 15_000)},
 		"above one page":     {body: strings.Repeat("0123456789\r\n", 100_000)},
@@ -230,7 +248,7 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			x := newExchange(1, cmp.Or(tc.path, "/v1/predict"), tc.body, "")
-			x.Method, x.Query, x.RequestType = cmp.Or(tc.method, http.MethodPost), tc.query, tc.contentType
+			x.Query, x.RequestType = tc.query, tc.contentType
 			x.RequestJSONBytes = tc.jsonBytes
 			x.SetRequestBody([]byte(tc.body))
 			store := newStore(x)
@@ -246,7 +264,7 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 			assertEqual(t, "tensor header", want.Header["Inference-Header-Content-Length"] != nil, tc.jsonBytes != nil)
 
 			p := c.get(pathOf(x) + "/resend")
-			form := url.Values{"url": {p.find(`name="url"[^>]*value="([^"]*)"`)}}
+			form := url.Values{"url": {p.find(`name="url"[^>]*value="([^"]*)"`)}, "allowed_path": {x.Path}}
 			for _, content := range p.findAll(`<textarea[^>]*>\n(.*?)</textarea>`) {
 				form.Set("request", browserText(content))
 			}
@@ -277,7 +295,7 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 func TestEditKeepsTheLineBreaks(t *testing.T) {
 	modelURL, requests := startRecorder(t, "{}")
 	for recorded, want := range map[string]string{"a\r\nb": "a\r\nc", "a\nb": "a\nc"} {
-		resend(t, newExchange(1, "/predict", recorded, "{}"), url.Values{"url": {modelURL}, "request": {"a\r\nc"}}).
+		resend(t, newExchange(1, "/invocations", recorded, "{}"), url.Values{"url": {modelURL}, "request": {"a\r\nc"}}).
 			assertContains("The request was edited")
 		assertEqual(t, "body", (<-requests).Body, want)
 	}

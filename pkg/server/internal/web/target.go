@@ -24,6 +24,8 @@ import (
 const (
 	// placeholderModel stands for the name of another model.
 	placeholderModel = "OTHER-MODEL"
+	// allowedPathField is the form's equivalent of the flag --path.
+	allowedPathField = "allowed_path"
 	// suggestionTimeout bounds the query for the names of models.
 	suggestionTimeout = time.Second
 	// maxConcurrency is lower than the command's limit, because the responses share the memory of the table server.
@@ -38,6 +40,8 @@ type targetForm struct {
 	RecordedModel string
 	// Models are the suggestions.
 	Models []string
+	// UnknownPaths are those whose requests are sent only if the user allows them.
+	UnknownPaths []string
 
 	// base is URL, parsed.
 	base *url.URL
