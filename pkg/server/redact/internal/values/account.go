@@ -8,8 +8,10 @@ package values
 import "strings"
 
 // cardShapes are the ways in which cards are printed, the longest first.
-var cardShapes = withHyphens("9999 9999 9999 9999 999", "9999 9999 9999 9999", "9999 999999 99999",
-	"9999 9999 9999 999", "9999 999999 9999", "9999 9999 9999 99")
+var cardShapes = []string{
+	"9999 9999 9999 9999 999", "9999 9999 9999 9999", "9999 999999 99999", "9999 9999 9999 999", "9999 999999 9999",
+	"9999-9999-9999-9999-999", "9999-9999-9999-9999", "9999-999999-99999", "9999-9999-9999-999", "9999-999999-9999",
+}
 
 // issuers has the ranges of leading digits, and the usual length, of the large networks (ISO/IEC 7812).
 var issuers = []struct {
@@ -34,19 +36,12 @@ var issuers = []struct {
 var cardLabels = strings.Fields("card cards cc creditcard pan visa mastercard maestro amex " +
 	"karte kreditkarte kartennummer carte tarjeta 卡 カード 카드")
 
-func withHyphens(shapes ...string) []string {
-	for _, shape := range shapes {
-		shapes = append(shapes, strings.ReplaceAll(shape, " ", "-"))
-	}
-	return shapes
-}
-
 func findCard(text string, i int) (start, end int) {
 	end = skip(text, i, isDigit)
+	if end-i >= 12 && end-i <= 19 && isCard(text, i, end) {
+		return i, end
+	}
 	if end-i != 4 {
-		if end-i >= 12 && end-i <= 19 && isCard(text, i, end) {
-			return i, end
-		}
 		return 0, 0
 	}
 	for _, shape := range cardShapes {
@@ -68,15 +63,13 @@ func isCard(text string, start, end int) bool {
 			length++
 		}
 	}
-	if sum%10 != 0 || sum == 0 || continuesRight(text, end) {
+	if sum%10 != 0 || sum == 0 || continuesRight(text, end) || isUnixTime(text[start:end]) {
 		return false
 	}
-	isUnixTime := text[start] == '1' && length%3 == 1
-	if !isUnixTime && labelled(text, start, 6, cardLabels) {
+	if labelled(text, start, 6, cardLabels) {
 		return true
 	}
-	inTable := start >= 5 && matchShape(text, start-5, "9999 9999") > 0 && matchShape(text, end, " 9999") > 0
-	if inTable || continuesLeft(text, start) {
+	if continuesLeft(text, start) || text[start+4] == ' ' && inVector(text, start) {
 		return false
 	}
 	prefix, isGrouped := text[start:start+4], end-start > length
@@ -86,6 +79,15 @@ func isCard(text string, start, end int) bool {
 		}
 	}
 	return false
+}
+
+// inVector reports whether the digits and spaces around i are more than two cards, or one with its dates and codes.
+func inVector(text string, i int) bool {
+	const reach, maxDigits = 80, 36
+	inList := func(b byte) bool { return isDigit(b) || b == ' ' }
+	near, i := text[max(0, i-reach):min(len(text), i+reach)], min(i, reach)
+	list := near[skipBack(near, i, inList):skip(near, i, inList)]
+	return len(list)-strings.Count(list, " ") > maxDigits
 }
 
 // ibanLengths has the length of each country's IBANs, from SWIFT's registry for ISO 13616.

@@ -18,7 +18,10 @@ var fileExtensions = strings.Fields("png jpg jpeg gif svg webp js css json servi
 // findEmail finds the address around the @ at i.
 func findEmail(text string, i int) (start, end int) {
 	start, end = localPartStart(text, i), domainEnd(text, i+1)
-	if start == i || end == 0 {
+	if isEscape(text, start-1) {
+		start++
+	}
+	if start >= i || end == 0 {
 		return 0, 0
 	}
 	domain := text[i+1 : end]
@@ -91,8 +94,8 @@ func isUnspaced(r rune) bool {
 }
 
 var (
-	ipLabels      = strings.Fields("ip ips ipv addr address host server client dns ping")
-	versionLabels = strings.Fields("version ver v release build section")
+	ipLabels      = strings.Fields("ip ips addr address host dns nameserver ping")
+	versionLabels = strings.Fields("version ver release")
 )
 
 // findIPv4 leaves loopback addresses, netmasks and 0.0.0.0, which identify nobody, and what looks like a version.
@@ -114,12 +117,15 @@ func findIPv4(text string, i int) (start, end int) {
 	if isLonger || octets[0] == 0 || octets[0] == 127 || octets[0] == 255 {
 		return 0, 0
 	}
+	// Versions, sections and object identifiers start with small numbers, as one address in 500 does.
+	isSmall := octets[0] != 10 && octets[0] < 100 && octets[1] < 10 && min(octets[0], octets[2]) < 10
+	isMajor := octets == [4]int{octets[0]}
+	isProduct := before == '/' && isUpper(at(text, skipBack(text, i-1, isLetter)))
+	isPinned := before == '=' && isOneOf(at(text, i-2), "=<>~")
 	hasPortOrPrefix := isOneOf(after, ":/") && isDigit(at(text, end+1))
-	followsName := isOneOf(before, "/-_") && isAlnum(at(text, i-2)) && !isDigit(at(text, i-2)) ||
-		before == '=' && isOneOf(at(text, i-2), "=<>~")
-	isSmall := max(octets[0], octets[1], octets[2]) < 10 || octets[1]+octets[2]+octets[3] == 0
-	isVersion := followsName || isSmall || labelled(text, i, 1, versionLabels)
-	if isVersion && !hasPortOrPrefix && !labelled(text, i, 2, ipLabels) {
+	isVersion := (isSmall || isMajor || isProduct || isPinned) && !labelled(text, i, 2, ipLabels) ||
+		labelled(text, i, 1, versionLabels)
+	if isVersion && !hasPortOrPrefix {
 		return 0, 0
 	}
 	return i, end
@@ -127,13 +133,18 @@ func findIPv4(text string, i int) (start, end int) {
 
 // findIPv6 finds the forms of RFC 4291, section 2.2. An IPv4 address at the end is left to findIPv4.
 func findIPv6(text string, i int) (start, end int) {
-	groups, longest, compressed := 0, 0, false
+	// The first group is longer than those of times, MAC addresses and fingerprints.
+	first := skip(text, i, isHex) - i
+	if first < 3 || at(text, i+first) != ':' {
+		return 0, 0
+	}
+	groups, compressed := 0, false
 	for next := i; groups < 8; {
 		last := skip(text, next, isHex)
 		if last == next || last-next > 4 || isAlnum(at(text, last)) {
 			break
 		}
-		groups, longest, end = groups+1, max(longest, last-next), last
+		groups, end = groups+1, last
 		if !compressed && strings.HasPrefix(text[end:], "::") {
 			compressed, end = true, end+2
 			next = end
@@ -143,14 +154,10 @@ func findIPv6(text string, i int) (start, end int) {
 			break
 		}
 	}
-	// MAC addresses and fingerprints have groups of two digits.
-	if longest < 3 || groups < 2 || groups < 8 && !compressed {
-		return 0, 0
+	// Short addresses differ from abc::def and x[100::2] by a prefix that is in use: 2000::/3, fc00::/7 or fe80::/10.
+	hasPrefix := first == 4 && isOneOf(text[i], "23fF") && groups > 1 && strings.ContainsAny(text[i:end], digits)
+	if groups == 8 || compressed && (groups >= 4 || hasPrefix) {
+		return i, end
 	}
-	// Short addresses differ from a::b and x[100::2] by a prefix that is in use: 2000::/3, fc00::/7 or fe80::/10.
-	hasPrefix := isOneOf(text[i], "23fF") && skip(text, i, isHex) == i+4 && strings.ContainsAny(text[i:end], digits)
-	if groups < 4 && !hasPrefix {
-		return 0, 0
-	}
-	return i, end
+	return 0, 0
 }

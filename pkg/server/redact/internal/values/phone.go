@@ -15,10 +15,11 @@ var (
 	phoneLabels = strings.Fields("phone phones telephone tel mobile cell cellphone fax whatsapp " +
 		"telefon telefonnummer telefono telefone fono celular 电话 手机 電話 携帯 전화 тел Тел")
 	// phoneHints have other meanings too, so they make a phone number only of digits in groups.
-	phoneHints = strings.Fields("call called calling dial ring text sms message messages reach contact answering " +
-		"office desk")
+	phoneHints = strings.Fields("call called calling dial sms messages reach contact answering me office desk")
 
-	northAmericanShapes = []string{"999-999-9999", "999.999.9999", "9-999-999-9999", "9.999.999.9999", "999-999-999-9999"}
+	northAmericanShapes = []string{
+		"999-999-9999", "999 999-9999", "9-999-999-9999", "999-999-999-9999", "999.999.9999", "9.999.999.9999",
+	}
 	// notPhoneShapes begin dates and social security numbers.
 	notPhoneShapes = []string{"9999-99-99", "99-99-9999", "9999.99.99", "99.99.9999", "999-99-9999"}
 )
@@ -29,11 +30,13 @@ type phoneNumber struct {
 	digits, groups, dots int
 	// firstGroup and longestGroup count digits.
 	firstGroup, longestGroup int
+	// separator precedes the last group.
+	separator byte
 }
 
 // findPhone returns the longest run of groups at i that is a phone number, with its extension.
 func findPhone(text string, i int) (start, end int) {
-	if !isDigit(text[i]) && isAlnum(at(text, i-1)) {
+	if !isDigit(text[i]) && isAlnum(at(text, i-1)) && !isEscape(text, i-2) {
 		return 0, 0
 	}
 	n := phoneNumber{start: i, end: i}
@@ -42,7 +45,7 @@ func findPhone(text string, i int) (start, end int) {
 			continue
 		}
 		last := extensionEnd(text, n.end)
-		isTime := at(text, last) == ':' && isDigit(at(text, last+1))
+		isTime := matchShape(text, last-3, " 99:99") > 0
 		if !isTime && !continuesRight(text, last) && n.isPhone(text) {
 			end = last
 		}
@@ -54,6 +57,10 @@ func findPhone(text string, i int) (start, end int) {
 func (n *phoneNumber) readGroup(text string) bool {
 	i := n.end
 	b, size := separator(text, i)
+	isComplete := n.separator == '.' || n.separator == '-' && n.digits >= 10
+	if b == ' ' && isComplete {
+		return false
+	}
 	isAreaSlash := b == '/' && n.groups == 1 && text[n.start] == '0' && n.digits > 2
 	if n.groups == 0 && b == '+' || n.groups > 0 && isOneOf(b, " -.") || isAreaSlash {
 		i += size
@@ -79,7 +86,9 @@ func (n *phoneNumber) readGroup(text string) bool {
 	if n.groups == 0 {
 		n.firstGroup = length
 	}
-	n.end, n.digits, n.groups, n.longestGroup = end, n.digits+length, n.groups+1, max(n.longestGroup, length)
+	n.end, n.separator, n.longestGroup = end, b, max(n.longestGroup, length)
+	n.digits += length
+	n.groups++
 	return true
 }
 
@@ -99,9 +108,10 @@ func (n *phoneNumber) isPhone(text string) bool {
 		return true
 	}
 	if n.groups == 1 {
-		return labelled(text, n.start, 3, phoneLabels)
+		return labelled(text, n.start, 3, phoneLabels) && !isUnixTime(number)
 	}
-	if labelled(text, n.start, 5, phoneLabels) || labelled(text, n.start, 4, phoneHints) {
+	isRange := matchShape(number, 0, "9999-9999") == len(number)
+	if labelled(text, n.start, 5, phoneLabels) || labelled(text, n.start, 4, phoneHints) && !isRange {
 		return true
 	}
 	// Signatures put the label last: "555 0100 (office)".
@@ -117,11 +127,11 @@ func (n *phoneNumber) hasPhoneForm(text string) bool {
 	case strings.HasPrefix(number, "+1"):
 		return n.digits == 11 && n.dots != 1
 	case number[0] == '+':
-		return number[1] != '0' && n.dots != 1 && (n.digits >= 10 || n.groups > 2)
+		return number[1] != '0' && n.dots != 1 && (n.digits >= 10 || n.groups > 2 && n.firstGroup <= 3)
 	case text[n.start] == '(':
 		// An area code, but not the year in a citation.
 		isAreaCode := n.firstGroup == 2 || n.firstGroup == 3 || n.firstGroup > 3 && number[0] == '0'
-		return isAreaCode && n.digits >= 9 && n.digits <= 11 && n.groups > 2
+		return isAreaCode && n.digits >= 9 && n.digits <= 11
 	}
 	for _, shape := range northAmericanShapes {
 		if matchShape(number, 0, shape) == len(number) {
@@ -130,9 +140,9 @@ func (n *phoneNumber) hasPhoneForm(text string) bool {
 	}
 	// Most countries dial 0 before an area code, and 00 before a country code.
 	isNational := number[0] == '0' && number[1] != '0' && n.digits >= 10 && n.digits <= 11
-	isInternational := strings.HasPrefix(number, "00") && number[2] > '0' && n.digits >= 12 && n.groups > 2
+	isInternational := strings.HasPrefix(number, "00") && number[2] > '0' && n.digits >= 12 && n.digits != 4*n.groups
 	inTable := at(text, n.start-1) == ' ' && isDigit(at(text, n.start-2)) ||
-		at(text, n.end) == ' ' && isDigit(at(text, n.end+1))
+		at(text, n.end) == ' ' && isDigit(at(text, n.end+1)) || at(text, n.end) == ':'
 	return (isNational || isInternational) && n.firstGroup >= 2 && n.firstGroup <= 5 && !inTable
 }
 

@@ -23,7 +23,7 @@ var apiKeys = []struct {
 	// GitLab: "Token prefixes" in "GitLab token overview".
 	{[]string{"glpat-", "gloas-", "gldt-", "glrt-", "glcbt-", "glptt-", "glagent-"}, isDottedBase64URL, 20},
 	// Slack: "Token types" in its API documentation.
-	{[]string{"xoxb-", "xoxp-", "xoxe-", "xapp-"}, isBase64URL, 20},
+	{[]string{"xoxb-", "xoxp-", "xoxe-", "xoxa-", "xoxr-", "xapp-"}, isBase64URL, 20},
 	// Google: API keys, OAuth access tokens and client secrets, as its authentication guides show them.
 	{[]string{"AIza", "ya29.", "GOCSPX-"}, isDottedBase64URL, 20},
 	// Stripe: secret, restricted and webhook keys, in "API keys". Publishable keys are no secret.
@@ -33,6 +33,16 @@ var apiKeys = []struct {
 }
 
 func isDottedBase64URL(b byte) bool { return isBase64URL(b) || b == '.' }
+
+// apiKeyInitials returns the first bytes of all prefixes.
+func apiKeyInitials() (initials string) {
+	for _, key := range apiKeys {
+		for _, prefix := range key.prefixes {
+			initials += prefix[:1]
+		}
+	}
+	return initials
+}
 
 func findAPIKey(text string, i int) (start, end int) {
 	for _, key := range apiKeys {
@@ -108,7 +118,8 @@ func findURLPassword(text string, i int) (start, end int) {
 	}
 	password := authority[start:end]
 	isTemplate := password == "%s" || password[0] == '{' || strings.HasPrefix(password, "${")
-	if isTemplate || strings.Trim(password, "*") == "" {
+	isPort := isDigit(password[0]) && isOneOf(at(password, skip(password, 0, isDigit)), "?#,;')")
+	if isTemplate || isPort || strings.Trim(password, "*") == "" {
 		return 0, 0
 	}
 	return i + start, i + end
@@ -130,22 +141,24 @@ func findPrivateKey(text string, i int) (start, end int) {
 	if n := strings.Index(text[body:], dashes); n >= 0 {
 		limit = body + n
 	}
-	// Code and prose mention the first line too. A key has runs of base64 that are longer than words.
-	const longestWord, longestGap = 15, 128
-	last := body
-	for next := body; next < limit && next-last < longestGap; next++ {
+	// Code and prose mention the first line too. A key has long runs of base64, or lines of nothing else. Headers,
+	// quotes and indentation may come between the runs.
+	const minRun, maxGap = 32, 128
+	end = body
+	for next := body; next < limit && next-end < maxGap; next++ {
 		run := skip(text, next, func(b byte) bool { return isAlnum(b) || isOneOf(b, "+/=") })
-		if run-next > longestWord || run == len(text) && run > next && text[next-1] == '\n' {
-			last = run
+		isNextLine := run > next && next-end <= len("\r\n") && (run == len(text) || isOneOf(text[run], "\r\n\\"))
+		if run-next >= minRun || isNextLine {
+			end = run
 		}
 		next = run
 	}
-	if strings.HasPrefix(text[limit:], "-----END ") && (last > body || limit-body > 1 && text[limit-1] == '\n') {
-		last = skip(text, limit+len(dashes), inLabel)
-		last = skip(text[:min(len(text), last+len(dashes))], last, func(b byte) bool { return b == '-' })
-	}
-	if last == body {
+	if end == body {
 		return 0, 0
 	}
-	return i, last
+	if strings.HasPrefix(text[limit:], "-----END ") {
+		end = skip(text, limit+len(dashes), inLabel)
+		end = min(end+len(dashes), skip(text, end, func(b byte) bool { return b == '-' }))
+	}
+	return i, end
 }

@@ -52,10 +52,13 @@ func skipBack(text string, i int, class func(byte) bool) int {
 	return i
 }
 
-// nextToken returns the start of the token after the one at i. The escapes \n, \r and \t of quoted text separate
-// tokens, as the characters that they stand for do.
+// isEscape reports whether text[i:] starts with \n, \r or \t, which separate the words of quoted text.
+func isEscape(text string, i int) bool {
+	return at(text, i) == '\\' && isOneOf(at(text, i+1), "nrt")
+}
+
 func nextToken(text string, i int) int {
-	if text[i] == '\\' && isOneOf(at(text, i+1), "nrt") {
+	if isEscape(text, i) {
 		return i + 2
 	}
 	return max(i+1, skip(text, i, isAlnum))
@@ -113,20 +116,25 @@ func continuesRight(text string, end int) bool {
 	}
 }
 
+// isUnixTime reports whether digits are a recent time in seconds, milliseconds, microseconds or nanoseconds.
+func isUnixTime(digits string) bool {
+	return len(digits) >= 10 && len(digits)%3 == 1 && digits >= "15" && digits < "2"
+}
+
 // labelled reports whether one of the labels is among the last n words before start, with no other number in between.
 // The words of phoneNumber and phone_number count singly. A label outside ASCII need not be a whole word.
 func labelled(text string, start, n int, labels []string) bool {
 	const reach = 48
 	text = text[max(0, start-reach):start]
 	text = text[skipBack(text, len(text), func(b byte) bool { return !isDigit(b) }):]
-	for _, label := range labels {
-		if label[0] >= utf8.RuneSelf && strings.Contains(text, label) {
-			return true
-		}
-	}
-	inWord := func(b byte) bool { return isLetter(b) }
 	for ; n > 0 && text != ""; n-- {
-		end := skipBack(text, len(text), func(b byte) bool { return !inWord(b) })
+		end := skipBack(text, len(text), func(b byte) bool { return !isLetter(b) })
+		if gap := text[end:]; utf8.RuneCountInString(gap) < len(gap) {
+			inGap := func(label string) bool { return strings.Contains(gap, label) }
+			if slices.ContainsFunc(labels, inGap) {
+				return true
+			}
+		}
 		start := skipBack(text, end, isLower)
 		if start == end {
 			start = skipBack(text, end, isUpper)

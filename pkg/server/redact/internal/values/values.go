@@ -43,7 +43,7 @@ type rule struct {
 
 // rules names the more certain form first, which decides the placeholder if two find the same span.
 var rules = [...]rule{
-	{"secret", letters, findAPIKey},
+	{"secret", apiKeyInitials(), findAPIKey},
 	{"secret", "Bb", findBearerToken},
 	{"secret", ".", findJWT},
 	{"secret", ":", findURLPassword},
@@ -96,8 +96,8 @@ func NewFinder(kinds, patterns []string) (*Finder, error) {
 		f.placeholders = append(f.placeholders, placeholder)
 	}
 	for index, r := range rules {
-		if slices.Contains(kinds, r.kind) {
-			for _, b := range []byte(r.first) {
+		for b := range f.rules {
+			if slices.Contains(kinds, r.kind) && isOneOf(byte(b), r.first) {
 				f.rules[b] = append(f.rules[b], index)
 			}
 		}
