@@ -17,11 +17,24 @@ func (x *Exchange) Rows(reader *rows.Reader) *rows.Batch {
 		none := rows.Frame{Problem: UnsplitSummary}
 		return &rows.Batch{Features: none, Outputs: none}
 	}
-	return reader.Read(rows.Source{
+	batch := reader.Read(rows.Source{
 		Decoder:      x.Decoder(),
 		Request:      x.RequestBody(),
 		Response:     x.ResponseBody(),
 		HasFailed:    x.HasFailed(),
 		FeatureNames: x.Metadata[FeatureNamesAttribute],
 	})
+	if x.RequestRedacted {
+		markRedacted(batch.Features.Cells)
+	}
+	if x.Redacted {
+		markRedacted(batch.Outputs.Cells)
+	}
+	return batch
+}
+
+func markRedacted(cells []rows.Cell) {
+	for i := range cells {
+		cells[i].IsRedacted = cells[i].Kind == rows.CellCategory && HasPlaceholder(cells[i].Category)
+	}
 }

@@ -100,6 +100,11 @@ func writeChatLine(out io.Writer, d *dialogue, answer lineMessage) error {
 	}
 	messages := slices.Concat(system, history, []lineMessage{answer})
 	nameResults(messages)
+	for i := range messages {
+		if isWhollyRedacted(messages[i].Reasoning) {
+			messages[i].Reasoning = ""
+		}
+	}
 	messages[len(messages)-1].Weight = 1
 	return encodeLine(out, chatLine{Messages: messages, Tools: tools, chatSource: d.source})
 }

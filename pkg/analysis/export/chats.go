@@ -11,8 +11,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -21,7 +23,7 @@ const (
 	reasonNoChat         = "not a chat"
 	reasonChatFailed     = "failed"
 	reasonChatNotStored  = "body not stored"
-	reasonChatRedacted   = "redacted message"
+	reasonChatRedacted   = "redacted message, tool name or body"
 	reasonChatPrefill    = "prefilled answer"
 	reasonChatUnfinished = "unfinished answer"
 	reasonChatEmpty      = "empty answer"
@@ -123,6 +125,8 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 		return d, reasonNoChat
 	case x.HasFailed():
 		return d, reasonChatFailed
+	case x.RequestOmitted == table.OmittedRedaction || x.ResponseOmitted == table.OmittedRedaction:
+		return d, reasonChatRedacted
 	case len(request.Data) == 0 || len(response.Data) == 0:
 		return d, reasonChatNotStored
 	}
@@ -146,10 +150,24 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 	return d, ""
 }
 
+// hasRedactedMessage reports whether a whole message or the name of a tool is gone. Placeholders within a text or in
+// the arguments of a call leave a conversation usable.
 func (d *dialogue) hasRedactedMessage() bool {
-	return d.instructions == table.RedactedValue ||
-		slices.ContainsFunc(d.messages, func(m lineMessage) bool { return m.Content == table.RedactedValue }) ||
-		slices.ContainsFunc(d.answers, func(a answer) bool { return a.message.Content == table.RedactedValue })
+	return isWhollyRedacted(d.instructions) ||
+		slices.ContainsFunc(d.tools, func(tool llm.Tool) bool { return isWhollyRedacted(tool.Name) }) ||
+		slices.ContainsFunc(d.messages, lineMessage.isRedacted) ||
+		slices.ContainsFunc(d.answers, func(a answer) bool { return a.message.isRedacted() })
+}
+
+func (m lineMessage) isRedacted() bool {
+	return isWhollyRedacted(m.Content) ||
+		m.Role == llm.RoleTool && isWhollyRedacted(m.Name) ||
+		slices.ContainsFunc(m.ToolCalls, func(call lineCall) bool { return isWhollyRedacted(call.Function.Name) })
+}
+
+// isWhollyRedacted also recognises a text that was joined from several redacted parts.
+func isWhollyRedacted(text string) bool {
+	return strings.HasPrefix(text, table.RedactedValue) && strings.Trim(text, table.RedactedValue+"\n") == ""
 }
 
 // advance writes a dialogue, or lets it wait for its previous response.

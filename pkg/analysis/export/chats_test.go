@@ -67,6 +67,8 @@ func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
 			x.ConversationID = value
 		case name == "failed":
 			x.Failed = new(true)
+		case name == "omitted":
+			x.Response, x.ResponseOmitted = "", value
 		case name == "redacted":
 			x.Redacted = true
 		default:

@@ -62,14 +62,16 @@ type column struct {
 	columnKey
 	// rows counts the rows that have the column, even with a missing value.
 	rows, numbers, texts int
+	// redacted counts the placeholders, which are not among the texts.
+	redacted int
 	// fieldName and position say where the column is in the file. They are set by schema.place.
 	fieldName string
 	position  int
 }
 
-// kind is Text if any value is, so that no value is lost.
+// kind is Text if any value is, so that no value is lost. Placeholders decide only if there is nothing else.
 func (c *column) kind() flatparquet.Kind {
-	if c.texts > 0 {
+	if c.texts > 0 || c.redacted > 0 && c.numbers == 0 {
 		return flatparquet.Text
 	}
 	return flatparquet.Number
@@ -81,6 +83,8 @@ func (c *column) convert(cell rows.Cell) flatparquet.Value {
 		return flatparquet.Value{}
 	case c.kind() == flatparquet.Text:
 		return flatparquet.Value{Kind: flatparquet.Text, Text: cell.String()}
+	case cell.Kind == rows.CellCategory: // A placeholder among numbers.
+		return flatparquet.Value{}
 	default:
 		return flatparquet.Value{Kind: flatparquet.Number, Number: cell.Number}
 	}
@@ -138,10 +142,12 @@ func (s *schema) addFrame(ids []int, role role, frame *rows.Frame, rowCount int)
 		column := s.columns[id]
 		column.rows += rowCount
 		for row := range rowCount {
-			switch frame.Row(row)[i].Kind {
-			case rows.CellNumber:
+			switch cell := frame.Row(row)[i]; {
+			case cell.IsRedacted:
+				column.redacted++
+			case cell.Kind == rows.CellNumber:
 				column.numbers++
-			case rows.CellCategory:
+			case cell.Kind == rows.CellCategory:
 				column.texts++
 			}
 		}
@@ -239,6 +245,7 @@ func (s *schema) claim(name string) bool {
 // describeColumns returns notes about the columns that are not what a user would expect.
 func describeColumns(columns []*column, totalRows int) []string {
 	var renamed, mixed, partial []string
+	redacted := make(map[flatparquet.Kind][]string)
 	for _, c := range slices.SortedFunc(slices.Values(columns), func(a, b *column) int {
 		return cmp.Compare(a.position, b.position)
 	}) {
@@ -253,6 +260,9 @@ func describeColumns(columns []*column, totalRows int) []string {
 		if c.role == featureRole && c.rows < totalRows {
 			partial = append(partial, name+" ("+strutil.Count(totalRows-c.rows, "row")+")")
 		}
+		if c.redacted > 0 {
+			redacted[c.kind()] = append(redacted[c.kind()], name+" ("+strutil.Count(c.redacted, "row")+")")
+		}
 	}
 
 	var notes []string
@@ -264,6 +274,8 @@ func describeColumns(columns []*column, totalRows int) []string {
 	addNote("Renamed, because the name is taken", renamed)
 	addNote("Written as text, because the type varies", mixed)
 	addNote("NULL where a request lacks the feature", partial)
+	addNote("A placeholder where the value was redacted", redacted[flatparquet.Text])
+	addNote("NULL where the number was redacted", redacted[flatparquet.Number])
 	return notes
 }
 

@@ -25,6 +25,9 @@ const (
 // which is usually an ID, is a category, so that it keeps its digits.
 type Cell struct {
 	Kind CellKind
+	// IsRedacted is true if Category has a placeholder, which may stand for a number. A Reader cannot tell, and leaves
+	// it to its caller.
+	IsRedacted bool
 	// Number is finite.
 	Number float64
 	// Category is valid UTF-8.

@@ -1,0 +1,73 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestRedactedValuesDoNotChangeTypes(t *testing.T) {
+	const response = `{"predictions":[1]}`
+	exporter := Exporter{Querier: chatQuerier{exchanges: []*table.Exchange{
+		{Request: `{"instances":[{"age":41,"zip":10115,"mail":"none","stars":"***"}]}`, Response: response},
+		{
+			Request:  `{"instances":[{"age":52,"zip":"***","mail":"<EMAIL_ADDRESS>","stars":"*","ssn":"***"}]}`,
+			Response: `{"predictions":["***"]}`, Redacted: true, RequestRedacted: true,
+		},
+	}}}
+	var out bytes.Buffer
+	summary, err := exporter.WriteRows(t.Context(), &out, RowOptions{TempDir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantNotes := []string{
+		"NULL where a request lacks the feature: ssn (1 row)",
+		"A placeholder where the value was redacted: mail (1 row), ssn (1 row)",
+		"NULL where the number was redacted: zip (1 row), prediction (1 row)",
+	}
+	if diff := cmp.Diff(wantNotes, summary.Notes); diff != "" {
+		t.Errorf("notes (-want +got):\n%s", diff)
+	}
+
+	path := filepath.Join(t.TempDir(), "rows.parquet")
+	if err := os.WriteFile(path, out.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := flatparquet.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	got := make(map[string][]flatparquet.Value)
+	for _, column := range reader.Columns()[len(fixedFields):] {
+		for value, err := range reader.Values(t.Context(), column) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			got[column.Name] = append(got[column.Name], value)
+		}
+	}
+	number := func(n float64) flatparquet.Value { return flatparquet.Value{Kind: flatparquet.Number, Number: n} }
+	want := map[string][]flatparquet.Value{
+		"age":        {number(41), number(52)},
+		"zip":        {number(10115), {}},
+		"mail":       {optionalText("none"), optionalText("<EMAIL_ADDRESS>")},
+		"stars":      {optionalText("***"), optionalText("*")},
+		"ssn":        {{}, optionalText("***")},
+		"prediction": {number(1), {}},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("columns (-want +got):\n%s", diff)
+	}
+}

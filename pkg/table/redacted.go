@@ -1,0 +1,23 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import "regexp"
+
+// placeholder matches what redaction leaves of a value: RedactedValue, or its type, as in <EMAIL_ADDRESS>. A client or
+// a model can write the same, so it means something only in a row whose column redacted is true.
+var placeholder = regexp.MustCompile(regexp.QuoteMeta(RedactedValue) + `|<\w+>`)
+
+// HasPlaceholder reports whether a text of a redacted row may have lost a value.
+func HasPlaceholder(text string) bool {
+	return placeholder.MatchString(text)
+}
+
+// SplitAtPlaceholders returns the parts of a redacted text that are still as they arrived. There is one more than there
+// are placeholders, so some may be empty.
+func SplitAtPlaceholders(text string) []string {
+	return placeholder.Split(text, -1)
+}
