@@ -52,6 +52,10 @@ func Compare(current *Summary, reference []*Summary) *Report {
 		}
 		isOmitted := c.current == nil || (len(c.reference) == 0 && len(reference) > 0)
 		if isOmitted {
+			isRedacted := func(s *Summary) bool { return s.isRedacted(column) }
+			if isRedacted(current) || slices.ContainsFunc(reference, isRedacted) {
+				report.RedactedColumns = append(report.RedactedColumns, column.Name)
+			}
 			continue
 		}
 		finding := c.judge()

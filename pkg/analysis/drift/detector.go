@@ -115,7 +115,9 @@ func mergeReports(features, outputs sides) Report {
 	other := Compare(outputs.current, outputs.reference)
 	report.Findings = append(report.Findings, other.Findings...)
 	report.ColumnsOmitted = report.ColumnsOmitted || other.ColumnsOmitted
-	if report.Verdict == Usual || other.Verdict == Drifted {
+	report.RedactedColumns = append(report.RedactedColumns, other.RedactedColumns...)
+	areAllRedacted := len(other.Findings) == 0 && len(other.RedactedColumns) > 0
+	if report.Verdict == Usual && !areAllRedacted || other.Verdict == Drifted {
 		report.Verdict = other.Verdict
 	}
 	for _, note := range other.Notes {
@@ -141,6 +143,9 @@ func (r *Result) samplingNotes() []string {
 	}
 	if len(r.UnmatchedFeatures) > 0 {
 		notes = append(notes, "Not compared, because the reference lacks them: "+listNames(r.UnmatchedFeatures)+".")
+	}
+	if len(r.RedactedColumns) > 0 {
+		notes = append(notes, "Not compared, because they were redacted: "+listNames(r.RedactedColumns)+".")
 	}
 	return notes
 }
@@ -241,10 +246,14 @@ func (q MatchQuery) match(batch *rows.Batch) Match {
 }
 
 func cellValue(cell rows.Cell) Value {
-	if cell.Kind == rows.CellNumber {
+	switch {
+	case cell.IsRedacted:
+		return Value{}
+	case cell.Kind == rows.CellNumber:
 		return Number(cell.Number)
+	default:
+		return Category(cell.Category)
 	}
-	return Category(cell.Category)
 }
 
 func withoutBodies(x *table.Exchange) *table.Exchange {

@@ -100,6 +100,38 @@ func compareOnlyService(t *testing.T, detector *drift.Detector, reference *drift
 	return result
 }
 
+func TestRedactedColumnsAreNotJudged(t *testing.T) {
+	// redactedDay has lost the second feature and the prediction in a share of its rows.
+	redactedDay := func(daysAgo int, share float64) table.Rows {
+		exchanges := dayOfTraffic(daysAgo, 500, 1, calmRow)
+		for n, x := range exchanges[:int(share*500)] {
+			x.Request, x.Response = fmt.Sprintf(`{"instances":[[%d,"***"]]}`, n%7), `{"predictions":["<EMAIL_ADDRESS>"]}`
+			x.Redacted, x.RequestRedacted = true, true
+		}
+		return exchanges
+	}
+	const note = "Not compared, because they were redacted: feature_1, prediction."
+	for name, test := range map[string]struct {
+		today, yesterday, before float64
+		wantFindings             int
+	}{
+		"always":         {1, 1, 1, 1},
+		"since today":    {1, 0, 0, 1},
+		"since noon":     {0.5, 0, 0, 1},
+		"until today":    {0, 1, 1, 1},
+		"only yesterday": {0, 1, 0, 3},
+		"in a few rows":  {0.04, 0, 0, 3},
+	} {
+		detector, _ := newDetector(redactedDay(0, test.today), redactedDay(1, test.yesterday), redactedDay(2, test.before))
+		result := compareOnlyService(t, detector, nil)
+		hasNote := slices.Contains(result.Notes, note)
+		if result.Verdict != drift.Usual || len(result.Findings) != test.wantFindings || hasNote != (test.wantFindings == 1) {
+			t.Errorf("%s: got %s with %d findings and the notes %q, want no drift in %d",
+				name, result.Verdict, len(result.Findings), result.Notes, test.wantFindings)
+		}
+	}
+}
+
 func TestDetectorSamplesTheWholeDay(t *testing.T) {
 	for _, test := range []struct {
 		requests, rowsEach, maxBodies int

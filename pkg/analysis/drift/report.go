@@ -44,6 +44,8 @@ type Report struct {
 	VariationKnown bool `json:"variation_known"`
 	// ColumnsOmitted is true if there were more columns than are compared.
 	ColumnsOmitted bool `json:"columns_omitted,omitempty"`
+	// RedactedColumns names the features and outputs that have no finding, because one side was redacted.
+	RedactedColumns []string `json:"redacted_columns,omitempty"`
 	// Notes are whole sentences about the limits of this comparison, to be shown with it. They hold no payload.
 	Notes []string `json:"notes,omitempty"`
 	// Findings has the features and then the outputs, each in the order of their first appearance.

@@ -128,6 +128,9 @@ func (p *namedCells) unpack(cells []Cell, isOutput bool, included map[string]boo
 }
 
 func (p *packedCells) append(cell rows.Cell) {
+	if cell.IsRedacted {
+		cell.Category = redactedCategory
+	}
 	number := math.NaN()
 	if cell.Kind == rows.CellNumber {
 		number = cell.Number

@@ -59,6 +59,9 @@ func Category(category string) Value {
 	return Value{category: category}
 }
 
+// redactedCategory marks a value that redaction has removed. No real category equals it, because it is not UTF-8.
+const redactedCategory = "\xff"
+
 func (v Value) isMissing() bool {
 	return !v.isNumber && v.category == ""
 }
@@ -93,6 +96,8 @@ type sampleColumn struct {
 	codes      []uint16
 	categories []string
 	codeOf     map[string]uint16
+	// redacted counts the redacted values, which the slices have as missing.
+	redacted int
 }
 
 // otherCode stands for the strings that are too long or too many.
@@ -168,6 +173,10 @@ func (s *Sample) column(position int, name Column) *sampleColumn {
 // set keeps the first value if a row names a column twice.
 func (s *Sample) set(c *sampleColumn, row int, value Value) {
 	if value.isMissing() || len(c.numbers) > row || len(c.codes) > row {
+		return
+	}
+	if value.category == redactedCategory {
+		c.redacted++
 		return
 	}
 	if value.isNumber {

@@ -28,7 +28,8 @@ type Summary struct {
 	// batched is true if there are several requests, and one of them has several rows.
 	batched bool
 	columns []Column
-	byName  map[Column]*distribution
+	// byName has nil for a column that is redacted.
+	byName map[Column]*distribution
 }
 
 // distribution describes one column in one period.
@@ -62,6 +63,13 @@ func (s *Sample) Summarize() *Summary {
 
 	sorted := make([]float64, 0, s.Rows())
 	for _, column := range s.columns {
+		summary.columns = append(summary.columns, column.Column)
+		// Fewer redacted values count as missing, which cannot cause a finding by itself.
+		if float64(column.redacted) > minChange*float64(s.Rows()) {
+			summary.byName[column.Column] = nil
+			continue
+		}
+
 		d := summary.emptyDistribution()
 		sorted = slices.DeleteFunc(append(sorted[:0], column.numbers...), math.IsNaN)
 		slices.Sort(sorted)
@@ -73,7 +81,6 @@ func (s *Sample) Summarize() *Summary {
 			})
 			d.valueCorrelation = s.correlation(sizes, column.splitter(sorted, d.strings, commonest))
 		}
-		summary.columns = append(summary.columns, column.Column)
 		summary.byName[column.Column] = d
 	}
 	return summary
@@ -88,7 +95,13 @@ func (s *Summary) emptyDistribution() *distribution {
 	return &distribution{rows: s.rows, batchSize: s.batchSize, batched: s.batched}
 }
 
-// distribution returns nil if the column may have been omitted. Otherwise an absent column is missing in all rows.
+func (s *Summary) isRedacted(column Column) bool {
+	d, exists := s.byName[column]
+	return exists && d == nil
+}
+
+// distribution returns nil if the column is redacted, or may have been omitted. Otherwise an absent column is missing
+// in all rows.
 func (s *Summary) distribution(column Column) *distribution {
 	if d, ok := s.byName[column]; ok || s.omitted {
 		return d
