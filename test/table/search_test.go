@@ -23,8 +23,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// notReplayableNotice is the web UI's own text on the page of a retrieved response.
-const notReplayableNotice = "Cannot be replayed: depends on server state"
+// notReplayableNotice matches the web UI's own text that replaces "Send again".
+var notReplayableNotice = regexp.MustCompile(`Cannot be replayed: .*`)
 
 // unnamedFeaturesHint is the web UI's own text below rows whose features have no names.
 const unnamedFeaturesHint = "To name the features, list them in the metadata attribute featurenames."
@@ -141,7 +141,7 @@ func assertDisplayedWordsSearchable(
 			b.navigate(server.exchangeURL(row) + view)
 			b.expandDetails()
 			pageText := evaluate[string](b, `document.querySelector("main").innerText`)
-			pageText = strings.Replace(pageText, notReplayableNotice, "", 1)
+			pageText = notReplayableNotice.ReplaceAllString(pageText, "")
 			pageText = strings.Replace(pageText, unnamedFeaturesHint, "", 1)
 			words = append(words, wordPattern.FindAllString(pageText, -1)...)
 		}
@@ -151,8 +151,6 @@ func assertDisplayedWordsSearchable(
 	// These labels only appear if there is a payload.
 	uiWords := append(displayedWords(emptyRow), "Input", "Output", "Reasoning", "earlier", "Parameters", "Conversation")
 	uiWords = append(uiWords, "Tool", "results", "Turn", "Previous", "Next", "Trace", "Table", "feature")
-	// This label replaces "Send again".
-	uiWords = append(uiWords, wordPattern.FindAllString("Cannot be replayed: depends on server state", -1)...)
 
 	checkedWords := make(map[string]bool)
 	for _, row := range rows {
