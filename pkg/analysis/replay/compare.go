@@ -37,7 +37,7 @@ const movedLabelShare = 0.5
 //	objects        the fields are equivalent, in any order
 //	texts          the words are the same
 //
-// Numbers that an LLM wrote have no tolerance. A value that was redacted in the recorded response is not compared.
+// Numbers that an LLM wrote have no tolerance. A placeholder in a redacted response stands for any value.
 type Comparer struct {
 	// Tolerance is the relative difference up to which floating-point numbers are equal, from 0 to 1.
 	Tolerance float64
@@ -65,23 +65,24 @@ type Difference struct {
 	MaxRelativeError float64
 	// Fields are the sorted, dotted paths of the JSON fields that changed.
 	Fields []string
-	// IsRedacted is true if redaction left nothing to compare.
+	// IsRedacted is true if a compared value was redacted. A Share of 0 is then no claim of equivalence.
 	IsRedacted bool
 }
 
 // Compare compares the responses of two exchanges that have the same request.
 func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
-	if recorded.Response == replayed.Response && bytes.Equal(recorded.ResponseBinary, replayed.ResponseBinary) {
+	isEqual := recorded.Response == replayed.Response && bytes.Equal(recorded.ResponseBinary, replayed.ResponseBinary)
+	if isEqual && !recorded.Redacted {
 		return Difference{}
 	}
-	state := comparison{Comparer: c}
+	state := comparison{Comparer: c, isRedactedRow: recorded.Redacted}
 	state.compareResponses(recorded, replayed)
 	difference := Difference{
 		Severity:         state.worst.severity,
 		Share:            state.changed / float64(max(state.compared, 1)),
 		MaxRelativeError: state.maxRelativeError,
 		Fields:           slices.Sorted(maps.Keys(state.changedFields)),
-		IsRedacted:       state.hasRedactedValue && state.compared == 0,
+		IsRedacted:       state.hasRedactedValue,
 	}
 	if difference.Share > 0 {
 		difference.Before, difference.Now = state.worst.excerpts(recorded.Output, replayed.Output)
@@ -103,6 +104,8 @@ func (c *comparison) compareResponses(a, b *table.Exchange) {
 // comparison walks two trees, and sums up how much their leaves changed.
 type comparison struct {
 	Comparer
+	// isRedactedRow is true if the recorded response can have placeholders.
+	isRedactedRow bool
 	// path has the field names and list indexes from the root to the current value.
 	path []pathElement
 
@@ -197,8 +200,7 @@ func compareElements[T any](c *comparison, a, b []T, compare func(a, b T)) {
 // compareValues compares a recorded value a with a new value b. field is the name of the field that holds them, or that
 // holds the list of which they are elements.
 func (c *comparison) compareValues(field string, a, b any) {
-	if a == any(table.RedactedValue) {
-		c.hasRedactedValue = true
+	if c.skipRedacted(a, b) {
 		return
 	}
 	if strings.HasPrefix(field, "embedding") && compareAs(a, b, asEmbedding, c.compareEmbeddings) {
@@ -207,7 +209,7 @@ func (c *comparison) compareValues(field string, a, b any) {
 	_, isListA := a.([]any)
 	_, isListB := b.([]any)
 	isCompared := isListA == isListB && compareAs(a, b, asNumbers, c.compareNumbers) ||
-		compareAs(a, b, asRankedLabels, c.compareRankedLabels) ||
+		compareAs(a, b, c.asIntactLabels, c.compareRankedLabels) ||
 		field == "outputs" && compareAs(a, b, asNamedOutputs, c.compareNamedOutputs) ||
 		compareAs(a, b, asType[[]any], func(a, b []any) { c.compareLists(field, a, b) }) ||
 		compareAs(a, b, asType[map[string]any], c.compareObjects) ||

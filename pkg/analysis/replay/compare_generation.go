@@ -12,7 +12,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // generation is the output of an LLM.
@@ -69,7 +68,10 @@ func (c *comparison) compareToolCalls(a, b []toolCall) {
 	var removed []toolCall
 	added := slices.Clone(b)
 	for _, call := range a {
-		if index := slices.IndexFunc(added, call.isEquivalent); index >= 0 {
+		isEquivalent := func(other toolCall) bool {
+			return c.isSameArgument(call.name, other.name) && c.isSameArgument(call.arguments, other.arguments)
+		}
+		if index := slices.IndexFunc(added, isEquivalent); index >= 0 {
 			c.recordSame()
 			added = slices.Delete(added, index, index+1)
 		} else {
@@ -88,23 +90,19 @@ func callAt(calls []toolCall, index int) any {
 	return calls[index]
 }
 
-func (t toolCall) isEquivalent(other toolCall) bool {
-	return t.name == other.name && isSameArgument(t.arguments, other.arguments)
-}
-
 // isSameArgument ignores only the order of fields and the notation of numbers. White space counts, because a program
 // reads an argument, which may be source code.
-func isSameArgument(recorded, replayed any) bool {
-	if recorded == any(table.RedactedValue) {
+func (c *comparison) isSameArgument(recorded, replayed any) bool {
+	if c.skipRedacted(recorded, replayed) {
 		return true
 	}
 	switch recorded := recorded.(type) {
 	case []any:
 		elements, isList := replayed.([]any)
-		return isList && slices.EqualFunc(recorded, elements, isSameArgument)
+		return isList && slices.EqualFunc(recorded, elements, c.isSameArgument)
 	case map[string]any:
 		fields, isObject := replayed.(map[string]any)
-		return isObject && maps.EqualFunc(recorded, fields, isSameArgument)
+		return isObject && maps.EqualFunc(recorded, fields, c.isSameArgument)
 	}
 	var exact comparison
 	if compareAs(recorded, replayed, asNumber, exact.compareNumber) {

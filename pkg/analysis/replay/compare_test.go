@@ -59,7 +59,6 @@ func TestCompareJSON(t *testing.T) {
 		{"ignored field", `{"result":1,"request":{"id":"a"}}`, `{"result":1,"request":{"id":"b"}}`, 0, ""},
 		{"nested ID", `{"result":1,"order":{"id":"a"}}`, `{"result":1,"order":{"id":"b"}}`, 0.5, "order.id"},
 		{"ID as the result", `{"id":17}`, `{"id":99}`, 1, "id"},
-		{"redacted value", `{"card":"***","a":1}`, `{"card":"4111","a":1}`, 0, ""},
 		{"shorter list", `[1,2,3,4]`, `[1,2,3]`, 0.25, ""},
 		{"longer list", `[true]`, `[true,true]`, 0.5, ""},
 		{"regrouped lists", `[[101,102],[103]]`, `[[101],[102,103]]`, 0.75, ""},

@@ -118,13 +118,14 @@ func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 	}
 
 	switch {
-	case result.Difference.IsRedacted:
+	case result.Difference.Share == 0 && result.Difference.IsRedacted:
 		result.Replayed.Outcome = OutcomeNew
 	case result.Difference.Share == 0:
 		result.Replayed.Outcome = OutcomeSame
 	default:
 		result.Replayed.Outcome = OutcomeChanged
-		if r.options.Judge != nil && result.Recorded.Decoder().Operation().GeneratesText() {
+		// A judge would hold the placeholders against the recorded response.
+		if r.options.Judge != nil && !result.Difference.IsRedacted && result.Recorded.Decoder().Operation().GeneratesText() {
 			r.askJudge(ctx, result)
 		}
 	}

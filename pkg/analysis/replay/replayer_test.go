@@ -28,18 +28,74 @@ func TestOutcomes(t *testing.T) {
 		options  Options
 		want     string
 	}{
-		"same":                     {recordedAs(" Paris\n"), Options{Target: paris}, OutcomeSame},
-		"changed":                  {recordedAs("London"), Options{Target: paris}, OutcomeChanged},
-		"fails now":                {recordedAs("Paris"), Options{Target: failing}, OutcomeFailed},
-		"failed both times":        {newExchange(chatPath, chatRequest, ""), Options{Target: failing}, OutcomeFailedBefore},
-		"failed only before":       {newExchange(chatPath, chatRequest, ""), Options{Target: paris}, OutcomeNew},
-		"response not stored":      {omitted, Options{Target: paris}, OutcomeNew},
-		"redacted":                 {recordedAs(table.RedactedValue), Options{Target: paris}, OutcomeNew},
-		"redacted with a baseline": {recordedAs(table.RedactedValue), Options{Target: paris, Baseline: paris}, OutcomeNew},
+		"same":                {recordedAs(" Paris\n"), Options{Target: paris}, OutcomeSame},
+		"changed":             {recordedAs("London"), Options{Target: paris}, OutcomeChanged},
+		"fails now":           {recordedAs("Paris"), Options{Target: failing}, OutcomeFailed},
+		"failed both times":   {newExchange(chatPath, chatRequest, ""), Options{Target: failing}, OutcomeFailedBefore},
+		"failed only before":  {newExchange(chatPath, chatRequest, ""), Options{Target: paris}, OutcomeNew},
+		"response not stored": {omitted, Options{Target: paris}, OutcomeNew},
 	} {
 		if got := newReplayer(t, test.options).Send(t.Context(), test.recorded).Replayed.Outcome; got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
+	}
+}
+
+func TestRedactedPartsDecideNothing(t *testing.T) {
+	call := func(arguments string) string {
+		return fmt.Sprintf(`{"choices":[{"message":{"tool_calls":[{"function":{"name":"f","arguments":%q}}]}}]}`, arguments)
+	}
+	tensors := func(datatype, data, other string) string {
+		return `{"outputs":[{"name":"ssn","datatype":"` + datatype + `","shape":[2,1],"data":` + data + `},` +
+			`{"name":"y","datatype":"INT64","shape":[1],"data":[` + other + `]}]}`
+	}
+	const letter = "Write to <EMAIL_ADDRESS> with password: *** today."
+	for name, test := range map[string]struct{ recorded, replayed, want string }{
+		"whole text":        {chatResponse("***"), chatResponse("Paris"), OutcomeNew},
+		"in a text":         {chatResponse(letter), chatResponse("Write to a@b.test with\npassword: x today."), OutcomeNew},
+		"equal bytes":       {chatResponse(letter), chatResponse(letter), OutcomeNew},
+		"other beginning":   {chatResponse(letter), chatResponse("Call a@b.test with password: x today."), OutcomeChanged},
+		"other middle":      {chatResponse(letter), chatResponse("Write to a@b.test today."), OutcomeChanged},
+		"other end":         {chatResponse(letter), chatResponse("Write to a@b.test with password: x."), OutcomeChanged},
+		"JSON in a text":    {chatResponse(`[{"ssn":"***"}]`), chatResponse(`[{"ssn":1}]`), OutcomeNew},
+		"intact text":       {chatResponse("Paris"), chatResponse("Paris"), OutcomeSame},
+		"argument":          {call(`{"to":"<EMAIL_ADDRESS>","n":1}`), call(`{"to":"a@b.test","n":1}`), OutcomeNew},
+		"other argument":    {call(`{"to":"<EMAIL_ADDRESS>","n":1}`), call(`{"to":"a@b.test","n":2}`), OutcomeChanged},
+		"field":             {`{"card":"***","a":1}`, `{"card":4111,"a":1}`, OutcomeNew},
+		"other field":       {`{"card":"***","a":1}`, `{"card":4111,"a":2}`, OutcomeChanged},
+		"label":             {`["<EMAIL_ADDRESS>","b"]`, `["a@b.test","b"]`, OutcomeNew},
+		"log probabilities": {`{"logprobs":null}`, `{"logprobs":[-1.5]}`, OutcomeNew},
+		"tensor":            {tensors("BYTES", `["***","***"]`, "1"), tensors("INT64", "[1,2]", "1"), OutcomeNew},
+		"other tensor":      {tensors("BYTES", `["***","***"]`, "1"), tensors("INT64", "[1,2]", "2"), OutcomeChanged},
+	} {
+		x := newExchange("/invocations", "{}", test.recorded)
+		x.Redacted = true
+		replayer := newReplayer(t, Options{Target: serve(t, respondWith(test.replayed))})
+		if got := replayer.Send(t.Context(), x).Replayed.Outcome; got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+
+	// A baseline does not make such a change the same, and a judge is not asked.
+	target := serve(t, respondWith(chatResponse("Call a@b.test")))
+	judge, err := NewJudge(t.Context(), JudgeOptions{URL: serve(t, http.NotFound).URL, Model: "m"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := newExchange(chatPath, chatRequest, chatResponse(letter))
+	x.Redacted = true
+	for want, options := range map[string]Options{
+		OutcomeNew: {Target: target, Baseline: target}, OutcomeChanged: {Target: target, Judge: judge},
+	} {
+		if got := newReplayer(t, options).Send(t.Context(), x); got.Replayed.Outcome != want || got.EvaluationError != nil {
+			t.Errorf("got %q and the error %v, want %q", got.Replayed.Outcome, got.EvaluationError, want)
+		}
+	}
+
+	// In a row that lost nothing, the model itself has written the stars.
+	x = newExchange(chatPath, chatRequest, chatResponse("***"))
+	if got := newReplayer(t, Options{Target: target}).Send(t.Context(), x).Replayed.Outcome; got != OutcomeChanged {
+		t.Errorf("without redaction: got %q, want %q", got, OutcomeChanged)
 	}
 }
 

@@ -157,7 +157,7 @@ func (r *Report) Text() string {
 	text.line("outputs", "%d unchanged, %d changed (%s%s)",
 		r.Outcomes[OutcomeSame], r.Changed(), formatPercent(r.ChangedShare()), noise)
 	if count := r.Outcomes[OutcomeNew]; count > 0 {
-		text.line("", "%d without a recorded output to compare with", count)
+		text.line("", "%d without a recorded output to compare with, or with a redacted one", count)
 	}
 	text.reasons("problems", r.Problems)
 	if r.judged() > 0 {

@@ -24,7 +24,8 @@ const (
 	OutcomeFailed = "failed"
 	// OutcomeFailedBefore is a request that failed both times.
 	OutcomeFailedBefore = "failed before"
-	// OutcomeNew is a successful request without a recorded response to compare with.
+	// OutcomeNew is a successful request without a recorded response to compare with, or with one that can differ only
+	// where it was redacted.
 	OutcomeNew = "new"
 )
 

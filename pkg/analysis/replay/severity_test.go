@@ -189,7 +189,7 @@ func TestToolArgumentsAreComparedExactly(t *testing.T) {
 		{"if a:\n  b()\n  c()", "if a:\n  b()\nc()", SeverityToolCall},
 		{`{"embedding":[1,2]}`, `{"embedding":[2,4]}`, SeverityToolCall},
 		{`{"outputs":[{"name":"a"},{"name":"b"}]}`, `{"outputs":[{"name":"b"},{"name":"a"}]}`, SeverityToolCall},
-		{`{"a":[1.0,null,true],"card":"***"}`, `{"card": "4111", "a": [1, null, true]}`, SeverityNone},
+		{`{"a":[1.0,null,true],"card":"4111"}`, `{"card": "4111", "a": [1, null, true]}`, SeverityNone},
 	} {
 		before, now := toolCallResponse("", "run", c.before), toolCallResponse("", "run", c.now)
 		got := compareBodies(DefaultComparer(), chatPath, before, now)

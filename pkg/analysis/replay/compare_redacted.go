@@ -1,0 +1,88 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// skipRedacted reports whether a recorded value a lost something, and may have been the new value b before. The two
+// are then neither the same nor changed.
+func (c *comparison) skipRedacted(a, b any) bool {
+	if !c.isRedactedRow {
+		return false
+	}
+	isUnknown := mayHaveBeen(a, b)
+	text, _ := a.(string)
+	c.hasRedactedValue = c.hasRedactedValue || isUnknown || table.HasPlaceholder(text)
+	return isUnknown
+}
+
+func mayHaveBeen(recorded, replayed any) bool {
+	switch recorded := recorded.(type) {
+	case nil:
+		// Token IDs and log probabilities become null.
+		return replayed != nil
+	case map[string]any:
+		// A tensor also loses its data type.
+		return recorded["datatype"] == "BYTES" && firstScalar(recorded["data"]) == any(table.RedactedValue)
+	case string:
+		switch replayed := replayed.(type) {
+		case string:
+			return fillsPlaceholders(recorded, replayed)
+		case json.Number:
+			return fillsPlaceholders(recorded, replayed.String())
+		}
+		return recorded == table.RedactedValue
+	default:
+		return false
+	}
+}
+
+func firstScalar(value any) any {
+	if list, _ := value.([]any); len(list) > 0 {
+		return firstScalar(list[0])
+	}
+	return value
+}
+
+// fillsPlaceholders reports whether a redacted text has placeholders, and equals another text apart from them.
+func fillsPlaceholders(redacted, text string) bool {
+	parts := table.SplitAtPlaceholders(redacted)
+	if len(parts) < 2 {
+		return false
+	}
+	rest, hasFirst := strings.CutPrefix(withoutFraming(text), withoutFraming(parts[0]))
+	rest, hasLast := strings.CutSuffix(rest, withoutFraming(parts[len(parts)-1]))
+	for _, part := range parts[1 : len(parts)-1] {
+		var isFound bool
+		if _, rest, isFound = strings.Cut(rest, withoutFraming(part)); !isFound {
+			return false
+		}
+	}
+	return hasFirst && hasLast
+}
+
+// withoutFraming drops white space, and the quotes that a number in JSON gets when it is redacted.
+func withoutFraming(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '"' || unicode.IsSpace(r) {
+			return -1
+		}
+		return r
+	}, text)
+}
+
+// asIntactLabels is asRankedLabels, but leaves a list with a redacted label to be compared by position.
+func (c *comparison) asIntactLabels(value any) (keyedList, bool) {
+	list, isRanked := asRankedLabels(value)
+	return list, isRanked && !(c.isRedactedRow && slices.ContainsFunc(list.names, table.HasPlaceholder))
+}
