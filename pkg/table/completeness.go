@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -27,6 +26,8 @@ const (
 	LimitSilent ProofLimit = "silent"
 	// LimitGap means that a gap spans midnight. It is counted on another day, but may belong to this one.
 	LimitGap ProofLimit = "gap"
+	// LimitCorrupt means that a row was lost in storage whose service is unknown. It is counted without a service.
+	LimitCorrupt ProofLimit = "corrupt"
 )
 
 // String describes the limit to a user.
@@ -40,6 +41,8 @@ func (l ProofLimit) String() string {
 		return "an agent went silent without a final report"
 	case LimitGap:
 		return "events that are counted as missing on another day may belong to this one"
+	case LimitCorrupt:
+		return "a row that was lost in storage may belong to this service"
 	default:
 		return "none"
 	}
@@ -64,6 +67,8 @@ type Completeness struct {
 	// Unsplit is true if a WebSocket or a gRPC stream was open whose messages were not logged one by one. Its exchanges
 	// are missing, but leave no gap.
 	Unsplit bool `json:"unsplit"`
+	// Losses counts the events that have arrived, but whose body or whose row the table lacks.
+	Losses Losses `json:"losses,omitempty"`
 
 	// ProvenUntil is the time up to which every loss is counted. Later losses may be invisible. It is never after the
 	// end of Day or in the future. It is not after Day if nothing is proven for that day.
@@ -72,29 +77,28 @@ type Completeness struct {
 	Limit ProofLimit `json:"limit"`
 }
 
-// NeedsAttention reports whether events are missing or conflict, or whether there are signs of an uncounted loss.
+// Counts returns the verdict without its service and its proof.
+func (c Completeness) Counts() DayCounts {
+	return DayCounts{
+		Day:            c.Day.UTC().Format(time.DateOnly),
+		Missing:        c.Missing,
+		MissingAtStart: c.MissingAtStart,
+		Conflicts:      c.Conflicts,
+		Unnumbered:     c.Unnumbered,
+		Unsplit:        c.Unsplit,
+		Losses:         c.Losses,
+	}
+}
+
+// NeedsAttention reports whether anything is known to be wrong, or whether there are signs of an uncounted loss.
 func (c Completeness) NeedsAttention() bool {
-	hasUncountedLoss := c.Unsplit || c.Limit == LimitSilent || c.Limit == LimitGap
-	return c.Missing > 0 || c.MissingAtStart > 0 || c.Conflicts > 0 || hasUncountedLoss
+	hasUncountedLoss := c.Limit == LimitSilent || c.Limit == LimitGap || c.Limit == LimitCorrupt
+	return len(c.Counts().Findings()) > 0 || hasUncountedLoss
 }
 
 // String returns the verdict in words, with times in UTC. It says "complete" only for the period that is proven.
 func (c Completeness) String() string {
-	var parts []string
-	if c.Missing > 0 {
-		parts = append(parts, fmt.Sprintf("%d missing", c.Missing))
-	}
-	if c.MissingAtStart > 0 {
-		const format = "%d missing before an agent's first stored event (lost, or older than the table)"
-		parts = append(parts, fmt.Sprintf(format, c.MissingAtStart))
-	}
-	if c.Conflicts > 0 {
-		parts = append(parts, fmt.Sprintf("%d may be forged (conflicting sequence numbers)", c.Conflicts))
-	}
-	if c.Unsplit {
-		parts = append(parts, "messages of a WebSocket or gRPC stream were not logged one by one")
-	}
-
+	parts := c.Counts().Findings()
 	isClean := len(parts) == 0
 	provenUntil := c.ProvenUntil.UTC().Format(time.TimeOnly)
 	switch {
@@ -120,6 +124,7 @@ func (c *Completeness) Merge(other Completeness) {
 	c.Conflicts += other.Conflicts
 	c.Unnumbered = c.Unnumbered || other.Unnumbered
 	c.Unsplit = c.Unsplit || other.Unsplit
+	c.Losses = c.Losses.Plus(other.Losses)
 	c.AddProof(other.ProvenUntil, other.Limit)
 }
 

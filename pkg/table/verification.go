@@ -24,6 +24,8 @@ const (
 	VerdictPartial Verdict = "partial"
 	// VerdictEmpty means that nothing was found, but that the server has not written a seal yet.
 	VerdictEmpty Verdict = "empty"
+	// VerdictLost means that there is no discrepancy, but that the seals count rows as lost in storage.
+	VerdictLost Verdict = "lost"
 	// VerdictFailed means that there is at least one discrepancy.
 	VerdictFailed Verdict = "failed"
 )
@@ -42,6 +44,16 @@ type Verification struct {
 	Chains []ChainSummary `json:"chains"`
 	// Erasures has an entry for each seal of an erasure that has not expired, oldest first.
 	Erasures []SealedErasure `json:"erasures"`
+}
+
+// LostRows returns the number of rows that the seals count as lost in storage.
+func (v *Verification) LostRows() (total uint64) {
+	for _, chain := range v.Chains {
+		for _, day := range chain.IncompleteDays {
+			total += day.Losses.Rows()
+		}
+	}
+	return total
 }
 
 // RowCounts counts rows by what a verification has found out about them.
@@ -95,6 +107,8 @@ type ChainSummary struct {
 	LastTime time.Time `json:"last_time,omitzero"`
 	// RetainedFrom is the first day, such as 2026-12-21, that has not expired. It is empty if none has.
 	RetainedFrom string `json:"retained_from,omitempty"`
+	// IncompleteDays has the last sealed counts of each day that has findings, oldest first.
+	IncompleteDays []DayCounts `json:"incomplete_days,omitempty"`
 }
 
 // SealedErasure is what a seal says about an erasure.

@@ -12,6 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,9 +57,12 @@ running. A large day needs 88 bytes per row in $TMPDIR.
 Use your own copy of the public key. Whoever can change the files can also change
 a key that is stored beside them.
 
-The exit status is 0 if the table is intact, 1 if there is a discrepancy, and 2 if
-the command could not run. It is also 2 if the rows are intact, but another program
-has rewritten a file, whose statistics and indexes could then hide rows from queries.`,
+It also lists the days on which the seals count missing events or lost bodies.
+
+The exit status is 0 if the table is intact, 1 if there is a discrepancy or a row
+was lost in storage, and 2 if the command could not run. It is also 2 if the rows
+are intact, but another program has rewritten a file, whose statistics and indexes
+could then hide rows from queries.`,
 		Example: `  # Verify a table, and note the hash of its last seal:
   sidenote verify --from my-table --key my-copy.pub
 
@@ -112,6 +117,9 @@ func (o *verifyOptions) run(command *cobra.Command, backends tableclient.Backend
 	switch {
 	case err != nil || result.Verdict == table.VerdictIntact:
 		return err
+	case result.Verdict == table.VerdictLost:
+		return exitstatus.Found(fmt.Errorf("the table matches its seals, but the server has lost %s in storage",
+			strutil.Count(result.LostRows(), "row")))
 	case result.Verdict != table.VerdictRewritten:
 		return exitstatus.Found(errors.New("the table does not match its seals"))
 	case o.allowRewritten:
@@ -214,8 +222,22 @@ func formatVerification(result *table.Verification) string {
 			fmt.Fprintf(&out, "  The last one (%s) is from %s. Next time, add: --expect-seal %s\n",
 				chain.LastKind, chain.LastTime.Format(time.RFC3339), chain.LastSeal)
 		}
+		printIncompleteDays(&out, chain.IncompleteDays)
 	}
 	return out.String()
+}
+
+func printIncompleteDays(out io.Writer, days []table.DayCounts) {
+	var total table.Losses
+	for _, day := range days {
+		printItem(out, day.Day+" is incomplete: "+strings.Join(day.Findings(), "; "))
+		total = total.Plus(day.Losses)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(total)) {
+		if explanation := reason.Explain(); explanation != "" {
+			printItem(out, string(reason)+": "+explanation)
+		}
+	}
 }
 
 // printItem keeps a newline in the name of a file from forging a line of the report.

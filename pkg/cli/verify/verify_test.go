@@ -6,12 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package verify
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -92,4 +95,51 @@ func TestVerify(t *testing.T) {
 	if got := cli.RunWithInput(t, "", "verify", "--from", tt.Dir, "--key", tt.PublicKey().String()); got.Err != nil {
 		t.Errorf("the key beside the data matters: %s", got)
 	}
+}
+
+func TestVerifyReportsLosses(t *testing.T) {
+	now := time.Now()
+	tt := clitest.NewTable(t)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	add := func(id, omitted string) {
+		t.Helper()
+		x := table.Exchange{Time: table.NewTimestamp(now), CorrelationID: id, RequestOmitted: omitted, Input: "text-" + id}
+		event := table.Event{Kind: table.KindRequest, ID: table.NewDigest(id), Time: now, IsUnpaired: true, Exchange: x}
+		check(tt.Append(t.Context(), &event))
+	}
+	expect := func(wantStatus int, wantText string) {
+		t.Helper()
+		tt.MustFlush()
+		got := cli.RunWithInput(t, "", "verify", "--from", tt.Dir, "--key", tt.PublicKey().String())
+		if got.Status() != wantStatus || !strings.Contains(got.Stdout, now.UTC().Format(time.DateOnly)+wantText) {
+			t.Errorf("got %s\nwant status %d and %q", got, wantStatus, wantText)
+		}
+	}
+
+	add("a", "memory")
+	expect(0, " is incomplete: 1 without a body (memory)\n  memory: The agent's buffer was full.")
+
+	add("b", "")
+	logs, _ := filepath.Glob(filepath.Join(tt.Dir, "head", "*.log"))
+	if len(logs) != 1 {
+		t.Fatalf("got %q, want one segment", logs)
+	}
+	content, err := os.ReadFile(logs[0])
+	check(err)
+	check(os.WriteFile(logs[0], bytes.Replace(content, []byte("text-b"), []byte("text-B"), 1), 0o600))
+	expect(1, " is incomplete: 1 without a body (memory); 1 lost in storage\n")
+
+	// The seals remember the row even if the server does not.
+	check(tt.Close())
+	check(os.RemoveAll(filepath.Join(tt.Dir, "head")))
+	dir, bucket := tt.Dir, tt.Bucket()
+	tt = clitest.NewTableWith(t, func(options *db.Options) { options.Dir, options.Bucket = dir, bucket })
+	tt.Dir = dir
+	add("c", "")
+	expect(1, " is incomplete: 1 lost in storage\n")
 }

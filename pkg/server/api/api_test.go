@@ -122,7 +122,7 @@ func (f *fakeStore) MetadataKeys(_ context.Context, filter table.Filter) ([]stri
 func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
 	return []table.Completeness{{
 		Day: noon, Namespace: "default", Service: "my-model", Missing: 1, MissingAtStart: 2, Conflicts: 3,
-		Unnumbered: true, ProvenUntil: noon, Limit: table.LimitSilent,
+		Unnumbered: true, ProvenUntil: noon, Limit: table.LimitSilent, Losses: table.Losses{table.LossMemory: 4},
 	}}, f.record(since)
 }
 

@@ -567,10 +567,17 @@ components:
         conflicts: {type: integer, description: The events that have the sequence number of another event.}
         unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}
         unsplit: {type: boolean, description: Messages of a WebSocket or gRPC stream were not logged one by one.}
+        losses:
+          type: object
+          description: >-
+            Under `storage`, the rows that became corrupt before their flush. If their service is unknown, they have a
+            verdict with an empty one. Under `size`, `memory`, `encoding`, `incomplete` and `other`, the events that
+            have lost their body for that reason. Absent if there are none.
+          additionalProperties: {type: integer}
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}
         limit:
           description: Why the proof ends before the day does. Empty if it does not.
-          enum: ['', stopped, running, silent, gap]
+          enum: ['', stopped, running, silent, gap, corrupt]
     Erasure:
       description: What was deleted, and where copies may remain.
       type: object

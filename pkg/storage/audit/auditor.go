@@ -253,6 +253,8 @@ func (a *Auditor) result(start time.Time) *table.Verification {
 	switch {
 	case len(result.Discrepancies) > 0:
 		result.Verdict = table.VerdictFailed
+	case result.LostRows() > 0:
+		result.Verdict = table.VerdictLost
 	case len(result.Rewritten) > 0:
 		result.Verdict = table.VerdictRewritten
 	case slices.ContainsFunc(result.Chains, func(c table.ChainSummary) bool { return c.Seals == 0 }):

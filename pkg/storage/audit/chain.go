@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 
@@ -161,6 +162,7 @@ func (c *chain) setHorizon(isUnfinished func(*seal.PublicKey, uint64) bool) {
 	c.summary.LastKind = string(last.Kind)
 	c.summary.LastTime = last.Time
 	c.summary.RetainedFrom = string(c.checkpoint.Cutoff)
+	c.summary.IncompleteDays = incompleteDays(seals)
 
 	c.horizon = last.Sequence
 	c.inProgress = append(slices.Clone(last.Unfinished), last.Sequence)
@@ -171,6 +173,28 @@ func (c *chain) setHorizon(isUnfinished func(*seal.PublicKey, uint64) bool) {
 			c.unfinished[s.Sequence] = true
 		}
 	}
+}
+
+// incompleteDays returns the last counts of each day that has findings. Late events can lower a count, but nothing
+// brings back a row that was lost in storage, even if the server has lost its ledger since.
+func incompleteDays(seals []*seal.Seal) []table.DayCounts {
+	latest := make(map[string]table.DayCounts)
+	for _, s := range seals {
+		for _, counts := range s.Completeness {
+			if lostRows := latest[counts.Day].Losses.Rows(); lostRows > counts.Losses.Rows() {
+				counts.Losses = counts.Losses.With(table.LossStorage, lostRows)
+			}
+			latest[counts.Day] = counts
+		}
+	}
+
+	var days []table.DayCounts
+	for _, day := range slices.Sorted(maps.Keys(latest)) {
+		if len(latest[day].Findings()) > 0 {
+			days = append(days, latest[day])
+		}
+	}
+	return days
 }
 
 // settle forgets the operations that have ended according to the last seal. A new listing of the files must follow.

@@ -165,8 +165,7 @@ func (m *Monitor) publish(result *table.Verification, err error) {
 	if result.Verdict == table.VerdictFailed {
 		m.options.Logger.Error("the table does not match its seals; see /audit in the web UI",
 			zap.Stringer("rows", result.RowCounts), zap.Int("discrepancies", len(result.Discrepancies)))
-	}
-	if result.Verdict == table.VerdictRewritten {
+	} else if len(result.Rewritten) > 0 {
 		m.options.Logger.Warn("the rows are intact, but another program has rewritten files; see /audit in the web UI",
 			zap.Int("files", len(result.Rewritten)))
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -186,7 +187,8 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 	defer snapshot.Release()
 	rows := snapshot.Segment(id)
 	if rows == nil {
-		return nil // All its rows were corrupt.
+		// All its rows were corrupt, so there is no seal of a flush that would count them.
+		return f.sealer.mark(ctx, seal.Header{Kind: seal.KindLoss})
 	}
 
 	plans, err := block.PlanFlush(ctx, rows, f.teamBy, id)

@@ -81,6 +81,8 @@ type sealer struct {
 	// next is the sequence number of the next seal. It is 0 while the bucket may have seals that the state lacks: after
 	// a start, and after a failed write. Changing it needs the lock.
 	next atomic.Uint64
+	// sealedQuarantined is the head's count of quarantined records as of the last seal with completeness counts.
+	sealedQuarantined atomic.Uint64
 }
 
 func newSealer(key *seal.PrivateKey, h *head.Head, state *stateFile, options *Options) *sealer {
@@ -235,6 +237,7 @@ func (s *sealer) append(ctx context.Context, draft *seal.Draft) error {
 	}
 
 	for range maxSealAttempts {
+		quarantined := s.head.Stats().Quarantined
 		s.complete(draft)
 		content, hash, err := draft.Sign(s.key)
 		if err != nil {
@@ -245,6 +248,9 @@ func (s *sealer) append(ctx context.Context, draft *seal.Draft) error {
 		if err == nil {
 			s.update(func(chain *chainState) { chain.advance(&draft.Header, hash) })
 			s.next.Add(1)
+			if draft.Kind != seal.KindFile {
+				s.sealedQuarantined.Store(quarantined)
+			}
 			return nil
 		}
 
@@ -280,30 +286,32 @@ func (s *sealer) mark(ctx context.Context, header seal.Header) error {
 	return s.append(ctx, &seal.Draft{Header: header})
 }
 
+// hasUnsealedLoss reports whether the head has found a corrupt record that no seal counts yet.
+func (s *sealer) hasUnsealedLoss() bool {
+	return s.head.Stats().Quarantined != s.sealedQuarantined.Load()
+}
+
 // countLosses returns nothing if the ledger cannot be read, which is no reason to keep rows out of the bucket.
-func (s *sealer) countLosses(now time.Time) []seal.Counts {
-	verdicts, err := s.head.Completeness(now.AddDate(0, 0, -completenessDays), now)
+func (s *sealer) countLosses(now time.Time) []table.DayCounts {
+	var verdicts []table.Completeness
+	since, err := s.head.ExtendToLostRows(now.AddDate(0, 0, -completenessDays))
+	if err == nil {
+		verdicts, err = s.head.Completeness(since, now)
+	}
 	if err != nil {
 		s.logger.Warn("writing a seal without the completeness counts", zap.Error(err))
 	}
 	totals := make(map[seal.Day]table.Completeness)
 	for _, verdict := range verdicts {
 		total := totals[seal.NewDay(verdict.Day)]
+		total.Day = verdict.Day
 		total.Merge(verdict)
 		totals[seal.NewDay(verdict.Day)] = total
 	}
 
-	var counts []seal.Counts
+	var counts []table.DayCounts
 	for _, day := range slices.Sorted(maps.Keys(totals)) {
-		total := totals[day]
-		counts = append(counts, seal.Counts{
-			Day:            day,
-			Missing:        total.Missing,
-			MissingAtStart: total.MissingAtStart,
-			Conflicts:      total.Conflicts,
-			Unnumbered:     total.Unnumbered,
-			Unsplit:        total.Unsplit,
-		})
+		counts = append(counts, totals[day].Counts())
 	}
 	return counts
 }

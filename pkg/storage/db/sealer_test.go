@@ -104,6 +104,9 @@ func (s *script) printSeals(t *testing.T) {
 			if counts.Missing > 0 {
 				line += fmt.Sprint(" missing[", counts.Day, "]=", counts.Missing)
 			}
+			if len(counts.Losses) > 0 {
+				line += fmt.Sprint(" losses[", counts.Day, "]=", counts.Losses)
+			}
 		}
 		s.println(line)
 		for _, group := range found.Groups {

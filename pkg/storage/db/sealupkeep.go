@@ -52,11 +52,11 @@ func (db *DB) Bucket() objstore.Bucket {
 	return db.options.Bucket
 }
 
-// sealDue completes the removals that a crash or an error has interrupted, and seals an idle hour.
+// sealDue completes the removals that a crash or an error has interrupted, and seals a loss or an idle hour.
 func (db *DB) sealDue(ctx context.Context) error {
 	isUnfinished := !db.sealer.isCaughtUp() ||
 		slices.ContainsFunc(db.sealer.current().Unfinished, unfinishedSeal.isRemoval)
-	if !isUnfinished && !db.isIdle() {
+	if !isUnfinished && !db.sealer.hasUnsealedLoss() && !db.isIdle() {
 		return nil
 	}
 	if err := checkPlausible(db.options.Now()); err != nil {
@@ -66,6 +66,9 @@ func (db *DB) sealDue(ctx context.Context) error {
 	var err error
 	if isUnfinished {
 		err = db.rewriteBucket(ctx, func() error { return db.completeRemovals(ctx) })
+	}
+	if db.sealer.hasUnsealedLoss() {
+		err = errors.Join(err, db.sealMark(ctx, seal.KindLoss))
 	}
 	if db.isIdle() {
 		err = errors.Join(err, db.sealMark(ctx, seal.KindIdle))

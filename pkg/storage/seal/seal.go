@@ -53,6 +53,8 @@ const (
 	// KindIdle follows an hour without a seal, and KindShutdown ends a process. They list no rows.
 	KindIdle     Kind = "idle"
 	KindShutdown Kind = "shutdown"
+	// KindLoss brings the counts of a corrupt record into the chain if no other seal has. It lists no rows.
+	KindLoss Kind = "loss"
 	// KindCheckpoint lets old days and seals expire.
 	KindCheckpoint Kind = "checkpoint"
 )
@@ -102,7 +104,7 @@ type Header struct {
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 
 	// Completeness has the counts of the recent days, oldest first.
-	Completeness []Counts `json:"completeness,omitempty"`
+	Completeness []table.DayCounts `json:"completeness,omitempty"`
 	// Groups describes what follows the header, in that order.
 	Groups []Group `json:"groups,omitempty"`
 }
@@ -128,16 +130,6 @@ type Checkpoint struct {
 type Link struct {
 	Sequence uint64 `json:"sequence"`
 	Hash     Hash   `json:"hash"`
-}
-
-// Counts is the sum of the [table.Completeness] of all services on one day, as known at the time of the seal.
-type Counts struct {
-	Day            Day    `json:"day"`
-	Missing        uint64 `json:"missing"`
-	MissingAtStart uint64 `json:"missing_at_start"`
-	Conflicts      uint64 `json:"conflicts"`
-	Unnumbered     bool   `json:"unnumbered,omitempty"`
-	Unsplit        bool   `json:"unsplit,omitempty"`
 }
 
 // Group describes the [Content] of a seal for one day.

@@ -62,7 +62,7 @@ func (s *Server) auditWarning() string {
 		return "Verification failed: the files do not match their seals"
 	case status.Err != nil:
 		return "The files could not be verified"
-	case status.Last != nil && status.Last.Verdict == table.VerdictRewritten:
+	case status.Last != nil && len(status.Last.Rewritten) > 0:
 		return "The rows are intact, but another program has rewritten files"
 	default:
 		return ""

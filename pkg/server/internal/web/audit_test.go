@@ -64,6 +64,16 @@ func TestAudit(t *testing.T) {
 			wantLink:  "The rows are intact, but another program has rewritten files",
 			wantTexts: []string{"files were rewritten<", ">spark.parquet<"},
 		},
+		"lost row": {
+			status: table.VerifierStatus{Last: &table.Verification{
+				Verdict: table.VerdictLost,
+				Chains: []table.ChainSummary{{
+					IncompleteDays: []table.DayCounts{{Day: "2026-11-01", Missing: 2, Losses: table.Losses{table.LossStorage: 1}}},
+				}},
+			}},
+			wantLink:  complete,
+			wantTexts: []string{">Rows were lost in storage<", "2026-11-01 is incomplete: 2 missing; 1 lost in storage."},
+		},
 		"failed": {
 			status:    table.VerifierStatus{Last: failed},
 			wantLink:  mismatch,

@@ -9,6 +9,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
+	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -52,6 +54,36 @@ func (s *Server) completenessSummary(ctx context.Context) string {
 	return summarizeCompleteness(verdicts, now)
 }
 
+// lostBodies returns links to the user's exchanges of today and yesterday that have lost a body. It counts rows,
+// because the verdicts are not divided by team.
+func (s *Server) lostBodies(r *request) []link {
+	const maxReasons = 5
+
+	ctx, cancel := context.WithTimeout(r.Context(), aggregationTimeout)
+	defer cancel()
+	yesterday := s.now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -1)
+
+	var links []link
+	for _, noun := range []string{"request", "response"} {
+		column := noun + "_omitted"
+		counts, err := table.CountBy(ctx, r.querier, table.Filter{Since: yesterday}, column)
+		if err != nil {
+			s.logError(fmt.Errorf("count lost bodies: %w", err))
+			return nil
+		}
+		lost := slices.DeleteFunc(counts.Groups, func(g table.Group) bool { return table.BodyLoss(g.Values[0]) == "" })
+		for _, group := range lost[:min(len(lost), maxReasons)] {
+			omitted := group.Values[0]
+			count := strutil.Count(group.Exchanges, noun)
+			links = append(links, link{
+				Label: fmt.Sprintf("%s without a body (%s) since yesterday", count, table.BodyLoss(omitted)),
+				URL:   "/?" + url.Values{column: {omitted}, "since": {yesterday.Format(time.DateOnly)}}.Encode(),
+			})
+		}
+	}
+	return links
+}
+
 // summarizeCompleteness returns the most serious finding in the verdicts of today and yesterday, or else the time up to
 // which all of them are proven. It returns "" if there is no finding and no proof.
 func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string {
@@ -75,8 +107,12 @@ func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string 
 	switch {
 	case total.Conflicts > 0:
 		return strutil.Count(total.Conflicts, "event") + period + " may be forged"
+	case total.Losses.Rows() > 0:
+		return strutil.Count(total.Losses.Rows(), "row") + " lost in storage" + period
 	case total.Missing > 0:
 		return strutil.Count(total.Missing, "event") + " missing" + period
+	case total.Losses.Bodies() > 0:
+		return strutil.Count(total.Losses.Bodies(), "event") + " without a body" + period
 	case total.MissingAtStart > 0:
 		return strutil.Count(total.MissingAtStart, "event") + " lost, or older than the table"
 	case total.Unsplit:

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -51,6 +52,18 @@ func TestCompleteness(t *testing.T) {
 			wantLink:        "6 events missing",
 			wantHighlighted: []int{0, 1},
 		},
+		"lost bodies": {
+			verdicts: []table.Completeness{
+				{Losses: table.Losses{table.LossMemory: 490, table.LossSize: 1}}, {Losses: table.Losses{table.LossSize: 3}},
+			},
+			wantLink:        "494 events without a body",
+			wantHighlighted: []int{0, 1},
+		},
+		"lost row": {
+			verdicts:        []table.Completeness{{Missing: 4, Losses: table.Losses{table.LossStorage: 1}}},
+			wantLink:        "1 row lost in storage",
+			wantHighlighted: []int{0},
+		},
 		"unsplit connection": {
 			verdicts:        []table.Completeness{{Unsplit: true}, running},
 			wantLink:        "Some messages were not logged one by one",
@@ -84,4 +97,27 @@ func TestCompleteness(t *testing.T) {
 			p.assertContains("As of 2026-12-21 12:10:30", "no event and no report arrived", "last report")
 		})
 	}
+}
+
+func TestLostBodiesLeadToTheirExchanges(t *testing.T) {
+	lost, deliberate, foreign := newChat(1, "lost", ""), newChat(2, "deliberate", ""), newChat(3, "foreign", "")
+	lost.ResponseOmitted = "memory"
+	deliberate.ResponseOmitted = "policy"
+	foreign.RequestOmitted, foreign.Namespace = "size", "other"
+	store := newStore(lost, deliberate, foreign)
+	store.verdicts = []table.Completeness{{
+		Day: now.UTC(), Namespace: lost.Namespace, Service: lost.Service, Losses: table.Losses{table.LossMemory: 1},
+	}}
+
+	operator := newClient(t, store)
+	p := operator.get("/complete")
+	p.assertContains("1 without a body (memory)", "more memory")
+	assertEqual(t, "rows", operator.get(p.find(`href="([^"]*)">responses`)).rowInputs(), []string{"lost"})
+
+	team := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy}, lost.Namespace)
+	p = team.get("/")
+	wantLinks := []string{"1 response without a body (memory) since yesterday"}
+	assertEqual(t, "team's links", p.findAll(`>([^<]*without a body[^<]*)`), wantLinks)
+	assertEqual(t, "team's rows", team.get(p.find(`href="([^"]*)">1 response`)).rowInputs(), []string{"lost"})
+	team.get(pathOf(lost)).assertContains("more memory")
 }

@@ -66,6 +66,8 @@ type listView struct {
 	Completeness string
 	// AuditWarning is the text of a link to the Audit page that replaces it, or empty.
 	AuditWarning string
+	// LostBodies takes the place of both in the UI for teams.
+	LostBodies []link
 }
 
 // listRow is a conversation, or a single exchange.
@@ -118,9 +120,13 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 			return err
 		}
 	}
-	if isPoll := r.Header.Get("Hx-Request") != ""; s.isOperator() && !isPoll {
+	switch isPoll := r.Header.Get("Hx-Request") != ""; {
+	case isPoll:
+	case s.isOperator():
 		view.Completeness = s.completenessSummary(r.Context())
 		view.AuditWarning = s.auditWarning()
+	default:
+		view.LostBodies = s.lostBodies(r)
 	}
 	view.CompareURL = r.filter.url(comparePath)
 	view.PollIntervalMS = max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()

@@ -180,6 +180,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"count":      strutil.Count[int],
 		"status":     newStatusBadge,
 		"unsplit":    table.ExplainUnsplit,
+		"bodyLoss":   table.BodyLoss,
 
 		"isDownload":  func() bool { return false },
 		"inlineStyle": loadInlineStyle,

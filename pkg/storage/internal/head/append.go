@@ -150,7 +150,8 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	if !hadBody(duplicate) {
 		return nil
 	}
-	if isAwaited, err := h.ledger.awaitsBody(arrival, key); err != nil || !isAwaited {
+	sentAt, isAwaited, err := h.ledger.awaitsBody(arrival, key)
+	if err != nil || !isAwaited {
 		return err
 	}
 	update, err := h.backfillEntry(duplicate, key)
@@ -159,6 +160,10 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	}
 
 	arrival.isLateCopy = true
+	arrival.sentAt = sentAt // The loss was counted on that day.
+	if update.exchange != nil {
+		arrival.bodyLoss = table.LossSize
+	}
 	if update.exchange != nil && h.options.IsErased(update.exchange) {
 		return h.dropBackfill(update, arrival)
 	}

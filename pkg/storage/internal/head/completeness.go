@@ -20,7 +20,11 @@ import (
 // Completeness returns a verdict for each service and UTC day since a time, the latest day first.
 func (h *Head) Completeness(since, now time.Time) ([]table.Completeness, error) {
 	var view *ledgerView
+	var lost map[table.Digest]lostRow
 	err := h.update(func() (err error) {
+		if lost, err = h.ledger.lostRows(); err != nil {
+			return err
+		}
 		view, err = h.ledger.view()
 		return err
 	})
@@ -33,7 +37,7 @@ func (h *Head) Completeness(since, now time.Time) ([]table.Completeness, error) 
 	if err != nil {
 		return nil, fmt.Errorf("check completeness: %w", err)
 	}
-	return judge(senders, since, now), nil
+	return judge(senders, lost, since, now), nil
 }
 
 // ledgerView is a snapshot of the ledger, so that counting does not block appends.

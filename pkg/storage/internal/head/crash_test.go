@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package head_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
@@ -375,6 +377,58 @@ func TestEveryCorruptByteIsReportedAndLosesNoLaterRecord(t *testing.T) {
 		snapshot.Release()
 		check(t, h.Close())
 	}
+}
+
+func TestReplayCountsOnlyWhatIsLost(t *testing.T) {
+	// The log of twoRowLog has the request of c1, the row c1, the request of c2, and the row c2.
+	flipFirst := func(text string, count int) func([]byte) []byte {
+		return func(log []byte) []byte { return bytes.Replace(log, []byte(text), bytes.ToUpper([]byte(text)), count) }
+	}
+	tests := map[string]struct {
+		damage func([]byte) []byte
+		want   uint64
+	}{
+		"torn write":            {flipFirst("response-c2", 1), 0},
+		"header of the file":    {func(log []byte) []byte { return append([]byte("x"), log[1:]...) }, 0},
+		"event that was joined": {flipFirst("request-c1", 1), 0},
+		"event and its row":     {flipFirst("request-c1", 2), 1},
+		"zeros":                 {func(log []byte) []byte { return make([]byte, len(log)) }, 1},
+		"empty file":            {func([]byte) []byte { return nil }, 1},
+	}
+	name, content, _ := twoRowLog(t)
+	for description, tc := range tests {
+		dir := t.TempDir()
+		check(t, os.WriteFile(filepath.Join(dir, name), tc.damage(content), 0o600))
+		if got := totalCompleteness(t, openHead(t, head.Options{Dir: dir})); got.Losses.Rows() != tc.want || got.Missing > 0 {
+			t.Errorf("%s: got %q, want %d lost and none missing", description, got, tc.want)
+		}
+	}
+}
+
+func TestCorruptLastRowIsNoGapAfterAKill(t *testing.T) {
+	dir, killed := t.TempDir(), t.TempDir()
+	h := openHead(t, head.Options{Dir: dir})
+	appendEvents(t, h, exchangeEvents(1)...)
+	corruptText(t, dir, "response-c1")
+	if _, err := takeSnapshot(t, h).Segments[0].Read(t.Context(), table.Selection{0}, table.AllColumns); err == nil {
+		t.Fatal("the corrupt row was read")
+	}
+	check(t, os.CopyFS(killed, os.DirFS(dir)))
+
+	h = openHead(t, head.Options{Dir: killed})
+	appendEvents(t, h, exchangeEvents(2)...)
+	if got := totalCompleteness(t, h); got.Losses.Rows() != 1 || got.Missing > 0 {
+		t.Errorf("got %q, want 1 lost and none missing", got)
+	}
+}
+
+func totalCompleteness(t *testing.T, h *head.Head) (total table.Completeness) {
+	all, err := h.Completeness(time.Time{}, noon)
+	check(t, err)
+	for _, verdict := range all {
+		total.Merge(verdict)
+	}
+	return total
 }
 
 func TestRecordInsideABodyIsNotReplayed(t *testing.T) {

@@ -37,4 +37,5 @@ SPDX-License-Identifier: Apache-2.0
 //
 // Invalid bytes at the end of the open segment are a write that a crash interrupted. It was never acknowledged, and is
 // truncated. Invalid bytes anywhere else are corruption. They are skipped, quarantined, and listed in every snapshot.
+// The ledger counts the rows and pending events that are lost with them, whether a read or a replay finds them.
 package head

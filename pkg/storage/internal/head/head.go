@@ -150,13 +150,19 @@ func (h *Head) Close() error {
 	}
 
 	err := h.makeDurable()
-	if err == nil && !h.options.ReadOnly && !h.openSegment().isEmpty() {
-		// With an empty record after it, a corrupt last event is not mistaken for a torn write. Nothing else depends on
-		// this record, so it needs neither success nor a sync.
-		_ = h.write(entry{record: record{kind: recordReceipt}})
+	if err == nil {
+		h.endWithEmptyRecord()
 	}
 	h.isClosed = true
 	return errors.Join(err, h.closeFiles())
+}
+
+// endWithEmptyRecord keeps a replay from mistaking a corrupt last event for a torn write. Nothing else depends on the
+// record, so it needs neither success nor a sync.
+func (h *Head) endWithEmptyRecord() {
+	if !h.options.ReadOnly && !h.openSegment().isEmpty() {
+		_ = h.write(entry{record: record{kind: recordReceipt}})
+	}
 }
 
 func (h *Head) closeFiles() (err error) {

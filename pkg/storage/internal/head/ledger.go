@@ -7,6 +7,7 @@ package head
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -47,6 +48,7 @@ var (
 	recentBucket  = []byte("recent")  // hour of arrival, event ID -> nothing
 	omittedBucket = []byte("omitted") // omittedKey -> time of the event
 	orphansBucket = []byte("orphans") // orphanKey -> arrival of the erased event
+	lostBucket    = []byte("lost")    // joinKey, or the digest of a position in the log -> lostRow as JSON
 
 	versionKey     = []byte("version")
 	lastSegmentKey = []byte("last_segment")
@@ -73,6 +75,10 @@ type receipt struct {
 	// lacksBody means that another copy of the event may still bring its body, and isLateCopy that this is that copy.
 	lacksBody  bool
 	isLateCopy bool
+	// bodyLoss is why the event has lost its body, or empty. A late copy has the loss that it has repaired, if any.
+	bodyLoss table.LossReason
+	// isCorrupt means that the receipt is from a corrupt record. It is not stored.
+	isCorrupt bool
 }
 
 func newReceipt(tenant table.Digest, event *table.Event) *receipt {
@@ -87,6 +93,7 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		isReport:   event.Kind == table.KindReport,
 		isFinal:    event.IsFinal,
 		isUnsplit:  event.ReportsUnsplit || x.Unsplit != "",
+		bodyLoss:   table.BodyLoss(cmp.Or(x.RequestOmitted, x.ResponseOmitted)),
 	}
 	if event.Sequence == 0 {
 		r.sender = table.NewDigest("service", x.Namespace, x.Service)
@@ -100,9 +107,15 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 
 type fingerprint [fingerprintBytes]byte
 
+// corruptFingerprint stands for an event that has arrived, but whose record is corrupt.
+var corruptFingerprint = fingerprint{2}
+
 // fingerprint is never zero.
 func (r *receipt) fingerprint() fingerprint {
-	if prefix := fingerprint(r.eventID[:]); prefix != (fingerprint{}) {
+	if r.isCorrupt {
+		return corruptFingerprint
+	}
+	if prefix := fingerprint(r.eventID[:]); prefix != (fingerprint{}) && prefix != corruptFingerprint {
 		return prefix
 	}
 	return fingerprint{1}
@@ -146,6 +159,9 @@ type ledger struct {
 	omitted      map[table.Digest]table.Timestamp
 	orphans      map[table.Digest]table.Timestamp
 	overlayBytes int
+
+	// lost has the lost rows that the checkpoint may lack. It is no part of the overlay, which a replay rebuilds.
+	lost map[table.Digest]lostRow
 }
 
 const hasArrived table.Timestamp = -1
@@ -158,7 +174,7 @@ type senderOverlay struct {
 
 // openLedger also locks the directory.
 func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
-	l := new(ledger)
+	l := &ledger{lost: make(map[table.Digest]lostRow)}
 	l.resetOverlay()
 	// bbolt syncs by itself, because it must order the writes within a transaction.
 	_, skipsSync := syncer.(fsync.None)
@@ -184,7 +200,8 @@ func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 }
 
 func (l *ledger) initialize(tx *bolt.Tx) error {
-	for _, name := range [][]byte{metaBucket, sendersBucket, pagesBucket, recentBucket, omittedBucket, orphansBucket} {
+	buckets := [][]byte{metaBucket, sendersBucket, pagesBucket, recentBucket, omittedBucket, orphansBucket, lostBucket}
+	for _, name := range buckets {
 		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 			return err
 		}
@@ -263,7 +280,7 @@ func (l *ledger) classify(r *receipt) (arrivalStatus, error) {
 			return 0, err
 		}
 		switch *p.at(r.sequence) {
-		case fingerprint{}:
+		case fingerprint{}, corruptFingerprint:
 			return statusNew, nil
 		case r.fingerprint():
 			return statusDuplicate, nil
@@ -285,14 +302,15 @@ func (l *ledger) classify(r *receipt) (arrivalStatus, error) {
 	return status, nil
 }
 
-// awaitsBody reports whether a duplicate's original was stored without its body, and no copy has brought it yet.
-func (l *ledger) awaitsBody(r *receipt, joinKey table.Digest) (bool, error) {
+// awaitsBody reports whether a duplicate's original was stored without its body, and no copy has brought it yet. If so,
+// it returns the time of the original.
+func (l *ledger) awaitsBody(r *receipt, joinKey table.Digest) (sentAt table.Timestamp, isAwaited bool, err error) {
 	key := r.omittedKey(joinKey)
 	if sentAt, exists := l.omitted[key]; exists {
-		return sentAt != hasArrived, nil
+		return sentAt, sentAt != hasArrived, nil
 	}
 	value, err := l.get(omittedBucket, key[:])
-	return value != nil, err
+	return table.Timestamp(decodeUint(value)), value != nil, err
 }
 
 // page returns the overlay's page, or else a copy of the checkpoint's.
@@ -308,12 +326,6 @@ func (l *ledger) page(sender table.Digest, number uint64) (*page, error) {
 
 // add records a receipt in the overlay.
 func (l *ledger) add(r *receipt, joinKey table.Digest) error {
-	if r.isLateCopy {
-		l.omitted[r.omittedKey(joinKey)] = hasArrived
-		l.overlayBytes += overlayEntryBytes
-		return nil
-	}
-
 	overlay, err := l.senderOverlay(r)
 	if err != nil {
 		return err
@@ -321,6 +333,11 @@ func (l *ledger) add(r *receipt, joinKey table.Digest) error {
 	days := len(overlay.history.Days)
 	overlay.history.add(r)
 	l.overlayBytes += (len(overlay.history.Days) - days) * overlayEntryBytes
+	if r.isLateCopy {
+		l.omitted[r.omittedKey(joinKey)] = hasArrived
+		l.overlayBytes += overlayEntryBytes
+		return nil
+	}
 	if r.sequence == 0 || r.isConflict {
 		l.recent[newRecentKey(r.receivedAt.Time(), r.eventID)] = struct{}{}
 		l.overlayBytes += overlayEntryBytes

@@ -43,7 +43,14 @@ func (h *Head) discardCorrupt(at location) *table.UnreadableError {
 	}
 	if wasLive && slices.Contains(h.segments, s) {
 		s.corrupt = append(s.corrupt, extent{offset: at.offset, size: at.sizes.recordBytes()})
+		if !h.options.ReadOnly {
+			h.countLost(readCorruptRecord(s, at.offset))
+		}
 		h.quarantineOrLog(s)
+		isLastRecord := s == h.openSegment() && at.offset+at.sizes.recordBytes() == s.size
+		if isLastRecord && !s.isRecovered() && h.failure == nil {
+			h.endWithEmptyRecord()
+		}
 	}
 	name := quarantineName(s, at.offset)
 	if _, err := h.dir.Stat(name); err != nil {
@@ -62,11 +69,14 @@ func (h *Head) quarantineOrLog(s *segment) {
 	}
 }
 
-// quarantine copies the corrupt bytes of a segment to files that outlive it.
+// quarantine copies the corrupt bytes of a segment to files that outlive it, and stores the count of lost rows.
 func (h *Head) quarantine(s *segment) error {
 	for ; len(s.corrupt) > 0; s.corrupt = s.corrupt[1:] {
 		corrupt := s.corrupt[0]
 		name := quarantineName(s, corrupt.offset)
+		if err := h.ledger.storeLost(); err != nil {
+			return err
+		}
 		if err := fsync.MkdirAll(h.options.Syncer, filepath.Join(h.options.Dir, quarantineDir)); err != nil {
 			return err
 		}

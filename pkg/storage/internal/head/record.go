@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"strings"
 	"unsafe"
 
 	"github.com/google/uuid"
@@ -225,7 +226,11 @@ func (r *record) appendFields(buf []byte) []byte {
 	}
 
 	c := r.receipt
-	buf = append(buf, packFlags(c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit))
+	hasBodyLoss := c.bodyLoss != ""
+	buf = append(buf, packFlags(c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit, hasBodyLoss))
+	if hasBodyLoss {
+		buf = appendString(buf, string(c.bodyLoss))
+	}
 	buf = append(buf, c.eventID[:]...)
 	buf = append(buf, c.sender[:]...)
 	buf = binary.AppendUvarint(buf, c.sequence)
@@ -356,7 +361,11 @@ func (d *decoder) record() (r record) {
 	}
 
 	c := new(receipt)
-	d.flags(&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit)
+	var hasBodyLoss bool
+	d.flags(&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss)
+	if hasBodyLoss {
+		c.bodyLoss = table.LossReason(strings.Clone(d.string()))
+	}
 	d.fill(c.eventID[:])
 	d.fill(c.sender[:])
 	c.sequence = d.uint()

@@ -111,8 +111,10 @@ func (h *Head) replay(names []segmentName) error {
 	if h.ledger != nil {
 		h.ledger.resetOverlay()
 	}
+	found := &corruption{byKey: make(map[table.Digest]*corruptRecord)}
 	for _, s := range segments {
-		err := s.replay(func(r *record, offset int64, sizes sectionSizes) error {
+		err := s.replay(found, func(r *record, offset int64, sizes sectionSizes) error {
+			found.supersede(s, r)
 			if r.receipt != nil {
 				// The ledger keeps these strings, which must not keep the record's columns in memory.
 				r.receipt.namespace = strings.Clone(r.receipt.namespace)
@@ -133,6 +135,15 @@ func (h *Head) replay(names []segmentName) error {
 		if s.isFlushed {
 			s.rows = nil
 		}
+	}
+
+	if h.options.ReadOnly {
+		return nil
+	}
+	if err := h.countCorruption(found); err != nil {
+		return err
+	}
+	for _, s := range segments {
 		h.quarantineOrLog(s)
 	}
 	return nil

@@ -7,6 +7,7 @@ package head
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -35,6 +36,7 @@ func (h *Head) ExpireDuplicates(now time.Time) error {
 }
 
 // ExpireAgents forgets the agents whose last event was sent before a time, with their sequence numbers and verdicts.
+// It forgets the lost rows from before that time too.
 func (h *Head) ExpireAgents(before time.Time) error {
 	cutoff := table.NewTimestamp(before)
 	err := h.update(func() error {
@@ -48,7 +50,7 @@ func (h *Head) ExpireAgents(before time.Time) error {
 			}
 			break
 		}
-		return h.ledger.expireSenders(cutoff)
+		return errors.Join(h.ledger.expireSenders(cutoff), h.ledger.expireLost(cutoff))
 	})
 	if err != nil {
 		return fmt.Errorf("expire agents: %w", err)

@@ -93,6 +93,8 @@ type segment struct {
 	rowBytes   int64
 	times      table.TimeRange
 	firstRowAt table.Timestamp
+	// eventTimes includes the times of the pending events too. It is nil until there is a row or a pending event.
+	eventTimes *table.TimeRange
 	// backfillable maps join keys to the offsets of rows that lack a body. It is nil once the segment is closed.
 	backfillable map[table.Digest][]int64
 	// pendingBytes is the size of the records of the events that are still pending.
@@ -142,8 +144,8 @@ func (s *segment) needsFlush() bool {
 	return !s.isFlushed && len(s.rows) > 0
 }
 
-// replay calls visit for each valid record, lists invalid bytes in s.corrupt, and sets the size.
-func (s *segment) replay(visit func(r *record, offset int64, sizes sectionSizes) error) error {
+// replay calls visit for each valid record, lists invalid bytes in s.corrupt and in found, and sets the size.
+func (s *segment) replay(found *corruption, visit func(r *record, offset int64, sizes sectionSizes) error) error {
 	const bufferBytes = 256 << 10
 
 	info, err := s.file.Stat()
@@ -157,7 +159,13 @@ func (s *segment) replay(visit func(r *record, offset int64, sizes sectionSizes)
 		return err
 	}
 
+	if s.size < segmentHeaderBytes {
+		found.add(s, 0) // Any records that the file had are gone.
+	}
+
 	var encoded []byte
+	// recordEnd is where the last record with a valid header ends, and so where the next one should begin.
+	recordEnd := offset
 	for offset < s.size {
 		header, err := reader.Peek(recordHeaderBytes)
 		if errors.Is(err, io.EOF) {
@@ -168,6 +176,9 @@ func (s *segment) replay(visit func(r *record, offset int64, sizes sectionSizes)
 		}
 		sizes, isValid := parseRecordHeader(header, s.id, offset)
 		if !isValid {
+			if offset == recordEnd {
+				found.add(s, offset)
+			}
 			s.markCorrupt(extent{offset: offset, size: 1})
 			offset++
 			_, _ = reader.Discard(1) // It cannot fail after Peek.
@@ -183,13 +194,18 @@ func (s *segment) replay(visit func(r *record, offset int64, sizes sectionSizes)
 			return err
 		}
 		if r, err := parseRecord(encoded, sizes); err != nil {
+			found.add(s, offset)
 			s.markCorrupt(extent{offset: offset, size: size})
 		} else if err := visit(r, offset, sizes); err != nil {
 			return err
 		}
 		offset += size
+		recordEnd = offset
 	}
 	if offset < s.size {
+		if offset == recordEnd {
+			found.add(s, offset)
+		}
 		s.markCorrupt(extent{offset: offset, size: s.size - offset})
 	}
 	return nil
@@ -241,6 +257,11 @@ func (s *segment) dropTornTail() int64 {
 
 // locate adds a record to the current chunk of its kind.
 func (s *segment) locate(r *record, offset int64, sizes sectionSizes) location {
+	if s.eventTimes == nil {
+		s.eventTimes = &table.TimeRange{Min: r.time, Max: r.time}
+	}
+	*s.eventTimes = table.TimeRange{Min: min(s.eventTimes.Min, r.time), Max: max(s.eventTimes.Max, r.time)}
+
 	current := &s.rowChunk
 	if r.kind == recordPending {
 		current = &s.pendingChunk

@@ -43,6 +43,8 @@ type senderDay struct {
 	Conflicts uint64          `json:"conflicts,omitempty"`
 	// FirstUnsplit is the time of the first event that told of an unsplit connection, or 0 if none did.
 	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
+	// Losses counts the events that have lost their body.
+	Losses table.Losses `json:"losses,omitempty"`
 }
 
 func startOfDay(t time.Time) time.Time {
@@ -70,6 +72,13 @@ func (h *senderHistory) add(r *receipt) {
 	}
 	if r.isUnsplit {
 		day.FirstUnsplit = min(cmp.Or(day.FirstUnsplit, r.sentAt), r.sentAt)
+	}
+	switch count := day.Losses[r.bodyLoss]; {
+	case r.bodyLoss == "":
+	case r.isLateCopy:
+		day.Losses = day.Losses.With(r.bodyLoss, max(count, 1)-1)
+	default:
+		day.Losses = day.Losses.With(r.bodyLoss, count+1)
 	}
 }
 
@@ -111,7 +120,7 @@ type verdicts struct {
 }
 
 // judge returns a verdict for each service and day since a time, the latest day first. It is a pure function.
-func judge(senders []sender, since, now time.Time) []table.Completeness {
+func judge(senders []sender, lost map[table.Digest]lostRow, since, now time.Time) []table.Completeness {
 	v := verdicts{since: startOfDay(since), now: now.UTC(), byDay: make(map[verdictKey]*table.Completeness)}
 	for i := range senders {
 		v.addSender(&senders[i])
@@ -119,6 +128,7 @@ func judge(senders []sender, since, now time.Time) []table.Completeness {
 	for i := range senders {
 		v.addLostStart(&senders[i])
 	}
+	v.addLostRows(lost)
 
 	var result []table.Completeness
 	for _, verdict := range v.byDay {
@@ -138,17 +148,41 @@ func judge(senders []sender, since, now time.Time) []table.Completeness {
 
 // at returns the verdict for a sender's service on the day of a time, and creates it if necessary.
 func (v *verdicts) at(s *sender, t time.Time) *table.Completeness {
-	key := verdictKey{day: startOfDay(t), namespace: s.Namespace, service: s.Service}
+	return v.get(verdictKey{day: startOfDay(t), namespace: s.Namespace, service: s.Service})
+}
+
+func (v *verdicts) get(key verdictKey) *table.Completeness {
 	if v.byDay[key] == nil {
-		v.byDay[key] = &table.Completeness{Day: key.day, Namespace: s.Namespace, Service: s.Service}
+		v.byDay[key] = &table.Completeness{Day: key.day, Namespace: key.namespace, Service: key.service}
 	}
 	return v.byDay[key]
+}
+
+// addLostRows counts each row on its day. One that cannot be traced may be from any service on any day of its segment.
+func (v *verdicts) addLostRows(lost map[table.Digest]lostRow) {
+	for _, row := range lost {
+		verdict := v.get(verdictKey{day: startOfDay(row.Last.Time()), namespace: row.Namespace, service: row.Service})
+		verdict.Losses = verdict.Losses.Plus(table.Losses{table.LossStorage: 1})
+	}
+	for _, row := range lost {
+		if row.IsTraced {
+			continue
+		}
+		for key, other := range v.byDay {
+			isInRange := !key.day.Before(startOfDay(row.First.Time())) && !key.day.After(row.Last.Time())
+			if isInRange && key.service != "" {
+				other.AddProof(key.day, table.LimitCorrupt)
+			}
+		}
+	}
 }
 
 func (v *verdicts) addSender(s *sender) {
 	if s.IsUnnumbered {
 		for _, day := range s.Days {
-			v.at(s, day.First.Time()).Unnumbered = true
+			verdict := v.at(s, day.First.Time())
+			verdict.Unnumbered = true
+			verdict.Losses = verdict.Losses.Plus(day.Losses)
 		}
 		return
 	}
@@ -176,6 +210,7 @@ func (v *verdicts) addLosses(s *sender, day senderDay, counted uint64) {
 		return
 	}
 	verdict.Conflicts += day.Conflicts
+	verdict.Losses = verdict.Losses.Plus(day.Losses)
 	verdict.Unsplit = verdict.Unsplit || day.FirstUnsplit != 0
 	verdict.Missing = table.SaturatingAdd(verdict.Missing, s.countMissing(counted, day.Highest))
 	// The sequence numbers of two days can overlap, because a request is numbered once its body has been read. Gaps in

@@ -1,0 +1,140 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// LossReason is why the table lacks something of an event that has arrived.
+type LossReason string
+
+// Values of LossReason. All but LossStorage mean that the event came without its body.
+const (
+	LossSize       LossReason = OmittedSize
+	LossMemory     LossReason = "memory"
+	LossEncoding   LossReason = "encoding"
+	LossIncomplete LossReason = "incomplete"
+	// LossOther stands for all unknown values of the attribute omitted, which a sender can choose freely.
+	LossOther LossReason = "other"
+	// LossStorage means that a row or a pending event became corrupt in the head, after it was acknowledged.
+	LossStorage LossReason = "storage"
+)
+
+// BodyLoss returns the reason for a value of the attribute omitted, which docs/reference/events.md lists. It returns ""
+// if no body is omitted, if one is omitted on purpose, and for the handshake of an upgrade, which has none.
+func BodyLoss(omitted string) LossReason {
+	switch reason := LossReason(omitted); reason {
+	case "", "policy", OmittedRedaction, "upgrade":
+		return ""
+	case LossSize, LossMemory, LossEncoding, LossIncomplete:
+		return reason
+	default:
+		return LossOther
+	}
+}
+
+// Explain returns sentences with the cause and the remedy, or "" if there are none.
+func (r LossReason) Explain() string {
+	switch r {
+	case LossSize:
+		return "The body exceeded the limit of the logger or of the sink. To record larger bodies, raise maxPayloadBytes " +
+			"in the model's logger, and check that the Broker accepts events of that size."
+	case LossMemory:
+		return "The agent's buffer was full. Check that the sink keeps up, or give the agent more memory or a spool."
+	case LossEncoding:
+		return "The agent could not decode the body. Let the client and the model use gzip, deflate, br or zstd."
+	case LossIncomplete:
+		return "The client aborted the request, or the model responded before it had read all of it."
+	case LossStorage:
+		return "Data became corrupt on the table server's volume before it was flushed. Check the volume."
+	default:
+		return ""
+	}
+}
+
+// Losses counts events by the reason of their loss, and for LossStorage rows. It has no zero counts, and is nil if it
+// is empty. Copies share the map, so it is never modified.
+type Losses map[LossReason]uint64
+
+// Plus returns the sum of two counts.
+func (l Losses) Plus(other Losses) Losses {
+	if len(other) == 0 {
+		return l
+	}
+	sum := maps.Clone(other)
+	for reason, count := range l {
+		sum[reason] += count
+	}
+	return sum
+}
+
+// With returns the counts with one of them replaced.
+func (l Losses) With(reason LossReason, count uint64) Losses {
+	changed := Losses{}
+	maps.Copy(changed, l)
+	changed[reason] = count
+	if count == 0 {
+		delete(changed, reason)
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	return changed
+}
+
+// Rows returns the number of rows that were lost in storage.
+func (l Losses) Rows() uint64 {
+	return l[LossStorage]
+}
+
+// Bodies returns the number of events that have lost their body.
+func (l Losses) Bodies() (total uint64) {
+	for _, count := range l {
+		total += count
+	}
+	return total - l.Rows()
+}
+
+// DayCounts is the sum of the [Completeness] of all services on one day, as a seal records it.
+type DayCounts struct {
+	// Day is a date in UTC, such as 2026-12-21.
+	Day            string `json:"day"`
+	Missing        uint64 `json:"missing"`
+	MissingAtStart uint64 `json:"missing_at_start"`
+	Conflicts      uint64 `json:"conflicts"`
+	Unnumbered     bool   `json:"unnumbered,omitempty"`
+	Unsplit        bool   `json:"unsplit,omitempty"`
+	Losses         Losses `json:"losses,omitempty"`
+}
+
+// Findings returns a phrase such as "494 without a body (memory)" for each thing that is known to be wrong.
+func (c DayCounts) Findings() []string {
+	var findings []string
+	if c.Missing > 0 {
+		findings = append(findings, fmt.Sprintf("%d missing", c.Missing))
+	}
+	if c.MissingAtStart > 0 {
+		const format = "%d missing before an agent's first stored event (lost, or older than the table)"
+		findings = append(findings, fmt.Sprintf(format, c.MissingAtStart))
+	}
+	if c.Conflicts > 0 {
+		findings = append(findings, fmt.Sprintf("%d may be forged (conflicting sequence numbers)", c.Conflicts))
+	}
+	for _, reason := range slices.Sorted(maps.Keys(c.Losses)) {
+		if reason == LossStorage {
+			findings = append(findings, fmt.Sprintf("%d lost in storage", c.Losses[reason]))
+		} else {
+			findings = append(findings, fmt.Sprintf("%d without a body (%s)", c.Losses[reason], reason))
+		}
+	}
+	if c.Unsplit {
+		findings = append(findings, "messages of a WebSocket or gRPC stream were not logged one by one")
+	}
+	return findings
+}
