@@ -53,26 +53,29 @@ type Blob struct {
 //   - The whole string, if it looks like encoded bytes, and is either longer than any ID, or in a field that is named
 //     like content. Signatures and embeddings do not count.
 func Blobs(key, value string) iter.Seq[Blob] {
-	return func(yield func(Blob) bool) {
-		if value != "" && base64Length(value, true) == len(value) {
-			if blob, isBase64 := wholeBlob(key, value); isBase64 {
-				yield(blob)
-			}
+	// This much is inlined, so a string without base64 costs no allocation.
+	return func(yield func(Blob) bool) { yieldBlobs(key, value, yield) }
+}
+
+func yieldBlobs(key, value string, yield func(Blob) bool) {
+	if value != "" && base64Length(value, true) == len(value) {
+		if blob, isBase64 := wholeBlob(key, value); isBase64 {
+			yield(blob)
+		}
+		return
+	}
+	for end := 0; ; {
+		distance := strings.Index(value[end:], dataURLMarker)
+		if distance < 0 {
 			return
 		}
-		for end := 0; ; {
-			distance := strings.Index(value[end:], dataURLMarker)
-			if distance < 0 {
-				return
-			}
-			start := end + distance + len(dataURLMarker)
-			// In prose, the next line is not a part of the URL.
-			isFirst := end == 0 && strings.HasPrefix(value, "data:")
-			isWhole := isFirst && start+base64Length(value[start:], true) == len(value)
-			end = start + base64Length(value[start:], isWhole)
-			if end > start && !yield(newBlob(value, start, end)) {
-				return
-			}
+		start := end + distance + len(dataURLMarker)
+		// In prose, the next line is not a part of the URL.
+		isFirst := end == 0 && strings.HasPrefix(value, "data:")
+		isWhole := isFirst && start+base64Length(value[start:], true) == len(value)
+		end = start + base64Length(value[start:], isWhole)
+		if end > start && !yield(newBlob(value, start, end)) {
+			return
 		}
 	}
 }
