@@ -41,6 +41,7 @@ func TestSearchInOtherEncodings(t *testing.T) {
 		{name: "Latin-1", body: latin1, text: "Erika Müller", wantMatch: true},
 		{name: "Latin-1, decomposed name", body: latin1, text: "Mu\u0308ller", wantMatch: true},
 		{name: "Latin-1, other name", body: latin1, text: "Möller"},
+		{name: "Latin-1, capitals", body: "Herr Gro\xdf", text: "GROSS", wantMatch: true},
 		{name: "Windows-1252", body: encode(charmap.Windows1252, "to Šimon"), text: "šimon", wantMatch: true},
 		{name: "UTF-16LE", body: encode(little, letter), text: "Erika Müller", wantMatch: true},
 		{name: "UTF-16BE", body: encode(big, letter), text: "Erika Müller", wantMatch: true},

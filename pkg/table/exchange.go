@@ -98,7 +98,8 @@ type Exchange struct {
 	// Reasoning is the reasoning that an LLM returned separately from its output. NULL if there is none.
 	Reasoning string `json:"reasoning,omitempty" column:"30,text"`
 	// SearchText is the strings that a search of the other columns could miss, one per line: those in binary tensors,
-	// multipart forms and other binary bodies, and texts that are split into parts. NULL if there are none.
+	// multipart forms and other binary bodies, texts that are split into parts, and the decoded form of percent escapes,
+	// character references and base64. NULL if there are none.
 	SearchText string `json:"search_text,omitempty" column:"31,body"`
 
 	// Request is the request body, decompressed and after redaction. NULL if the body is empty, omitted or binary.

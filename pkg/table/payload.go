@@ -8,6 +8,7 @@ package table
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"strings"
 	"unicode/utf8"
 	"unsafe"
@@ -147,6 +148,10 @@ func (x *Exchange) DecodeResponseBody() payload.Payload {
 	x.ResponseID = response.ResponseID
 	x.fillIdentity(response.Identity)
 	x.addSearchText(body, response.SearchText, x.Output)
+	if response.IsStream {
+		// The frames can divide an escape.
+		x.addSearchLines(search.Reveal(x.Output + "\n" + x.Reasoning))
+	}
 	if response.Protocol.Family() == payload.FamilyPredictive {
 		x.Model = cmp.Or(response.ResponseModel, x.Model)
 	}
@@ -167,20 +172,31 @@ func (x *Exchange) fillIdentity(claimed payload.Identity) {
 	}
 }
 
-// addSearchText adds the strings of a body that a search could miss, unless its readable form has them. embedded has
-// those that the decoder found in binary data.
+// addSearchText adds the strings of an event that a search could miss, unless the readable form of its body has them.
+// embedded has those that the decoder found in binary data.
 func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
 	var lines []string
-	if x.SearchText != "" {
-		lines = append(lines, x.SearchText)
+	for _, value := range x.Metadata {
+		lines = append(lines, search.Reveal(value)...)
+	}
+	slices.Sort(lines)
+	for _, text := range []string{x.Path, x.Query, x.UserID, x.SessionID, embedded} {
+		lines = append(lines, search.Reveal(text)...)
 	}
 	if embedded != "" && embedded != readable {
 		lines = append(lines, embedded)
 	}
 	if HasBinaryTensors(body) {
 		// The JSON before binary tensors can have parameters and other tensors.
-		lines = append(lines, string(body.Data[:body.JSONBytes]))
+		header := string(body.Data[:body.JSONBytes])
+		lines = append(append(lines, header), search.Reveal(header)...)
 	}
-	lines = append(lines, search.Supplement(body.Data, readable)...)
+	x.addSearchLines(append(lines, search.Supplement(body.Data, readable)...))
+}
+
+func (x *Exchange) addSearchLines(lines []string) {
+	if x.SearchText != "" {
+		lines = slices.Insert(lines, 0, x.SearchText)
+	}
 	x.SearchText = strings.ToValidUTF8(strings.Join(lines, "\n"), "")
 }

@@ -42,6 +42,7 @@ func (m *Matcher) SelectResent(ctx context.Context, set RowSet, rows Selection) 
 					found[row] |= 1 << i
 				}
 			}
+			found[row] = m.search.AddRevealed(found[row], value.Text)
 			if found[row] == m.search.All() {
 				complete = append(complete, row)
 			}
@@ -58,7 +59,7 @@ func (m *Matcher) SelectResent(ctx context.Context, set RowSet, rows Selection) 
 	var resent Selection
 	err := set.Scan(ctx, requestColumn, rows, func(row int, value Value) {
 		messages, hasHistory := payload.NewMessages(value.Text)
-		if hasHistory && m.search.AddOccurring(found[row], messages) != m.search.All() {
+		if hasHistory && m.search.AddRevealed(m.search.AddOccurring(found[row], messages), messages) != m.search.All() {
 			resent = append(resent, row)
 		}
 	})

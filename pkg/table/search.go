@@ -77,7 +77,7 @@ var bodyColumns = []*Column{
 
 // CountOpaqueBodies returns the number of bodies that a search for the filter's text can read only as bytes, in
 // those of the rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an
-// unknown encoding. It returns 0 for a filter without a text.
+// unknown encoding, also within base64. It returns 0 for a filter without a text.
 func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet, rows Selection) (int, error) {
 	if m.search == nil {
 		return 0, nil

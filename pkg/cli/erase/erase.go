@@ -95,8 +95,8 @@ table that its events reach. If a server cannot be used, it erases nothing.`
 		"`text` that says why, such as a ticket number. It is stored as written and cannot be erased, "+
 			"so it must not contain personal data")
 	flags.BoolVar(&options.allowsOpaque, "allow-opaque-bodies", false,
-		"exit with status 0 even if there are bodies that can be searched for TEXT only as bytes, "+
-			"such as images, tensors and compressed files")
+		"exit with status 0 even if there are bodies that cannot be read as text, "+
+			"such as images, tensors and compressed files, also in base64")
 	flags.BoolVar(&options.isConfirmed, "yes", false, "do not ask for confirmation")
 	return command
 }
@@ -277,7 +277,7 @@ func (r *erasureReport) print(out io.Writer) {
 		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))
 	}
 	if len(r.opaque) > 0 {
-		fmt.Fprintf(out, "Could not be read as text, and were searched only as bytes:\n  %s\n",
+		fmt.Fprintf(out, "Could not be read as text in full, and were searched only as bytes:\n  %s\n",
 			strings.Join(r.opaque, "\n  "))
 	}
 	if isMisspelled {

@@ -155,6 +155,9 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 		source.AddRequest(prefix+"utf16", "text/plain", "\xff\xfeM\x00\xfc\x00l\x00l\x00e\x00r\x00")
 		source.AddRequest(prefix+"binary", "application/octet-stream", "\x00\xffMüller\x01")
 		source.AddRequest(prefix+"image", "image/png", "\x89PNG\r\n\x1a\n\x00")
+		source.AddRequest(prefix+"form", "application/x-www-form-urlencoded", "name=M%C3%BCller")
+		source.AddRequest(prefix+"b64", "application/json", `{"instances":[{"b64":"TcO8bGxlcg=="}]}`)
+		source.AddRequest(prefix+"scan", "application/json", `{"instances":[{"b64":"iVBORw0KGgo="}]}`)
 		source.AddRequest(prefix+"other", "text/plain", "Herr M\xf6ller")
 	}
 	add("flushed-")
@@ -165,10 +168,11 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 	add("pending-")
 
 	erase := "erase --yes Müller --from " + source.URL
-	clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 6 ", ": 2 bodies", "--allow-opaque-bodies")
-	clitest.CheckResult(t, cli.Run(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 2 bodies", lateEventsNote)
+	clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 10 ", ": 4 bodies", "--allow-opaque-bodies")
+	clitest.CheckResult(t, cli.Run(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 4 bodies", lateEventsNote)
 	clitest.CheckResult(t, cli.Run(t, erase+" --where request_type=text/plain"), 0)
 	clitest.CheckResult(t, cli.Run(t, "erase --yes --where request_type=image/png --from "+source.URL), 0, "Erased 2 ")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes iVBORw0KGgo --from "+source.URL), 0, "Erased 2 ")
 	clitest.CheckResult(t, cli.Run(t, erase), 0)
 	clitest.CheckResult(t, cli.Run(t, "find Möller --from "+source.URL), 0, "2 of 2 exchanges")
 }

@@ -86,7 +86,7 @@ func TestHistoryIsFoundWithoutBeingCopied(t *testing.T) {
 	}{
 		"plain":         {chatPath, history(`{"role":"user","content":"` + padding + name + `"}`), 0},
 		"nested JSON":   {chatPath, escaped(2), 0},
-		"deeper JSON":   {chatPath, escaped(3), 512},
+		"deeper JSON":   {chatPath, escaped(3), 576},
 		"content parts": {chatPath, history(`{"role":"user","content":[` + split + `]}`), 1025},
 		"system parts":  {anthropicPath, `{"system":[` + split + `],"messages":[{"role":"user","content":"Hi"}]}`, 1025},
 		"tool result": {

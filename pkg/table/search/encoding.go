@@ -26,17 +26,29 @@ func (t *Term) occursInDecoded(value string) bool {
 	return needsDecoding && t.phrase.occursIn(decode(singleByteEncoding, value))
 }
 
-// CannotRead reports whether a body could contain the term in a form that a search does not find.
+// CannotRead reports whether a body could contain the term in a form that a search does not find: the body is not
+// text, or has base64 that is not.
 func (t *Term) CannotRead(body string) bool {
+	text, isText := readText(body)
+	mayBeOtherEncoding := !t.isLatin && detectUTF16(body) == nil && !utf8.ValidString(body)
+	return !isText || mayBeOtherEncoding || hasBinaryBlob(text)
+}
+
+// readText returns a body in UTF-8, unless it is binary. A PDF is, although it can encode its text in ASCII.
+func readText(body string) (text string, isText bool) {
+	const pdfHeader = "%PDF-"
 	if wide := detectUTF16(body); wide != nil {
 		text := decode(wide, body)
-		return strings.ContainsFunc(text, isBinaryControl) || strings.ContainsRune(text, unicode.ReplacementChar)
+		return text, !strings.ContainsFunc(text, isBinaryControl) && !strings.ContainsRune(text, unicode.ReplacementChar)
 	}
 	if utf8.ValidString(body) {
 		// UTF-32, and UTF-16 within other data, can be valid UTF-8.
-		return strings.Contains(body, "\x00")
+		return body, !strings.Contains(body, "\x00") && !strings.HasPrefix(body, pdfHeader)
 	}
-	return !t.isLatin || strings.ContainsFunc(body, isBinaryControl)
+	if strings.ContainsFunc(body, isBinaryControl) || strings.Contains(body, pdfHeader) {
+		return "", false
+	}
+	return decode(singleByteEncoding, body), true
 }
 
 // Decode converts a value from UTF-16 or Latin-1. isDecoded is false for a value in UTF-8.

@@ -28,7 +28,8 @@ const (
 // phrase finds a [Term] in a string, in linear time and without decoding the string. It is safe for concurrent
 // use. A phrase occurs where its words do, in order, with these freedoms:
 //
-//   - Letters can have any case, and the whole phrase can be in Unicode's composed or decomposed form.
+//   - Letters can have any case, which includes SS for ß and the reverse.
+//   - The whole phrase can be in Unicode's composed or decomposed form.
 //   - The words are separated by a gap of anything but letters, such as a line break or Markdown.
 //   - Each character can be escaped as in JSON, or twice, as in the arguments of a tool call.
 //
@@ -39,7 +40,7 @@ func newPhrase(text string) (phrase, error) {
 	if utf8.RuneCountInString(text) > maxPhraseLength {
 		return nil, fmt.Errorf("text is too long: must have at most %d characters", maxPhraseLength)
 	}
-	forms := []string{text, norm.NFC.String(text), norm.NFD.String(text)}
+	forms := []string{expand(text), expand(norm.NFC.String(text)), expand(norm.NFD.String(text))}
 	slices.Sort(forms)
 
 	var p phrase
@@ -62,19 +63,6 @@ func (p phrase) occursIn(text string) bool {
 	return false
 }
 
-// caseVariants returns a character in all its cases. Like readChar, it is part of [VocabularyVersion].
-func caseVariants(r rune) []rune {
-	// Unicode's case folding leaves out that Turkish pairs i with İ, and ı with I.
-	if turkish := []rune("iIİı"); slices.Contains(turkish, r) {
-		return turkish
-	}
-	variants := []rune{r}
-	for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
-		variants = append(variants, other)
-	}
-	return variants
-}
-
 // stateSet has a bit for each state of a phraseAutomaton.
 type stateSet []uint64
 
@@ -93,6 +81,7 @@ type phraseAutomaton struct {
 	// parts are what a Vocabulary has if the phrase occurs in one of its values.
 	parts [][]byte
 	// charStates holds the states that each character of the phrase can enter. asciiStates is a faster copy of a part.
+	// A letter with an expansion enters the state of the last character of that.
 	charStates  map[rune]stateSet
 	asciiStates [utf8.RuneSelf]stateSet
 	// gapStates are the states of all gaps, and gapEnds the last state of each.
@@ -128,12 +117,13 @@ func newPhraseAutomaton(words []string) *phraseAutomaton {
 			}
 			a.gapEnds.add(state - 1)
 		}
-		for _, r := range splitChars(word) {
+		chars := splitChars(word)
+		for j, r := range chars {
 			for _, variant := range caseVariants(r) {
-				if a.charStates[variant] == nil {
-					a.charStates[variant] = newSet()
-				}
-				a.charStates[variant].add(state)
+				a.addCharState(variant, state)
+			}
+			for _, letter := range contractions(chars[j:]) {
+				a.addCharState(letter, state+len(expansions()[letter])-1)
 			}
 			state++
 		}
@@ -142,6 +132,13 @@ func newPhraseAutomaton(words []string) *phraseAutomaton {
 		a.asciiStates[r] = a.charStates[rune(r)]
 	}
 	return a
+}
+
+func (a *phraseAutomaton) addCharState(r rune, state int) {
+	if a.charStates[r] == nil {
+		a.charStates[r] = make(stateSet, len(a.gapStates))
+	}
+	a.charStates[r].add(state)
 }
 
 func (a *phraseAutomaton) occursIn(text string) bool {
@@ -220,10 +217,12 @@ func (s *phraseSearch) activeStates(position int) stateSet {
 func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 	a := s.automaton
 	var wordStates stateSet
+	// shift is the number of characters of the phrase that r stands for.
+	shift := uint(1)
 	if r < utf8.RuneSelf {
 		wordStates = a.asciiStates[r]
-	} else {
-		wordStates = a.charStates[r]
+	} else if wordStates = a.charStates[r]; wordStates != nil {
+		shift = uint(max(len(expansions()[r]), 1))
 	}
 	fitsGap := len(active) > 0 && !unicode.IsLetter(r)
 	if wordStates == nil && !fitsGap {
@@ -234,7 +233,7 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 	slot := position % searchSlots
 	target := s.states[slot*len(a.gapStates):][:len(a.gapStates)]
 	// The bit that is shifted in lets a match begin with this character.
-	shiftCarry, gapCarry := uint64(1), uint64(0)
+	shiftCarry, gapCarry := uint64(1)<<(shift-1), uint64(0)
 	for i := range min(len(active)+1, len(target)) {
 		var current, allowed uint64
 		if i < len(active) {
@@ -246,8 +245,8 @@ func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
 		if fitsGap {
 			allowed |= a.gapStates[i]
 		}
-		next := (current<<1 | shiftCarry) & allowed
-		shiftCarry = current >> 63
+		next := (current<<shift | shiftCarry) & allowed
+		shiftCarry = current >> (64 - shift)
 		if isSpace {
 			next |= current & a.gapStates[i]
 		}

@@ -17,6 +17,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 )
 
@@ -42,6 +43,12 @@ func TestPhrase(t *testing.T) {
 		{"final sigma", "ΟΔΟΣ", "οδος", true},
 		{"Turkish", "ışık İpek", "IŞIK ipek", true},
 		{"Kelvin sign", "kelvin ok", "\u212Aelvin o\u212A", true},
+		{"sharp s in the phrase", "Groß", "GROSS", true},
+		{"sharp s in the text", "GROSS Straße", "Groß STRAẞE", true},
+		{"escaped sharp s", "ssa", `\u00dfa`, true},
+		{"sharp s is not one s", "Grosmann", "Großmann", false},
+		{"ligature", "Griffin", "Gri\ufb03n", true},
+		{"ligature at state 64", strings.Repeat("a", 62) + "ffi", strings.Repeat("a", 62) + "\ufb03", true},
 		{"Chinese", "北京", "在北京市", true},
 		{"composed phrase", "Gr\u00e4fin", "Gra\u0308fin", true},
 		{"decomposed phrase", "Gra\u0308fin", "Gr\u00e4fin", true},
@@ -169,6 +176,14 @@ func naiveReadings(text string, position int) []charReading {
 	return readings
 }
 
+// naiveFold returns the characters that a letter stands for.
+func naiveFold(r rune) []rune {
+	if r == 'İ' || r < utf8.RuneSelf {
+		return []rune{r}
+	}
+	return []rune(cases.Fold().String(string(r)))
+}
+
 // naiveOccurs is the definition of a match, as a depth-first search.
 func naiveOccurs(wanted, text string) bool {
 	readings := make(map[int][]charReading)
@@ -181,7 +196,10 @@ func naiveOccurs(wanted, text string) bool {
 	}
 
 	for _, form := range []string{wanted, norm.NFC.String(wanted), norm.NFD.String(wanted)} {
-		chars := []rune(strings.Join(strings.Fields(form), " "))
+		var chars []rune
+		for _, r := range strings.Join(strings.Fields(form), " ") {
+			chars = append(chars, naiveFold(r)...)
+		}
 		isVisited := make(map[[3]int]bool)
 		var matches func(position, index, gapLength int) bool
 		matches = func(position, index, gapLength int) bool {
@@ -198,7 +216,9 @@ func naiveOccurs(wanted, text string) bool {
 			return slices.ContainsFunc(readings[position], func(r charReading) bool {
 				switch {
 				case chars[index] != ' ':
-					return isSame(r.char, chars[index]) && matches(r.next, index+1, 0)
+					folded := naiveFold(r.char)
+					end := min(index+len(folded), len(chars))
+					return slices.EqualFunc(folded, chars[index:end], isSame) && matches(r.next, end, 0)
 				case gapLength > 0 && unicode.IsSpace(r.char):
 					return matches(r.next, index, gapLength)
 				default:
@@ -239,7 +259,7 @@ func checkPhrase(t *testing.T, random *rand.Rand, wanted, text string) (isFound 
 }
 
 func TestPhraseAgreesWithNaiveSearch(t *testing.T) {
-	alphabet := []rune("aAbnuUkK\u212AsſiİпПвᲀ北😀𐐀𐐨äÄ\u0308\uFFFD05c-\"/\\\\\b\n    ")
+	alphabet := []rune("aAbnuUkK\u212AsſßẞfﬁᾳiİпПвᲀ北😀𐐀𐐨äÄ\u0308\uFFFD05c-\"/\\\\\b\n    ")
 	random := rand.New(rand.NewPCG(1, 2))
 	randomText := func(maxLength int) []rune {
 		chars := make([]rune, random.IntN(maxLength+1))
@@ -261,6 +281,8 @@ func TestPhraseAgreesWithNaiveSearch(t *testing.T) {
 			switch random.IntN(20) {
 			case 0:
 				text = append(text, randomText(2)...)
+			case 4, 5:
+				text = append(text, naiveFold(r)...)
 			case 1, 2, 3:
 				text = append(text, unicode.SimpleFold(r))
 			default:

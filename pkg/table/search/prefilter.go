@@ -36,13 +36,14 @@ func newPrefilter(words []string) *prefilter {
 	chars := splitChars(words[0])
 
 	// The phrase begins with some characters in their shortest encoding. Either that goes on for a whole pattern, or the
-	// next character is escaped, or it is a longer variant such as the Kelvin sign for k.
+	// next character is escaped, or it is a longer variant such as the Kelvin sign for k, or ß for ss.
 	var plain bytePattern
 	for len(chars) > 0 && len(plain)+2 <= maxPatternBytes {
-		shortest, longer := encodeVariants(chars[0])
+		variants := slices.Concat(caseVariants(chars[0]), contractions(chars))
+		shortest, longer := encodeVariants(variants)
 		if len(plain) == 0 && !hasIrregularEscape(chars[0]) {
 			// A backslash and one more byte would match too often in a body.
-			f.addUnicodeEscapes(chars[0])
+			f.addUnicodeEscapes(variants)
 		} else {
 			longer[0] += `\`
 			longer[1] += `\u` + shortEscape(chars[0])
@@ -60,14 +61,13 @@ func newPrefilter(words []string) *prefilter {
 
 // encodeVariants returns a pattern for the shortest case variants of a character, and one for the first two bytes of
 // the others.
-func encodeVariants(r rune) (shortest, longer bytePattern) {
-	variants := caseVariants(r)
-	length := len(encodeChar(slices.Min(variants)))
+func encodeVariants(variants []rune) (shortest, longer bytePattern) {
+	length := len(encodeChar(leastVariant(variants[0])))
 	shortest, longer = make(bytePattern, length), make(bytePattern, 2)
 	for _, variant := range variants {
 		encoded := string(encodeChar(variant))
 		pattern := longer
-		if len(encoded) == length {
+		if len(encoded) == length && expansions()[variant] == nil {
 			pattern = shortest
 		}
 		for i := range pattern {
@@ -101,10 +101,10 @@ func gapBytes() string {
 	return string(allowed)
 }
 
-// addUnicodeEscapes adds the beginnings of \uXXXX for a character, as it is and escaped again.
-func (f *prefilter) addUnicodeEscapes(r rune) {
+// addUnicodeEscapes adds the beginnings of \uXXXX for the variants of a character, as it is and escaped again.
+func (f *prefilter) addUnicodeEscapes(variants []rune) {
 	digits := make(bytePattern, 4)
-	for _, variant := range caseVariants(r) {
+	for _, variant := range variants {
 		code := fmt.Sprintf("%04x", utf16.AppendRune(nil, variant)[0])
 		for i := range digits {
 			digits[i] += code[i:i+1] + strings.ToUpper(code[i:i+1])

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package search finds words and phrases in stored text, whatever its case, its JSON escapes and its encoding. Its
-// main type is [Terms]. It knows only strings: package table decides which columns are searched.
+// Package search finds words and phrases in stored text, whatever its case, its escapes and its encoding. Its main
+// type is [Terms]. It knows only strings: package table decides which columns are searched.
 package search
 
 import (
@@ -100,11 +100,19 @@ func (ts Terms) AddOccurring(found Set, text string) Set {
 	return found
 }
 
+// AddRevealed is AddOccurring for what [Reveal] finds in a text.
+func (ts Terms) AddRevealed(found Set, text string) Set {
+	if found == ts.All() {
+		return found
+	}
+	return ts.AddOccurring(found, strings.Join(Reveal(text), "\n"))
+}
+
 // Term is one word or phrase. It is safe for concurrent use.
 type Term struct {
 	text   string
 	phrase phrase
-	// isASCII is true if the phrase has the same bytes in UTF-8 and in singleByteEncoding.
+	// isASCII is true if each match has the same bytes in UTF-8 and in singleByteEncoding.
 	isASCII bool
 	// isLatin is true if singleByteEncoding can express the phrase.
 	isLatin bool
@@ -115,8 +123,9 @@ func newTerm(text string) (*Term, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = singleByteEncoding.NewEncoder().String(norm.NFC.String(text))
+	_, err = singleByteEncoding.NewEncoder().String(norm.NFC.String(expand(text)))
 	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+	isASCII = isASCII && wanted[0].charStates['ß'] == nil
 	return &Term{text: text, phrase: wanted, isASCII: isASCII, isLatin: err == nil}, nil
 }
 

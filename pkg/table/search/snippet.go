@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 const (
@@ -31,8 +32,8 @@ func (t *Term) Snippet(text string) (line string, isFound bool) {
 
 	// In prose and in code, a backslash stands for itself.
 	isJSON := strings.Contains(text, `":`) || strings.HasPrefix(text, `["`) || strings.Contains(matched, `\`)
-	for depth := 0; isJSON && depth < maxEscapeDepth && t.OccursIn(unescape(matched)); depth++ {
-		before, matched, after = unescape(before), unescape(matched), unescape(after)
+	for depth := 0; isJSON && depth < maxEscapeDepth && t.OccursIn(unescapeJSON(matched)); depth++ {
+		before, matched, after = unescapeJSON(before), unescapeJSON(matched), unescapeJSON(after)
 	}
 
 	head, tail := []rune(singleLine(before)), []rune(singleLine(after))
@@ -49,18 +50,21 @@ func (t *Term) Snippet(text string) (line string, isFound bool) {
 	return strings.TrimSpace(string(head) + singleLine(matched) + string(tail)), true
 }
 
-// unescape decodes one level of JSON escapes, and keeps a backslash that begins none.
-func unescape(text string) string {
-	var decoded []byte
-	for position := 0; position < len(text); {
-		r, next, isValid := readChar(text, position, 1)
-		if !isValid {
-			r, next = '\\', position+1
+// unescapeJSON decodes one level of JSON escapes, and keeps a backslash that begins none.
+func unescapeJSON(text string) string {
+	decoded := make([]byte, 0, len(text))
+	for {
+		start := strings.IndexByte(text, '\\')
+		if start < 0 {
+			return string(append(decoded, text...))
 		}
-		decoded = append(decoded, encodeChar(r)...)
-		position = next
+		r, next, isValid := readChar(text, start, 1)
+		if !isValid {
+			r, next = '\\', start+1
+		}
+		decoded = utf8.AppendRune(append(decoded, text[:start]...), r)
+		text = text[next:]
 	}
-	return string(decoded)
 }
 
 // singleLine replaces each run of white space, control characters and invalid bytes with a space.

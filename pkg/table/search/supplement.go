@@ -6,9 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package search
 
 import (
-	"bytes"
-	"regexp"
 	"strings"
+	"unsafe"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -18,7 +17,8 @@ import (
 const excerptMarginBytes = 256
 
 // Supplement returns the excerpts that must be stored beside a raw body, so that a search finds a phrase in a text that
-// is split into parts, or escaped more than twice. It omits a text that equals readable, which is stored anyway.
+// is split into parts, or that only [Reveal] decodes. It omits a text that equals readable, which is stored anyway. The
+// excerpts can share the memory of the body.
 func Supplement(body []byte, readable string) []string {
 	var lines []string
 	for _, split := range payload.SplitTexts(body) {
@@ -29,7 +29,13 @@ func Supplement(body []byte, readable string) []string {
 			lines = append(lines, excerptsAround(separated, seams)...)
 		}
 	}
-	return append(lines, deepEscapeExcerpts(body)...)
+	for _, line := range lines {
+		lines = append(lines, decodeEscapes(line)...)
+	}
+	if text, isText := readText(unsafe.String(unsafe.SliceData(body), len(body))); isText {
+		lines = append(lines, Reveal(text)...)
+	}
+	return lines
 }
 
 // separateParts returns a split text with each part on its own line, because a part can end with a word as well as
@@ -51,36 +57,8 @@ func separateParts(split payload.SplitText) (text string, seams []int) {
 	return separated.String(), seams
 }
 
-// deepEscape is the beginning of \uXXXX in JSON that is nested in strings more than once, as in the result of a tool
-// that quotes a document. A search reads only two levels of escapes.
-const deepEscape = `\\\u`
-
-var escapePrefix = regexp.MustCompile(`\\+u`)
-
-// deepEscapeExcerpts returns the text around each deepEscape, with a single level of escapes.
-func deepEscapeExcerpts(data []byte) []string {
-	var offsets []int
-	for end := 0; ; {
-		// bytes.Index would stop at each backslash, and quoted source code has several times more of those.
-		distance := bytes.IndexByte(data[end:], 'u')
-		if distance < 0 {
-			break
-		}
-		end += distance + 1
-		if end >= len(deepEscape) && string(data[end-len(deepEscape):end]) == deepEscape {
-			offsets = append(offsets, end)
-		}
-	}
-
-	excerpts := excerptsAround(data, offsets)
-	for i, excerpt := range excerpts {
-		excerpts[i] = escapePrefix.ReplaceAllLiteralString(excerpt, `\u`)
-	}
-	return excerpts
-}
-
 // excerptsAround returns the text around each of the ascending offsets. Excerpts that would overlap are merged.
-func excerptsAround[Text string | []byte](text Text, offsets []int) []string {
+func excerptsAround(text string, offsets []int) []string {
 	var excerpts []string
 	for i := 0; i < len(offsets); i++ {
 		start := max(offsets[i]-excerptMarginBytes, 0)
@@ -89,7 +67,7 @@ func excerptsAround[Text string | []byte](text Text, offsets []int) []string {
 		}
 		end := min(offsets[i]+excerptMarginBytes, len(text))
 		if start < end {
-			excerpts = append(excerpts, string(text[start:end]))
+			excerpts = append(excerpts, text[start:end])
 		}
 	}
 	return excerpts

@@ -17,7 +17,7 @@ import (
 
 // VocabularyVersion identifies the rules by which a text becomes words. A [Vocabulary] of another version says nothing
 // about a term. Increase the number with any change to what a term matches, or to the columns that are searched.
-const VocabularyVersion = "1-unicode-" + unicode.Version
+const VocabularyVersion = "2-unicode-" + unicode.Version
 
 const (
 	// maxPlainEscapeBytes is the length of \\uXXXX. In a longer escape, the u or a digit is escaped as well.
@@ -138,12 +138,13 @@ func (v *Vocabulary) addPiece(text string, maxBytes int) bool {
 // can begin anywhere, so "e9s" occurs in `caf\u00e9s`.
 func (v *Vocabulary) addEscapeTail(text string, maxBytes int) bool {
 	v.tail = v.tail[:0]
-	for position := 0; len(v.tail) < escapeTailBytes+maxHeadBytes; {
+	position := 0
+	for range escapeTailBytes + maxHeadBytes {
 		char, next := readWordChar(text, position)
-		if char == 0 || char >= utf8.RuneSelf {
+		if char == 0 || char >= utf8.RuneSelf && expansions()[char] == nil {
 			break
 		}
-		v.tail = append(v.tail, byte(char))
+		v.tail = utf8.AppendRune(v.tail, char)
 		position = next
 	}
 	return v.addWord(v.tail, maxBytes)
@@ -152,6 +153,9 @@ func (v *Vocabulary) addEscapeTail(text string, maxBytes int) bool {
 func (v *Vocabulary) addWord(word []byte, maxBytes int) bool {
 	if len(word) == 0 || !v.seenWords.add(maphash.Bytes(hashSeed, word)) {
 		return true
+	}
+	if bytes.ContainsFunc(word, func(r rune) bool { return r >= utf8.RuneSelf && expansions()[r] != nil }) {
+		word = []byte(expand(string(word)))
 	}
 	if v.SizeBytes()+len(word) >= maxBytes {
 		return false
@@ -182,7 +186,7 @@ func readWordChar(text string, position int) (char rune, next int) {
 // foldChar returns the least of the characters that a phrase takes for the same, or 0 if they are in no word. That
 // includes all beyond 16 bits, whose escapes are pairs.
 func foldChar(r rune) rune {
-	least := slices.Min(caseVariants(r))
+	least := leastVariant(r)
 	if least >= 1<<16 || !unicode.In(least, unicode.Letter, unicode.Mark, unicode.Digit) {
 		return 0
 	}

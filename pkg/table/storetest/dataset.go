@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package storetest
 
 import (
+	"encoding/base64"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -30,9 +31,10 @@ var (
 
 	// firstNoon is on the last day of a month, and on the last before New York changes its clocks.
 	firstNoon = time.Date(2026, 10, 31, 12, 0, 0, 0, time.UTC)
-	// words make up all texts. One is part of another, one is a user's name too, and one is escaped in JSON.
+	// words make up all texts. One is part of another, one is a user's name too, one is escaped in JSON, and
+	// one is longer in capitals.
 	words = []string{
-		"parcel", "refund", "Invoice", "voice", "Zürich", "ada", "weather", "delay", "customs", "lost", "coupon", "warranty",
+		"parcel", "refund", "Invoice", "voice", "Zürich", "ada", "weather", "delay", "customs", "lost", "coupon", "Straße",
 	}
 	// systemPrompt is long enough for a search to skip it as a shared prefix.
 	systemPrompt = strings.Repeat("Be brief. ", 120)
@@ -223,6 +225,9 @@ func (g *generator) addPrediction() {
 		x.Input = g.text()
 		if oneIn(g.random, 3) {
 			x.RequestBinary = []byte("\x00\x01\xff" + g.text())
+		} else if g.exchanges%3 == 0 {
+			x.Request = `{"instances":[{"b64":"` + base64.StdEncoding.EncodeToString([]byte(x.Input)) + `"}]}`
+			x.Input, x.SearchText = "", x.Input
 		} else {
 			x.Request = `{"instances":[` + quote(x.Input) + `]}`
 		}
@@ -285,7 +290,7 @@ func requestEvent(x table.Exchange) table.Event {
 
 func responseEvent(x table.Exchange) table.Event {
 	x.Method, x.RequestSequence = "", 0
-	x.Input, x.Request, x.RequestBinary = "", "", nil
+	x.Input, x.SearchText, x.Request, x.RequestBinary = "", "", "", nil
 	kind := table.KindResponse
 	if *x.Failed {
 		kind = table.KindFailure

@@ -53,20 +53,20 @@ func (r *row) collectTexts(newMessages string) {
 		// No random word is long enough to be searched in a trace ID.
 		isSkipped := slices.Contains([]string{"conversation_id", "trace_id", "input", "request", "request_binary"}, name)
 		if isString && !isSkipped {
-			r.newTexts = append(r.newTexts, strings.ToLower(unescape(text)))
+			r.newTexts = append(r.newTexts, fold(unescape(text)))
 		}
 	}
 	for name, value := range r.Metadata {
-		r.newTexts = append(r.newTexts, name, strings.ToLower(value))
+		r.newTexts = append(r.newTexts, name, fold(value))
 	}
 	r.texts = slices.Clone(r.newTexts)
 	for _, text := range []string{r.Input, unescape(r.Request), string(r.RequestBinary)} {
-		r.texts = append(r.texts, strings.ToLower(text))
+		r.texts = append(r.texts, fold(text))
 	}
 	if newMessages == "" {
 		r.newTexts = r.texts
 	} else {
-		r.newTexts = append(r.newTexts, strings.ToLower(unescape(newMessages)))
+		r.newTexts = append(r.newTexts, fold(unescape(newMessages)))
 	}
 }
 
@@ -160,7 +160,7 @@ func format(value any) string {
 	return toJSON(value)
 }
 
-// wordPatterns returns a pattern for each word and phrase of a filter, for texts in lower case.
+// wordPatterns returns a pattern for each word and phrase of a filter, for folded texts.
 func wordPatterns(filter table.Filter) []*regexp.Regexp {
 	terms := []string{filter.Text}
 	for i, part := range strings.Split(filter.Search, `"`) {
@@ -173,10 +173,15 @@ func wordPatterns(filter table.Filter) []*regexp.Regexp {
 	var patterns []*regexp.Regexp
 	for _, term := range terms {
 		if term != "" {
-			patterns = append(patterns, regexp.MustCompile(strings.ReplaceAll(strings.ToLower(term), " ", `\PL+`)))
+			patterns = append(patterns, regexp.MustCompile(strings.ReplaceAll(fold(term), " ", `\PL+`)))
 		}
 	}
 	return patterns
+}
+
+// fold returns a text of a dataset in one case.
+func fold(text string) string {
+	return strings.ReplaceAll(strings.ToLower(text), "ß", "ss")
 }
 
 func haveAll(texts []string, patterns []*regexp.Regexp) bool {
@@ -277,7 +282,7 @@ func midnight(t table.Timestamp) time.Time {
 func (r *row) project(projection table.Projection) *table.Exchange {
 	x := *r.Exchange
 	if projection == table.WithoutBodies || projection == table.ShortColumns {
-		x.Request, x.RequestBinary, x.Response = "", nil, ""
+		x.SearchText, x.Request, x.RequestBinary, x.Response = "", "", nil, ""
 	}
 	if projection == table.WithoutTexts || projection == table.ShortColumns {
 		x.Input, x.Output, x.Reasoning = "", "", ""

@@ -11,7 +11,6 @@ import (
 	"iter"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -90,7 +89,7 @@ func checkSnippets(hit table.Hit, patterns []*regexp.Regexp) error {
 	for _, snippet := range hit.Snippets {
 		isValid := snippet.Place != "" && len(snippet.Marks) > 0
 		for _, mark := range snippet.Marks {
-			marked := strings.ToLower(snippet.Text[mark.Start:mark.End])
+			marked := fold(snippet.Text[mark.Start:mark.End])
 			isValid = isValid && slices.ContainsFunc(patterns, func(p *regexp.Regexp) bool { return p.MatchString(marked) })
 		}
 		if !isValid {

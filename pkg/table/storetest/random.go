@@ -105,7 +105,7 @@ func (s *suite) addPeriod(filter *table.Filter, anchor *row) {
 
 func (s *suite) addWords(filter *table.Filter, _ *row) {
 	word := func() string {
-		return pick(s.random, strings.ToUpper, strings.ToLower)(pick(s.random, words...))
+		return pick(s.random, strings.ToUpper, fold)(pick(s.random, words...))
 	}
 	switch s.random.IntN(6) {
 	case 0:

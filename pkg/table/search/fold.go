@@ -1,0 +1,76 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package search
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+)
+
+// caseVariants returns a character in all its cases. Like readChar and expansions, it is part of [VocabularyVersion].
+func caseVariants(r rune) []rune {
+	// Unicode's case folding leaves out that Turkish pairs i with İ, and ı with I.
+	if turkish := []rune("iIİı"); slices.Contains(turkish, r) {
+		return turkish
+	}
+	variants := []rune{r}
+	for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
+		variants = append(variants, other)
+	}
+	return variants
+}
+
+// leastVariant returns the character that stands for all cases of one.
+func leastVariant(r rune) rune {
+	return slices.Min(caseVariants(r))
+}
+
+// expansions maps the letters that Unicode's full case folding turns into several characters, such as ß and the
+// ligature ﬁ, to the least variants of those. It omits İ, which is a variant of i.
+var expansions = sync.OnceValue(func() map[rune][]rune {
+	table := make(map[rune][]rune)
+	fold := cases.Fold()
+	for r := range rune(1 << 16) {
+		if r == 'İ' || !unicode.In(r, unicode.Lower, unicode.Upper, unicode.Title) {
+			continue
+		}
+		if folded := fold.String(string(r)); utf8.RuneCountInString(folded) > 1 {
+			table[r] = []rune(strings.Map(leastVariant, folded))
+		}
+	}
+	return table
+})
+
+// expand replaces each letter of a text that has an expansion with it.
+func expand(text string) string {
+	var expanded []byte
+	for _, r := range splitChars(text) {
+		if chars := expansions()[r]; chars != nil {
+			expanded = append(expanded, string(chars)...)
+		} else {
+			expanded = append(expanded, encodeChar(r)...)
+		}
+	}
+	return string(expanded)
+}
+
+// contractions returns the letters whose expansion is at the beginning of some characters, in any case.
+func contractions(chars []rune) []rune {
+	// No expansion is longer than three characters.
+	head := []rune(strings.Map(leastVariant, string(chars[:min(len(chars), 3)])))
+	var letters []rune
+	for letter, expansion := range expansions() {
+		if len(expansion) <= len(head) && slices.Equal(head[:len(expansion)], expansion) {
+			letters = append(letters, letter)
+		}
+	}
+	return letters
+}

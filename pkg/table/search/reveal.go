@@ -1,0 +1,144 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package search
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
+)
+
+const (
+	// deepEscape is the beginning of \uXXXX in JSON that is nested in strings more than once, as in the result of a tool
+	// that quotes a document. A search reads only two levels of escapes.
+	deepEscape = `\\\u`
+	// escapedAmpersand is how the JSON encoders of Go, Java and .NET begin a character reference.
+	escapedAmpersand = `\u0026`
+	// escapeStrideBytes is how far a run of escapes is skipped at once, so that it needs few offsets.
+	escapeStrideBytes = 64
+	// maxEscapeBytes exceeds the length of a character reference.
+	maxEscapeBytes = 40
+	// maxBlobDepth allows for base64 in a file in base64. Anything deeper counts as binary.
+	maxBlobDepth = 2
+)
+
+var escapePrefix = regexp.MustCompile(`\\+u`)
+
+// Reveal returns what a text says in forms that a search does not read, decoded: excerpts around percent escapes,
+// character references and deeply nested JSON escapes, and the texts in base64. They are stored beside the text, so
+// decoding costs a search nothing, and the index has their words.
+func Reveal(text string) []string {
+	lines := decodeEscapes(text)
+	visitBlobs(text, maxBlobDepth, func(blob unescape.Blob) {
+		if blob.IsText {
+			lines = append(append(lines, blob.Text), decodeEscapes(blob.Text)...)
+		}
+	})
+	return lines
+}
+
+// hasBinaryBlob reports whether a text has base64 that Reveal cannot turn into text.
+func hasBinaryBlob(text string) (isFound bool) {
+	visitBlobs(text, maxBlobDepth, func(blob unescape.Blob) { isFound = isFound || !blob.IsText })
+	return isFound
+}
+
+// decodeEscapes returns the decoded text around each escape, with a single level of JSON escapes.
+func decodeEscapes(text string) []string {
+	var offsets []int
+	// One pass for each byte is several times faster than one for all. Source code has more backslashes than u's.
+	for _, sign := range []byte("%&u") {
+		for position := 0; position < len(text); position++ {
+			distance := strings.IndexByte(text[position:], sign)
+			if distance < 0 {
+				break
+			}
+			if position += distance; isEscapeAt(text, position) {
+				offsets = append(offsets, position, position+escapeStrideBytes)
+				position += escapeStrideBytes
+			}
+		}
+	}
+	slices.Sort(offsets)
+
+	excerpts := excerptsAround(text, offsets)
+	for i, excerpt := range excerpts {
+		if strings.Contains(excerpt, `\\u`) {
+			excerpt = escapePrefix.ReplaceAllLiteralString(excerpt, `\u`)
+		}
+		excerpts[i] = unescape.Decode(strings.ReplaceAll(excerpt, escapedAmpersand, "&")).String()
+	}
+	return excerpts
+}
+
+// isEscapeAt reports whether the %, & or u at a position belongs to an escape that a search does not read.
+func isEscapeAt(text string, position int) bool {
+	ahead := text[position:min(position+maxEscapeBytes, len(text))]
+	if ahead[0] != 'u' {
+		return unescape.Index(ahead) == 0
+	}
+	if position == 0 || text[position-1] != '\\' {
+		return false
+	}
+	name, isAmpersand := strings.CutPrefix(ahead, escapedAmpersand[1:])
+	return strings.HasSuffix(text[:position+1], deepEscape) || isAmpersand && unescape.Index("&"+name) == 0
+}
+
+// visitValue calls visit for the base64 in one unescaped value, and for that within it, down to a depth.
+func visitValue(key, value string, depth int, visit func(unescape.Blob)) {
+	for blob := range unescape.Blobs(key, value) {
+		blob.IsText = blob.IsText && depth > 0
+		visit(blob)
+		if blob.IsText {
+			visitBlobs(blob.Text, depth-1, visit)
+		}
+	}
+}
+
+// visitBlobs calls visitValue for the values in a text. In JSON, it takes whatever is between two quotes, which works
+// at any depth of JSON in strings, in streams and in truncated bodies.
+func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
+	if isURLEncoded := !strings.Contains(text, `"`) && !strings.Contains(text, " "); isURLEncoded {
+		for field := range strings.SplitSeq(text, "&") {
+			// An equals sign can also be the padding of base64.
+			key, value, _ := strings.Cut(field, "=")
+			if strings.Trim(value, "=\r\n") != "" && !strings.Contains(key, ",") {
+				visitValue(key, unescape.Decode(value).String(), depth, visit)
+			} else {
+				visitValue("", field, depth, visit)
+			}
+		}
+		return
+	}
+
+	isMultipart := strings.HasPrefix(text, "--")
+	var beforeLast, last string
+	for value := range strings.SplitSeq(text, `"`) {
+		value = strings.TrimRight(value, `\`)
+		key := ""
+		if strings.TrimSpace(last) == ":" {
+			key = beforeLast
+		}
+		beforeLast, last = last, value
+
+		if isMultipart && strings.Contains(value, "\r\n\r\n") {
+			// The content of a part follows its quoted name and its other headers.
+			_, content, _ := strings.Cut(value, "\r\n\r\n")
+			key = beforeLast
+			value, _, _ = strings.Cut(content, "\r\n--")
+		}
+		if strings.Contains(value, " ") && !strings.Contains(value, ";base64,") {
+			continue
+		}
+		// Some encoders escape the slash, the plus sign or the padding, and others wrap lines.
+		for level := 0; level <= maxEscapeDepth && strings.Contains(value, `\`); level++ {
+			value = unescapeJSON(value)
+		}
+		visitValue(key, value, depth, visit)
+	}
+}
