@@ -238,7 +238,7 @@ func scanRowSizes(ctx context.Context, set RowSet, rows Selection) ([]int64, err
 		case slices.Contains(BodySizeColumns, column):
 			add = func(row int, size Value) { sizes[row] += min(max(size.Int, 0), maxBatchBytes) }
 		case column.Type == TypeMap:
-			add = func(row int, entry Value) { sizes[row] += int64(metadataEntryBytes + len(entry.Key) + len(entry.Text)) }
+			add = func(row int, entry Value) { sizes[row] += int64(MetadataEntryBytes + len(entry.Key) + len(entry.Text)) }
 		case column.Type == TypeString && column.IsShort():
 			add = func(row int, value Value) { sizes[row] += int64(len(value.Text)) }
 		default:

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// maxShortBytes bounds the strings of scalar and label columns, and each metadata value.
-	maxShortBytes = 64 << 10
-	// maxMetadataBytes bounds all metadata of a row. It is Kubernetes' limit for the annotations of an object.
-	maxMetadataBytes = 256 << 10
-	// metadataEntryBytes is what each entry counts in addition to its key and value.
-	metadataEntryBytes = 64
+	// MaxShortBytes bounds the strings of scalar and label columns, and each metadata value.
+	MaxShortBytes = 64 << 10
+	// MaxMetadataBytes bounds all metadata of a row. It is Kubernetes' limit for the annotations of an object.
+	MaxMetadataBytes = 256 << 10
+	// MetadataEntryBytes is what each entry counts in addition to its key and value.
+	MetadataEntryBytes = 64
 )
 
 // Sanitize makes an exchange from an untrusted event or file safe for every reader: all strings become valid UTF-8,
@@ -35,7 +35,7 @@ func (x *Exchange) Sanitize() (isTruncated bool) {
 		}
 		field := column.field(x).(*string)
 		if column.IsShort() {
-			isTruncated = isTruncated || len(*field) > maxShortBytes
+			isTruncated = isTruncated || len(*field) > MaxShortBytes
 			*field = toShortUTF8(*field)
 		} else {
 			*field = strutil.ValidUTF8(*field)
@@ -51,12 +51,12 @@ func (x *Exchange) Sanitize() (isTruncated bool) {
 func isMetadataValid(metadata map[string]string) bool {
 	size := 0
 	for name, value := range metadata {
-		size += metadataEntryBytes + len(name) + len(value)
-		if max(len(name), len(value)) > maxShortBytes || !utf8.ValidString(name) || !utf8.ValidString(value) {
+		size += MetadataEntryBytes + len(name) + len(value)
+		if max(len(name), len(value)) > MaxShortBytes || !utf8.ValidString(name) || !utf8.ValidString(value) {
 			return false
 		}
 	}
-	return size <= maxMetadataBytes
+	return size <= MaxMetadataBytes
 }
 
 // sanitizeMetadata keeps the entries that fit, in the order of their names, so that the result is deterministic.
@@ -65,12 +65,12 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 	size := 0
 	for _, name := range slices.Sorted(maps.Keys(x.Metadata)) {
 		value := x.Metadata[name]
-		isTruncated = isTruncated || max(len(name), len(value)) > maxShortBytes
+		isTruncated = isTruncated || max(len(name), len(value)) > MaxShortBytes
 		name = toShortUTF8(name)
 		value = toShortUTF8(value)
 
-		size += metadataEntryBytes + len(name) + len(value)
-		if size > maxMetadataBytes {
+		size += MetadataEntryBytes + len(name) + len(value)
+		if size > MaxMetadataBytes {
 			isTruncated = true
 			break
 		}
@@ -82,10 +82,10 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 
 // toShortUTF8 returns a text that it would not change again, because a row must have the same hash at each reading.
 func toShortUTF8(text string) string {
-	text = strutil.ValidUTF8(text[:min(len(text), maxShortBytes)])
-	if len(text) > maxShortBytes {
+	text = strutil.ValidUTF8(text[:min(len(text), MaxShortBytes)])
+	if len(text) > MaxShortBytes {
 		// A replacement character is longer than the byte that it replaces.
-		text = strutil.ValidUTF8(text[:maxShortBytes])
+		text = strutil.ValidUTF8(text[:MaxShortBytes])
 	}
 	return text
 }

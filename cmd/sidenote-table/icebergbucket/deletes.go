@@ -10,22 +10,17 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
-	"github.com/apache/arrow-go/v18/parquet"
-	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/iceberg-go"
 	icebergtable "github.com/apache/iceberg-go/table"
 	"github.com/apache/iceberg-go/table/dv"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
-
-// errCorruptDeletes replaces the errors of the Parquet reader, which can quote the file.
-var errCorruptDeletes = errors.New("it is corrupt, or could not be downloaded")
 
 // maskedReader implements objstore.MaskedReader.
 type maskedReader struct {
@@ -157,7 +152,7 @@ func (t *teamTable) readDeletionVector(
 // readPositions visits the entries of a position delete file.
 func (t *teamTable) readPositions(
 	ctx context.Context, deletes iceberg.DataFile, visit func(path []byte, position uint64),
-) (err error) {
+) error {
 	if deletes.FileFormat() != iceberg.ParquetFile {
 		return fmt.Errorf("the format %s is not supported: compact the table", deletes.FileFormat())
 	}
@@ -166,57 +161,15 @@ func (t *teamTable) readPositions(
 		return err
 	}
 	defer content.Close()
-	// A column that is missing or has another type causes a panic, as a corrupt file can.
-	defer func() {
-		if recover() != nil {
-			err = errCorruptDeletes
-		}
-	}()
-
-	reader, err := file.NewParquetReader(io.NewSectionReader(content, 0, content.Size()))
+	positions, err := block.OpenPositionDeletes(content)
 	if err != nil {
-		return errCorruptDeletes
+		return err
 	}
-	schema := reader.MetaData().Schema
-	var count int64
-	for i := range reader.NumRowGroups() {
-		paths, pathsErr := reader.RowGroup(i).Column(schema.ColumnIndexByName("file_path"))
-		positions, positionsErr := reader.RowGroup(i).Column(schema.ColumnIndexByName("pos"))
-		if pathsErr != nil || positionsErr != nil {
-			return errCorruptDeletes
-		}
-		count += visitPositions(paths.(*file.ByteArrayColumnChunkReader), positions.(*file.Int64ColumnChunkReader), visit)
-	}
-	if count != deletes.Count() {
-		return errCorruptDeletes
-	}
-	return nil
-}
-
-// visitPositions returns how many entries it has visited. It stops at the first that it cannot read.
-func visitPositions(
-	paths *file.ByteArrayColumnChunkReader, positions *file.Int64ColumnChunkReader, visit func([]byte, uint64),
-) int64 {
-	var path [1]parquet.ByteArray
-	var position [1]int64
-	var level [1]int16
-	for count := int64(0); ; count++ {
-		_, pathCount, pathErr := paths.ReadBatch(1, path[:], level[:], nil)
-		_, positionCount, positionErr := positions.ReadBatch(1, position[:], level[:], nil)
-		if pathCount != 1 || positionCount != 1 || pathErr != nil || positionErr != nil || position[0] < 0 {
-			return count
-		}
-		visit(path[0], uint64(position[0]))
-	}
+	return positions.Read(ctx, deletes.Count(), visit)
 }
 
 // hasOnlyPositions reports whether a file is a position delete file without the optional copies of the deleted rows.
-func hasOnlyPositions(content objstore.Reader) (isPlain bool) {
-	defer func() { _ = recover() }() // The file is corrupt.
-	reader, err := file.NewParquetReader(io.NewSectionReader(content, 0, content.Size()))
-	if err != nil {
-		return false
-	}
-	schema := reader.MetaData().Schema
-	return schema.NumColumns() == 2 && schema.ColumnIndexByName("file_path") >= 0 && schema.ColumnIndexByName("pos") >= 0
+func hasOnlyPositions(content objstore.Reader) bool {
+	positions, err := block.OpenPositionDeletes(content)
+	return err == nil && positions.HasOnlyPositions()
 }

@@ -7,15 +7,14 @@ package block
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
 	"sync"
 
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/encoding/thrift"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -25,11 +24,10 @@ const (
 	trailerBytes = 8
 	// tailBytes usually covers the footer and the offset indexes, so that opening a block takes one read.
 	tailBytes = 16 << 10
-	// readBufferBytes is how much of a column chunk is read at once. Each read can be a request to a cloud bucket.
-	readBufferBytes = 64 << 10
 
-	// A query allocates a few bytes for each row, so a small file must not be able to claim many.
-	maxRows        = 32 << 20
+	// A query allocates a few bytes for each row, and a rewrite about 100, so a file must not be able to claim many.
+	// Compaction writes an eighth of maxRows.
+	maxRows        = 4 << 20
 	maxRowsPerByte = 8
 )
 
@@ -93,13 +91,9 @@ func (b *Block) readFooter(src *source) error {
 		return err
 	}
 	b.tail = tail
-	if err := b.checkFooter(src); err != nil {
-		return err
-	}
 
 	// The file keeps src, but never uses it again: each later call brings its own.
-	file, err := parquet.OpenFile(src, b.size, parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true),
-		parquet.SkipBloomFilters(true), parquet.ReadBufferSize(readBufferBytes))
+	file, err := parquetfile.Open(src, b.size)
 	if err != nil {
 		return err
 	}
@@ -117,20 +111,6 @@ func (b *Block) readFooter(src *source) error {
 		}
 	}
 	return nil
-}
-
-// checkFooter verifies the lengths of the footer and of the lists in it, which parquet-go allocates before it reads.
-func (b *Block) checkFooter(src *source) error {
-	length := int64(binary.LittleEndian.Uint32(b.tail[len(b.tail)-trailerBytes:]))
-	if length > b.size-trailerBytes {
-		return errCorrupt
-	}
-	footer := make([]byte, length)
-	if _, err := src.ReadAt(footer, b.size-trailerBytes-length); err != nil {
-		return err
-	}
-	// Decoding into an empty struct walks over every element without keeping it.
-	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
 }
 
 func checkVersion(file *parquet.File) error {
@@ -152,9 +132,11 @@ func checkVersion(file *parquet.File) error {
 
 func (b *Block) addRowGroup(file *parquet.File, index int) error {
 	metadata := &file.Metadata().RowGroups[index]
-	allowedRows := min(maxRowsPerByte*b.size, maxRows) - int64(b.numRows)
-	if metadata.NumRows < 0 || metadata.NumRows > allowedRows {
+	if metadata.NumRows < 0 || metadata.NumRows > maxRowsPerByte*b.size-int64(b.numRows) {
 		return formatError("corrupt file: implausible row count")
+	}
+	if metadata.NumRows > int64(maxRows-b.numRows) {
+		return formatError(fmt.Sprintf("the file has more than %d rows: split it", maxRows))
 	}
 	if metadata.NumRows == 0 {
 		return nil
@@ -163,10 +145,6 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 	// parquet-go has checked that there is one chunk for each leaf of the schema.
 	group := rowGroup{firstRow: b.numRows, numRows: int(metadata.NumRows), chunks: make([]chunk, 0, len(metadata.Columns))}
 	for i, columnChunk := range file.RowGroups()[index].ColumnChunks() {
-		// parquet-go allocates this length before it reads.
-		if int64(metadata.Columns[i].OffsetIndexLength) > b.size {
-			return errCorrupt
-		}
 		group.chunks = append(group.chunks, chunk{
 			FileColumnChunk: columnChunk.(*parquet.FileColumnChunk),
 			metadata:        &metadata.Columns[i].MetaData,

@@ -11,15 +11,18 @@ import (
 	"io"
 
 	"github.com/parquet-go/parquet-go/bloom"
-	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // bitsPerConversation sizes the bloom filter. The list of conversations looks up 50 IDs at once, and a false positive
 // for any of them reads the block.
 const bitsPerConversation = 24
+
+// maxFilterBytes bounds the bloom filters of a file. It is enough for a conversation in each row.
+const maxFilterBytes = 2 * maxRows * bitsPerConversation / 8
 
 // ConversationFilter tells which conversations cannot be in a block. It holds the block's bloom filters, about 3 bytes
 // for each conversation, and stays valid after the block is closed. It is safe for concurrent use.
@@ -70,7 +73,7 @@ func (b *Block) ConversationFilter(ctx context.Context) (*ConversationFilter, er
 func (f *ConversationFilter) read(src *source) error {
 	leaves := src.block.layout[table.ConversationIDColumn]
 	// All filters together cannot be larger than the file.
-	maxBytes := src.block.size
+	maxBytes := min(src.block.size, maxFilterBytes)
 	for _, group := range src.block.rowGroups {
 		if leaves == nil || group.chunks[leaves[0]].isAllNull() {
 			continue
@@ -95,9 +98,9 @@ func readBloomFilter(src *source, offset, maxBytes int64) (bloom.SplitBlockFilte
 	if offset == 0 {
 		return nil, nil
 	}
-	reader := bufio.NewReader(io.NewSectionReader(src, offset, src.block.size-offset))
 	var header format.BloomFilterHeader
-	if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(reader)).Decode(&header); err != nil {
+	reader := bufio.NewReader(io.NewSectionReader(src, offset, src.block.size-offset))
+	if err := parquetfile.ReadStruct(reader, &header); err != nil {
 		return nil, err
 	}
 

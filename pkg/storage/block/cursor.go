@@ -7,14 +7,15 @@ package block
 
 import (
 	"bytes"
-	"errors"
-	"slices"
 	"sort"
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
 	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // rowGroup is a range of a block's rows, with one chunk for each Parquet column.
@@ -59,21 +60,18 @@ type cursor struct {
 	chunk chunk
 
 	// These are set by open. offsets is nil if the file has no page index.
-	pages   *parquet.FilePages
+	pages   *parquetfile.Pages
 	offsets *parquet.FileOffsetIndex
 	// unreadLevels counts down to the end of a chunk without a page index.
 	unreadLevels int64
 
-	dictionary       parquet.Dictionary
+	dictionary       *parquetfile.Page
 	dictionaryVector vector
 
-	page parquet.Page
 	// The rows from firstRow to before endRow begin in the page.
 	firstRow, endRow int
 	// definitions is nil if the page has no NULL, and repetitions is nil outside a map.
 	definitions, repetitions []byte
-	// reduced is the memory of definitions if the file has other levels than 0 and 1.
-	reduced []byte
 	// vector has the page's values. If isIndexed, it is the dictionary, and the page has indexes into it.
 	vector    vector
 	isIndexed bool
@@ -89,9 +87,8 @@ func newCursor(src *source, group rowGroup, leaf int) *cursor {
 }
 
 func (c *cursor) close() {
-	parquet.Release(c.page)
 	if c.pages != nil {
-		_ = c.pages.Close() // It only returns buffers to their pools.
+		c.pages.Close()
 	}
 }
 
@@ -173,7 +170,7 @@ func (c *cursor) loadDictionary() (isComplete bool, err error) {
 		if err := c.open(); err != nil {
 			return err
 		}
-		dictionary, err := c.pages.ReadDictionary()
+		dictionary, err := c.pages.Dictionary()
 		if err != nil || dictionary == nil {
 			return err
 		}
@@ -192,17 +189,14 @@ func (c *cursor) advance(row int) error {
 		if err := c.skipPages(row); err != nil {
 			return err
 		}
-		parquet.Release(c.page)
-		c.page = nil
-		page, err := c.pages.ReadPage()
+		page, err := c.pages.Next()
 		if err != nil {
 			return err
 		}
-		c.page = page
-		if err := c.loadLevels(); err != nil {
+		if err := c.loadLevels(page); err != nil {
 			return err
 		}
-		return c.loadValues()
+		return c.loadValues(page)
 	})
 }
 
@@ -210,12 +204,15 @@ func (c *cursor) open() error {
 	if c.pages != nil {
 		return nil
 	}
-	offsets, err := c.chunk.OffsetIndexFrom(c.src)
-	if err != nil && !errors.Is(err, parquet.ErrMissingOffsetIndex) {
+	offsets, err := parquetfile.ReadOffsetIndex(c.src, c.chunk.FileColumnChunk)
+	if err != nil {
 		return err
 	}
 	c.offsets = offsets
-	c.pages = c.chunk.PagesFrom(c.src)
+	c.pages = parquetfile.NewPages(c.src.ctx, c.src, c.chunk.Node().(*parquet.Column), c.chunk.metadata, &c.src.budget)
+	if c.src.splitsPages {
+		c.pages.SplitLargePages()
+	}
 	c.unreadLevels = c.chunk.NumValues()
 	return nil
 }
@@ -233,13 +230,14 @@ func (c *cursor) skipPages(row int) error {
 		return nil
 	}
 	c.endRow = firstRowOf(page)
-	return c.pages.SeekToRow(c.offsets.FirstRowIndex(page))
+	c.pages.SeekPage(c.offsets.Offset(page))
+	return nil
 }
 
-func (c *cursor) loadLevels() error {
-	numLevels := int(c.page.NumValues())
-	c.definitions = c.page.DefinitionLevels()
-	c.repetitions = c.page.RepetitionLevels()
+func (c *cursor) loadLevels(page *parquetfile.Page) error {
+	numLevels := page.NumLevels
+	c.definitions = page.Definitions
+	c.repetitions = page.Repetitions
 	c.unreadLevels -= int64(numLevels)
 	c.level = 0
 	c.value = 0
@@ -272,58 +270,41 @@ func (c *cursor) reduceDefinitions() error {
 	if n.setLevel == 1 && n.unsetLevel == 0 {
 		return nil
 	}
-	c.reduced = c.reduced[:0]
-	for _, definition := range c.definitions {
+	for i, definition := range c.definitions {
 		switch level := int(definition); {
 		case level > n.setLevel:
 			return errCorrupt
 		case level == n.setLevel:
-			c.reduced = append(c.reduced, 1)
+			c.definitions[i] = 1
 		case level > n.unsetLevel:
 			return nullError(n.column)
 		default:
-			c.reduced = append(c.reduced, 0)
+			c.definitions[i] = 0
 		}
 	}
-	c.definitions = c.reduced
 	return nil
 }
 
-func (c *cursor) loadValues() (err error) {
-	numValues := int(c.page.NumValues() - c.page.NumNulls())
-	data := c.page.Data()
-	dictionary := c.page.Dictionary()
-	c.isIndexed = dictionary != nil
+func (c *cursor) loadValues(page *parquetfile.Page) (err error) {
+	c.isIndexed = page.Dictionary != nil
 	if !c.isIndexed {
-		c.vector, err = newVector(data, numValues)
+		c.vector, err = newVector(page, c.chunk.nullability.column)
 		return err
 	}
-
-	if err := c.useDictionary(dictionary); err != nil {
-		return err
-	}
-	c.indexes = data.Int32()
-	if len(c.indexes) < numValues {
-		return errCorrupt
-	}
-	for _, index := range c.indexes[:numValues] {
-		if index < 0 || int(index) >= c.vector.length {
-			return errCorrupt
-		}
-	}
-	return nil
+	c.indexes = page.Values.Int32()
+	return c.useDictionary(page.Dictionary)
 }
 
-func (c *cursor) useDictionary(dictionary parquet.Dictionary) (err error) {
+func (c *cursor) useDictionary(dictionary *parquetfile.Page) (err error) {
 	if dictionary != c.dictionary {
 		c.dictionary = dictionary
-		c.dictionaryVector, err = newVector(dictionary.Page().Data(), dictionary.Len())
+		c.dictionaryVector, err = newVector(dictionary, c.chunk.nullability.column)
 	}
 	c.vector = c.dictionaryVector
 	return err
 }
 
-// vector is the decoded values of a page or a dictionary, in parquet-go's memory.
+// vector is the decoded values of a page or a dictionary, in the memory of its reader.
 type vector struct {
 	length int
 	ints   []int64
@@ -332,24 +313,26 @@ type vector struct {
 	offsets []uint32
 }
 
-// newVector checks that there are as many values as the page claims.
-func newVector(values encoding.Values, length int) (vector, error) {
-	v := vector{length: length}
-	isValid := length == 0
-	switch {
-	case length <= 0:
+// newVector refuses a string that is too long for a short column, because queries keep such strings for many rows.
+func newVector(page *parquetfile.Page, column *table.Column) (vector, error) {
+	v := vector{length: page.NumValues}
+	switch values := &page.Values; {
+	case v.length == 0:
 	case values.Kind() == encoding.Int64:
 		v.ints = values.Int64()
-		isValid = len(v.ints) >= length
 	case values.Kind() == encoding.Boolean:
 		v.data = values.Boolean()
-		isValid = 8*len(v.data) >= length
 	case values.Kind() == encoding.ByteArray:
 		v.data, v.offsets = values.ByteArray()
-		isValid = len(v.offsets) > length && slices.IsSorted(v.offsets) && int(v.offsets[length]) <= len(v.data)
-	}
-	if !isValid {
+	default:
 		return vector{}, errCorrupt
+	}
+	if column.IsShort() && len(v.offsets) > 0 && len(v.data) > table.MaxShortBytes {
+		for i := range v.length {
+			if len(v.text(i)) > table.MaxShortBytes {
+				return vector{}, tooLargeError(column)
+			}
+		}
 	}
 	return v, nil
 }

@@ -14,6 +14,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// Callers choose the rows for [Block.Read] by [table.BodySizeColumns], which a file can understate, and a dictionary can
+// repeat a large value in each row. So the texts and bodies of one call may exceed the recorded sizes only this much.
+// Redaction and the derived columns both make a row larger than its recorded size.
+const (
+	maxUnrecordedBytes = 64 << 20
+	maxGrowthFactor    = 8
+	// maxReadBytes bounds all strings of one call. It is more than a batch with the largest row.
+	maxReadBytes = 256 << 20
+)
+
 // NumRows implements [table.RowSet].
 func (b *Block) NumRows() int {
 	return b.numRows
@@ -94,11 +104,46 @@ func (b *Block) Read(
 	for i := range exchanges {
 		exchanges[i] = new(table.Exchange)
 	}
+	remainingBytes, err := b.readColumns(ctx, rows, exchanges, (*table.Column).IsShort, maxReadBytes)
+	if err != nil {
+		return nil, err
+	}
+
+	allowedBytes := int64(maxUnrecordedBytes)
+	for _, x := range exchanges {
+		for _, column := range table.BodySizeColumns {
+			size, _ := column.Get(x)
+			allowedBytes += maxGrowthFactor * min(max(size.Int, 0), maxReadBytes)
+		}
+	}
+	isLong := func(column *table.Column) bool { return !column.IsShort() && projection.Includes(column) }
+	if _, err := b.readColumns(ctx, rows, exchanges, isLong, min(allowedBytes, remainingBytes)); err != nil {
+		return nil, err
+	}
+	for _, x := range exchanges {
+		x.Sanitize()
+	}
+	return exchanges, nil
+}
+
+// readColumns sets some columns of the exchanges for rows. It copies at most maxBytes, and returns what is left of those.
+func (b *Block) readColumns(
+	ctx context.Context, rows table.Selection, exchanges []*table.Exchange, includes func(*table.Column) bool,
+	maxBytes int64,
+) (remainingBytes int64, err error) {
+	remainingBytes = maxBytes
 	for _, column := range table.Columns {
-		if !projection.Includes(column) {
+		if !includes(column) {
 			continue
 		}
 		err := table.ScanIndexed(ctx, b, column, rows, func(i int, value table.Value) {
+			remainingBytes -= int64(len(value.Key) + len(value.Text))
+			if column.Type == table.TypeMap {
+				remainingBytes -= table.MetadataEntryBytes
+			}
+			if remainingBytes < 0 {
+				return
+			}
 			// The page's memory is about to be reused, and Set copies only bytes.
 			if column.Type != table.TypeBytes {
 				value.Key = strings.Clone(value.Key)
@@ -107,13 +152,14 @@ func (b *Block) Read(
 			column.Set(exchanges[i], value)
 		})
 		if err != nil {
-			return nil, err
+			return 0, err
+		}
+		if remainingBytes < 0 {
+			reason := "column " + column.Name + " is too large for the recorded sizes of its rows: repair or delete the file"
+			return 0, &table.UnreadableError{File: b.name, Reason: reason}
 		}
 	}
-	for _, x := range exchanges {
-		x.Sanitize()
-	}
-	return exchanges, nil
+	return remainingBytes, nil
 }
 
 // eachRowGroup calls read for each row group that has some of the rows, unless the column is all NULL in it.
@@ -210,6 +256,7 @@ func (r *columnReader) each(rows table.Selection, visit func(row int, at positio
 
 func (r *columnReader) eachEntry(rows table.Selection, visit func(row int, at position)) error {
 	for _, row := range rows {
+		size := 0
 		for !r.keys.hasFinished(row) || !r.values.hasFinished(row) {
 			key, hasKey, err := r.keys.nextIn(row)
 			if err != nil {
@@ -224,6 +271,10 @@ func (r *columnReader) eachEntry(rows table.Selection, visit func(row int, at po
 			}
 			if !hasKey {
 				break
+			}
+			size += table.MetadataEntryBytes + len(r.keys.vector.text(key)) + len(r.values.vector.text(value))
+			if size > table.MaxMetadataBytes {
+				return r.keys.src.explain(tooLargeError(r.column))
 			}
 			visit(row, position{key: key, value: value})
 		}

@@ -144,6 +144,10 @@ func nullError(column *table.Column) error {
 	return formatError("not an inference table file: column " + column.Name + " has a NULL")
 }
 
+func tooLargeError(column *table.Column) error {
+	return formatError("column " + column.Name + " has a value that is too large: shorten it, or delete the file")
+}
+
 // nullability says what the definition levels of a Parquet column mean.
 type nullability struct {
 	column *table.Column

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -29,6 +30,10 @@ type source struct {
 	block *Block
 	// readErr is the bucket's error, which parquet-go does not always pass on.
 	readErr error
+	// budget bounds the pages that the call holds at once.
+	budget parquetfile.Budget
+	// splitsPages is set for a call that holds a page of every column.
+	splitsPages bool
 }
 
 // ReadAt implements [io.ReaderAt].
@@ -72,6 +77,12 @@ func (s *source) decode(run func() error) (err error) {
 func (s *source) explain(err error) error {
 	if s.readErr != nil {
 		return bucketError(s.block.name, s.readErr)
+	}
+	if ctxErr := s.ctx.Err(); ctxErr != nil && errors.Is(err, ctxErr) {
+		return err
+	}
+	if limit, isLimit := errors.AsType[parquetfile.LimitError](err); isLimit {
+		err = formatError(limit)
 	}
 	reason, isKnown := errors.AsType[formatError](err)
 	if !isKnown {

@@ -42,7 +42,7 @@ func ReadFile(
 	defer b.Close()
 
 	var report FileReport
-	src := &source{ctx: ctx, block: b}
+	src := &source{ctx: ctx, block: b, splitsPages: true}
 	if report.SHA256, err = b.hashAndExtendTail(src); err != nil {
 		return FileReport{}, err
 	}

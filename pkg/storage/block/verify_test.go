@@ -17,7 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func readFile(t *testing.T, name string, content []byte) (table.Rows, FileReport) {
+func visitFile(t *testing.T, name string, content []byte, visit func(*table.Exchange) error) (FileReport, error) {
 	t.Helper()
 	bucket := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	check(t, bucket.Create(t.Context(), name, func(w io.Writer) error {
@@ -26,9 +26,13 @@ func readFile(t *testing.T, name string, content []byte) (table.Rows, FileReport
 	}))
 	objects, err := bucket.List(t.Context(), name)
 	check(t, err)
+	return ReadFile(t.Context(), bucket, objects[0], visit)
+}
 
+func readFile(t *testing.T, name string, content []byte) (table.Rows, FileReport) {
+	t.Helper()
 	var rows table.Rows
-	report, err := ReadFile(t.Context(), bucket, objects[0], func(x *table.Exchange) error {
+	report, err := visitFile(t, name, content, func(x *table.Exchange) error {
 		copied := new(table.Exchange)
 		for _, column := range table.Columns {
 			column.Values(x, func(value table.Value) {

@@ -59,7 +59,16 @@ func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]in
 	if err != nil {
 		return nil, err
 	}
-	conversationIDs, err := scanStrings(ctx, set, rows, table.ConversationIDColumn, "")
+	// The order only helps compression, so the beginning of an ID is enough. A file can have a long one in each row.
+	const maxIDBytes = 64
+	conversationIDs := make([]string, len(rows))
+	previous := ""
+	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
+		if id := value.Text[:min(len(value.Text), maxIDBytes)]; id != previous {
+			previous = strings.Clone(id)
+		}
+		conversationIDs[i] = previous
+	})
 	if err != nil {
 		return nil, err
 	}
