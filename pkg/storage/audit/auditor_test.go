@@ -294,9 +294,7 @@ func TestRetention(t *testing.T) {
 	f := newThreeDays(t, func(options *db.Options) { options.RetentionDays = 1 })
 	expired := f.read(f.file(0))
 	check(t, f.erase("ada"))
-	for hour := range 4 {
-		check(t, f.Tick(t.Context(), time.Duration(hour)*time.Hour))
-	}
+	check(t, f.Tick(t.Context(), 0))
 	if strings.HasSuffix(f.seal(0), "01.seal") {
 		t.Fatal("the first seal has not expired")
 	}
@@ -308,6 +306,63 @@ func TestRetention(t *testing.T) {
 
 	f.write("day=2026-12-21/a.parquet", expired[1:])
 	assertResult(t, verify(t, f.options()), "4 intact, 3 erased, 0 altered, 0 missing, 2 added", "added again")
+}
+
+func TestCheckpointExcusesOnlyEarlierRows(t *testing.T) {
+	retainOneDay := func(options *db.Options) { options.RetentionDays = 1 }
+	f := newThreeDays(t, retainOneDay)
+	other := newFixture(t)
+	check(t, other.flush("ada"))
+	other.remove(other.file(0))
+	check(t, f.Tick(t.Context(), 0))
+	options := f.options()
+	options.Buckets = append(options.Buckets, other.bucket)
+	options.Keys = append(options.Keys, other.PublicKey())
+	assertResult(t, verify(t, options), "6 intact, 0 erased, 0 altered, 0 missing, 0 added, 4 expired")
+
+	// Each server gets a late row of the expired day.
+	for _, server := range []*fixture{f, other} {
+		server.now = firstDay.AddDate(0, 0, 2).Add(time.Hour)
+		check(t, server.flushAt(firstDay, "dan"))
+		server.remove(server.file(0))
+	}
+	assertResult(t, verify(t, options), "6 intact, 0 erased, 0 altered, 2 missing, 0 added, 4 expired", "2 missing")
+}
+
+func TestCheckpointFromTheFuture(t *testing.T) {
+	const week = 7 * 24 * time.Hour
+	f := newThreeDays(t, func(options *db.Options) { options.RetentionDays = 1 })
+	check(t, f.Tick(t.Context(), 0))
+	today := f.now
+	f.now = today.AddDate(1, 0, 0)
+	check(t, f.Tick(t.Context(), week))
+
+	// Only the verifier's clock knows better so far.
+	options := f.options()
+	options.Now = func() time.Time { return today }
+	assertResult(t, verify(t, options), "0 intact, 0 erased, 0 altered, 0 missing, 0 added, 6 expired", "a clock was wrong")
+
+	options.Now = func() time.Time { return today.AddDate(2, 0, 0) }
+	f.now = today
+	check(t, f.flush("dan"))
+	f.remove(f.file(0))
+	assertResult(t, verify(t, options), "0 intact, 0 erased, 0 altered, 1 missing, 0 added, 6 expired",
+		"1 missing", "a clock was wrong")
+
+	// Retention follows the corrected clock at once, and the finding expires like any other.
+	f.now = today.AddDate(0, 0, 2)
+	check(t, f.Tick(t.Context(), week+48*time.Hour))
+	assertResult(t, verify(t, options), "0 intact, 0 erased, 0 altered, 0 missing, 0 added")
+}
+
+func TestClockThatWasBehindIsNoDiscrepancy(t *testing.T) {
+	f := newThreeDays(t, func(options *db.Options) { options.RetentionDays = 1 })
+	today := f.now
+	for hour, now := range []time.Time{today, today.AddDate(0, -1, 0), today.Add(2 * time.Hour)} {
+		f.now = now
+		check(t, f.Tick(t.Context(), time.Duration(hour)*time.Hour))
+	}
+	assertResult(t, verify(t, f.options()), "6 intact, 0 erased, 0 altered, 0 missing, 0 added, 3 expired")
 }
 
 func TestServersThatShareFiles(t *testing.T) {
@@ -348,9 +403,7 @@ func TestChangeDuringVerification(t *testing.T) {
 		"compaction": (*fixture).compact,
 		"retention": func(f *fixture) {
 			f.now = f.now.AddDate(0, 0, 1)
-			for hour := range 4 {
-				check(f.t, f.Tick(f.t.Context(), time.Duration(hour)*time.Hour))
-			}
+			check(f.t, f.Tick(f.t.Context(), 48*time.Hour))
 			if strings.HasSuffix(f.seal(0), "01.seal") {
 				f.t.Fatal("the first seal has not expired")
 			}
@@ -360,6 +413,7 @@ func TestChangeDuringVerification(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for step, isReached := 1, true; isReached; step++ {
 				f := newFixture(t, func(options *db.Options) { options.RetentionDays = 1 })
+				check(t, f.Tick(t.Context(), 0))
 				check(t, f.flush("ada", "bob"))
 				check(t, f.flush("eve"))
 				f.now = f.now.AddDate(0, 0, 1)

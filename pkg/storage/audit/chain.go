@@ -12,6 +12,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
@@ -26,6 +27,11 @@ type chain struct {
 	// seals are valid and in order, and checkpoint is the latest one among them.
 	seals      []*seal.Seal
 	checkpoint seal.Checkpoint
+	// sealedBy has for each seal the earliest time among it and its successors. Unlike the seal's own time, that is not
+	// in the future once a wrong clock has been corrected.
+	sealedBy []time.Time
+	// checkpoints has the indexes of the checkpoints in seals.
+	checkpoints []int
 
 	// summary describes the chain at its horizon, which is the last seal when the verification began.
 	summary table.ChainSummary
@@ -40,9 +46,13 @@ type chain struct {
 type source struct {
 	chain *chain
 	seal  *seal.Seal
+	// index is the position of seal in chain.seals.
+	index int
 	group int
 	// problem says why its content could not be read.
 	problem string
+	// isExpired is the latest result of Auditor.hasExpired.
+	isExpired bool
 }
 
 func (s *source) sealName() string {
@@ -115,22 +125,20 @@ func (a *Auditor) addChain(ctx context.Context, c *chain) error {
 	}
 	a.addSeals(c, history.Seals)
 	c.setHorizon(a.options.IsUnfinished)
+	a.checkCutoffs(c)
 	a.chains = append(a.chains, c)
 	return nil
 }
 
 // addSeals appends seals to a chain, and to the sources of their days.
 func (a *Auditor) addSeals(c *chain, seals []*seal.Seal) {
-	c.seals = append(c.seals, seals...)
 	for _, s := range seals {
-		if s.Checkpoint != nil {
-			c.checkpoint = *s.Checkpoint
-		}
+		index := c.add(s)
 		if s.Kind == seal.KindFlush {
 			a.isSegmentSealed[s.Segment] = true
 		}
 		for i, group := range s.Groups {
-			a.sources[group.Day] = append(a.sources[group.Day], &source{chain: c, seal: s, group: i})
+			a.sources[group.Day] = append(a.sources[group.Day], &source{chain: c, seal: s, index: index, group: i})
 		}
 		// No flush can have written these.
 		if s.Kind == seal.KindErasure && s.Unsalted > 0 {
@@ -142,6 +150,21 @@ func (a *Auditor) addSeals(c *chain, seals []*seal.Seal) {
 			a.progress.SealedRows += s.NumRows()
 		}
 	}
+}
+
+// add appends a seal, and returns its index.
+func (c *chain) add(s *seal.Seal) int {
+	index := len(c.seals)
+	c.seals = append(c.seals, s)
+	c.sealedBy = append(c.sealedBy, s.Time)
+	for i := index - 1; i >= 0 && c.sealedBy[i].After(s.Time); i-- {
+		c.sealedBy[i] = s.Time
+	}
+	if s.Checkpoint != nil {
+		c.checkpoint = *s.Checkpoint
+		c.checkpoints = append(c.checkpoints, index)
+	}
+	return index
 }
 
 func (c *chain) lastSequence() uint64 {
@@ -161,8 +184,11 @@ func (c *chain) setHorizon(isUnfinished func(*seal.PublicKey, uint64) bool) {
 	c.summary.LastSeal = last.Hash.String()
 	c.summary.LastKind = string(last.Kind)
 	c.summary.LastTime = last.Time
-	c.summary.RetainedFrom = string(c.checkpoint.Cutoff)
 	c.summary.IncompleteDays = incompleteDays(seals)
+	// A longer retention does not bring days back.
+	for _, i := range c.checkpoints {
+		c.summary.RetainedFrom = max(c.summary.RetainedFrom, string(seals[i].Checkpoint.Cutoff))
+	}
 
 	c.horizon = last.Sequence
 	c.inProgress = append(slices.Clone(last.Unfinished), last.Sequence)
@@ -233,10 +259,36 @@ func (a *Auditor) checkExpectedSeals() {
 	}
 }
 
-// cutoff returns the first day that has not expired.
-func (a *Auditor) cutoff() (cutoff seal.Day) {
-	for _, c := range a.chains {
-		cutoff = max(cutoff, c.checkpoint.Cutoff)
+// checkCutoffs reports the checkpoints that have let a day expire which was still to come, by a later seal or by the
+// verifier's clock. That ends when both have passed the checkpoint's time. Its rows are then due anyway, or it was the
+// later seal that had a wrong time.
+func (a *Auditor) checkCutoffs(c *chain) {
+	now := a.options.Now()
+	for _, i := range c.checkpoints {
+		s := c.seals[i]
+		today := min(seal.NewDay(c.sealedBy[i]), seal.NewDay(now))
+		isInFuture := s.Time.After(c.summary.LastTime) || s.Time.After(now)
+		if isInFuture && s.Checkpoint.Cutoff > today {
+			a.report(c.Name(s.Sequence), fmt.Sprintf("the days before %s have expired, but a later seal or this "+
+				"machine's clock has the date %s: a clock was wrong, and rows may have been deleted early",
+				s.Checkpoint.Cutoff, today))
+		}
 	}
-	return cutoff
+}
+
+// hasExpired reports whether a checkpoint that was written after a source lets its day expire. Only times can order the
+// seals of different chains.
+func (a *Auditor) hasExpired(from *source, day seal.Day) bool {
+	for _, c := range a.chains {
+		for _, i := range c.checkpoints {
+			isLater := i > from.index
+			if c != from.chain {
+				isLater = !c.sealedBy[i].Before(from.chain.sealedBy[from.index])
+			}
+			if isLater && day < c.seals[i].Checkpoint.Cutoff {
+				return true
+			}
+		}
+	}
+	return false
 }

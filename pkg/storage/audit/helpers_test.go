@@ -69,12 +69,16 @@ func newThreeDays(t *testing.T, configure ...func(*db.Options)) *fixture {
 }
 
 func (f *fixture) flush(users ...string) error {
+	return f.flushAt(f.now, users...)
+}
+
+func (f *fixture) flushAt(at time.Time, users ...string) error {
 	for _, user := range users {
 		f.numRows++
 		id := fmt.Sprint(f.dir, f.numRows)
 		for _, kind := range []table.EventKind{table.KindRequest, table.KindResponse} {
 			x := table.Exchange{
-				Time: table.NewTimestamp(f.now), CorrelationID: id, Namespace: "team-a", UserID: user, Output: "refused",
+				Time: table.NewTimestamp(at), CorrelationID: id, Namespace: "team-a", UserID: user, Output: "refused",
 			}
 			event := &table.Event{Kind: kind, ID: table.NewDigest(id, string(kind)), Time: f.now, ReceivedAt: f.now, Exchange: x}
 			check(f.t, f.Append(f.t.Context(), event))

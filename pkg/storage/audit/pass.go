@@ -154,8 +154,11 @@ func (p *pass) add(kind recordKind, entry seal.Entry, origin int) error {
 // match compares the rows of the loaded files with the entries of the seals, one shard at a time.
 func (p *pass) match(ctx context.Context) (*tally, error) {
 	a := p.auditor
-	t := newTally(p.day, a.cutoff(), a.options.IsShared)
+	t := newTally(p.day, a.options.IsShared)
 	sources := a.sources[p.day]
+	for _, from := range sources {
+		from.isExpired = a.hasExpired(from, p.day)
+	}
 	addEntry := func(entry seal.Entry, origin int) error {
 		t.addEntry(sources[origin], entry)
 		return nil

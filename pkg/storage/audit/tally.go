@@ -68,7 +68,6 @@ type sealedRow struct {
 type tally struct {
 	// directory stands for the file of a row that is gone, which no seal knows.
 	directory string
-	isExpired bool
 	isShared  bool
 
 	rows map[seal.RowID]sealedRow
@@ -86,10 +85,9 @@ type tally struct {
 	awaited map[*source]int
 }
 
-func newTally(day, cutoff seal.Day, isShared bool) *tally {
+func newTally(day seal.Day, isShared bool) *tally {
 	return &tally{
 		directory: block.DayPrefix + string(day) + "/",
-		isExpired: day < cutoff,
 		awaited:   make(map[*source]int),
 		isShared:  isShared,
 		rows:      make(map[seal.RowID]sealedRow),
@@ -117,7 +115,7 @@ func (t *tally) addRemoval(from *source, entry seal.Entry, row sealedRow, isKnow
 	case !isKnown:
 		row.hash = entry.Hash
 		// The flush of a row that is removed beyond the horizon may be in a chain that was read a moment earlier.
-		if !t.isExpired && from.isBinding() && !t.isShared {
+		if !from.isExpired && from.isBinding() && !t.isShared {
 			t.faults[rowFault{t.directory, faultAddedThenRemoved}]++
 		}
 	case entry.Hash != row.hash:
@@ -201,10 +199,10 @@ func (t *tally) finishShard() {
 	for _, row := range t.rows {
 		switch {
 		case row.isPresent:
-		case row.flush == nil && !t.isExpired:
+		case row.flush == nil && !row.removal.isExpired:
 		case row.removal != nil && row.removal.seal.Kind == seal.KindErasure:
 			t.counts.Erased++
-		case row.removal != nil || t.isExpired:
+		case row.removal != nil || row.flush.isExpired:
 			t.counts.Expired++
 		case !row.flush.isBinding():
 		case t.isShared:
