@@ -197,6 +197,16 @@ spec:
           It should write one every hour, even without traffic. An auditor cannot tell this from the removal of its
           latest seals.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablesealoverdue
+    - alert: SidenoteTableRetentionDelayed
+      expr: max by (namespace, server) (sidenote_table_retention_delay_seconds) > 0
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} does not trust its clock.
+        description: >-
+          The clock is {{ $value | humanizeDuration }} ahead of the server's own record, so retention is held back. If
+          the clock is wrong, correct it before the server believes it and deletes data early.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentiondelayed
     - alert: SidenoteTableHeadLarge
       # The limit is a fifth of the default volume.
       expr: max by (namespace, server) (sidenote_table_head_bytes) > 2 * 1024 ^ 3

@@ -42,7 +42,7 @@ type Engine interface {
 	table.Store
 	table.Appender
 	table.Verifier
-	// LatestTime returns the latest time that the clock has shown, also before a restart. It is zero for a new table.
+	// LatestTime returns the last reading of the clock, or the trusted time if that is later. It is zero for a new table.
 	LatestTime() time.Time
 	// Run does the engine's background work until ctx is done.
 	Run(ctx context.Context)

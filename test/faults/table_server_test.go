@@ -120,15 +120,11 @@ func (s *tableServer) compact() error {
 	return s.DB.Compact(context.Background())
 }
 
-// expire lets enough hours pass for retention, which a process applies once a day.
-func (s *tableServer) expire() (err error) {
+// expire applies retention, which a process does once a day.
+func (s *tableServer) expire() error {
 	s.cycleMu.Lock()
 	defer s.cycleMu.Unlock()
-	for range 3 {
-		s.uptime += time.Hour
-		err = errors.Join(err, s.DB.Tick(context.Background(), s.uptime))
-	}
-	return err
+	return s.DB.Tick(context.Background(), s.uptime)
 }
 
 func reportError(w http.ResponseWriter, err error) {

@@ -166,8 +166,8 @@ func runKillScenario(h *tableHarness) {
 	)
 	shuffle(h.rng, events)
 	h.withRandomKills(func() { h.deliver(events) })
-	// Retention runs once in each process, so one that has not run it yet must get these.
-	h.killAndRestart()
+	// Retention runs in the first cycle of each process, so these stay until the next start.
+	h.flush(1)
 	h.deliver(expiredEvents)
 	// Which of these exchanges a query finds beside retention is a matter of timing.
 	expired := h.takeExchanges(expiredUserID)
@@ -179,6 +179,7 @@ func runKillScenario(h *tableHarness) {
 		h.deliver(h.validEvents(userID, 10, sidenoteFormat, kserveFormat))
 		h.deliver(h.validEvents("kill-test-bystander", 10, sidenoteFormat, kserveFormat))
 	}
+	h.killAndRestart()
 	h.withRandomKills(func() {
 		var background sync.WaitGroup
 		defer background.Wait()

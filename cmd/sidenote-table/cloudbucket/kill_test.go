@@ -72,7 +72,7 @@ func serveTable(dir, bucketURL string) error {
 	if err != nil {
 		return err
 	}
-	// Run would wait an hour for retention, and would merge a past day only when it gets no more rows.
+	// Run would merge a past day only when it gets no more rows.
 	for _, task := range []func(context.Context) error{server.DB.Flush, server.DB.Compact} {
 		go func() {
 			for range time.Tick(20 * time.Millisecond) {

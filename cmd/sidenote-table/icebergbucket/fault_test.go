@@ -113,6 +113,8 @@ func TestBrokenTableDoesNotHoldUpRetention(t *testing.T) {
 	writer := w.startServer(t.TempDir(), 1)
 	writer.addAt(expiredTime, "risk", "one")
 	writer.addAt(expiredTime, "sales", "two")
+	// The newest day vouches for the clock of the next server.
+	writer.addAt(time.Now(), "support", "three")
 	must(t, writer.Close())
 	w.damage("/risk/metadata/snap-", "garbage")
 

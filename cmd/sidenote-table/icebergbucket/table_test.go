@@ -82,7 +82,7 @@ func (s server) flush() {
 
 // cleanUp does the daily work of a server that has just started: retention, and the purges that are left.
 func (s server) cleanUp() error {
-	return errors.Join(s.Tick(s.t.Context(), 0), s.Tick(s.t.Context(), 0), s.Tick(s.t.Context(), time.Hour))
+	return s.Tick(s.t.Context(), 0)
 }
 
 func (s server) tryErase(text string) (table.Erasure, error) {

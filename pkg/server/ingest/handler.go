@@ -48,8 +48,8 @@ type Options struct {
 	Routes        *Routes
 	// Now defaults to time.Now.
 	Now func() time.Time
-	// LatestTime optionally returns the latest time that the table's clock has shown. Events up to that time stay
-	// plausible after the clock was set back.
+	// LatestTime optionally returns the time that the table still trusts after its clock was set back. Events up to
+	// that time stay plausible.
 	LatestTime func() time.Time
 	// Logger and Registerer are optional.
 	Logger     *zap.Logger

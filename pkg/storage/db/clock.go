@@ -6,72 +6,139 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// steadyAfter is how long the clock has to show a date before data is deleted because of it.
-const steadyAfter = time.Hour
+const (
+	clockName = "clock.json"
+	// clockFileBytes is the constant size of that file. It is less than a sector, so a write is not torn.
+	clockFileBytes = 256
 
-// clockGuard protects the table from a wall clock that is wrong for a moment, as it can be after a boot. It does no I/O
-// and reads no clock itself. It is safe for concurrent use.
-type clockGuard struct {
-	mu sync.Mutex
-	// previous is the last reading, or zero.
-	previous time.Time
-	// latest is the highest reading. It goes back only once an earlier date is steady.
-	latest time.Time
-	// day is the UTC date of the confirmed time, and daySince the uptime at which it last changed.
-	day      time.Time
-	daySince time.Duration
-	isSteady bool
+	// maxTrustedJump is the shortest retention, so no jump that is believed at once can expire the current day.
+	maxTrustedJump = 24 * time.Hour
+	// maxDoubt gives an operator time to correct a clock.
+	maxDoubt = 7 * 24 * time.Hour
+)
+
+// clockRecord tells a wall clock that is wrong from time that has passed. A long downtime looks like a jump.
+type clockRecord struct {
+	// Reading is the last reading of the wall clock. It is zero before the first.
+	Reading time.Time `json:"reading,omitzero"`
+	// Trusted equals Reading, unless the clock is in doubt. It is zero until clockGuard.begin.
+	Trusted time.Time `json:"trusted,omitzero"`
+	// Doubt is how long the table has run with a clock that is in doubt.
+	Doubt time.Duration `json:"doubt_nanoseconds,omitempty"`
 }
 
-// newClockGuard continues from a reading before the restart, which is zero for a new table.
-func newClockGuard(previous time.Time) *clockGuard {
-	return &clockGuard{previous: previous, latest: previous}
-}
-
-// observe records a reading of the wall clock, and of a monotonic clock. It returns the confirmed time, which is the
-// earlier of the last two readings: one reading alone ends no wait. It returns false for a table's first reading.
-func (g *clockGuard) observe(now time.Time, uptime time.Duration) (confirmed time.Time, isConfirmed bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-
+// advance returns the record after a reading, and the running time since the one before. A clock that is more than
+// maxTrustedJump away from the trusted time is in doubt, and the trusted time then advances by the running time alone.
+// The doubt ends when the clock returns, or has lasted as long as the jump or maxDoubt.
+func (r clockRecord) advance(now time.Time, elapsed time.Duration) clockRecord {
 	// This drops the monotonic reading, which would hide a jump from the comparisons.
-	now = now.Round(0)
-	confirmed = g.previous
-	if now.Before(confirmed) {
-		confirmed = now
+	now = now.Round(0).UTC()
+	if r.Trusted.IsZero() {
+		return clockRecord{Reading: now}
 	}
-	g.previous = now
-
-	if day := confirmed.UTC().Truncate(24 * time.Hour); !day.Equal(g.day) {
-		g.day = day
-		g.daySince = uptime
+	next := clockRecord{Reading: now, Trusted: r.Trusted.Add(elapsed), Doubt: r.Doubt + elapsed}
+	if next.jump().Abs() <= maxTrustedJump || next.remainingDoubt() <= 0 {
+		return clockRecord{Reading: now, Trusted: now}
 	}
-	g.isSteady = !confirmed.IsZero() && uptime-g.daySince >= steadyAfter
-	if now.After(g.latest) || g.isSteady {
-		g.latest = now
-	}
-	return confirmed, !confirmed.IsZero()
+	return next
 }
 
-// latestTime returns the highest reading that may still be right.
-func (g *clockGuard) latestTime() time.Time {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.latest
+// jump returns how far the clock is ahead of the trusted time. It is negative if it is behind.
+func (r clockRecord) jump() time.Duration {
+	if r.Trusted.IsZero() {
+		return 0
+	}
+	return r.Reading.Sub(r.Trusted)
 }
 
-// steadyDay returns the midnight that began the current UTC day, and whether the clock has shown it for steadyAfter.
-func (g *clockGuard) steadyDay() (day time.Time, isSteady bool) {
+// remainingDoubt returns the running time after which the clock will be believed.
+func (r clockRecord) remainingDoubt() time.Duration {
+	return min(r.jump().Abs(), maxDoubt) - r.Doubt
+}
+
+// safeDay returns the midnight that began the current UTC day, by the earlier of the clock and the trusted time.
+func (r clockRecord) safeDay() time.Time {
+	return r.Reading.Add(-max(r.jump(), 0)).Truncate(24 * time.Hour)
+}
+
+// latest returns the later of the clock and the trusted time.
+func (r clockRecord) latest() time.Time {
+	return r.Reading.Add(-min(r.jump(), 0))
+}
+
+// clockGuard keeps the clockRecord in memory and on disk. It reads no clock itself. It is safe for concurrent use.
+type clockGuard struct {
+	path   string
+	syncer fsync.Syncer
+
+	// saveMu is held while the file is written. Ingestion takes only mu, and so never waits for that.
+	saveMu sync.Mutex
+	mu     sync.Mutex
+	record clockRecord
+	// uptime is that of the last reading.
+	uptime time.Duration
+}
+
+// loadClockGuard continues from before the restart. Without a valid file it starts without a trusted time.
+func loadClockGuard(dir string, syncer fsync.Syncer) *clockGuard {
+	g := &clockGuard{path: filepath.Join(dir, clockName), syncer: syncer}
+	content, err := os.ReadFile(g.path)
+	if err != nil || json.Unmarshal(content, &g.record) != nil {
+		g.record = clockRecord{}
+	}
+	return g
+}
+
+func (g *clockGuard) current() clockRecord {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.day, g.isSteady
+	return g.record
+}
+
+// begin sets the first trusted time.
+func (g *clockGuard) begin(trusted time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.record.Trusted = trusted.Round(0).UTC()
+}
+
+// observe records a reading of the wall clock, and of a monotonic clock. It returns the record from before.
+func (g *clockGuard) observe(now time.Time, uptime time.Duration) (previous clockRecord) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	previous = g.record
+	g.record = previous.advance(now, max(uptime-g.uptime, 0))
+	g.uptime = uptime
+	return previous
+}
+
+// save overwrites the file in place, which also works on a full volume. The time for which a volume was full would
+// otherwise look like a jump, and hold back the retention that is to make room.
+func (g *clockGuard) save() error {
+	g.saveMu.Lock()
+	defer g.saveMu.Unlock()
+	content, err := json.Marshal(g.current())
+	if err != nil {
+		return err
+	}
+	file, err := os.OpenFile(g.path, os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(file, "%-*s\n", clockFileBytes-1, content)
+	return errors.Join(err, g.syncer.SyncFile(file), file.Close(), g.syncer.SyncDir(filepath.Dir(g.path)))
 }
 
 // checkPlausible fails for the clock of a machine that has booted without a time.

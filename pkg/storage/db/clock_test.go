@@ -10,62 +10,45 @@ import (
 	"time"
 )
 
-func TestClockGuard(t *testing.T) {
-	const year = 365 * 24 * time.Hour
-	// The times are relative to noon.
-	type reading struct {
-		uptime, now               time.Duration
-		wantConfirmed, wantLatest time.Duration
-		wantSteady                bool
-	}
+func TestClockRecord(t *testing.T) {
+	const (
+		day  = 24 * time.Hour
+		year = 365 * day
+	)
+	// The times are relative to noon. A reading without elapsed time follows a restart.
+	type reading struct{ elapsed, now, wantTrusted time.Duration }
 	for name, readings := range map[string][]reading{
-		"steady after an hour": {
-			{uptime: 0},
-			{uptime: 59 * time.Minute, now: 59 * time.Minute, wantLatest: 59 * time.Minute},
-			{uptime: time.Hour, now: time.Hour, wantConfirmed: 59 * time.Minute, wantLatest: time.Hour, wantSteady: true},
+		"off for a night": {{now: 20 * time.Hour, wantTrusted: 20 * time.Hour}},
+		"ahead for days, and corrected": {
+			{elapsed: time.Minute, now: year, wantTrusted: time.Minute},
+			{elapsed: 6*day - time.Minute, now: year + 6*day, wantTrusted: 6 * day},
+			{now: 6*day + time.Hour, wantTrusted: 6*day + time.Hour},
+			{elapsed: 2 * day, now: year, wantTrusted: 8*day + time.Hour},
 		},
-		"a jump is no elapsed time": {
-			{uptime: 0},
-			{uptime: 1, now: 2 * time.Hour, wantLatest: 2 * time.Hour},
-			{uptime: 2, now: 2 * time.Hour, wantConfirmed: 2 * time.Hour, wantLatest: 2 * time.Hour},
+		"behind, and corrected": {
+			{elapsed: 2 * time.Hour, now: -year, wantTrusted: 2 * time.Hour},
+			{now: 3 * time.Hour, wantTrusted: 3 * time.Hour},
 		},
-		"one reading ahead": {
-			{uptime: 0},
-			{uptime: time.Hour, now: year, wantLatest: year, wantSteady: true},
-			{uptime: time.Hour, wantSteady: true},
+		"off for a weekend": {
+			{now: 2 * day},
+			{elapsed: day, now: 3 * day, wantTrusted: day},
+			{elapsed: day, now: 4 * day, wantTrusted: 4 * day},
 		},
-		"two readings ahead": {
-			{uptime: 0},
-			{uptime: time.Hour, now: year, wantLatest: year, wantSteady: true},
-			{uptime: time.Hour, now: year, wantConfirmed: year, wantLatest: year},
-			{uptime: time.Hour, wantLatest: year},
-			{uptime: 2 * time.Hour, wantSteady: true},
-		},
-		"behind for an hour": {
-			{uptime: 0, now: -year, wantConfirmed: -year},
-			{uptime: time.Hour, now: -year, wantConfirmed: -year, wantLatest: -year, wantSteady: true},
+		"off for months, and restarted during the wait": {
+			{now: 100 * day},
+			{elapsed: 4 * day, now: 104 * day, wantTrusted: 4 * day},
+			{now: 106 * day, wantTrusted: 4 * day},
+			{elapsed: 3 * day, now: 109 * day, wantTrusted: 109 * day},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			guard := newClockGuard(noon)
-			for i, want := range readings {
-				got := reading{uptime: want.uptime, now: want.now}
-				confirmed, _ := guard.observe(noon.Add(want.now), want.uptime)
-				got.wantConfirmed = confirmed.Sub(noon)
-				got.wantLatest = guard.latestTime().Sub(noon)
-				_, got.wantSteady = guard.steadyDay()
-				if got != want {
-					t.Errorf("reading %d: got %+v, want %+v", i, got, want)
+			record := clockRecord{Reading: noon, Trusted: noon}
+			for i, r := range readings {
+				record = record.advance(noon.Add(r.now), r.elapsed)
+				if got := record.Trusted.Sub(noon); got != r.wantTrusted {
+					t.Errorf("reading %d: got the trusted time %s, want %s", i, got, r.wantTrusted)
 				}
 			}
 		})
-	}
-}
-
-func TestFirstReadingConfirmsNothing(t *testing.T) {
-	guard := newClockGuard(time.Time{})
-	_, isConfirmed := guard.observe(noon, 2*time.Hour)
-	if _, isSteady := guard.steadyDay(); isConfirmed || isSteady {
-		t.Errorf("got confirmed %t and steady %t, want neither", isConfirmed, isSteady)
 	}
 }

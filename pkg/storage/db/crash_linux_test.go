@@ -245,9 +245,7 @@ func (s *supervisor) checkFinalFiles() {
 	db := openTable(t, Options{Dir: s.dir, RetentionDays: childRetentionDays})
 	check(t, db.Flush(t.Context()))
 	check(t, db.Compact(t.Context()))
-	for _, uptime := range []time.Duration{0, steadyAfter, 2 * steadyAfter} {
-		check(t, db.Tick(t.Context(), uptime))
-	}
+	check(t, db.Tick(t.Context(), 0))
 	check(t, db.Close())
 	rows := flushedRows(t, s.dir)
 	s.checkRows(rows)

@@ -63,9 +63,13 @@ type DB struct {
 	segmentClosed chan struct{}
 	openedAt      time.Time
 	// cleanedDay is the last day on which cleanUp has succeeded. Only cleanUpDue uses it.
-	cleanedDay    time.Time
-	flushFailures atomic.Uint64
-	isClosed      atomic.Bool
+	cleanedDay time.Time
+	// clockSavedAt is the reading that expireDue has saved last.
+	clockSavedAt time.Time
+	// retentionDelay is the time.Duration by which retention stays behind the clock.
+	retentionDelay atomic.Int64
+	flushFailures  atomic.Uint64
+	isClosed       atomic.Bool
 }
 
 var (
@@ -138,7 +142,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 
 	db.files = newFileStore(db.options.Bucket, maxOpenBlocks)
 	db.models = &modelRegistry{state: db.state}
-	db.clock = newClockGuard(db.state.get().ClockReading)
+	db.clock = loadClockGuard(db.options.Dir, db.options.Syncer)
 	db.purger = &purger{head: db.head, bucket: db.options.Bucket, state: db.state}
 	db.sealer = newSealer(key, db.head, db.state, &db.options)
 	db.flusher = newFlusher(db.head, db.files, db.purger, db.sealer, &db.options)
@@ -275,10 +279,10 @@ func (db *DB) Completeness(_ context.Context, since time.Time) ([]table.Complete
 	return db.head.Completeness(since, db.options.Now())
 }
 
-// LatestTime returns the latest time that the clock has shown, also before a restart. It is zero for a new table. If
-// the clock goes back, so does this time after an hour.
+// LatestTime returns the last reading of the clock, also from before a restart. While the clock is in doubt because it
+// has gone back, it returns the trusted time instead. It is zero for a new table.
 func (db *DB) LatestTime() time.Time {
-	return db.clock.latestTime()
+	return db.clock.current().latest()
 }
 
 // AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table is. Of two

@@ -13,7 +13,8 @@ SPDX-License-Identifier: Apache-2.0
 // # Files
 //
 //	DIR/head/         the write-ahead log: see package head
-//	DIR/state.json    the owner's name, unfinished work, the last clock reading and seal, and the URLs of models
+//	DIR/state.json    the owner's name, unfinished work, the last seal, and the URLs of models
+//	DIR/clock.json    the last clock reading, and the trusted time
 //	DIR/sidenote.key  the key that signs the seals, unless one is configured
 //	DIR/sidenote.pub  the public key
 //	BUCKET/seals/     the seals: see package seal
@@ -45,7 +46,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // An erasure (eraser.go) flushes the head, so that it has to deal with blocks only. It replaces or deletes those with a
 // matching row, and then purges their old versions from the bucket. The intent to purge is durable before a block
-// changes. Retention (retention.go) does the same for whole days, once the clock has proven steady (clock.go).
+// changes. Retention (retention.go) does the same for whole days, up to the time that it trusts (clock.go).
 //
 // # Seals
 //

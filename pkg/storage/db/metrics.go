@@ -7,6 +7,7 @@ package db
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -20,6 +21,7 @@ type sample struct {
 	oldestUnflushedSeconds     float64
 	flushIntervalSeconds       float64
 	lastSealSeconds            float64
+	retentionDelaySeconds      float64
 	flushes, flushFailures     uint64
 	merges, compactionFailures uint64
 	divertedBlocks             uint64
@@ -63,6 +65,9 @@ var metrics = []metric{
 		"Time of the last seal, in seconds since the Unix epoch. A seal is written about every hour, or more often. "+
 			"It is 0 before the first.",
 		func(s *sample) float64 { return s.lastSealSeconds }),
+	gauge("sidenote_table_retention_delay_seconds",
+		"Time by which retention stays behind a clock that has jumped ahead, in seconds. It is 0 if the clock is trusted.",
+		func(s *sample) float64 { return s.retentionDelaySeconds }),
 	counter("sidenote_table_flushes_total",
 		"Total number of head segments that were flushed to Parquet files.",
 		func(s *sample) uint64 { return s.flushes }),
@@ -125,12 +130,13 @@ func (db *DB) registerMetrics() error {
 
 func (db *DB) takeSample() *sample {
 	s := &sample{
-		Stats:                db.head.Stats(),
-		flushIntervalSeconds: db.options.FlushInterval.Seconds(),
-		flushes:              db.flusher.flushes.Load(),
-		flushFailures:        db.flushFailures.Load(),
-		merges:               db.compactor.merges.Load(),
-		compactionFailures:   db.compactor.failures.Load(),
+		Stats:                 db.head.Stats(),
+		flushIntervalSeconds:  db.options.FlushInterval.Seconds(),
+		retentionDelaySeconds: time.Duration(db.retentionDelay.Load()).Seconds(),
+		flushes:               db.flusher.flushes.Load(),
+		flushFailures:         db.flushFailures.Load(),
+		merges:                db.compactor.merges.Load(),
+		compactionFailures:    db.compactor.failures.Load(),
 	}
 	if bucket, canDivert := db.options.Bucket.(objstore.Diverter); canDivert {
 		s.divertedBlocks = bucket.Diverted()

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -147,25 +148,41 @@ func (db *DB) expireDue(uptime time.Duration) error {
 	if err := checkPlausible(now); err != nil {
 		return err
 	}
-	confirmed, isConfirmed := db.clock.observe(now, uptime)
+	previous := db.clock.observe(now, uptime)
 
 	var errs []error
-	// A saved reading that is a little old only delays the first expiry after a restart.
-	if now.Round(0).Sub(db.state.get().ClockReading).Abs() >= backgroundInterval/2 {
-		errs = append(errs, db.state.update(func(s *state) { s.ClockReading = now.UTC() }))
+	// The clock can be read many times a second. A saved reading that is a little old does no harm.
+	if now.Round(0).Sub(db.clockSavedAt).Abs() >= backgroundInterval/2 {
+		db.clockSavedAt = now
+		if err := db.clock.save(); err != nil {
+			errs = append(errs, fmt.Errorf("save the clock reading: %w", err))
+		}
 	}
-	if isConfirmed {
+	if !previous.Reading.IsZero() {
+		// One reading alone ends no wait.
+		confirmed := slices.MinFunc([]time.Time{previous.Reading, now}, time.Time.Compare)
 		before := confirmed.Add(-db.options.JoinWindow)
-		after := db.clock.latestTime().Add(table.MaxClockSkew)
+		after := db.LatestTime().Add(table.MaxClockSkew)
 		errs = append(errs, db.head.ExpirePending(before, after), db.head.ExpireDuplicates(confirmed))
 	}
 	return errors.Join(errs...)
 }
 
-// cleanUpDue cleans up once a day. Nothing brings deleted data back, so it waits until the date is steady.
+// cleanUpDue cleans up after a start, and then once a day. Nothing brings deleted data back, so it does not follow a
+// clock that has jumped ahead.
 func (db *DB) cleanUpDue(ctx context.Context) error {
-	day, isSteady := db.clock.steadyDay()
-	if !isSteady || day.Equal(db.cleanedDay) {
+	now := db.options.Now()
+	if err := checkPlausible(now); err != nil {
+		return err
+	}
+	if err := db.ensureTrustedTime(ctx, now); err != nil {
+		return err
+	}
+	clock := db.clock.current().advance(now, 0)
+	db.reportRetentionDelay(clock)
+
+	day := clock.safeDay()
+	if day.Equal(db.cleanedDay) {
 		return nil
 	}
 	if err := errors.Join(db.tombstones.expire(day), db.cleanUp(ctx, day)); err != nil {
@@ -173,6 +190,40 @@ func (db *DB) cleanUpDue(ctx context.Context) error {
 	}
 	db.cleanedDay = day
 	return nil
+}
+
+// ensureTrustedTime lets the newest day in the bucket vouch for the clock of a new volume, as after a restore or beside
+// other servers.
+func (db *DB) ensureTrustedTime(ctx context.Context, now time.Time) error {
+	if !db.clock.current().Trusted.IsZero() {
+		return nil
+	}
+	days, err := db.files.days(ctx)
+	if err != nil {
+		return err
+	}
+	trusted := now
+	if len(days) > 0 && days[len(days)-1].Max.Time().Before(now) {
+		trusted = days[len(days)-1].Max.Time()
+	}
+	db.clock.begin(trusted)
+	_ = db.clock.save() // This must not delay retention. expireDue tries again, and reports a failure.
+	return nil
+}
+
+// reportRetentionDelay sets the metric, and logs when a delay begins.
+func (db *DB) reportRetentionDelay(clock clockRecord) {
+	if db.options.RetentionDays == 0 {
+		return
+	}
+	delay := max(clock.jump(), 0)
+	if wasDelayed := db.retentionDelay.Swap(int64(delay)) > 0; delay > 0 && !wasDelayed {
+		db.options.Logger.Warn("retention is held back, because the clock has jumped ahead or the server was off: "+
+			"correct the clock if it is wrong, and otherwise wait, or delete the old days with sidenote erase --until",
+			zap.Time("clock", clock.Reading), zap.Time("trustedTime", clock.Trusted),
+			zap.String("retainedFrom", clock.safeDay().AddDate(0, 0, -db.options.RetentionDays).Format(time.DateOnly)),
+			zap.Stringer("resumesIn", clock.remainingDoubt().Round(time.Minute)))
+	}
 }
 
 // cleanUp applies retention, and retries the purges that have failed, as under Object Lock.

@@ -55,8 +55,8 @@ import (
 //
 //	advance duration=1h
 //	    Let time pass.
-//	tick duration=1h
-//	    Let time pass, and call Tick every minute. Unlike run, this does the background work in a fixed order.
+//	tick duration=1h [every=1m]
+//	    Let time pass, and call Tick at an interval. Unlike run, this does the background work in a fixed order.
 //	set-clock (time=2027-01-01T00:00 | right)
 //	    Make the wall clock jump, or undo all jumps.
 //	fail op=Create [name=PART] [times=1] [after] [unsupported]
@@ -106,7 +106,7 @@ func TestScripts(t *testing.T) {
 
 type script struct {
 	*machine
-	start time.Time
+	start, openedAt time.Time
 	// clockError is how far the wall clock is ahead, as a time.Duration.
 	clockError atomic.Int64
 	registry   *prometheus.Registry
@@ -146,9 +146,10 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 	case "advance":
 		time.Sleep(scanDuration(t, d, "duration"))
 	case "tick":
-		for range scanDuration(t, d, "duration") / time.Minute {
-			time.Sleep(time.Minute)
-			check(t, s.db.Tick(ctx, time.Since(s.start)))
+		interval := cmp.Or(scanDuration(t, d, "every"), time.Minute)
+		for range scanDuration(t, d, "duration") / interval {
+			time.Sleep(interval)
+			check(t, s.db.Tick(ctx, time.Since(s.openedAt)))
 		}
 	case "set-clock":
 		s.clockError.Store(0)
@@ -239,6 +240,7 @@ func (s *script) now() time.Time {
 }
 
 func (s *script) open(t *testing.T, d *datadriven.TestData) error {
+	s.openedAt = time.Now()
 	s.registry = prometheus.NewPedanticRegistry()
 	options := Options{
 		TeamBy:        scanString(t, d, "team-by"),

@@ -199,20 +199,19 @@ func (s *sealer) expire(ctx context.Context, cutoff time.Time) error {
 	if err := s.catchUp(ctx); err != nil {
 		return err
 	}
+	// Without a seal there is nothing to account for, and nothing has vouched for the clock.
 	files, err := s.chain.List(ctx)
+	if err != nil || len(files) == 0 {
+		return err
+	}
+	checkpoint := seal.Checkpoint{Cutoff: seal.NewDay(cutoff)}
+	checkpoint.Expired, err = s.lastExpired(ctx, files, s.current().Checkpoint.Expired, checkpoint.Cutoff)
 	if err != nil {
 		return err
 	}
-	previous := s.current().Checkpoint
-	// A longer retention does not bring days back.
-	checkpoint := seal.Checkpoint{Cutoff: max(previous.Cutoff, seal.NewDay(cutoff))}
-	if checkpoint.Expired, err = s.lastExpired(ctx, files, previous.Expired, seal.NewDay(cutoff)); err != nil {
+	// An earlier checkpoint with the same cutoff does not cover the rows that were sealed after it.
+	if err := s.mark(ctx, seal.Header{Kind: seal.KindCheckpoint, Checkpoint: &checkpoint}); err != nil {
 		return err
-	}
-	if checkpoint != previous {
-		if err := s.mark(ctx, seal.Header{Kind: seal.KindCheckpoint, Checkpoint: &checkpoint}); err != nil {
-			return err
-		}
 	}
 
 	for _, file := range files {
@@ -229,7 +228,7 @@ func (s *sealer) expire(ctx context.Context, cutoff time.Time) error {
 }
 
 // lastExpired returns the end of the run of seals after last that are older than cutoff, and list only older rows. A
-// gap or an invalid seal therefore stays visible until a seal after it expires.
+// gap or an invalid seal therefore stays visible until a seal after it expires. So does a seal from the future.
 func (s *sealer) lastExpired(
 	ctx context.Context, files []seal.File, last seal.Link, cutoff seal.Day,
 ) (seal.Link, error) {
@@ -245,7 +244,13 @@ func (s *sealer) lastExpired(
 		if err != nil {
 			return seal.Link{}, err
 		}
-		if seal.NewDay(found.Time) >= cutoff || slices.ContainsFunc(found.Groups, isRetained) {
+		if slices.ContainsFunc(found.Groups, isRetained) {
+			break
+		}
+		if found.Time.After(s.now()) {
+			continue
+		}
+		if seal.NewDay(found.Time) >= cutoff {
 			break
 		}
 		last = found.Link()

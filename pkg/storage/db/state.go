@@ -33,8 +33,6 @@ type state struct {
 	FormatVersion int `json:"format_version"`
 	// Owner is the name under which this table owns its bucket.
 	Owner string `json:"owner"`
-	// ClockReading is a recent reading of the wall clock.
-	ClockReading time.Time `json:"clock_reading,omitzero"`
 	// Purges has the sorted names of the files whose old versions may still be in the bucket.
 	Purges []string `json:"purges,omitempty"`
 	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.
