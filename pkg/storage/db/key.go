@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
@@ -56,6 +57,9 @@ func ensureKeys(dir string, syncer fsync.Syncer, configured *seal.PrivateKey) (k
 
 func ensureOwnKey(path string, syncer fsync.Syncer) (*seal.PrivateKey, error) {
 	key, err := readSigningKey(path)
+	if errors.Is(err, table.ErrInvalid) {
+		return nil, fmt.Errorf("%w: restore it from a backup, or delete it to go on with a new key", err)
+	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -72,7 +73,8 @@ func loadState(dir string, syncer fsync.Syncer) (*stateFile, error) {
 			file.path, version, stateFormatVersion)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s is corrupt, restore it from a backup: %w", file.path, err)
+		return nil, fmt.Errorf("%s is corrupt: restore it from a backup, or delete both it and %s, which loses no rows: %w",
+			file.path, objstore.OwnerName, err)
 	}
 	return file, nil
 }

@@ -179,13 +179,16 @@ func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 	// bbolt syncs by itself, because it must order the writes within a transaction.
 	_, skipsSync := syncer.(fsync.None)
 
-	var err error
-	l.db, err = bolt.Open(filepath.Join(dir, checkpointName), 0o600, &bolt.Options{
-		Timeout:      lockTimeout,
-		FreelistType: bolt.FreelistMapType,
-		NoSync:       skipsSync,
-		NoGrowSync:   skipsSync,
-	})
+	path := filepath.Join(dir, checkpointName)
+	err := checkCheckpoint(path)
+	if err == nil {
+		l.db, err = bolt.Open(path, 0o600, &bolt.Options{
+			Timeout:      lockTimeout,
+			FreelistType: bolt.FreelistMapType,
+			NoSync:       skipsSync,
+			NoGrowSync:   skipsSync,
+		})
+	}
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, ErrLocked
 	}
