@@ -7,16 +7,24 @@ package server_test
 
 import (
 	"errors"
+	"fmt"
 	"net/http/httptest"
 	"os"
+	"os/exec"
+	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // The tests in this file follow "Backup and restore" in docs/reference/table-format.md.
@@ -58,6 +66,83 @@ func TestRestoreFromBackup(t *testing.T) {
 				t.Errorf("got rows %q, want %q", got, test.want)
 			}
 		})
+	}
+}
+
+func TestDocumentedBackupVerifies(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/table-format.md")
+	mustSucceed(t, err)
+	pattern := regexp.MustCompile("(stopped|running) server:\n\n```\n([^`]+)bin/sidenote table --dir restored\n```")
+	examples := pattern.FindAllStringSubmatch(string(page), -1)
+	if len(examples) != 2 {
+		t.Fatalf("got the examples %q, want two", examples)
+	}
+	for _, example := range examples {
+		t.Run(example[1], func(t *testing.T) {
+			root := t.TempDir()
+			original, sender := openIdleServer(t, db.Options{Dir: filepath.Join(root, "my-table")})
+			sendExchange(sender, "before")
+			mustSucceed(t, original.DB.Flush(t.Context()))
+			if example[1] == "stopped" {
+				mustSucceed(t, original.Close())
+			}
+			command := exec.CommandContext(t.Context(), "sh", "-ec", example[2])
+			command.Dir = root
+			if output, err := command.CombinedOutput(); err != nil {
+				t.Fatalf("%v: %s", err, output)
+			}
+			assertRestartVerifies(t, filepath.Join(root, "restored"), 1)
+		})
+	}
+}
+
+func TestRemediesForDamagedFiles(t *testing.T) {
+	// The first file is the damaged one. The error has to name all.
+	for _, names := range [][]string{
+		{"head/checkpoint.db"}, {"state.json", "sidenote-owner"}, {"tombstones.json"}, {"sidenote.key"},
+	} {
+		t.Run(names[0], func(t *testing.T) {
+			dir := t.TempDir()
+			original, sender := openIdleServer(t, db.Options{Dir: dir})
+			sendExchange(sender, "flushed")
+			mustSucceed(t, original.DB.Flush(t.Context()))
+			sendExchange(sender, "unflushed")
+			dir = copyDirectories(t, dir, ".")
+
+			mustSucceed(t, os.WriteFile(filepath.Join(dir, names[0]), make([]byte, 100), 0o600))
+			_, err := embedded.Open(embedded.Options{DB: db.Options{Dir: dir}})
+			for _, name := range names {
+				if text := fmt.Sprint(err); !strings.Contains(text, path.Base(name)) || !strings.Contains(text, "delete") {
+					t.Errorf("got error %v, want advice to delete %s", err, name)
+				}
+				mustSucceed(t, os.Remove(filepath.Join(dir, name)))
+			}
+			assertRestartVerifies(t, dir, 2)
+		})
+	}
+}
+
+// assertRestartVerifies starts a server, and checks its Audit page and a verification with the keys that it lists.
+func assertRestartVerifies(t *testing.T, dir string, wantRows int) {
+	t.Helper()
+	restarted, _ := openIdleServer(t, db.Options{Dir: dir})
+	mustSucceed(t, errors.Join(restarted.DB.Tick(t.Context(), 0), restarted.DB.Flush(t.Context())))
+
+	listed, err := os.ReadFile(filepath.Join(dir, db.PublicKeyName))
+	mustSucceed(t, err)
+	keys, err := seal.ParsePublicKeys(string(listed))
+	mustSucceed(t, err)
+	options := audit.Options{Buckets: []objstore.Bucket{restarted.DB.Bucket()}, Keys: keys}
+	result, err := audit.New(options).Verify(t.Context())
+	mustSucceed(t, err)
+	if result.Verdict != table.VerdictIntact || result.Intact != wantRows {
+		t.Errorf("got %s and %q, want %d intact rows", result.RowCounts, result.Discrepancies, wantRows)
+	}
+
+	mustSucceed(t, restarted.Close())
+	page := startServer(t, dir).verifyNow()
+	if !strings.Contains(page, result.RowCounts.String()) || strings.Contains(page, "do not match") {
+		t.Errorf("got the Audit page %s", page)
 	}
 }
 

@@ -134,10 +134,11 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
 	flags.StringVar(&o.server.DB.SigningKeyFile, "signing-key", "",
 		"`file` with the Ed25519 key that signs the seals, as from 'openssl genpkey -algorithm ed25519'. "+
-			"By default a key is created in --dir. The public key is written to sidenote.pub there")
+			"By default a key is created in --dir. The public key is added to sidenote.pub there")
 	flags.StringArrayVar(&o.previousKeys, "previous-key", nil,
 		"public `key`, or a file that contains it, that has signed seals of this table before. "+
-			"Without it, the server's own verification reports them. Can be repeated")
+			"Without it, the server's own verification reports them, unless sidenote.pub lists the key and "+
+			"--signing-key is not set. Can be repeated")
 	flags.DurationVar(&o.server.VerifyInterval, "verify-interval", 24*time.Hour,
 		"how often the server reads all files to compare them with the seals. With 0, only when the web UI asks for it")
 }

@@ -49,8 +49,9 @@ func TestVerify(t *testing.T) {
 	}
 	lastSeal := tt.LastSeal().Hash.String()
 	otherSeal := strings.Repeat("A", 43) + "="
-	replacer := strings.NewReplacer("REWRITTEN", rewrittenCopy(t, tt.Dir),
-		"DIR", tt.Dir, "EMPTY", t.TempDir(), "URL", tt.URL, "KEY", tt.PublicKey().String())
+	key := tt.PublicKey().String()
+	replacer := strings.NewReplacer("REWRITTEN", rewrittenCopy(t, tt.Dir), "DIR", tt.Dir, "EMPTY", t.TempDir(),
+		"URL", tt.URL, "KEY", key, "TWICE", key+"\n"+key+"\n", "JUNK", key+"\njunk")
 
 	tests := []struct {
 		flags      string
@@ -70,6 +71,8 @@ func TestVerify(t *testing.T) {
 		{"--from DIR", 2, "--key is required"},
 		{"--key KEY", 2, "--from is required"},
 		{"--from DIR --key DIR/sidenote.key", 2, "invalid public key"},
+		{"--from DIR --key TWICE", 0, "1 intact"},
+		{"--from DIR --key JUNK", 2, "not a public key"},
 		{"--from DIR --key none", 2, "not a public key"},
 		{"--from DIR --key KEY --expect-seal 12", 2, "invalid --expect-seal"},
 		{"--from DIR/none --key KEY", 2, "invalid --from"},

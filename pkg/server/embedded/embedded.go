@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -130,7 +131,7 @@ func (e engine) Run(ctx context.Context) {
 func newAuditOptions(database *db.DB, options Options) audit.Options {
 	verification := audit.Options{
 		Buckets:      []objstore.Bucket{database.Bucket()},
-		Keys:         append([]*seal.PublicKey{database.PublicKey()}, options.PreviousKeys...),
+		Keys:         slices.Concat([]*seal.PublicKey{database.PublicKey()}, database.PreviousKeys(), options.PreviousKeys),
 		IsShared:     options.DB.Servers > 1,
 		IsUnfinished: database.IsUnfinished,
 		TempDir:      options.DB.Dir,

@@ -51,6 +51,8 @@ type DB struct {
 	compactor  *compactor
 	tombstones *tombstoneStore
 
+	// previousKeys are the other keys in PublicKeyName.
+	previousKeys []*seal.PublicKey
 	// resumedSegment was the newest segment at Open.
 	resumedSegment uuid.UUID
 	// hasResumedRows is true if the head had unflushed rows when it was opened.
@@ -132,7 +134,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 		return err
 	}
 	db.hasResumedRows = db.head.Stats().UnflushedRows > 0
-	if key, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
+	if key, db.previousKeys, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
 		return err
 	}
 

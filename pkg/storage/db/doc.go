@@ -16,7 +16,7 @@ SPDX-License-Identifier: Apache-2.0
 //	DIR/state.json    the owner's name, unfinished work, the last seal, and the URLs of models
 //	DIR/clock.json    the last clock reading, and the trusted time
 //	DIR/sidenote.key  the key that signs the seals, unless one is configured
-//	DIR/sidenote.pub  the public key
+//	DIR/sidenote.pub  the public keys: the current one, and those before it
 //	BUCKET/seals/     the seals: see package seal
 //	BUCKET/day=…/     the blocks: see package block
 //

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
@@ -21,7 +22,7 @@ import (
 
 const (
 	privateKeyName = "sidenote.key"
-	// PublicKeyName is the file in [Options.Dir] that has the public key of the table's seals.
+	// PublicKeyName is the file in [Options.Dir] that lists the public keys of the table's seals, the current one last.
 	PublicKeyName = "sidenote.pub"
 )
 
@@ -37,22 +38,40 @@ func readSigningKey(path string) (*seal.PrivateKey, error) {
 	return key, nil
 }
 
-// ensureKeys returns the key that signs the seals, and publishes its public key. If configured is nil, that is the
-// directory's own key, which the first call creates. The directory must be locked.
-func ensureKeys(dir string, syncer fsync.Syncer, configured *seal.PrivateKey) (key *seal.PrivateKey, err error) {
+// ensureKeys returns the key that signs the seals, and the other keys that the directory lists. If configured is nil,
+// that is the directory's own key, which the first call creates. The directory must be locked.
+func ensureKeys(
+	dir string, syncer fsync.Syncer, configured *seal.PrivateKey,
+) (key *seal.PrivateKey, others []*seal.PublicKey, err error) {
 	if key = configured; key == nil {
 		if key, err = ensureOwnKey(filepath.Join(dir, privateKeyName), syncer); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
+	others, err = publishKey(filepath.Join(dir, PublicKeyName), syncer, key.Public())
+	return key, others, err
+}
 
-	path := filepath.Join(dir, PublicKeyName)
-	public := []byte(key.Public().String() + "\n")
-	// A full volume must not prevent a restart.
-	if existing, err := os.ReadFile(path); err == nil && bytes.Equal(existing, public) {
-		return key, nil
+// publishKey adds a key to a list, and returns the others. It drops only lines that are no keys, because this may be
+// the last copy of a key whose seals still exist.
+func publishKey(path string, syncer fsync.Syncer, key *seal.PublicKey) (others []*seal.PublicKey, err error) {
+	existing, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the public keys: %w", err)
 	}
-	return key, writeKey(path, syncer, public)
+	listed, _ := seal.ParsePublicKeys(string(existing))
+	others = slices.DeleteFunc(listed, func(other *seal.PublicKey) bool { return other.String() == key.String() })
+
+	var content []byte
+	for _, other := range others {
+		content = fmt.Appendln(content, other)
+	}
+	content = fmt.Appendln(content, key)
+	// A full volume must not prevent a restart.
+	if bytes.Equal(existing, content) {
+		return others, nil
+	}
+	return others, writeKey(path, syncer, content)
 }
 
 func ensureOwnKey(path string, syncer fsync.Syncer) (*seal.PrivateKey, error) {

@@ -27,14 +27,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// readChain returns the chain of the key that a directory publishes.
+// readChain returns the chain of the current key of a directory.
 func readChain(t testing.TB, dir string) (*seal.Chain, *seal.History) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, PublicKeyName))
 	check(t, err)
-	key, err := seal.ParsePublicKey(string(text))
+	keys, err := seal.ParsePublicKeys(string(text))
 	check(t, err)
-	chain := seal.NewChain(objstore.NewDirectory(dir, fsync.None{}), key)
+	chain := seal.NewChain(objstore.NewDirectory(dir, fsync.None{}), keys[len(keys)-1])
 	history, err := chain.Check(t.Context())
 	check(t, err)
 	return chain, history
@@ -156,6 +156,14 @@ func TestSigningKey(t *testing.T) {
 	}
 	if own := publicKey(Options{}); own == configured || own != publicKey(Options{}) {
 		t.Error("the table has no key of its own, or does not keep it")
+	}
+	// Whoever can write to the directory can list a key there, and must not undo the protection of a key kept elsewhere.
+	for keyFile, want := range map[string]int{"": 1, keyFile: 0} {
+		db := openTable(t, Options{Dir: dir, SigningKeyFile: keyFile})
+		if got := db.PreviousKeys(); len(got) != want {
+			t.Errorf("with the key file %q: got the previous keys %v, want %d", keyFile, got, want)
+		}
+		check(t, db.Close())
 	}
 
 	if _, err := Open(Options{Dir: dir, SigningKeyFile: keyFile + ".absent"}); !errors.Is(err, fs.ErrNotExist) {

@@ -32,6 +32,15 @@ func (db *DB) PublicKey() *seal.PublicKey {
 	return db.sealer.key.Public()
 }
 
+// PreviousKeys returns the public keys that the directory has had before. They are only as trustworthy as the
+// directory, so there are none if the signing key is kept elsewhere.
+func (db *DB) PreviousKeys() []*seal.PublicKey {
+	if db.options.SigningKeyFile != "" {
+		return nil
+	}
+	return db.previousKeys
+}
+
 // LastSeal returns the last seal that this table is known to have written. It is zero if there is none.
 func (db *DB) LastSeal() seal.Link {
 	return db.sealer.current().Last
@@ -82,7 +91,8 @@ func (db *DB) sealMark(ctx context.Context, kind seal.Kind) error {
 
 func (db *DB) isIdle() bool {
 	last := db.sealer.current().LastTime
-	if last.IsZero() {
+	// A key that replaces another gets its first seal at once, because a key without seals is a discrepancy.
+	if last.IsZero() && len(db.previousKeys) == 0 {
 		last = db.openedAt
 	}
 	return db.options.Now().Sub(last).Abs() >= idleInterval

@@ -42,6 +42,23 @@ func ParsePublicKey(text string) (*PublicKey, error) {
 	return &PublicKey{text: text, verifier: verifier}, nil
 }
 
+// ParsePublicKeys returns the valid keys in a text that has one key in PEM, or one result of [PublicKey.String] in each
+// line. The error matches [table.ErrInvalid] if there is anything else, or no key.
+func ParsePublicKeys(text string) (keys []*PublicKey, err error) {
+	if key, err := ParsePublicKey(text); err == nil {
+		return []*PublicKey{key}, nil
+	}
+	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
+		key, lineErr := ParsePublicKey(line)
+		if lineErr != nil {
+			err = lineErr
+			continue
+		}
+		keys = append(keys, key)
+	}
+	return keys, err
+}
+
 func newPublicKey(key ed25519.PublicKey) (*PublicKey, error) {
 	text, err := note.NewEd25519VerifierKey(keyName, key)
 	if err != nil {

@@ -14,23 +14,23 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 )
 
-// Parse takes each value as a key, or else as the name of a file. Errors do not quote a value, which may be a
+// Parse takes each value as keys, or else as the name of a file. Errors do not quote a value, which may be a
 // private key by mistake.
 func Parse(flag string, values []string) ([]*seal.PublicKey, error) {
 	var keys []*seal.PublicKey
 	for i, value := range values {
-		key, err := seal.ParsePublicKey(value)
+		parsed, err := seal.ParsePublicKeys(value)
 		if err != nil {
 			content, readErr := os.ReadFile(value)
 			if readErr != nil {
 				return nil, fmt.Errorf("invalid %s number %d: it is not a public key, and cannot be read as a file: %w",
 					flag, i+1, errors.Unwrap(readErr))
 			}
-			if key, err = seal.ParsePublicKey(string(content)); err != nil {
+			if parsed, err = seal.ParsePublicKeys(string(content)); err != nil {
 				return nil, fmt.Errorf("%s %s: %w", flag, value, err)
 			}
 		}
-		keys = append(keys, key)
+		keys = append(keys, parsed...)
 	}
 	return keys, nil
 }
