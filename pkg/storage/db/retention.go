@@ -102,7 +102,10 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, c
 	if err := r.seal(ctx, seals, expired, removals); err != nil {
 		return err
 	}
-	errs = r.appendError(errs, r.purger.schedule(append(affectedFiles(removals), expired...)))
+	// On a full volume, the names are saved with the checkpoint, which must not wait for a retry.
+	if err := r.purger.schedule(append(affectedFiles(removals), expired...)); !isVolumeFull(err) {
+		errs = r.appendError(errs, err)
+	}
 	for _, f := range expired {
 		if err := r.files.delete(ctx, f); err != nil {
 			errs = append(errs, fmt.Errorf("delete %s: %w", f.name, err))

@@ -205,12 +205,19 @@ func TestServerErasesWhatAnotherHasSealed(t *testing.T) {
 func TestRetentionWorksWithoutRoomForItsSeal(t *testing.T) {
 	dir := t.TempDir()
 	bucket := faultyDirectory(dir)
-	db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon, RetentionDays: 1})
+	syncer := &switchableSyncer{}
+	db, err := Open(Options{Dir: dir, Bucket: bucket, Syncer: syncer, Now: atNoon, RetentionDays: 1})
+	check(t, err)
+	defer db.Close()
 	flushEach(t, db, 1)
 
+	syncer.err = syscall.ENOSPC
 	bucket.Before(func(op objstoretest.Op, _ string) error {
-		if op == objstoretest.OpCreate && len(flushedRows(t, dir)) > 0 {
-			return syscall.ENOSPC
+		switch op {
+		case objstoretest.OpDelete:
+			syncer.err = nil
+		case objstoretest.OpCreate:
+			return syncer.err
 		}
 		return nil
 	})
