@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 	"unsafe"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -194,9 +195,23 @@ func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
 	x.addSearchLines(append(lines, search.Supplement(body.Data, readable)...))
 }
 
+// maxSearchTextBytes bounds what one event adds to SearchText, which a crafted body could make five times as large as
+// itself. It is twice the largest body. What is cut off makes the row opaque: see [Matcher.CountOpaqueBodies].
+const maxSearchTextBytes = 32 << 20
+
 func (x *Exchange) addSearchLines(lines []string) {
 	if x.SearchText != "" {
 		lines = slices.Insert(lines, 0, x.SearchText)
 	}
-	x.SearchText = strings.ToValidUTF8(strings.Join(lines, "\n"), "")
+	size := -len("\n")
+	for i := range lines {
+		lines[i] = strings.ToValidUTF8(lines[i], "")
+		if size += len("\n") + len(lines[i]); size > maxSearchTextBytes {
+			// The text must not end below the limit, by which it is recognized.
+			lines[i] = strutil.Clip(lines[i], len(lines[i])-(size-maxSearchTextBytes)+utf8.UTFMax)
+			lines = lines[:i+1]
+			break
+		}
+	}
+	x.SearchText = strings.Join(lines, "\n")
 }

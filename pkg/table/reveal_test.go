@@ -26,8 +26,9 @@ func requestWith(body string) table.Exchange {
 
 func TestSearchFindsWhatAPersonWouldRecognize(t *testing.T) {
 	const (
-		phrase    = "Jürgen Groß jg@mail.test"
-		reference = "J&#252;rgen Gro&szlig; jg&#x40;mail.test"
+		phrase     = "Jürgen Groß jg@mail.test"
+		reference  = "J&#252;rgen Gro&szlig; jg&#x40;mail.test"
+		partHeader = "--b\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n"
 	)
 	// With this text, the base64 has a slash, a plus sign and padding.
 	encoded := inBase64("???>>>" + phrase + "..")
@@ -59,7 +60,7 @@ func TestSearchFindsWhatAPersonWouldRecognize(t *testing.T) {
 		"base64 as the body":    requestWith(encoded),
 		"base64 in a CSV":       requestWith("data:;base64," + encoded + ",1\n"),
 		"base64 in a form":      requestWith("a=1&file=" + url.QueryEscape(encoded)),
-		"base64 in a multipart": requestWith("--b\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n" + encoded + "\r\n--b--"),
+		"base64 in a multipart": requestWith(partHeader + encoded + "\r\n--b--"),
 		"HTML in base64":        requestWith(`{"data":"` + inBase64(reference) + `"}`),
 		"base64 in base64":      requestWith(`{"data":"` + inBase64(`{"a":"`+encoded+`"}`) + `"}`),
 		"parts": requestWith(`{"messages":[{"role":"user","content":[{"type":"text","text":"` + escaped[:3] +
@@ -105,6 +106,24 @@ func TestBase64IsOpaqueUnlessItIsText(t *testing.T) {
 		if got, err := matcher.CountOpaqueBodies(t.Context(), rows, table.AllRows(rows)); got != want || err != nil {
 			t.Errorf("%q: got %d opaque bodies and error %v, want %d", body, got, err, want)
 		}
+	}
+}
+
+func TestSearchTextIsBoundedAndThenOpaque(t *testing.T) {
+	const limit = 32 << 20
+	// The text that is there already stands for a huge body, which would take long to decode.
+	x := requestWith(`{"b64":"` + inBase64(strings.Repeat("ü", 100)+"Erika") + `"}`)
+	x.SearchText = strings.Repeat("x", limit-100)
+	x.DecodeRequestBody()
+
+	matcher, err := table.Compile(table.Filter{Text: "Erika"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := table.Rows{&x}
+	got, err := matcher.CountOpaqueBodies(t.Context(), rows, table.AllRows(rows))
+	if got != 1 || err != nil || len(x.SearchText) > limit+4 {
+		t.Errorf("got %d opaque bodies, error %v, and %d bytes", got, err, len(x.SearchText))
 	}
 }
 

@@ -77,7 +77,8 @@ var bodyColumns = []*Column{
 
 // CountOpaqueBodies returns the number of bodies that a search for the filter's text can read only as bytes, in
 // those of the rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an
-// unknown encoding, also within base64. It returns 0 for a filter without a text.
+// unknown encoding, also within base64. A row whose search_text was cut off counts as one. It returns 0 for a filter
+// without a text.
 func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet, rows Selection) (int, error) {
 	if m.search == nil {
 		return 0, nil
@@ -90,7 +91,13 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet, rows Select
 	isOpaque := func(v Value) bool {
 		return slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(v.Text) })
 	}
-	count := 0
+	isCutOff := func(v Value) bool { return len(v.Text) >= maxSearchTextBytes }
+	cutOff, err := set.Match(ctx, MustColumn("search_text"), rows, isCutOff)
+	if err != nil {
+		return 0, err
+	}
+	count := len(cutOff)
+	rows = rows.Without(cutOff)
 	for _, column := range bodyColumns {
 		opaque, err := set.Match(ctx, column, rows, isOpaque)
 		if err != nil {

@@ -84,7 +84,8 @@ func checkVocabulary(t *testing.T, phrase string, values ...string) bool {
 }
 
 func TestVocabularyRulesOutNoMatch(t *testing.T) {
-	alphabet := strings.Split(`a|B|n|u|k|K|ſ|ı|İ|é|ä|ß|ẞ|s|ﬁ|ᾳ|\u00df|ς|ι|ͅ|п|ᲀ|北|😀|𐐀|𐐨|0|5c|-|"|"|/|\|\\| | |xyzxyzxyzxyz`+
+	alphabet := strings.Split(`a|B|n|u|k|K|ſ|ı|İ|é|ä|ß|ẞ|s|ﬁ|ᾳ|\u00df|ς|ι|ͅ|п|ᲀ|北|😀|𐐀|𐐨|0|5c|-|"|"|/|\|\\| | `+
+		`|xyzxyzxyzxyz`+
 		`|\u0131|\u00e9|\\u00C4|\u212a|\u0308|\u0041|\ud83d|\ude00|\u005c|\u0020|\u00`+"|\u212a|\u0308|\n|\x00", "|")
 	random := rand.New(rand.NewPCG(1, 2))
 	randomText := func() (text string) {
