@@ -15,7 +15,9 @@ package server
 
 import (
 	"context"
+	"math"
 	"net/http"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -32,7 +34,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
+
+// DefaultMemoryLimit is the GOMEMLIMIT for which a server plans if it has none. It fits a container of 1 GiB.
+const DefaultMemoryLimit = 800 << 20
 
 // maxReplayBytes is the memory for the results of all replays. The pod in config/table has a limit of 1 GiB.
 const maxReplayBytes = 64 << 20
@@ -97,6 +103,7 @@ type Server struct {
 	Metrics *prometheus.Registry
 
 	options Options
+	budget  *membudget.Budget
 	feed    api.Feed
 	replays *replaycache.Cache
 	// erasures counts the erasures that have ended.
@@ -114,6 +121,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 	}
 	s := &Server{Metrics: prometheus.NewRegistry(), options: options}
 	s.droppedConns = newDroppedConns(s.Metrics)
+	s.budget = membudget.New(budgetBytes(), s.Metrics)
 
 	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{Redact: options.Redact, TeamBy: options.TeamBy})
 	if err != nil {
@@ -149,6 +157,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		Pipeline:      pipeline,
 		Authenticator: options.Authenticator,
 		Routes:        options.Routes,
+		Budget:        s.budget,
 		Now:           options.Now,
 		LatestTime:    engine.LatestTime,
 		Logger:        options.Logger,
@@ -156,6 +165,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 	})
 	s.Drift = monitor.New(monitor.Options{
 		Querier:    engine,
+		Budget:     s.budget,
 		Erasures:   s.erasures.Load,
 		TeamBy:     options.TeamBy,
 		Interval:   options.DriftInterval,
@@ -166,6 +176,16 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		Registerer: s.Metrics,
 	})
 	return s, nil
+}
+
+// budgetBytes returns half of the runtime's memory limit. The other half is for caches, for flushes and the other
+// background work, and for garbage.
+func budgetBytes() int64 {
+	limit := debug.SetMemoryLimit(-1)
+	if limit == math.MaxInt64 {
+		limit = DefaultMemoryLimit
+	}
+	return limit / 2
 }
 
 func (s *Server) publishRow(x *table.Exchange) {
@@ -217,12 +237,13 @@ func (s *Server) EventHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle(api.Prefix+"/", api.NewServer(s.Engine, s.replays, s.options.Logger).WithFeed(&s.feed))
+	mux.Handle(api.Prefix+"/", api.NewServer(s.Engine, s.replays, s.options.Logger).WithFeed(&s.feed).WithBudget(s.budget))
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.Engine,
 		Replays:       s.replays,
 		Verifier:      s.Engine,
 		TeamBy:        s.options.TeamBy,
+		Budget:        s.budget,
 		AllowLoopback: guard.Token != "",
 		Now:           s.options.Now,
 		Logger:        s.options.Logger,
@@ -237,6 +258,7 @@ func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
 		Proxy:       listeners.TeamProxy,
 		Hosts:       listeners.UIGuard.Hosts,
 		PlainGroups: listeners.PlainGroups,
+		Budget:      s.budget,
 		Now:         s.options.Now,
 		Logger:      s.options.Logger,
 	})

@@ -24,7 +24,19 @@ var (
 	ErrConflict = errors.New("modified concurrently, try again")
 	// ErrUnavailable means that the storage cannot be reached. It says nothing about the stored data.
 	ErrUnavailable = errors.New("the table's storage is unavailable, try again")
+	// ErrBusy means that the table server has no memory to spare for the caller. It matches ErrUnavailable.
+	ErrBusy error = busyError{}
 )
+
+type busyError struct{}
+
+func (busyError) Error() string {
+	return "the table server is busy with other requests, try again in a few seconds"
+}
+
+func (busyError) Unwrap() error {
+	return ErrUnavailable
+}
 
 // Invalidf formats an error that matches [ErrInvalid], without adding to the message.
 func Invalidf(format string, args ...any) error {

@@ -106,7 +106,8 @@ func hideDetails(err error) error {
 type hiddenError struct{ cause error }
 
 func (e hiddenError) Error() string {
-	for _, kind := range []error{ErrUnavailable, ErrConflict, ErrForbidden, context.Canceled, context.DeadlineExceeded} {
+	kinds := []error{ErrBusy, ErrUnavailable, ErrConflict, ErrForbidden, context.Canceled, context.DeadlineExceeded}
+	for _, kind := range kinds {
 		if errors.Is(e.cause, kind) {
 			return kind.Error()
 		}

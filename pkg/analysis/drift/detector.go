@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Detector finds drift in an inference table. It resamples in each call, and caches nothing, so an erasure
@@ -58,9 +59,18 @@ type Result struct {
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
 }
 
+// sampleBytes is the memory for the samples of a comparison.
+const sampleBytes = 64 << 20
+
 // Compare samples up to MaxRows rows of each period, and judges the current one. The same table gives the same result.
 // The error matches [table.ErrInvalid] for an empty period, and is a [*MismatchError] for a useless reference.
 func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
+	memory := membudget.NewScope(ctx)
+	defer memory.Release()
+	if err := memory.Reserve(ctx, sampleBytes); err != nil {
+		return nil, err
+	}
+
 	s := d.newSampler(query.Service)
 	current := new(reservoir)
 	total, sampled, err := s.visit(ctx, query.Current, current.addExchange)

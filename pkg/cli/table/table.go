@@ -12,14 +12,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/netip"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
@@ -218,6 +221,7 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 		return err
 	}
 
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(memoryLimit()))
 	ballast := make([]byte, ballastBytes)
 	defer runtime.KeepAlive(ballast)
 
@@ -240,6 +244,17 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	}
 	serveErr := tableServer.Serve(ctx, listeners)
 	return errors.Join(serveErr, tableServer.Close())
+}
+
+// memoryLimit returns GOMEMLIMIT, or else 80% of the container's memory limit, or else the server's default.
+func memoryLimit() int64 {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return debug.SetMemoryLimit(-1)
+	}
+	if containerLimit, err := memlimit.FromCgroup(); err == nil {
+		return int64(min(containerLimit/5*4, math.MaxInt64))
+	}
+	return server.DefaultMemoryLimit
 }
 
 func (o *tableOptions) validate() error {

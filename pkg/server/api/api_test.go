@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -363,5 +365,38 @@ func TestClientExplainsForeignResponses(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), wantMessage) || strings.Contains(err.Error(), "personal") {
 			t.Errorf("got error %v, want %q without the filter", err, wantMessage)
 		}
+	}
+}
+
+func TestClientRetriesWhileTheServerIsBusy(t *testing.T) {
+	for name, tc := range map[string]struct {
+		busyFor time.Duration
+		wantErr error
+	}{
+		"for a minute": {busyFor: time.Minute},
+		"for an hour":  {busyFor: time.Hour, wantErr: table.ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const budgetBytes = 400 << 20
+				budget := membudget.New(budgetBytes, nil)
+				ctx, lease := budget.Open(t.Context(), membudget.Ingest, "")
+				if err := membudget.Reserve(ctx, budgetBytes); err != nil {
+					t.Fatal(err)
+				}
+				// What an overdraft leaves is enough for one reader.
+				ctx, reader := budget.Open(t.Context(), membudget.Read, "")
+				if err := membudget.Reserve(ctx, 0); err != nil {
+					t.Fatal(err)
+				}
+				defer reader.Close()
+				defer time.AfterFunc(tc.busyFor, lease.Close).Stop()
+
+				client := newPipeClient(NewServer(new(fakeStore), nil, zap.NewNop()).WithBudget(budget))
+				if _, err := client.MetadataKeys(t.Context(), table.Filter{}); !errors.Is(err, tc.wantErr) {
+					t.Errorf("error = %v, want %v", err, tc.wantErr)
+				}
+			})
+		})
 	}
 }

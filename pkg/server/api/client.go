@@ -211,7 +211,7 @@ func (c *Client) call(ctx context.Context, req request, mediaType string) (io.Re
 	}
 	httpRequest.Header.Set("Accept", mediaType)
 
-	response, err := c.httpClient.Do(httpRequest)
+	response, err := c.do(httpRequest)
 	if err != nil {
 		return nil, c.transportError(ctx, err)
 	}
@@ -220,6 +220,29 @@ func (c *Client) call(ctx context.Context, req request, mediaType string) (io.Re
 	}
 	defer response.Body.Close()
 	return nil, c.responseError(response)
+}
+
+// do sends a request without a body again if the server asks for that, as it does when it has no memory to spare.
+func (c *Client) do(request *http.Request) (*http.Response, error) {
+	const maxAttempts, maxDelaySeconds = 4, 60
+
+	for attempt := 1; ; attempt++ {
+		response, err := c.httpClient.Do(request)
+		if err != nil || response.StatusCode != http.StatusServiceUnavailable {
+			return response, err
+		}
+		seconds, err := strconv.Atoi(response.Header.Get("Retry-After"))
+		if err != nil || seconds > maxDelaySeconds || request.Body != nil || attempt == maxAttempts {
+			return response, nil
+		}
+		response.Body.Close()
+
+		select {
+		case <-time.After(time.Duration(seconds) * time.Second):
+		case <-request.Context().Done():
+			return nil, request.Context().Err()
+		}
+	}
 }
 
 func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request, error) {

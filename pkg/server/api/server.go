@@ -9,7 +9,9 @@ import (
 	"context"
 	_ "embed" // openapi.yaml
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"net/http"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 //go:embed openapi.yaml
@@ -47,6 +50,8 @@ type Server struct {
 	mux     *http.ServeMux
 	// feed is nil unless WithFeed was called.
 	feed *Feed
+	// budget is nil unless WithBudget was called.
+	budget *membudget.Budget
 }
 
 // route is one operation of openapi.yaml.
@@ -55,8 +60,10 @@ type route struct {
 	// options lists the parameters that the operation accepts in addition to a filter.
 	options []string
 	// handle writes a response, or returns an error before it has written anything.
-	handle func(http.ResponseWriter, *http.Request, parameters) error
+	handle handlerFunc
 }
+
+type handlerFunc func(http.ResponseWriter, *http.Request, parameters) error
 
 // NewServer returns a handler for all paths under [Prefix].
 func NewServer(store table.Store, replays ReplaySaver, logger *zap.Logger) *Server {
@@ -75,19 +82,39 @@ func NewServer(store table.Store, replays ReplaySaver, logger *zap.Logger) *Serv
 	return s
 }
 
+// WithBudget makes queries wait for memory, and returns the server. Call it before the first request.
+func (s *Server) WithBudget(budget *membudget.Budget) *Server {
+	s.budget = budget
+	return s
+}
+
+// admit runs a handler within the operator's share of the budget.
+func (s *Server) admit(handle handlerFunc) handlerFunc {
+	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
+		w, r, lease, err := s.budget.Admit(w, r, membudget.Read, "")
+		defer lease.Close()
+		if err != nil {
+			return err
+		}
+		return handle(w, r, params)
+	}
+}
+
 func (s *Server) routes() []route {
+	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter}
 	return []route{
-		{http.MethodGet, "/exchanges", queryOptions, s.selectExchanges},
+		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
+		// Erasures run one at a time within a limit of their own, so that no reader can delay one.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
-		{http.MethodGet, "/search", searchOptions, s.search},
+		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
 		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
-		{http.MethodGet, "/aggregate", aggregateOptions, s.aggregate},
-		{http.MethodGet, "/count", nil, s.count},
-		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
-		{http.MethodGet, "/metadata-keys", nil, s.metadataKeys},
-		{http.MethodGet, "/completeness", nil, s.completeness},
-		{http.MethodPost, "/replays", nil, s.saveReplay},
+		{http.MethodGet, "/aggregate", aggregateOptions, s.admit(s.aggregate)},
+		{http.MethodGet, "/count", nil, s.admit(s.count)},
+		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
+		{http.MethodGet, "/metadata-keys", nil, s.admit(s.metadataKeys)},
+		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
+		{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
 		{http.MethodGet, "/models", nil, s.models},
 		{http.MethodGet, "/server", nil, s.serverInfo},
 		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
@@ -180,13 +207,15 @@ func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, _ parameters
 
 	connection := http.NewResponseController(w)
 	extendDeadline := func() { _ = connection.SetReadDeadline(time.Now().Add(recordTimeout)) }
-	stream := newStreamReader(r.Body)
+	body := &reservingReader{ctx: r.Context(), body: r.Body, memory: membudget.NewScope(r.Context())}
+	stream := newStreamReader(body)
 	results := func(yield func(*table.Exchange, error) bool) {
 		extendDeadline()
 		for result, err := range stream.exchanges() {
 			if !yield(result, err) {
 				return
 			}
+			body.memory.Release()
 			extendDeadline()
 		}
 	}
@@ -196,6 +225,21 @@ func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, _ parameters
 		return err
 	}
 	return writeJSON(w, http.StatusOK, savedReplayResponse{Name: name})
+}
+
+// reservingReader reserves the memory for decoding, redacting and saving what it reads.
+type reservingReader struct {
+	ctx    context.Context
+	body   io.Reader
+	memory *membudget.Scope
+}
+
+func (r *reservingReader) Read(data []byte) (int, error) {
+	n, err := r.body.Read(data)
+	if err := r.memory.Reserve(r.ctx, (1+membudget.RowCopies)*int64(n)); err != nil {
+		return 0, err
+	}
+	return n, err
 }
 
 func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) error {
@@ -259,7 +303,9 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.S
 
 func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	wire, status := newWireError(err)
-	if status >= http.StatusInternalServerError {
+	if errors.Is(err, table.ErrBusy) {
+		w.Header().Set("Retry-After", membudget.RetryAfter)
+	} else if status >= http.StatusInternalServerError {
 		s.logFailure(r, err)
 	}
 	_ = writeJSON(w, status, errorResponse{Error: wire}) // Two strings can always be encoded.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const (
@@ -62,28 +63,34 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	defer s.feed.unsubscribe(subscriber)
 
 	connection := http.NewResponseController(w)
-	encoder := startStream(w, r)
-	send := func(next record) (isSent bool) {
+	send := func(w http.ResponseWriter, next record) (isSent bool) {
 		_ = connection.SetWriteDeadline(time.Now().Add(writeTimeout))
 		next.Dropped = subscriber.dropped.Swap(0)
-		return encoder.Encode(next) == nil && connection.Flush() == nil
+		return startStream(w, r).Encode(next) == nil && connection.Flush() == nil
+	}
+	// A client holds memory only while a row is being searched and sent.
+	sendRow := func(x *table.Exchange) (isOpen bool) {
+		w, r, lease, err := s.budget.Admit(w, r, membudget.Read, "")
+		defer lease.Close()
+		if err != nil || membudget.Reserve(r.Context(), membudget.RowCopies*x.SizeBytes()) != nil {
+			subscriber.dropped.Add(1)
+			return true
+		}
+		return !matcher.Matches(x) || send(w, newRecord(newTailHit(x, search, query.Projection), nil))
 	}
 	heartbeat := time.NewTicker(heartbeatInterval)
 	defer heartbeat.Stop()
 
-	for isOpen := send(record{Heartbeat: true}); isOpen; {
+	for isOpen := send(w, record{Heartbeat: true}); isOpen; {
 		select {
 		case <-r.Context().Done():
-			send(record{End: true})
+			send(w, record{End: true})
 			return nil
 		case <-heartbeat.C:
-			isOpen = send(record{Heartbeat: true})
+			isOpen = send(w, record{Heartbeat: true})
 		case x := <-subscriber.queue:
 			subscriber.queuedBytes.Add(-x.SizeBytes())
-			if matcher.Matches(x) {
-				next := newRecord(newTailHit(x, search, query.Projection), nil)
-				isOpen = send(next)
-			}
+			isOpen = sendRow(x)
 		}
 	}
 	return nil

@@ -49,6 +49,17 @@ func newGrant(holder, flag, list string) (grant, error) {
 	return g, nil
 }
 
+// team names the share of memory for an event that has not been read yet. A sender with a list of namespaces cannot get
+// more shares by making up teams. Events in structured mode name none in their headers, and so share one.
+func (g grant) team(header http.Header, teamBy string) string {
+	namespace, _ := g.admit(header.Get("Ce-Namespace"))
+	team := g.holder + "/" + namespace
+	if g.allowsAny && teamBy != "" {
+		team += "/" + header.Get("Ce-"+teamBy)
+	}
+	return team
+}
+
 // admit returns the namespace under which to store an event that claims one, or claims none.
 func (g grant) admit(claimed string) (string, *refusalError) {
 	var message string

@@ -34,6 +34,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Options configures a Handler.
@@ -46,6 +47,8 @@ type Options struct {
 	// anyone may send any event.
 	Authenticator *Authenticator
 	Routes        *Routes
+	// Budget limits the memory of the events that arrive over HTTP. If it is nil, only their size is limited.
+	Budget *membudget.Budget
 	// Now defaults to time.Now.
 	Now func() time.Time
 	// LatestTime optionally returns the time that the table still trusts after its clock was set back. Events up to
@@ -59,7 +62,6 @@ type Options struct {
 // Handler receives the CloudEvents of agents and of KServe's logger. It is safe for concurrent use.
 type Handler struct {
 	options  Options
-	budget   *memoryBudget
 	metrics  *metrics
 	refusals refusalLimiter
 }
@@ -80,7 +82,6 @@ func NewHandler(options Options) *Handler {
 	}
 	return &Handler{
 		options: options,
-		budget:  newMemoryBudget(maxReceivingBytes),
 		metrics: newMetrics(options.Registerer),
 	}
 }
@@ -100,9 +101,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	memory := h.budget.newReservation(sender)
-	defer memory.release()
-	event, err := receiveEvent(w, r, &memory)
+	team := sender.team(r.Header, h.options.Pipeline.teamBy)
+	_, r, lease, _ := h.options.Budget.Admit(w, r, membudget.Ingest, team) // An event begins without memory.
+	defer lease.Close()
+	event, err := receiveEvent(w, r)
 	if err != nil {
 		h.refuse(w, r, err)
 		return
@@ -110,6 +112,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err = h.store(r.Context(), sender, event)
 	if _, isRefused := errors.AsType[*refusalError](err); isRefused {
 		h.refuse(w, r, err)
+	} else if errors.Is(err, table.ErrBusy) {
+		retryLater(w, table.ErrBusy)
 	} else if err != nil {
 		h.options.Logger.Error("failed to store an event; the sender may retry", zap.Error(err))
 		http.Error(w, "failed to store the event, retry later", http.StatusServiceUnavailable)
@@ -187,12 +191,16 @@ func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		h.metrics.recordRejected(h.options.Now())
 		http.Error(w, "timed out reading the event", http.StatusRequestTimeout)
-	case errors.Is(err, errBudgetExhausted), errors.Is(err, errKeysUnavailable):
+	case errors.Is(err, table.ErrBusy), errors.Is(err, context.Canceled), errors.Is(err, errKeysUnavailable):
 		h.metrics.recordRejected(h.options.Now())
-		w.Header().Set("Retry-After", "10")
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		retryLater(w, err)
 	default:
 		h.metrics.invalid.Inc()
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	}
+}
+
+func retryLater(w http.ResponseWriter, err error) {
+	w.Header().Set("Retry-After", membudget.RetryAfter)
+	http.Error(w, err.Error(), http.StatusServiceUnavailable)
 }

@@ -78,7 +78,7 @@ func TestOutcomes(t *testing.T) {
 }
 
 func TestAllEntryPointsGiveTheSameEvent(t *testing.T) {
-	for _, size := range []int{0, 1, chunkBytes - 1, chunkBytes, chunkBytes + 1, 5 * chunkBytes} {
+	for _, size := range []int{0, 1, smallEventBytes - 1, smallEventBytes, smallEventBytes + 1, 5 * smallEventBytes} {
 		var data strings.Builder
 		for i := range size {
 			data.WriteByte(byte('a' + i%23))

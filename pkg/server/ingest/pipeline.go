@@ -6,13 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
-	"sync"
-
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
-
-// largeExchangeBytes is the size from which exchanges are processed one at a time.
-const largeExchangeBytes = 1 << 20
 
 // PipelineOptions configures a Pipeline.
 type PipelineOptions struct {
@@ -28,8 +23,6 @@ type Pipeline struct {
 	redactor      redactor
 	conversations *conversations
 	teamBy        string
-	// largeMu is held while a large exchange is processed, which takes a multiple of its size in memory.
-	largeMu sync.Mutex
 }
 
 // NewPipeline returns an error if a name in Redact has no letter or digit.
@@ -51,11 +44,6 @@ func (p *Pipeline) prepareEvent(event *table.Event) {
 		return
 	}
 	x := &event.Exchange
-	if x.SizeBytes() > largeExchangeBytes {
-		p.largeMu.Lock()
-		defer p.largeMu.Unlock()
-	}
-
 	p.redactor.redact(x)
 	if event.Kind == table.KindRequest {
 		p.conversations.observeRequest(x, x.DecodeRequestBody())
@@ -82,11 +70,6 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 // PrepareReplayResult sanitizes, redacts and decodes the result of a replay. It keeps ConversationID, which was copied
 // from the recorded exchange.
 func (p *Pipeline) PrepareReplayResult(x *table.Exchange) {
-	if x.SizeBytes() > largeExchangeBytes {
-		p.largeMu.Lock()
-		defer p.largeMu.Unlock()
-	}
-
 	x.Sanitize()
 	p.redactor.redact(x)
 	p.redactor.redactInputRepeats(x)

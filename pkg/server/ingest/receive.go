@@ -18,6 +18,8 @@ import (
 	"github.com/cloudevents/sdk-go/v2/binding/format"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // MaxHeaderBytes bounds the attributes of an event. Use it as http.Server.MaxHeaderBytes. An agent's attributes take
@@ -27,14 +29,19 @@ const MaxHeaderBytes = 32 << 10
 const (
 	// maxEventBytes bounds the HTTP body. It fits a payload of 16 MiB in base64.
 	maxEventBytes = 32 << 20
+	// An event of up to smallEventBytes never waits for memory. The limit on connections bounds their sum.
+	smallEventBytes = 32 << 10
 	// The read timeout is readGracePeriod, plus the time that the bytes received so far take at minBytesPerSecond.
 	readGracePeriod   = 10 * time.Second
 	minBytesPerSecond = 1 << 20
 )
 
-// receiveEvent reads and validates the event in a request.
-func receiveEvent(w http.ResponseWriter, r *http.Request, memory *reservation) (*cloudevents.Event, error) {
-	body, err := readBody(w, r, memory)
+// receiveEvent reads and validates the event in a request, and reserves the memory for storing it.
+func receiveEvent(w http.ResponseWriter, r *http.Request) (*cloudevents.Event, error) {
+	body, err := readBody(w, r)
+	if err == nil && len(body) > smallEventBytes {
+		err = membudget.Reserve(r.Context(), membudget.RowCopies*int64(len(body)))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +52,10 @@ func receiveEvent(w http.ResponseWriter, r *http.Request, memory *reservation) (
 	return event, event.Validate()
 }
 
-// readBody reads a body within the limits on its size, on memory, and on the time that the sender takes.
-func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]byte, error) {
+// readBody reads a body within the limits on its size, on memory, and on the time that the sender takes. It reserves
+// memory as the bytes arrive, not by the announced length, so that a sender cannot hold much without sending it.
+func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	memory := membudget.NewScope(r.Context())
 	source := http.MaxBytesReader(w, r.Body, maxEventBytes)
 	connection := http.NewResponseController(w)
 	timeLeft := readGracePeriod
@@ -54,21 +63,18 @@ func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]by
 	var body []byte
 	for {
 		if len(body) == cap(body) {
-			body = growBuffer(body, r.ContentLength)
-		}
-		if !memory.covers(len(body) + 1) {
-			if err := memory.grow(r.Context()); err != nil {
-				return nil, err
+			size := nextBufferSize(body, r.ContentLength)
+			if size > smallEventBytes+1 {
+				if err := memory.ReserveAtLeast(r.Context(), int64(size)); err != nil {
+					return nil, err
+				}
 			}
-		}
-		end := cap(body)
-		if !memory.covers(end) {
-			end = memory.sizeBytes()
+			body = append(make([]byte, 0, size), body...)
 		}
 
 		start := time.Now()
 		_ = connection.SetReadDeadline(start.Add(timeLeft)) // It fails only if there is no connection to wait for.
-		n, err := source.Read(body[len(body):end])
+		n, err := source.Read(body[len(body):cap(body)])
 		body = body[:len(body)+n]
 		timeLeft += time.Duration(n)*time.Second/minBytesPerSecond - time.Since(start)
 
@@ -83,16 +89,16 @@ func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]by
 	}
 }
 
-// growBuffer doubles a buffer, up to Content-Length plus one byte. The extra byte leaves room for the read that
+// nextBufferSize doubles a buffer, up to Content-Length plus one byte. The extra byte leaves room for the read that
 // returns io.EOF.
-func growBuffer(buffer []byte, contentLength int64) []byte {
+func nextBufferSize(buffer []byte, contentLength int64) int {
 	const unknownLengthBytes = 1 << 10
 
 	size := min(max(2*len(buffer), unknownLengthBytes), maxEventBytes+1)
 	if contentLength >= int64(len(buffer)) {
-		size = int(min(int64(max(size, chunkBytes)), contentLength)) + 1
+		size = int(min(int64(max(size, smallEventBytes)), contentLength)) + 1
 	}
-	return append(make([]byte, 0, size), buffer...)
+	return size
 }
 
 // trimBuffer frees unused capacity above an eighth of the length, because the row keeps the body for a long time.

@@ -16,10 +16,11 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// testBudgetBytes replaces maxReceivingBytes, to keep the tests cheap.
-const testBudgetBytes = 4 << 20
+// testBudgetBytes is small, to keep the tests cheap.
+const testBudgetBytes = 16 << 20
 
 // pipeNetwork is a listener inside the process, so that deadlines follow the clock of a synctest bubble.
 type pipeNetwork chan net.Conn
@@ -48,13 +49,13 @@ func (pipeNetwork) Addr() net.Addr { return &net.UnixAddr{} }
 type sender struct {
 	*fixture
 	client *http.Client
-	// path is optional.
-	path string
+	// path and namespace are optional.
+	path, namespace string
 }
 
 func newSender(t *testing.T, changes ...func(*Options)) sender {
 	f := newFixture(t, PipelineOptions{}, changes...)
-	f.budget = newMemoryBudget(testBudgetBytes)
+	f.options.Budget = membudget.New(testBudgetBytes, nil)
 	network := make(pipeNetwork)
 	server := &http.Server{Handler: f}
 	go func() { _ = server.Serve(network) }()
@@ -79,6 +80,7 @@ func (s sender) send(contentLength int64, body ...io.Reader) (status int, header
 		r.Body = http.NoBody
 	}
 	r.Header = binaryRequest(s.t, newEvent(table.KindReport, 1, "", "")).Header
+	r.Header.Set("Ce-Namespace", s.namespace)
 	response, err := s.client.Do(r)
 	if err != nil {
 		s.t.Error(err)
@@ -130,7 +132,7 @@ func TestAnnouncedLengthReservesNothing(t *testing.T) {
 		synctest.Wait()
 
 		start := time.Now()
-		for _, size := range []int64{1, 1 << 10, 1 << 20, 2 * testBudgetBytes} {
+		for _, size := range []int64{1, 1 << 10, 1 << 20, testBudgetBytes} {
 			s.requireStatus(http.StatusOK, size, letters(size))
 		}
 		if waited := time.Since(start); waited > 0 {
@@ -140,61 +142,77 @@ func TestAnnouncedLengthReservesNothing(t *testing.T) {
 	})
 }
 
-func TestStalledSendersTimeOut(t *testing.T) {
+func TestStalledSenderLosesItsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSender(t)
 		end := make(chan struct{})
 		defer close(end)
-		// It takes the budget and the overdraft, and earns more time than another event waits.
+		// It takes all that its team can get, and earns more time than another event waits.
 		var stalled sync.WaitGroup
 		stalled.Go(func() { s.requireStatus(http.StatusRequestTimeout, -1, letters(21<<20), stallUntil(end)) })
 		synctest.Wait()
 
-		s.requireStatus(http.StatusOK, -1, letters(chunkBytes-1))
-		status, header := s.send(-1, letters(2*chunkBytes))
-		if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" {
-			t.Errorf("response = %d %v, want 503 with Retry-After", status, header)
-		}
-
+		s.requireStatus(http.StatusOK, -1, letters(testBudgetBytes))
 		stalled.Wait()
-		s.requireStatus(http.StatusOK, -1, letters(2*testBudgetBytes))
-		s.requireCounts(map[string]int{"accepted": 2, "rejected": 2})
+		s.requireCounts(map[string]int{"accepted": 1, "rejected": 1})
 	})
 }
 
-func TestStalledRouteDoesNotBlockAnother(t *testing.T) {
+func TestFullBudgetRejectsOnlyLargeEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const stalledPath, otherPath = "/aaaaaaaaaaaaaaaaaaaaaa", "/bbbbbbbbbbbbbbbbbbbbbb"
-		routes, err := ParseRoutes("stalled " + stalledPath + " *\nother " + otherPath + " *")
-		if err != nil {
+		s := newSender(t)
+		ctx, _ := s.options.Budget.Open(t.Context(), membudget.Ingest, "other")
+		if err := membudget.Reserve(ctx, testBudgetBytes); err != nil {
 			t.Fatal(err)
 		}
-		stalling := newSender(t, func(o *Options) { o.Routes = routes })
-		other := stalling
-		stalling.path, other.path = stalledPath, otherPath
 
-		end := make(chan struct{})
-		defer close(end)
-		var stalled sync.WaitGroup
-		stalled.Go(func() {
-			stalling.requireStatus(http.StatusRequestTimeout, -1, letters(2*testBudgetBytes), stallUntil(end))
-		})
-		synctest.Wait()
-
-		start := time.Now()
-		other.requireStatus(http.StatusOK, -1, letters(testBudgetBytes/2))
-		if waited := time.Since(start); waited > 0 {
-			t.Errorf("the other route waited for %s", waited)
+		s.requireStatus(http.StatusOK, smallEventBytes, letters(smallEventBytes))
+		status, header := s.send(-1, letters(testBudgetBytes/16))
+		if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" {
+			t.Errorf("response = %d %v, want 503 with Retry-After", status, header)
 		}
-		stalled.Wait()
-
-		synctest.Wait()
-		for holder, share := range other.budget.shares {
-			if len(share) > 0 {
-				t.Errorf("%s did not release %d chunks", holder, len(share))
-			}
-		}
+		s.requireCounts(map[string]int{"accepted": 1, "rejected": 1})
 	})
+}
+
+func TestStalledSenderDoesNotBlockAnother(t *testing.T) {
+	const firstPath, secondPath = "/aaaaaaaaaaaaaaaaaaaaaa", "/bbbbbbbbbbbbbbbbbbbbbb"
+	routes, err := ParseRoutes("first " + firstPath + " *\nsecond " + secondPath + " *")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, tc := range map[string]struct {
+		routes          *Routes
+		path, namespace string
+	}{
+		"another route":     {routes: routes, path: secondPath},
+		"another namespace": {path: firstPath, namespace: "quiet"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				stalling := newSender(t, func(o *Options) { o.Routes = tc.routes })
+				other := stalling
+				stalling.path, other.path, other.namespace = firstPath, tc.path, tc.namespace
+
+				end := make(chan struct{})
+				defer close(end)
+				var stalled sync.WaitGroup
+				for range 15 {
+					stalled.Go(func() {
+						stalling.requireStatus(http.StatusRequestTimeout, -1, letters(testBudgetBytes/16-1), stallUntil(end))
+					})
+				}
+				synctest.Wait()
+
+				start := time.Now()
+				other.requireStatus(http.StatusOK, -1, letters(testBudgetBytes/40))
+				if waited := time.Since(start); waited > 0 {
+					t.Errorf("the other sender waited for %s", waited)
+				}
+				stalled.Wait()
+			})
+		})
+	}
 }
 
 func TestTricklingSenderTimesOut(t *testing.T) {
@@ -211,7 +229,7 @@ func TestTricklingSenderTimesOut(t *testing.T) {
 
 func TestBurstBeyondTheBudgetIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const senders, halfBytes = 20, testBudgetBytes / 10
+		const senders, halfBytes = 40, testBudgetBytes / 100
 		s := newSender(t)
 		resume := make(chan struct{})
 		var sending sync.WaitGroup
@@ -223,11 +241,6 @@ func TestBurstBeyondTheBudgetIsAccepted(t *testing.T) {
 		synctest.Wait()
 		close(resume)
 		sending.Wait()
-
-		synctest.Wait()
-		if reserved := len(s.budget.chunks) + len(s.budget.overdraft); reserved > 0 {
-			t.Errorf("%d reservations were not released", reserved)
-		}
 	})
 }
 

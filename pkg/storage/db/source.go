@@ -163,6 +163,10 @@ func isolate(partition query.Partition, matcher *table.Matcher) query.Partition 
 			return table.Rows{}, nil, ctx.Err()
 		}
 		matched, err := matcher.Select(ctx, rows, table.AllRows(rows))
+		if errors.Is(err, table.ErrBusy) {
+			release()
+			return nil, nil, err
+		}
 		// If the file has gone, the query's own read fails in the same way, and it opens the partition again.
 		if isGone := errors.Is(err, table.ErrNotFound); !isGone && (err != nil || len(matched) == 0) {
 			return table.Rows{}, release, nil

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // maxCandidates bounds the conversations that are looked up in one pass over the partitions.
@@ -108,6 +109,9 @@ func (l *conversationLister) fillPage(ctx context.Context, m *merger) error {
 			}
 			if l.hasNext = l.endsBefore(x); l.hasNext {
 				return nil
+			}
+			if err := membudget.Reserve(ctx, x.SizeBytes()); err != nil {
+				return err
 			}
 			l.latest = append(l.latest, x)
 		}

@@ -8,9 +8,11 @@ package query
 import (
 	"context"
 	"iter"
+	"math"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // maxSearchBatchRows bounds the matches whose conversations are looked up together.
@@ -107,7 +109,10 @@ func (s *searcher) yieldHits(ctx context.Context, matches []*table.Exchange, isC
 		matches = slices.DeleteFunc(matches, func(x *table.Exchange) bool { return s.turns.get(x).isResent })
 	}
 
+	ctx, memory := membudget.WithScope(ctx, math.MaxInt64)
+	defer memory.Release()
 	for len(matches) > 0 && !s.isDone {
+		memory.Release()
 		count := countBatchRows(matches)
 		if s.query.Limit > 0 {
 			count = min(count, s.query.Limit-s.returned)
@@ -200,6 +205,10 @@ func (s *searcher) readRows(ctx context.Context, set table.RowSet, rows table.Se
 		}
 		exchanges, err := set.Read(ctx, rows, projection)
 		if err != nil {
+			return nil, err
+		}
+
+		if err := membudget.Reserve(ctx, workingBytes(exchanges)); err != nil {
 			return nil, err
 		}
 

@@ -11,11 +11,14 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Reading one row decompresses whole pages, so batches should be large. They start small for callers that stop early.
@@ -23,7 +26,10 @@ const (
 	minBatchRows  = 64
 	maxBatchRows  = 16 << 10
 	batchGrowth   = 4
-	maxBatchBytes = 32 << 20
+	maxBatchBytes = 16 << 20
+	// maxBatchMemory ends a batch that takes far more than the recorded sizes of its bodies, as it does if the rows have
+	// many attributes.
+	maxBatchMemory = 4 * maxBatchBytes
 	// The rows of a sample are far apart and share few pages, so larger batches would only cost memory.
 	maxSampleBatchRows  = 2 << 10
 	maxSampleBatchBytes = 4 << 20
@@ -179,7 +185,7 @@ func (s *selector) yieldWindow(ctx context.Context, reader *batchReader) (hasSto
 		if len(next.exchanges) == 0 {
 			return false, nil
 		}
-		if hasStopped, err := s.yieldBatch(reader.plan.purged, next); hasStopped {
+		if hasStopped, err := s.yieldBatch(ctx, reader.plan.purged, next); hasStopped {
 			return true, err
 		}
 
@@ -202,7 +208,13 @@ func (s *selector) yieldUnreadable() bool {
 }
 
 // yieldBatch stops early if the caller does, or with errPurged.
-func (s *selector) yieldBatch(purged context.Context, b batch) (hasStopped bool, err error) {
+func (s *selector) yieldBatch(ctx, purged context.Context, b batch) (hasStopped bool, err error) {
+	memory := membudget.NewScope(ctx)
+	defer memory.Release()
+	if err := memory.Reserve(ctx, batchBytes(b.exchanges)+workingBytes(b.exchanges)); err != nil {
+		return true, err
+	}
+
 	for _, x := range b.exchanges {
 		if x == nil {
 			continue
@@ -220,6 +232,26 @@ func (s *selector) yieldBatch(purged context.Context, b batch) (hasStopped bool,
 	}
 	s.isKeySplit = b.isKeySplit
 	return false, nil
+}
+
+// batchBytes returns the size of some rows, which may be nil.
+func batchBytes(exchanges []*table.Exchange) (total int64) {
+	for _, x := range exchanges {
+		if x != nil {
+			total += x.SizeBytes()
+		}
+	}
+	return total
+}
+
+// workingBytes estimates the memory for decoding, rendering or encoding some rows, one at a time.
+func workingBytes(exchanges []*table.Exchange) (bytes int64) {
+	for _, x := range exchanges {
+		if x != nil {
+			bytes = max(bytes, membudget.RowCopies*x.SizeBytes())
+		}
+	}
+	return bytes
 }
 
 func (p *plan) batchLimits() (rows int, bytes int64) {
@@ -316,6 +348,28 @@ func (m *merger) read(ctx context.Context, refs []reference, projection table.Pr
 			return nil, err
 		}
 		refs = refs[:count]
+	}
+	for {
+		exchanges, err := m.readBatch(ctx, refs, projection)
+		if !errors.Is(err, membudget.ErrScopeFull) {
+			return exchanges, err
+		}
+		refs = refs[:max(len(refs)/batchGrowth, 1)]
+	}
+}
+
+// readBatch is read without the estimate. For several references, it can fail with [membudget.ErrScopeFull].
+func (m *merger) readBatch(
+	ctx context.Context, refs []reference, projection table.Projection,
+) ([]*table.Exchange, error) {
+	maxMemory := int64(maxBatchMemory)
+	if len(refs) == 1 {
+		maxMemory = math.MaxInt64
+	}
+	ctx, memory := membudget.WithScope(ctx, maxMemory)
+	defer memory.Release()
+	if err := memory.Reserve(ctx, int64(len(refs))*int64(unsafe.Sizeof(table.Exchange{}))); err != nil {
+		return nil, err
 	}
 
 	// The estimate can be too low, so no further partition is read once the batch is full.

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package query_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -14,7 +15,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // consecutiveFiles returns files that do not overlap in time. The rows are one second apart, and named by that number.
@@ -201,5 +205,36 @@ func TestSelectOrdersLargeFiles(t *testing.T) {
 			}
 		}
 		slices.Reverse(want)
+	}
+}
+
+// heavyRows takes 1 MiB for each row, although the recorded sizes are 0.
+type heavyRows struct {
+	table.Rows
+	largestRead *int
+}
+
+func (r heavyRows) Read(ctx context.Context, rows table.Selection, p table.Projection) ([]*table.Exchange, error) {
+	if err := membudget.Reserve(ctx, int64(len(rows))<<20); err != nil {
+		return nil, err
+	}
+	*r.largestRead = max(*r.largestRead, len(rows))
+	return r.Rows.Read(ctx, rows, p)
+}
+
+func TestSelectShrinksBatchesThatExceedTheirRecordedSize(t *testing.T) {
+	rows := heavyRows{Rows: consecutiveFiles(1, 1000)[0], largestRead: new(int)}
+	partition := querytest.NewPartition("heavy", rows.Rows)
+	partition.Open = func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil }
+	engine := query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+		return query.Snapshot{Partitions: []query.Partition{partition}}, nil
+	}))
+	ctx, lease := membudget.New(400<<20, nil).Open(t.Context(), membudget.Read, "")
+	defer lease.Close()
+
+	ids := must(selectIDs(ctx, engine, table.Query{Projection: table.ShortColumns}, nil))
+	expectEqual(t, "returned rows", len(strings.Fields(ids)), 1000)
+	if *rows.largestRead > 64 {
+		t.Errorf("a batch took %d MiB", *rows.largestRead)
 	}
 }

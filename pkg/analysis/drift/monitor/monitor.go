@@ -27,6 +27,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const (
@@ -47,6 +48,8 @@ var errPanic = errors.New("the check panicked, which is a bug")
 // Options configures a [Monitor]. Only Querier is required.
 type Options struct {
 	Querier table.Querier
+	// Budget admits each check, which has a share like a team.
+	Budget *membudget.Budget
 	// TeamBy is the metadata attribute whose values are teams, or empty if each namespace is a team.
 	TeamBy string
 	// Erasures returns a number that changes whenever an erasure ends. Undelivered events are dropped then.
@@ -184,6 +187,8 @@ func (m *Monitor) checkAll(ctx context.Context, pause func(worked time.Duration)
 func (m *Monitor) guard(ctx context.Context, work func(context.Context) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
+	ctx, lease := m.options.Budget.Open(ctx, membudget.Read, "(drift monitor)")
+	defer lease.Close()
 	defer func() {
 		// The value of a panic could be payload.
 		if recover() != nil {

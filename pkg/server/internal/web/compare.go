@@ -257,10 +257,6 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	if !s.isComparing.CompareAndSwap(false, true) {
-		return fmt.Errorf("%w: another comparison is running", table.ErrConflict)
-	}
-	defer s.isComparing.Store(false)
 
 	write := func(templateName string, view any) {
 		if err := s.templates.ExecuteTemplate(w, templateName, view); err != nil {

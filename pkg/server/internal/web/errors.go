@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // errNoResponse means that a request was sent again, and the model did not respond.
@@ -48,6 +49,10 @@ type errorView struct {
 func (s *Server) renderError(w http.ResponseWriter, err error) {
 	s.logError(err)
 	status := statusCode(err)
+	if errors.Is(err, table.ErrBusy) {
+		w.Header().Set("Retry-After", membudget.RetryAfter)
+		err = table.ErrBusy // It does not matter which file was being read.
+	}
 	s.render(w, status, "error.html", errorView{Title: http.StatusText(status), Message: err.Error()})
 }
 
@@ -74,7 +79,7 @@ func (s *Server) fragmentError(err error) string {
 func (s *Server) logError(err error) {
 	status := statusCode(err)
 	isServerError := status == http.StatusInternalServerError || status == http.StatusServiceUnavailable
-	if !isServerError || errors.Is(err, context.Canceled) {
+	if !isServerError || errors.Is(err, context.Canceled) || errors.Is(err, table.ErrBusy) {
 		return
 	}
 

@@ -34,9 +34,7 @@ const (
 	// serviceParameter has a serviceID.
 	serviceParameter = "_service"
 
-	// maxDriftQueries is how many viewers hold samples in memory at a time. The others wait.
-	maxDriftQueries = 2
-	// driftTimeout includes that wait.
+	// driftTimeout includes the wait for memory.
 	driftTimeout = time.Minute
 )
 
@@ -51,17 +49,10 @@ type driftPage struct {
 	result     *drift.Result
 }
 
-// withDrift compares the periods of the request, and calls use while it still has its turn to read samples.
+// withDrift compares the periods of the request, and calls use within the same timeout.
 func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) error) error {
 	ctx, cancel := context.WithTimeout(r.Context(), driftTimeout)
 	defer cancel()
-
-	select {
-	case s.driftSlots <- struct{}{}:
-		defer func() { <-s.driftSlots }()
-	case <-ctx.Done():
-		return fmt.Errorf("%w: other comparisons are running, try again in a minute", table.ErrUnavailable)
-	}
 
 	page, err := s.loadDriftPage(ctx, r)
 	if err == nil {

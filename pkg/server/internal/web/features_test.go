@@ -19,6 +19,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const batchRows = 20
@@ -266,10 +267,12 @@ func (s *blockedStore) Aggregate(context.Context, table.AggregateQuery) (table.A
 func TestFeatureViewersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &blockedStore{memoryStore: newStore(), released: make(chan struct{})}
-		handler := web.New(web.Options{Store: store, Replays: store.replays, Now: fixedClock})
+		// Half of the readers' 120 MiB admits three pages, and the overdraft one more.
+		budget := membudget.New(160<<20, nil)
+		handler := web.New(web.Options{Store: store, Replays: store.replays, Budget: budget, Now: fixedClock})
 		var viewers sync.WaitGroup
 		var refused atomic.Int32
-		for range 5 {
+		for range 7 {
 			viewers.Go(func() {
 				recorder := httptest.NewRecorder()
 				handler.ServeHTTP(recorder, httptest.NewRequest(http.MethodGet, "/features", nil))
@@ -279,7 +282,7 @@ func TestFeatureViewersTakeTurns(t *testing.T) {
 			})
 		}
 		time.Sleep(2 * time.Minute)
-		assertEqual(t, "running comparisons", store.started.Load(), 2)
+		assertEqual(t, "running comparisons", store.started.Load(), 4)
 		assertEqual(t, "viewers who gave up", refused.Load(), 3)
 
 		close(store.released)

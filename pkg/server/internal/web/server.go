@@ -23,7 +23,6 @@ import (
 	"errors"
 	"html/template"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,6 +31,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // static/htmx.js is dist/htmx.min.js of htmx.org 4.0.1 (0BSD). It polls for new exchanges, and merges them into the
@@ -52,6 +52,8 @@ type Options struct {
 	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
 	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
+	// Budget admits the pages. If it is nil, all run at once.
+	Budget *membudget.Budget
 	// Now defaults to time.Now, and Logger to no logging.
 	Now    func() time.Time
 	Logger *zap.Logger
@@ -67,25 +69,24 @@ type Server struct {
 	// downloadTemplates are the same templates, for files that leave the server.
 	downloadTemplates *template.Template
 
-	// authorize returns the part of the table that the sender of a request may read.
-	authorize func(*http.Request) (table.Querier, error)
+	// authorize returns the part of the table that the sender of a request may read, and the name of their share of the
+	// budget. The operator's is empty.
+	authorize func(*http.Request) (querier table.Querier, team string, err error)
 	teamBy    string
-	// driftSlots has an element for each page that is reading samples.
-	driftSlots chan struct{}
+	budget    *membudget.Budget
 
 	// These are set only in the operator's UI.
 	store         table.Store
 	replays       *replaycache.Cache
 	verifier      table.Verifier
 	allowLoopback bool
-	// isComparing is true while a replay that was started from a filter runs.
-	isComparing atomic.Bool
 }
 
 // New returns the operator's UI, which shows all exchanges, replays and completeness, and can send requests again.
 func New(options Options) *Server {
 	s := newServer(options.Now, options.Logger)
-	s.authorize = func(*http.Request) (table.Querier, error) { return options.Store, nil }
+	s.authorize = func(*http.Request) (table.Querier, string, error) { return options.Store, "", nil }
+	s.budget = options.Budget
 	s.teamBy = options.TeamBy
 	s.store = options.Store
 	s.replays = options.Replays
@@ -108,7 +109,6 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 		now = time.Now
 	}
 	s := &Server{mux: http.NewServeMux(), now: now, logger: cmp.Or(logger, zap.NewNop())}
-	s.driftSlots = make(chan struct{}, maxDriftQueries)
 	s.templates = s.parseTemplates()
 	s.downloadTemplates = s.parseDownloadTemplates()
 
@@ -119,9 +119,13 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 	s.registerBodyRoutes()
 	s.registerConversationRoutes()
 	s.registerFeatureRoutes()
-	s.handle("GET /static/{name}", func(w http.ResponseWriter, r *request) error {
-		http.FileServerFS(assets).ServeHTTP(w, r.Request)
-		return nil
+	// The page that says that the server is busy needs its style sheet, so these wait for no memory.
+	s.mux.HandleFunc("GET /static/{name}", func(w http.ResponseWriter, r *http.Request) {
+		if _, _, err := s.authorize(r); err != nil {
+			http.Error(w, err.Error(), statusCode(err))
+			return
+		}
+		http.FileServerFS(assets).ServeHTTP(w, r)
 	})
 	return s
 }
@@ -149,10 +153,22 @@ type request struct {
 // handle registers a handler, which must return an error only if it has written nothing.
 func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *request) error) {
 	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-		querier, err := s.authorize(r)
+		querier, team, err := s.authorize(r)
 		if err != nil {
 			// This user cannot load the style sheet of the error page.
 			http.Error(w, err.Error(), statusCode(err))
+			return
+		}
+
+		w, r, lease, err := s.budget.Admit(w, r, membudget.Read, team)
+		defer lease.Close()
+		if isFragment := r.Header.Get("HX-Request") != ""; err != nil && isFragment {
+			w.Header().Set("Retry-After", membudget.RetryAfter)
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		if err != nil {
+			s.renderError(w, err)
 			return
 		}
 

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const (
@@ -26,6 +27,8 @@ const (
 	placeholderModel = "OTHER-MODEL"
 	// allowedPathField is the form's equivalent of the flag --path.
 	allowedPathField = "allowed_path"
+	// replayBytes is the memory for the requests and answers that a replay has in flight.
+	replayBytes = 96 << 20
 	// suggestionTimeout bounds the query for the names of models.
 	suggestionTimeout = time.Second
 	// maxConcurrency is lower than the command's limit, because the responses share the memory of the table server.
@@ -139,6 +142,9 @@ type replayJob struct {
 // runReplay returns the name of the replay. It saves nothing if the first request gets no response, which is usually
 // due to a wrong URL.
 func (s *Server) runReplay(ctx context.Context, job *replayJob) (string, error) {
+	if err := membudget.Reserve(ctx, replayBytes); err != nil {
+		return "", err
+	}
 	options := replay.Options{
 		Target:          job.target,
 		Comparer:        replay.DefaultComparer(),

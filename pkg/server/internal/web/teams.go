@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // groupsHeader lists the user's groups, separated by commas. OAuth2 Proxy does not escape them, so the group "a,b"
@@ -35,6 +37,8 @@ type TeamOptions struct {
 	// PlainGroups means that the proxy does not encode the groups. That is safe only if no group's name can contain a
 	// comma, or begin or end with white space.
 	PlainGroups bool
+	// Budget admits the pages. Users with the same teams have one share of it. If it is nil, all pages run at once.
+	Budget *membudget.Budget
 	// Now defaults to time.Now, and Logger to no logging.
 	Now    func() time.Time
 	Logger *zap.Logger
@@ -46,12 +50,14 @@ type TeamOptions struct {
 func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 	s := newServer(options.Now, options.Logger)
 	s.teamBy = options.TeamBy
-	s.authorize = func(r *http.Request) (table.Querier, error) {
+	s.budget = options.Budget
+	s.authorize = func(r *http.Request) (table.Querier, string, error) {
 		teams, err := userTeams(r, options)
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
-		return table.Scoped(querier, table.Scope{TeamBy: options.TeamBy, Teams: teams}), nil
+		slices.Sort(teams)
+		return table.Scoped(querier, table.Scope{TeamBy: options.TeamBy, Teams: teams}), strings.Join(teams, ","), nil
 	}
 	return access.Guard{Hosts: options.Hosts}.Wrap(s)
 }

@@ -10,16 +10,19 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // testProxy contains the address from which httptest's requests come.
@@ -197,4 +200,35 @@ func TestTeamsSeeFailuresWithoutDetails(t *testing.T) {
 	store.err = errors.New("cannot list sales.takeover")
 	assertNoDetails()
 	assertEqual(t, "errors that the operator can read", strings.Count(fmt.Sprint(logs.All()), "takeover"), len(targets))
+}
+
+func TestTeamWithoutMemoryIsToldToRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const budgetBytes = 400 << 20
+		budget := membudget.New(budgetBytes, nil)
+		ctx, _ := budget.Open(t.Context(), membudget.Read, "risk")
+		if err := membudget.Reserve(ctx, budgetBytes); err != nil {
+			t.Fatal(err)
+		}
+		proxy := netip.MustParsePrefix("0.0.0.0/0")
+		ui := web.NewForTeams(newTeamStore(""), web.TeamOptions{Proxy: proxy, PlainGroups: true, Budget: budget})
+
+		for _, tc := range []struct {
+			team, path string
+			want       int
+		}{
+			{team: "risk", path: "/", want: http.StatusServiceUnavailable},
+			{team: "risk", path: "/static/app.css", want: http.StatusOK},
+			{team: "sales", path: "/", want: http.StatusOK},
+		} {
+			r := httptest.NewRequest(http.MethodGet, "http://localhost"+tc.path, nil)
+			r.Header.Set("X-Forwarded-Groups", tc.team)
+			w := httptest.NewRecorder()
+			ui.ServeHTTP(w, r)
+			asksToRetry := w.Header().Get("Retry-After") != "" && strings.Contains(w.Body.String(), "busy")
+			if w.Code != tc.want || asksToRetry != (tc.want != http.StatusOK) {
+				t.Errorf("response to %s for %s = %d %v, want %d", tc.team, tc.path, w.Code, w.Header(), tc.want)
+			}
+		}
+	})
 }

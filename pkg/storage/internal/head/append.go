@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 var _ table.Appender = (*Head)(nil)
@@ -30,6 +31,10 @@ type staged struct {
 // Append implements [table.Appender]. A duplicate is dropped, unless it has a body that the stored copy lacks.
 func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	if err := ctx.Err(); err != nil {
+		return err
+	}
+	key := joinKey(event.Exchange.Tenant(h.options.TeamBy), &event.Exchange)
+	if err := h.reserveJoin(ctx, key); err != nil {
 		return err
 	}
 	result, err := h.stage(event)
@@ -56,6 +61,21 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 		}
 	}
 	return nil
+}
+
+// reserveJoin reserves the memory for the pending event that an event will be joined with. A tiny response can bring a
+// huge request back from the disk, and holds it until the fsync.
+func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
+	// Small exchanges never wait. The row is read, finalized and encoded again.
+	const smallRecordBytes, copies = 128 << 10, 3
+
+	h.mu.Lock()
+	size := h.pending[key].location.sizes.recordBytes()
+	h.mu.Unlock()
+	if size <= smallRecordBytes {
+		return nil
+	}
+	return membudget.Reserve(ctx, copies*size)
 }
 
 var (

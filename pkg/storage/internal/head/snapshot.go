@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Snapshot is the durable content of the head at one moment. Appends, flushes and erasures do not change it.
@@ -89,6 +90,9 @@ func (h *Head) pendingRows() *RowSet {
 	return set
 }
 
+// mapEntryBytes is the memory of a metadata entry apart from its strings.
+const mapEntryBytes = 64
+
 // RowSet is a [table.RowSet] of the rows of one segment, or of the pending events. If it finds a corrupt record, it
 // returns a [table.UnreadableError]. Later snapshots have all other rows, and list that record as unreadable.
 type RowSet struct {
@@ -128,6 +132,10 @@ func (r *RowSet) Scan(
 		readValues = (&shortColumnReader{cache: r.head.cache, column: column}).values
 	}
 
+	buffer := membudget.NewScope(ctx)
+	defer buffer.Release()
+	section := columnSection(column)
+
 	var row int
 	visitValue := func(value table.Value) { visit(row, value) }
 	for _, row = range rows {
@@ -136,6 +144,10 @@ func (r *RowSet) Scan(
 			continue
 		}
 		if err := ctx.Err(); err != nil {
+			return err
+		}
+		// A search can decode a copy of the value.
+		if err := buffer.ReserveAtLeast(ctx, 2*int64(at.sizes[section])); err != nil {
 			return err
 		}
 		if err := readValues(at, visitValue); err != nil {
@@ -161,9 +173,15 @@ func (r *RowSet) Read(
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
+		if err := membudget.Reserve(ctx, r.rows[row].sizes.start(lastSection+1)); err != nil {
+			return nil, err
+		}
 		x, err := r.rows[row].readExchange(lastSection)
 		if err != nil {
 			return nil, r.readError(r.rows[row], err)
+		}
+		if err := membudget.Reserve(ctx, int64(len(x.Metadata))*mapEntryBytes); err != nil {
+			return nil, err
 		}
 		// The texts precede the bodies in a record, so they were read even if only the bodies are wanted.
 		for _, column := range columnsBySection[textSection] {

@@ -1,0 +1,262 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package membudget divides the memory of the table server among its requests.
+//
+// Each request has a [Lease] of the one [Budget], and carries it in its context. Code that is about to allocate by a
+// stored or received size calls [Reserve] first, which waits if the budget is short. Without a lease, as in a command
+// that reads a directory, Reserve does nothing.
+//
+// A request learns its size only as it runs, so it waits while it holds memory. That rules out a plain weighted
+// semaphore, whose holders would deadlock. These rules decide instead:
+//
+//   - A team may hold as much as stays free. That is half of the budget if it is alone, and a third if two are greedy,
+//     so some is always left for another. Its readers and its senders count as two teams.
+//   - One request of each team may exceed that share, as long as an eighth of the budget stays free. A request that
+//     needs more than that is charged the maximum, and so runs alone.
+//   - Readers never get the last quarter of the budget.
+//   - If all requests that hold memory would wait for each other, the latest one of the greediest team is refused.
+//   - A client that is slow to read or to send is disconnected once another request has waited for its memory.
+package membudget
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxWait is how long a request waits for memory before it is refused, unless its response has begun.
+	maxWait = 30 * time.Second
+	// evictionInterval is how long a request waits before it disconnects slow clients.
+	evictionInterval = 5 * time.Second
+)
+
+// Kind says what a request does. It is the value of the metrics' label kind.
+type Kind string
+
+// Values of Kind.
+const (
+	Ingest Kind = "ingest"
+	Read   Kind = "read"
+)
+
+// account holds the leases of one team's senders, or of its readers.
+type account struct {
+	kind Kind
+	team string
+}
+
+// usage counts the bytes that some leases hold. The zero value is empty.
+type usage struct {
+	total, read int64
+	byAccount   map[account]int64
+}
+
+func (u *usage) add(a account, bytes int64) {
+	if u.byAccount == nil {
+		u.byAccount = make(map[account]int64)
+	}
+	u.total += bytes
+	if a.kind == Read {
+		u.read += bytes
+	}
+	u.byAccount[a] += bytes
+	if u.byAccount[a] == 0 {
+		delete(u.byAccount, a)
+	}
+}
+
+// Budget is a weighted semaphore of bytes. It is safe for concurrent use. A nil Budget has no limit.
+type Budget struct {
+	sizeBytes int64
+	metrics   *metrics
+	// leaseCount numbers the leases.
+	leaseCount atomic.Uint64
+
+	mu      sync.Mutex
+	used    usage
+	holders map[*Lease]bool
+	// waiters has the oldest lease first.
+	waiters []*Lease
+	// overdrafts has the lease of each account that may exceed its share.
+	overdrafts map[account]*Lease
+}
+
+// New returns a budget, and registers its metrics unless registerer is nil.
+func New(sizeBytes int64, registerer prometheus.Registerer) *Budget {
+	b := &Budget{sizeBytes: sizeBytes, holders: make(map[*Lease]bool), overdrafts: make(map[account]*Lease)}
+	b.metrics = newMetrics(registerer, sizeBytes)
+	return b
+}
+
+// freeBytes returns what leases of a kind could get in addition to some usage.
+func (b *Budget) freeBytes(kind Kind, used usage) int64 {
+	free := b.sizeBytes - used.total
+	if kind == Read {
+		ingestReserve := b.sizeBytes / 4
+		return min(free, b.sizeBytes-ingestReserve-used.read)
+	}
+	return free
+}
+
+// overdraftBytes is freeBytes for a lease that exceeds its share.
+func (b *Budget) overdraftBytes(kind Kind, used usage) int64 {
+	return b.freeBytes(kind, used) - b.sizeBytes/8
+}
+
+func (b *Budget) fitsShare(l *Lease, used usage) bool {
+	return used.byAccount[l.account]+l.wanted <= b.freeBytes(l.account.kind, used)-l.wanted
+}
+
+func (b *Budget) fitsOverdraft(l *Lease, used usage) bool {
+	return l.wanted <= b.overdraftBytes(l.account.kind, used)
+}
+
+// outranks reports whether a waiting lease has a better claim to memory than another lease.
+func (b *Budget) outranks(waiter, other *Lease) bool {
+	return waiter.account == other.account || b.used.byAccount[waiter.account] < b.used.byAccount[other.account]
+}
+
+// acquire waits until a lease holds some more bytes. Calls for one lease must not overlap.
+func (b *Budget) acquire(ctx context.Context, l *Lease, bytes int64) error {
+	outcome := make(chan error, 1)
+	b.mu.Lock()
+	l.wanted, l.outcome = bytes, outcome
+	index, _ := slices.BinarySearchFunc(b.waiters, l, func(x, y *Lease) int { return cmp.Compare(x.number, y.number) })
+	b.waiters = slices.Insert(b.waiters, index, l)
+	b.dispatch()
+	b.mu.Unlock()
+	if len(outcome) > 0 {
+		return <-outcome
+	}
+
+	waiting := b.metrics.waiting.WithLabelValues(string(l.account.kind))
+	waiting.Inc()
+	defer waiting.Dec()
+	ticker := time.NewTicker(evictionInterval)
+	defer ticker.Stop()
+	for start := time.Now(); ; {
+		select {
+		case err := <-outcome:
+			return err
+		case <-ctx.Done():
+			b.abandon(l, ctx.Err())
+			return <-outcome
+		case <-ticker.C:
+			if time.Since(start) >= maxWait && !l.hasResponded.Load() {
+				b.abandon(l, table.ErrBusy)
+			} else {
+				b.evictFor(l)
+			}
+		}
+	}
+}
+
+// abandon ends the wait of a lease with an error, unless it has just ended.
+func (b *Budget) abandon(l *Lease, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if l.wanted > 0 {
+		b.endWait(l, err)
+		b.dispatch()
+	}
+}
+
+// evictFor disconnects the slow clients that a waiting lease outranks.
+func (b *Budget) evictFor(waiter *Lease) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for l := range b.holders {
+		if waiter.wanted > 0 && b.outranks(waiter, l) && l.disconnectIfSlow() {
+			b.metrics.evictions.Inc()
+		}
+	}
+}
+
+func (b *Budget) release(l *Lease) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.charge(l, -l.held.Load())
+	delete(b.holders, l)
+	if b.overdrafts[l.account] == l {
+		delete(b.overdrafts, l.account)
+	}
+	b.dispatch()
+}
+
+// dispatch ends every wait that it can. It needs the lock, like all methods below.
+func (b *Budget) dispatch() {
+	var passed []*Lease
+	for _, l := range slices.Clone(b.waiters) {
+		// New requests queue up, so that small ones cannot starve a large one. Those that hold memory must finish.
+		// An event never queues behind a reader.
+		isQueued := !b.holders[l] && slices.ContainsFunc(passed, func(older *Lease) bool {
+			return b.outranks(older, l) && (older.account.kind == Ingest || l.account.kind == Read)
+		})
+		if isQueued || !b.grant(l) {
+			passed = append(passed, l)
+		}
+	}
+	if victim := b.findDeadlock(); victim != nil {
+		b.endWait(victim, table.ErrBusy) // Its release calls dispatch again.
+	}
+}
+
+func (b *Budget) grant(l *Lease) (isGranted bool) {
+	if !b.fitsShare(l, b.used) {
+		if cmp.Or(b.overdrafts[l.account], l) != l || !b.fitsOverdraft(l, b.used) {
+			return false
+		}
+		b.overdrafts[l.account] = l
+	}
+	b.charge(l, l.wanted)
+	b.holders[l] = true
+	b.endWait(l, nil)
+	return true
+}
+
+// findDeadlock returns the lease to refuse if no waiting holder could go on even after all others have finished.
+func (b *Budget) findDeadlock() (victim *Lease) {
+	stuck := slices.DeleteFunc(slices.Clone(b.waiters), func(l *Lease) bool { return !b.holders[l] })
+	var remaining usage
+	for _, l := range stuck {
+		remaining.add(l.account, l.held.Load())
+	}
+	for _, l := range stuck {
+		overdrawn := b.overdrafts[l.account]
+		mayOverdraw := overdrawn == nil || overdrawn == l || overdrawn.wanted == 0
+		if b.fitsShare(l, remaining) || mayOverdraw && b.fitsOverdraft(l, remaining) {
+			return nil
+		}
+		if victim == nil || remaining.byAccount[l.account] >= remaining.byAccount[victim.account] {
+			victim = l
+		}
+	}
+	return victim
+}
+
+func (b *Budget) charge(l *Lease, bytes int64) {
+	l.held.Add(bytes)
+	b.used.add(l.account, bytes)
+	b.metrics.reserved.WithLabelValues(string(l.account.kind)).Add(float64(bytes))
+}
+
+func (b *Budget) endWait(l *Lease, err error) {
+	if errors.Is(err, table.ErrBusy) {
+		b.metrics.refusals.WithLabelValues(string(l.account.kind)).Inc()
+	}
+	b.waiters = slices.DeleteFunc(b.waiters, func(other *Lease) bool { return other == l })
+	l.wanted = 0
+	l.outcome <- err
+}

@@ -1,0 +1,267 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package membudget_test
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+const (
+	mib         = 1 << 20
+	budgetBytes = 400 * mib
+	// A reader begins with 16 MiB.
+	readBaseMiB = 16
+)
+
+// request runs the steps of a script for one lease.
+type request struct {
+	ctx   context.Context
+	lease *membudget.Lease
+	state atomic.Value
+}
+
+func (r *request) reserve(mebibytes int64) {
+	r.state.Store("waiting")
+	go func() {
+		switch err := membudget.Reserve(r.ctx, mebibytes*mib); {
+		case err == nil:
+			r.state.Store("running")
+		case errors.Is(err, table.ErrBusy):
+			r.lease.Close()
+			r.state.Store("refused")
+		}
+	}()
+}
+
+// Each line of a script is "NAME +MIB STATE" for a reservation, "NAME is STATE", "NAME ends", or "after DURATION". A name
+// is its kind (r or i), its team and a number.
+func TestRules(t *testing.T) {
+	for name, script := range map[string]string{
+		"a team gets half, and one request more": `
+			ia1 +100 running
+			ia2 +100 running
+			ia3 +100 running
+			ia4 +1 waiting
+			ib1 +50 running
+			ia3 ends
+			ia1 ends
+			ia4 is running`,
+		"greedy teams leave something for another": `
+			ia1 +200 running
+			ia2 +150 running
+			ib1 +25 running
+			ib2 +1 waiting
+			ic1 +12 running`,
+		"readers leave the reserve": `
+			ra1 +234 running
+			rb1 +9 running
+			rc1 +0 waiting
+			ia1 +60 running`,
+		"a huge request runs alone": `
+			ra1 +0 running
+			rb1 +9000 waiting
+			ra1 ends
+			rb1 is running
+			rb1 +9000 running`,
+		"small requests do not overtake a large one of their team": `
+			ia1 +100 running
+			ia2 +300 waiting
+			ia3 +1 waiting
+			ib1 +1 running
+			ia1 +1 running
+			ia1 ends
+			ia2 is running`,
+		"a deadlock costs the greediest team its latest request": `
+			ia1 +90 running
+			ia2 +90 running
+			ib1 +100 running
+			ia1 +150 waiting
+			ia2 +150 waiting
+			ib1 +150 waiting
+			ia2 is refused
+			ia1 is running
+			ia1 ends
+			ib1 is running`,
+		"waiting ends": `
+			ia1 +350 running
+			ia2 +1 waiting
+			after 29s
+			ia2 is waiting
+			after 1s
+			ia2 is refused`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { runScript(t, script) })
+		})
+	}
+}
+
+func runScript(t *testing.T, script string) {
+	budget := membudget.New(budgetBytes, nil)
+	kinds := map[byte]membudget.Kind{'r': membudget.Read, 'i': membudget.Ingest}
+	requests := make(map[string]*request)
+	for line := range strings.Lines(strings.TrimSpace(script)) {
+		words := strings.Fields(line)
+		name := words[0]
+		if name == "after" {
+			duration, _ := time.ParseDuration(words[1])
+			<-time.After(duration)
+			synctest.Wait()
+			continue
+		}
+		r := requests[name]
+		if r == nil {
+			r = new(request)
+			r.ctx, r.lease = budget.Open(t.Context(), kinds[name[0]], name[1:2])
+			requests[name] = r
+		}
+		if mebibytes, err := strconv.ParseInt(words[1], 10, 64); err == nil {
+			r.reserve(mebibytes)
+		} else if words[1] == "ends" {
+			r.lease.Close()
+		}
+		synctest.Wait()
+		if len(words) == 3 && r.state.Load() != words[2] {
+			t.Fatalf("%s: the request is %s", strings.TrimSpace(line), r.state.Load())
+		}
+	}
+}
+
+// A deadlock would end in a refusal after 30 s, which no request here has to wait for.
+func TestRandomRequestsStayWithinTheBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budget := membudget.New(budgetBytes, nil)
+		var usedMiB, served atomic.Int64
+		var requests sync.WaitGroup
+		start := time.Now()
+		for i := range uint64(300) {
+			requests.Go(func() {
+				random := rand.New(rand.NewPCG(i, 0))
+				kind := []membudget.Kind{membudget.Read, membudget.Ingest}[i%2]
+				ctx, lease := budget.Open(t.Context(), kind, strconv.Itoa(random.IntN(5)))
+				defer lease.Close()
+				for range 3 {
+					mebibytes := random.Int64N((250 - readBaseMiB) / 3)
+					if membudget.Reserve(ctx, mebibytes*mib) != nil {
+						return
+					}
+					if used := usedMiB.Add(mebibytes); used*mib > budgetBytes {
+						t.Errorf("the requests use %d MiB", used)
+					}
+					defer usedMiB.Add(-mebibytes)
+					<-time.After(time.Millisecond)
+				}
+				served.Add(1)
+			})
+		}
+		requests.Wait()
+		if elapsed := time.Since(start); elapsed > time.Second || served.Load() == 0 {
+			t.Errorf("%d requests were served in %s", served.Load(), elapsed)
+		}
+
+		ctx, _ := budget.Open(t.Context(), membudget.Ingest, "")
+		if err := membudget.Reserve(ctx, budgetBytes); err != nil {
+			t.Error("the budget is not empty afterwards:", err)
+		}
+	})
+}
+
+func TestScopesReuseMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budget := membudget.New(budgetBytes, nil)
+		ctx, _ := budget.Open(t.Context(), membudget.Ingest, "a")
+		for range 100 {
+			ctx, scope := membudget.WithScope(ctx, 60*mib)
+			first, second := membudget.Reserve(ctx, 50*mib), membudget.Reserve(ctx, 50*mib)
+			if first != nil || !errors.Is(second, membudget.ErrScopeFull) {
+				t.Fatalf("errors = %v, %v", first, second)
+			}
+			scope.Release()
+		}
+		other, _ := budget.Open(t.Context(), membudget.Ingest, "b")
+		if err := membudget.Reserve(other, 300*mib); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// slowClient takes each write at some rate, until the write deadline is set.
+type slowClient struct {
+	http.ResponseWriter
+	bytesPerSecond int
+	disconnected   chan struct{}
+}
+
+func (c slowClient) Write(data []byte) (int, error) {
+	select {
+	case <-time.After(time.Duration(len(data)) * time.Second / time.Duration(c.bytesPerSecond)):
+		return len(data), nil
+	case <-c.disconnected:
+		return 0, os.ErrDeadlineExceeded
+	}
+}
+
+func (c slowClient) SetWriteDeadline(time.Time) error {
+	close(c.disconnected)
+	return nil
+}
+
+func TestSlowClientLosesMemoryThatIsNeeded(t *testing.T) {
+	for name, tc := range map[string]struct {
+		bytesPerSecond   int
+		otherMiB         int64
+		wantDisconnected bool
+	}{
+		"stalled":              {bytesPerSecond: 1, otherMiB: 100, wantDisconnected: true},
+		"trickling":            {bytesPerSecond: 100 << 10, otherMiB: 100, wantDisconnected: true},
+		"fast":                 {bytesPerSecond: 2 * mib, otherMiB: 100},
+		"stalled, with enough": {bytesPerSecond: 1, otherMiB: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				budget := membudget.New(budgetBytes, nil)
+				client := slowClient{bytesPerSecond: tc.bytesPerSecond, disconnected: make(chan struct{})}
+				r := httptest.NewRequest(http.MethodGet, "/", nil)
+				w, r, lease, err := budget.Admit(client, r, membudget.Read, "slow")
+				if err := errors.Join(err, membudget.Reserve(r.Context(), 200*mib)); err != nil {
+					t.Fatal(err)
+				}
+				var other sync.WaitGroup
+				other.Go(func() {
+					ctx, _ := budget.Open(t.Context(), membudget.Read, "other")
+					if err := membudget.Reserve(ctx, tc.otherMiB*mib); err != nil {
+						t.Error("the other reader:", err)
+					}
+				})
+
+				chunk := make([]byte, 64<<10)
+				for i := 0; i < 640 && err == nil; i++ {
+					_, err = w.Write(chunk)
+				}
+				lease.Close()
+				other.Wait()
+				if isDisconnected := err != nil; isDisconnected != tc.wantDisconnected {
+					t.Errorf("error of the writer = %v", err)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,383 @@
+//go:build faults
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package faults
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/freeport"
+)
+
+const (
+	// tableMemoryLimit and tableRuntimeLimit are those of config/table.
+	tableMemoryLimit  = 1 << 30
+	tableRuntimeLimit = "GOMEMLIMIT=800MiB"
+
+	chatPath = "/v1/chat/completions"
+)
+
+// TestTableMemoryLimit attacks "sidenote table" with readers and senders of several teams at once. It must stay within
+// its memory limit, and take each event of a quiet team at the first attempt.
+func TestTableMemoryLimit(t *testing.T) {
+	s := startLimitedTable(t)
+	readers := []string{"reader-a", "reader-b"}
+	pages := make(map[string][]string)
+	for _, team := range readers {
+		pages[team] = s.storeCostlyRows(team)
+		if team == readers[0] {
+			// An erasure flushes the head, so one team reads blocks and the other the head.
+			s.do(s.newRequest(http.MethodDelete, s.ui, "/api/v1/exchanges?service=none", nil))
+		}
+	}
+	const joins = 24
+	for i := range joins {
+		s.mustSend(s.event("joiner", "request", strconv.Itoa(i), chatPath, chat(4<<20)))
+	}
+
+	a := &attack{server: s, statuses: make(map[int]int), ended: make(chan struct{}, 1)}
+	for _, team := range readers {
+		for _, page := range pages[team] {
+			a.repeat(8, func(int) *http.Request { return s.page(team, page) })
+		}
+		a.leaveUnread(8, func() *http.Request { return s.page(team, pages[team][0]+"/request") })
+	}
+	for _, path := range []string{"/exchanges", "/search?text=needle", "/conversations?_limit=1000"} {
+		export := func() *http.Request { return s.newRequest(http.MethodGet, s.ui, "/api/v1"+path, nil) }
+		a.repeat(3, func(int) *http.Request { return export() })
+		a.leaveUnread(2, export)
+	}
+	model := agenttest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(numbers("predictions", 2<<20))
+	}))
+	for _, path := range []string{"/compare?namespace=reader-a&path=" + predictPath, pages["reader-a"][1] + "/resend"} {
+		a.repeat(3, func(int) *http.Request {
+			r := s.newRequest(http.MethodPost, s.ui, path, []byte("url=http://127.0.0.1:"+model.Port()))
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			return r
+		})
+	}
+
+	largest, large, bomb := chat(31<<20), chat(4<<20), gzipped(make([]byte, 64<<20))
+	for _, team := range []string{"sender-a", "sender-b"} {
+		a.repeat(2, func(i int) *http.Request { return s.event(team, "request", fmt.Sprint("x", i), chatPath, largest) })
+		a.repeat(12, func(i int) *http.Request {
+			r := s.event(team, "request", fmt.Sprint("y", i), chatPath, large)
+			r.ContentLength = -1
+			return r
+		})
+		a.repeat(8, func(i int) *http.Request {
+			r := s.event(team, "request", fmt.Sprint("z", i), chatPath, bomb)
+			r.Header.Set("Content-Encoding", "gzip")
+			return r
+		})
+		a.stallUploads(16, func() *http.Request { return s.event("stalled-"+team, "request", "s", chatPath, largest) })
+	}
+	a.repeat(joins, func(i int) *http.Request { return s.event("joiner", "response", strconv.Itoa(i), chatPath, nil) })
+
+	sent := 0
+	for range a.run() {
+		sent++
+		id, body := strconv.Itoa(sent), chat(1<<(10+sent%9))
+		s.mustSend(s.event("quiet", "request", id, chatPath, body))
+		s.mustSend(s.event("quiet", "response", id, chatPath, body))
+	}
+	t.Logf("statuses of the attack: %v; quiet exchanges: %d", a.statuses, sent)
+	for status := range a.statuses {
+		if status != http.StatusOK && status != http.StatusServiceUnavailable && status != http.StatusConflict && status != 0 {
+			t.Errorf("%d hostile requests got the status %d", a.statuses[status], status)
+		}
+	}
+
+	// Everything that was refused can be served alone.
+	for _, page := range pages[readers[0]] {
+		if status, _ := s.do(s.page(readers[0], page)); status != http.StatusOK {
+			t.Errorf("status of %s after the attack = %d", page, status)
+		}
+	}
+	s.mustSend(s.event("sender-a", "request", "last", chatPath, largest))
+	_, rows := s.do(s.newRequest(http.MethodGet, s.ui, "/api/v1/exchanges?namespace=quiet&status=200&_projection=short", nil))
+	if stored := strings.Count(rows, `"request_bytes"`); stored != sent {
+		t.Errorf("the quiet team has %d complete exchanges, want %d", stored, sent)
+	}
+	agenttest.Eventually(t, "all memory is returned to the budget", func() bool {
+		_, metrics := s.do(s.newRequest(http.MethodGet, s.events, "/metrics", nil))
+		return len(regexp.MustCompile(`sidenote_table_memory_reserved_bytes\S+ 0\n`).FindAllString(metrics, -1)) == 2
+	})
+}
+
+// limitedTable is "sidenote table" in a process that is killed at tableMemoryLimit.
+type limitedTable struct {
+	t                  *testing.T
+	events, ui, teamUI string
+	token              string
+	startedAt          time.Time
+}
+
+func startLimitedTable(t *testing.T) *limitedTable {
+	s := &limitedTable{t: t, startedAt: time.Now().Truncate(time.Second)}
+	for _, address := range []*string{&s.events, &s.ui, &s.teamUI} {
+		var err error
+		if *address, err = freeport.Reserve(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var output agenttest.SyncBuffer
+	cmd := exec.Command(cliBinary, "table", "--dir", t.TempDir(), "--listen", s.events, "--ui-address", s.ui,
+		"--team-ui-address", s.teamUI, "--team-proxy", "127.0.0.1", "--redact", "password")
+	cmd.Env = append(os.Environ(), tableRuntimeLimit, "HOME="+t.TempDir())
+	cmd.Stdout, cmd.Stderr = &output, &output
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+
+	var peakBytes int64
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		defer func() { _ = cmd.Process.Kill() }()
+		ticker := time.NewTicker(20 * time.Millisecond)
+		defer ticker.Stop()
+		for peakBytes <= tableMemoryLimit && t.Context().Err() == nil {
+			<-ticker.C
+			peakBytes = max(peakBytes, peakResidentBytes(cmd.Process.Pid))
+		}
+	})
+	t.Cleanup(func() {
+		watcher.Wait()
+		_ = cmd.Wait()
+		t.Logf("peak memory: %d MiB; CPU time: %v", peakBytes>>20, cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
+		if peakBytes > tableMemoryLimit || peakBytes == 0 {
+			t.Error("the table server did not stay within its memory limit")
+		}
+		if t.Failed() {
+			t.Log(output.Tail(2 << 10))
+		}
+	})
+
+	agenttest.Eventually(t, "the table server prints its token", func() bool {
+		match := regexp.MustCompile(`token=(\w+)\n`).FindStringSubmatch(output.String())
+		if match != nil {
+			s.token = match[1]
+		}
+		return match != nil
+	})
+	return s
+}
+
+// peakResidentBytes returns 0 for a process that has ended.
+func peakResidentBytes(pid int) int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	var kibibytes int64
+	_, _ = fmt.Sscan(rest, &kibibytes)
+	return kibibytes << 10
+}
+
+// storeCostlyRows stores the rows that are most expensive to read, and returns the pages that read them.
+func (s *limitedTable) storeCostlyRows(team string) (pages []string) {
+	store := func(id, path string, request, response []byte, attributes http.Header) (page string) {
+		for kind, body := range map[string][]byte{"request": request, "response": response} {
+			r := s.event(team, kind, id, path, body)
+			maps.Copy(r.Header, attributes)
+			s.mustSend(r)
+		}
+		return "/exchange/" + table.Key{Time: table.NewTimestamp(s.startedAt), CorrelationID: team + id}.String()
+	}
+
+	pages = append(pages,
+		store("text", chatPath, chat(12<<20), nil, nil),
+		store("numbers", predictPath, numbers("instances", 700<<10), numbers("predictions", 700<<10), nil),
+		// JSON escapes each of these bytes with six.
+		store("controls", "/generate", bytes.Repeat([]byte{1}, 2<<20), nil, nil))
+	for turn := range 8 {
+		store(fmt.Sprint("turn", turn), chatPath, chatTurn(turn, 128<<10), nil, http.Header{"Ce-Sessionid": {"long"}})
+	}
+	attributes := make(http.Header)
+	for i := range 1500 {
+		attributes.Set(fmt.Sprint("Ce-A", i), "x")
+	}
+	for i := range 100 {
+		store(fmt.Sprint("attributes", i), "/", nil, nil, attributes)
+	}
+
+	_, row := s.do(s.newRequest(http.MethodGet, s.ui, "/api/v1/exchanges?_projection=short&correlation_id="+team+"turn7", nil))
+	conversation := regexp.MustCompile(`"conversation_id":"(.+?)"`).FindStringSubmatch(row)
+	if conversation == nil {
+		s.t.Fatal("the last turn has no conversation:", row)
+	}
+	return append(pages, "/conversation/"+conversation[1], "/", "/?text=needle", "/features")
+}
+
+func chat(sizeBytes int) []byte {
+	return chatTurn(0, sizeBytes)
+}
+
+// chatTurn returns a request that repeats some earlier turns. Each question has about sizeBytes.
+func chatTurn(earlierTurns, sizeBytes int) []byte {
+	const sentence = "Find the <needle> in this haystack. "
+	question := `{"role":"user","content":"` + strings.Repeat(sentence, sizeBytes/len(sentence)) + `"}`
+	history := strings.Repeat(question+`,{"role":"assistant","content":"No."},`, earlierTurns)
+	return []byte(`{"model":"m","password":"p","messages":[` + history + question + `]}`)
+}
+
+func numbers(field string, sizeBytes int) []byte {
+	return []byte(`{"` + field + `":[` + strings.Repeat("0,", sizeBytes/2) + `0]}`)
+}
+
+func gzipped(data []byte) []byte {
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	_, _ = w.Write(data)
+	_ = w.Close()
+	return compressed.Bytes()
+}
+
+func (s *limitedTable) newRequest(method, address, path string, body []byte) *http.Request {
+	r, err := http.NewRequestWithContext(s.t.Context(), method, "http://"+address+path, bytes.NewReader(body))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if address == s.ui {
+		r.Header.Set("Authorization", "Bearer "+s.token)
+	}
+	return r
+}
+
+func (s *limitedTable) page(team, path string) *http.Request {
+	r := s.newRequest(http.MethodGet, s.teamUI, path, nil)
+	r.Header.Set("X-Forwarded-Groups", "Basic "+base64.StdEncoding.EncodeToString([]byte(team+":x")))
+	return r
+}
+
+func (s *limitedTable) event(team, kind, id, path string, body []byte) *http.Request {
+	r := s.newRequest(http.MethodPost, s.events, "/", body)
+	r.Header, _ = tableEvent{attributes: eventAttributes{
+		"id": team + id + kind, "correlationid": team + id, "type": agenttest.TypePrefix + kind,
+		"source": "model", "namespace": team, "subject": path, "time": s.startedAt.Format(time.RFC3339),
+		"datacontenttype": "application/json", "httpmethod": http.MethodPost, "statuscode": 200, "durationms": 0,
+	}}.encode()
+	return r
+}
+
+// do returns the status 0 if the connection fails. It keeps only the first 4 MiB of the body.
+func (s *limitedTable) do(r *http.Request) (status int, body string) {
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer response.Body.Close()
+	start, _ := io.ReadAll(io.LimitReader(response.Body, 4<<20))
+	_, _ = io.Copy(io.Discard, response.Body)
+	if response.StatusCode == http.StatusServiceUnavailable && response.Header.Get("Retry-After") == "" {
+		s.t.Errorf("%s got 503 without Retry-After", r.URL.Path)
+	}
+	return response.StatusCode, string(start)
+}
+
+func (s *limitedTable) mustSend(r *http.Request) {
+	s.t.Helper()
+	if status, body := s.do(r); status != http.StatusOK {
+		s.t.Fatalf("status of the event %s = %d: %s", r.Header.Get("Ce-Id"), status, body)
+	}
+}
+
+// attack is a set of requests that start together.
+type attack struct {
+	server   *limitedTable
+	requests []*http.Request
+	// stalls block until their context is done.
+	stalls []func(context.Context)
+	ended  chan struct{}
+
+	mu       sync.Mutex
+	statuses map[int]int
+}
+
+func (a *attack) repeat(count int, newRequest func(i int) *http.Request) {
+	for i := range count {
+		a.requests = append(a.requests, newRequest(i))
+	}
+}
+
+// leaveUnread adds clients that never read their responses.
+func (a *attack) leaveUnread(count int, newRequest func() *http.Request) {
+	for range count {
+		a.stall(newRequest(), func(r *http.Request, conn net.Conn) { _ = r.Write(conn) })
+	}
+}
+
+// stallUploads adds clients that send a body without announcing its length, and never end it.
+func (a *attack) stallUploads(count int, newRequest func() *http.Request) {
+	for range count {
+		a.stall(newRequest(), func(r *http.Request, conn net.Conn) {
+			fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: table\r\nTransfer-Encoding: chunked\r\n")
+			_ = r.Header.Write(conn)
+			fmt.Fprintf(conn, "\r\n%x\r\n", r.ContentLength)
+			_, _ = io.Copy(conn, r.Body)
+		})
+	}
+}
+
+func (a *attack) stall(r *http.Request, send func(*http.Request, net.Conn)) {
+	a.stalls = append(a.stalls, func(ctx context.Context) {
+		conn, err := net.Dial("tcp", r.URL.Host)
+		if err != nil {
+			return // The quiet team notices if the server is gone.
+		}
+		context.AfterFunc(ctx, func() { conn.Close() })
+		send(r, conn)
+	})
+}
+
+// run returns a channel that is ready whenever requests have ended. It is closed after the last one, when the stalled
+// clients leave too.
+func (a *attack) run() <-chan struct{} {
+	ctx, endStalls := context.WithCancel(a.server.t.Context())
+	for _, stall := range a.stalls {
+		go stall(ctx)
+	}
+	var requests sync.WaitGroup
+	a.server.t.Cleanup(requests.Wait)
+	for _, r := range a.requests {
+		requests.Go(func() {
+			status, _ := a.server.do(r)
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			a.statuses[status]++
+			select {
+			case a.ended <- struct{}{}:
+			default:
+			}
+		})
+	}
+	go func() {
+		requests.Wait()
+		endStalls()
+		close(a.ended)
+	}()
+	return a.ended
+}
