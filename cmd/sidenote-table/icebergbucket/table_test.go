@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package icebergbucket_test
 
 import (
-	"errors"
 	"regexp"
 	"slices"
 	"strconv"
