@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -124,7 +125,7 @@ func portableObject(text string, isSchema bool) (object string, isValid bool) {
 func appendPortable(target []byte, value gjson.Result, isSchema bool, depth int) (_ []byte, isValid bool) {
 	switch {
 	case value.Type == gjson.String:
-		return appendQuoted(target, validUTF8(value.Str)), true
+		return rawjson.AppendQuoted(target, validUTF8(value.Str)), true
 	case value.Type == gjson.Number:
 		return append(target, value.Raw...), isSchema || isPortableNumber(value.Raw)
 	case value.Type != gjson.JSON:
@@ -145,7 +146,7 @@ func appendPortable(target []byte, value gjson.Result, isSchema bool, depth int)
 			target = append(target, ',')
 		}
 		if isObject {
-			target = append(appendQuoted(target, validUTF8(key.Str)), ':')
+			target = append(rawjson.AppendQuoted(target, validUTF8(key.Str)), ':')
 		}
 		if isSchema && key.Str == "type" && slices.Contains(upperCaseTypes, element.Str) {
 			element.Str = strings.ToLower(element.Str)

@@ -169,27 +169,6 @@ func compact(text string) string {
 	return string(appendCompact(nil, text))
 }
 
-// appendQuoted appends text as a JSON string, with as few escapes as possible.
-func appendQuoted(target []byte, text string) []byte {
-	const hex = "0123456789abcdef"
-	target = append(target, '"')
-	for i := range len(text) {
-		switch c := text[i]; {
-		case c == '"', c == '\\':
-			target = append(target, '\\', c)
-		case c == '\n':
-			target = append(target, '\\', 'n')
-		case c == '\t':
-			target = append(target, '\\', 't')
-		case c < ' ':
-			target = append(target, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
-		default:
-			target = append(target, c)
-		}
-	}
-	return append(target, '"')
-}
-
 var (
 	// unicodeEscapes have more than one backslash in JSON that is nested in a JSON string.
 	unicodeEscapes = regexp.MustCompile(`(\\+u[0-9a-fA-F]{4})+`)

@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 const (
@@ -425,7 +427,7 @@ func (m *merger) encode() ([]byte, error) {
 func appendNode(target []byte, n *node) []byte {
 	switch n.kind {
 	case nodeString:
-		return appendQuoted(target, n.text())
+		return rawjson.AppendQuoted(target, n.text())
 	case nodeArray:
 		target = append(target, '[')
 		for i, item := range n.items {
@@ -441,7 +443,7 @@ func appendNode(target []byte, n *node) []byte {
 			if i > 0 {
 				target = append(target, ',')
 			}
-			target = append(appendQuoted(target, name), ':')
+			target = append(rawjson.AppendQuoted(target, name), ':')
 			target = appendNode(target, n.fields[name])
 		}
 		return append(target, '}')

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -246,7 +247,7 @@ func HTTPBody(body []byte) []byte {
 		switch name {
 		case "type", "stream_id", "generate", "stream":
 		default:
-			converted = fmt.Appendf(appendQuoted(converted, name), ":%s,", value.Raw)
+			converted = fmt.Appendf(rawjson.AppendQuoted(converted, name), ":%s,", value.Raw)
 		}
 	}
 	return append(converted, `"stream":true}`...)

@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // ReplayBlocker is the reason why a request must not be sent again. Its value is a phrase for a report.
@@ -107,7 +109,7 @@ func WithModel(path string, body []byte, model string) (string, []byte) {
 	if !field.Exists() || !isValidJSON(view(body)) {
 		return path, body
 	}
-	return path, Replace(body, []Span{spanOfValue(field)}, string(appendQuoted(nil, model)))
+	return path, Replace(body, []Span{spanOfValue(field)}, string(rawjson.AppendQuoted(nil, model)))
 }
 
 // JSONValue parses JSON, such as the arguments of a tool call, into the tree that ResponseValue describes.

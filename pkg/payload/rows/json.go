@@ -250,32 +250,8 @@ func validDocument(body payload.Body) (document gjson.Result, binary []byte, ok 
 		return gjson.Parse(text), nil, true
 	}
 	header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
-	text = replaceNonFinite(strings.TrimLeft(rawjson.View(header), rawjson.LeadingSpace))
+	text = rawjson.ReplaceNonFinite(strings.TrimLeft(rawjson.View(header), rawjson.LeadingSpace))
 	return gjson.Parse(text), binary, rawjson.IsValid(text)
-}
-
-// replaceNonFinite returns JSON with null in place of the NaN and the infinities that Python writes.
-func replaceNonFinite(text string) string {
-	target := make([]byte, 0, len(text))
-	var scanner rawjson.StringScanner
-	copied := 0
-	for i := 0; i < len(text); i++ {
-		c := text[i]
-		isInString := scanner.Step(c)
-		if isInString || c != 'N' && c != 'I' && c != '-' {
-			continue
-		}
-		for _, word := range [...]string{"NaN", "Infinity", "-Infinity"} {
-			if strings.HasPrefix(text[i:], word) {
-				target = append(target, text[copied:i]...)
-				target = append(target, "null"...)
-				copied = i + len(word)
-				i = copied - 1
-				break
-			}
-		}
-	}
-	return rawjson.View(append(target, text[copied:]...))
 }
 
 // startsWith reports whether JSON begins with the given brackets, with any white space between them. "[{" is a list

@@ -29,6 +29,11 @@ func View(data []byte) string {
 	return unsafe.String(unsafe.SliceData(data), len(data))
 }
 
+// Bytes is the inverse of View. The result must not be modified.
+func Bytes(text string) []byte {
+	return unsafe.Slice(unsafe.StringData(text), len(text))
+}
+
 // Fields yields the fields of an object, and nothing for another value.
 func Fields(value gjson.Result) iter.Seq2[string, gjson.Result] {
 	return func(yield func(string, gjson.Result) bool) {
@@ -64,7 +69,7 @@ func IsValid(text string) bool {
 	if len(text) <= maxRecursion || strings.Count(text, "{")+strings.Count(text, "[") <= maxRecursion {
 		return gjson.Valid(text)
 	}
-	return json.Valid(unsafe.Slice(unsafe.StringData(text), len(text)))
+	return json.Valid(Bytes(text))
 }
 
 // StartsWithContainer reports whether text begins like an object or an array.
@@ -82,6 +87,51 @@ func IsText(data []byte) bool {
 		}
 	}
 	return utf8.Valid(data) && bytes.IndexByte(data, 0) < 0
+}
+
+// ReplaceNonFinite returns JSON with null in place of the NaN and the infinities that Python writes.
+func ReplaceNonFinite(text string) string {
+	target := make([]byte, 0, len(text))
+	var scanner StringScanner
+	copied := 0
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		isInString := scanner.Step(c)
+		if isInString || c != 'N' && c != 'I' && c != '-' {
+			continue
+		}
+		for _, word := range [...]string{"NaN", "Infinity", "-Infinity"} {
+			if strings.HasPrefix(text[i:], word) {
+				target = append(target, text[copied:i]...)
+				target = append(target, "null"...)
+				copied = i + len(word)
+				i = copied - 1
+				break
+			}
+		}
+	}
+	return View(append(target, text[copied:]...))
+}
+
+// AppendQuoted appends text as a JSON string, with as few escapes as possible.
+func AppendQuoted(target []byte, text string) []byte {
+	const hex = "0123456789abcdef"
+	target = append(target, '"')
+	for i := range len(text) {
+		switch c := text[i]; {
+		case c == '"', c == '\\':
+			target = append(target, '\\', c)
+		case c == '\n':
+			target = append(target, '\\', 'n')
+		case c == '\t':
+			target = append(target, '\\', 't')
+		case c < ' ':
+			target = append(target, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
+		default:
+			target = append(target, c)
+		}
+	}
+	return append(target, '"')
 }
 
 // StringScanner tracks whether the bytes of JSON are inside a string.
