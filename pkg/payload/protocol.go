@@ -50,9 +50,11 @@ type protocol interface {
 
 	// credentials returns the patterns of the fields that the API defines as secrets.
 	credentials() []string
-	// inputRepeats and outputRepeats return the patterns of the response fields that repeat the input or the output in
-	// a form that redaction cannot recognise, such as token IDs.
-	inputRepeats() []string
+	// structure returns the patterns of the fields that have no data of a user, and without which the rest is unusable,
+	// such as roles, token counts and the definitions of tools.
+	structure() []string
+	// outputRepeats returns the patterns of the response fields that repeat the output in a form that redaction cannot
+	// read, such as speech. Tokens need no pattern.
 	outputRepeats() []string
 	// partLists returns, by the name of their field, how to read the lists over which a text can be split.
 	partLists() map[string]partListReader
@@ -97,8 +99,6 @@ type llmProtocol interface {
 
 	// fetchesResponse reports whether a request only fetches an earlier response, whose usage was counted then.
 	fetchesResponse(path string) bool
-	// encodedHistory returns the patterns of the request fields that have earlier exchanges as token IDs.
-	encodedHistory() []string
 	// settingAliases maps the names of settings to OpenAI's, which Settings.readField knows, or to settingGroup.
 	settingAliases() map[string]string
 }
@@ -174,7 +174,7 @@ func (baseProtocol) readSettings(Decoder, gjson.Result, *Settings)     {}
 func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
 func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
 func (baseProtocol) credentials() []string                             { return nil }
-func (baseProtocol) inputRepeats() []string                            { return nil }
+func (baseProtocol) structure() []string                               { return nil }
 func (baseProtocol) outputRepeats() []string                           { return nil }
 func (baseProtocol) partLists() map[string]partListReader              { return nil }
 func (baseProtocol) hasWholeFrames() bool                              { return false }

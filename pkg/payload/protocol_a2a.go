@@ -42,14 +42,6 @@ func (a2a) credentials() []string {
 	)
 }
 
-func (a2a) inputRepeats() []string {
-	return []string{"result.history", "result.task.history", "task.history"}
-}
-
-func (a2a) outputRepeats() []string {
-	return []string{"result.history", "result.task.history", "task.history"}
-}
-
 func (a2a) routes() []Route {
 	return []Route{
 		{"A2A", RouteDiscovery, http.MethodGet, []string{"/.well-known/agent-card.json", "/.well-known/agent.json"}},
@@ -81,6 +73,11 @@ func expandPatterns(parents, children []string, extra ...string) []string {
 var a2aMethods = []string{
 	"SendMessage", "SendStreamingMessage", "GetTask", "ListTasks", "CancelTask", "SubscribeToTask",
 	"GetExtendedAgentCard", "message/send", "message/stream", "tasks/resubscribe",
+}
+
+func (a2a) structure() []string {
+	return expandPatterns([]string{"params.message", "message", "result", "result.status.message", "result.history.*"},
+		[]string{"role", "kind", "messageId", "contextId", "taskId", "parts.*.kind"}, "id", "method")
 }
 
 func (a2a) matchPath(path string) (Operation, bool) {

@@ -26,7 +26,6 @@ type anthropic struct {
 func (anthropic) name() Protocol           { return ProtocolAnthropic }
 func (anthropic) routes() []Route          { return nil }
 func (anthropic) outputRepeats() []string  { return nil }
-func (anthropic) encodedHistory() []string { return nil }
 func (anthropic) volatileFields() []string { return []string{"content.*.signature"} }
 
 func (anthropic) credentials() []string {
@@ -35,16 +34,17 @@ func (anthropic) credentials() []string {
 	}
 }
 
-func (anthropic) inputRepeats() []string {
-	return []string{"content.*.citations.*.cited_text", "delta.citation.cited_text"}
-}
-
 func (anthropic) partLists() map[string]partListReader {
 	return map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts}
 }
 
 func (anthropic) settingAliases() map[string]string {
 	return map[string]string{"output_config": settingGroup, "effort": "reasoning_effort", "stop_sequences": "stop"}
+}
+
+func (anthropic) structure() []string {
+	return expandPatterns([]string{"messages.*.content.*", "content.*", "content_block"},
+		[]string{"type", "id", "name", "tool_use_id"}, "type", "role", "delta.type", "message.usage", "thinking")
 }
 
 func (anthropic) matchPath(path string) (Operation, bool) {

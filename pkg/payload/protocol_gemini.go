@@ -22,10 +22,8 @@ const ProtocolGemini Protocol = "gemini"
 // gemini decodes Google's Gemini API. A stream is server-sent events or a JSON array. Requests may use snake case.
 type gemini struct{}
 
-func (gemini) name() Protocol           { return ProtocolGemini }
-func (gemini) family() Family           { return FamilyLLM }
-func (gemini) inputRepeats() []string   { return nil }
-func (gemini) encodedHistory() []string { return nil }
+func (gemini) name() Protocol { return ProtocolGemini }
+func (gemini) family() Family { return FamilyLLM }
 
 func (gemini) routes() []Route {
 	return []Route{
@@ -43,7 +41,7 @@ func (gemini) credentials() []string {
 }
 
 func (gemini) outputRepeats() []string {
-	return []string{"candidates.*.logprobsResult", "candidates.*.groundingMetadata.groundingSupports"}
+	return []string{"candidates.*.groundingMetadata.groundingSupports"}
 }
 
 func (gemini) partLists() map[string]partListReader {
@@ -68,6 +66,12 @@ func (gemini) settingAliases() map[string]string {
 		"frequencyPenalty": "frequency_penalty", "presencePenalty": "presence_penalty",
 		"topP": "top_p", "topK": "top_k", "outputDimensionality": "dimensions",
 	}
+}
+
+func (gemini) structure() []string {
+	return expandPatterns([]string{"contents.*", "candidates.*.content"},
+		[]string{"role", "parts.*.functionCall.name", "parts.*.functionResponse.name"},
+		"toolConfig", "generationConfig", "usageMetadata")
 }
 
 func (gemini) matchPath(path string) (Operation, bool) {

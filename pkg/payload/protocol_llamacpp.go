@@ -21,9 +21,7 @@ type llamaCpp struct {
 
 func (llamaCpp) name() Protocol                       { return ProtocolLlamaCpp }
 func (llamaCpp) credentials() []string                { return nil }
-func (llamaCpp) inputRepeats() []string               { return []string{"prompt"} }
-func (llamaCpp) outputRepeats() []string              { return []string{"tokens", "completion_probabilities"} }
-func (llamaCpp) encodedHistory() []string             { return nil }
+func (llamaCpp) outputRepeats() []string              { return nil }
 func (llamaCpp) partLists() map[string]partListReader { return nil }
 func (llamaCpp) settingAliases() map[string]string {
 	return map[string]string{"n_predict": "max_tokens"}
@@ -43,6 +41,10 @@ func (llamaCpp) routes() []Route {
 
 func (llamaCpp) volatileFields() []string {
 	return []string{"timings", "id_slot", "tokens_cached", "tokens_evaluated", "generation_settings", "__verbose"}
+}
+
+func (llamaCpp) structure() []string {
+	return []string{"timings", "tokens_cached", "tokens_evaluated", "tokens_predicted", "json_schema"}
 }
 
 func (llamaCpp) matchPath(path string) (Operation, bool) {

@@ -24,9 +24,8 @@ type mcp struct {
 	jsonRPC
 }
 
-func (mcp) name() Protocol          { return ProtocolMCP }
-func (mcp) outputRepeats() []string { return []string{"result.structuredContent"} }
-func (mcp) hasWholeFrames() bool    { return true }
+func (mcp) name() Protocol       { return ProtocolMCP }
+func (mcp) hasWholeFrames() bool { return true }
 
 func (mcp) routes() []Route {
 	return []Route{
@@ -40,6 +39,10 @@ func (mcp) routes() []Route {
 
 func (mcp) partLists() map[string]partListReader {
 	return map[string]partListReader{"content": joinNestedParts}
+}
+
+func (mcp) structure() []string {
+	return []string{"id", "method", "params.name", "result.tools", "result.content.*.type"}
 }
 
 func (mcp) matchPath(path string) (Operation, bool) {

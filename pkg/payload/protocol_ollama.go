@@ -26,9 +26,7 @@ type ollama struct {
 
 func (ollama) name() Protocol                       { return ProtocolOllama }
 func (ollama) credentials() []string                { return nil }
-func (ollama) inputRepeats() []string               { return []string{"context"} }
-func (ollama) outputRepeats() []string              { return []string{"context", "logprobs"} }
-func (ollama) encodedHistory() []string             { return []string{"context"} }
+func (ollama) outputRepeats() []string              { return nil }
 func (ollama) partLists() map[string]partListReader { return nil }
 
 func (ollama) routes() []Route {
@@ -57,6 +55,10 @@ func (ollama) settingAliases() map[string]string {
 		"options":     settingGroup,
 		"num_predict": "max_tokens", "think": "reasoning_effort", "format": "response_format",
 	}
+}
+
+func (ollama) structure() []string {
+	return []string{"format", "messages.*.tool_name", "message.role", "message.tool_calls.*.function.name"}
 }
 
 func (ollama) matchPath(path string) (Operation, bool) {

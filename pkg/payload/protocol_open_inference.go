@@ -34,6 +34,10 @@ func (openInference) name() Protocol           { return ProtocolOpenInference }
 func (openInference) family() Family           { return FamilyPredictive }
 func (openInference) volatileFields() []string { return []string{"id", "model_name", "model_version"} }
 
+func (openInference) structure() []string {
+	return []string{"model_name", "model_version", "outputs.*.name", "*.*.parameters.binary_data_size"}
+}
+
 func (openInference) routes() []Route {
 	return []Route{
 		{"Open Inference Protocol", RouteManagement, http.MethodPost, []string{

@@ -24,9 +24,8 @@ type openAIAudio struct {
 func (openAIAudio) name() Protocol                       { return ProtocolOpenAIAudio }
 func (openAIAudio) routes() []Route                      { return nil }
 func (openAIAudio) credentials() []string                { return nil }
-func (openAIAudio) inputRepeats() []string               { return nil }
-func (openAIAudio) outputRepeats() []string              { return []string{"segments", "words", "logprobs"} }
-func (openAIAudio) encodedHistory() []string             { return nil }
+func (openAIAudio) structure() []string                  { return nil }
+func (openAIAudio) outputRepeats() []string              { return []string{"segments", "words"} }
 func (openAIAudio) partLists() map[string]partListReader { return nil }
 func (openAIAudio) volatileFields() []string             { return nil }
 func (openAIAudio) settingAliases() map[string]string    { return nil }

@@ -24,7 +24,6 @@ type openAIChat struct {
 
 func (openAIChat) name() Protocol                    { return ProtocolOpenAIChat }
 func (openAIChat) routes() []Route                   { return nil }
-func (openAIChat) encodedHistory() []string          { return nil }
 func (openAIChat) settingAliases() map[string]string { return nil }
 
 func (openAIChat) credentials() []string {
@@ -40,15 +39,8 @@ func (openAIChat) credentials() []string {
 	}
 }
 
-func (openAIChat) inputRepeats() []string {
-	return []string{
-		"prompt_token_ids", "prompt_logprobs", "choices.*.prompt_token_ids", "choices.*.prompt_logprobs",
-		"choices.*.logprobs.tokens", "choices.*.logprobs.top_logprobs", "__verbose",
-	}
-}
-
 func (openAIChat) outputRepeats() []string {
-	return []string{"choices.*.logprobs", "choices.*.token_ids", "choices.*.message.audio.data", "__verbose"}
+	return []string{"choices.*.message.audio.data", "choices.*.delta.audio.data"}
 }
 
 func (openAIChat) partLists() map[string]partListReader {
@@ -60,6 +52,13 @@ func (openAIChat) volatileFields() []string {
 		"id", "model", "created", "system_fingerprint", "service_tier", "usage", "obfuscation", "choices.*.usage",
 		"x_groq", "provider", "p", // Groq, OpenRouter and Mistral
 	}
+}
+
+func (openAIChat) structure() []string {
+	return expandPatterns([]string{"messages.*", "choices.*.message", "choices.*.delta"},
+		[]string{"role", "tool_call_id", "tool_calls.*.id", "tool_calls.*.type", "tool_calls.*.function.name"},
+		"id", "model", "usage", "max_tokens", "max_completion_tokens", "tools", "tool_choice", "functions",
+		"response_format")
 }
 
 func (openAIChat) matchPath(path string) (Operation, bool) {

@@ -30,9 +30,8 @@ type openAIResponses struct {
 	openAIStyle
 }
 
-func (openAIResponses) name() Protocol           { return ProtocolOpenAIResponses }
-func (openAIResponses) routes() []Route          { return nil }
-func (openAIResponses) encodedHistory() []string { return nil }
+func (openAIResponses) name() Protocol  { return ProtocolOpenAIResponses }
+func (openAIResponses) routes() []Route { return nil }
 
 // credentials are in responses too, which repeat the tools of their request.
 func (openAIResponses) credentials() []string {
@@ -42,16 +41,7 @@ func (openAIResponses) credentials() []string {
 	}
 }
 
-func (openAIResponses) inputRepeats() []string {
-	return []string{"input_messages", "response.input_messages"}
-}
-
-func (openAIResponses) outputRepeats() []string {
-	return []string{
-		"output.*.content.*.logprobs", "response.output.*.content.*.logprobs", "item.content.*.logprobs",
-		"part.logprobs", "logprobs", "output_messages", "response.output_messages",
-	}
-}
+func (openAIResponses) outputRepeats() []string { return nil }
 
 func (openAIResponses) partLists() map[string]partListReader {
 	return map[string]partListReader{"content": joinNestedParts, "output": joinNestedParts}
@@ -79,6 +69,13 @@ func (openAIResponses) inferencePaths() []string {
 func (openAIResponses) fetchesResponse(path string) bool {
 	last := strings.LastIndexByte(path, '/') + 1
 	return strings.HasPrefix(path[last:], "resp_") && strings.HasSuffix(path[:last], "/responses/")
+}
+
+func (openAIResponses) structure() []string {
+	return expandPatterns([]string{"input.*", "output.*", "response.output.*", "item"},
+		[]string{"type", "role", "id", "call_id", "name", "content.*.type"},
+		"previous_response_id", "max_output_tokens", "text.format", "response.id", "response.tools", "response.usage",
+		"response.max_output_tokens", "response.text.format")
 }
 
 func (openAIResponses) matchResponse(frame gjson.Result) bool {

@@ -7,6 +7,7 @@ package payload
 
 import (
 	"cmp"
+	"iter"
 	"mime"
 	"slices"
 	"strings"
@@ -14,6 +15,9 @@ import (
 
 	"github.com/tidwall/gjson"
 )
+
+// Mask replaces a value that is redacted.
+const Mask = "***"
 
 // Span is the position of a JSON value in a body: data[Start:End], including the quotes of a string.
 type Span struct {
@@ -52,23 +56,45 @@ var credentialAndFlatPushPatterns = sync.OnceValue(func() []string {
 // FormCredentials is Credentials for a multipart form, which may be truncated. The spans are the contents of fields,
 // so their replacement is not JSON.
 func FormCredentials(data []byte) []Span {
-	form := strings.TrimLeft(view(data), "\r\n")
-	firstLine, rest, found := strings.Cut(form, "\r\n")
-	if !found || !strings.HasPrefix(firstLine, "--") {
-		return nil
-	}
-	delimiter := "\r\n" + strings.TrimRight(firstLine, " \t")
 	var spans []Span
-	start := len(data) - len(rest)
-	for part := range strings.SplitSeq(rest, delimiter) {
-		end := start + len(part)
-		header, content, _ := strings.Cut(part, "\r\n\r\n")
-		if content != "" && slices.Contains(credentialPatterns(), formFieldName(header)) {
-			spans = append(spans, Span{Start: end - len(content), End: end})
+	for part := range FormParts(data) {
+		if part.Content.Start < part.Content.End && slices.Contains(credentialPatterns(), part.Name) {
+			spans = append(spans, part.Content)
 		}
-		start = end + len(delimiter)
 	}
 	return spans
+}
+
+// FormPart is a field or a file of a multipart form. What follows the last boundary is a part with only a header.
+type FormPart struct {
+	Name            string
+	Header, Content Span
+}
+
+// FormParts yields the parts of a multipart form, which may be truncated, and nothing for another body.
+func FormParts(data []byte) iter.Seq[FormPart] {
+	return func(yield func(FormPart) bool) {
+		form := strings.TrimLeft(view(data), "\r\n")
+		firstLine, rest, found := strings.Cut(form, "\r\n")
+		if !found || !strings.HasPrefix(firstLine, "--") {
+			return
+		}
+		delimiter := "\r\n" + strings.TrimRight(firstLine, " \t")
+		start := len(data) - len(rest)
+		for text := range strings.SplitSeq(rest, delimiter) {
+			end := start + len(text)
+			header, content, _ := strings.Cut(text, "\r\n\r\n")
+			part := FormPart{
+				Name:    formFieldName(header),
+				Header:  Span{Start: start, End: start + len(header)},
+				Content: Span{Start: end - len(content), End: end},
+			}
+			if !yield(part) {
+				return
+			}
+			start = end + len(delimiter)
+		}
+	}
 }
 
 // formFieldName returns the name in the header of a part, or "" if it has none.
@@ -89,39 +115,27 @@ var credentialPatterns = sync.OnceValue(func() []string {
 	return expandPatterns([]string{"detail.*.input"}, patterns, slices.Clone(patterns)...)
 })
 
-// InputRepeats returns the values in a response that repeat the request in a form in which redaction cannot recognise
-// it, such as token IDs. Replace them if a text of the request was redacted.
-func (d Decoder) InputRepeats(response []byte) []Span {
-	return d.findRepeats(response, protocol.inputRepeats)
+// Structure returns the values in a request or a response that have no data of a user, and without which the rest is
+// unusable: roles, token counts, and the names and definitions of tools. A sensitive name does not apply to them, so
+// "token" spares max_tokens, and "password" the parameters of a tool.
+func (d Decoder) Structure(data []byte) []Span {
+	return findPatterns(data, d.familyPatterns(protocol.structure))
 }
 
-// OutputRepeats returns the values in a response that repeat its output in another form, such as log probabilities or
-// the words of a transcript. Replace them if a text of the response was redacted.
+// OutputRepeats returns the values in a response that repeat its output in another form, such as speech or the words
+// of a transcript. Remove them if a text of the response was redacted.
 func (d Decoder) OutputRepeats(response []byte) []Span {
-	return d.findRepeats(response, protocol.outputRepeats)
+	return findPatterns(response, d.familyPatterns(protocol.outputRepeats))
 }
 
-// EncodedHistory returns the values in a request that repeat earlier exchanges as token IDs, such as Ollama's context.
-// The request does not show whether a text of those exchanges was redacted.
-func (d Decoder) EncodedHistory(request []byte) []Span {
-	patterns := concatLists(llmProtocols, func(p llmProtocol) []string {
-		if p.name() == d.Protocol() || d.Family() == FamilyLLM && d.isTentative {
-			return p.encodedHistory()
+// familyPatterns returns the patterns of the protocol. An LLM has the patterns of all LLM APIs, which servers mix.
+func (d Decoder) familyPatterns(patterns func(protocol) []string) []string {
+	return concatLists(protocols, func(p protocol) []string {
+		if p.name() == d.Protocol() || p.family() == FamilyLLM && d.Family() == FamilyLLM {
+			return patterns(p)
 		}
 		return nil
 	})
-	isNotList := func(span Span) bool { return request[span.Start] != '[' }
-	return slices.DeleteFunc(findPatterns(request, patterns), isNotList)
-}
-
-// findRepeats searches the fields of the whole family, because a server may answer in the shape of a related API.
-func (d Decoder) findRepeats(response []byte, repeats func(protocol) []string) []Span {
-	return findPatterns(response, concatLists(protocols, func(p protocol) []string {
-		if p.family() == d.Family() || d.Family() == FamilyGeneric && d.path == "" {
-			return repeats(p)
-		}
-		return nil
-	}))
 }
 
 // SplitText is a text that an SDK has split over consecutive parts of a message.

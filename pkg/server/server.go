@@ -33,6 +33,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -73,8 +74,8 @@ type EngineOptions struct {
 type Options struct {
 	// TeamBy is the metadata attribute whose values are teams. If it is empty, each namespace is a team.
 	TeamBy string
-	// Redact lists the JSON fields whose values are redacted before anything is written.
-	Redact []string
+	// Redact says what is redacted before anything is written, besides credentials.
+	Redact redact.Options
 	// Authenticator, or else Routes, restricts who may send the events of which namespaces.
 	Authenticator *ingest.Authenticator
 	Routes        *ingest.Routes

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -42,7 +43,7 @@ type runningServer struct {
 func startServer(t *testing.T, dir string) *runningServer {
 	t.Helper()
 	tableServer, err := embedded.Open(embedded.Options{
-		Options: server.Options{Redact: []string{"pin"}},
+		Options: server.Options{Redact: redact.Options{Names: []string{"pin"}}},
 		DB:      db.Options{Dir: dir, Syncer: fsync.None{}},
 	})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // RedactedValue is the string that replaces a redacted value.
-const RedactedValue = "***"
+const RedactedValue = payload.Mask
 
 // Decoder returns the decoder for the protocol of the exchange, which may consist of one event.
 func (x *Exchange) Decoder() payload.Decoder {

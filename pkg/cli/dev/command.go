@@ -17,7 +17,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/completion"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
-	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
 )
 
@@ -97,7 +96,7 @@ func NewCommand() *cobra.Command {
 		"`directory` in which to save the exchanges as Parquet files. By default they are deleted on exit")
 	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
-	flags.StringSliceVar(&options.Redact, "redact", nil, ingest.RedactHelp)
+	options.Redact.AddFlags(flags)
 	flags.BoolVar(&options.Full, "full", false,
 		"print complete request and response bodies instead of one-line previews")
 	outputFormat.AddTo(cmd,

@@ -11,6 +11,8 @@ import (
 	"context"
 	"errors"
 	"io"
+
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 )
 
 // Options configures Run and PrintYAML. Most fields correspond to a flag of "sidenote dev".
@@ -32,8 +34,8 @@ type Options struct {
 	OTLP string
 	// OTLPContent adds inputs and outputs to the spans.
 	OTLPContent bool
-	// Redact lists the JSON fields whose values are redacted in the inference table.
-	Redact []string
+	// Redact says what is redacted in the inference table.
+	Redact redact.Options
 	// Once sends one prediction to each sample model, prints what the Triggers receive, and exits.
 	Once bool
 	// Full prints complete bodies instead of one-line previews.

@@ -160,7 +160,7 @@ func (o *tableOptions) addEventFlags(command *cobra.Command) {
 			"SUBJECT=team-a,team-b allows those namespaces instead, and SUBJECT=* any. Can be repeated")
 	command.MarkFlagsRequiredTogether("issuer", "sender")
 	command.MarkFlagsMutuallyExclusive("routes", "sender")
-	flags.StringSliceVar(&o.server.Redact, "redact", nil, ingest.RedactHelp)
+	o.server.Redact.AddFlags(flags)
 	flags.StringVar(&o.server.OTLPEndpoint, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&o.server.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
 }

@@ -8,7 +8,6 @@ package llm
 import (
 	"crypto/sha256"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,7 +30,7 @@ func (m Message) Digest() [sha256.Size]byte {
 		}
 	}
 	slices.Sort(calls)
-	lines := append([]string{joinRedactions(text.String())}, calls...)
+	lines := append([]string{text.String()}, calls...)
 	return sha256.Sum256([]byte(strings.Join(lines, "\n")))
 }
 
@@ -69,16 +68,6 @@ func withoutThoughts(text string) string {
 		}
 	}
 	return text
-}
-
-var adjacentRedactions = regexp.MustCompile(`\*{4,}`)
-
-// joinRedactions makes a redacted text independent of its parts. Redaction replaces each of them with ***.
-func joinRedactions(text string) string {
-	if !strings.Contains(text, "****") {
-		return text // The expression would copy it twice.
-	}
-	return adjacentRedactions.ReplaceAllLiteralString(text, "***")
 }
 
 func normalArguments(arguments string) string {

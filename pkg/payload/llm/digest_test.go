@@ -27,8 +27,7 @@ func TestDigest(t *testing.T) {
 		"results": {
 			RoleTool, parts{{Kind: PartToolResult, Text: "1"}}, parts{{Kind: PartToolResult, Text: "2"}}, false,
 		},
-		"redacted parts": {RoleAssistant, parts{text("***"), text("***")}, parts{text("***")}, true},
-		"asterisk":       {RoleAssistant, parts{text("2*3")}, parts{text("23")}, false},
+		"asterisk": {RoleAssistant, parts{text("2*3")}, parts{text("23")}, false},
 
 		"order of calls":  {RoleAssistant, parts{call("1"), call("2")}, parts{call("2"), call("1")}, true},
 		"call or text":    {RoleAssistant, parts{call("a")}, parts{text("f(a)")}, false},

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
@@ -58,7 +59,8 @@ func csvLayouts(firstLine []string, cells []Cell) layouts {
 	}
 	withoutHeader := joinArrays([]array{{cells: cells, width: width}}, false)
 	first, rest := cells[:width], cells[width:]
-	if len(rest) == 0 {
+	// Redaction masks no header, and hides whether a value was a number.
+	if len(rest) == 0 || slices.Contains(firstLine, payload.Mask) {
 		return layouts{preferred: withoutHeader}
 	}
 	// The first name is empty if pandas wrote its index.

@@ -451,8 +451,8 @@ func TestToolCallIDsKeepRunsApart(t *testing.T) {
 
 func TestConversationsUnderRedaction(t *testing.T) {
 	const (
-		short      = "My password is SECRET."
-		long       = "I am sorry to bother you with this, but I need your help: my password is SECRET."
+		short      = "My password: SECRET."
+		long       = "I am sorry to bother you with this, but I need your help: my password: SECRET."
 		toolResult = `{"role":"tool","content":"Done"}`
 		resetCall  = `{"type":"function_call","call_id":"1","name":"reset_password","arguments":"{}"}`
 		callOutput = `{"type":"function_call_output","call_id":"1","output":"password=SECRET"}`
@@ -491,9 +491,9 @@ func TestConversationsUnderRedaction(t *testing.T) {
 		"stream and parts": {
 			{request: first.request, response: sse(
 				`{"choices":[{"index":0,"delta":{"role":"assistant","content":"My pass"}}]}`,
-				`{"choices":[{"index":0,"delta":{"content":"word is SECRET."},"finish_reason":"stop"}]}`, `[DONE]`)},
+				`{"choices":[{"index":0,"delta":{"content":"word: SECRET."},"finish_reason":"stop"}]}`, `[DONE]`)},
 			followUp(question,
-				`{"role":"assistant","content":`+list(textPart("My pass"), textPart("word is SECRET."))+`}`),
+				`{"role":"assistant","content":`+list(textPart("My pass"), textPart("word: SECRET."))+`}`),
 		},
 		"Anthropic": {
 			anthropicTurn(messages(user(short)), textPart(short)),
@@ -504,7 +504,7 @@ func TestConversationsUnderRedaction(t *testing.T) {
 			responsesTurn(input(user(short), resetCall, callOutput), "r2", outputText("No.")),
 		},
 		"Gemini":       geminiPair(short, textPart(short)),
-		"Gemini parts": geminiPair(short, textPart("My pass"), textPart("word is SECRET.")),
+		"Gemini parts": geminiPair(short, textPart("My pass"), textPart("word: SECRET.")),
 		"Gemini call":  geminiPair("Help", `{"functionCall":{"name":"reset_password","args":{}}}`),
 	} {
 		t.Run(name, func(t *testing.T) {

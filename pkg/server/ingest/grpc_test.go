@@ -147,15 +147,17 @@ func TestGRPCErrorIsTheOutput(t *testing.T) {
 }
 
 func TestGRPCResponsesAreRedacted(t *testing.T) {
-	for title, test := range map[string]struct{ contentType, response string }{
-		"pieces":       {grpcType, grpcFrames(textPiece("p"), textPiece("in 4711"))},
-		"grpc-message": {"text/plain; charset=utf-8", "wrong pin 4711"},
-		"trailer":      {grpcWebType, grpcFrames(textPiece("a")) + string(payload.GRPCTrailerFrame("3", "%70in 4711"))},
-		// The length is the letter a, which hides where the name begins.
-		"error_message": {protobufType, protoField(1, "pin 4711"+strings.Repeat(".", 'a'-8))},
+	trailer := string(payload.GRPCTrailerFrame("3", "%70in: 4711"))
+	for title, test := range map[string]struct{ contentType, response, want string }{
+		"pieces": {
+			grpcType, grpcFrames(textPiece("p"), textPiece("in: 47"), textPiece("11, thanks")), "pin: ***, thanks",
+		},
+		"grpc-message":  {"text/plain; charset=utf-8", "wrong pin=4711", "wrong pin=***"},
+		"trailer":       {grpcWebType, grpcFrames(textPiece("a")) + trailer, "pin: ***"},
+		"error_message": {protobufType, protoField(1, "pin: 4711, again"), "pin: ***, again"},
 	} {
-		x := newGRPCRow(t, PipelineOptions{Redact: []string{"pin"}}, streamInferPath, test.contentType, test.response)
-		if x.ResponseOmitted != table.OmittedRedaction || isFound(t, x, "4711") {
+		x := newGRPCRow(t, redacting("pin"), streamInferPath, test.contentType, test.response)
+		if !strings.Contains(x.Output, test.want) || isFound(t, x, "4711") {
 			t.Errorf("%s: got response_omitted %q and output %q", title, x.ResponseOmitted, x.Output)
 		}
 	}

@@ -12,7 +12,7 @@ SPDX-License-Identifier: Apache-2.0
 //	receive        receive.go         the body, within limits on size, memory and time
 //	convert        event.go           attributes become columns
 //	admit          grant.go           the sender must be allowed to carry the event's namespace
-//	redact         redact.go          credentials, and the fields that the operator named
+//	redact         package redact     credentials, and what the operator named
 //	decode         pipeline.go        bodies become input, output and search_text
 //	append                            the table.Appender makes the event durable, and then the sender gets 200
 //

@@ -8,6 +8,7 @@ package ingest
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -22,6 +23,7 @@ import (
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -82,8 +84,13 @@ func newFixture(t testing.TB, pipelineOptions PipelineOptions, changes ...func(*
 	return f
 }
 
+func quoteJSON(text string) string {
+	quoted, _ := json.Marshal(text) // A string can always be encoded.
+	return string(quoted)
+}
+
 func redacting(names ...string) PipelineOptions {
-	return PipelineOptions{Redact: names}
+	return PipelineOptions{Redact: redact.Options{Names: names}}
 }
 
 // ingest returns what the Appender gets for an event.

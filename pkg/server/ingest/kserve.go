@@ -36,7 +36,7 @@ func isFromKServeLogger(x *table.Exchange) bool {
 func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipeline) {
 	x := &event.Exchange
 	headers := parseLoggedHeaders(attributes.text("metadata"))
-	maps.DeleteFunc(headers, func(name, value string) bool { return pipeline.redactor.names.occurIn(name + ": " + value) })
+	maps.DeleteFunc(headers, pipeline.redactor.IsSensitiveHeader)
 	setHeaderColumns(x, headers, pipeline.teamBy)
 
 	switch event.Kind {

@@ -129,7 +129,7 @@ func TestKServeLoggerHeaders(t *testing.T) {
 	} {
 		event := newKServeEvent(table.KindRequest, "1", "{}", `{"header.owner":"risk"}`)
 		event.SetExtension("metadata", test.headers)
-		x := newFixture(t, PipelineOptions{TeamBy: test.teamBy, Redact: []string{"card_number"}}).row(event)
+		x := newFixture(t, PipelineOptions{TeamBy: test.teamBy, Redact: redacting("card_number").Redact}).row(event)
 
 		want := map[string]string{"header.owner": "risk"}
 		maps.Copy(want, test.wantMetadata)

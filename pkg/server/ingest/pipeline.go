@@ -6,13 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // PipelineOptions configures a Pipeline.
 type PipelineOptions struct {
-	// Redact lists the JSON fields whose values are redacted. See RedactHelp. Credentials are always redacted.
-	Redact []string
+	// Redact says what is redacted besides credentials.
+	Redact redact.Options
 	// TeamBy is the metadata attribute that names the team of an exchange. See table.Exchange.Team.
 	TeamBy string
 }
@@ -20,19 +21,19 @@ type PipelineOptions struct {
 // Pipeline redacts the bodies of exchanges, and derives columns from them. It does no I/O, and is safe for concurrent
 // use.
 type Pipeline struct {
-	redactor      redactor
+	redactor      *redact.Redactor
 	conversations *conversations
 	teamBy        string
 }
 
-// NewPipeline returns an error if a name in Redact has no letter or digit.
+// NewPipeline returns an error if Redact is invalid.
 func NewPipeline(options PipelineOptions) (*Pipeline, error) {
-	names, err := parseSensitiveNames(options.Redact)
+	redactor, err := redact.New(options.Redact)
 	if err != nil {
 		return nil, err
 	}
 	return &Pipeline{
-		redactor:      redactor{names: names},
+		redactor:      redactor,
 		conversations: newConversations(options.TeamBy),
 		teamBy:        options.TeamBy,
 	}, nil
@@ -44,7 +45,7 @@ func (p *Pipeline) prepareEvent(event *table.Event) {
 		return
 	}
 	x := &event.Exchange
-	p.redactor.redact(x)
+	p.redactor.Redact(x)
 	if event.Kind == table.KindRequest {
 		p.conversations.observeRequest(x, x.DecodeRequestBody())
 	} else {
@@ -52,15 +53,15 @@ func (p *Pipeline) prepareEvent(event *table.Event) {
 	}
 }
 
-// FinalizeRow completes a row whose events came from a Handler: it redacts what the response repeats of a redacted
-// request, and sets ConversationID. Call it after a join or an expiry, and again after a backfill. Until
+// FinalizeRow completes a row whose events came from a Handler: it omits a failure that may repeat a redacted
+// value, and sets ConversationID. Call it after a join or an expiry, and again after a backfill. Until
 // then, an event has a ConversationID only if one can be derived from that event alone.
 func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	if hasUnrecognizedAnswer(x) {
 		setResponseMetadata(x)
 		x.Sanitize()
 	}
-	if p.redactor.redactInputRepeats(x) {
+	if p.redactor.RedactJoined(x) {
 		x.DecodeBodies()
 	}
 	x.ReconcileBodies()
@@ -71,7 +72,7 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 // from the recorded exchange.
 func (p *Pipeline) PrepareReplayResult(x *table.Exchange) {
 	x.Sanitize()
-	p.redactor.redact(x)
-	p.redactor.redactInputRepeats(x)
+	p.redactor.Redact(x)
+	p.redactor.RedactJoined(x)
 	x.DecodeBodies()
 }

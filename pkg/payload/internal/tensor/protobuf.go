@@ -18,7 +18,7 @@ import (
 const (
 	fieldModelName, fieldID, fieldParameters, fieldTensors, fieldRawOutputs, fieldRawInputs = 1, 3, 4, 5, 6, 7
 
-	fieldMapKey, fieldMapValue, fieldBoolParameter = 1, 2, 1
+	fieldMapKey, fieldMapValue, fieldBoolParameter, fieldStringParameter = 1, 2, 1, 3
 
 	fieldTensorName, fieldTensorDatatype, fieldTensorShape, fieldTensorContents = 1, 2, 3, 5
 
@@ -174,9 +174,11 @@ func findField(message []byte, number protowire.Number) []byte {
 // fieldScanner reads the fields of a message. The value of a scalar is its encoding, so a repeated field reads the same
 // whether or not it is packed. The value of a truncated field is the available bytes.
 type fieldScanner struct {
-	rest        []byte
-	number      protowire.Number
-	value       []byte
+	rest   []byte
+	number protowire.Number
+	value  []byte
+	// encoded is the whole field, with its tag.
+	encoded     []byte
 	isMalformed bool
 }
 
@@ -201,6 +203,7 @@ func (s *fieldScanner) scan() bool {
 	if start < 0 || end < 0 {
 		return s.fail()
 	}
+	s.encoded = s.rest[:tagBytes+end]
 	s.number, s.value, s.rest = number, rest[start:end], rest[end:]
 	return true
 }

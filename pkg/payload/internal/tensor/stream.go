@@ -27,6 +27,8 @@ type StreamResponse struct {
 	Protobuf
 	// Error is Triton's error_message.
 	Error string
+	// IsWrapped reports that the message is a ModelStreamInferResponse, and not a bare ModelInferResponse.
+	IsWrapped bool
 	// IsFinal and MayContinue report that Triton's parameter triton_final_response is true, or is false. If it is
 	// true, the request gets no further response. A rejected request and MLServer have no such parameter.
 	IsFinal, MayContinue bool
@@ -35,7 +37,7 @@ type StreamResponse struct {
 // ParseStreamResponse reads a response of ModelStreamInfer, or its beginning, without the gRPC prefix. It does not
 // allocate. Triton wraps each ModelInferResponse in a ModelStreamInferResponse, and MLServer sends it bare.
 func ParseStreamResponse(message []byte) StreamResponse {
-	var response StreamResponse
+	response := StreamResponse{IsWrapped: true}
 	fields := fieldScanner{rest: message}
 	for fields.scan() {
 		switch fields.number {
@@ -133,7 +135,7 @@ func (j *joiner) add(piece Tensor) {
 func (j *joiner) result() Tensor {
 	t := j.tensor
 	for _, text := range j.texts {
-		t.raw = append(littleEndian.AppendUint32(t.raw, uint32(len(text))), text...)
+		t.raw = AppendBytes(t.raw, rawjson.View(text))
 	}
 	if j.hasSeveral && t.Datatype != "BYTES" {
 		t.Shape = []int64{1, 0}

@@ -3,13 +3,11 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package ingest
+package redact
 
 import (
-	"encoding/json"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -44,27 +42,27 @@ func parseSensitiveNames(names []string) (sensitiveNames, error) {
 	return parsed, nil
 }
 
-// mayOccurIn reports whether a text mentions a name, possibly with JSON escapes, or is binary and so cannot be checked.
-func (n sensitiveNames) mayOccurIn(text string) bool {
-	isBinary := !utf8.ValidString(text) || strings.Contains(text, "\x00")
-	return isBinary || n.occurIn(unescapeLetters(text))
-}
-
 // occurIn reports whether a text mentions a name or its plural, in any case and with any separators between its words:
 // card_number occurs in newCardNumbers, but pin does not occur in shipping. Capitals hide where a word begins, so pin
 // occurs in SIMPIN. A distinctive name may follow any prefix, as in dbpassword.
 func (n sensitiveNames) occurIn(text string) bool {
+	return n.endAfter(text, 0)
+}
+
+// endAfter is occurIn for the mentions that end after an offset.
+func (n sensitiveNames) endAfter(text string, offset int) bool {
 	previous := ' '
 	for i, r := range text {
-		// Such as \n in JSON, or %5B in a form.
-		followsEscape := i > 1 && text[i-2] == '\\' || i > 2 && text[i-3] == '%'
-		mayBeginWord := !continuesWord(previous, r) || unicode.IsUpper(r) || followsEscape
+		mayBeginWord := !continuesWord(previous, r) || unicode.IsUpper(r)
 		previous = r
 		if isSeparator(r) {
 			continue
 		}
 		for _, name := range n {
-			if (mayBeginWord || name.isDistinctive) && name.isPrefixOf(text[i:]) {
+			if !mayBeginWord && !name.isDistinctive {
+				continue
+			}
+			if rest, found := name.cutPrefix(text[i:]); found && len(text)-len(rest) > offset {
 				return true
 			}
 		}
@@ -72,23 +70,26 @@ func (n sensitiveNames) occurIn(text string) bool {
 	return false
 }
 
-// isPrefixOf reports whether a text begins with the words of the name, the last of which may be in the plural.
-func (n sensitiveName) isPrefixOf(text string) bool {
+// cutPrefix returns a text without the words of the name at its beginning, the last of which may be in the plural.
+func (n sensitiveName) cutPrefix(text string) (rest string, found bool) {
 	last := len(n.words) - 1
 	for _, word := range n.words[:last] {
 		if !hasPrefixFold(text, word) {
-			return false
+			return "", false
 		}
 		text = strings.TrimLeftFunc(text[len(word):], isSeparator)
 	}
 
 	stem, endings := inflect(n.words[last])
 	if !hasPrefixFold(text, stem) {
-		return false
+		return "", false
 	}
-	return slices.ContainsFunc(endings, func(ending string) bool {
-		return hasPrefixFold(text[len(stem):], ending) && endsWord(text, len(stem)+len(ending))
-	})
+	for _, ending := range endings {
+		if end := len(stem) + len(ending); hasPrefixFold(text[len(stem):], ending) && endsWord(text, end) {
+			return text[end:], true
+		}
+	}
+	return "", false
 }
 
 var (
@@ -136,20 +137,4 @@ func continuesWord(previous, next rune) bool {
 // isCaseless reports whether a letter is of a script such as Chinese, in which any letter may begin a word.
 func isCaseless(letter rune) bool {
 	return letter >= utf8.RuneSelf && unicode.Is(unicode.Lo, letter)
-}
-
-var letterEscapes = regexp.MustCompile(`(\\u[0-9a-fA-F]{4}|\\/)+`)
-
-// unescapeLetters replaces the escapes that some JSON encoders write for ordinary characters.
-func unescapeLetters(text string) string {
-	if !strings.Contains(text, `\u`) && !strings.Contains(text, `\/`) {
-		return text
-	}
-	return letterEscapes.ReplaceAllStringFunc(text, func(escaped string) string {
-		var letters string
-		if json.Unmarshal([]byte(`"`+escaped+`"`), &letters) != nil {
-			return escaped
-		}
-		return letters
-	})
 }

@@ -1,0 +1,190 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rewrite
+
+import (
+	"encoding/json"
+	"errors"
+	"iter"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// documents yields the ranges of the objects and arrays that follow each other in a text. It validates nothing.
+func documents(text string) iter.Seq[payload.Span] {
+	return func(yield func(payload.Span) bool) {
+		for rest := text; ; {
+			if rest = strings.TrimLeft(rest, rawjson.LeadingSpace); rest == "" {
+				return
+			}
+			size := len(rest)
+			if rawjson.StartsWithContainer(rest) {
+				var scanner rawjson.ValueScanner
+				size, _ = scanner.Scan(rest)
+			}
+			start := len(text) - len(rest)
+			if !yield(payload.Span{Start: start, End: start + size}) {
+				return
+			}
+			rest = rest[size:]
+		}
+	}
+}
+
+// isJSON reports whether a text is a string, or objects and arrays of which the last may be cut off. It is strict,
+// because gjson skips what it does not understand.
+func isJSON(text string) bool {
+	if !rawjson.StartsWithContainer(text) {
+		return strings.HasPrefix(text, `"`) && rawjson.IsValid(text)
+	}
+	for span := range documents(text) {
+		if document := text[span.Start:span.End]; !rawjson.StartsWithContainer(document) || !isJSONPrefix(document) {
+			return false
+		}
+	}
+	return true
+}
+
+func isJSONPrefix(text string) bool {
+	if rawjson.IsValid(text) {
+		return true
+	}
+	// A NUL is invalid wherever it stands, so the error shows whether all before it was valid.
+	finite := rawjson.ReplaceNonFinite(text) + "\x00"
+	invalid, isInvalid := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(finite), new(json.RawMessage)))
+	return isInvalid && invalid.Offset == int64(len(finite))
+}
+
+// looksLikeJSON tells malformed JSON from a text such as "[INFO] Ready".
+func looksLikeJSON(text string) bool {
+	rest, isArray := strings.CutPrefix(strings.TrimLeft(text, rawjson.LeadingSpace), "[")
+	return rawjson.StartsWithContainer(rest) || isArray && strings.HasPrefix(rest, `"`)
+}
+
+func isEventStream(text string) bool {
+	field, _, isField := strings.Cut(strings.TrimLeft(text, rawjson.LeadingSpace), ":")
+	switch field {
+	case "", "data", "event", "id", "retry", "error":
+		return isField
+	}
+	return false
+}
+
+// walkDocuments returns the edits for a text for which isJSON is true.
+func (w *walker) walkDocuments() []edit {
+	for span := range documents(w.text) {
+		w.walkFrame(span)
+	}
+	return w.finish()
+}
+
+// walkEvents returns the edits for server-sent events. Data that is not JSON forms one text.
+func (w *walker) walkEvents() []edit {
+	end := 0
+	for line := range strings.Lines(w.text) {
+		start := end
+		end += len(line)
+		line = strings.TrimRight(line, "\r\n")
+		field, data, _ := strings.Cut(line, ":")
+		data = strings.TrimPrefix(data, " ")
+		span := payload.Span{Start: start + len(line) - len(data), End: start + len(line)}
+		isData := strings.TrimPrefix(field, rawjson.ByteOrderMark) == "data" || field == "error"
+		// Only the last frame can be cut off. Before that, "{" is a piece of text.
+		isLast := end == len(w.text)
+		switch {
+		case !isData:
+			w.addAt(start, w.findInText(line, w.nesting))
+		case data == "[DONE]":
+		case isJSON(data) && (isLast || rawjson.IsValid(rawjson.ReplaceNonFinite(data))):
+			w.walkFrame(span)
+		default:
+			w.addPiece(place{}, piece{Span: span}, data)
+		}
+	}
+	return w.finish()
+}
+
+func (w *walker) walkFrame(span payload.Span) {
+	raw := w.text[span.Start:span.End]
+	if span.End == len(w.text) && !rawjson.IsValid(raw) {
+		raw += `""` // This ends a string that is cut off, even after a backslash.
+	}
+	trimmed := strings.TrimLeft(raw, rawjson.LeadingSpace)
+	frame := gjson.Parse(trimmed)
+	frame.Index = span.Start + len(raw) - len(trimmed)
+	w.walk(frame, scope{columns: w.topColumns})
+}
+
+// place identifies a text that is split into pieces: by the hash of its path in the frames of a stream, or by its
+// position among payload.SplitTexts.
+type place struct {
+	pathHash  uint64
+	splitText int
+}
+
+// piece is where a piece of a text is in the body.
+type piece struct {
+	payload.Span
+	isQuoted bool
+}
+
+// splitText collects the pieces of a text, with what each says.
+type splitText struct {
+	pieces []piece
+	texts  []string
+}
+
+func (w *walker) addPiece(at place, next piece, text string) {
+	const pieceBytes, splitTextBytes = 40, 100
+
+	if text == "" {
+		return
+	}
+	split := w.splitTexts[at]
+	if split == nil {
+		split = new(splitText)
+		w.splitTexts[at] = split
+		w.spend(splitTextBytes)
+	}
+	if w.spend(pieceBytes) {
+		split.pieces = append(split.pieces, next)
+		split.texts = append(split.texts, text)
+	}
+}
+
+// finish rewrites the split texts, and returns all edits in order.
+func (w *walker) finish() []edit {
+	for _, split := range w.splitTexts {
+		if w.err != nil {
+			return nil
+		}
+		rewritten := append([]string(nil), split.texts...)
+		w.rewritePieces(rewritten, w.nesting)
+		for i, piece := range split.pieces {
+			switch {
+			case rewritten[i] == split.texts[i]:
+			case piece.isQuoted:
+				w.replace(piece.Start, piece.End, quote(rewritten[i]))
+			default:
+				w.replace(piece.Start, piece.End, rewritten[i])
+			}
+		}
+	}
+	if w.isBody && !w.source.IsRequest && len(w.edits) > 0 {
+		for _, span := range w.source.Decoder.OutputRepeats(rawjson.Bytes(w.text)) {
+			w.copies.replace(span.Start, span.End, "null")
+		}
+	}
+	return merge(append(w.copies.edits, w.edits...))
+}
+
+func quote(text string) string {
+	return rawjson.View(rawjson.AppendQuoted(make([]byte, 0, len(text)+len(`""`)), text))
+}

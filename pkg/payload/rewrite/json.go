@@ -1,0 +1,303 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rewrite
+
+import (
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// maxDepth is the number of levels of JSON that are read. Each level scans its value again.
+const maxDepth = 32
+
+var pathSeed = maphash.MakeSeed()
+
+// walker finds the edits for JSON: a body, or a string within one.
+type walker struct {
+	editor
+	// nesting is how often the strings of the JSON may be read as documents.
+	nesting int
+
+	// The other fields are set only for a body.
+	isBody     bool
+	topColumns columns
+	// copies has the edits that remove tokens and other copies of a text, and the embedded editor those for values.
+	copies editor
+	// structure returns the values that the protocol needs. Only a sensitive name needs it.
+	structure func() []payload.Span
+	// isStream reports that the strings at the same path in each frame are the pieces of one text.
+	isStream bool
+	// parts maps the start of each string that is a part of a message to its text.
+	parts      map[int]place
+	splitTexts map[place]*splitText
+}
+
+func (p *pass) newWalker(text string, nesting int) *walker {
+	return &walker{editor: editor{pass: p, text: text}, nesting: nesting}
+}
+
+func (p *pass) newBodyWalker(text string) *walker {
+	decoder, data := p.source.Decoder, rawjson.Bytes(text)
+	w := p.newWalker(text, maxNesting)
+	w.isBody, w.topColumns, w.copies = true, p.features, w.editor
+	w.structure = sync.OnceValue(func() []payload.Span { return decoder.Structure(data) })
+	w.splitTexts, w.parts = map[place]*splitText{}, map[int]place{}
+	w.isStream = !isJSON(text) || !p.source.IsRequest && hasSeveralFrames(decoder, text)
+	if decoder.Protocol().HasWholeFrames() {
+		w.isStream = false
+	}
+	if !w.isStream {
+		for i, split := range payload.SplitTexts(data) {
+			for _, span := range split.Spans {
+				w.parts[span.Start] = place{splitText: i + 1}
+			}
+		}
+	}
+	return w
+}
+
+// hasSeveralFrames reports whether JSON is a stream: several documents, or the array in which Gemini sends its frames.
+func hasSeveralFrames(decoder payload.Decoder, text string) bool {
+	for first := range documents(text) {
+		isFollowed := strings.TrimSpace(text[first.End:]) != ""
+		return isFollowed || text[first.Start] == '[' && decoder.Family() == payload.FamilyLLM
+	}
+	return false
+}
+
+// scope is what the containers around a value say about it.
+type scope struct {
+	depth int
+	// key is the name of the nearest field.
+	key string
+	// isMasked reports that the value has a sensitive name.
+	isMasked bool
+	// columns apply to the lists of scalars within the value.
+	columns columns
+	// pathHash is set only in a stream.
+	pathHash uint64
+}
+
+func (w *walker) walk(value gjson.Result, s scope) {
+	switch {
+	case w.err != nil, value.Type == gjson.Null, value.Raw == `""`:
+	case value.Type != gjson.JSON && s.isMasked && !w.isStructure(value):
+		w.replaceValue(value, `"`+payload.Mask+`"`)
+	case value.Type == gjson.String:
+		w.walkString(value, s)
+	case value.Type != gjson.JSON:
+	case !s.isMasked && s.columns == nil && !strings.Contains(value.Raw, `"`): // It has only numbers.
+	case s.depth == maxDepth && s.isMasked:
+		w.replaceValue(value, `"`+payload.Mask+`"`)
+	case s.depth == maxDepth:
+		w.refuseIfSensitive(value.Raw)
+	case value.IsObject():
+		w.walkObject(value, s)
+	default:
+		w.walkArray(value, s)
+	}
+}
+
+func (w *walker) replaceValue(value gjson.Result, replacement string) {
+	w.replace(value.Index, value.Index+len(value.Raw), replacement)
+}
+
+func (w *walker) removeCopy(value gjson.Result) {
+	w.copies.replace(value.Index, value.Index+len(value.Raw), "null")
+}
+
+func (w *walker) isStructure(value gjson.Result) bool {
+	if !w.isBody {
+		return false
+	}
+	spans := w.structure()
+	i, _ := slices.BinarySearchFunc(spans, value.Index+1, func(span payload.Span, end int) int { return span.End - end })
+	return i < len(spans) && spans[i].Start <= value.Index
+}
+
+func (w *walker) walkString(value gjson.Result, s scope) {
+	at, isPiece := w.parts[value.Index]
+	if w.isStream {
+		at, isPiece = place{pathHash: s.pathHash}, true
+	}
+	if !isPiece {
+		w.rewriteString(value, s.key)
+		return
+	}
+	span := payload.Span{Start: value.Index, End: value.Index + len(value.Raw)}
+	w.addPiece(at, piece{Span: span, isQuoted: true}, value.Str)
+}
+
+func (w *walker) rewriteString(value gjson.Result, key string) {
+	edits := w.findInText(value.Str, w.nesting)
+	if len(edits) == 0 {
+		edits = w.findAfterLabel(key, value.Str)
+	}
+	if len(edits) > 0 {
+		w.replaceValue(value, quote(applyToText(value.Str, edits)))
+	}
+}
+
+func (w *walker) walkArray(array gjson.Result, s scope) {
+	length := 0
+	if s.columns != nil {
+		for range rawjson.Elements(array) {
+			length++
+		}
+	}
+	s.depth++
+	for i, element := range rawjson.Elements(array) {
+		inner := s
+		if element.Type != gjson.JSON {
+			inner.isMasked = s.isMasked || s.columns.covers(i, length)
+			inner.pathHash = w.extendPath(s.pathHash, "", i)
+		}
+		if w.isBody && isTokenObject(element) {
+			w.removeCopy(element)
+			continue
+		}
+		w.walk(element, inner)
+		// The first row of a matrix can be its header: [["age","ssn"],[41,"x"]].
+		if i == 0 && s.columns == nil && !s.isMasked && element.IsArray() {
+			s.columns = w.findHeader(w.listStrings(element))
+		}
+	}
+}
+
+// listStrings returns the elements of a list that has only strings, and otherwise nil.
+func (w *walker) listStrings(list gjson.Result) []string {
+	const stringBytes = 16
+
+	var texts []string
+	for _, element := range rawjson.Elements(list) {
+		if element.Type != gjson.String || !w.spend(stringBytes) {
+			return nil
+		}
+		texts = append(texts, element.Str)
+	}
+	return texts
+}
+
+// extendPath returns the hash of a path with one more step. The position of an object in a list is no step, because
+// it changes from frame to frame. Its field "index" is.
+func (w *walker) extendPath(pathHash uint64, key string, index int) uint64 {
+	if !w.isStream {
+		return 0
+	}
+	type step struct {
+		parent uint64
+		key    string
+		index  int
+	}
+	return maphash.Comparable(pathSeed, step{parent: pathHash, key: key, index: index})
+}
+
+// outline is what the fields of an object say about each other.
+type outline struct {
+	// label is the name of the values beside it: {"name":"ssn","data":[1,2]} or {"key":"ssn","value":1}.
+	label string
+	// columns come from a list of names: {"columns":["age","ssn"],"data":[[41,1]]}.
+	columns  columns
+	hasNames bool
+	// lists counts the fields that are arrays.
+	lists                 int
+	hasShape, hasDatatype bool
+	// pathHash tells apart the objects at one path, such as the choices of a stream.
+	pathHash uint64
+}
+
+func (w *walker) readOutline(object gjson.Result, s scope) outline {
+	o := outline{pathHash: s.pathHash}
+	for key, value := range rawjson.Fields(object) {
+		if value.IsArray() {
+			o.lists++
+		}
+		switch key {
+		case "name", "key":
+			o.label = value.Str
+		case "shape":
+			o.hasShape = true
+		case "datatype":
+			o.hasDatatype = true
+		case "columns", "names", "headers", "feature_names":
+			names := w.listStrings(value)
+			o.columns, o.hasNames = w.findColumns(names), len(names) > 0 && names[0] != "0"
+		}
+		// At the top of a frame, TGI counts the tokens in a field named index.
+		if key == "index" && s.depth > 0 || strings.HasSuffix(key, "_index") {
+			o.pathHash = w.extendPath(o.pathHash, key, int(value.Int()))
+		}
+	}
+	if o.isTensor() {
+		o.pathHash = w.extendPath(o.pathHash, o.label, 0)
+	}
+	return o
+}
+
+func (o outline) isTensor() bool {
+	return o.hasShape && o.hasDatatype
+}
+
+func (w *walker) walkObject(object gjson.Result, s scope) {
+	o := w.readOutline(object, s)
+	isLabelled := o.label != "" && (w.isSensitive("", o.label) || o.isTensor() && isTokenField(o.label))
+	for key, value := range object.ForEach {
+		name := key.Str
+		w.rewriteString(key, "")
+		inner := scope{
+			depth:    s.depth + 1,
+			key:      name,
+			isMasked: s.isMasked || w.isSensitive(s.key, name) || isLabelled && isValueField(name),
+			columns:  o.columnsFor(name, value, s.columns),
+			pathHash: w.extendPath(o.pathHash, name, 0),
+		}
+		isTokens := w.isBody && w.hasTokens(object, name, value)
+		switch {
+		case o.isTensor() && (name == "name" || name == "shape" || name == "datatype"):
+			continue
+		case isTokens && w.source.Decoder.Family() == payload.FamilyPredictive:
+			inner.isMasked = true // It may be a column among others.
+		case isTokens:
+			w.removeCopy(value)
+			continue
+		case name == "inputs" && isTensorList(value) && value.Get("#").Int() > 1:
+			inner.columns = nil // Feature names are for a request with one tensor.
+		}
+		w.walk(value, inner)
+	}
+}
+
+// isValueField reports whether a field has the values that a label or a list of column names describes.
+func isValueField(name string) bool {
+	switch name {
+	case "data", "value", "values", "rows", "ndarray", "tensor", "instances", "inputs", "dataframe_split":
+		return true
+	}
+	return false
+}
+
+// columnsFor returns the columns of a field. Those of the object pass only to its values, and not to one of several
+// named lists.
+func (o outline) columnsFor(name string, value gjson.Result, inherited columns) columns {
+	switch {
+	case o.hasNames && isValueField(name):
+		return o.columns
+	case isValueField(name), value.IsArray() && o.lists == 1 && name != "shape":
+		return inherited
+	}
+	return nil
+}
+
+func isTensorList(list gjson.Result) bool {
+	return list.IsArray() && list.Get("0.datatype").Exists()
+}

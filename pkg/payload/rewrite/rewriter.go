@@ -1,0 +1,237 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package rewrite replaces values in a body of any format, and keeps its shape. Its main type is [Rewriter]. It knows
+// where a format has its names and texts, and the caller decides which of them are sensitive.
+//
+// The shape of a body decides how it is read: as JSON, a stream, tensors, a form, CSV or text. Everything is pure, and
+// takes time and memory in proportion to the body.
+package rewrite
+
+import (
+	"errors"
+	"iter"
+	"net/http"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+const (
+	// maxNesting is how often a text is read as a document of its own, as JSON in a string is. Below that it is text.
+	maxNesting = 3
+	// A body may take memoryFactor times its size plus memoryBaseBytes for its edits.
+	memoryFactor, memoryBaseBytes = 4, 4 << 20
+)
+
+// ErrUnsafe means that a body may have something to replace, but cannot be read well enough to replace only that.
+var ErrUnsafe = errors.New("the body cannot be rewritten safely")
+
+// Rules decide what is replaced.
+type Rules interface {
+	// HasName reports whether a sensitive name occurs in a text. It is asked about the names of fields and columns.
+	HasName(text string) bool
+	// Find yields each range to replace in a text without escapes, with its replacement. Ranges may overlap.
+	Find(text string) iter.Seq2[payload.Span, string]
+}
+
+// Rewriter replaces sensitive values. It is safe for concurrent use if its Rules are.
+type Rewriter struct {
+	Rules Rules
+}
+
+// Source is a body with what is known about its exchange.
+type Source struct {
+	Decoder   payload.Decoder
+	Body      payload.Body
+	IsRequest bool
+	// FeatureNames is a comma-separated list that names the columns of a request by their position.
+	FeatureNames string
+}
+
+// Rewrite returns a body without these, and otherwise with the same bytes:
+//
+//   - The values of a field, column or tensor with a sensitive name. Each scalar becomes [payload.Mask], or NaN in a binary
+//     tensor that keeps other numbers. What a protocol needs for itself stays: see [payload.Decoder.Structure].
+//   - What the rules find in a text, also across the parts of a message and the frames of a stream. JSON, escapes and
+//     base64 in the text are decoded first.
+//   - Other forms of a response's text, if that lost a value: see [payload.Decoder.OutputRepeats].
+//   - Token IDs, token strings and log probabilities, which spell a text in a form that no rule can read.
+//
+// Images, audio and other files within a body stay. The only error is [ErrUnsafe]. The result may alias the source.
+func (r Rewriter) Rewrite(source Source) (payload.Body, error) {
+	p := r.newPass(source)
+	body := source.Body
+	text := rawjson.View(body.Data)
+	isGRPC := source.Decoder.IsGRPCInfer() && !isProse(body)
+	switch header, binary, hasTensors := splitTensors(body); {
+	case isGRPC:
+		body.Data = p.rewriteGRPC(body.Data)
+	case hasTensors:
+		header, binary = p.rewriteBinaryTensors(header, binary)
+		header = apply(header, p.findInBody(rawjson.View(header)))
+		body.Data = append(header[:len(header):len(header)], binary...)
+		if body.JSONBytes > 0 {
+			body.JSONBytes = int64(len(header))
+		}
+	case isMultipart(body.Data):
+		body.Data = apply(body.Data, p.findInMultipart(body.Data))
+	case rawjson.IsText(body.Data) && !body.IsProtobuf():
+		body.Data = apply(body.Data, p.findInBody(text))
+	case !isMedia(body):
+		p.fail()
+	}
+	if p.err != nil {
+		return payload.Body{}, p.err
+	}
+	return body, nil
+}
+
+// RewriteText is Rewrite for a text outside a body, such as a path.
+func (r Rewriter) RewriteText(text string) (string, error) {
+	p := r.newPass(Source{Decoder: payload.ForPath(""), Body: payload.Body{Data: []byte(text)}})
+	return p.rewriteText(text, maxNesting), p.err
+}
+
+// isProse reports whether the body of a gRPC call is its error message, or a proxy's.
+func isProse(body payload.Body) bool {
+	return strings.HasPrefix(body.ContentType, "text/") || strings.HasPrefix(body.ContentType, "application/json")
+}
+
+// isMedia reports whether a binary body is an image, audio or video. Any other binary format may have named values.
+func isMedia(body payload.Body) bool {
+	for _, contentType := range [...]string{body.ContentType, http.DetectContentType(body.Data)} {
+		if kind, _, _ := strings.Cut(contentType, "/"); kind == "image" || kind == "audio" || kind == "video" {
+			return true
+		}
+	}
+	return false
+}
+
+// pass is the state of one call of Rewrite.
+type pass struct {
+	rules  Rules
+	source Source
+	// features are the sensitive positions among the feature names.
+	features columns
+	// hasName remembers the answers for names, because each record of a batch repeats them.
+	hasName map[[2]string]bool
+
+	remainingBytes int
+	err            error
+}
+
+func (r Rewriter) newPass(source Source) *pass {
+	p := &pass{rules: r.Rules, source: source, remainingBytes: memoryFactor*len(source.Body.Data) + memoryBaseBytes}
+	if source.IsRequest && !p.isConversation() {
+		p.features = p.findColumns(strings.Split(source.FeatureNames, ","))
+	}
+	return p
+}
+
+func (p *pass) isConversation() bool {
+	family := p.source.Decoder.Family()
+	return family == payload.FamilyLLM || family == payload.FamilyAgent
+}
+
+func (p *pass) fail() {
+	p.err = ErrUnsafe
+}
+
+// spend takes memory from the budget, and reports whether the pass may go on.
+func (p *pass) spend(bytes int) bool {
+	if p.remainingBytes -= bytes; p.remainingBytes < 0 {
+		p.fail()
+	}
+	return p.err == nil
+}
+
+// isSensitive reports whether a field has a sensitive name. As in package rows, {"card":{"number":1}} has card.number.
+func (p *pass) isSensitive(parent, name string) bool {
+	const maxRemembered = 4096
+
+	key := [2]string{parent, name}
+	isSensitive, isKnown := p.hasName[key]
+	if isKnown {
+		return isSensitive
+	}
+	isSensitive = p.rules.HasName(name) || parent != "" && p.rules.HasName(parent+"."+name) && !p.rules.HasName(parent)
+	if p.hasName == nil || len(p.hasName) == maxRemembered {
+		p.hasName = map[[2]string]bool{}
+	}
+	p.hasName[key] = isSensitive
+	return isSensitive
+}
+
+// findInBody returns the edits for a body that is text.
+func (p *pass) findInBody(text string) []edit {
+	isCSV := p.source.Body.IsCSV()
+	switch {
+	case isJSON(text):
+		return p.newBodyWalker(text).walkDocuments()
+	case isEventStream(text) && !isCSV:
+		return p.newBodyWalker(text).walkEvents()
+	case looksLikeJSON(text) && !isCSV:
+		p.refuseIfSensitive(text)
+		return nil
+	}
+	return p.findInFile(text, isCSV, maxNesting)
+}
+
+// findInFile returns the edits for a whole body or file that is not JSON.
+func (p *pass) findInFile(text string, isCSV bool, nesting int) []edit {
+	if !isCSV && isURLEncoded(text) {
+		return p.findInURLEncoded(text, nesting)
+	}
+	if edits, isTable := p.findInCSV(text, isCSV, nesting); isTable {
+		return edits
+	}
+	return p.findInText(text, nesting)
+}
+
+// refuseIfSensitive is for JSON that is malformed or too deep. It does not show which value belongs to a name.
+func (p *pass) refuseIfSensitive(raw string) {
+	mayHaveEscapedName := strings.Contains(raw, `\u`)
+	hasValue := p.features != nil || len(p.findInText(raw, 0)) > 0
+	if hasValue || mayHaveEscapedName || p.rules.HasName(raw) || mayHaveTokens(raw) {
+		p.fail()
+	}
+}
+
+// columns says which positions in a row are sensitive. It is nil if none is.
+type columns []bool
+
+func (p *pass) findColumns(names []string) columns {
+	var found columns
+	for i, name := range names {
+		if !p.rules.HasName(name) {
+			continue
+		}
+		if found == nil {
+			found = make(columns, len(names))
+		}
+		found[i] = true
+	}
+	return found
+}
+
+// findHeader is findColumns for a first row, which may be data. A sentence that mentions a name is no header.
+func (p *pass) findHeader(cells []string) columns {
+	const maxSpaces = 2
+
+	for i, cell := range cells {
+		if strings.Count(strings.TrimSpace(cell), " ") > maxSpaces || strings.ContainsAny(cell, ":=") {
+			cells[i] = ""
+		}
+	}
+	return p.findColumns(cells)
+}
+
+// covers reports whether the element at an index is sensitive, in a list of one or more whole rows. In a list of
+// another length, the sensitive value can be anywhere.
+func (c columns) covers(index, length int) bool {
+	return c != nil && (length%len(c) != 0 || c[index%len(c)])
+}

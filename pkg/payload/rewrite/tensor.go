@@ -1,0 +1,243 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rewrite
+
+import (
+	"bytes"
+	"encoding/binary"
+	"iter"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
+)
+
+// splitTensors returns the JSON and the binary data of a body that uses Triton's extension for binary tensors.
+func splitTensors(body payload.Body) (header, data []byte, hasTensors bool) {
+	const sizeField = `"binary_data_size"`
+	if !bytes.Contains(body.Data, []byte(sizeField)) {
+		return nil, nil, false
+	}
+	header, data = tensor.SplitBinary(body.Data, body.JSONBytes)
+	return header, data, len(data) > 0 && bytes.Contains(header, []byte(sizeField)) && isJSON(rawjson.View(header))
+}
+
+// rewriteBinaryTensors rewrites the binary data, and updates its types and sizes in the header.
+func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []byte) {
+	field := "outputs"
+	if p.source.IsRequest {
+		field = "inputs"
+	}
+	list := gjson.Get(rawjson.View(header), field)
+	nextTensor, stop := iter.Pull(tensor.FromJSON(list, data))
+	defer stop()
+
+	e := editor{pass: p, text: rawjson.View(header)}
+	features := p.tensorFeatures(tensor.FromJSON(list, data))
+	unread := len(data)
+	for _, object := range rawjson.Elements(list) {
+		t, _ := nextTensor()
+		if !t.IsBinary {
+			continue
+		}
+		unread -= len(t.Raw())
+		contents, isChanged := p.rewriteTensor(t, features, p.rewriteElement)
+		if !isChanged {
+			newData = append(newData, t.Raw()...)
+			continue
+		}
+		newData = append(newData, contents.Raw...)
+		datatype, size := object.Get("datatype"), object.Get("parameters.binary_data_size")
+		e.replace(datatype.Index, datatype.Index+len(datatype.Raw), quote(contents.Datatype))
+		e.replace(size.Index, size.Index+len(size.Raw), strconv.Itoa(len(contents.Raw)))
+	}
+	if unread > 0 {
+		p.fail()
+	}
+	return apply(header, merge(e.edits)), newData
+}
+
+// tensorFeatures returns the columns that the feature names give a request. They apply only to a single tensor.
+func (p *pass) tensorFeatures(tensors iter.Seq[tensor.Tensor]) columns {
+	count := 0
+	for range tensors {
+		if count++; count > 1 {
+			return nil
+		}
+	}
+	return p.features
+}
+
+func (p *pass) rewriteElement(_ int, text string) string {
+	return p.rewriteText(text, maxNesting)
+}
+
+// rewriteTensor returns the new contents of a binary tensor. rewrite is called for each element that is text.
+func (p *pass) rewriteTensor(
+	t tensor.Tensor, features columns, rewrite func(index int, text string) string,
+) (contents tensor.Contents, isChanged bool) {
+	isMasked := p.isSensitive("", t.Name) || isTokenField(t.Name)
+	if t.IsMalformed() {
+		p.fail()
+	}
+	if !isMasked && features == nil && t.Datatype != "BYTES" {
+		return contents, false
+	}
+	length := 0
+	for range t.Values() {
+		length++
+	}
+
+	contents.Datatype = "BYTES"
+	if !isMasked && t.Datatype != "BYTES" {
+		contents.Datatype = floatDatatype(t.Datatype)
+	}
+	index := 0
+	for value := range t.Values() {
+		isCovered := isMasked || features.covers(index, length)
+		isChanged = isChanged || isCovered
+		size := len(contents.Raw)
+		switch text := rawjson.View(value.Bytes); {
+		case contents.Datatype != "BYTES":
+			contents.Raw = appendFloat(contents.Raw, contents.Datatype, value, isCovered)
+		case isCovered:
+			contents.Raw = tensor.AppendBytes(contents.Raw, payload.Mask)
+		case rawjson.IsText(value.Bytes):
+			rewritten := rewrite(index, text)
+			isChanged = isChanged || rewritten != text
+			contents.Raw = tensor.AppendBytes(contents.Raw, rewritten)
+		default:
+			contents.Raw = tensor.AppendBytes(contents.Raw, text)
+		}
+		if !p.spend(len(contents.Raw) - size) {
+			break
+		}
+		index++
+	}
+	return contents, isChanged
+}
+
+// floatDatatype returns a datatype that has NaN, and that keeps the digits of the other elements.
+func floatDatatype(datatype string) string {
+	if datatype == "FP32" || datatype == "FP16" || datatype == "BF16" {
+		return "FP32"
+	}
+	return "FP64"
+}
+
+func appendFloat(raw []byte, datatype string, value tensor.Value, isMasked bool) []byte {
+	number := value.Float
+	switch {
+	case isMasked:
+		number = math.NaN()
+	case value.Kind == tensor.Int:
+		number = float64(int64(value.Integer))
+	case value.Kind == tensor.Uint, value.Kind == tensor.Bool:
+		number = float64(value.Integer)
+	}
+	if datatype == "FP32" {
+		return binary.LittleEndian.AppendUint32(raw, math.Float32bits(float32(number)))
+	}
+	return binary.LittleEndian.AppendUint64(raw, math.Float64bits(number))
+}
+
+// element identifies an element of a tensor across the responses of a stream.
+type element struct {
+	tensor string
+	index  int
+}
+
+// rewriteGRPC rewrites one message of the Open Inference Protocol, or several with their prefixes.
+func (p *pass) rewriteGRPC(data []byte) []byte {
+	const pieceBytes, elementBytes = 16, 100
+
+	if p.source.IsRequest || !p.source.Decoder.IsGRPCStreamInfer() {
+		return p.rewriteFrames(data, func(_ element, text string) string { return p.rewriteText(text, maxNesting) })
+	}
+
+	// An LLM sends its text in pieces. The first round collects them, and the second one puts them back.
+	texts := map[element][]string{}
+	p.rewriteFrames(data, func(at element, text string) string {
+		if text != "" && p.spend(pieceBytes) && (texts[at] != nil || p.spend(elementBytes)) {
+			texts[at] = append(texts[at], text)
+		}
+		return text
+	})
+	for _, pieces := range texts {
+		p.rewritePieces(pieces, maxNesting)
+	}
+	return p.rewriteFrames(data, func(at element, text string) string {
+		if text == "" || p.err != nil {
+			return text
+		}
+		text, texts[at] = texts[at][0], texts[at][1:]
+		return text
+	})
+}
+
+func (p *pass) rewriteFrames(data []byte, rewrite func(element, string) string) []byte {
+	// No protobuf field begins with 0, and the first field of these messages has a small number.
+	const plainFlag, trailerFlag = 0, 0x80
+
+	if len(data) > 0 && data[0] != plainFlag && data[0] != trailerFlag {
+		return p.rewriteMessage(data, rewrite)
+	}
+	var frames []byte
+	for len(data) > 0 && p.err == nil {
+		message, rest := grpcframe.Cut(data)
+		switch {
+		case len(data) < grpcframe.PrefixBytes, grpcframe.Size(data) > int64(len(data)):
+			p.fail()
+		case data[0] == plainFlag:
+			message = p.rewriteMessage(message, rewrite)
+		case data[0] == trailerFlag:
+			message = []byte(p.rewriteText(rawjson.View(message), maxNesting))
+		default: // The message is compressed.
+			p.fail()
+		}
+		frames = append(binary.BigEndian.AppendUint32(append(frames, data[0]), uint32(len(message))), message...)
+		data = rest
+	}
+	return frames
+}
+
+func (p *pass) rewriteMessage(data []byte, rewrite func(element, string) string) []byte {
+	rewriteTensors := func(message tensor.Protobuf) []byte {
+		if message.IsMalformed {
+			p.fail()
+		}
+		// These are rare, so no code rewrites them.
+		for name, text := range message.Parameters() {
+			if p.isSensitive("", name) || len(p.findInText(text, maxNesting)) > 0 {
+				p.fail()
+			}
+		}
+		features := p.tensorFeatures(message.Tensors())
+		return message.Replace(func(t tensor.Tensor) (tensor.Contents, bool) {
+			return p.rewriteTensor(t, features, func(index int, text string) string {
+				return rewrite(element{tensor: t.Name, index: index}, text)
+			})
+		})
+	}
+	if p.source.IsRequest || !p.source.Decoder.IsGRPCStreamInfer() {
+		return rewriteTensors(tensor.ParseProtobuf(data, p.source.IsRequest))
+	}
+	response := tensor.ParseStreamResponse(data)
+	errorMessage, message := p.rewriteText(response.Error, maxNesting), rewriteTensors(response.Protobuf)
+	switch {
+	case !response.IsWrapped:
+		return message
+	case errorMessage == response.Error && slices.Equal(message, response.Message()):
+		return data
+	}
+	return tensor.WrapStreamResponse(errorMessage, message)
+}

@@ -1,0 +1,123 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rewrite
+
+import (
+	"encoding/base64"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
+)
+
+// minFileChars is the length from which base64 is a file or a vector, and no key or token. Its characters look like a
+// phone number or an IBAN now and then, so it is not searched.
+const minFileChars = 512
+
+// escapedBreaks gives the line breaks of JSON that is quoted in prose their meaning, and changes no offset.
+var escapedBreaks = strings.NewReplacer(`\n`, "\r\n", `\r`, " \r", `\t`, " \t")
+
+func (p *pass) rewriteText(text string, nesting int) string {
+	return applyToText(text, p.findInText(text, nesting))
+}
+
+// findInText returns the edits for a decoded string, in order. It may read the string as a document nesting times.
+func (p *pass) findInText(text string, nesting int) []edit {
+	if nesting > 0 && isJSON(text) {
+		return p.newWalker(text, nesting-1).walkDocuments()
+	}
+	e := editor{pass: p, text: text}
+	searched := 0
+	for blob := range unescape.Blobs("", text) {
+		if blob.IsText && nesting > 0 {
+			if edits := p.findInText(blob.Text, nesting-1); len(edits) > 0 {
+				e.replace(blob.Start, blob.End, base64.StdEncoding.EncodeToString(appendEdited(nil, blob.Text, edits)))
+			}
+		}
+		if blob.End-blob.Start >= minFileChars {
+			e.findInProse(searched, blob.Start)
+			searched = blob.End
+		}
+	}
+	e.findInProse(searched, len(text))
+	return merge(e.edits)
+}
+
+// findInProse applies the rules to a range of the text. They see it with and without its escapes, because 50%dana@x.test
+// has one only by chance.
+func (e *editor) findInProse(start, end int) {
+	prose := e.text[start:end]
+	if strings.Contains(prose, `\`) {
+		prose = escapedBreaks.Replace(prose)
+	}
+	for span, replacement := range e.rules.Find(prose) {
+		e.replace(start+span.Start, start+span.End, replacement)
+	}
+	if decoded := unescape.Decode(prose); decoded.String() != prose {
+		for span, replacement := range e.rules.Find(decoded.String()) {
+			from, to := decoded.Source(span.Start, span.End)
+			e.replace(start+from, start+to, replacement)
+		}
+	}
+}
+
+// findAfterLabel returns the edits for digits that only the name of their field explains: {"phone":"4155552671"}.
+func (p *pass) findAfterLabel(label, text string) []edit {
+	const maxLabelledBytes = 64
+
+	if label == "" || len(label)+len(text) > maxLabelledBytes || strings.ContainsFunc(text, unicode.IsLetter) {
+		return nil
+	}
+	label += " "
+	return clipEdits(p.findInText(label+text, 0), len(label), len(label)+len(text))
+}
+
+// rewritePieces rewrites the pieces of one text in place. A replacement is in the piece where its match began:
+// "Write to ada@exa", "mple.com now" becomes "Write to <EMAIL_ADDRESS>", " now".
+func (p *pass) rewritePieces(pieces []string, nesting int) {
+	// Some servers send the whole text so far in each frame, and all repeat fields such as the model's name.
+	isCumulative := true
+	for i := 1; i < len(pieces) && isCumulative; i++ {
+		isCumulative = strings.HasPrefix(pieces[i], pieces[i-1])
+	}
+	whole := pieces[len(pieces)-1]
+	if !isCumulative {
+		whole = strings.Join(pieces, "")
+	}
+	edits := p.findInText(whole, nesting)
+	// A piece can end with a word as well as within one. A piece of JSON means nothing by itself.
+	mayStandAlone := !isCumulative && !isJSON(whole)
+
+	start := 0
+	for i, piece := range pieces {
+		own := clipEdits(edits, start, start+len(piece))
+		if mayStandAlone {
+			own = merge(append(own, p.findInText(piece, nesting)...))
+		}
+		pieces[i] = applyToText(piece, own)
+		if !isCumulative {
+			start += len(piece)
+		}
+	}
+}
+
+// clipEdits returns what ordered edits do to a range, with offsets from its start.
+func clipEdits(edits []edit, start, end int) []edit {
+	first, _ := slices.BinarySearchFunc(edits, start+1, func(change edit, offset int) int { return change.end - offset })
+	var clipped []edit
+	for _, change := range edits[first:] {
+		if change.start >= end {
+			break
+		}
+		if change.start < start {
+			change.text = nil
+		}
+		change.start, change.end = max(change.start, start)-start, min(change.end, end)-start
+		clipped = append(clipped, change)
+	}
+	return clipped
+}

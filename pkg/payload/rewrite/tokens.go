@@ -1,0 +1,83 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rewrite
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// tokenFieldEndings end the names under which vLLM, SGLang, TGI, llama.cpp, Ollama, Triton and the hosted APIs send
+// tokens, in lower case and without underscores.
+var tokenFieldEndings = []string{
+	"tokens", "tokenids", "tokenstrs", "tokenstrings", "inputids", "outputids", "completionprobabilities",
+}
+
+// tokenSettings list tokens that are no text.
+var tokenSettings = []string{"stop_token_ids", "allowed_token_ids", "preserved_tokens"}
+
+// isTokenField reports whether a list or a tensor with this name has tokens or log probabilities.
+func isTokenField(name string) bool {
+	plain := strings.ReplaceAll(strings.ToLower(name), "_", "")
+	hasEnding := slices.ContainsFunc(tokenFieldEndings, func(end string) bool { return strings.HasSuffix(plain, end) })
+	// Triton takes its settings as tensors.
+	isSetting := slices.Contains(tokenSettings, name) || strings.Contains(plain, "max") || strings.HasPrefix(plain, "min") ||
+		strings.HasPrefix(plain, "num") || strings.HasPrefix(plain, "return")
+	return (hasEnding || strings.Contains(plain, "logprob")) && !isSetting
+}
+
+// hasTokens reports whether a field of an object is tokens or log probabilities. A count or a switch is neither:
+// "logprobs": 5 asks for them.
+func (w *walker) hasTokens(object gjson.Result, name string, value gjson.Result) bool {
+	isLLM := w.source.Decoder.Family() == payload.FamilyLLM
+	var isTokens bool
+	switch {
+	case value.Type == gjson.Number && name == "id":
+		isTokens = isTokenObject(object) // TGI streams its text in these.
+	case value.Type == gjson.Number:
+		isTokens = strings.ContainsAny(value.Raw, ".-") && isLogProbability(name)
+	case value.Type != gjson.JSON, len(value.Raw) == len("[]"):
+	case name == "__verbose", name == "input_messages", name == "output_messages":
+		isTokens = isLLM // llama.cpp and vLLM show in these what the model has read and written.
+	case name == "prompt", isLLM && (name == "input" || name == "context"):
+		isTokens = startsWithInteger(value)
+	default:
+		isTokens = value.IsArray() && isTokenField(name) || isLogProbability(name)
+	}
+	return isTokens && !w.isStructure(value)
+}
+
+func isLogProbability(name string) bool {
+	return strings.Contains(name, "logprob") || strings.Contains(name, "Logprob") || strings.Contains(name, "log_prob")
+}
+
+// startsWithInteger reports whether a value is a list of token IDs, or a batch of such lists.
+func startsWithInteger(value gjson.Result) bool {
+	rest := strings.TrimLeft(value.Raw, "["+rawjson.LeadingSpace)
+	afterDigits := strings.TrimLeft(rest, "0123456789")
+	return len(afterDigits) < len(rest) && !strings.HasPrefix(afterDigits, ".")
+}
+
+// isTokenObject recognises a token of TGI and of Text Embeddings Inference, such as {"id":5,"text":"Hi","stop":2}.
+func isTokenObject(value gjson.Result) bool {
+	const maxTokenObjectBytes = 256
+
+	if !value.IsObject() || len(value.Raw) > maxTokenObjectBytes || value.Get("id").Type != gjson.Number {
+		return false
+	}
+	hasTokenField := value.Get("logprob").Exists() || value.Get("special").Exists() || value.Get("stop").Exists()
+	return hasTokenField && value.Get("text").Exists()
+}
+
+// mayHaveTokens is for JSON that cannot be read.
+func mayHaveTokens(raw string) bool {
+	return isLogProbability(raw) || strings.Contains(raw, `_ids"`) || strings.Contains(raw, `"tokens"`)
+}

@@ -1,0 +1,211 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package redact removes sensitive values from an exchange before anything is written to disk. Its main type is
+// [Redactor]. It decides what is sensitive, and package rewrite finds that in a body.
+package redact
+
+import (
+	"bytes"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
+	"github.com/sidenote-dev/sidenote/pkg/server/redact/internal/values"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// maxGrownBytes is the size beyond which a body may not grow by its placeholders. It is the limit of an event.
+const maxGrownBytes = 32 << 20
+
+// Redactor removes credentials, and what its Options name. It keeps no state, does no I/O, and is safe for concurrent
+// use.
+type Redactor struct {
+	isEnabled bool
+	rules     rules
+}
+
+// New returns an error that names the flag if an option is invalid.
+func New(options Options) (*Redactor, error) {
+	names, err := parseSensitiveNames(options.Names)
+	if err != nil {
+		return nil, err
+	}
+	finder, err := values.NewFinder(options.Values, options.Patterns)
+	if err != nil {
+		return nil, err
+	}
+	return &Redactor{isEnabled: options.isEnabled(), rules: rules{names: names, finder: finder}}, nil
+}
+
+// Redact redacts the path, the query and the bodies of an exchange, which may consist of one event. A body that cannot
+// be redacted is omitted. Derive the other columns from the bodies afterwards.
+func (r *Redactor) Redact(x *table.Exchange) {
+	original := *x
+	if r.isEnabled {
+		r.redactURL(x)
+	}
+	decoder := original.Decoder // Redaction can remove what identifies the protocol.
+
+	if body, err := r.redactBody(x, x.RequestBody(), decoder, true); err != nil {
+		omitRequest(x)
+	} else if !bytes.Equal(body.Data, x.RequestBody().Data) {
+		x.RequestJSONBytes = jsonBytes(body)
+		x.SetRequestBody(body.Data)
+		x.RequestRedacted = true
+	}
+	if body, err := r.redactBody(x, x.ResponseBody(), decoder, false); err != nil {
+		omitResponse(x)
+	} else if !bytes.Equal(body.Data, x.ResponseBody().Data) {
+		x.ResponseJSONBytes = jsonBytes(body)
+		x.SetResponseBody(body.Data)
+		x.Redacted = true
+	}
+
+	if x.RequestRedacted {
+		x.Redacted = true
+		r.keepUser(x, &original)
+	}
+}
+
+// RedactJoined omits the body of a failure, which may repeat a value that the request has lost. Only a name shows that
+// such a value is sensitive, and no removed value is kept to look for. It reports whether it omitted the body.
+func (r *Redactor) RedactJoined(x *table.Exchange) bool {
+	isRequestUnchecked := x.RequestBytes == nil && len(r.rules.names) > 0
+	mayRepeatValue := r.isEnabled && x.HasFailed() && (x.RequestRedacted || isRequestUnchecked)
+	if !mayRepeatValue || len(x.ResponseBody().Data) == 0 {
+		return false
+	}
+	omitResponse(x)
+	return true
+}
+
+// IsSensitiveHeader reports whether a header has a sensitive name, or has something to redact in its value.
+func (r *Redactor) IsSensitiveHeader(name, value string) bool {
+	return r.isEnabled && (r.rules.HasName(name) || redactText(r.rules, value) != value)
+}
+
+func (r *Redactor) redactURL(x *table.Exchange) {
+	// Names do not apply to a path: /v1/models/email:predict has no value.
+	if path := redactText(rules{finder: r.rules.finder}, x.Path); path != x.Path {
+		x.Path = path
+		x.RequestRedacted = true
+	}
+	if redactText(r.rules, x.Query) != x.Query {
+		x.Query = ""
+		x.QueryPartial = true
+		x.RequestRedacted = true
+	}
+}
+
+func redactText(rules rules, text string) string {
+	redacted, err := rewrite.Rewriter{Rules: rules}.RewriteText(text)
+	if err != nil {
+		return table.RedactedValue
+	}
+	return redacted
+}
+
+func (r *Redactor) redactBody(
+	x *table.Exchange, body payload.Body, decoder func() payload.Decoder, isRequest bool,
+) (payload.Body, error) {
+	body = redactCredentials(body)
+	if !r.isEnabled || len(body.Data) == 0 {
+		return body, nil
+	}
+	redacted, err := rewrite.Rewriter{Rules: r.rules}.Rewrite(rewrite.Source{
+		Decoder:      decoder(),
+		Body:         body,
+		IsRequest:    isRequest,
+		FeatureNames: x.Metadata[table.FeatureNamesAttribute],
+	})
+	if len(redacted.Data) > max(len(body.Data), maxGrownBytes) {
+		return payload.Body{}, rewrite.ErrUnsafe
+	}
+	return redacted, err
+}
+
+// redactCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
+func redactCredentials(body payload.Body) payload.Body {
+	if spans := payload.FormCredentials(body.Data); len(spans) > 0 {
+		body.Data = payload.Replace(body.Data, spans, table.RedactedValue)
+	}
+	// Binary tensors are the model's data, and each element is preceded by its length.
+	text, hasTensors := body.Data, table.HasBinaryTensors(body)
+	if hasTensors {
+		text = text[:body.JSONBytes]
+	}
+	spans := payload.Credentials(text)
+	if len(spans) == 0 {
+		return body
+	}
+	redacted := payload.Replace(body.Data, spans, `"`+table.RedactedValue+`"`)
+	if hasTensors {
+		body.JSONBytes += int64(len(redacted) - len(body.Data))
+	}
+	body.Data = redacted
+	return body
+}
+
+// keepUser sets user_id from the request as it arrived, because an erasure needs it even if it is an email address. A
+// user stays unknown only if the field that names them has a sensitive name.
+func (r *Redactor) keepUser(x, original *table.Exchange) {
+	decoder := original.Decoder().Brief()
+	if x.UserID != "" || !decoder.HasMetadata() {
+		return
+	}
+	stored := decoder.DecodeRequest(x.RequestBody()).User
+	isNamed := stored == table.RedactedValue || stored == "" && r.rules.HasName("user_id")
+	if !isNamed {
+		x.UserID = decoder.DecodeRequest(original.RequestBody()).User
+	}
+}
+
+func jsonBytes(body payload.Body) *int64 {
+	if body.JSONBytes == 0 {
+		return nil
+	}
+	return &body.JSONBytes
+}
+
+func omitRequest(x *table.Exchange) {
+	x.SetRequestBody(nil)
+	x.RequestOmitted = table.OmittedRedaction
+	x.RequestBytes = nil
+	x.RequestRedacted = true
+}
+
+func omitResponse(x *table.Exchange) {
+	x.SetResponseBody(nil)
+	x.ResponseOmitted = table.OmittedRedaction
+	x.ResponseBytes = nil
+	x.Redacted = true
+}
+
+// rules implements rewrite.Rules.
+type rules struct {
+	names  sensitiveNames
+	finder *values.Finder
+}
+
+func (r rules) HasName(text string) bool {
+	return len(r.names) > 0 && r.names.occurIn(text)
+}
+
+// Find yields the values of names first, so that "email: a@b.test" becomes the same as a field named email.
+func (r rules) Find(text string) iter.Seq2[payload.Span, string] {
+	return func(yield func(payload.Span, string) bool) {
+		for span := range r.names.findValues(text) {
+			if !yield(span, table.RedactedValue) {
+				return
+			}
+		}
+		for _, match := range r.finder.Find(text) {
+			if !yield(payload.Span{Start: match.Start, End: match.End}, match.Placeholder) {
+				return
+			}
+		}
+	}
+}
