@@ -7,7 +7,9 @@ package head
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -77,18 +79,21 @@ func checkCheckpoint(path string) error {
 		if _, err := c.checkTree(uint64(tx.Cursor().Bucket().Root())); err != nil {
 			return err
 		}
-		return checkHistories(tx)
+		return cmp.Or(checkJSON(tx, sendersBucket), checkJSON(tx, lostBucket))
 	})
 }
 
-func checkHistories(tx *bolt.Tx) error {
-	senders := tx.Bucket(sendersBucket)
-	if senders == nil {
+// checkJSON finds damaged values, which would otherwise fail each event of their agent, or each count.
+func checkJSON(tx *bolt.Tx, name []byte) error {
+	bucket := tx.Bucket(name)
+	if bucket == nil {
 		return nil
 	}
-	return senders.ForEach(func(_, encoded []byte) error {
-		_, err := decodeHistory(encoded)
-		return err
+	return bucket.ForEach(func(_, encoded []byte) error {
+		if !json.Valid(encoded) {
+			return fmt.Errorf("%w in the bucket %s", errCorrupt, name)
+		}
+		return nil
 	})
 }
 
