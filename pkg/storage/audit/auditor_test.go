@@ -340,7 +340,8 @@ func TestCheckpointFromTheFuture(t *testing.T) {
 	// Only the verifier's clock knows better so far.
 	options := f.options()
 	options.Now = func() time.Time { return today }
-	assertResult(t, verify(t, options), "0 intact, 0 erased, 0 altered, 0 missing, 0 added, 6 expired", "a clock was wrong")
+	assertResult(t, verify(t, options), "0 intact, 0 erased, 0 altered, 0 missing, 0 added, 6 expired",
+		"a clock was wrong")
 
 	options.Now = func() time.Time { return today.AddDate(2, 0, 0) }
 	f.now = today

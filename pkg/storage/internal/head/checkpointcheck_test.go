@@ -54,6 +54,9 @@ func TestDamagedCheckpoint(t *testing.T) {
 	if isRefused(intact) {
 		t.Fatal("the intact file is refused")
 	}
+	if !isRefused(bytes.ReplaceAll(intact, []byte(`{"`), []byte{0, 0})) {
+		t.Error("a damaged history is accepted")
+	}
 	usedBytes := len(bytes.TrimRight(intact, "\x00"))
 	for size := 8 * sectorBytes; size < usedBytes; size += 8 * sectorBytes {
 		if !isRefused(intact[:size]) {
