@@ -245,18 +245,13 @@ func (gemini) hiddenInputs() map[string]llm.Inexactness {
 // collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.
 // Only the model's do in a verbatim chat.
 func collectGeminiParts(c *collector, choice int, content gjson.Result, role string) {
-	parts := content.Get("parts")
-	if c.isVerbatim {
-		c.addText(position{field: "text"}, parts.Str) // Redaction can replace the whole list with a string.
-	}
-	for i, part := range elements(parts) {
+	for i, part := range elements(content.Get("parts")) {
 		textAt := position{choice: choice, field: "text", isAside: part.Get("thought").Bool()}
 		if c.isVerbatim && role != llm.RoleAssistant {
 			textAt.part, textAt.isAside = i, false
 		}
-		if !part.IsObject() { // Redaction replaces a part or a call with a string.
+		if !part.IsObject() {
 			c.markInexact(textAt, llm.Unsupported)
-			c.addText(textAt, part.Str)
 		}
 		for name, value := range fields(part) {
 			switch {
@@ -282,7 +277,6 @@ func collectGeminiField(c *collector, at position, name string, value gjson.Resu
 		call := c.fragmentAt(at)
 		call.id, call.name = value.Get("id").Str, value.Get("name").Str
 		c.addArguments(at, value.Get("args"))
-		c.addText(at, value.Str)
 	case "functionresponse":
 		if !isEmpty(value.Get("parts")) {
 			c.markInexact(at, llm.Media)
