@@ -138,7 +138,7 @@ func appendFloat(raw []byte, datatype string, value tensor.Value, isMasked bool)
 	number := value.Float
 	switch {
 	case isMasked:
-		number = math.NaN()
+		number = tensor.MaskedFloat()
 	case value.Kind == tensor.Int:
 		number = float64(int64(value.Integer))
 	case value.Kind == tensor.Uint, value.Kind == tensor.Bool:

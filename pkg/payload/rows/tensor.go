@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
@@ -113,6 +114,9 @@ func (p *parser) binaryCells(values iter.Seq[tensor.Value]) []Cell {
 }
 
 func (p *parser) binaryCell(value tensor.Value) Cell {
+	if tensor.IsMaskedFloat(value.Float) {
+		return p.textCell(payload.Mask)
+	}
 	switch value.Kind {
 	case tensor.Bool:
 		return boolCell(value.Integer != 0)
