@@ -39,7 +39,11 @@ func isNumber(cell string) bool {
 }
 
 // csvValue returns the rows in the form of ResponseValue.
-func csvValue(data []byte) (value any, ok bool) {
+func (p *ValueParser) csvValue(data []byte) (value any, ok bool) {
+	// The records exist beside the tree, and a row takes as much as another cell.
+	if !p.reserve(2 * elementBytes * (bytes.Count(data, []byte(",")) + 2*bytes.Count(data, []byte("\n")))) {
+		return nil, false
+	}
 	records, err := csv.NewReader(bytes.NewReader(data)).ReadAll()
 	if err != nil {
 		return nil, false

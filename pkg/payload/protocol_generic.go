@@ -271,18 +271,18 @@ func formText(form []byte) string {
 }
 
 // decodeValue implements Decoder.ResponseValue.
-func decodeValue(d Decoder, body Body) any {
+func (p *ValueParser) decodeValue(d Decoder, body Body) any {
 	if body.JSONBytes > 0 || d.Protocol() == ProtocolOpenInference {
-		if value, ok := binaryTensorsValue(body); ok {
+		if value, ok := p.binaryTensorsValue(body); ok {
 			return value
 		}
 	}
 	text := string(body.Data)
-	if value, ok := JSONValue(text); ok {
+	if value, ok := p.ParseJSON(text); ok {
 		return value
 	}
 	if body.IsCSV() {
-		if value, ok := csvValue(body.Data); ok {
+		if value, ok := p.csvValue(body.Data); ok {
 			return value
 		}
 	}

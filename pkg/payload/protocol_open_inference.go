@@ -7,6 +7,7 @@ package payload
 
 import (
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"iter"
@@ -360,9 +361,9 @@ func writeTensorStrings(lines *strings.Builder, t tensor.Tensor) {
 }
 
 // binaryTensorsValue returns a response in the form of ResponseValue, with the binary tensors in their places.
-func binaryTensorsValue(body Body) (value any, ok bool) {
+func (p *ValueParser) binaryTensorsValue(body Body) (value any, ok bool) {
 	header, data := tensor.SplitBinary(body.Data, body.JSONBytes)
-	value, ok = JSONValue(string(header))
+	value, ok = p.ParseJSON(string(header))
 	document, _ := value.(map[string]any)
 	outputs, _ := document["outputs"].([]any)
 	for _, output := range outputs {
@@ -377,15 +378,22 @@ func binaryTensorsValue(body Body) (value any, ok bool) {
 		if err != nil || size < 0 || size > int64(len(data)) || !tensor.IsDatatype(datatype) {
 			return nil, false
 		}
-		object["data"] = binaryValues(datatype, data[:size])
+		object["data"] = p.binaryValues(datatype, data[:size])
 		delete(parameters, "binary_data_size")
 		data = data[size:]
 	}
 	return value, ok && len(strings.TrimSpace(view(data))) == 0
 }
 
-func binaryValues(datatype string, data []byte) []any {
-	values := []any{}
+func (p *ValueParser) binaryValues(datatype string, data []byte) any {
+	length := 0
+	for range tensor.Decode(datatype, data) {
+		length++
+	}
+	if !p.reserve(length * elementBytes) {
+		return base64.StdEncoding.EncodeToString(data)
+	}
+	values := make([]any, 0, length)
 	for value := range tensor.Decode(datatype, data) {
 		element := value.Any()
 		switch number := element.(type) {

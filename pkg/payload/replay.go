@@ -6,14 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"encoding/json"
 	"net/url"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
@@ -110,49 +107,4 @@ func WithModel(path string, body []byte, model string) (string, []byte) {
 		return path, body
 	}
 	return path, Replace(body, []Span{spanOfValue(field)}, string(rawjson.AppendQuoted(nil, model)))
-}
-
-// JSONValue parses JSON, such as the arguments of a tool call, into the tree that ResponseValue describes.
-func JSONValue(data string) (value any, ok bool) {
-	if !isValidJSON(data) && !isValidJSON(replaceNonFinite(data)) {
-		return nil, false
-	}
-	return buildValue(gjson.Parse(data), maxDepth), true
-}
-
-// nonFinite matches what Python writes for numbers that JSON lacks, and strings, which may contain the same letters.
-var nonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(?:NaN|Infinity)\b`)
-
-func replaceNonFinite(data string) string {
-	if !strings.Contains(data, "NaN") && !strings.Contains(data, "Infinity") {
-		return data
-	}
-	return nonFinite.ReplaceAllStringFunc(data, func(match string) string {
-		if match[0] == '"' {
-			return match
-		}
-		return "0"
-	})
-}
-
-func buildValue(value gjson.Result, depth int) any {
-	switch {
-	case value.Type == gjson.Number:
-		return json.Number(strings.TrimSpace(value.Raw))
-	case value.Type != gjson.JSON:
-		return value.Value()
-	case depth == 0:
-		return value.Raw
-	case value.IsArray():
-		items := []any{}
-		for _, item := range value.ForEach {
-			items = append(items, buildValue(item, depth-1))
-		}
-		return slices.Clip(items)
-	}
-	fields := map[string]any{}
-	for key, field := range value.ForEach {
-		fields[key.Str] = buildValue(field, depth-1)
-	}
-	return fields
 }

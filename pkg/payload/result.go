@@ -43,7 +43,7 @@ func (d Decoder) Generated(body Body) []llm.Part {
 // becomes a list of rows. The stream of an LLM is merged, and another stream of JSON objects becomes a list of frames.
 // Anything else is one string.
 //
-// Unlike a Payload, the tree is not truncated, and can take 50 times the size of the body.
+// Unlike a Payload, the tree is not truncated. See [ValueParser] for its memory.
 func (d Decoder) ResponseValue(body Body) any {
 	d = d.ForResponse(body)
 	if d.Family() == FamilyLLM {
@@ -52,9 +52,10 @@ func (d Decoder) ResponseValue(body Body) any {
 		}
 	}
 
-	value := decodeValue(d, body)
+	parser := NewValueParser(len(body.Data))
+	value := parser.decodeValue(d, body)
 	if text, isText := value.(string); isText {
-		if frames, isStream := frameValues(text); isStream {
+		if frames, isStream := parser.frameValues(text); isStream {
 			for _, frame := range frames {
 				d.deleteVolatileFields(frame)
 			}
@@ -67,9 +68,9 @@ func (d Decoder) ResponseValue(body Body) any {
 
 // frameValues parses JSON lines or server-sent events, of which at least one must be a JSON object. Comments, such as
 // pings, and the fields id and retry are left out. A line that is not JSON stays a string.
-func frameValues(text string) (frames []any, isStream bool) {
+func (p *ValueParser) frameValues(text string) (frames []any, isStream bool) {
 	hasEvents := strings.HasPrefix(text, "data:") || strings.Contains(text, "\ndata:")
-	if !hasEvents && !startsWithJSON(text) {
+	if !hasEvents && !startsWithJSON(text) || !p.reserve(elementBytes*strings.Count(text, "\n")) {
 		return nil, false
 	}
 	for line := range strings.Lines(text) {
@@ -77,7 +78,7 @@ func frameValues(text string) (frames []any, isStream bool) {
 			continue
 		}
 		line = strings.TrimSpace(strings.TrimPrefix(line, "data:"))
-		if value, isJSON := JSONValue(line); isJSON {
+		if value, isJSON := p.ParseJSON(line); isJSON {
 			frames = append(frames, value)
 			isStream = isStream || gjson.Parse(line).IsObject()
 		} else if line != "" {

@@ -19,8 +19,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxResponseBytes bounds a response body. A larger one is a failure.
-const maxResponseBytes = 64 << 20
+// maxResponseBytes bounds a response body as the table server bounds an event. A larger one is a failure.
+const maxResponseBytes = 32 << 20
 
 // client sends recorded requests to one endpoint.
 type client struct {

@@ -95,7 +95,7 @@ func (c *comparison) compareResponses(a, b *table.Exchange) {
 	partsA := a.Decoder().Generated(a.ResponseBody())
 	partsB := b.Decoder().Generated(b.ResponseBody())
 	if len(partsA) > 0 || len(partsB) > 0 {
-		c.compareGenerations(newGeneration(partsA), newGeneration(partsB))
+		c.compareGenerations(newGeneration(partsA, len(a.Response)), newGeneration(partsB, len(b.Response)))
 		return
 	}
 	c.compareValues("", a.Decoder().ResponseValue(a.ResponseBody()), b.Decoder().ResponseValue(b.ResponseBody()))

@@ -16,8 +16,10 @@ import (
 
 // generation is the output of an LLM.
 type generation struct {
-	text  string
-	calls []toolCall
+	text string
+	// fields is nil unless the text is a JSON object.
+	fields map[string]any
+	calls  []toolCall
 }
 
 // toolCall is a call of a tool with its parsed arguments.
@@ -28,7 +30,8 @@ type toolCall struct {
 	line string
 }
 
-func newGeneration(parts []llm.Part) generation {
+func newGeneration(parts []llm.Part, bodyBytes int) generation {
+	parser := payload.NewValueParser(bodyBytes)
 	var texts []string
 	var calls []toolCall
 	for _, part := range parts {
@@ -36,13 +39,19 @@ func newGeneration(parts []llm.Part) generation {
 			texts = append(texts, part.Text)
 			continue
 		}
-		arguments, isJSON := payload.JSONValue(part.Text)
+		arguments, isJSON := parser.ParseJSON(part.Text)
 		if !isJSON {
 			arguments = part.Text
 		}
 		calls = append(calls, toolCall{name: part.ToolName, arguments: arguments, line: part.String()})
 	}
-	return generation{text: strings.TrimSpace(strings.Join(texts, "\n")), calls: calls}
+	text := strings.TrimSpace(strings.Join(texts, "\n"))
+	var fields map[string]any
+	if strings.HasPrefix(text, "{") {
+		value, _ := parser.ParseJSON(text)
+		fields, _ = value.(map[string]any)
+	}
+	return generation{text: text, fields: fields, calls: calls}
 }
 
 func (c *comparison) compareGenerations(a, b generation) {
@@ -50,17 +59,12 @@ func (c *comparison) compareGenerations(a, b generation) {
 	c.Tolerance = 0
 	c.AbsoluteTolerance = 0
 
-	if !compareAs(a.text, b.text, asStructuredOutput, c.compareObjects) {
+	if a.fields != nil && b.fields != nil {
+		c.compareObjects(a.fields, b.fields)
+	} else {
 		c.compareValues("", a.text, b.text)
 	}
 	c.compareToolCalls(a.calls, b.calls)
-}
-
-// asStructuredOutput accepts a text that is a JSON object.
-func asStructuredOutput(text any) (map[string]any, bool) {
-	data, _ := text.(string)
-	value, _ := payload.JSONValue(data)
-	return asType[map[string]any](value)
 }
 
 // compareToolCalls pairs each recorded call with an equal new one, and then the remaining calls in their order.

@@ -51,10 +51,13 @@ func asNumbers(value any) ([]number, bool) {
 		elements = []any{value}
 	}
 	var numbers []number
-	for _, element := range elements {
+	for i, element := range elements {
 		parsed, ok := asNumber(element)
 		if !ok {
 			return nil, false
+		}
+		if i == 0 {
+			numbers = make([]number, 0, len(elements))
 		}
 		numbers = append(numbers, parsed)
 	}

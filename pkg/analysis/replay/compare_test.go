@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -246,6 +247,35 @@ func TestCompareIgnoresBookkeeping(t *testing.T) {
 		}
 		if got := compareBodies(comparer, c.path, fill("1", "1"), fill("2", "2")); got.Share == 0 {
 			t.Errorf("%s: got no difference for another result", c.name)
+		}
+	}
+}
+
+func TestCompareTakesBoundedMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
+	const size, maxAllocated = 2 << 20, 110 << 20
+	repeat := func(element string) string { return strings.Repeat(element, size/len(element)) }
+	for name, body := range map[string]string{
+		"numbers": `{"id":"a","outputs":[` + repeat("0,") + `0]}`,
+		"objects": `{"id":"a","outputs":[` + repeat(`{"":0},`) + `0]}`,
+		"words":   repeat("0 "),
+	} {
+		recorded := newExchange("/v2/models/m/infer", "{}", body)
+		replayed := newExchange("/v2/models/m/infer", "{}", strings.Replace(body, "0", "1", 1))
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		difference := DefaultComparer().Compare(recorded, replayed)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > maxAllocated || difference.Share == 0 {
+			t.Errorf("%s: allocated %d MiB, and found a share of %v", name, allocated>>20, difference.Share)
+		}
+		if strings.Contains(body, "id") {
+			replayed = newExchange("/v2/models/m/infer", "{}", strings.Replace(body, `"a"`, `"b"`, 1))
+			if difference := DefaultComparer().Compare(recorded, replayed); difference.Share != 0 {
+				t.Errorf("%s: got %+v for another ID, want no difference", name, difference)
+			}
 		}
 	}
 }

@@ -7,7 +7,6 @@ package replay
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 )
@@ -29,26 +28,43 @@ var groupedNumber = regexp.MustCompile(`^-?\d{1,3}(?:,\d{3})+(?:\.\d+)?$`)
 
 // compareTexts records the Dice distance between the words of two texts.
 func (c *comparison) compareTexts(a, b string) {
-	wordsA := strings.Fields(a)
-	wordsB := strings.Fields(b)
-	if slices.Equal(wordsA, wordsB) {
+	if a == b || collapseSpace(a) == collapseSpace(b) {
 		c.recordSame()
 		return
 	}
 
+	// This bounds the memory. Further words count as changed.
+	const maxDistinctWords = 100_000
 	unmatched := make(map[string]int)
-	for _, word := range wordsA {
-		unmatched[word]++
+	var words, common int
+	for word := range strings.FieldsSeq(a) {
+		words++
+		if len(unmatched) < maxDistinctWords || unmatched[word] > 0 {
+			unmatched[word]++
+		}
 	}
-	common := 0
-	for _, word := range wordsB {
+	for word := range strings.FieldsSeq(b) {
+		words++
 		if unmatched[word] > 0 {
 			unmatched[word]--
 			common++
 		}
 	}
-	distance := 1 - 2*float64(common)/float64(len(wordsA)+len(wordsB))
+	distance := 1 - 2*float64(common)/float64(words)
 	c.recordChange(max(distance, reorderedTextShare), textSeverity(a, b), a, b)
+}
+
+// collapseSpace returns the words of a text with one space between them.
+func collapseSpace(text string) string {
+	var collapsed strings.Builder
+	collapsed.Grow(len(text))
+	for word := range strings.FieldsSeq(text) {
+		if collapsed.Len() > 0 {
+			collapsed.WriteByte(' ')
+		}
+		collapsed.WriteString(word)
+	}
+	return collapsed.String()
 }
 
 // textSeverity classifies the change between two texts whose words differ.
@@ -89,11 +105,11 @@ type textNumber struct {
 }
 
 func findNumbers(text string) []textNumber {
-	// This bounds the memory for a text that has nothing but numbers.
-	const maxNumbers = 100_000
+	// These bound the memory for a text that has nothing but numbers, and the time for any text.
+	const maxNumbers, maxScannedBytes = 20_000, 1 << 20
 
 	var numbers []textNumber
-	for _, match := range numberInText.FindAllStringIndex(text, maxNumbers) {
+	for _, match := range numberInText.FindAllStringIndex(text[:min(len(text), maxScannedBytes)], maxNumbers) {
 		digits := text[match[0]:match[1]]
 		if groupedNumber.MatchString(digits) {
 			digits = strings.ReplaceAll(digits, ",", "")

@@ -28,8 +28,8 @@ const (
 //
 // For two responses, prefer the excerpts of [Comparer.Compare], which skip differences that do not count.
 func ExcerptDifference(before, now string) (beforeExcerpt, nowExcerpt string) {
-	before = strings.Join(strings.Fields(before), " ")
-	now = strings.Join(strings.Fields(now), " ")
+	before = collapseSpace(before)
+	now = collapseSpace(now)
 	beforeOffset, nowOffset, isReplaced := findReplacedNumber(before, now)
 	if !isReplaced {
 		beforeOffset = strutil.CommonPrefixLen(before, now)

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -147,14 +146,12 @@ func exchangeOn(conn *http.ClientConn, request *http.Request, maxBytes int64) (*
 	}
 
 	reader := &firstByteReader{reader: io.LimitReader(received.Body, maxBytes+1)}
-	var body bytes.Buffer
-	if _, err := body.ReadFrom(reader); err != nil {
+	if result.body, err = io.ReadAll(reader); err != nil {
 		return nil, err
 	}
-	if int64(body.Len()) > maxBytes {
+	if int64(len(result.body)) > maxBytes {
 		return nil, errResponseTooLarge
 	}
-	result.body = body.Bytes()
 	result.firstChunk = reader.firstByte
 	return result, nil
 }

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"sync"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -64,6 +65,8 @@ type Replayer struct {
 	target  *client
 	// baseline is nil without Options.Baseline.
 	baseline *client
+	// largeMu is held while large responses are compared, which takes a multiple of their size in memory.
+	largeMu sync.Mutex
 }
 
 // New returns a Replayer, which the caller must close. It does not connect yet.
@@ -112,7 +115,7 @@ func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 
 // evaluate sets the difference and the outcome of a request that succeeded both times.
 func (r *Replayer) evaluate(ctx context.Context, result *Result) {
-	result.Difference = r.options.Comparer.Compare(result.Recorded, result.Replayed)
+	result.Difference = r.compare(result.Recorded, result.Replayed)
 	if r.baseline != nil && result.Recorded.Decoder().Operation().GeneratesText() {
 		r.discountNoise(ctx, result)
 	}
@@ -131,6 +134,16 @@ func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 	}
 }
 
+func (r *Replayer) compare(a, b *table.Exchange) Difference {
+	const largeBytes = 1 << 20
+
+	if len(a.ResponseBody().Data)+len(b.ResponseBody().Data) > largeBytes {
+		r.largeMu.Lock()
+		defer r.largeMu.Unlock()
+	}
+	return r.options.Comparer.Compare(a, b)
+}
+
 // discountNoise samples the recorded model again. The target's response counts as unchanged if it is no further from
 // one of that model's two responses than those are from each other.
 //
@@ -144,8 +157,8 @@ func (r *Replayer) discountNoise(ctx context.Context, result *Result) {
 		return
 	}
 	resampled := baseline.Replayed
-	noise := r.options.Comparer.Compare(result.Recorded, resampled)
-	fromResampled := r.options.Comparer.Compare(resampled, result.Replayed)
+	noise := r.compare(result.Recorded, resampled)
+	fromResampled := r.compare(resampled, result.Replayed)
 
 	result.IsBaselineOutlier = fromResampled.exceeds(result.Difference) && noise.exceeds(result.Difference)
 	if !result.Difference.exceeds(noise) || !fromResampled.exceeds(noise) {

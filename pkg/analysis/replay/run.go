@@ -30,6 +30,8 @@ type job struct {
 	started time.Time
 	result  Result
 	done    chan struct{}
+	// consumed is closed once the consumer has had the result.
+	consumed chan struct{}
 }
 
 func (j *job) isDone() bool {
@@ -46,6 +48,13 @@ func (j *job) weight() int64 {
 	requestBytes := len(j.recorded.Request) + len(j.recorded.RequestBinary)
 	responseBytes := len(j.recorded.Response) + len(j.recorded.ResponseBinary)
 	return min(int64(requestBytes+2*responseBytes), maxWaitingBytes)
+}
+
+// exceedsWeight reports whether the new response is much larger than weight has assumed.
+func (j *job) exceedsWeight() bool {
+	const toleratedBytes = 256 << 10
+
+	return len(j.result.Replayed.ResponseBody().Data) > len(j.recorded.ResponseBody().Data)+toleratedBytes
 }
 
 // run is the state of one call of [Replayer.Run].
@@ -82,7 +91,15 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 			goroutines.Go(func() {
 				for next := range state.work {
 					next.result = r.Send(ctx, next.recorded)
+					exceedsWeight := next.exceedsWeight()
 					close(next.done)
+					// Each worker has at most one such result, so they cannot pile up behind a slow request.
+					if exceedsWeight {
+						select {
+						case <-next.consumed:
+						case <-ctx.Done():
+						}
+					}
 				}
 			})
 		}
@@ -107,6 +124,7 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 			if !yield(next.result, nil) {
 				return
 			}
+			close(next.consumed)
 		}
 		if dispatchErr != nil {
 			yield(Result{}, dispatchErr)
@@ -126,7 +144,7 @@ func (r *run) dispatch(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 		if err := r.awaitTurn(ctx, recorded); err != nil {
 			return err
 		}
-		next := &job{recorded: recorded, done: make(chan struct{})}
+		next := &job{recorded: recorded, done: make(chan struct{}), consumed: make(chan struct{})}
 		if err := r.memory.Acquire(ctx, next.weight()); err != nil {
 			return err
 		}

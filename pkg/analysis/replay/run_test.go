@@ -74,14 +74,18 @@ func TestSlowRequestBoundsTheResultsBehindIt(t *testing.T) {
 		fast         *table.Exchange
 		wantRequests int32
 	}{
-		"by number": {newExchange("/", "0s", ""), 1 + maxWaitingResults},
-		"by size":   {large, 1 + 3},
+		"by number":                       {newExchange("/", "0s", ""), 1 + maxWaitingResults},
+		"by size":                         {large, 1 + 3},
+		"by the size of the new response": {newExchange("/long", "0s", "1"), 1 + 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var requests atomic.Int32
 			replayer := newInMemoryReplayer(t, Options{Concurrency: 2}, func(w http.ResponseWriter, r *http.Request) {
 				requests.Add(1)
 				respondAfterDelay(w, r)
+				if r.URL.Path == "/long" {
+					_, _ = w.Write(make([]byte, 300<<10))
+				}
 			})
 			time.AfterFunc(time.Second, func() {
 				if got := requests.Load(); got != test.wantRequests {

@@ -119,6 +119,7 @@ type toolCall struct {
 // splitOutput separates the tool calls of a response from the rest of its output.
 func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
 	response := x.Decoder().DecodeResponse(x.ResponseBody())
+	parser := payload.NewValueParser(len(x.Response))
 	var lines []string
 	for _, message := range response.Messages {
 		for _, part := range message.Parts {
@@ -126,7 +127,7 @@ func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
 			case llm.PartText:
 				lines = append(lines, part.Text)
 			case llm.PartToolCall:
-				calls = append(calls, newToolCall(part))
+				calls = append(calls, newToolCall(part, parser))
 			default:
 			}
 		}
@@ -137,9 +138,9 @@ func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
 	return strings.TrimSpace(strings.Join(append(lines, response.ErrorMessage), "\n")), calls
 }
 
-func newToolCall(part llm.Part) *toolCall {
+func newToolCall(part llm.Part, parser *payload.ValueParser) *toolCall {
 	call := &toolCall{name: part.ToolName, arguments: map[string]string{"": part.Text}}
-	value, _ := payload.JSONValue(part.Text)
+	value, _ := parser.ParseJSON(part.Text)
 	fields, isObject := value.(map[string]any)
 	if !isObject || len(fields) > maxComparedArguments {
 		return call

@@ -1,0 +1,96 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// What the nodes of a tree take in memory, without the text that they share with the body.
+const (
+	elementBytes = 32
+	fieldBytes   = 96
+	objectBytes  = 256
+)
+
+// ValueParser builds the trees that [Decoder.ResponseValue] describes, for one body. A tree can take 50 times the size
+// of its JSON, so a list or an object that no longer fits into the parser's memory stays a string.
+type ValueParser struct {
+	remainingBytes int
+}
+
+// NewValueParser returns a parser whose trees take 16 MiB, and 8 MiB for each MiB of the body, up to 64 MiB. That is
+// two million numbers. The steps let two similar bodies run out at the same place.
+func NewValueParser(bodyBytes int) *ValueParser {
+	return &ValueParser{remainingBytes: min(bodyBytes>>20+2, 8) * (8 << 20)}
+}
+
+// reserve reports whether there was enough memory.
+func (p *ValueParser) reserve(size int) bool {
+	if size > p.remainingBytes {
+		return false
+	}
+	p.remainingBytes -= size
+	return true
+}
+
+// ParseJSON parses JSON, such as the arguments of a tool call. The tree shares the memory of data.
+func (p *ValueParser) ParseJSON(data string) (value any, ok bool) {
+	if !isValidJSON(data) && !isValidJSON(replaceNonFinite(data)) {
+		return nil, false
+	}
+	return p.buildValue(gjson.Parse(data), maxDepth), true
+}
+
+func (p *ValueParser) buildValue(value gjson.Result, depth int) any {
+	switch {
+	case value.Type == gjson.Number:
+		return json.Number(strings.TrimSpace(value.Raw))
+	case value.Type != gjson.JSON:
+		return value.Value()
+	case depth == 0:
+		return value.Raw
+	}
+	length := 0
+	for range value.ForEach {
+		length++
+	}
+	switch {
+	case value.IsArray() && p.reserve(length*elementBytes):
+		items := make([]any, 0, length)
+		for _, item := range value.ForEach {
+			items = append(items, p.buildValue(item, depth-1))
+		}
+		return items
+	case value.IsObject() && p.reserve(objectBytes+length*fieldBytes):
+		fields := make(map[string]any, length)
+		for key, field := range value.ForEach {
+			fields[key.Str] = p.buildValue(field, depth-1)
+		}
+		return fields
+	default:
+		return compact(value.Raw)
+	}
+}
+
+// nonFinite matches what Python writes for numbers that JSON lacks, and strings, which may contain the same letters.
+var nonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(?:NaN|Infinity)\b`)
+
+func replaceNonFinite(data string) string {
+	if !strings.Contains(data, "NaN") && !strings.Contains(data, "Infinity") {
+		return data
+	}
+	return nonFinite.ReplaceAllStringFunc(data, func(match string) string {
+		if match[0] == '"' {
+			return match
+		}
+		return "0"
+	})
+}
