@@ -71,6 +71,11 @@ func withoutThoughts(text string) string {
 }
 
 func normalArguments(arguments string) string {
+	// Each value takes up to 400 bytes once it is decoded.
+	const maxValues = 20_000
+	if strings.Count(arguments, ",")+strings.Count(arguments, "{")+strings.Count(arguments, "[") > maxValues {
+		return withoutSpace(arguments)
+	}
 	var value any
 	decoder := json.NewDecoder(strings.NewReader(arguments))
 	decoder.UseNumber()

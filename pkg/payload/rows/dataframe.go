@@ -88,7 +88,7 @@ func (p *parser) parseDataFrames(list gjson.Result) layouts {
 		alternative: alternative{
 			rowCount:   len(frames),
 			isAsLikely: len(stacked.columns) == 1,
-			arrange:    func() table { return flattenFrames(frames) },
+			arrange:    func() table { return flattenFrames(frames, p.maxCells) },
 		},
 	}
 }
@@ -130,8 +130,8 @@ func stackFrames(builder *recordBuilder, frames []dataFrame) table {
 }
 
 // flattenFrames makes one row of each frame, with the columns that the frame would have as a record.
-func flattenFrames(frames []dataFrame) table {
-	var builder recordBuilder
+func flattenFrames(frames []dataFrame, maxCells int) table {
+	builder := recordBuilder{maxCells: maxCells}
 	for _, frame := range frames {
 		builder.startRow()
 		for _, s := range frame.series {

@@ -13,7 +13,8 @@ import (
 // parser parses one body at a time.
 type parser struct {
 	// problem is the first problem with a value. It takes the place of whatever layouts the values would have had.
-	problem Problem
+	problem  Problem
+	maxCells int
 
 	// The other fields are memory that is reused from one body to the next.
 	cells      []Cell
@@ -37,7 +38,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	p.problem = ProblemNone
 	p.cells = p.cells[:0]
 	p.arrays = p.arrays[:0]
-	p.records.reset()
+	p.records.reset(p.maxCells)
 
 	var result layouts
 	text := rawjson.View(body.Data)
@@ -78,7 +79,7 @@ func (p *parser) hasFailed() bool {
 
 // addCell appends to p.cells, and reports whether parsing may go on.
 func (p *parser) addCell(cell Cell) bool {
-	if len(p.cells) == MaxCells {
+	if len(p.cells) == p.maxCells {
 		p.fail(ProblemTooLarge)
 		return false
 	}

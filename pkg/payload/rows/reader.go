@@ -17,6 +17,8 @@ import (
 type Reader struct {
 	// FeatureNames is a comma-separated list that takes the place of Source.FeatureNames, unless it is empty.
 	FeatureNames string
+	// MaxCells takes the place of the constant, unless it is 0. A cell takes 32 bytes.
+	MaxCells int
 
 	request, response parser
 	namer             columnNamer
@@ -38,6 +40,8 @@ type Source struct {
 // alias the bodies, and may be kept.
 func (r *Reader) Read(source Source) *Batch {
 	featureNames := strings.TrimSpace(cmp.Or(r.FeatureNames, source.FeatureNames))
+	r.request.maxCells = cmp.Or(r.MaxCells, MaxCells)
+	r.response.maxCells = r.request.maxCells
 
 	if isStreamOrTokens(source.Response) {
 		return r.noRows(ProblemLLM)

@@ -7,8 +7,7 @@ package rows
 
 import "slices"
 
-// recordBuilder builds a table from records, which name their fields in any order and may omit some. The zero value is
-// ready to use.
+// recordBuilder builds a table from records, which name their fields in any order and may omit some. Begin with reset.
 type recordBuilder struct {
 	columns   []column
 	positions map[column]int
@@ -18,14 +17,16 @@ type recordBuilder struct {
 	// cells has the rows one after the other. A row ends with the last column that it sets.
 	cells     []Cell
 	rowStarts []int
+	maxCells  int
 	// isTooLarge reports that a bound of Frame was exceeded. Nothing is added after that.
 	isTooLarge bool
 }
 
 // reset empties the builder and keeps its memory.
-func (b *recordBuilder) reset() {
+func (b *recordBuilder) reset(maxCells int) {
 	clear(b.positions)
 	*b = recordBuilder{columns: b.columns[:0], positions: b.positions, cells: b.cells[:0], rowStarts: b.rowStarts[:0]}
+	b.maxCells = maxCells
 }
 
 func (b *recordBuilder) startRow() {
@@ -39,7 +40,7 @@ func (b *recordBuilder) startRow() {
 func (b *recordBuilder) grow(moreRows, moreColumns int) bool {
 	height := len(b.rowStarts) + moreRows
 	width := len(b.columns) + moreColumns
-	if width > MaxColumns || height*max(width, 1) > MaxCells {
+	if width > MaxColumns || height*max(width, 1) > b.maxCells {
 		b.isTooLarge = true
 	}
 	return !b.isTooLarge

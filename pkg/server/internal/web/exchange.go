@@ -114,7 +114,7 @@ func (r *request) exchange() (*table.Exchange, error) {
 func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exchangeView {
 	request := x.Decoder().DecodeRequest(x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
-	batch := x.Rows(new(rows.Reader))
+	batch := x.Rows(&rows.Reader{MaxCells: maxTableCells})
 	switch {
 	case len(request.Messages) > 0:
 		formats = []exchangeFormat{chatFormat, textFormat, jsonFormat, rawFormat}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -153,9 +154,13 @@ type link struct {
 	IsCurrent  bool
 }
 
-// link returns a link to the list with one parameter changed.
+// link returns a link to the list with one parameter changed. It has no URL if that filter would be too long.
 func (f urlFilter) link(label, name, value string) link {
-	return link{Label: label, URL: f.url("/", name, value), IsCurrent: f.parameters.Get(name) == value}
+	result := link{Label: strutil.Truncate(label, maxNameBytes), IsCurrent: f.parameters.Get(name) == value}
+	if listURL := f.url("/", name, value); len(listURL) <= len("/?")+maxFilterBytes {
+		result.URL = listURL
+	}
+	return result
 }
 
 // attributeField returns the field that filters by a metadata attribute. For userid that is the column user_id.

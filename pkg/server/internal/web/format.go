@@ -6,10 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -127,47 +125,62 @@ func newStatusBadge(x *table.Exchange) statusBadge {
 	}
 }
 
-// scalarArray matches an indented array without strings, objects or arrays.
-var scalarArray = regexp.MustCompile(`\[\n[^\[\]{}"]+\]`)
-
-// indentJSON returns JSON in a readable form. It returns the text unchanged if it is not JSON, is too long to be shown
-// in full, or is nested so deeply that the result would be mostly spaces.
+// indentJSON returns JSON in a readable form. It returns the text unchanged if it is not JSON, or if the result would
+// be too long to be shown in full, or mostly spaces.
 func indentJSON(text string) string {
-	const maxGrowth = 10
+	const maxGrowth, space = 10, " \t\r\n"
 
-	if len(text) > maxTextBytes || countIndentation(text) > maxGrowth*len(text) {
+	if len(text) > maxTextBytes || !json.Valid([]byte(text)) {
 		return text
 	}
-	var indented bytes.Buffer
-	if err := json.Indent(&indented, []byte(text), "", "  "); err != nil {
-		return text
-	}
-	// With one line for each number, a small tensor would fill the page.
-	return scalarArray.ReplaceAllStringFunc(indented.String(), func(array string) string {
-		return "[" + strings.Join(strings.Fields(array[1:len(array)-1]), " ") + "]"
-	})
-}
-
-// countIndentation returns the number of spaces that indenting JSON would add at the starts of lines.
-func countIndentation(text string) int {
-	var depth, spaces int
-	isInString := false
-	for i := 0; i < len(text); i++ {
-		switch char := text[i]; {
-		case char == '"':
-			isInString = !isInString
-		case isInString && char == '\\':
-			i++
-		case isInString:
-		case char == '{' || char == '[':
-			depth++
-			spaces += 2 * depth
-		case char == '}' || char == ']':
-			depth--
-			spaces += 2 * depth
-		case char == ',':
-			spaces += 2 * depth
+	maxBytes := min(maxGrowth*len(text), maxTextBytes)
+	var indented strings.Builder
+	depth := 0
+	// With one line for each number, a small tensor would fill the page. So a container without strings or others in it
+	// stays on one line.
+	isOneLine := false
+	breakLine := func() {
+		if !isOneLine {
+			indented.WriteByte('\n')
+			indented.WriteString(strings.Repeat("  ", depth))
 		}
 	}
-	return spaces
+	value := strings.TrimRight(text, space)
+	for i := 0; i < len(value) && indented.Len() <= maxBytes; i++ {
+		switch char := value[i]; char {
+		case '"':
+			start := i
+			for i++; value[i] != '"'; i++ {
+				if value[i] == '\\' {
+					i++
+				}
+			}
+			indented.WriteString(value[start : i+1])
+		case '{', '[':
+			next := value[i+1+strings.IndexAny(value[i+1:], `{}[]"`)]
+			isOneLine = next == '}' || next == ']'
+			depth++
+			indented.WriteByte(char)
+			breakLine()
+		case '}', ']':
+			depth--
+			breakLine()
+			indented.WriteByte(char)
+			isOneLine = false
+		case ',', ':':
+			indented.WriteByte(char)
+			if isOneLine || char == ':' {
+				indented.WriteByte(' ')
+			} else {
+				breakLine()
+			}
+		case ' ', '\t', '\r', '\n':
+		default:
+			indented.WriteByte(char)
+		}
+	}
+	if indented.Len() > maxBytes {
+		return text
+	}
+	return indented.String() + text[len(value):]
 }

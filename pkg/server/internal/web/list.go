@@ -27,6 +27,8 @@ const (
 	rowsPerPage = 50
 	// maxRowTags bounds the metadata attributes of a row, each of which is a link that repeats the filter.
 	maxRowTags = 20
+	// maxAttributeMenus bounds the menus for metadata attributes, which go to those that most rows have.
+	maxAttributeMenus = 30
 
 	// A live list is polled at least minPollInterval apart. A slow query is polled less often, so that it keeps the
 	// server busy for at most one part in pollIntervalFactor.
@@ -226,14 +228,18 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	hasSeveralServices := slices.ContainsFunc(page.Conversations, func(conversation table.Conversation) bool {
 		return conversation.Latest.Service != page.Conversations[0].Latest.Service
 	})
-	attributeSet := make(map[string]bool)
+	rowCounts := make(map[string]int)
 	for _, conversation := range page.Conversations {
 		view.Rows = append(view.Rows, newListRow(filter, conversation, hasSeveralServices))
 		for _, attribute := range listedAttributes(conversation.Latest.Metadata) {
-			attributeSet[attribute] = true
+			rowCounts[attribute]++
 		}
 	}
-	attributes := slices.Sorted(maps.Keys(attributeSet))
+	attributes := slices.SortedFunc(maps.Keys(rowCounts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(rowCounts[b], rowCounts[a]), strings.Compare(a, b))
+	})
+	attributes = attributes[:min(len(attributes), maxAttributeMenus)]
+	slices.Sort(attributes)
 	view.Form = newFilterForm(filter, attributes)
 	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(attributes))
 	return view
@@ -250,6 +256,7 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		Tags:     newRowTags(filter, latest, hasSeveralServices),
 	}
 	latest.Output = listOutput(latest)
+	latest.Path = table.Excerpt(latest.Path)
 	if conversation.Turns == 1 {
 		row.Summary = describeSortValue(filter.sort, latest)
 		return row

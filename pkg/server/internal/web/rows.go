@@ -23,6 +23,8 @@ const (
 	maxTableFeatures = 50
 	maxTableOutputs  = 20
 	maxCellBytes     = 200
+	// maxTableCells bounds the values of a body, all of which are parsed to show the first rows.
+	maxTableCells = 100_000
 )
 
 // rowsView is an exchange with a predictive model, as a table.
@@ -112,5 +114,7 @@ func listOutput(x *table.Exchange) string {
 // listedAttributes returns the sorted names of the metadata attributes that are worth filtering and grouping by.
 func listedAttributes(metadata map[string]string) []string {
 	attributes := slices.Sorted(maps.Keys(metadata))
-	return slices.DeleteFunc(attributes, func(attribute string) bool { return attribute == table.FeatureNamesAttribute })
+	return slices.DeleteFunc(attributes, func(attribute string) bool {
+		return attribute == table.FeatureNamesAttribute || len(attribute) > maxNameBytes
+	})
 }

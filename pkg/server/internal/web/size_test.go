@@ -78,6 +78,23 @@ func TestExchangePagesAreProportionalToTheBodies(t *testing.T) {
 	}
 }
 
+func TestPageOfManyNumbersTakesLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
+	numbers := strings.Repeat("0,", 350_000) + "0"
+	x := newExchange(1, "/v1/models/m:predict", `{"instances":[`+numbers+`]}`, `{"predictions":[`+numbers+`]}`)
+	c := newClient(t, newStore(x))
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	c.get(pathOf(x)).assertContains("too many values", "0,0,0")
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 60<<20 {
+		t.Errorf("allocated %d MiB", allocated>>20)
+	}
+}
+
 func TestLongBodyIsTruncatedAndCanBeDownloaded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for the race detector")
@@ -120,4 +137,26 @@ func TestListIsProportionalToTheMetadata(t *testing.T) {
 
 	storedBytes := rows * (len(longValue) + attributes*len("a100b"))
 	assertProportional(t, storedBytes, func() page { return c.get("/?long=" + longValue) })
+}
+
+func TestMenusAndTagsAreBounded(t *testing.T) {
+	long := strings.Repeat("<", 30_000)
+	store := newStore()
+	for n := range 50 {
+		x := newExchange(n, "/"+long, "", "")
+		x.Model = fmt.Sprint(n, long)
+		x.Metadata = map[string]string{"zone": "a", long: "a", "a": long}
+		for i := range 300 {
+			x.Metadata[fmt.Sprint("k", n, "x", i)] = "v"
+		}
+		store.rows = append(store.rows, x)
+	}
+	c := newClient(t, store)
+
+	for _, target := range []string{"/", "/values/model"} {
+		if size := len(c.get(target).body); size > 400<<10 {
+			t.Errorf("%s has %d KiB", target, size>>10)
+		}
+	}
+	c.get("/").assertContains(`hx-get="/values/zone"`)
 }
