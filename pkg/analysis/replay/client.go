@@ -17,10 +17,14 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // maxResponseBytes bounds a response body as the table server bounds an event. A larger one is a failure.
 const maxResponseBytes = 32 << 20
+
+// ResponseCopies is the memory for decoding a new response and comparing it, in multiples of its size.
+const ResponseCopies = 20
 
 // client sends recorded requests to one endpoint.
 type client struct {
@@ -43,8 +47,10 @@ func newClient(endpoint Endpoint, options Options) *client {
 
 // send sends result.Recorded, and sets the new exchange, and the failure if the response is not usable. It retries
 // while the server asks for that and the retry policy allows it. The exchange describes the last attempt.
-func (c *client) send(ctx context.Context, result *Result) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+func (c *client) send(parent context.Context, result *Result) {
+	memory := membudget.NewScope(parent)
+	defer memory.Release()
+	ctx, cancel := context.WithTimeout(parent, c.timeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 
@@ -63,6 +69,12 @@ func (c *client) send(ctx context.Context, result *Result) {
 			return
 		}
 
+		// The request's lease holds the peak of its reservations, so this one also covers the comparison.
+		result.budgetErr = memory.ReserveAtLeast(parent, ResponseCopies*int64(len(response.body)))
+		if result.budgetErr != nil {
+			result.Failure = &Failure{Kind: "out of memory"}
+			return
+		}
 		if response.status/100 != 2 {
 			response.body = c.endpoint.hideCredentials(response.body)
 		}

@@ -53,6 +53,9 @@ type Result struct {
 	// IsBaselineOutlier is true if the baseline's response is further from both other responses than those are from
 	// each other. The number of such results estimates how many changes are due to chance.
 	IsBaselineOutlier bool
+
+	// budgetErr is why the table server had no memory for the response, which is no fault of the model.
+	budgetErr error
 }
 
 // Failure is the reason why a request has no usable response.

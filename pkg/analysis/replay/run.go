@@ -120,6 +120,10 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 				yield(Result{}, err)
 				return
 			}
+			if err := next.result.budgetErr; err != nil {
+				yield(Result{}, err)
+				return
+			}
 			state.memory.Release(next.weight())
 			if !yield(next.result, nil) {
 				return

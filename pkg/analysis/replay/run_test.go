@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // respondAfterDelay takes as long as the request's body says.
@@ -96,6 +97,30 @@ func TestSlowRequestBoundsTheResultsBehindIt(t *testing.T) {
 			runAll(t, replayer, slices.Insert(fast, 0, newExchange("/", "1m", "1"))...)
 		})
 	}
+}
+
+func TestLargeResponseNeedsTheMemoryBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		budget := membudget.New(400<<20, nil)
+		otherCtx, other := budget.Open(t.Context(), membudget.Read, "other")
+		defer other.Close()
+		if err := membudget.Reserve(otherCtx, 200<<20); err != nil {
+			t.Fatal(err)
+		}
+		ctx, lease := budget.Open(t.Context(), membudget.Read, "")
+		defer lease.Close()
+
+		for size, wantErr := range map[int]error{10: nil, 4 << 20: table.ErrBusy} {
+			replayer := newInMemoryReplayer(t, Options{}, respondWith(strings.Repeat("a", size)))
+			var errs []error
+			for _, err := range replayer.Run(ctx, sequenceOf(newExchange("/", "1", "1"))) {
+				errs = append(errs, err)
+			}
+			if len(errs) != 1 || !errors.Is(errs[0], wantErr) {
+				t.Errorf("%d bytes: got %v, want %v", size, errs, wantErr)
+			}
+		}
+	})
 }
 
 func TestPartialRunEndsWithAnError(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // savedReplay reads one replay: its results from memory, and the recorded exchanges from the table.
@@ -169,6 +170,11 @@ func (s *savedReplay) find(entries []replaycache.Entry, key table.Key) (int, err
 func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBodies bool) (resultPair, error) {
 	replayed, err := s.cached.Read(entry)
 	if err != nil {
+		return resultPair{}, err
+	}
+	memory := membudget.NewScope(ctx)
+	defer memory.Release()
+	if err := memory.Reserve(ctx, replay.ResponseCopies*int64(len(replayed.ResponseBody().Data))); err != nil {
 		return resultPair{}, err
 	}
 	projection := table.WithoutBodies
