@@ -41,8 +41,24 @@ var (
 // Budget bounds the memory of the [Pages] that one goroutine reads side by side. While these are open, the goroutine
 // must not use another Budget, or it can wait for itself. The zero value is ready to use.
 type Budget struct {
+	// Reserve is optional. It is called with the memory that the pages are about to need, and may wait or refuse.
+	Reserve func(ctx context.Context, totalBytes int64) error
+
 	heldBytes int
 	isLarge   bool
+}
+
+func (b *Budget) reserve(ctx context.Context, heldBytes int) error {
+	switch {
+	case b.Reserve == nil:
+		return nil
+	case heldBytes > sharedBytes:
+		// Others wait for the large reader, so it should not have to wait again.
+		return b.Reserve(ctx, maxHeldBytes)
+	default:
+		// Buffers are rounded up to a power of two.
+		return b.Reserve(ctx, 2*int64(heldBytes))
+	}
 }
 
 // buffers are the memory of one page.
@@ -62,7 +78,11 @@ func (b *buffers) get(ctx context.Context, size int) ([]byte, error) {
 		return nil, errLargePage
 	case budget.heldBytes+size > maxHeldBytes:
 		return nil, errLargeRow
-	case budget.heldBytes+size > sharedBytes && !budget.isLarge:
+	}
+	if err := budget.reserve(ctx, budget.heldBytes+size); err != nil {
+		return nil, err
+	}
+	if budget.heldBytes+size > sharedBytes && !budget.isLarge {
 		select {
 		case largeReader <- struct{}{}:
 			budget.isLarge = true

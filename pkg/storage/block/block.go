@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const (
@@ -219,5 +220,7 @@ func (b *Block) withSource(ctx context.Context, read func(*source) error) error 
 		return fmt.Errorf("read %s: %w", b.name, ErrClosed)
 	}
 	defer b.Release()
-	return read(&source{ctx: ctx, block: b})
+	pages := membudget.NewScope(ctx)
+	defer pages.Release()
+	return read(&source{ctx: ctx, block: b, budget: parquetfile.Budget{Reserve: pages.ReserveAtLeast}})
 }

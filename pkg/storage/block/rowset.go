@@ -6,12 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Callers choose the rows for [Block.Read] by [table.BodySizeColumns], which a file can understate, and a dictionary can
@@ -23,6 +25,9 @@ const (
 	// maxReadBytes bounds all strings of one call. It is more than a batch with the largest row.
 	maxReadBytes = 256 << 20
 )
+
+// scanBytesPerRow is the memory for the number of a row, and for what the caller of a scan collects about it.
+const scanBytesPerRow = 32
 
 // NumRows implements [table.RowSet].
 func (b *Block) NumRows() int {
@@ -136,12 +141,17 @@ func (b *Block) readColumns(
 		if !includes(column) {
 			continue
 		}
+		var reserveErr error
 		err := table.ScanIndexed(ctx, b, column, rows, func(i int, value table.Value) {
-			remainingBytes -= int64(len(value.Key) + len(value.Text))
+			size := int64(len(value.Key) + len(value.Text))
 			if column.Type == table.TypeMap {
-				remainingBytes -= table.MetadataEntryBytes
+				size += table.MetadataEntryBytes
 			}
-			if remainingBytes < 0 {
+			remainingBytes -= size
+			if remainingBytes >= 0 && reserveErr == nil && size > 0 {
+				reserveErr = membudget.Reserve(ctx, size)
+			}
+			if remainingBytes < 0 || reserveErr != nil {
 				return
 			}
 			// The page's memory is about to be reused, and Set copies only bytes.
@@ -151,7 +161,7 @@ func (b *Block) readColumns(
 			}
 			column.Set(exchanges[i], value)
 		})
-		if err != nil {
+		if err := cmp.Or(reserveErr, err); err != nil {
 			return 0, err
 		}
 		if remainingBytes < 0 {
@@ -169,6 +179,12 @@ func (b *Block) eachRowGroup(
 	if len(rows) > 0 && (rows[0] < 0 || rows[len(rows)-1] >= b.numRows) {
 		return fmt.Errorf("read %s: selection exceeds the block's %d rows", b.name, b.numRows)
 	}
+	selections := membudget.NewScope(ctx)
+	defer selections.Release()
+	if err := selections.Reserve(ctx, int64(len(rows))*scanBytesPerRow); err != nil {
+		return err
+	}
+
 	leaves := b.layout[column]
 	return b.withSource(ctx, func(src *source) error {
 		for _, group := range b.rowGroups {

@@ -78,7 +78,7 @@ func (s *source) explain(err error) error {
 	if s.readErr != nil {
 		return bucketError(s.block.name, s.readErr)
 	}
-	if ctxErr := s.ctx.Err(); ctxErr != nil && errors.Is(err, ctxErr) {
+	if ctxErr := s.ctx.Err(); ctxErr != nil && errors.Is(err, ctxErr) || errors.Is(err, table.ErrBusy) {
 		return err
 	}
 	if limit, isLimit := errors.AsType[parquetfile.LimitError](err); isLimit {

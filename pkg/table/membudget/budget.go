@@ -36,8 +36,10 @@ import (
 )
 
 const (
-	// maxWait is how long a request waits for memory before it is refused, unless its response has begun.
-	maxWait = 30 * time.Second
+	// maxWait is how long a request waits for memory before it is refused. Once its response has begun, it is too
+	// late for a 503, and maxStreamWait applies.
+	maxWait       = 30 * time.Second
+	maxStreamWait = 5 * time.Minute
 	// evictionInterval is how long a request waits before it disconnects slow clients.
 	evictionInterval = 5 * time.Second
 )
@@ -144,6 +146,10 @@ func (b *Budget) acquire(ctx context.Context, l *Lease, bytes int64) error {
 	waiting := b.metrics.waiting.WithLabelValues(string(l.account.kind))
 	waiting.Inc()
 	defer waiting.Dec()
+	timeout := maxWait
+	if l.hasResponded.Load() {
+		timeout = maxStreamWait
+	}
 	ticker := time.NewTicker(evictionInterval)
 	defer ticker.Stop()
 	for start := time.Now(); ; {
@@ -154,7 +160,7 @@ func (b *Budget) acquire(ctx context.Context, l *Lease, bytes int64) error {
 			b.abandon(l, ctx.Err())
 			return <-outcome
 		case <-ticker.C:
-			if time.Since(start) >= maxWait && !l.hasResponded.Load() {
+			if time.Since(start) >= timeout {
 				b.abandon(l, table.ErrBusy)
 			} else {
 				b.evictFor(l)

@@ -90,9 +90,6 @@ func (h *Head) pendingRows() *RowSet {
 	return set
 }
 
-// mapEntryBytes is the memory of a metadata entry apart from its strings.
-const mapEntryBytes = 64
-
 // RowSet is a [table.RowSet] of the rows of one segment, or of the pending events. If it finds a corrupt record, it
 // returns a [table.UnreadableError]. Later snapshots have all other rows, and list that record as unreadable.
 type RowSet struct {
@@ -180,7 +177,7 @@ func (r *RowSet) Read(
 		if err != nil {
 			return nil, r.readError(r.rows[row], err)
 		}
-		if err := membudget.Reserve(ctx, int64(len(x.Metadata))*mapEntryBytes); err != nil {
+		if err := membudget.Reserve(ctx, int64(len(x.Metadata))*table.MetadataEntryBytes); err != nil {
 			return nil, err
 		}
 		// The texts precede the bodies in a record, so they were read even if only the bodies are wanted.
