@@ -11,6 +11,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -43,84 +44,39 @@ const (
 // its memory limit, and take each event of a quiet team at the first attempt.
 func TestTableMemoryLimit(t *testing.T) {
 	s := startLimitedTable(t)
-	readers := []string{"reader-a", "reader-b"}
-	pages := make(map[string][]string)
-	for _, team := range readers {
-		pages[team] = s.storeCostlyRows(team)
-		if team == readers[0] {
-			// An erasure flushes the head, so one team reads blocks and the other the head.
-			s.do(s.newRequest(http.MethodDelete, s.ui, "/api/v1/exchanges?service=none", nil))
-		}
-	}
-	const joins = 24
-	for i := range joins {
-		s.mustSend(s.event("joiner", "request", strconv.Itoa(i), chatPath, chat(4<<20)))
-	}
+	pages := map[string][]string{"reader-a": s.storeCostlyRows("reader-a")}
+	// An erasure flushes the head, so one team reads blocks and the other the head.
+	s.do(s.newRequest(http.MethodDelete, s.ui, "/api/v1/exchanges?service=none", nil))
+	pages["reader-b"] = s.storeCostlyRows("reader-b")
 
-	a := &attack{server: s, statuses: make(map[int]int), ended: make(chan struct{}, 1)}
-	for _, team := range readers {
-		for _, page := range pages[team] {
-			a.repeat(8, func(int) *http.Request { return s.page(team, page) })
-		}
-		a.leaveUnread(8, func() *http.Request { return s.page(team, pages[team][0]+"/request") })
-	}
-	for _, path := range []string{"/exchanges", "/search?text=needle", "/conversations?_limit=1000"} {
-		export := func() *http.Request { return s.newRequest(http.MethodGet, s.ui, "/api/v1"+path, nil) }
-		a.repeat(3, func(int) *http.Request { return export() })
-		a.leaveUnread(2, export)
-	}
-	model := agenttest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(numbers("predictions", 2<<20))
-	}))
-	for _, path := range []string{"/compare?namespace=reader-a&path=" + predictPath, pages["reader-a"][1] + "/resend"} {
-		a.repeat(3, func(int) *http.Request {
-			r := s.newRequest(http.MethodPost, s.ui, path, []byte("url=http://127.0.0.1:"+model.Port()))
-			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-			return r
-		})
-	}
-
-	largest, large, bomb := chat(31<<20), chat(4<<20), gzipped(make([]byte, 64<<20))
-	for _, team := range []string{"sender-a", "sender-b"} {
-		a.repeat(2, func(i int) *http.Request { return s.event(team, "request", fmt.Sprint("x", i), chatPath, largest) })
-		a.repeat(12, func(i int) *http.Request {
-			r := s.event(team, "request", fmt.Sprint("y", i), chatPath, large)
-			r.ContentLength = -1
-			return r
-		})
-		a.repeat(8, func(i int) *http.Request {
-			r := s.event(team, "request", fmt.Sprint("z", i), chatPath, bomb)
-			r.Header.Set("Content-Encoding", "gzip")
-			return r
-		})
-		a.stallUploads(16, func() *http.Request { return s.event("stalled-"+team, "request", "s", chatPath, largest) })
-	}
-	a.repeat(joins, func(i int) *http.Request { return s.event("joiner", "response", strconv.Itoa(i), chatPath, nil) })
-
+	// Stalled clients hold much of the budget and use little of it, so the first attack has none.
 	sent := 0
-	for range a.run() {
-		sent++
-		id, body := strconv.Itoa(sent), chat(1<<(10+sent%9))
-		s.mustSend(s.event("quiet", "request", id, chatPath, body))
-		s.mustSend(s.event("quiet", "response", id, chatPath, body))
-	}
-	t.Logf("statuses of the attack: %v; quiet exchanges: %d", a.statuses, sent)
-	for status := range a.statuses {
-		if status != http.StatusOK && status != http.StatusServiceUnavailable && status != http.StatusConflict && status != 0 {
-			t.Errorf("%d hostile requests got the status %d", a.statuses[status], status)
+	for _, stalledClients := range []int{0, 8} {
+		a := &attack{server: s, statuses: make(map[int]int), ended: make(chan struct{}, 1)}
+		a.addReaders(pages, stalledClients)
+		a.addSenders(stalledClients)
+		for range a.run() {
+			sent++
+			id, body := strconv.Itoa(sent), chat(1<<(10+sent%9))
+			s.mustSend(s.event("quiet", "request", id, chatPath, body))
+			s.mustSend(s.event("quiet", "response", id, chatPath, body))
+		}
+
+		t.Logf("statuses with %d stalled clients of each kind: %v", stalledClients, a.statuses)
+		// The status is 0 if the server has closed the connection during an upload.
+		if a.statuses[http.StatusOK]+a.statuses[http.StatusServiceUnavailable]+a.statuses[0] != len(a.requests) {
+			t.Error("some requests were neither served nor asked to retry")
 		}
 	}
 
 	// Everything that was refused can be served alone.
-	for _, page := range pages[readers[0]] {
-		if status, _ := s.do(s.page(readers[0], page)); status != http.StatusOK {
+	for _, page := range pages["reader-a"] {
+		if status, _ := s.do(s.page("reader-a", page)); status != http.StatusOK {
 			t.Errorf("status of %s after the attack = %d", page, status)
 		}
 	}
-	s.mustSend(s.event("sender-a", "request", "last", chatPath, largest))
-	_, rows := s.do(s.newRequest(http.MethodGet, s.ui, "/api/v1/exchanges?namespace=quiet&status=200&_projection=short", nil))
+	s.mustSend(s.event("sender-a", "request", "last", chatPath, chat(31<<20)))
+	rows := s.shortRows("namespace=quiet&status=200")
 	if stored := strings.Count(rows, `"request_bytes"`); stored != sent {
 		t.Errorf("the quiet team has %d complete exchanges, want %d", stored, sent)
 	}
@@ -169,7 +125,8 @@ func startLimitedTable(t *testing.T) *limitedTable {
 	t.Cleanup(func() {
 		watcher.Wait()
 		_ = cmd.Wait()
-		t.Logf("peak memory: %d MiB; CPU time: %v", peakBytes>>20, cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime())
+		cpuTime := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+		t.Logf("peak memory: %d MiB; CPU time: %v", peakBytes>>20, cpuTime)
 		if peakBytes > tableMemoryLimit || peakBytes == 0 {
 			t.Error("the table server did not stay within its memory limit")
 		}
@@ -224,7 +181,7 @@ func (s *limitedTable) storeCostlyRows(team string) (pages []string) {
 		store(fmt.Sprint("attributes", i), "/", nil, nil, attributes)
 	}
 
-	_, row := s.do(s.newRequest(http.MethodGet, s.ui, "/api/v1/exchanges?_projection=short&correlation_id="+team+"turn7", nil))
+	row := s.shortRows("correlation_id=" + team + "turn7")
 	conversation := regexp.MustCompile(`"conversation_id":"(.+?)"`).FindStringSubmatch(row)
 	if conversation == nil {
 		s.t.Fatal("the last turn has no conversation:", row)
@@ -298,6 +255,11 @@ func (s *limitedTable) do(r *http.Request) (status int, body string) {
 	return response.StatusCode, string(start)
 }
 
+func (s *limitedTable) shortRows(filter string) string {
+	_, rows := s.do(s.newRequest(http.MethodGet, s.ui, "/api/v1/exchanges?_projection=short&"+filter, nil))
+	return rows
+}
+
 func (s *limitedTable) mustSend(r *http.Request) {
 	s.t.Helper()
 	if status, body := s.do(r); status != http.StatusOK {
@@ -317,9 +279,66 @@ type attack struct {
 	statuses map[int]int
 }
 
-func (a *attack) repeat(count int, newRequest func(i int) *http.Request) {
-	for i := range count {
-		a.requests = append(a.requests, newRequest(i))
+func (a *attack) addReaders(pages map[string][]string, stalledClients int) {
+	s := a.server
+	for team, paths := range pages {
+		for _, path := range paths {
+			a.repeat(8, func() *http.Request { return s.page(team, path) })
+		}
+		a.leaveUnread(stalledClients, func() *http.Request { return s.page(team, paths[0]+"/request") })
+	}
+	for _, path := range []string{"/exchanges", "/search?text=needle", "/conversations?_limit=1000"} {
+		query := func() *http.Request { return s.newRequest(http.MethodGet, s.ui, "/api/v1"+path, nil) }
+		a.repeat(3, query)
+		a.leaveUnread(stalledClients, query)
+	}
+
+	model := agenttest.Serve(s.t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(numbers("predictions", 2<<20))
+	}))
+	for _, path := range []string{"/compare?namespace=reader-a&path=" + predictPath, pages["reader-a"][1] + "/resend"} {
+		a.repeat(3, func() *http.Request {
+			r := s.newRequest(http.MethodPost, s.ui, path, []byte("url=http://127.0.0.1:"+model.Port()))
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			return r
+		})
+	}
+}
+
+func (a *attack) addSenders(stalledClients int) {
+	s := a.server
+	request := func(team string, body []byte) *http.Request {
+		return s.event(team, "request", rand.Text(), chatPath, body)
+	}
+	largest, large, bomb := chat(31<<20), chat(4<<20), gzipped(make([]byte, 64<<20))
+	for _, team := range []string{"sender-a", "sender-b"} {
+		a.repeat(2, func() *http.Request { return request(team, largest) })
+		a.repeat(12, func() *http.Request {
+			r := request(team, large)
+			r.ContentLength = -1
+			return r
+		})
+		a.repeat(8, func() *http.Request {
+			r := request(team, bomb)
+			r.Header.Set("Content-Encoding", "gzip")
+			return r
+		})
+		a.stallUploads(2*stalledClients, func() *http.Request { return request("stalled-"+team, largest) })
+	}
+
+	// Each of these empty responses brings a large request back from the disk.
+	a.repeat(16, func() *http.Request {
+		id := rand.Text()
+		s.mustSend(s.event("joiner", "request", id, chatPath, large))
+		return s.event("joiner", "response", id, chatPath, nil)
+	})
+}
+
+func (a *attack) repeat(count int, newRequest func() *http.Request) {
+	for range count {
+		a.requests = append(a.requests, newRequest())
 	}
 }
 

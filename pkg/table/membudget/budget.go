@@ -16,8 +16,8 @@ SPDX-License-Identifier: Apache-2.0
 //     so some is always left for another. Its readers and its senders count as two teams.
 //   - One request of each team may exceed that share, as long as an eighth of the budget stays free. A request that
 //     needs more than that is charged the maximum, and so runs alone.
-//   - Readers never get the last quarter of the budget.
-//   - If all requests that hold memory would wait for each other, the latest one of the greediest team is refused.
+//   - Readers never get the last quarter of the budget, and new ones wait while an event needs more than that.
+//   - If all requests that hold memory would wait for each other, one is refused, but never the oldest. Pages go first.
 //   - A client that is slow to read or to send is disconnected once another request has waited for its memory.
 package membudget
 
@@ -206,10 +206,7 @@ func (b *Budget) dispatch() {
 	var passed []*Lease
 	for _, l := range slices.Clone(b.waiters) {
 		// New requests queue up, so that small ones cannot starve a large one. Those that hold memory must finish.
-		// An event never queues behind a reader.
-		isQueued := !b.holders[l] && slices.ContainsFunc(passed, func(older *Lease) bool {
-			return b.outranks(older, l) && (older.account.kind == Ingest || l.account.kind == Read)
-		})
+		isQueued := !b.holders[l] && slices.ContainsFunc(passed, func(older *Lease) bool { return b.precedes(older, l) })
 		if isQueued || !b.grant(l) {
 			passed = append(passed, l)
 		}
@@ -219,9 +216,22 @@ func (b *Budget) dispatch() {
 	}
 }
 
+// precedes reports whether a new request must queue behind a waiting one.
+func (b *Budget) precedes(older, l *Lease) bool {
+	if older.account.kind == l.account.kind {
+		return b.outranks(older, l)
+	}
+	// Readers make room for an event, unless that is waiting for its own team.
+	return older.account.kind == Ingest && b.mayOverdraw(older)
+}
+
+func (b *Budget) mayOverdraw(l *Lease) bool {
+	return cmp.Or(b.overdrafts[l.account], l) == l
+}
+
 func (b *Budget) grant(l *Lease) (isGranted bool) {
 	if !b.fitsShare(l, b.used) {
-		if cmp.Or(b.overdrafts[l.account], l) != l || !b.fitsOverdraft(l, b.used) {
+		if !b.mayOverdraw(l) || !b.fitsOverdraft(l, b.used) {
 			return false
 		}
 		b.overdrafts[l.account] = l
@@ -233,19 +243,27 @@ func (b *Budget) grant(l *Lease) (isGranted bool) {
 }
 
 // findDeadlock returns the lease to refuse if no waiting holder could go on even after all others have finished.
-func (b *Budget) findDeadlock() (victim *Lease) {
+func (b *Budget) findDeadlock() *Lease {
 	stuck := slices.DeleteFunc(slices.Clone(b.waiters), func(l *Lease) bool { return !b.holders[l] })
 	var remaining usage
 	for _, l := range stuck {
 		remaining.add(l.account, l.held.Load())
 	}
 	for _, l := range stuck {
-		overdrawn := b.overdrafts[l.account]
-		mayOverdraw := overdrawn == nil || overdrawn == l || overdrawn.wanted == 0
-		if b.fitsShare(l, remaining) || mayOverdraw && b.fitsOverdraft(l, remaining) {
+		getsOverdraft := b.mayOverdraw(l) || b.overdrafts[l.account].wanted == 0
+		if b.fitsShare(l, remaining) || getsOverdraft && b.fitsOverdraft(l, remaining) {
 			return nil
 		}
-		if victim == nil || remaining.byAccount[l.account] >= remaining.byAccount[victim.account] {
+	}
+	if len(stuck) == 0 {
+		return nil
+	}
+
+	// The first in this order is always spared, so that it finishes. Of the others, the greediest team loses its latest.
+	slices.SortStableFunc(stuck, func(x, y *Lease) int { return cmp.Compare(y.priority(), x.priority()) })
+	victim := stuck[len(stuck)-1]
+	for _, l := range slices.Backward(stuck[1:]) {
+		if l.priority() == victim.priority() && remaining.byAccount[l.account] > remaining.byAccount[victim.account] {
 			victim = l
 		}
 	}

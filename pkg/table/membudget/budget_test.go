@@ -100,6 +100,22 @@ func TestRules(t *testing.T) {
 			ia1 is running
 			ia1 ends
 			ib1 is running`,
+		"a deadlock spares the oldest event": `
+			ra1 +10 running
+			ia1 +200 running
+			ib1 +30 running
+			ra1 +200 waiting
+			ib1 +200 waiting
+			ia1 +150 running
+			ra1 is refused
+			ib1 is refused`,
+		"new readers make room for an event": `
+			ra1 +200 running
+			ia1 +200 waiting
+			rb1 +0 waiting
+			ra1 ends
+			ia1 is running
+			rb1 is running`,
 		"waiting ends": `
 			ia1 +350 running
 			ia2 +1 waiting

@@ -66,6 +66,18 @@ func (l *Lease) Close() {
 	}
 }
 
+// priority is higher for a request whose refusal does more harm.
+func (l *Lease) priority() int {
+	switch {
+	case l.hasResponded.Load():
+		return 2 // It cannot be retried.
+	case l.account.kind == Ingest:
+		return 1
+	default:
+		return 0
+	}
+}
+
 // growTo waits until the lease holds some bytes, or the most that one lease can.
 func (l *Lease) growTo(ctx context.Context, bytes int64) error {
 	maxBytes := l.budget.overdraftBytes(l.account.kind, usage{})

@@ -66,8 +66,7 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 // reserveJoin reserves the memory for the pending event that an event will be joined with. A tiny response can bring a
 // huge request back from the disk, and holds it until the fsync.
 func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
-	// Small exchanges never wait. The row is read, finalized and encoded again.
-	const smallRecordBytes, copies = 128 << 10, 3
+	const smallRecordBytes = 128 << 10 // Small exchanges never wait.
 
 	h.mu.Lock()
 	size := h.pending[key].location.sizes.recordBytes()
@@ -75,7 +74,7 @@ func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
 	if size <= smallRecordBytes {
 		return nil
 	}
-	return membudget.Reserve(ctx, copies*size)
+	return membudget.Reserve(ctx, size)
 }
 
 var (
