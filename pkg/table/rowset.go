@@ -189,8 +189,11 @@ const (
 
 // ReadEach calls visit with each of the given rows and all its columns, in the given order, which need not be
 // ascending. It reads about 4 MiB at a time, or up to 16 MiB of a large set that is not in that order. It stops at the
-// first error of visit.
-func ReadEach(ctx context.Context, set RowSet, rows []int, visit func(row int, x *Exchange) error) error {
+// first error of visit. Before each batch it calls throttle with the size of the largest row, and afterwards the result.
+func ReadEach(
+	ctx context.Context, set RowSet, rows []int,
+	throttle func(ctx context.Context, rowBytes int64) (release func()), visit func(row int, x *Exchange) error,
+) error {
 	ascending := slices.Sorted(slices.Values(rows))
 	sizes, err := scanRowSizes(ctx, set, ascending)
 	if err != nil {
@@ -209,22 +212,33 @@ func ReadEach(ctx context.Context, set RowSet, rows []int, visit func(row int, x
 
 	for len(rows) > 0 {
 		length := 0
+		var largest int64
 		for size := int64(0); length < len(rows) && size < batchBytes; length++ {
 			size += max(sizes[rows[length]], minRowBytes)
+			largest = max(largest, sizes[rows[length]])
 		}
-		batch := slices.Sorted(slices.Values(rows[:length]))
-		exchanges, err := set.Read(ctx, batch, AllColumns)
+		release := throttle(ctx, largest)
+		err := visitBatch(ctx, set, rows[:length], visit)
+		release()
 		if err != nil {
-			return fmt.Errorf("read rows: %w", err)
-		}
-
-		for _, row := range rows[:length] {
-			position, _ := slices.BinarySearch(batch, row)
-			if err := visit(row, exchanges[position]); err != nil {
-				return err
-			}
+			return err
 		}
 		rows = rows[length:]
+	}
+	return nil
+}
+
+func visitBatch(ctx context.Context, set RowSet, rows []int, visit func(row int, x *Exchange) error) error {
+	ascending := slices.Sorted(slices.Values(rows))
+	exchanges, err := set.Read(ctx, ascending, AllColumns)
+	if err != nil {
+		return fmt.Errorf("read rows: %w", err)
+	}
+	for _, row := range rows {
+		position, _ := slices.BinarySearch(ascending, row)
+		if err := visit(row, exchanges[position]); err != nil {
+			return err
+		}
 	}
 	return nil
 }

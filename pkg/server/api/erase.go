@@ -39,7 +39,7 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 	ended := make(chan error)
 	go func() {
 		var err error
-		if erasure, err = s.store.Erase(r.Context(), request); err != nil {
+		if erasure, err = s.store.Erase(s.budget.Background(r.Context()), request); err != nil {
 			err = fmt.Errorf("the erasure is incomplete: %w", err)
 		}
 		ended <- err

@@ -105,7 +105,7 @@ func (s *Server) routes() []route {
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
-		// Erasures run one at a time within a limit of their own, so that no reader can delay one.
+		// An erasure is background work, which is never refused memory.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
 		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
 		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},

@@ -13,10 +13,14 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // hashReadBytes is how much of a file [ReadFile] reads at once. Most files then take one request beyond their footer.
 const hashReadBytes = 8 << 20
+
+// unthrottledBytes is the memory for pages that a verification takes without regard to requests.
+const unthrottledBytes = 96 << 20
 
 // FileReport is what [ReadFile] has found out about a file as a whole.
 type FileReport struct {
@@ -43,6 +47,19 @@ func ReadFile(
 
 	var report FileReport
 	src := &source{ctx: ctx, block: b, splitsPages: true}
+	// A file with huge pages holds a part of the server's budget from the first of them to its end.
+	var release func()
+	src.budget.Reserve = func(ctx context.Context, totalBytes int64) error {
+		if release == nil && totalBytes > unthrottledBytes {
+			release = membudget.Throttle(ctx, totalBytes)
+		}
+		return nil
+	}
+	defer func() {
+		if release != nil {
+			release()
+		}
+	}()
 	if report.SHA256, err = b.hashAndExtendTail(src); err != nil {
 		return FileReport{}, err
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Write writes the given rows of a set as one file.
@@ -38,7 +39,9 @@ func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 	if segmentList != "" {
 		writer.SetProperty(segmentsProperty, segmentList)
 	}
-	err = table.ReadEach(ctx, set, ordered, func(_ int, x *table.Exchange) error { return writer.appendSanitized(x) })
+	err = table.ReadEach(ctx, set, ordered, membudget.ThrottleRow, func(_ int, x *table.Exchange) error {
+		return writer.appendSanitized(x)
+	})
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -67,6 +68,26 @@ func TestSmallResponsePaysForItsLargeRequest(t *testing.T) {
 		err := db.Append(withLittleMemory(t, membudget.Ingest), spec.event(table.KindResponse, spec.time))
 		if !errors.Is(err, table.ErrBusy) {
 			t.Errorf("error = %v, want %v", err, table.ErrBusy)
+		}
+	})
+}
+
+func TestFlushOfALargeRowWaitsForMemoryButIsNotRefused(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		db := openTable(t, Options{Now: atNoon})
+		event := numberedExchange(1).event(table.KindRequest, noon)
+		event.IsUnpaired = true
+		event.Exchange.Request = strings.Repeat("question ", 1<<19)
+		event.Exchange.RequestBytes = new(int64(len(event.Exchange.Request)))
+		check(t, db.Append(t.Context(), event))
+		budget := membudget.New(400<<20, nil)
+		greedy, _ := budget.Open(t.Context(), membudget.Ingest, "")
+		check(t, membudget.Reserve(greedy, 400<<20))
+
+		start := time.Now()
+		check(t, db.Flush(budget.Background(t.Context())))
+		if time.Since(start) == 0 {
+			t.Error("the flush did not wait")
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const (
@@ -112,7 +113,7 @@ type Row struct {
 // HashRows calls visit with each of the given rows, in order. It reads a few MiB at a time.
 func HashRows(ctx context.Context, set table.RowSet, rows table.Selection, visit func(Row)) error {
 	var hasher Hasher
-	return table.ReadEach(ctx, set, rows, func(row int, x *table.Exchange) error {
+	return table.ReadEach(ctx, set, rows, membudget.ThrottleRow, func(row int, x *table.Exchange) error {
 		entry, hasSalt := hasher.Entry(x)
 		visit(Row{Number: row, Day: NewDay(x.Time.Time()), Entry: entry, HasSalt: hasSalt})
 		return nil

@@ -51,8 +51,8 @@ func (r *request) reserve(mebibytes int64) {
 	}()
 }
 
-// Each line of a script is "NAME +MIB STATE" for a reservation, "NAME is STATE", "NAME ends", or "after DURATION". A name
-// is its kind (r or i), its team and a number.
+// Each line of a script is "NAME +MIB STATE" for a reservation, "NAME is STATE", "NAME ends", or "after DURATION".
+// A name is its kind (r or i), its team and a number.
 func TestRules(t *testing.T) {
 	for name, script := range map[string]string{
 		"a team gets half, and one request more": `

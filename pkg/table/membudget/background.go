@@ -1,0 +1,43 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package membudget
+
+import "context"
+
+const (
+	// largeRowBytes is the size of the bodies from which a row counts in background work. The memory outside the budget
+	// covers batches of smaller ones.
+	largeRowBytes = 4 << 20
+	// rewriteCopies is the memory for reading, indexing and compressing a row, in multiples of its bodies.
+	rewriteCopies = 12
+)
+
+type budgetKey struct{}
+
+// Background returns a context for work that must not be refused, such as a flush. See [Throttle].
+func (b *Budget) Background(ctx context.Context) context.Context {
+	return context.WithValue(ctx, budgetKey{}, b)
+}
+
+// Throttle makes background work wait for memory like an event, and holds that until release is called. It cannot fail:
+// if the wait ends without memory, the work goes on anyway. It does nothing in other contexts.
+func Throttle(ctx context.Context, bytes int64) (release func()) {
+	b, _ := ctx.Value(budgetKey{}).(*Budget)
+	if b == nil {
+		return func() {}
+	}
+	ctx, lease := b.Open(ctx, Ingest, "(background)")
+	_ = Reserve(ctx, bytes)
+	return lease.Close
+}
+
+// ThrottleRow is [Throttle] for writing or hashing a row whose bodies have some bytes.
+func ThrottleRow(ctx context.Context, bodyBytes int64) (release func()) {
+	if bodyBytes < largeRowBytes {
+		return func() {}
+	}
+	return Throttle(ctx, rewriteCopies*bodyBytes)
+}
