@@ -63,15 +63,17 @@ func TestDamagedCheckpoint(t *testing.T) {
 			t.Errorf("the first %d of %d bytes are accepted", size, usedBytes)
 		}
 	}
-	numRefused := 0
-	for offset := 0; offset < usedBytes; offset += sectorBytes {
-		zeroed := bytes.Clone(intact)
-		clear(zeroed[offset : offset+sectorBytes])
-		if !bytes.Equal(zeroed, intact) && isRefused(zeroed) {
-			numRefused++
+	for _, filler := range []byte{0, 0x5a} {
+		numRefused := 0
+		for offset := 0; offset < usedBytes; offset += sectorBytes {
+			damaged := bytes.Clone(intact)
+			copy(damaged[offset:], bytes.Repeat([]byte{filler}, sectorBytes))
+			if !bytes.Equal(damaged, intact) && isRefused(damaged) {
+				numRefused++
+			}
 		}
-	}
-	if numRefused == 0 {
-		t.Error("no zeroed sector is refused")
+		if numRefused == 0 {
+			t.Errorf("no sector of bytes %#x is refused", filler)
+		}
 	}
 }
