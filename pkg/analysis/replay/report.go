@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -118,22 +117,13 @@ func (r *Report) PathHint() string {
 	var flags []string
 	for _, path := range keysByCount(r.UnknownPaths) {
 		if path != overflowKey {
-			flags = append(flags, "--path "+quoteForShell(path))
+			flags = append(flags, "--path "+strutil.ShellWord(path))
 		}
 	}
 	if len(flags) == 0 {
 		return ""
 	}
 	return "To include paths, add only those that have no side effects: " + strings.Join(flags, " ")
-}
-
-var plainShellWord = regexp.MustCompile(`^[\w./:@%-]+$`)
-
-func quoteForShell(word string) string {
-	if plainShellWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // Text formats the report for a terminal.

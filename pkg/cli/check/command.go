@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // maxPodResponseBytes bounds the status or the metrics of a pod.
@@ -101,24 +101,16 @@ func runCheck(ctx context.Context, cluster *kube.Flags, options Options) (*Repor
 	return Run(snapshot), nil
 }
 
-var (
-	// kubectlLine matches the start of a command in a remedy.
-	kubectlLine = regexp.MustCompile(`(?m)^kubectl `)
-	// shellWord matches what needs no quotes in a shell.
-	shellWord = regexp.MustCompile(`^[\w@:./-]+$`)
-)
+// kubectlLine matches the start of a command in a remedy.
+var kubectlLine = regexp.MustCompile(`(?m)^kubectl `)
 
 // kubectlCommand returns the start of a kubectl command for the cluster that the flags select. Without them, a pasted
 // remedy would change another cluster.
 func kubectlCommand(cluster *kube.Flags) string {
 	command := "kubectl "
 	for _, flag := range [][2]string{{"--kubeconfig", cluster.Kubeconfig}, {"--context", cluster.Context}} {
-		switch name, value := flag[0], flag[1]; {
-		case value == "":
-		case shellWord.MatchString(value):
-			command += name + " " + value + " "
-		default:
-			command += name + " '" + strings.ReplaceAll(value, "'", `'\''`) + "' "
+		if name, value := flag[0], flag[1]; value != "" {
+			command += name + " " + strutil.ShellWord(value) + " "
 		}
 	}
 	return command

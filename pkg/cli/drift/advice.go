@@ -8,7 +8,6 @@ package drift
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -128,11 +128,7 @@ func (r *driftRun) commandWith(args ...string) string {
 	})
 	words = append(words, args...)
 	for i, word := range words {
-		if !plainShellWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
+		words[i] = strutil.ShellWord(word)
 	}
 	return "sidenote drift " + strings.Join(words, " ")
 }
-
-var plainShellWord = regexp.MustCompile(`^[\w+,./:=@-]+$`)

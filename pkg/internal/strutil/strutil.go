@@ -8,6 +8,7 @@ package strutil
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -81,4 +82,14 @@ func CommonPrefixLen(a, b string) int {
 		length++
 	}
 	return length
+}
+
+var plainShellWord = regexp.MustCompile(`^[\w%+,./:=@-]+$`)
+
+// ShellWord returns s as one word for a POSIX shell, in quotes if it needs them.
+func ShellWord(s string) string {
+	if plainShellWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
