@@ -7,10 +7,11 @@ package payload
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // What the nodes of a tree take in memory, without the text that they share with the body.
@@ -43,7 +44,7 @@ func (p *ValueParser) reserve(size int) bool {
 
 // ParseJSON parses JSON, such as the arguments of a tool call. The tree shares the memory of data.
 func (p *ValueParser) ParseJSON(data string) (value any, ok bool) {
-	if !isValidJSON(data) && !isValidJSON(replaceNonFinite(data)) {
+	if !isValidJSON(data) && !isValidJSON(rawjson.ReplaceNonFinite(data)) {
 		return nil, false
 	}
 	return p.buildValue(gjson.Parse(data), maxDepth), true
@@ -78,19 +79,4 @@ func (p *ValueParser) buildValue(value gjson.Result, depth int) any {
 	default:
 		return compact(value.Raw)
 	}
-}
-
-// nonFinite matches what Python writes for numbers that JSON lacks, and strings, which may contain the same letters.
-var nonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(?:NaN|Infinity)\b`)
-
-func replaceNonFinite(data string) string {
-	if !strings.Contains(data, "NaN") && !strings.Contains(data, "Infinity") {
-		return data
-	}
-	return nonFinite.ReplaceAllStringFunc(data, func(match string) string {
-		if match[0] == '"' {
-			return match
-		}
-		return "0"
-	})
 }

@@ -91,6 +91,9 @@ func IsText(data []byte) bool {
 
 // ReplaceNonFinite returns JSON with null in place of the NaN and the infinities that Python writes.
 func ReplaceNonFinite(text string) string {
+	if !strings.Contains(text, "NaN") && !strings.Contains(text, "Infinity") {
+		return text
+	}
 	target := make([]byte, 0, len(text))
 	var scanner StringScanner
 	copied := 0
