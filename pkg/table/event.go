@@ -45,6 +45,9 @@ const (
 	KindReport   EventKind = "report"
 )
 
+// MaxEventBytes bounds an event as it arrives over HTTP, and so also a body. It fits a payload of 16 MiB in base64.
+const MaxEventBytes = 32 << 20
+
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
 const (
 	// OmittedSize is the only reason for which another delivery of the same event can have the body.

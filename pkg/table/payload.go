@@ -196,8 +196,8 @@ func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
 }
 
 // maxSearchTextBytes bounds what one event adds to SearchText, which a crafted body could make five times as large as
-// itself. It is twice the largest body. What is cut off makes the row opaque: see [Matcher.CountOpaqueBodies].
-const maxSearchTextBytes = 32 << 20
+// itself. What is cut off makes the row opaque: see [Matcher.CountOpaqueBodies].
+const maxSearchTextBytes = MaxEventBytes
 
 func (x *Exchange) addSearchLines(lines []string) {
 	if x.SearchText != "" {

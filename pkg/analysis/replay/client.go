@@ -20,9 +20,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// maxResponseBytes bounds a response body as the table server bounds an event. A larger one is a failure.
-const maxResponseBytes = 32 << 20
-
 // ResponseCopies is the memory for decoding a new response and comparing it, in multiples of its size.
 const ResponseCopies = 20
 
@@ -60,7 +57,7 @@ func (c *client) send(parent context.Context, result *Result) {
 	var waited time.Duration
 	for attempt := 1; ; attempt++ {
 		result.Sent = time.Now()
-		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, result.Recorded), maxResponseBytes)
+		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, result.Recorded), table.MaxEventBytes)
 		end := time.Now()
 		replayed.DurationMS = new(end.Sub(result.Sent).Milliseconds())
 		if err != nil {

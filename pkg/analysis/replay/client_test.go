@@ -146,7 +146,7 @@ func TestUnusableResponsesAreFailures(t *testing.T) {
 	const statusOK = "HTTP/1.1 200 OK\r\n"
 	endless := func(w http.ResponseWriter, _ *http.Request) {
 		chunk := make([]byte, 1<<20)
-		for range 2 * maxResponseBytes / len(chunk) {
+		for range 2 * table.MaxEventBytes / len(chunk) {
 			if _, err := w.Write(chunk); err != nil {
 				return
 			}

@@ -42,8 +42,8 @@ func TestOutcomes(t *testing.T) {
 		wantCounter string
 	}{
 		"binary mode":     {binary(func(*http.Request) {}), 200, "accepted"},
-		"largest body":    {withBody(letters(maxEventBytes), maxEventBytes), 200, "accepted"},
-		"body too large":  {withBody(letters(maxEventBytes+1), -1), 413, "invalid/too_large"},
+		"largest body":    {withBody(letters(table.MaxEventBytes), table.MaxEventBytes), 200, "accepted"},
+		"body too large":  {withBody(letters(table.MaxEventBytes+1), -1), 413, "invalid/too_large"},
 		"broken body":     {withBody(iotest.ErrReader(io.ErrUnexpectedEOF), 2), 400, malformed},
 		"foreign type":    {withHeader("Ce-Type", "com.example.test"), 200, "ignored"},
 		"unknown kind":    {withHeader("Ce-Type", "io.kubeflow.serving.inference.other"), 200, "ignored"},

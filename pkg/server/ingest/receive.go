@@ -19,6 +19,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -27,8 +28,6 @@ import (
 const MaxHeaderBytes = 32 << 10
 
 const (
-	// maxEventBytes bounds the HTTP body. It fits a payload of 16 MiB in base64.
-	maxEventBytes = 32 << 20
 	// An event of up to smallEventBytes never waits for memory. The limit on connections bounds their sum.
 	smallEventBytes = 32 << 10
 	// The read timeout is readGracePeriod, plus the time that the bytes received so far take at minBytesPerSecond.
@@ -56,7 +55,7 @@ func receiveEvent(w http.ResponseWriter, r *http.Request) (*cloudevents.Event, e
 // memory as the bytes arrive, not by the announced length, so that a sender cannot hold much without sending it.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	memory := membudget.NewScope(r.Context())
-	source := http.MaxBytesReader(w, r.Body, maxEventBytes)
+	source := http.MaxBytesReader(w, r.Body, table.MaxEventBytes)
 	connection := http.NewResponseController(w)
 	timeLeft := readGracePeriod
 
@@ -94,7 +93,7 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 func nextBufferSize(buffer []byte, contentLength int64) int {
 	const unknownLengthBytes = 1 << 10
 
-	size := min(max(2*len(buffer), unknownLengthBytes), maxEventBytes+1)
+	size := min(max(2*len(buffer), unknownLengthBytes), table.MaxEventBytes+1)
 	if contentLength >= int64(len(buffer)) {
 		size = int(min(int64(max(size, smallEventBytes)), contentLength)) + 1
 	}

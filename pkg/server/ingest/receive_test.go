@@ -126,7 +126,7 @@ func TestAnnouncedLengthReservesNothing(t *testing.T) {
 		var stalled sync.WaitGroup
 		for range 200 {
 			stalled.Go(func() {
-				s.requireStatus(http.StatusRequestTimeout, maxEventBytes, letters(8<<10), stallUntil(end))
+				s.requireStatus(http.StatusRequestTimeout, table.MaxEventBytes, letters(8<<10), stallUntil(end))
 			})
 		}
 		synctest.Wait()

@@ -17,9 +17,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxGrownBytes is the size beyond which a body may not grow by its placeholders. It is the limit of an event.
-const maxGrownBytes = 32 << 20
-
 // Redactor removes credentials, and what its Options name. It keeps no state, does no I/O, and is safe for concurrent
 // use.
 type Redactor struct {
@@ -121,7 +118,7 @@ func (r *Redactor) redactBody(
 		IsRequest:    isRequest,
 		FeatureNames: x.Metadata[table.FeatureNamesAttribute],
 	})
-	if len(redacted.Data) > max(len(body.Data), maxGrownBytes) {
+	if hasGrownTooLarge := len(redacted.Data) > max(len(body.Data), table.MaxEventBytes); hasGrownTooLarge {
 		return payload.Body{}, rewrite.ErrUnsafe
 	}
 	return redacted, err
