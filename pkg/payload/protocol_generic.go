@@ -63,7 +63,7 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 			return
 		}
 	case isStream || isJSONLines(body.Data):
-		p.Text = JoinFrames(body.Data)
+		p.Text = joinFrames(body.Data)
 		if p.Text != "" {
 			return
 		}
@@ -108,9 +108,9 @@ func isJSONLines(data []byte) bool {
 	return firstKey(data[n:]) != ""
 }
 
-// JoinFrames returns the strings in the frames of a stream of any API, one text per line. Strings at the same place in
+// joinFrames returns the strings in the frames of a stream of any API, one text per line. Strings at the same place in
 // each frame form one text, so it has the names that are split over frames. Data that is not JSON forms one text too.
-func JoinFrames(data []byte) string {
+func joinFrames(data []byte) string {
 	joiner := frameJoiner{collector: collector{isStream: true}, seed: maphash.MakeSeed()}
 	text := string(data)
 	for frame := range jsonFrames(text + `"`) {

@@ -188,7 +188,7 @@ func decodeGenerated(body Body, p *Payload) {
 	})
 	if !hasText && p.IsStream {
 		p.Messages, p.ErrorMessage = nil, ""
-		p.Text = JoinFrames(Replace(body.Data, findPatterns(body.Data, openInference{}.volatileFields()), "null"))
+		p.Text = joinFrames(Replace(body.Data, findPatterns(body.Data, openInference{}.volatileFields()), "null"))
 	}
 }
 

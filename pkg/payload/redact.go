@@ -149,7 +149,7 @@ type SplitText struct {
 
 // SplitTexts returns the texts that are split over the parts of a message, in any API. A name may be divided between
 // two parts, so redaction must check the joined text. The spans of different texts never overlap, but may be
-// interleaved. For texts that are split over frames, see JoinFrames.
+// interleaved.
 func SplitTexts(data []byte) []SplitText {
 	if !mayHaveTextField(view(data)) {
 		return nil

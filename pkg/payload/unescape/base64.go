@@ -39,8 +39,9 @@ var (
 type Blob struct {
 	// Start and End are its range of bytes, without the prefix of a data URL.
 	Start, End int
-	// Text is the decoded content. It is empty unless IsText is true: see [DecodeBase64].
-	Text   string
+	// Text is the decoded content, or empty unless IsText is true.
+	Text string
+	// IsText means UTF-8 without the control characters of binary data, and no PDF, which can encode its text in ASCII.
 	IsText bool
 }
 
@@ -81,7 +82,7 @@ func yieldBlobs(key, value string, yield func(Blob) bool) {
 }
 
 func newBlob(value string, start, end int) Blob {
-	text, isText := DecodeBase64(value[start:end])
+	text, isText := decodeText(value[start:end])
 	return Blob{Start: start, End: end, Text: text, IsText: isText}
 }
 
@@ -137,17 +138,16 @@ var isBase64Char = func() (table [256]bool) {
 	return table
 }()
 
-// DecodeBase64 decodes either alphabet of RFC 4648, with or without padding and line breaks. It returns a text only if
-// the content is UTF-8 without the control characters of binary data, and is no PDF, which can encode its text in ASCII.
-func DecodeBase64(encoded string) (text string, isText bool) {
+// decodeText decodes either alphabet of RFC 4648, with or without padding and line breaks.
+func decodeText(encoded string) (text string, isText bool) {
 	encoded = strings.TrimRight(encoded, "=\r\n")
 	if len(encoded) > sniffedChars {
 		var buffer [sniffedChars]byte
-		if head, _ := decodeBase64(buffer[:0], encoded[:sniffedChars]); bytes.ContainsFunc(head, isBinaryControl) {
+		if head, _ := appendDecoded(buffer[:0], encoded[:sniffedChars]); bytes.ContainsFunc(head, isBinaryControl) {
 			return "", false
 		}
 	}
-	data, err := decodeBase64(make([]byte, 0, sniffedChars), encoded)
+	data, err := appendDecoded(make([]byte, 0, sniffedChars), encoded)
 	isPDF := bytes.HasPrefix(data, []byte("%PDF-"))
 	if err != nil || isPDF || !utf8.Valid(data) || bytes.ContainsFunc(data, isBinaryControl) {
 		return "", false
@@ -155,7 +155,7 @@ func DecodeBase64(encoded string) (text string, isText bool) {
 	return string(data), true
 }
 
-func decodeBase64(buffer []byte, unpadded string) ([]byte, error) {
+func appendDecoded(buffer []byte, unpadded string) ([]byte, error) {
 	if strings.Contains(unpadded, "-") || strings.Contains(unpadded, "_") {
 		return base64.RawURLEncoding.AppendDecode(buffer, []byte(unpadded))
 	}

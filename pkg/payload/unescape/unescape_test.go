@@ -84,8 +84,9 @@ func TestBlobs(t *testing.T) {
 	for _, test := range tests {
 		var got []string
 		for blob := range unescape.Blobs(test.key, test.value) {
-			if text, _ := unescape.DecodeBase64(test.value[blob.Start:blob.End]); text != blob.Text {
-				t.Errorf("%s: the range has %q, want %q", test.name, text, blob.Text)
+			inRange := slices.Collect(unescape.Blobs("b64", test.value[blob.Start:blob.End]))
+			if len(inRange) != 1 || inRange[0].Text != blob.Text {
+				t.Errorf("%s: the range has %+v, want %q", test.name, inRange, blob.Text)
 			}
 			if !blob.IsText {
 				blob.Text = binary
