@@ -285,11 +285,7 @@ func collectGeminiField(c *collector, at position, name string, value gjson.Resu
 		c.result++
 		result := c.fragmentAt(at)
 		result.id, result.name = label(value.Get("id")), label(value.Get("name"))
-		if response := value.Get("response"); c.isVerbatim && response.Type != gjson.JSON {
-			c.addText(at, response.String())
-		} else {
-			c.addText(at, compact(response.Raw))
-		}
+		c.addText(at, compact(value.Get("response").Raw))
 	case "inlinedata", "filedata":
 		c.markInexact(at, llm.Media)
 		at.field = "text"
