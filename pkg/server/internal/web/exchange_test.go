@@ -126,6 +126,9 @@ func TestMarkdownIsRenderedSafely(t *testing.T) {
 		"tool call":       {`search({"a":{"b_c_":"*d*"}})`, `&quot;b_c_&quot;: &quot;*d*&quot;`, "<em>"},
 		"JSON":            {`{"a":[1,2],"b":"*c* *d*"}`, "&quot;a&quot;: [1, 2],\n", "<em>"},
 		"not JSON":        {"[1] is *the* source", "<em>the</em>", "<pre>"},
+		"placeholders":    {"pin=***, key=***, <US_SSN>", "pin=***, key=***, &lt;US_SSN&gt;", "<em>"},
+		"only a mask":     {"pin:\n***\n\n---", "pin:<br>\n***</p>\n<hr>", "<em>"},
+		"bold italics":    {"***é*** ***1***", "<em><strong>é</strong></em> <em><strong>1</strong></em>", "*"},
 		"32 KiB":          {"*a* " + strings.Repeat("b", 32<<10-4), "<em>a</em>", "*a*"},
 		"over 32 KiB":     {"*a* " + strings.Repeat("b", 32<<10), "*a*", "<em>"},
 	}

@@ -21,6 +21,8 @@ import (
 	htmlrenderer "github.com/yuin/goldmark/renderer/html"
 	"github.com/yuin/goldmark/text"
 	"github.com/yuin/goldmark/util"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // markdown renders untrusted text. It has no parsers for HTML and autolinks, so these stay text, and it renders links
@@ -29,7 +31,7 @@ var markdown = goldmark.New(
 	goldmark.WithParser(parser.NewParser(
 		parser.WithBlockParsers(
 			util.Prioritized(parser.NewSetextHeadingParser(), 100),
-			util.Prioritized(parser.NewThematicBreakParser(), 200),
+			util.Prioritized(redactedBreakParser{parser.NewThematicBreakParser()}, 200),
 			util.Prioritized(parser.NewListParser(), 300),
 			util.Prioritized(parser.NewListItemParser(), 400),
 			util.Prioritized(parser.NewCodeBlockParser(), 500),
@@ -41,7 +43,7 @@ var markdown = goldmark.New(
 		parser.WithInlineParsers(
 			util.Prioritized(parser.NewCodeSpanParser(), 100),
 			util.Prioritized(parser.NewLinkParser(), 200),
-			util.Prioritized(parser.NewEmphasisParser(), 500),
+			util.Prioritized(redactedEmphasisParser{parser.NewEmphasisParser()}, 500),
 		),
 		parser.WithParagraphTransformers(
 			util.Prioritized(denseTableTransformer{extension.NewTableParagraphTransformer()}, 200),
@@ -99,6 +101,37 @@ func fenceJSON(source string) string {
 		match := toolCallLine.FindStringSubmatch(line)
 		return "\n```\n" + match[1] + "(" + indentJSON(match[2]) + ")\n```\n"
 	})
+}
+
+// redactedBreakParser leaves a line with only a redacted value as text, which would otherwise be a horizontal rule.
+type redactedBreakParser struct {
+	parser.BlockParser
+}
+
+func (p redactedBreakParser) Open(
+	parent ast.Node, reader text.Reader, context parser.Context,
+) (ast.Node, parser.State) {
+	if line, _ := reader.PeekLine(); string(bytes.TrimSpace(line)) == table.RedactedValue {
+		return nil, parser.NoChildren
+	}
+	return p.BlockParser.Open(parent, reader, context)
+}
+
+// redactedEmphasisParser opens no emphasis at a redacted value, or the two in a=***, b=*** would vanish.
+type redactedEmphasisParser struct {
+	parser.InlineParser
+}
+
+// leadingRedactedValue matches three asterisks that do not begin a word.
+var leadingRedactedValue = regexp.MustCompile(`^` + regexp.QuoteMeta(table.RedactedValue) + `([^*\pL\pN]|$)`)
+
+func (p redactedEmphasisParser) Parse(parent ast.Node, reader text.Reader, context parser.Context) ast.Node {
+	line, _ := reader.PeekLine()
+	node := p.InlineParser.Parse(parent, reader, context)
+	if delimiter, isDelimiter := node.(*parser.Delimiter); isDelimiter && leadingRedactedValue.Match(line) {
+		delimiter.CanOpen = false
+	}
+	return node
 }
 
 // denseTableTransformer leaves a table as text if most of its cells would be padding for short rows.
