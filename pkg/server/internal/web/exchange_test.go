@@ -212,14 +212,15 @@ func TestBodiesAreDownloadedAsAttachments(t *testing.T) {
 	}
 }
 
-func TestOmittedBodySaysHowToRaiseTheLimit(t *testing.T) {
-	for reason, wantHint := range map[string]bool{"size": true, "policy": false} {
+func TestOmittedBodyIsExplained(t *testing.T) {
+	for _, reason := range []string{"size", "policy", "redaction"} {
 		for _, x := range []*table.Exchange{{RequestOmitted: reason}, {ResponseOmitted: reason}} {
 			x.CorrelationID = "1"
 			x.Time = table.NewTimestamp(now)
 			p := getExchange(t, x, "")
 			p.assertContains("Reason: " + reason)
-			assertEqual(t, reason+": has hint", strings.Contains(p.body, "maxPayloadBytes"), wantHint)
+			assertEqual(t, reason+": names the limit", strings.Contains(p.body, "maxPayloadBytes"), reason == "size")
+			assertEqual(t, reason+": names the risk", strings.Contains(p.body, "sensitive value"), reason == "redaction")
 		}
 	}
 }
