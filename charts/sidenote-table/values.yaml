@@ -83,7 +83,8 @@ signingKeys:
 # to the bucket or catalog, or all data if there is neither.
 storage: 10Gi
 
-# Extra arguments for the table server. See "sidenote table --help".
+# Extra arguments for the table server. See "sidenote table --help". Write one on each line, such as
+# "- --redact-values=email,card": --set and a list in brackets split an argument at its commas.
 args: []
 
 # Extra containers for the table server's pod, such as an authenticating proxy for the per-team web
