@@ -84,8 +84,8 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 func toShortUTF8(text string) string {
 	text = strutil.ValidUTF8(text[:min(len(text), MaxShortBytes)])
 	if len(text) > MaxShortBytes {
-		// A replacement character is longer than the byte that it replaces.
-		text = strutil.ValidUTF8(text[:MaxShortBytes])
+		// A replacement character is longer than the byte that it replaces. This cut drops a split character.
+		text = strings.ToValidUTF8(text[:MaxShortBytes], "")
 	}
 	return text
 }
