@@ -238,7 +238,8 @@ func (s *Server) EventHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle(api.Prefix+"/", api.NewServer(s.Engine, s.replays, s.options.Logger).WithFeed(&s.feed).WithBudget(s.budget))
+	apiServer := api.NewServer(s.Engine, s.replays, s.options.Logger).WithFeed(&s.feed).WithBudget(s.budget)
+	mux.Handle(api.Prefix+"/", apiServer)
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.Engine,
 		Replays:       s.replays,

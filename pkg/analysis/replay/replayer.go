@@ -128,7 +128,8 @@ func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 	default:
 		result.Replayed.Outcome = OutcomeChanged
 		// A judge would hold the placeholders against the recorded response.
-		if r.options.Judge != nil && !result.Difference.IsRedacted && result.Recorded.Decoder().Operation().GeneratesText() {
+		canBeJudged := !result.Difference.IsRedacted && result.Recorded.Decoder().Operation().GeneratesText()
+		if r.options.Judge != nil && canBeJudged {
 			r.askJudge(ctx, result)
 		}
 	}

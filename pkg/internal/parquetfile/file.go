@@ -5,9 +5,10 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package parquetfile reads untrusted Parquet files in bounded memory.
 //
-// Parquet compresses at three levels, so a few bytes of a file can stand for gigabytes, and parquet-go allocates whatever
-// a file declares. This package checks each size before it is allocated, and leaves the decoding of values to
-// parquet-go. That can still panic on a corrupt file, and quote it in an error.
+// Parquet compresses at three levels, so a few bytes of a file can stand for gigabytes. parquet-go allocates whatever a
+// file declares, and has no hook for a limit. A check of page headers would not be enough, because compressed data and
+// run lengths declare sizes of their own. So this package reads the pages, and checks each size before it is allocated.
+// It leaves the decoding of numbers to parquet-go, which can still panic on a corrupt file, and quote it in an error.
 //
 // The format is at https://parquet.apache.org/docs/file-format/.
 package parquetfile

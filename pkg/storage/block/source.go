@@ -78,7 +78,8 @@ func (s *source) explain(err error) error {
 	if s.readErr != nil {
 		return bucketError(s.block.name, s.readErr)
 	}
-	if ctxErr := s.ctx.Err(); ctxErr != nil && errors.Is(err, ctxErr) || errors.Is(err, table.ErrBusy) {
+	hasEnded := s.ctx.Err() != nil && errors.Is(err, s.ctx.Err())
+	if hasEnded || errors.Is(err, table.ErrBusy) {
 		return err
 	}
 	if limit, isLimit := errors.AsType[parquetfile.LimitError](err); isLimit {

@@ -269,7 +269,8 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	write("compare-start", progress)
 
 	job := &replayJob{target: target}
-	job.exchanges = replayableExchanges(latest.read(r.Context(), r.querier, true), r.PostForm[allowedPathField], &job.report)
+	recorded := latest.read(r.Context(), r.querier, true)
+	job.exchanges = replayableExchanges(recorded, r.PostForm[allowedPathField], &job.report)
 	job.onResult = func() {
 		summary := job.report.Summary()
 		progress.Done = summary.Requests
