@@ -153,6 +153,7 @@ func (p *pass) spend(bytes int) bool {
 func (p *pass) isSensitive(parent, name string) bool {
 	const maxRemembered = 4096
 
+	parent = clipName(parent)
 	key := [2]string{parent, name}
 	isSensitive, isKnown := p.hasName[key]
 	if isKnown {
@@ -164,6 +165,12 @@ func (p *pass) isSensitive(parent, name string) bool {
 	}
 	p.hasName[key] = isSensitive
 	return isSensitive
+}
+
+// clipName returns the end of a name that is read again for each value under it, which must not take quadratic time.
+func clipName(name string) string {
+	const maxNameBytes = 128
+	return name[max(0, len(name)-maxNameBytes):]
 }
 
 // findInBody returns the edits for a body that is text.

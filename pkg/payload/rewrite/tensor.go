@@ -224,7 +224,7 @@ func (p *pass) rewriteMessage(data []byte, rewrite func(element, string) string)
 		features := p.tensorFeatures(message.Tensors())
 		return message.Replace(func(t tensor.Tensor) (tensor.Contents, bool) {
 			return p.rewriteTensor(t, features, func(index int, text string) string {
-				return rewrite(element{tensor: t.Name, index: index}, text)
+				return rewrite(element{tensor: clipName(t.Name), index: index}, text)
 			})
 		})
 	}

@@ -27,6 +27,9 @@ func (p *pass) rewriteText(text string, nesting int) string {
 
 // findInText returns the edits for a decoded string, in order. It may read the string as a document nesting times.
 func (p *pass) findInText(text string, nesting int) []edit {
+	if text == "" {
+		return nil
+	}
 	if nesting > 0 && isJSON(text) {
 		return p.newWalker(text, nesting-1).walkDocuments()
 	}

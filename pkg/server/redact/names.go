@@ -19,6 +19,8 @@ type sensitiveNames []sensitiveName
 // sensitiveName is a name split into its words, such as card and number.
 type sensitiveName struct {
 	words []string
+	// initial is the first character in lower case. It rules out most positions in a text at little cost.
+	initial rune
 	// isDistinctive is true if the name is too long to be the end of an unrelated word.
 	isDistinctive bool
 }
@@ -37,7 +39,8 @@ func parseSensitiveNames(names []string) (sensitiveNames, error) {
 				name)
 		}
 		isDistinctive := len(strings.Join(words, "")) >= minDistinctiveBytes
-		parsed = append(parsed, sensitiveName{words: words, isDistinctive: isDistinctive})
+		initial, _ := utf8.DecodeRuneInString(strings.ToLower(words[0]))
+		parsed = append(parsed, sensitiveName{words: words, initial: initial, isDistinctive: isDistinctive})
 	}
 	return parsed, nil
 }
@@ -53,12 +56,12 @@ func (n sensitiveNames) occurIn(text string) bool {
 func (n sensitiveNames) endAfter(text string, offset int) bool {
 	previous := ' '
 	for i, r := range text {
-		mayBeginWord := !continuesWord(previous, r) || unicode.IsUpper(r)
-		previous = r
-		if isSeparator(r) {
-			continue
-		}
+		lower := unicode.ToLower(r)
 		for _, name := range n {
+			if lower != name.initial {
+				continue
+			}
+			mayBeginWord := !continuesWord(previous, r) || unicode.IsUpper(r)
 			if !mayBeginWord && !name.isDistinctive {
 				continue
 			}
@@ -66,6 +69,7 @@ func (n sensitiveNames) endAfter(text string, offset int) bool {
 				return true
 			}
 		}
+		previous = r
 	}
 	return false
 }

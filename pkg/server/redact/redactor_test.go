@@ -398,6 +398,25 @@ func TestMemoryFollowsTheBody(t *testing.T) {
 	}
 }
 
+func TestTextFullOfValuesIsReplacedWhole(t *testing.T) {
+	s := setup{options: allRules, path: "/predict"}
+	for value, want := range map[string]string{"a@mail.test ": "<EMAIL_ADDRESS>", "T-123456 ": "<TICKET>"} {
+		if x := s.redact(t, strings.Repeat(value, 1<<17+1), ""); x.Request != want {
+			t.Errorf("got %.40q, want %s", x.Request, want)
+		}
+	}
+}
+
+// TestLongName would take hours if the name were read again for each value.
+func TestLongName(t *testing.T) {
+	var fields strings.Builder
+	for i := range 20_000 {
+		fmt.Fprintf(&fields, `"k%d":1,`, i)
+	}
+	sample := `{"` + strings.Repeat("p", 1<<19) + `_card":{` + fields.String() + `"number":"«x»"}}`
+	setup{options: allRules, path: predictPath}.checkRequests(t, map[string]string{"long name": sample})
+}
+
 func FuzzRedact(f *testing.F) {
 	for _, seed := range []string{
 		`{"pin":[1,{"a":"ada@mail.test"}],"columns":["ssn"],"data":[[1]]}`, "data: {\"a\":\"pin: \"}\n\ndata: {\"a\":\"1",

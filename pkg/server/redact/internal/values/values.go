@@ -60,6 +60,9 @@ var rules = [...]rule{
 // maxRounds bounds how often Find searches the text between the values that it has found.
 const maxRounds = 4
 
+// maxMatches bounds the memory of Find, because a match can be many times larger than its value.
+const maxMatches = 1 << 17
+
 var patternName = regexp.MustCompile(`^\w+$`)
 
 // Match is a value in a text.
@@ -132,12 +135,16 @@ func parsePattern(flag string) (pattern, error) {
 // Find returns the values in text, which need not be valid UTF-8, in order. Values that overlap become one match, with
 // the placeholder of the first. The Finder's own placeholders are never values, and never evidence for one.
 //
-// The kinds take time in proportion to the text. Find allocates only if it finds something.
+// The kinds take time in proportion to the text. Find allocates only if it finds something. A text with 131,072 values
+// or more is one match as a whole.
 func (f *Finder) Find(text string) []Match {
 	found := f.appendPatterns(nil, text)
 	found = f.appendKinds(found, text, 0, len(text))
 	// A number that is joined to another value looks like a part of an identifier, until that value is gone.
 	for round, known := 1, 0; len(found) > known; round++ {
+		if len(found) >= maxMatches {
+			return []Match{{0, len(text), found[0].Placeholder}}
+		}
 		found = merge(found)
 		if round == maxRounds {
 			break
@@ -157,7 +164,11 @@ func (f *Finder) appendPatterns(found []Match, text string) []Match {
 	for _, p := range f.patterns {
 		// The first placeholder that ends after the start of the match.
 		keptStart, keptEnd := 0, 0
-		for _, span := range p.regexp.FindAllStringIndex(text, -1) {
+		spans := p.regexp.FindAllStringIndex(text, maxMatches)
+		if len(spans) == maxMatches {
+			return []Match{{0, len(text), p.placeholder}}
+		}
+		for _, span := range spans {
 			start, end := span[0], span[1]
 			for keptEnd <= start && keptEnd < len(text) {
 				keptStart, keptEnd = f.nextPlaceholder(text, keptEnd)
@@ -183,7 +194,7 @@ func (f *Finder) appendKinds(found []Match, text string, start, end int) []Match
 
 func (f *Finder) appendRules(found []Match, text string, offset int) []Match {
 	var resume [len(rules)]int
-	for i := 0; i < len(text); i = nextToken(text, i) {
+	for i := 0; i < len(text) && len(found) < maxMatches; i = nextToken(text, i) {
 		for _, index := range f.rules[text[i]] {
 			if i < resume[index] {
 				continue
