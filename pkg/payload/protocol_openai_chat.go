@@ -58,7 +58,7 @@ func (openAIChat) structure() []string {
 	return expandPatterns([]string{"messages.*", "choices.*.message", "choices.*.delta"},
 		[]string{"role", "tool_call_id", "tool_calls.*.id", "tool_calls.*.type", "tool_calls.*.function.name"},
 		"id", "model", "usage", "max_tokens", "max_completion_tokens", "tools", "tool_choice", "functions",
-		"response_format")
+		"response_format", "choices.*.usage", "x_groq.usage")
 }
 
 func (openAIChat) matchPath(path string) (Operation, bool) {

@@ -19,7 +19,7 @@ type openAIEmbeddings struct {
 func (openAIEmbeddings) name() Protocol                       { return ProtocolOpenAIEmbeddings }
 func (openAIEmbeddings) routes() []Route                      { return nil }
 func (openAIEmbeddings) credentials() []string                { return nil }
-func (openAIEmbeddings) structure() []string                  { return nil }
+func (openAIEmbeddings) structure() []string                  { return []string{"meta.tokens", "meta.billed_units"} }
 func (openAIEmbeddings) outputRepeats() []string              { return nil }
 func (openAIEmbeddings) partLists() map[string]partListReader { return nil }
 func (openAIEmbeddings) volatileFields() []string             { return []string{"meta"} }

@@ -33,7 +33,7 @@ type walker struct {
 	topColumns columns
 	// copies has the edits that remove tokens and other copies of a text, and the embedded editor those for values.
 	copies editor
-	// structure returns the values that the protocol needs. Only a sensitive name needs it.
+	// structure returns the values that the protocol needs. Only a body with something to replace needs it.
 	structure func() []payload.Span
 	// isStream reports that the strings at the same path in each frame are the pieces of one text.
 	isStream bool
@@ -140,6 +140,12 @@ func (w *walker) walkString(value gjson.Result, s scope) {
 
 func (w *walker) rewriteString(value gjson.Result, key string) {
 	edits := w.findInText(value.Str, w.nesting)
+	// The description of a tool is often a docstring, with lines such as "email: The address of the customer".
+	if len(edits) > 0 && key == "description" && w.isStructure(value) {
+		w.sparesNames = true
+		edits = w.findInText(value.Str, w.nesting)
+		w.sparesNames = false
+	}
 	if len(edits) == 0 {
 		edits = w.findAfterLabel(key, value.Str)
 	}

@@ -34,7 +34,8 @@ var ErrUnsafe = errors.New("the body cannot be rewritten safely")
 type Rules interface {
 	// HasName reports whether a sensitive name occurs in a text. It is asked about the names of fields and columns.
 	HasName(text string) bool
-	// Find yields each range to replace in a text without escapes, with its replacement. Ranges may overlap.
+	// Find yields each range to replace in a text without escapes, with its replacement, which is
+	// [payload.Mask] only for the value of a name. Ranges may overlap.
 	Find(text string) iter.Seq2[payload.Span, string]
 }
 
@@ -119,6 +120,8 @@ type pass struct {
 	features columns
 	// hasName remembers the answers for names, because each record of a batch repeats them.
 	hasName map[[2]string]bool
+	// sparesNames is true while a text is read to which sensitive names do not apply.
+	sparesNames bool
 
 	remainingBytes int
 	err            error

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
@@ -58,13 +59,19 @@ func (e *editor) findInProse(start, end int) {
 		prose = escapedBreaks.Replace(prose)
 	}
 	for span, replacement := range e.rules.Find(prose) {
-		e.replace(start+span.Start, start+span.End, replacement)
+		e.replaceFound(start+span.Start, start+span.End, replacement)
 	}
 	if decoded := unescape.Decode(prose); decoded.String() != prose {
 		for span, replacement := range e.rules.Find(decoded.String()) {
 			from, to := decoded.Source(span.Start, span.End)
-			e.replace(start+from, start+to, replacement)
+			e.replaceFound(start+from, start+to, replacement)
 		}
+	}
+}
+
+func (e *editor) replaceFound(start, end int, replacement string) {
+	if !e.sparesNames || replacement != payload.Mask {
+		e.replace(start, end, replacement)
 	}
 }
 

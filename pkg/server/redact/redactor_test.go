@@ -224,18 +224,22 @@ func TestFeatureNames(t *testing.T) {
 }
 
 func TestStructureOfAProtocolStays(t *testing.T) {
-	options := redact.Options{Names: []string{"name", "token", "password", "id", "type"}}
+	options := redact.Options{Names: []string{"name", "token", "password", "id", "type"}, Values: []string{"email"}}
 	const tool = `{"name":"set_password","parameters":{"properties":{"password":{"type":"string"}}}}`
 	setup{options: options, path: chatPath}.checkRequests(t, map[string]string{
 		"chat": `{"max_tokens":5,"tools":[{"type":"function","function":` + tool + `}],"metadata":{"token":"«x»"},` +
 			`"messages":[{"role":"assistant","tool_calls":[{"id":"1","type":"function",` +
 			`"function":{"name":"f","arguments":"{\"name\":\"«Ada»\"}"}}]},{"role":"tool","tool_call_id":"1"}]}`,
-		"Anthropic": `{"messages":[{"content":[{"type":"tool_use","id":"1","name":"f","input":{"name":"«Ada»"}}]}]}`,
-		"Responses": `{"input":[{"type":"function_call","call_id":"1","name":"f"}],"max_output_tokens":5}`,
-		"Gemini":    `{"contents":[{"parts":[{"functionCall":{"name":"f","args":{"name":"«Ada»"}}}]}]}`,
+		"tool's URL": `{"tools":[{"type":"mcp","server_url":"https://mcp.test/?token=«x»"}]}`,
+		"docstring":  `{"tools":[{"description":"Args:\n  name: Such as name: «a@mail.test→<EMAIL_ADDRESS>»"}]}`,
+		"Anthropic":  `{"messages":[{"content":[{"type":"tool_use","id":"1","name":"f","input":{"name":"«Ada»"}}]}]}`,
+		"Responses":  `{"input":[{"type":"function_call","call_id":"1","name":"f"}],"max_output_tokens":5}`,
+		"Gemini":     `{"contents":[{"parts":[{"functionCall":{"name":"f","args":{"name":"«Ada»"}}}]}]}`,
 	})
 	setup{options: options, path: chatPath}.checkResponses(t, map[string]string{
-		"usage": `{"id":"c","usage":{"prompt_tokens":7,"prompt_tokens_details":{"cached_tokens":1}}}`,
+		"usage":             `{"id":"c","usage":{"prompt_tokens":7,"prompt_tokens_details":{"cached_tokens":1}}}`,
+		"Moonshot and Groq": `{"choices":[{"usage":{"total_tokens":7}}],"x_groq":{"usage":{"total_tokens":7}}}`,
+		"Cohere":            `{"meta":{"tokens":{"input_tokens":7},"billed_units":{"input_tokens":7}}}`,
 	})
 	setup{options: options, path: "/mcp"}.checkRequests(t, map[string]string{
 		"MCP": `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"f","arguments":{"name":"«Ada»"}}}`,
