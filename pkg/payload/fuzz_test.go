@@ -82,7 +82,7 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 }
 
 func checkSpans(t *testing.T, decoder payload.Decoder, data []byte) {
-	all := [][]payload.Span{payload.Credentials(data), decoder.Structure(data), decoder.OutputRepeats(data)}
+	all := [][]payload.Span{payload.Credentials(data), decoder.Structure(data), payload.OutputRepeats(data)}
 	for _, text := range payload.SplitTexts(data) {
 		all = append(all, text.Spans)
 	}

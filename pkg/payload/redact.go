@@ -119,20 +119,21 @@ var credentialPatterns = sync.OnceValue(func() []string {
 // unusable: roles, token counts, and the names and definitions of tools. A sensitive name does not apply to them, so
 // "token" spares max_tokens, and "password" the parameters of a tool.
 func (d Decoder) Structure(data []byte) []Span {
-	return findPatterns(data, d.familyPatterns(protocol.structure))
+	return findPatterns(data, d.structurePatterns())
 }
 
 // OutputRepeats returns the values in a response that repeat its output in another form, such as speech or the words
-// of a transcript. Remove them if a text of the response was redacted.
-func (d Decoder) OutputRepeats(response []byte) []Span {
-	return findPatterns(response, d.familyPatterns(protocol.outputRepeats))
+// of a transcript. Remove them if a text of the response was redacted. The fields of all protocols are searched,
+// because only its path identifies a transcript, and KServe's logger sends none.
+func OutputRepeats(response []byte) []Span {
+	return findPatterns(response, concatLists(protocols, protocol.outputRepeats))
 }
 
-// familyPatterns returns the patterns of the protocol. An LLM has the patterns of all LLM APIs, which servers mix.
-func (d Decoder) familyPatterns(patterns func(protocol) []string) []string {
+// structurePatterns returns the patterns of the protocol. An LLM has the patterns of all LLM APIs, which servers mix.
+func (d Decoder) structurePatterns() []string {
 	return concatLists(protocols, func(p protocol) []string {
 		if p.name() == d.Protocol() || p.family() == FamilyLLM && d.Family() == FamilyLLM {
-			return patterns(p)
+			return p.structure()
 		}
 		return nil
 	})

@@ -203,7 +203,7 @@ func TestProtocols(t *testing.T) {
 				r.add("replay", string(decoder.ReplayBlocker(s.body)))
 				return r.String()
 			}
-			r.addSpans("repeats output", s.body.Data, decoder.OutputRepeats(s.body.Data))
+			r.addSpans("repeats output", s.body.Data, payload.OutputRepeats(s.body.Data))
 			r.add("completion", [...]string{"unknown", "complete", "incomplete"}[p.Completion])
 			r.add("failure", p.Failure())
 			if p.IsStream {

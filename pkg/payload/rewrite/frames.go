@@ -178,7 +178,7 @@ func (w *walker) finish() []edit {
 		}
 	}
 	if w.isBody && !w.source.IsRequest && len(w.edits) > 0 {
-		for _, span := range w.source.Decoder.OutputRepeats(rawjson.Bytes(w.text)) {
+		for _, span := range payload.OutputRepeats(rawjson.Bytes(w.text)) {
 			w.copies.replace(span.Start, span.End, "null")
 		}
 	}

@@ -218,6 +218,8 @@ type outline struct {
 	// lists counts the fields that are arrays.
 	lists                 int
 	hasShape, hasDatatype bool
+	// hasModel reports that the object names a model, as a request to an LLM does.
+	hasModel bool
 	// pathHash tells apart the objects at one path, such as the choices of a stream.
 	pathHash uint64
 }
@@ -231,6 +233,8 @@ func (w *walker) readOutline(object gjson.Result, s scope) outline {
 		switch key {
 		case "name", "key":
 			o.label = value.Str
+		case "model":
+			o.hasModel = value.Type == gjson.String
 		case "shape":
 			o.hasShape = true
 		case "datatype":
@@ -267,7 +271,7 @@ func (w *walker) walkObject(object gjson.Result, s scope) {
 			columns:  o.columnsFor(name, value, s.columns),
 			pathHash: w.extendPath(o.pathHash, name, 0),
 		}
-		isTokens := w.isBody && w.hasTokens(object, name, value)
+		isTokens := w.isBody && w.hasTokens(object, o, s.key, name, value)
 		switch {
 		case o.isTensor() && (name == "name" || name == "shape" || name == "datatype"):
 			continue

@@ -59,7 +59,7 @@ type Source struct {
 //     tensor that keeps other numbers. What a protocol needs for itself stays: see [payload.Decoder.Structure].
 //   - What the rules find in a text, also across the parts of a message and the frames of a stream. JSON, escapes and
 //     base64 in the text are decoded first.
-//   - Other forms of a response's text, if that lost a value: see [payload.Decoder.OutputRepeats].
+//   - Other forms of a response's text, if that lost a value: see [payload.OutputRepeats].
 //   - Token IDs, token strings and log probabilities, which spell a text in a form that no rule can read.
 //
 // Images, audio and other files within a body stay. The only error is [ErrUnsafe]. The result may alias the source.

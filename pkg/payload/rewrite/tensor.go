@@ -12,6 +12,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -111,7 +112,7 @@ func (p *pass) rewriteTensor(
 			contents.Raw = appendFloat(contents.Raw, contents.Datatype, value, isCovered)
 		case isCovered:
 			contents.Raw = tensor.AppendBytes(contents.Raw, payload.Mask)
-		case rawjson.IsText(value.Bytes):
+		case !strings.Contains(text, "\x00"): // It need not be UTF-8: a stream can split a character.
 			rewritten := rewrite(index, text)
 			isChanged = isChanged || rewritten != text
 			contents.Raw = tensor.AppendBytes(contents.Raw, rewritten)

@@ -36,12 +36,12 @@ func isTokenField(name string) bool {
 
 // hasTokens reports whether a field of an object is tokens or log probabilities. A count or a switch is neither:
 // "logprobs": 5 asks for them.
-func (w *walker) hasTokens(object gjson.Result, name string, value gjson.Result) bool {
+func (w *walker) hasTokens(object gjson.Result, o outline, parent, name string, value gjson.Result) bool {
 	isLLM := w.source.Decoder.Family() == payload.FamilyLLM
 	var isTokens bool
 	switch {
 	case value.Type == gjson.Number && name == "id":
-		isTokens = isTokenObject(object) // TGI streams its text in these.
+		isTokens = parent == "token" || isTokenObject(object) // TGI streams its text in these. The last may be cut off.
 	case value.Type == gjson.Number:
 		isTokens = strings.ContainsAny(value.Raw, ".-") && isLogProbability(name)
 	case value.Type != gjson.JSON, len(value.Raw) == len("[]"):
@@ -49,6 +49,8 @@ func (w *walker) hasTokens(object gjson.Result, name string, value gjson.Result)
 		isTokens = isLLM // llama.cpp and vLLM show in these what the model has read and written.
 	case name == "prompt", isLLM && (name == "input" || name == "context"):
 		isTokens = startsWithInteger(value)
+	case name == "input" && o.hasModel: // This asks for embeddings at an unknown path, or through KServe's logger.
+		isTokens = startsWithInteger(value) && !strings.ContainsAny(value.Raw, `.-"`)
 	default:
 		isTokens = value.IsArray() && isTokenField(name) || isLogProbability(name)
 	}

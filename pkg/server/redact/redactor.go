@@ -10,6 +10,7 @@ package redact
 import (
 	"bytes"
 	"iter"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
@@ -90,7 +91,9 @@ func (r *Redactor) redactURL(x *table.Exchange) {
 		x.Path = path
 		x.RequestRedacted = true
 	}
-	if redactText(r.rules, x.Query) != x.Query {
+	// A plus sign stands for a space, unless the client has failed to escape a phone number.
+	withSpaces := strings.ReplaceAll(x.Query, "+", " ")
+	if redactText(r.rules, x.Query) != x.Query || redactText(r.rules, withSpaces) != withSpaces {
 		x.Query = ""
 		x.QueryPartial = true
 		x.RequestRedacted = true

@@ -275,6 +275,10 @@ func TestTokensAreNeverStored(t *testing.T) {
 		"embedding":  `{"input":` + ids + `}`,
 		"settings":   `{"logprobs":true,"top_logprobs":5,"stop_token_ids":[2],"input":["a"]}`,
 	})
+	setup{options: options, path: "/pooling"}.checkRequests(t, map[string]string{
+		"unknown path": `{"input":«[[1,2]]→null»,"model":"m"}`,
+		"features":     `{"input":[1,2.5],"model":"m"}`,
+	})
 	setup{options: options, path: inferPath}.checkRequests(t, map[string]string{
 		"tensors": `{"inputs":[{"name":"input_ids","datatype":"INT32","shape":[1],"data":[«7→"***"»]},` +
 			`{"name":"max_tokens","datatype":"INT32","shape":[1],"data":[7]}]}`,
@@ -284,10 +288,12 @@ func TestTokensAreNeverStored(t *testing.T) {
 }
 
 func TestOtherFormsOfARedactedOutput(t *testing.T) {
-	setup{options: allRules, path: "/v1/audio/transcriptions"}.checkResponses(t, map[string]string{
-		"redacted": `{"text":"pin: «1»","words":«[{"word":"pin:"},{"word":"1"}]→null»}`,
-		"clean":    `{"text":"Hi","segments":[{"text":"Hi","tokens":«[1]→null»}]}`,
-	})
+	for _, path := range []string{"/v1/audio/transcriptions", "/asr", ""} {
+		setup{options: allRules, path: path}.checkResponses(t, map[string]string{
+			"redacted": `{"text":"pin: «1»","words":«[{"word":"pin:"},{"word":"1"}]→null»}`,
+			"clean":    `{"text":"Hi","segments":[{"text":"Hi","tokens":«[1]→null»}]}`,
+		})
+	}
 }
 
 func TestStreams(t *testing.T) {
@@ -320,6 +326,24 @@ func TestStreams(t *testing.T) {
 		"records": events(`{"a":"%s"}`+"\n", "«4111111111111111→<CREDIT_CARD>»", "«5500005555555559→<CREDIT_CARD>»"),
 		"clean":   events("data: %s\n\n", "Hel", "lo") + ": ping\n\n",
 	})
+}
+
+func TestGRPCStreamThatSplitsACharacter(t *testing.T) {
+	stream := func(pieces ...string) string {
+		var body []byte
+		for _, piece := range pieces {
+			size := byte(len(piece))
+			// This is a ModelInferResponse with one BYTES output and its raw contents, after the prefix of gRPC.
+			body = append(body, 0, 0, 0, 0, size+15, 0x2a, 7, 0x12, 5, 'B', 'Y', 'T', 'E', 'S', 0x32, size+4, size, 0, 0, 0)
+			body = append(body, piece...)
+		}
+		return string(body)
+	}
+	s := setup{options: allRules, path: "/inference.GRPCInferenceService/ModelStreamInfer"}
+	got := s.redact(t, "", stream("J\xc3", "\xbcrgen has ada@ma", "il.test")).ResponseBody().Data
+	if want := stream("J\xc3", "\xbcrgen has <EMAIL_ADDRESS>", ""); string(got) != want {
+		t.Errorf("\n got %q\nwant %q", got, want)
+	}
 }
 
 func TestBodiesThatCannotBeReadAreOmitted(t *testing.T) {
@@ -359,6 +383,17 @@ func TestPath(t *testing.T) {
 		x := setup{options: allRules, path: before}.redact(t, "", "")
 		if x.Path != want || x.RequestRedacted != (want != before) {
 			t.Errorf("got %s and request_redacted %t, want %s", x.Path, x.RequestRedacted, want)
+		}
+	}
+}
+
+func TestQueryWithPlusForSpace(t *testing.T) {
+	for query, want := range map[string]string{
+		"q=4111+1111+1111+1111": "", "q=my+pin%3A+1": "", "to=+14155552671": "", "q=a+b": "q=a+b",
+	} {
+		x := &table.Exchange{Path: "/predict", Query: query}
+		if newRedactor(t, allRules).Redact(x); x.Query != want {
+			t.Errorf("%s: got %q, want %q", query, x.Query, want)
 		}
 	}
 }
