@@ -125,12 +125,12 @@ func runCLI(ctx context.Context, stdout, stderr io.Writer, args ...string) error
 }
 
 // record sends the request of a case through "sidenote dev", and returns the directory of the saved table.
-func record(t *testing.T, c recordedCase) string {
+func record(t *testing.T, c recordedCase, flags ...string) string {
 	t.Helper()
 	exchange := c.Exchanges[0]
 	modelURL, _ := serveRecording(t, exchange)
 	dir := t.TempDir()
-	args := []string{"dev", "--target", modelURL, "--port", "0", "--ui-port", "0", "--save", dir}
+	args := append([]string{"dev", "--target", modelURL, "--port", "0", "--ui-port", "0", "--save", dir}, flags...)
 	if c.Redact != "" {
 		args = append(args, "--redact", c.Redact)
 	}
