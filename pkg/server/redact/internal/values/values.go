@@ -75,10 +75,9 @@ type Match struct {
 
 // Finder finds values in text. It is safe for concurrent use.
 type Finder struct {
-	// rules has, for the first byte of a token, the indexes of the rules to try.
-	rules        [256][]int
-	patterns     []pattern
-	placeholders []string
+	// rulesByByte has, for the first byte of a token, the indexes of the rules to try.
+	rulesByByte [256][]int
+	patterns    []pattern
 }
 
 type pattern struct {
@@ -91,17 +90,15 @@ type pattern struct {
 func NewFinder(kinds, patterns []string) (*Finder, error) {
 	f := &Finder{}
 	for _, kind := range kinds {
-		placeholder, ok := placeholders[kind]
-		if !ok {
+		if placeholders[kind] == "" {
 			return nil, fmt.Errorf("--redact-values: unknown kind %q: use %s, or add your own with --redact-pattern",
 				kind, strings.Join(Kinds(), ", "))
 		}
-		f.placeholders = append(f.placeholders, placeholder)
 	}
 	for index, r := range rules {
-		for b := range f.rules {
+		for b := range f.rulesByByte {
 			if slices.Contains(kinds, r.kind) && isOneOf(byte(b), r.first) {
-				f.rules[b] = append(f.rules[b], index)
+				f.rulesByByte[b] = append(f.rulesByByte[b], index)
 			}
 		}
 	}
@@ -111,7 +108,6 @@ func NewFinder(kinds, patterns []string) (*Finder, error) {
 			return nil, fmt.Errorf("--redact-pattern %q: %w", flag, err)
 		}
 		f.patterns = append(f.patterns, p)
-		f.placeholders = append(f.placeholders, p.placeholder)
 	}
 	return f, nil
 }
@@ -133,13 +129,12 @@ func parsePattern(flag string) (pattern, error) {
 }
 
 // Find returns the values in text, which need not be valid UTF-8, in order. Values that overlap become one match, with
-// the placeholder of the first. The Finder's own placeholders are never values, and never evidence for one.
+// the placeholder of the first.
 //
 // The kinds take time in proportion to the text. Find allocates only if it finds something. A text with 131,072 values
 // or more is one match as a whole.
 func (f *Finder) Find(text string) []Match {
-	found := f.appendPatterns(nil, text)
-	found = f.appendKinds(found, text, 0, len(text))
+	found := f.appendKinds(f.findPatterns(text), text, 0)
 	// A number that is joined to another value looks like a part of an identifier, until that value is gone.
 	for round, known := 1, 0; len(found) > known; round++ {
 		if len(found) >= maxMatches {
@@ -152,50 +147,35 @@ func (f *Finder) Find(text string) []Match {
 		known = len(found)
 		start := 0
 		for _, m := range found[:known] {
-			found = f.appendKinds(found, text, start, m.Start)
+			found = f.appendKinds(found, text[start:m.Start], start)
 			start = m.End
 		}
-		found = f.appendKinds(found, text, start, len(text))
+		found = f.appendKinds(found, text[start:], start)
 	}
 	return found
 }
 
-func (f *Finder) appendPatterns(found []Match, text string) []Match {
+func (f *Finder) findPatterns(text string) []Match {
+	var found []Match
 	for _, p := range f.patterns {
-		// The first placeholder that ends after the start of the match.
-		keptStart, keptEnd := 0, 0
 		spans := p.regexp.FindAllStringIndex(text, maxMatches)
 		if len(spans) == maxMatches {
 			return []Match{{0, len(text), p.placeholder}}
 		}
 		for _, span := range spans {
-			start, end := span[0], span[1]
-			for keptEnd <= start && keptEnd < len(text) {
-				keptStart, keptEnd = f.nextPlaceholder(text, keptEnd)
-			}
-			inPlaceholder := keptStart <= start && end <= keptEnd
-			if start < end && !inPlaceholder {
-				found = append(found, Match{start, end, p.placeholder})
+			if span[0] < span[1] {
+				found = append(found, Match{span[0], span[1], p.placeholder})
 			}
 		}
 	}
 	return found
 }
 
-// appendKinds searches text[start:end]. What lies between two placeholders is a text of its own.
-func (f *Finder) appendKinds(found []Match, text string, start, end int) []Match {
-	for start < end {
-		keptStart, keptEnd := f.nextPlaceholder(text[:end], start)
-		found = f.appendRules(found, text[start:keptStart], start)
-		start = keptEnd
-	}
-	return found
-}
-
-func (f *Finder) appendRules(found []Match, text string, offset int) []Match {
+// appendKinds searches a part of a text, which begins at an offset, as a text of its own.
+func (f *Finder) appendKinds(found []Match, text string, offset int) []Match {
 	var resume [len(rules)]int
 	for i := 0; i < len(text) && len(found) < maxMatches; i = nextToken(text, i) {
-		for _, index := range f.rules[text[i]] {
+		for _, index := range f.rulesByByte[text[i]] {
 			if i < resume[index] {
 				continue
 			}
@@ -206,23 +186,6 @@ func (f *Finder) appendRules(found []Match, text string, offset int) []Match {
 		}
 	}
 	return found
-}
-
-// nextPlaceholder returns the first placeholder in text[from:], or the empty span at the end of the text.
-func (f *Finder) nextPlaceholder(text string, from int) (start, end int) {
-	for {
-		n := strings.IndexByte(text[from:], '<')
-		if n < 0 {
-			return len(text), len(text)
-		}
-		start = from + n
-		for _, placeholder := range f.placeholders {
-			if strings.HasPrefix(text[start:], placeholder) {
-				return start, start + len(placeholder)
-			}
-		}
-		from = start + 1
-	}
 }
 
 // merge sorts matches and joins those that overlap, in place.
