@@ -85,7 +85,9 @@ func (s *csvScanner) scanRow() {
 			if !isInQuotes && (c == s.delimiter || c == '\n' || c == '\r') {
 				break
 			}
-			isInQuotes = isInQuotes != (isQuoted && c == '"')
+			if isQuoted && c == '"' {
+				isInQuotes = !isInQuotes
+			}
 		}
 		if len(s.row) == cap(s.row) && !s.spend(len(s.row)*fieldBytes) {
 			return

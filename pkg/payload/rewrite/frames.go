@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -165,7 +166,7 @@ func (w *walker) finish() []edit {
 		if w.err != nil {
 			return nil
 		}
-		rewritten := append([]string(nil), split.texts...)
+		rewritten := slices.Clone(split.texts)
 		w.rewritePieces(rewritten, w.nesting)
 		for i, piece := range split.pieces {
 			switch {

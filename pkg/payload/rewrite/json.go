@@ -49,13 +49,14 @@ func (p *pass) newWalker(text string, nesting int) *walker {
 func (p *pass) newBodyWalker(text string) *walker {
 	decoder, data := p.source.Decoder, rawjson.Bytes(text)
 	w := p.newWalker(text, maxNesting)
-	w.isBody, w.topColumns, w.copies = true, p.features, w.editor
+	w.isBody = true
+	w.topColumns = p.features
+	w.copies = w.editor
 	w.structure = sync.OnceValue(func() []payload.Span { return decoder.Structure(data) })
-	w.splitTexts, w.parts = map[place]*splitText{}, map[int]place{}
-	w.isStream = !isJSON(text) || !p.source.IsRequest && hasSeveralFrames(decoder, text)
-	if decoder.Protocol().HasWholeFrames() {
-		w.isStream = false
-	}
+	w.splitTexts = map[place]*splitText{}
+	w.parts = map[int]place{}
+	hasFrames := !isJSON(text) || !p.source.IsRequest && hasSeveralFrames(decoder, text)
+	w.isStream = hasFrames && !decoder.Protocol().HasWholeFrames()
 	if !w.isStream {
 		for i, split := range payload.SplitTexts(data) {
 			for _, span := range split.Spans {

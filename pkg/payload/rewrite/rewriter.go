@@ -55,8 +55,8 @@ type Source struct {
 
 // Rewrite returns a body without these, and otherwise with the same bytes:
 //
-//   - The values of a field, column or tensor with a sensitive name. Each scalar becomes [payload.Mask], or NaN in a binary
-//     tensor that keeps other numbers. What a protocol needs for itself stays: see [payload.Decoder.Structure].
+//   - The values of a field, column or tensor with a sensitive name. Each scalar becomes [payload.Mask], or NaN in a
+//     binary tensor that keeps other numbers. What a protocol needs for itself stays: see [payload.Decoder.Structure].
 //   - What the rules find in a text, also across the parts of a message and the frames of a stream. JSON, escapes and
 //     base64 in the text are decoded first.
 //   - Other forms of a response's text, if that lost a value: see [payload.OutputRepeats].
@@ -162,7 +162,8 @@ func (p *pass) isSensitive(parent, name string) bool {
 	if isKnown {
 		return isSensitive
 	}
-	isSensitive = p.rules.HasName(name) || parent != "" && p.rules.HasName(parent+"."+name) && !p.rules.HasName(parent)
+	spansBoth := parent != "" && p.rules.HasName(parent+"."+name) && !p.rules.HasName(parent)
+	isSensitive = spansBoth || p.rules.HasName(name)
 	if p.hasName == nil || len(p.hasName) == maxRemembered {
 		p.hasName = map[[2]string]bool{}
 	}

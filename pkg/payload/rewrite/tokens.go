@@ -29,8 +29,8 @@ func isTokenField(name string) bool {
 	plain := strings.ReplaceAll(strings.ToLower(name), "_", "")
 	hasEnding := slices.ContainsFunc(tokenFieldEndings, func(end string) bool { return strings.HasSuffix(plain, end) })
 	// Triton takes its settings as tensors.
-	isSetting := slices.Contains(tokenSettings, name) || strings.Contains(plain, "max") || strings.HasPrefix(plain, "min") ||
-		strings.HasPrefix(plain, "num") || strings.HasPrefix(plain, "return")
+	isCount := strings.Contains(plain, "max") || strings.HasPrefix(plain, "min") || strings.HasPrefix(plain, "num")
+	isSetting := isCount || strings.HasPrefix(plain, "return") || slices.Contains(tokenSettings, name)
 	return (hasEnding || strings.Contains(plain, "logprob")) && !isSetting
 }
 

@@ -131,7 +131,7 @@ func (b *Block) Read(
 	return exchanges, nil
 }
 
-// readColumns sets some columns of the exchanges for rows. It copies at most maxBytes, and returns what is left of those.
+// readColumns sets some columns of the exchanges for rows. It copies at most maxBytes, and returns what is left.
 func (b *Block) readColumns(
 	ctx context.Context, rows table.Selection, exchanges []*table.Exchange, includes func(*table.Column) bool,
 	maxBytes int64,

@@ -66,7 +66,7 @@ func isCard(text string, start, end int) bool {
 	if sum%10 != 0 || sum == 0 || continuesRight(text, end) || isUnixTime(text[start:end]) {
 		return false
 	}
-	if labelled(text, start, 6, cardLabels) {
+	if isLabelled(text, start, 6, cardLabels) {
 		return true
 	}
 	if continuesLeft(text, start) || text[start+4] == ' ' && inVector(text, start) {
@@ -85,7 +85,8 @@ func isCard(text string, start, end int) bool {
 func inVector(text string, i int) bool {
 	const reach, maxDigits = 80, 36
 	inList := func(b byte) bool { return isDigit(b) || b == ' ' }
-	near, i := text[max(0, i-reach):min(len(text), i+reach)], min(i, reach)
+	near := text[max(0, i-reach):min(len(text), i+reach)]
+	i = min(i, reach)
 	list := near[skipBack(near, i, inList):skip(near, i, inList)]
 	return len(list)-strings.Count(list, " ") > maxDigits
 }
@@ -151,7 +152,7 @@ func findSSN(text string, i int) (start, end int) {
 	end = matchShape(text, i, "999-99-9999")
 	if end == 0 || continuesLeft(text, i) {
 		end = max(end, matchShape(text, i, "999 99 9999"), matchShape(text, i, "999999999"))
-		if end == 0 || !labelled(text, i, 5, ssnLabels) {
+		if end == 0 || !isLabelled(text, i, 5, ssnLabels) {
 			return 0, 0
 		}
 	}

@@ -123,8 +123,8 @@ func findIPv4(text string, i int) (start, end int) {
 	isProduct := before == '/' && isUpper(at(text, skipBack(text, i-1, isLetter)))
 	isPinned := before == '=' && isOneOf(at(text, i-2), "=<>~")
 	hasPortOrPrefix := isOneOf(after, ":/") && isDigit(at(text, end+1))
-	isVersion := (isSmall || isMajor || isProduct || isPinned) && !labelled(text, i, 2, ipLabels) ||
-		labelled(text, i, 1, versionLabels)
+	isVersion := (isSmall || isMajor || isProduct || isPinned) && !isLabelled(text, i, 2, ipLabels) ||
+		isLabelled(text, i, 1, versionLabels)
 	if isVersion && !hasPortOrPrefix {
 		return 0, 0
 	}

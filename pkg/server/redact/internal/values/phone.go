@@ -62,7 +62,9 @@ func (n *phoneNumber) readGroup(text string) bool {
 		return false
 	}
 	isAreaSlash := b == '/' && n.groups == 1 && text[n.start] == '0' && n.digits > 2
-	if n.groups == 0 && b == '+' || n.groups > 0 && isOneOf(b, " -.") || isAreaSlash {
+	isPlus := n.groups == 0 && b == '+'
+	isSeparator := n.groups > 0 && isOneOf(b, " -.")
+	if isPlus || isSeparator || isAreaSlash {
 		i += size
 	}
 	inParentheses := at(text, i) == '(' && n.groups < 2
@@ -86,7 +88,9 @@ func (n *phoneNumber) readGroup(text string) bool {
 	if n.groups == 0 {
 		n.firstGroup = length
 	}
-	n.end, n.separator, n.longestGroup = end, b, max(n.longestGroup, length)
+	n.end = end
+	n.separator = b
+	n.longestGroup = max(n.longestGroup, length)
 	n.digits += length
 	n.groups++
 	return true
@@ -108,10 +112,10 @@ func (n *phoneNumber) isPhone(text string) bool {
 		return true
 	}
 	if n.groups == 1 {
-		return labelled(text, n.start, 3, phoneLabels) && !isUnixTime(number)
+		return isLabelled(text, n.start, 3, phoneLabels) && !isUnixTime(number)
 	}
 	isRange := matchShape(number, 0, "9999-9999") == len(number)
-	if labelled(text, n.start, 5, phoneLabels) || labelled(text, n.start, 4, phoneHints) && !isRange {
+	if isLabelled(text, n.start, 5, phoneLabels) || isLabelled(text, n.start, 4, phoneHints) && !isRange {
 		return true
 	}
 	// Signatures put the label last: "555 0100 (office)".

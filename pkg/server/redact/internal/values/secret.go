@@ -70,19 +70,20 @@ func findBearerToken(text string, i int) (start, end int) {
 func tokenEnd(text string, i int, class func(byte) bool, minLength int) int {
 	const sampleSize, longestWord = 64, 15
 	sample := text[i:skip(text[:min(len(text), i+sampleSize)], i, class)]
-	numerals, capitals, word, hasLongWord := 0, 0, 0, false
+	// Words have few digits, and few capitals after a small letter.
+	var oddBytes, wordLength int
+	hasLongWord := false
 	for n, b := range []byte(sample) {
-		if word++; !isAlnum(b) {
-			word = 0
+		wordLength++
+		if !isAlnum(b) {
+			wordLength = 0
 		}
-		hasLongWord = hasLongWord || word > longestWord
-		if isDigit(b) {
-			numerals++
-		} else if isUpper(b) && isLower(at(sample, n-1)) {
-			capitals++
+		hasLongWord = hasLongWord || wordLength > longestWord
+		if isDigit(b) || isUpper(b) && isLower(at(sample, n-1)) {
+			oddBytes++
 		}
 	}
-	if len(sample) < minLength || !hasLongWord && numerals+capitals < 3 {
+	if isWords := !hasLongWord && oddBytes < 3; isWords || len(sample) < minLength {
 		return 0
 	}
 	return skipBack(text, skip(text, i, class), func(b byte) bool { return b == '.' })

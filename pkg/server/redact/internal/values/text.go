@@ -121,9 +121,9 @@ func isUnixTime(digits string) bool {
 	return len(digits) >= 10 && len(digits)%3 == 1 && digits >= "15" && digits < "2"
 }
 
-// labelled reports whether one of the labels is among the last n words before start, with no other number in between.
+// isLabelled reports whether one of the labels is among the last n words before start, with no number in between.
 // The words of phoneNumber and phone_number count singly. A label outside ASCII need not be a whole word.
-func labelled(text string, start, n int, labels []string) bool {
+func isLabelled(text string, start, n int, labels []string) bool {
 	const reach = 48
 	text = text[max(0, start-reach):start]
 	text = text[skipBack(text, len(text), func(b byte) bool { return !isDigit(b) }):]
