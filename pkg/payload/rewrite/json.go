@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
 // maxDepth is the number of levels of JSON that are read. Each level scans its value again.
@@ -98,9 +99,9 @@ func (w *walker) walk(value gjson.Result, s scope) {
 		w.walkString(value, s)
 	case value.Type != gjson.JSON:
 	case !s.isMasked && s.columns == nil && !strings.Contains(value.Raw, `"`): // It has only numbers.
-	case s.depth == maxDepth && s.isMasked:
+	case s.depth >= maxDepth && s.isMasked:
 		w.replaceValue(value, `"`+payload.Mask+`"`)
-	case s.depth == maxDepth:
+	case s.depth >= maxDepth:
 		w.refuseIfSensitive(value.Raw)
 	case value.IsObject():
 		w.walkObject(value, s)
@@ -281,10 +282,21 @@ func (w *walker) walkObject(object gjson.Result, s scope) {
 		case isTokens:
 			w.removeCopy(value)
 			continue
-		case name == "inputs" && isTensorList(value) && value.Get("#").Int() > 1:
-			inner.columns = nil // Feature names are for a request with one tensor.
+		case name == "inputs" && inner.columns != nil && isTensorList(value):
+			w.walkTensors(value, inner)
+			continue
 		}
 		w.walk(value, inner)
+	}
+}
+
+// walkTensors is walkArray for the inputs of a model that has a sensitive feature name.
+func (w *walker) walkTensors(list gjson.Result, s scope) {
+	features := w.tensorFeatures(tensor.FromJSON(list, nil))
+	s.depth++
+	for _, object := range rawjson.Elements(list) {
+		s.columns = features(tensor.FromJSONObject(object, nil))
+		w.walk(object, s)
 	}
 }
 

@@ -39,19 +39,16 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 		field = "inputs"
 	}
 	list := gjson.Get(rawjson.View(header), field)
-	nextTensor, stop := iter.Pull(tensor.FromJSON(list, data))
-	defer stop()
-
 	e := editor{pass: p, text: rawjson.View(header)}
 	features := p.tensorFeatures(tensor.FromJSON(list, data))
-	unread := len(data)
 	for _, object := range rawjson.Elements(list) {
-		t, _ := nextTensor()
+		t := tensor.FromJSONObject(object, data)
+		sensitive := features(t)
 		if !t.IsBinary {
 			continue
 		}
-		unread -= len(t.Raw())
-		contents, isChanged := p.rewriteTensor(t, features, p.rewriteElement)
+		data = data[len(t.Raw()):]
+		contents, isChanged := p.rewriteTensor(t, sensitive, p.rewriteElement)
 		if !isChanged {
 			newData = append(newData, t.Raw()...)
 			continue
@@ -61,21 +58,42 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 		e.replace(datatype.Index, datatype.Index+len(datatype.Raw), quote(contents.Datatype))
 		e.replace(size.Index, size.Index+len(size.Raw), strconv.Itoa(len(contents.Raw)))
 	}
-	if unread > 0 {
+	if len(data) > 0 {
 		p.fail()
 	}
 	return apply(header, merge(e.edits)), newData
 }
 
-// tensorFeatures returns the columns that the feature names give a request. They apply only to a single tensor.
-func (p *pass) tensorFeatures(tensors iter.Seq[tensor.Tensor]) columns {
-	count := 0
-	for range tensors {
-		if count++; count > 1 {
-			return nil
-		}
+// tensorFeatures returns a function that gives the sensitive columns of each tensor, in the order of the tensors. The
+// feature names count through their columns, unless a tensor has a sensitive name itself. If their number is wrong,
+// the sensitive feature can be in any tensor.
+func (p *pass) tensorFeatures(tensors iter.Seq[tensor.Tensor]) func(tensor.Tensor) columns {
+	count, width, hasName := 0, int64(0), false
+	for t := range tensors {
+		count++
+		width += min(columnCount(t), int64(len(p.features))+1)
+		hasName = hasName || p.features != nil && p.isSensitive("", t.Name)
 	}
-	return p.features
+	rest := p.features
+	return func(t tensor.Tensor) (own columns) {
+		switch {
+		case p.features == nil, hasName:
+			return nil
+		case count == 1, columnCount(t) == int64(len(p.features)):
+			return p.features
+		case width != int64(len(p.features)):
+			return columns{true}
+		}
+		own, rest = rest[:columnCount(t)], rest[columnCount(t):]
+		return own
+	}
+}
+
+func columnCount(t tensor.Tensor) int64 {
+	if len(t.Shape) < 2 {
+		return 1
+	}
+	return max(t.Shape[len(t.Shape)-1], 1)
 }
 
 func (p *pass) rewriteElement(_ int, text string) string {
@@ -90,7 +108,7 @@ func (p *pass) rewriteTensor(
 	if t.IsMalformed() {
 		p.fail()
 	}
-	if !isMasked && features == nil && t.Datatype != "BYTES" {
+	if !isMasked && !slices.Contains(features, true) && t.Datatype != "BYTES" {
 		return contents, false
 	}
 	length := 0
@@ -224,7 +242,7 @@ func (p *pass) rewriteMessage(data []byte, rewrite func(element, string) string)
 		}
 		features := p.tensorFeatures(message.Tensors())
 		return message.Replace(func(t tensor.Tensor) (tensor.Contents, bool) {
-			return p.rewriteTensor(t, features, func(index int, text string) string {
+			return p.rewriteTensor(t, features(t), func(index int, text string) string {
 				return rewrite(element{tensor: clipName(t.Name), index: index}, text)
 			})
 		})

@@ -215,8 +215,15 @@ func TestFeatureNames(t *testing.T) {
 		"named split":   `{"dataframe_split":{"columns":["age","income"],"data":[[41,1]]}}`,
 		"pandas' split": `{"dataframe_split":{"columns":[0,1],"index":[0,1],"data":[[41,` + mask + `],[5,` + mask + `]]}}`,
 		"tensor":        `{"inputs":[{"name":"x","datatype":"FP32","shape":[2,2],"data":[1,` + mask + `,2,` + mask + `]}]}`,
-		"two tensors": `{"inputs":[{"name":"a","datatype":"FP32","shape":[2],"data":[1,2]},` +
-			`{"name":"b","datatype":"FP32","shape":[2],"data":[1,2]}]}`,
+		"a tensor each": `{"inputs":[{"name":"a","datatype":"FP32","shape":[2],"data":[1,2]},` +
+			`{"name":"b","datatype":"FP32","shape":[2,1],"data":[` + mask + `,` + mask + `]}]}`,
+		"a further tensor": `{"inputs":[{"name":"x","datatype":"FP32","shape":[1,2],"data":[1,` + mask + `]},` +
+			`{"name":"b","datatype":"FP32","shape":[1,1],"data":[` + mask + `]}]}`,
+		"named tensors": `{"inputs":[{"name":"ssn","datatype":"FP32","shape":[1],"data":[` + mask + `]},` +
+			`{"name":"age","datatype":"FP32","shape":[1],"data":[1]}]}`,
+		"binary tensors": `{"inputs":[{"name":"a","datatype":"BYTES","parameters":{"binary_data_size":5}},` +
+			`{"name":"b","datatype":"BYTES","parameters":{"binary_data_size":«5→7»}}]}` +
+			"\x01\x00\x00\x00a«\x01→\x03»\x00\x00\x00«9»",
 		"CSV":         "41,«9»\n52,«9»\n",
 		"pandas' CSV": "0,1\n41,«9»\n",
 	})

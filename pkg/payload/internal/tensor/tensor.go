@@ -77,7 +77,7 @@ func FromJSON(list gjson.Result, binary []byte) iter.Seq[Tensor] {
 	return func(yield func(Tensor) bool) {
 		rest := binary
 		for _, object := range rawjson.Elements(list) {
-			t := parseJSONTensor(object, rest)
+			t := FromJSONObject(object, rest)
 			rest = rest[len(t.raw):]
 			if !yield(t) {
 				return
@@ -86,8 +86,8 @@ func FromJSON(list gjson.Result, binary []byte) iter.Seq[Tensor] {
 	}
 }
 
-// parseJSONTensor reads one tensor. If the tensor is binary, its data is at the start of binary.
-func parseJSONTensor(object gjson.Result, binary []byte) Tensor {
+// FromJSONObject reads one tensor. If the tensor is binary, its data is at the start of binary.
+func FromJSONObject(object gjson.Result, binary []byte) Tensor {
 	var t Tensor
 	for key, value := range rawjson.Fields(object) {
 		switch key {
