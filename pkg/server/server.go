@@ -128,6 +128,11 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 	if err != nil {
 		return nil, err
 	}
+	if options.Redact.IsEnabled() {
+		// A pattern may quote the value that it looks for, so only their number is logged.
+		options.Logger.Info("redacting", zap.Strings("names", options.Redact.Names),
+			zap.Strings("values", options.Redact.Values), zap.Int("patterns", len(options.Redact.Patterns)))
+	}
 	s.replays = replaycache.New(maxReplayBytes, pipeline.PrepareReplayResult)
 	if options.OTLPEndpoint != "" {
 		s.exporter, err = otlp.New(otlp.Options{

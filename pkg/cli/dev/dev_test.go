@@ -435,6 +435,14 @@ func TestInvalidOptions(t *testing.T) {
 	}
 }
 
+func TestPrintYAMLDoesNotDropRedaction(t *testing.T) {
+	options := dev.Options{Stdout: new(strings.Builder)}
+	options.Redact.Values = []string{"email"}
+	if err := dev.PrintYAML(options); err == nil || !strings.Contains(err.Error(), "table server") {
+		t.Errorf("got error %v, want one that names the table server", err)
+	}
+}
+
 func TestPrintYAMLRoundTrip(t *testing.T) {
 	var manifests bytes.Buffer
 	if err := dev.PrintYAML(dev.Options{Metadata: []string{"team=risk: 1"}, Stdout: &manifests}); err != nil {

@@ -19,10 +19,15 @@ const yamlHeader = `# Set spec.subject.name to your Knative Service, and spec.su
 `
 
 // PrintYAML converts the options to the equivalent LoggerBinding and Trigger, and writes them to options.Stdout. It
-// returns an error if options.Files is set, because those manifests can be applied as they are.
+// returns an error if options.Files is set, because those manifests can be applied as they are, and for
+// options.Redact, which they cannot express.
 func PrintYAML(options Options) error {
 	if len(options.Files) > 0 {
 		return errors.New("--print-yaml cannot be combined with -f: apply those files with kubectl apply -f")
+	}
+	if options.Redact.IsEnabled() {
+		return errors.New("--print-yaml cannot be combined with the flags for redaction: " +
+			"no manifest of a model has them, so give them to the table server")
 	}
 	topology, err := newTopology(options)
 	if err != nil {

@@ -154,8 +154,10 @@ func TestPrepareReplayResult(t *testing.T) {
 	}
 }
 
-func TestNameWithoutLettersIsAnError(t *testing.T) {
-	if _, err := NewPipeline(redacting("pin", "_")); err == nil || !strings.Contains(err.Error(), `--redact name "_"`) {
-		t.Errorf("error = %v", err)
+func TestInvalidNamesAreErrors(t *testing.T) {
+	for name, want := range map[string]string{"_": `--redact name "_"`, "TICKET=T-1": "use --redact-pattern"} {
+		if _, err := NewPipeline(redacting("pin", name)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error = %v", name, err)
+		}
 	}
 }

@@ -33,6 +33,9 @@ func parseSensitiveNames(names []string) (sensitiveNames, error) {
 
 	var parsed sensitiveNames
 	for _, name := range names {
+		if strings.Contains(name, "=") {
+			return nil, fmt.Errorf("invalid --redact name %q: for NAME=REGEXP, use --redact-pattern", name)
+		}
 		words := strings.FieldsFunc(camelCaseBoundary.ReplaceAllString(name, "$1$3 $2$4"), isSeparator)
 		if len(words) == 0 {
 			return nil, fmt.Errorf("invalid --redact name %q: must contain a letter or digit, as in password,card_number",

@@ -35,6 +35,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 		"kind of value of your own, as `NAME=REGEXP` in RE2 syntax. A match is stored as <NAME>. Can be repeated")
 }
 
-func (o *Options) isEnabled() bool {
+// IsEnabled reports whether anything is redacted besides credentials.
+func (o *Options) IsEnabled() bool {
 	return len(o.Names)+len(o.Values)+len(o.Patterns) > 0
 }

@@ -35,7 +35,7 @@ func New(options Options) (*Redactor, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Redactor{isEnabled: options.isEnabled(), rules: rules{names: names, finder: finder}}, nil
+	return &Redactor{isEnabled: options.IsEnabled(), rules: rules{names: names, finder: finder}}, nil
 }
 
 // Redact redacts the path, the query and the bodies of an exchange, which may consist of one event. A body that cannot
