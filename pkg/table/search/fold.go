@@ -15,11 +15,18 @@ import (
 	"golang.org/x/text/cases"
 )
 
+// extraVariants has the whole sets of variants that Unicode's case folding divides: Turkish pairs i with İ and ı with
+// I, a Greek word in capitals has no accent, and phones and models write the typographic apostrophe.
+var extraVariants = []string{
+	"iIİı", "αΑάΆ", "εΕϵέΈ", "ηΗήΉ", "ιΙ\u0345\u1fbeίΊ", "οΟόΌ", "υΥύΎ", "ωΩ\u2126ώΏ", "'’",
+}
+
 // caseVariants returns a character in all its cases. Like readChar and expansions, it is part of [VocabularyVersion].
 func caseVariants(r rune) []rune {
-	// Unicode's case folding leaves out that Turkish pairs i with İ, and ı with I.
-	if turkish := []rune("iIİı"); slices.Contains(turkish, r) {
-		return turkish
+	for _, variants := range extraVariants {
+		if strings.ContainsRune(variants, r) {
+			return []rune(variants)
+		}
 	}
 	variants := []rune{r}
 	for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {

@@ -125,7 +125,7 @@ func newTerm(text string) (*Term, error) {
 	}
 	_, err = singleByteEncoding.NewEncoder().String(norm.NFC.String(expand(text)))
 	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
-	isASCII = isASCII && wanted[0].charStates['ß'] == nil
+	isASCII = isASCII && wanted[0].charStates['ß'] == nil && wanted[0].charStates['’'] == nil
 	return &Term{text: text, phrase: wanted, isASCII: isASCII, isLatin: err == nil}, nil
 }
 

@@ -17,7 +17,7 @@ import (
 
 // VocabularyVersion identifies the rules by which a text becomes words. A [Vocabulary] of another version says nothing
 // about a term. Increase the number with any change to what a term matches, or to the columns that are searched.
-const VocabularyVersion = "2-unicode-" + unicode.Version
+const VocabularyVersion = "3-unicode-" + unicode.Version
 
 const (
 	// maxPlainEscapeBytes is the length of \\uXXXX. In a longer escape, the u or a digit is escaped as well.

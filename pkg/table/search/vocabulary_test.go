@@ -47,6 +47,7 @@ func TestVocabulary(t *testing.T) {
 		{"e9" + strings.Repeat("x", 40), `\u00e9` + strings.Repeat("x", 40), true},
 		{"Gr\u00e4fin", "Gra\u0308fin", true},
 		{"Groß", "GROSS", true},
+		{"Οδυσσέας O'Brien", "ΟΔΥΣΣΕΑΣ O’Brien", true},
 		{"gross", `Gro\u00df`, true},
 		{"e9ß", `\u00e9ß`, true},
 		{"北京", `\u5728\u5317\u4eac`, true},
@@ -84,7 +85,7 @@ func checkVocabulary(t *testing.T, phrase string, values ...string) bool {
 }
 
 func TestVocabularyRulesOutNoMatch(t *testing.T) {
-	alphabet := strings.Split(`a|B|n|u|k|K|ſ|ı|İ|é|ä|ß|ẞ|s|ﬁ|ᾳ|\u00df|ς|ι|ͅ|п|ᲀ|北|😀|𐐀|𐐨|0|5c|-|"|"|/|\|\\| | `+
+	alphabet := strings.Split(`a|B|n|u|k|K|ſ|ı|İ|é|ä|ß|ẞ|s|ﬁ|ᾳ|\u00df|ς|ι|ί|’|ͅ|п|ᲀ|北|😀|𐐀|𐐨|0|5c|-|"|"|/|\|\\| | `+
 		`|xyzxyzxyzxyz`+
 		`|\u0131|\u00e9|\\u00C4|\u212a|\u0308|\u0041|\ud83d|\ude00|\u005c|\u0020|\u00`+"|\u212a|\u0308|\n|\x00", "|")
 	random := rand.New(rand.NewPCG(1, 2))
@@ -152,7 +153,7 @@ func TestVocabularyVersion(t *testing.T) {
 	v := collectWords(text.String(), `a\nb\u00e9c\\u00e9d\\\u00e9 f00`, "a\x00b\x00")
 
 	got := fmt.Sprintf("%s %x %x", VocabularyVersion, crc32.ChecksumIEEE(v.Words), crc32.ChecksumIEEE(v.HexWords))
-	if want := "2-unicode-15.0.0 40dd39bb 315de8ce"; got != want {
+	if want := "3-unicode-15.0.0 52d1bc29 315de8ce"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
