@@ -89,6 +89,8 @@ func TestBase64IsOpaqueUnlessItIsText(t *testing.T) {
 		wrap(wrap("Max")):       0,
 		wrap(wrap(wrap("Max"))): 1,
 		wrap("\x0a\x03Max\x00"): 1,
+		`{"b64":"RXJp a2E="}`:   1,
+		`{"b64":"***"}`:         0,
 		`{"image_url":{"url":"data:image/png;base64,AAAA"}}`:                   1,
 		`{"source":{"type":"base64","data" : "` + inBase64("%PDF-1.7") + `"}}`: 1,
 		`{"images":["` + strings.ReplaceAll(image, "/", `\/`) + `"]}`:          1,

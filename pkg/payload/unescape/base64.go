@@ -31,8 +31,10 @@ const (
 var (
 	// contentKey matches the fields in which Anthropic, Gemini, OpenAI, A2A and MCP send a file.
 	contentKey = regexp.MustCompile(`(data|bytes|blob|raw)$`)
-	// textlessKey matches the fields whose binary values are no content: IDs, signatures and vectors.
-	textlessKey = regexp.MustCompile(`(^id|_id|signature|embedding)$`)
+	// textlessKey matches the fields whose binary values are no content: IDs, signatures, hashes and vectors.
+	textlessKey = regexp.MustCompile(`(^id|_id|signature|integrity|embedding)$`)
+	// fileHeader matches the beginnings of gzip, ZIP, PDF, PNG and JPEG in base64.
+	fileHeader = regexp.MustCompile(`^(H4sI|UEsDB|JVBERi|iVBORw|/9j/)`)
 )
 
 // Blob is base64 in a string.
@@ -49,10 +51,10 @@ type Blob struct {
 // is empty for an element of an array, and for text outside JSON. These count as base64:
 //
 //   - The data of each data URL, anywhere in the string.
-//   - The whole string, if the key has b64 or base64 in it.
+//   - The whole string, if the key has b64 or base64 in it. Under KServe's key b64, it need not be valid.
 //   - The whole string, if it has at least 8 characters, and decodes to text.
-//   - The whole string, if it looks like encoded bytes, and is either longer than any ID, or in a field that is named
-//     like content. Signatures and embeddings do not count.
+//   - The whole string, if it looks like encoded bytes, and is longer than any ID, in a field that is named like
+//     content, or begins like a well-known kind of file. Signatures and embeddings do not count.
 func Blobs(key, value string) iter.Seq[Blob] {
 	// This much is inlined, so a string without base64 costs no allocation.
 	return func(yield func(Blob) bool) { yieldBlobs(key, value, yield) }
@@ -63,6 +65,10 @@ func yieldBlobs(key, value string, yield func(Blob) bool) {
 		if blob, isBase64 := wholeBlob(key, value); isBase64 {
 			yield(blob)
 		}
+		return
+	}
+	if key == "b64" && len(value) >= minUndeclaredChars && !strings.Contains(value, dataURLMarker) {
+		yield(Blob{End: len(value)})
 		return
 	}
 	for end := 0; ; {
@@ -97,7 +103,7 @@ func wholeBlob(key, value string) (blob Blob, isBase64 bool) {
 	return blob, isDeclared || blob.IsText || isEncodedFile(key, value)
 }
 
-// isEncodedFile tells encoded bytes from hexadecimal digits, a sequence of amino acids, a list of words, and an ID.
+// isEncodedFile tells encoded bytes from hexadecimal digits, amino acids, a list of words, a path and an ID.
 func isEncodedFile(key, value string) bool {
 	firstLine := value
 	if end := strings.IndexAny(value[:min(len(value), minLineChars)], "\r\n"); end >= 0 {
@@ -108,9 +114,10 @@ func isEncodedFile(key, value string) bool {
 		return false
 	}
 	if len(value) > maxIDChars {
-		return !textlessKey.MatchString(key)
+		mixesAlphabets := strings.Contains(value, "/") && (strings.Contains(value, "-") || strings.Contains(value, "_"))
+		return !mixesAlphabets && !textlessKey.MatchString(key)
 	}
-	return len(firstLine)%4 == 0 && contentKey.MatchString(key)
+	return fileHeader.MatchString(value) || len(firstLine)%4 == 0 && contentKey.MatchString(key)
 }
 
 // base64Length returns how many bytes at the beginning of a text are of either alphabet of RFC 4648, or padding.

@@ -132,7 +132,7 @@ func visitBlobs(text string, depth int, visit func(unescape.Blob)) {
 			key = beforeLast
 			value, _, _ = strings.Cut(content, "\r\n--")
 		}
-		if strings.Contains(value, " ") && !strings.Contains(value, ";base64,") {
+		if key != "b64" && strings.Contains(value, " ") && !strings.Contains(value, ";base64,") {
 			continue
 		}
 		// Some encoders escape the slash, the plus sign or the padding, and others wrap lines.
