@@ -44,6 +44,14 @@ type generic struct {
 func (generic) name() Protocol { return ProtocolGeneric }
 func (generic) family() Family { return FamilyGeneric }
 
+// inferencePaths has the routes of vLLM and TorchServe that belong to no protocol.
+func (generic) inferencePaths() []string {
+	return []string{
+		"/v1/chat/completions/batch", "/inference/v1/generate", "/generative_scoring", "/pooling", "/classify", "/score",
+		"/v1/score", "/predictions/*", "/explanations/*",
+	}
+}
+
 // observe ignores a field named error, whose meaning is unknown, unless the stream has the frames of an LLM API.
 func (generic) observe(frame gjson.Result, s *summary) {
 	if !observeLLMFrame(frame, s) && s.hasLLMFrame {

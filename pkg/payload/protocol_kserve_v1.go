@@ -27,7 +27,8 @@ func (kserveV1) matchPath(path string) (Operation, bool) {
 }
 
 func (kserveV1) inferencePaths() []string {
-	return joinPaths([]string{"/v1/models/*", "/v1/models/*/versions/*", "/v1/models/*/labels/*"}, ":predict", ":explain")
+	models := []string{"/v1/models/*", "/v1/models/*/versions/*", "/v1/models/*/labels/*"}
+	return joinPaths(models, ":predict", ":explain", ":classify", ":regress")
 }
 
 func (kserveV1) matchRequest(request Request) bool {

@@ -28,7 +28,7 @@ const (
 	ReplayWarmUp       ReplayBlocker = "WebSocket warm-up"
 )
 
-var inferencePaths = concatLists(protocols, protocol.inferencePaths)
+var inferencePaths = append(concatLists(protocols, protocol.inferencePaths), generic{}.inferencePaths()...)
 
 // openAIBasePaths precede the endpoints of OpenAI's API. The last two are KServe's and Azure's.
 var openAIBasePaths = []string{"", "/v1", "/openai/v1", "/openai/deployments/*"}
@@ -49,8 +49,8 @@ func joinPaths(bases []string, suffixes ...string) []string {
 var plainPath = regexp.MustCompile(`^(/[\w-][\w.:@-]*)+$`)
 
 // MatchInferencePath reports whether an untrusted, escaped path ends with a path that a decoder lists as inference, and
-// whether a prefix comes before that, as with a gateway. A listed path of one segment, such as /responses, is too
-// common to count after a prefix.
+// whether a prefix comes before that, as with a gateway. A listed path with one fixed segment, such as /responses, is
+// too common to count after a prefix.
 func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 	// Some clients escape the colon in /v1/models/NAME:predict.
 	requestPath = strings.ReplaceAll(requestPath, "%3A", ":")
@@ -65,7 +65,7 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 		if matches && start == 0 {
 			return true, false
 		}
-		hasPrefix = hasPrefix || matches && length > 1
+		hasPrefix = hasPrefix || matches && length-strings.Count(pattern, "/*") > 1
 	}
 	return hasPrefix, hasPrefix
 }

@@ -95,7 +95,8 @@ func TestOnlyInferenceIsReplayed(t *testing.T) {
 			/v1/embeddings /v2/rerank /v1/audio/speech /openai/v1/chat/completions /openai/deployments/d/embeddings
 			/v1/messages /v1beta/models/gemini-2.5:generateContent /api/chat /completion /invocations
 			/v1/models/m:predict /v1/models/m%3Apredict /v1/models/m/versions/2:predict /v2/models/m/infer
-			/v2/models/m/versions/2/generate`},
+			/v2/models/m/versions/2/generate /v1/models/m:classify /v1/models/m:regress /predictions/m /explanations/m
+			/v1/chat/completions/batch /inference/v1/generate /generative_scoring /pooling /classify /score /v1/score`},
 		{
 			paths: `/team-a/m/v1/chat/completions /ollama/api/chat /engines/m/chat/completions /a/v2/models/m/infer
 				/v1/projects/p/locations/l/publishers/google/models/m:generateContent`,
@@ -106,7 +107,8 @@ func TestOnlyInferenceIsReplayed(t *testing.T) {
 				/admin/users/x/predict /admin/users/x:predict /admin/surveys/1/responses /admin/invocations
 				/v2/repository/models/m/unload /v2/models/m/trace/setting/infer /v2/models/a%2Fb/infer /v1/chat/completions/
 				/pause%3F/v1/messages /pause%23/v1/messages /pause;/v1/messages /pause\/v1/messages /pause%00/v1/messages
-				//v1/messages /a//v1/messages /.../v1/messages /v1/models/*:predict /a..b/.c`,
+				//v1/messages /a//v1/messages /.../v1/messages /v1/models/*:predict /a..b/.c
+				/admin/predictions/purge /predictions/1/cancel`,
 			wantAfterSuccess: unknown, wantOtherwise: unknown,
 		},
 		{
