@@ -9,8 +9,12 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // verifyNow does what the button of the Audit page does, and returns that page once it has the result.
@@ -26,6 +30,40 @@ func (s *runningServer) verifyNow() string {
 			return page
 		}
 	}
+}
+
+func TestDayOfDamagedFileIsNotComplete(t *testing.T) {
+	dir := t.TempDir()
+	s := startServer(t, dir)
+	sendExchange(s, "first")
+	s.shutdown()
+	files, _ := filepath.Glob(filepath.Join(dir, "day=*", "*"))
+	content, err := os.ReadFile(files[0])
+	mustSucceed(t, err)
+
+	s = startServer(t, dir)
+	assertDamaged := func(when string, want bool) {
+		t.Helper()
+		verdicts, err := s.client.Completeness(t.Context(), time.Now().Add(-time.Hour))
+		mustSucceed(t, err)
+		isDamaged := func(verdict table.Completeness) bool { return verdict.Limit == table.LimitDamaged }
+		if got := slices.ContainsFunc(verdicts, isDamaged); got != want {
+			t.Errorf("%s: got the verdicts %q, want a damaged day: %t", when, verdicts, want)
+		}
+	}
+
+	mustSucceed(t, os.Truncate(files[0], 100))
+	_, err = table.Count(t.Context(), s.client, table.Filter{})
+	mustSucceed(t, err)
+	assertDamaged("after a query of a corrupt file", true)
+
+	mustSucceed(t, os.Remove(files[0]))
+	s.verifyNow()
+	assertDamaged("after a verification without the file", true)
+
+	mustSucceed(t, os.WriteFile(files[0], content, 0o600))
+	s.verifyNow()
+	assertDamaged("after a verification of the restored file", false)
 }
 
 func TestServerVerifiesItsFiles(t *testing.T) {

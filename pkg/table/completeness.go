@@ -7,6 +7,7 @@ package table
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -28,6 +29,8 @@ const (
 	LimitGap ProofLimit = "gap"
 	// LimitCorrupt means that a row was lost in storage whose service is unknown. It is counted without a service.
 	LimitCorrupt ProofLimit = "corrupt"
+	// LimitDamaged means that a query could not read a file of the day, or that a verification has found a discrepancy.
+	LimitDamaged ProofLimit = "damaged"
 )
 
 // String describes the limit to a user.
@@ -43,6 +46,8 @@ func (l ProofLimit) String() string {
 		return "events that are counted as missing on another day may belong to this one"
 	case LimitCorrupt:
 		return "a row that was lost in storage may belong to this service"
+	case LimitDamaged:
+		return "a file of this day is unreadable, missing or altered"
 	default:
 		return "none"
 	}
@@ -92,7 +97,7 @@ func (c Completeness) Counts() DayCounts {
 
 // NeedsAttention reports whether anything is known to be wrong, or whether there are signs of an uncounted loss.
 func (c Completeness) NeedsAttention() bool {
-	hasUncountedLoss := c.Limit == LimitSilent || c.Limit == LimitGap || c.Limit == LimitCorrupt
+	hasUncountedLoss := slices.Contains([]ProofLimit{LimitSilent, LimitGap, LimitCorrupt, LimitDamaged}, c.Limit)
 	return len(c.Counts().Findings()) > 0 || hasUncountedLoss
 }
 
@@ -102,7 +107,7 @@ func (c Completeness) String() string {
 	isClean := len(parts) == 0
 	provenUntil := c.ProvenUntil.UTC().Format(time.TimeOnly)
 	switch {
-	case c.Unnumbered:
+	case c.Unnumbered && c.Limit != LimitDamaged:
 		parts = append(parts, "unknown: KServe's logger does not number its events")
 	case c.Limit == LimitNone && isClean:
 		parts = append(parts, "complete")

@@ -577,7 +577,7 @@ components:
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}
         limit:
           description: Why the proof ends before the day does. Empty if it does not.
-          enum: ['', stopped, running, silent, gap, corrupt]
+          enum: ['', stopped, running, silent, gap, corrupt, damaged]
     Erasure:
       description: What was deleted, and where copies may remain.
       type: object

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,9 +22,11 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // Options configures a Server. Only DB.Dir is required.
@@ -95,6 +98,9 @@ func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 type engine struct {
 	*db.DB
 	*audit.Monitor
+
+	// unreadable maps the name of each file that a query has skipped to the time at which one last did.
+	unreadable *sync.Map
 }
 
 func openEngine(options Options, given server.EngineOptions) (engine, error) {
@@ -102,6 +108,11 @@ func openEngine(options Options, given server.EngineOptions) (engine, error) {
 	storage.FinalizeRow = given.FinalizeRow
 	storage.OnCommit = given.OnCommit
 	storage.OnErase = given.OnErase
+	if storage.Now == nil {
+		storage.Now = time.Now
+	}
+	unreadable := new(sync.Map)
+	storage.OnUnreadable = func(file string) { unreadable.Store(file, storage.Now()) }
 	storage.Logger = given.Logger
 	storage.Registerer = given.Registerer
 	database, err := db.Open(storage)
@@ -116,7 +127,7 @@ func openEngine(options Options, given server.EngineOptions) (engine, error) {
 		Logger:     given.Logger,
 		Registerer: given.Registerer,
 	})
-	return engine{DB: database, Monitor: monitor}, nil
+	return engine{DB: database, Monitor: monitor, unreadable: unreadable}, nil
 }
 
 // Run implements [server.Engine].
@@ -125,6 +136,39 @@ func (e engine) Run(ctx context.Context) {
 	loops.Go(func() { e.DB.Run(ctx) })
 	loops.Go(func() { e.Monitor.Run(ctx) })
 	loops.Wait()
+}
+
+// Completeness implements [table.Store]. The database counts what has arrived, so this withdraws the proof of each day
+// whose files may no longer have it.
+func (e engine) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+	verdicts, err := e.DB.Completeness(ctx, since)
+	directories := make(map[string]bool)
+	for _, file := range e.damagedFiles() {
+		directory, _, _ := strings.Cut(file, "/")
+		directories[directory] = true
+	}
+	for i, verdict := range verdicts {
+		if directories[block.DayPrefix+verdict.Day.Format(time.DateOnly)] {
+			verdicts[i].ProvenUntil = verdict.Day
+			verdicts[i].Limit = table.LimitDamaged
+		}
+	}
+	return verdicts, err
+}
+
+// damagedFiles returns the files that the last verification names, and those that a query has skipped since it began.
+func (e engine) damagedFiles() []string {
+	var files []string
+	last := cmp.Or(e.Status().Last, &table.Verification{})
+	for _, discrepancy := range last.Discrepancies {
+		files = append(files, discrepancy.File)
+	}
+	for file, skippedAt := range e.unreadable.Range {
+		if !skippedAt.(time.Time).Before(last.Time) {
+			files = append(files, file.(string))
+		}
+	}
+	return files
 }
 
 // newAuditOptions adds what the volume knows to what the bucket says: the last seal, and which ones are unfinished.

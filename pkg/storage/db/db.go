@@ -154,6 +154,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	}
 	db.compactor = newCompactor(db)
 	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
+	db.engine.OnUnreadable = db.options.OnUnreadable
 	db.Querier = db.engine
 	return db.registerMetrics()
 }

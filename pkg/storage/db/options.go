@@ -61,6 +61,8 @@ type Options struct {
 	OnCommit func(*table.Exchange)
 	// OnErase is called whenever an erasure ends, also after a failure, and when [DB.Run] has resumed one.
 	OnErase func()
+	// OnUnreadable is called with the name of each file that a query skips. Calls can be concurrent.
+	OnUnreadable func(file string)
 
 	// Now is the wall clock, which may jump. Intervals are measured with the monotonic clock of package time.
 	Now    func() time.Time

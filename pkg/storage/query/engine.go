@@ -30,6 +30,9 @@ import (
 
 // Engine implements [table.Querier]. It is safe for concurrent use.
 type Engine struct {
+	// OnUnreadable is called with the name of each file that a query skips. It may be nil. Set it before the first query.
+	OnUnreadable func(file string)
+
 	source Source
 	cache  *resultCache
 }

@@ -216,6 +216,8 @@ func selectByKey(
 
 // unreadableFiles collects the files that a query has skipped, each once. It is safe for concurrent use.
 type unreadableFiles struct {
+	onAdd func(file string)
+
 	mu      sync.Mutex
 	isKnown map[string]bool
 	untaken []*table.UnreadableError
@@ -230,6 +232,9 @@ func (u *unreadableFiles) add(file *table.UnreadableError) {
 	if !u.isKnown[file.File] {
 		u.isKnown[file.File] = true
 		u.untaken = append(u.untaken, file)
+		if u.onAdd != nil {
+			u.onAdd(file.File)
+		}
 	}
 }
 

@@ -53,7 +53,9 @@ func (e *Engine) newPlanner(ctx context.Context, filter table.Filter) (*planner,
 	if err != nil {
 		return nil, err
 	}
-	return &planner{engine: e, period: matcher.TimeRange(), untimedMatcher: untimedMatcher}, nil
+	p := &planner{engine: e, period: matcher.TimeRange(), untimedMatcher: untimedMatcher}
+	p.unreadable.onAdd = e.OnUnreadable
+	return p, nil
 }
 
 // windows divides a period without gaps, in the given order. The first window has firstDays of the source's days, and
