@@ -207,6 +207,24 @@ spec:
           The clock is {{ $value | humanizeDuration }} ahead of the server's own record, so retention is held back. If
           the clock is wrong, correct it before the server believes it and deletes data early.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableretentiondelayed
+    - alert: SidenoteTableDataCorrupt
+      # What is found at startup is counted before the first scrape, so a new counter counts in full.
+      expr: |
+        sum by (namespace, server) (
+            (
+              last_over_time(sidenote_table_quarantined_records_total[1h])
+                unless
+              present_over_time(sidenote_table_quarantined_records_total[1h] offset 1h)
+            )
+          or
+            increase(sidenote_table_quarantined_records_total[1h])
+        ) > 0
+      labels: {severity: critical}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} has found corrupt data in its head.
+        description: >-
+          Acknowledged events may be lost. The Completeness page counts them as lost in storage.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetabledatacorrupt
     - alert: SidenoteTableHeadLarge
       # The limit is a fifth of the default volume.
       expr: max by (namespace, server) (sidenote_table_head_bytes) > 2 * 1024 ^ 3
