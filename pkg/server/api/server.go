@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -91,7 +92,7 @@ func (s *Server) WithBudget(budget *membudget.Budget) *Server {
 // admit runs a handler within the operator's share of the budget.
 func (s *Server) admit(handle handlerFunc) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
-		w, r, lease, err := s.budget.Admit(w, r, membudget.Read, "")
+		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, "")
 		defer lease.Close()
 		if err != nil {
 			return err
@@ -304,7 +305,7 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.S
 func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	wire, status := newWireError(err)
 	if errors.Is(err, table.ErrBusy) {
-		w.Header().Set("Retry-After", membudget.RetryAfter)
+		w.Header().Set("Retry-After", admission.RetryAfter)
 	} else if status >= http.StatusInternalServerError {
 		s.logFailure(r, err)
 	}

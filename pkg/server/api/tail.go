@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -70,7 +71,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	}
 	// A client holds memory only while a row is being searched and sent.
 	sendRow := func(x *table.Exchange) (isOpen bool) {
-		w, r, lease, err := s.budget.Admit(w, r, membudget.Read, "")
+		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, "")
 		defer lease.Close()
 		if err != nil || membudget.Reserve(r.Context(), membudget.RowCopies*x.SizeBytes()) != nil {
 			subscriber.dropped.Add(1)

@@ -33,6 +33,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -102,7 +103,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	team := sender.team(r.Header, h.options.Pipeline.teamBy)
-	_, r, lease, _ := h.options.Budget.Admit(w, r, membudget.Ingest, team) // An event begins without memory.
+	// An event begins without memory, so this cannot fail.
+	_, r, lease, _ := admission.Admit(h.options.Budget, w, r, membudget.Ingest, team)
 	defer lease.Close()
 	event, err := receiveEvent(w, r)
 	if err != nil {
@@ -201,6 +203,6 @@ func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 }
 
 func retryLater(w http.ResponseWriter, err error) {
-	w.Header().Set("Retry-After", membudget.RetryAfter)
+	w.Header().Set("Retry-After", admission.RetryAfter)
 	http.Error(w, err.Error(), http.StatusServiceUnavailable)
 }

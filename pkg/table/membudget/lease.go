@@ -28,7 +28,7 @@ const RowCopies = 7
 var ErrScopeFull = errors.New("the rows do not fit into one batch")
 
 // Lease is one request's part of a [Budget]. It holds the peak of its reservations until it is closed, because a
-// request goes on using what it has read, and should not have to wait again for its next batch. Its methods do nothing
+// request goes on using what it has read, and should not have to wait again for its next batch. Close does nothing
 // if it is nil.
 type Lease struct {
 	budget  *Budget

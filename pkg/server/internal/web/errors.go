@@ -12,8 +12,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // errNoResponse means that a request was sent again, and the model did not respond.
@@ -50,7 +50,7 @@ func (s *Server) renderError(w http.ResponseWriter, err error) {
 	s.logError(err)
 	status := statusCode(err)
 	if errors.Is(err, table.ErrBusy) {
-		w.Header().Set("Retry-After", membudget.RetryAfter)
+		w.Header().Set("Retry-After", admission.RetryAfter)
 		err = table.ErrBusy // It does not matter which file was being read.
 	}
 	s.render(w, status, "error.html", errorView{Title: http.StatusText(status), Message: err.Error()})

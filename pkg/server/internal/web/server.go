@@ -29,6 +29,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -160,10 +161,10 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 			return
 		}
 
-		w, r, lease, err := s.budget.Admit(w, r, membudget.Read, team)
+		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, team)
 		defer lease.Close()
 		if isFragment := r.Header.Get("HX-Request") != ""; err != nil && isFragment {
-			w.Header().Set("Retry-After", membudget.RetryAfter)
+			w.Header().Set("Retry-After", admission.RetryAfter)
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}

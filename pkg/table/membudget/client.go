@@ -6,15 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package membudget
 
 import (
-	"io"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 )
-
-// RetryAfter is the value of the header Retry-After for a request that was refused with table.ErrBusy.
-const RetryAfter = "10"
 
 // A client is slow once the server has waited for it gracePeriod longer than its bytes take at minBytesPerSecond.
 const (
@@ -35,20 +30,16 @@ type client struct {
 	setDeadline func(time.Time) error
 }
 
-// Admit opens a lease for a team's request, and waits until it may begin. The handler must use the returned
-// writer and request, and close the lease also after an error. That is table.ErrBusy, or the error of the context.
-func (b *Budget) Admit(
-	w http.ResponseWriter, r *http.Request, kind Kind, team string,
-) (http.ResponseWriter, *http.Request, *Lease, error) {
-	if b == nil {
-		return w, r, nil, nil
-	}
-	ctx, l := b.Open(r.Context(), kind, team)
-	connection := http.NewResponseController(w)
-	r = r.WithContext(ctx)
-	r.Body = watchedBody{ReadCloser: r.Body, client: &l.client, setDeadline: connection.SetReadDeadline}
-	w = watchedWriter{ResponseWriter: w, client: &l.client, setDeadline: connection.SetWriteDeadline}
-	return w, r, l, Reserve(ctx, 0)
+// AwaitWrite calls write, which sends some bytes of the response. If the client is slow, and another request needs the
+// memory, setDeadline is called to end the wait.
+func (l *Lease) AwaitWrite(bytes int, setDeadline func(time.Time) error, write func() (int, error)) (int, error) {
+	l.hasResponded.Store(true)
+	return l.await(bytes, setDeadline, write)
+}
+
+// AwaitRead is [Lease.AwaitWrite] for reading from the client.
+func (l *Lease) AwaitRead(setDeadline func(time.Time) error, read func() (int, error)) (int, error) {
+	return l.await(0, setDeadline, read)
 }
 
 // await calls transfer, which waits until the client has taken some bytes, or has sent any.
@@ -80,30 +71,4 @@ func (c *client) disconnectIfSlow() (isSlow bool) {
 	c.slowAt = time.Time{}
 	_ = c.setDeadline(now) // It fails only if there is no connection to wait for.
 	return true
-}
-
-type watchedWriter struct {
-	http.ResponseWriter
-	client      *client
-	setDeadline func(time.Time) error
-}
-
-func (w watchedWriter) Write(data []byte) (int, error) {
-	w.client.hasResponded.Store(true)
-	return w.client.await(len(data), w.setDeadline, func() (int, error) { return w.ResponseWriter.Write(data) })
-}
-
-// Unwrap is for [http.ResponseController].
-func (w watchedWriter) Unwrap() http.ResponseWriter {
-	return w.ResponseWriter
-}
-
-type watchedBody struct {
-	io.ReadCloser
-	client      *client
-	setDeadline func(time.Time) error
-}
-
-func (b watchedBody) Read(data []byte) (int, error) {
-	return b.client.await(0, b.setDeadline, func() (int, error) { return b.ReadCloser.Read(data) })
 }
