@@ -167,7 +167,7 @@ func (m lineMessage) isRedacted() bool {
 
 // isWhollyRedacted also recognises a text that was joined from several redacted parts.
 func isWhollyRedacted(text string) bool {
-	return strings.HasPrefix(text, table.RedactedValue) && strings.Trim(text, table.RedactedValue+"\n") == ""
+	return strings.HasPrefix(text, table.RedactedValue) && strings.Trim(text, "*\n") == ""
 }
 
 // advance writes a dialogue, or lets it wait for its previous response.
