@@ -81,7 +81,7 @@ func TestOutputEscapesControlCharacters(t *testing.T) {
 		"find",
 		"find -o json",
 		"find --where team=risk",
-		"replay --to " + serverURL,
+		"replay --path / --to " + serverURL,
 		"erase --yes --where team=risk",
 	} {
 		stdout, stderr := execute(args, serverURL)
