@@ -7,6 +7,7 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -398,5 +400,36 @@ func TestClientRetriesWhileTheServerIsBusy(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// largestWrite is a buffer that remembers the size of its largest write.
+type largestWrite struct {
+	written []byte
+	size    int
+}
+
+func (w *largestWrite) Write(data []byte) (int, error) {
+	w.size = max(w.size, len(data))
+	w.written = append(w.written, data...)
+	return len(data), nil
+}
+
+func TestLongTextsAreEncodedInPieces(t *testing.T) {
+	text := strings.Repeat("\x01€\"<x", jsonPieceBytes/2)
+	x := *sampleExchange
+	x.Request, x.Response, x.Input, x.Output, x.Reasoning, x.SearchText = text, "short", text, text, text, text
+	want := record{Exchange: &x, Resent: 2}
+
+	var output largestWrite
+	if err := newRecordEncoder(&output, jsonLinesMediaType).Encode(want); err != nil {
+		t.Fatal(err)
+	}
+	var got record
+	if err := json.Unmarshal(output.written, &got); err != nil || !reflect.DeepEqual(got, want) || x.Request != text {
+		t.Errorf("the record has changed: error = %v", err)
+	}
+	if output.size > len(text) {
+		t.Errorf("%d bytes were held at once", output.size)
 	}
 }

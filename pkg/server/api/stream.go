@@ -6,11 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"unicode/utf8"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -61,9 +64,65 @@ func newRecordEncoder(w io.Writer, mediaType string) recordEncoder {
 	if mediaType == cborMediaType {
 		return cbor.NewEncoder(w)
 	}
+	return jsonEncoder{w: w}
+}
+
+// jsonEncoder writes one line of JSON for each record. encoding/json holds a whole line in memory, in which an escape
+// takes up to six bytes for one, so this writes the long texts of an exchange first, in pieces.
+type jsonEncoder struct {
+	w io.Writer
+}
+
+const jsonPieceBytes = 256 << 10
+
+func (e jsonEncoder) Encode(value any) error {
+	const opening = `{"exchange":{`
+
+	next, _ := value.(record)
+	if next.Exchange == nil || next.Exchange.SizeBytes() <= jsonPieceBytes {
+		return encodeJSON(e.w, value)
+	}
+
+	w := bufio.NewWriter(e.w) // Flush returns the first error of any write.
+	_, _ = w.WriteString(opening)
+	next.Exchange = new(*next.Exchange)
+	var piece bytes.Buffer
+	for _, column := range table.Columns {
+		if column.Type != table.TypeString {
+			continue
+		}
+		field, _ := column.Get(next.Exchange)
+		if len(field.Text) <= jsonPieceBytes {
+			continue
+		}
+		column.Set(next.Exchange, table.Value{})
+		fmt.Fprintf(w, `%q:"`, column.Name)
+		for text := field.Text; text != ""; {
+			end := min(jsonPieceBytes, len(text))
+			for end < len(text) && !utf8.RuneStart(text[end]) {
+				end++
+			}
+			piece.Reset()
+			_ = encodeJSON(&piece, text[:end]) // A string can always be encoded.
+			text = text[end:]
+			_, _ = w.Write(piece.Bytes()[len(`"`) : piece.Len()-len("\"\n")])
+		}
+		_, _ = w.WriteString(`",`)
+	}
+
+	// Each exchange has a time, so a field follows the comma.
+	piece.Reset()
+	if err := encodeJSON(&piece, next); err != nil {
+		return err
+	}
+	_, _ = w.Write(piece.Bytes()[len(opening):])
+	return w.Flush()
+}
+
+func encodeJSON(w io.Writer, value any) error {
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
-	return encoder
+	return encoder.Encode(value)
 }
 
 // cborDecoding accepts invalid UTF-8, which a replayed model can put into a header. The table sanitizes it later.
