@@ -24,6 +24,8 @@ const (
 	heartbeatInterval = 5 * time.Second
 	// silenceTimeout is how long a client waits for the next record.
 	silenceTimeout = 6 * heartbeatInterval
+	// tailMemoryTimeout is how long a row waits for memory before it is dropped. No heartbeat is sent meanwhile.
+	tailMemoryTimeout = 2 * heartbeatInterval
 )
 
 // TailUpdate is one element of [Client.Tail]. The zero value only says that the connection is alive.
@@ -71,11 +73,13 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	}
 	// A client holds memory only while a row is being searched and sent.
 	sendRow := func(x *table.Exchange) (isOpen bool) {
-		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, "")
+		ctx, cancel := context.WithTimeout(r.Context(), tailMemoryTimeout)
+		defer cancel()
+		w, r, lease, err := admission.Admit(s.budget, w, r.WithContext(ctx), membudget.Read, "")
 		defer lease.Close()
 		if err != nil || membudget.Reserve(r.Context(), membudget.RowCopies*x.SizeBytes()) != nil {
 			subscriber.dropped.Add(1)
-			return true
+			return send(w, record{Heartbeat: true})
 		}
 		return !matcher.Matches(x) || send(w, newRecord(newTailHit(x, search, query.Projection), nil))
 	}

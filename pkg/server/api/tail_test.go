@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // flushHook is a client that reads nothing while its function runs.
@@ -124,6 +125,35 @@ func newPipeClient(handler http.Handler) *Client {
 	client := NewClient(&url.URL{Scheme: "http", Host: "my-table"})
 	client.httpClient.Transport = pipeTransport{handler}
 	return client
+}
+
+func TestTailOutlastsABusyServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const budgetBytes, rows = 400 << 20, 20
+		budget := membudget.New(budgetBytes, nil)
+		ctx, _ := budget.Open(t.Context(), membudget.Read, "")
+		if err := membudget.Reserve(ctx, budgetBytes); err != nil {
+			t.Fatal(err)
+		}
+		var feed Feed
+		client := newPipeClient(NewServer(nil, nil, zap.NewNop()).WithFeed(&feed).WithBudget(budget))
+		publish := sync.OnceFunc(func() {
+			for range rows {
+				feed.Publish(sampleExchange)
+			}
+		})
+
+		var dropped int64
+		for update, err := range client.Tail(t.Context(), table.Filter{}, table.AllColumns) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			publish()
+			if dropped += update.Dropped; dropped == rows {
+				break
+			}
+		}
+	})
 }
 
 func TestTailEndsAfterSilence(t *testing.T) {
