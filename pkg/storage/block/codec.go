@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -28,7 +29,8 @@ type zstdCodec struct {
 
 // Encode implements parquet-go's compress.Codec.
 func (*zstdCodec) Encode(dst, src []byte) ([]byte, error) {
-	return compress(dst[:0], src), nil
+	// Growing step by step would allocate five times the size of a large page.
+	return compress(slices.Grow(dst[:0], len(src)), src), nil
 }
 
 var (

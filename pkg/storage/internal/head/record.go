@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
 	"strings"
 	"unsafe"
 
@@ -144,6 +145,7 @@ func appendRecord(
 	if x != nil {
 		r.time = x.Time
 		r.lacksBody = lacksRequestBody(x) || lacksResponseBody(x)
+		buf = slices.Grow(buf, int(x.SizeBytes())) // Growing for each column would copy a large row several times.
 	}
 
 	start := len(buf)
