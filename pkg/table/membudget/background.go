@@ -15,6 +15,8 @@ const (
 	rewriteCopies = 12
 )
 
+var backgroundAccount = account{kind: Ingest, team: "(background)"}
+
 type budgetKey struct{}
 
 // Background returns a context for work that must not be refused, such as a flush. See [Throttle].
@@ -29,8 +31,9 @@ func Throttle(ctx context.Context, bytes int64) (release func()) {
 	if b == nil {
 		return func() {}
 	}
-	ctx, lease := b.Open(ctx, Ingest, "(background)")
-	_ = Reserve(ctx, bytes)
+	ctx, lease := b.Open(ctx, backgroundAccount.kind, backgroundAccount.team)
+	// This fits beside the eighth that events keep while it waits, and the eighth that stays free.
+	_ = Reserve(ctx, min(bytes, b.sizeBytes/4*3))
 	return lease.Close
 }
 

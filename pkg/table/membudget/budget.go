@@ -16,7 +16,10 @@ SPDX-License-Identifier: Apache-2.0
 //     so some is always left for another. Its readers and its senders count as two teams.
 //   - One request of each team may exceed that share, as long as an eighth of the budget stays free. A request that
 //     needs more than that is charged the maximum, and so runs alone.
+//   - An event that announces a large body leaves that eighth free too, because a sender may be able to invent teams.
 //   - Readers never get the last quarter of the budget, and new ones wait while an event needs more than that.
+//   - While background work waits, new events do too, as long as others hold more than an eighth. Large events
+//     hold up only large ones.
 //   - If all requests that hold memory would wait for each other, one is refused, but never the oldest. Pages go first.
 //   - A client that is slow to read or to send is disconnected once another request has waited for its memory.
 package membudget
@@ -112,13 +115,17 @@ func (b *Budget) freeBytes(kind Kind, used usage) int64 {
 	return free
 }
 
-// overdraftBytes is freeBytes for a lease that exceeds its share.
+// overdraftBytes is freeBytes for a lease that is large, or exceeds its share.
 func (b *Budget) overdraftBytes(kind Kind, used usage) int64 {
 	return b.freeBytes(kind, used) - b.sizeBytes/8
 }
 
 func (b *Budget) fitsShare(l *Lease, used usage) bool {
-	return used.byAccount[l.account]+l.wanted <= b.freeBytes(l.account.kind, used)-l.wanted
+	free := b.freeBytes(l.account.kind, used)
+	if l.isLarge {
+		free = b.overdraftBytes(l.account.kind, used)
+	}
+	return used.byAccount[l.account]+l.wanted <= free-l.wanted
 }
 
 func (b *Budget) fitsOverdraft(l *Lease, used usage) bool {
@@ -218,11 +225,26 @@ func (b *Budget) dispatch() {
 
 // precedes reports whether a new request must queue behind a waiting one.
 func (b *Budget) precedes(older, l *Lease) bool {
+	// Senders that take turns would starve a flush, until it goes on without memory.
+	if older.account == backgroundAccount && b.rivalBytes(l) > b.sizeBytes/8 {
+		return true
+	}
 	if older.account.kind == l.account.kind {
 		return b.outranks(older, l)
 	}
 	// Readers make room for an event, unless that is waiting for its own team.
 	return older.account.kind == Ingest && b.mayOverdraw(older)
+}
+
+// rivalBytes returns what events hold, without the large ones unless a lease is large too.
+func (b *Budget) rivalBytes(l *Lease) (bytes int64) {
+	for other := range b.holders {
+		isEvent := other.account.kind == Ingest && other.account != backgroundAccount
+		if isEvent && (l.isLarge || !other.isLarge) {
+			bytes += other.held.Load()
+		}
+	}
+	return bytes
 }
 
 func (b *Budget) mayOverdraw(l *Lease) bool {

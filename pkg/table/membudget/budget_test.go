@@ -38,6 +38,11 @@ type request struct {
 func (r *request) reserve(mebibytes int64) {
 	r.state.Store("waiting")
 	go func() {
+		if r.lease == nil {
+			membudget.Throttle(r.ctx, mebibytes*mib)
+			r.state.Store("running")
+			return
+		}
 		switch err := membudget.Reserve(r.ctx, mebibytes*mib); {
 		case err == nil:
 			r.state.Store("running")
@@ -48,8 +53,8 @@ func (r *request) reserve(mebibytes int64) {
 	}()
 }
 
-// Each line of a script is "NAME +MIB STATE" for a reservation, "NAME is STATE", "NAME ends", or "after DURATION".
-// A name is its kind (r or i), its team and a number.
+// Each line of a script is "NAME +MIB STATE" for a reservation, "NAME is STATE", "NAME ends", "NAME announces MIB", or
+// "after DURATION". A name is its kind (r or i), its team and a number, or else f and a number for a flush.
 func TestRules(t *testing.T) {
 	for name, script := range map[string]string{
 		"a team gets half, and one request more": `
@@ -113,6 +118,27 @@ func TestRules(t *testing.T) {
 			ra1 ends
 			ia1 is running
 			rb1 is running`,
+		"large events of many teams leave an eighth": `
+			ia1 announces 31
+			ib1 announces 31
+			ia1 +340 running
+			ib1 +20 waiting
+			ic1 +20 running`,
+		"events that take turns do not starve a flush": `
+			ia1 +200 running
+			id1 +20 running
+			f1 +9000 waiting
+			ib1 +100 waiting
+			ia1 ends
+			f1 is running
+			ic1 +10 running`,
+		"a flush that waits for a reader, a flush or a large event stops no small event": `
+			ra1 +50 running
+			f1 +60 running
+			ib1 announces 31
+			ib1 +60 running
+			f2 +9000 waiting
+			ia1 +10 running`,
 		"waiting ends": `
 			ia1 +350 running
 			ia2 +1 waiting
@@ -141,7 +167,10 @@ func runScript(t *testing.T, script string) {
 			continue
 		}
 		r := requests[name]
-		if r == nil {
+		if r == nil && name[0] == 'f' {
+			r = &request{ctx: budget.Background(t.Context())}
+			requests[name] = r
+		} else if r == nil {
 			r = new(request)
 			r.ctx, r.lease = budget.Open(t.Context(), kinds[name[0]], name[1:2])
 			requests[name] = r
@@ -150,6 +179,10 @@ func runScript(t *testing.T, script string) {
 			r.reserve(mebibytes)
 		} else if words[1] == "ends" {
 			r.lease.Close()
+		} else if words[1] == "announces" {
+			mebibytes, _ = strconv.ParseInt(words[2], 10, 64)
+			r.lease.Announce(mebibytes * mib)
+			continue
 		}
 		synctest.Wait()
 		if len(words) == 3 && r.state.Load() != words[2] {

@@ -34,6 +34,8 @@ type Lease struct {
 	budget  *Budget
 	account account
 	number  uint64
+	// isLarge means that the request has announced a body that is going to take more than an eighth of the budget.
+	isLarge bool
 
 	// reserved is the sum of the current reservations, and held is what the budget has granted.
 	reserved, held atomic.Int64
@@ -57,6 +59,14 @@ func (b *Budget) Open(ctx context.Context, kind Kind, team string) (context.Cont
 		l.reserved.Store(readBaseBytes)
 	}
 	return context.WithValue(ctx, scopeKey{}, &Scope{lease: l, maxBytes: math.MaxInt64}), l
+}
+
+// Announce tells the budget the size of the request's body, which is negative if it is unknown. Call it before any
+// reservation. It reserves nothing, because a claim costs the sender nothing.
+func (l *Lease) Announce(bodyBytes int64) {
+	if l != nil {
+		l.isLarge = bodyBytes > l.budget.sizeBytes/8/(1+RowCopies)
+	}
 }
 
 // Close returns the lease's memory to the budget.

@@ -26,6 +26,7 @@ func Admit(
 		return w, r, nil, nil
 	}
 	ctx, lease := budget.Open(r.Context(), kind, team)
+	lease.Announce(r.ContentLength)
 	connection := http.NewResponseController(w)
 	r = r.WithContext(ctx)
 	r.Body = watchedBody{ReadCloser: r.Body, lease: lease, connection: connection}
