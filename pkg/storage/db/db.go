@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const (
@@ -278,7 +279,10 @@ func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
 }
 
 // Completeness implements [table.Store].
-func (db *DB) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
+func (db *DB) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+	if err := membudget.Reserve(ctx, db.head.CompletenessBytes()); err != nil {
+		return nil, err
+	}
 	return db.head.Completeness(since, db.options.Now())
 }
 

@@ -7,6 +7,7 @@ package head
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,8 +18,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
+// Completeness returns a verdict for each service and UTC day since a time, the latest day first. It fails if
+// that takes more than Options.MaxCompletenessBytes.
 func (h *Head) Completeness(since, now time.Time) ([]table.Completeness, error) {
+	if h.CompletenessBytes() > h.options.MaxCompletenessBytes {
+		return nil, errors.New("check completeness: too many agents and services have sent events: " +
+			"raise the memory limit, or restrict the senders with --routes")
+	}
 	var view *ledgerView
 	var lost map[table.Digest]lostRow
 	err := h.update(func() (err error) {
@@ -38,6 +44,27 @@ func (h *Head) Completeness(since, now time.Time) ([]table.Completeness, error) 
 		return nil, fmt.Errorf("check completeness: %w", err)
 	}
 	return judge(senders, lost, since, now), nil
+}
+
+// CompletenessBytes estimates the memory of [Head.Completeness], which grows with every agent that has sent an event.
+func (h *Head) CompletenessBytes() (bytes int64) {
+	// decodedCopies is the memory for a history and its verdicts, in multiples of its stored size.
+	const decodedCopies = 4
+
+	h.mu.Lock()
+	if h.ledger == nil || h.isClosed {
+		h.mu.Unlock()
+		return 0
+	}
+	bytes = 2 * int64(h.ledger.overlayBytes)
+	tx, err := h.ledger.db.Begin(false)
+	h.mu.Unlock()
+	if err != nil {
+		return bytes // Completeness reports it.
+	}
+	defer func() { _ = tx.Rollback() }()
+	stats := tx.Bucket(sendersBucket).Stats()
+	return bytes + decodedCopies*int64(stats.LeafInuse)
 }
 
 // ledgerView is a snapshot of the ledger, so that counting does not block appends.

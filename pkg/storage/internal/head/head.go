@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -48,6 +49,8 @@ type Options struct {
 	// MaxPending bounds the number of pending events, of which each takes about 150 bytes of memory. When it is
 	// exceeded, the oldest sixteenth of them expires early.
 	MaxPending int
+	// MaxCompletenessBytes bounds the memory of [Head.Completeness]. The default is a third of GOMEMLIMIT.
+	MaxCompletenessBytes int64
 	// TeamBy is the metadata attribute that names the team of an event. See table.Exchange.Team. Events of different
 	// teams or namespaces are never joined, and are never duplicates of each other.
 	TeamBy string
@@ -69,6 +72,7 @@ type Options struct {
 func (o *Options) applyDefaults() {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, DefaultSegmentBytes)
 	o.MaxPending = cmp.Or(o.MaxPending, DefaultMaxPending)
+	o.MaxCompletenessBytes = cmp.Or(o.MaxCompletenessBytes, debug.SetMemoryLimit(-1)/3)
 	if o.Syncer == nil {
 		o.Syncer = fsync.Disk{}
 	}

@@ -323,3 +323,23 @@ func TestErasePendingFuncKeepsTheOtherEvent(t *testing.T) {
 		t.Errorf("got %+v, want the response to be pending", stats)
 	}
 }
+
+func TestCompletenessOfTooManySendersIsRefused(t *testing.T) {
+	h := openHead(t, head.Options{MaxCompletenessBytes: 64 << 10})
+	for i := range 200 {
+		event := newEvent(fmt.Sprintf("request c%d", i), noon)
+		event.Exchange.Service = fmt.Sprint("service-", i)
+		check(t, h.Append(t.Context(), event))
+		if i == 10 {
+			_, err := h.Completeness(noon, noon)
+			check(t, err)
+		}
+	}
+	for _, stage := range []string{"in memory", "in the checkpoint"} {
+		if _, err := h.Completeness(noon, noon); err == nil || !strings.Contains(err.Error(), "too many") {
+			t.Errorf("error for senders %s = %v", stage, err)
+		}
+		_, err := h.ErasePendingFunc(func(*table.Exchange) bool { return false }) // It writes a checkpoint.
+		check(t, err)
+	}
+}
