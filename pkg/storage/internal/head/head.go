@@ -105,6 +105,8 @@ type Head struct {
 	// syncToken is a lock that is held during an fsync, and taken before mu. It is a channel so that an append can stop
 	// waiting for it when another has synced its record.
 	syncToken chan struct{}
+	// excessMu is held by the one append that enforces Options.MaxPending. Nothing waits for it.
+	excessMu sync.Mutex
 
 	// mu guards the remaining fields, and the segments. Appends go on during an fsync, because it is not held then.
 	mu sync.Mutex

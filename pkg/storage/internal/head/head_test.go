@@ -343,3 +343,28 @@ func TestCompletenessOfTooManySendersIsRefused(t *testing.T) {
 		check(t, err)
 	}
 }
+
+func TestOneAppendAtATimeExpiresExcessEvents(t *testing.T) {
+	var h *head.Head
+	requests, rows := 0, 0
+	appendRequests := func(count int) {
+		for range count {
+			requests++
+			check(t, h.Append(t.Context(), newEvent(fmt.Sprintf("request c%d", requests), noon)))
+		}
+	}
+	h = openHead(t, head.Options{MaxPending: 2, OnCommit: func(*table.Exchange) {
+		if rows++; rows == 1 {
+			appendRequests(3) // These arrive during the first expiry.
+		}
+	}})
+
+	appendRequests(3)
+	if rows != 1 {
+		t.Errorf("%d events have expired, want 1", rows)
+	}
+	appendRequests(1)
+	if pending := h.Stats().PendingEvents; pending != 2 {
+		t.Errorf("%d events are pending after the next append, want 2", pending)
+	}
+}

@@ -66,6 +66,12 @@ func (h *Head) ExpirePending(before, after time.Time) error {
 
 // expireExcess enforces Options.MaxPending. It makes room for many events at once, because finding the oldest is slow.
 func (h *Head) expireExcess() error {
+	// Each of hundreds of concurrent appends would otherwise hold a list of all pending events.
+	if !h.excessMu.TryLock() {
+		return nil
+	}
+	defer h.excessMu.Unlock()
+
 	var due []keyedEvent
 	h.mu.Lock()
 	if limit := h.options.MaxPending; len(h.pending) > limit {
