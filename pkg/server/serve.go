@@ -89,7 +89,8 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	})
 	// An event in flight is still stored after a shutdown begins, whereas a query is canceled.
 	add(func() error {
-		return s.servePort(ctx, context.WithoutCancel(ctx), portEvents, listeners.Events, s.EventHandler())
+		handler := connlimit.IdleDuringUpload(s.EventHandler())
+		return s.servePort(ctx, context.WithoutCancel(ctx), portEvents, listeners.Events, handler)
 	})
 	add(func() error { return s.servePort(ctx, ctx, portUI, listeners.UI, s.UIHandler(listeners.UIGuard)) })
 	if listeners.TeamUI != nil {
@@ -105,6 +106,7 @@ func (s *Server) servePort(
 	server := &http.Server{
 		Handler:           handler,
 		BaseContext:       func(net.Listener) context.Context { return requestCtx },
+		ConnContext:       connlimit.ConnContext,
 		ConnState:         connlimit.ConnState,
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,

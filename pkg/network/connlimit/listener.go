@@ -12,6 +12,7 @@ package connlimit
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -205,6 +206,49 @@ func ConnState(netConn net.Conn, state http.ConnState) {
 	if c, ok := netConn.(*conn); ok {
 		c.setBusy(state == http.StateActive)
 	}
+}
+
+type connKey struct{}
+
+// ConnContext is the http.Server.ConnContext hook that [IdleDuringUpload] needs. The result ends with the connection,
+// which net/http does not notice while a body is unread.
+func ConnContext(ctx context.Context, netConn net.Conn) context.Context {
+	c, ok := netConn.(*conn)
+	if !ok {
+		return ctx
+	}
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, connKey{}, c))
+	go func() {
+		<-c.removed
+		cancel()
+	}()
+	return ctx
+}
+
+// IdleDuringUpload makes a connection count as idle until a handler has read the whole body of its request. Otherwise
+// stalled uploads keep out every client that shares their address.
+func IdleDuringUpload(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if c, ok := r.Context().Value(connKey{}).(*conn); ok && r.ContentLength != 0 {
+			c.setBusy(false)
+			r = new(*r)
+			r.Body = upload{ReadCloser: r.Body, conn: c}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+type upload struct {
+	io.ReadCloser
+	conn *conn
+}
+
+func (u upload) Read(data []byte) (int, error) {
+	n, err := u.ReadCloser.Read(data)
+	if errors.Is(err, io.EOF) {
+		u.conn.setBusy(true)
+	}
+	return n, err
 }
 
 // Do calls work for a request on netConn, which must come from a Listener with MaxTurns. It first waits for a turn of

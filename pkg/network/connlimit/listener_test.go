@@ -9,8 +9,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -128,6 +131,30 @@ func TestEviction(t *testing.T) {
 		}
 		if len(listener.conns) != 0 || len(listener.sources) != 0 {
 			t.Errorf("%d connections and %d sources remain", len(listener.conns), len(listener.sources))
+		}
+	})
+}
+
+func TestUnfinishedUploadYields(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, dial := start(t, Options{MaxConns: 2, Logger: zap.NewNop()})
+		post := func(c *fakeConn, readBytes int64) context.Context {
+			ctx := ConnContext(t.Context(), c.served)
+			ConnState(c.served, http.StateActive)
+			handler := IdleDuringUpload(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				_, _ = io.CopyN(io.Discard, r.Body, readBytes)
+			}))
+			handler.ServeHTTP(nil, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", strings.NewReader("body")))
+			return ctx
+		}
+		finished, unfinished := dial(2), dial(2)
+		defer finished.served.Close()
+		finishedCtx, unfinishedCtx := post(finished, 100), post(unfinished, 1)
+
+		newcomer := dial(2)
+		assertClosed(t, "[false true false]", finished, unfinished, newcomer)
+		if finishedCtx.Err() != nil || unfinishedCtx.Err() == nil {
+			t.Errorf("errors of the contexts = %v, %v", finishedCtx.Err(), unfinishedCtx.Err())
 		}
 	})
 }
