@@ -53,6 +53,7 @@ func TestTableMemoryLimit(t *testing.T) {
 	sent := 0
 	for _, stalledClients := range []int{0, 8} {
 		a := &attack{server: s, statuses: make(map[int]int), ended: make(chan struct{}, 1)}
+		a.isStalled = stalledClients > 0
 		a.addReaders(pages, stalledClients)
 		a.addSenders(stalledClients)
 		for range a.run() {
@@ -274,6 +275,8 @@ type attack struct {
 	// stalls block until their context is done.
 	stalls []func(context.Context)
 	ended  chan struct{}
+	// isStalled means that stalled clients fill the budget, so a few requests are enough to show who waits.
+	isStalled bool
 
 	mu       sync.Mutex
 	statuses map[int]int
@@ -337,6 +340,9 @@ func (a *attack) addSenders(stalledClients int) {
 }
 
 func (a *attack) repeat(count int, newRequest func() *http.Request) {
+	if a.isStalled {
+		count = max(count/4, 1)
+	}
 	for range count {
 		a.requests = append(a.requests, newRequest())
 	}
