@@ -10,6 +10,7 @@ SPDX-License-Identifier: Apache-2.0
 package connlimit
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -18,13 +19,21 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 )
 
-// logInterval is the minimum time between two warnings.
-const logInterval = time.Minute
+const (
+	// logInterval is the minimum time between two warnings.
+	logInterval = time.Minute
+	// maxHeaderLines is the number of lines after which no more of a request's header is read. net/http limits only its
+	// bytes, and takes twenty times as much memory for short lines.
+	maxHeaderLines = 256
+)
+
+var errTooManyHeaderLines = errors.New("the header of the request has too many lines")
 
 // Options configure a Listener.
 type Options struct {
@@ -177,6 +186,23 @@ type conn struct {
 	// isBusy, and the time since when it has had its value, are guarded by Listener.mu.
 	isBusy bool
 	since  time.Time
+
+	// isInHeader is true from the end of one request until the server has the header of the next.
+	isInHeader  atomic.Bool
+	headerLines atomic.Int64
+}
+
+// Read checks the lines of the earlier reads, because the last read of a header can have the beginning of the body.
+func (c *conn) Read(data []byte) (int, error) {
+	if !c.isInHeader.Load() {
+		return c.Conn.Read(data)
+	}
+	if c.headerLines.Load() > maxHeaderLines {
+		return 0, errTooManyHeaderLines
+	}
+	n, err := c.Conn.Read(data)
+	c.headerLines.Add(int64(bytes.Count(data[:n], []byte("\n"))))
+	return n, err
 }
 
 func (c *conn) Close() error {
@@ -201,10 +227,13 @@ func (c *conn) setBusy(isBusy bool) {
 	c.since = time.Now()
 }
 
-// ConnState is the http.Server.ConnState hook of a server that accepts directly from a Listener.
+// ConnState is the http.Server.ConnState hook of a server that accepts directly from a Listener. It also
+// bounds the lines of a header, so that a request with thousands gets 400.
 func ConnState(netConn net.Conn, state http.ConnState) {
 	if c, ok := netConn.(*conn); ok {
 		c.setBusy(state == http.StateActive)
+		c.headerLines.Store(0)
+		c.isInHeader.Store(state == http.StateNew || state == http.StateIdle)
 	}
 }
 

@@ -159,6 +159,38 @@ func TestUnfinishedUploadYields(t *testing.T) {
 	})
 }
 
+func TestHeaderLinesAreBounded(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := io.Copy(io.Discard, r.Body); err != nil {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	server.Listener = NewListener(server.Listener, Options{MaxConns: 1, Logger: zap.NewNop()})
+	server.Config.ConnState = ConnState
+	server.Start()
+	defer server.Close()
+
+	// The requests share a connection, and the lines of their bodies do not count.
+	for _, test := range []struct{ lines, want int }{{200, 200}, {200, 200}, {2000, 400}} {
+		request, err := http.NewRequest(http.MethodPost, server.URL, strings.NewReader(strings.Repeat("\n", 10_000)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request.Header["A"] = make([]string, test.lines)
+		response, err := server.Client().Do(request)
+		if err != nil && test.want == http.StatusBadRequest {
+			continue // The server has closed the connection before the client had sent all.
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		if response.StatusCode != test.want {
+			t.Errorf("%d lines: got status %d, want %d", test.lines, response.StatusCode, test.want)
+		}
+	}
+}
+
 func TestEvictedConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, dial := start(t, Options{MaxConns: 1, Logger: zap.NewNop()})
