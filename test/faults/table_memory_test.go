@@ -174,10 +174,11 @@ func (s *limitedTable) storeCostlyRows(team string) (pages []string) {
 	for turn := range 8 {
 		store(fmt.Sprint("turn", turn), chatPath, chatTurn(turn, 128<<10), nil, http.Header{"Ce-Sessionid": {"long"}})
 	}
-	attributes := make(http.Header)
+	var annotations []string
 	for i := range 1500 {
-		attributes.Set(fmt.Sprint("Ce-A", i), "x")
+		annotations = append(annotations, fmt.Sprintf(`"a%d":"x"`, i))
 	}
+	attributes := http.Header{"Ce-Annotations": {"{" + strings.Join(annotations, ",") + "}"}}
 	for i := range 100 {
 		store(fmt.Sprint("attributes", i), "/", nil, nil, attributes)
 	}
