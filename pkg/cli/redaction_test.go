@@ -333,7 +333,7 @@ func exportSample(t *testing.T, dir string, sample redactionSample) []any {
 	return records
 }
 
-// checkSameExceptValues compares an export with that of the table without redaction.
+// checkSameExceptValues compares an export with the export of the table without redaction.
 func checkSameExceptValues(t *testing.T, planted needles, path string, got, original any) {
 	t.Helper()
 	gotObject, _ := got.(map[string]any)

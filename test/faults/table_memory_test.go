@@ -33,7 +33,7 @@ import (
 )
 
 const (
-	// tableMemoryLimit and tableRuntimeLimit are those of config/table.
+	// tableMemoryLimit and tableRuntimeLimit are the limits in config/table.
 	tableMemoryLimit  = 1 << 30
 	tableRuntimeLimit = "GOMEMLIMIT=800MiB"
 

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The samples of TestRedactedValuesAreInNoFile. Their fields are those of redactionSample, and each body is a template
+# The samples of TestRedactedValuesAreInNoFile. They have the fields of redactionSample, and each body is a template
 # with the functions of planter. "~" and a line break join two lines, and "<CR>" is a carriage return.
 
 - name: openai-chat/tools

@@ -385,7 +385,7 @@ func countRuns(data []byte, bitWidth int) int {
 	return count
 }
 
-// castUint32 needs an aligned buffer, as those of [buffers] are.
+// castUint32 needs an aligned buffer, such as [buffers] returns.
 func castUint32(buffer []byte) []uint32 {
 	return unsafe.Slice((*uint32)(unsafe.Pointer(unsafe.SliceData(buffer))), len(buffer)/4)
 }

@@ -15,7 +15,7 @@ import (
 
 // Options say what is redacted besides credentials. The zero value is nothing.
 type Options struct {
-	// Names are those of the fields, columns and tensors whose values are replaced.
+	// Names select the fields, columns and tensors whose values are replaced.
 	Names []string
 	// Values are the kinds of values that are found in text, such as email.
 	Values []string

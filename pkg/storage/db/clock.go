@@ -87,7 +87,7 @@ type clockGuard struct {
 	saveMu sync.Mutex
 	mu     sync.Mutex
 	record clockRecord
-	// uptime is that of the last reading.
+	// uptime is the uptime at the last reading.
 	uptime time.Duration
 }
 

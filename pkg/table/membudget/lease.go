@@ -137,7 +137,7 @@ func Reserve(ctx context.Context, bytes int64) error {
 	return s.Reserve(ctx, bytes)
 }
 
-// Reserve waits until the request may use some more bytes. The error is table.ErrBusy, [ErrScopeFull] or that of ctx.
+// Reserve waits until the request may use some more bytes. The error is table.ErrBusy, [ErrScopeFull] or ctx.Err().
 func (s *Scope) Reserve(ctx context.Context, bytes int64) error {
 	if s == nil {
 		return nil

@@ -133,7 +133,7 @@ func findIPv4(text string, i int) (start, end int) {
 
 // findIPv6 finds the forms of RFC 4291, section 2.2. An IPv4 address at the end is left to findIPv4.
 func findIPv6(text string, i int) (start, end int) {
-	// The first group is longer than those of times, MAC addresses and fingerprints.
+	// The first group is longer than in times, MAC addresses and fingerprints.
 	first := skip(text, i, isHex) - i
 	if first < 3 || at(text, i+first) != ':' {
 		return 0, 0
