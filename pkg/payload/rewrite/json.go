@@ -309,7 +309,7 @@ func isValueField(name string) bool {
 	return false
 }
 
-// columnsFor returns the columns of a field. Those of the object pass only to its values, and not to one of several
+// columnsFor returns the columns of a field. The object's columns pass only to its values, and not to one of several
 // named lists.
 func (o outline) columnsFor(name string, value gjson.Result, inherited columns) columns {
 	switch {
