@@ -268,17 +268,35 @@ func TestOmittedRequestHasItsModel(t *testing.T) {
 func TestSessionHeaders(t *testing.T) {
 	claude := http.Header{"X-Claude-Code-Session-Id": {"claude"}}
 	both := http.Header{"X-Claude-Code-Session-Id": {"claude"}, "Session-Id": {"codex"}}
+	codexChild := http.Header{"Session-Id": {"s"}, "Thread-Id": {"t"}, "X-Codex-Parent-Thread-Id": {"p"}}
 
 	tests := []struct {
 		name, settings    string
 		header            http.Header
 		want, wantOmitted string
+
+		wantThread, wantParent string
 	}{
 		{name: "identity in the body only"},
 		{name: "Claude Code", header: claude, want: "claude"},
 		{name: "Codex", header: http.Header{"Session-Id": {"codex"}}, want: "codex"},
+		{
+			name: "sub-agent of Claude Code", want: "s", wantThread: "t", wantParent: "p",
+			header: http.Header{
+				"X-Claude-Code-Session-Id": {"s"}, "X-Claude-Code-Agent-Id": {"t"}, "X-Claude-Code-Parent-Agent-Id": {"p"},
+			},
+		},
+		{name: "sub-agent of Codex", header: codexChild, want: "s", wantThread: "t", wantParent: "p"},
+		{
+			name: "sub-agent of opencode", want: "s", wantParent: "p",
+			header: http.Header{"X-Session-Id": {"s"}, "X-Parent-Session-Id": {"p"}},
+		},
+		{
+			name: "owner's thread", settings: "metadata: {threadid: own}", header: codexChild,
+			want: "s", wantThread: "own", wantParent: "p",
+		},
 		{name: "both", header: both, want: "claude"},
-		{name: "payload None", settings: "payload: None", header: both},
+		{name: "payload None", settings: "payload: None", header: codexChild},
 		{name: "kserve profile", settings: "profile: kserve", header: both},
 		{name: "denied header", settings: "deniedHeaders: [X-Claude-Code-Session-Id]", header: both, want: "codex"},
 		{name: "denied value", settings: "deniedValues: ['^cl']", header: claude},
@@ -293,7 +311,10 @@ func TestSessionHeaders(t *testing.T) {
 			body := `{"model":"m","user":"ada","metadata":{"user_id":"ada"}}`
 			h.Do(http.MethodPost, chatPath, test.header, strings.NewReader(body))
 
-			want := map[string]string{"sessionid": test.want, "omittedattributes": test.wantOmitted, "userid": ""}
+			want := map[string]string{
+				"sessionid": test.want, "threadid": test.wantThread, "parentthreadid": test.wantParent,
+				"omittedattributes": test.wantOmitted, "userid": "",
+			}
 			for _, e := range h.Sink.WaitForEvents(2) {
 				checkAttributes(t, e, want)
 			}

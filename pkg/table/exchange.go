@@ -56,13 +56,16 @@ type Exchange struct {
 	// UserID is the end user's ID, from the metadata attribute userid, or else from the field user, safety_identifier or
 	// metadata.user_id of an LLM request. A value from the body is the client's claim. NULL if there is none.
 	UserID string `json:"user_id,omitempty" column:"16,label" attribute:"userid"`
-	// SessionID is the ID of the user's session, from the metadata attribute sessionid, or else from A2A's contextId. A
-	// value from the body is the client's claim. NULL if there is none.
+	// SessionID is the ID of the user's session, from the metadata attribute sessionid or threadid, or else from A2A's
+	// contextId. A value from the body is the client's claim. NULL if there is none.
 	SessionID string `json:"session_id,omitempty" column:"17,label" attribute:"sessionid"`
 	// ConversationID is a hash that all turns of one conversation share. It derives from the namespace, the team, the
 	// user, and the session or else the opening turn with its answer. NULL for an exchange without a session that is not
 	// a chat.
 	ConversationID string `json:"conversation_id,omitempty" column:"18,scalar"`
+	// ParentConversationID is the conversation_id of the caller of a sub-agent, as the client names it. The caller has
+	// the same namespace, team and user, but may have no rows. NULL if the exchange names no caller.
+	ParentConversationID string `json:"parent_conversation_id,omitempty" column:"63,label"`
 
 	// Model is the LLM named in the response, or the one named in the request if the response names none. For a
 	// predictive model it is the model_name of the response, or else the name in the path. NULL if there is none.

@@ -60,7 +60,7 @@ var Steps = []Step{
 	{Row: "mcpmethod, genaitool", Check: checkMCPToolCall},
 	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
 	{Row: "clientrequestid, traceparent, clienttraceparent", Check: checkTraceContext},
-	{Row: "sessionid", Check: checkSessionID},
+	{Row: "sessionid, threadid, parentthreadid", Check: checkSessionID},
 	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
 	{Row: "unsplit", Check: checkUnsplit},
@@ -321,8 +321,10 @@ func checkTraceContext(f *Fixture) {
 }
 
 func checkSessionID(f *Fixture) {
-	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sessionid": ""})
-	f.ExpectAll(f.Call(Exchange{Header: http.Header{"Session-Id": {"s-1"}}}), map[string]string{"sessionid": "s-1"})
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sessionid": "", "threadid": "", "parentthreadid": ""})
+	header := http.Header{"Session-Id": {"s-1"}, "Thread-Id": {"t-2"}, "X-Codex-Parent-Thread-Id": {"t-1"}}
+	want := map[string]string{"sessionid": "s-1", "threadid": "t-2", "parentthreadid": "t-1"}
+	f.ExpectAll(f.Call(Exchange{Header: header}), want)
 }
 
 func checkSampledRate(f *Fixture) {

@@ -30,9 +30,6 @@ const (
 	kindReport   = "report"
 )
 
-// sessionAttribute is ordinary metadata, which the agent sets by itself only if the owner does not.
-const sessionAttribute = "sessionid"
-
 // typicalAttributeCount is a slice capacity that suffices for most events.
 const typicalAttributeCount = 32
 
@@ -47,8 +44,8 @@ type Builder struct {
 	// metadataAttributes hold the user's metadata, such as annotations.
 	metadataAttributes []Attribute
 	headerMappings     []headerMapping
-	// sessionHeaders can provide the session attribute. The first one that a request has is used.
-	sessionHeaders []string
+	// sessionHeaders can provide attributes that the owner does not define.
+	sessionHeaders []metadata.SessionHeader
 	// maxHeaderAttributeBytes is the part of metadata.MaxTotalBytes that metadataAttributes leave for headerMappings.
 	maxHeaderAttributeBytes int
 	deniedValues            metadata.DeniedValues
@@ -106,19 +103,16 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 	return b
 }
 
-// sessionHeaders returns the headers of coding agents that the settings allow as the source of sessionAttribute.
-func sessionHeaders(settings agentconfig.Settings) []string {
-	_, isMetadata := settings.Metadata[sessionAttribute]
-	_, isHeader := settings.Headers[sessionAttribute]
-	if isMetadata || isHeader {
-		return nil
-	}
+// sessionHeaders returns the headers of coding agents that the settings allow as the source of an attribute.
+func sessionHeaders(settings agentconfig.Settings) []metadata.SessionHeader {
 	if settings.Payload != agentconfig.PayloadAll || settings.Profile == agentconfig.ProfileKServe {
 		return nil
 	}
-	return slices.DeleteFunc(metadata.SessionHeaders(), func(header string) bool {
-		_, isDenied := metadata.Denylist(settings.DeniedHeaders).Match(header)
-		return isDenied
+	return slices.DeleteFunc(metadata.SessionHeaders(), func(header metadata.SessionHeader) bool {
+		_, isMetadata := settings.Metadata[header.Attribute]
+		_, isHeader := settings.Headers[header.Attribute]
+		_, isDenied := metadata.Denylist(settings.DeniedHeaders).Match(header.Name)
+		return isMetadata || isHeader || isDenied
 	})
 }
 

@@ -150,11 +150,11 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 	}
 
 	// The session comes last, so that it cannot displace the owner's attributes.
-	mappings := b.headerMappings
+	mappings := slices.Clip(b.headerMappings)
 	for _, header := range b.sessionHeaders {
-		if headerValue(request, header) != "" {
-			mappings = append(slices.Clip(mappings), headerMapping{attribute: sessionAttribute, header: header})
-			break
+		hasAttribute := func(mapping headerMapping) bool { return mapping.attribute == header.Attribute }
+		if headerValue(request, header.Name) != "" && !slices.ContainsFunc(mappings, hasAttribute) {
+			mappings = append(mappings, headerMapping{attribute: header.Attribute, header: header.Name})
 		}
 	}
 

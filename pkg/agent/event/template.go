@@ -74,8 +74,10 @@ func (b *Builder) exchangeTemplate(kind string, varying []string) Template {
 	for _, mapping := range b.headerMappings {
 		template.Varying = append(template.Varying, mapping.attribute)
 	}
-	if len(b.sessionHeaders) > 0 {
-		template.Varying = append(template.Varying, sessionAttribute)
+	for _, header := range b.sessionHeaders {
+		if !slices.Contains(template.Varying, header.Attribute) {
+			template.Varying = append(template.Varying, header.Attribute)
+		}
 	}
 	for _, attribute := range b.metadataAttributes {
 		template.Fixed[attribute.Name] = attribute.Value

@@ -37,7 +37,7 @@ type Settings struct {
 	// DeniedValues are regular expressions. An attribute from Metadata or Headers is dropped if its value matches one
 	// of them. Defaults to metadata.DefaultDeniedValues.
 	DeniedValues []string `yaml:"deniedValues,omitempty"`
-	// DeniedHeaders are the session headers of coding agents that must not become the attribute "sessionid".
+	// DeniedHeaders are the session headers of coding agents that must not become attributes.
 	DeniedHeaders []string `yaml:"deniedHeaders,omitempty"`
 
 	// Service is the CloudEvents "source" attribute. Defaults to "sidenote-agent".

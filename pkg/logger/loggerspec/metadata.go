@@ -158,8 +158,8 @@ func (r *resolver) resolveMetadata() {
 
 	// The agent reads these headers without being asked to, and does not have the list of denied keys.
 	for _, header := range metadata.SessionHeaders() {
-		if _, isDenied := r.policy.DeniedAnnotations.Match(header); isDenied {
-			r.settings.DeniedHeaders = append(r.settings.DeniedHeaders, header)
+		if _, isDenied := r.policy.DeniedAnnotations.Match(header.Name); isDenied {
+			r.settings.DeniedHeaders = append(r.settings.DeniedHeaders, header.Name)
 		}
 	}
 }

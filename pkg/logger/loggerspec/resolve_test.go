@@ -414,7 +414,8 @@ func TestResolveDeniesSessionHeaders(t *testing.T) {
 
 	settings, _ := loggerspec.Resolve(loggerspec.Spec{}, metadata.Object{}, policy)
 
-	if want := []string{"X-Claude-Code-Session-Id"}; !slices.Equal(settings.DeniedHeaders, want) {
+	want := []string{"X-Claude-Code-Session-Id", "X-Claude-Code-Agent-Id", "X-Claude-Code-Parent-Agent-Id"}
+	if !slices.Equal(settings.DeniedHeaders, want) {
 		t.Errorf("got denied headers %q, want %q", settings.DeniedHeaders, want)
 	}
 }

@@ -49,11 +49,6 @@ func isToken(s string) bool {
 	return s != ""
 }
 
-// SessionHeaders returns the request headers in which coding agents name their session, in order of precedence.
-func SessionHeaders() []string {
-	return []string{"X-Claude-Code-Session-Id", "Session-Id"}
-}
-
 // IsValidClientID reports whether an ID from a request header has 1 to 128 letters, digits or characters of "._:/-".
 func IsValidClientID(id string) bool {
 	return len(id) <= maxClientIDBytes && clientIDPattern.MatchString(id)

@@ -73,7 +73,7 @@ func newConversations(teamBy string) *conversations {
 // observeRequest takes a request event, after redaction, with its decoded body.
 func (c *conversations) observeRequest(x *table.Exchange, request payload.Payload) {
 	if x.SessionID != "" {
-		x.ConversationID = formatID(c.sessionID(x))
+		c.assignThread(x)
 		return
 	}
 	link := newLink(request)
@@ -89,7 +89,7 @@ func (c *conversations) observeRequest(x *table.Exchange, request payload.Payloa
 func (c *conversations) observeResponse(x *table.Exchange, response payload.Payload) {
 	switch {
 	case x.SessionID != "":
-		x.ConversationID = formatID(c.sessionID(x))
+		c.assignThread(x)
 	case response.Operation == payload.OperationChat:
 		c.answers.Add(c.bodyKey(x, x.Response), newAnswer(nil, response))
 	}
@@ -111,7 +111,7 @@ func (c *conversations) assign(x *table.Exchange) {
 
 func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists bool) {
 	if x.SessionID != "" {
-		return c.sessionID(x), true
+		return c.assignThread(x), true
 	}
 	// An exchange that stood alone may have got its missing body since.
 	if id, isKnown := parseID(x.ConversationID); isKnown && id != c.ownID(x) {
@@ -181,10 +181,6 @@ func (c *conversations) joinSuccessor(x *table.Exchange, fallback table.Digest) 
 		return id
 	}
 	return fallback
-}
-
-func (c *conversations) sessionID(x *table.Exchange) table.Digest {
-	return c.scoped(x, table.NewDigest("session", x.SessionID))
 }
 
 func (c *conversations) openingID(x *table.Exchange, link link, answer answer) table.Digest {

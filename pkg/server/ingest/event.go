@@ -106,7 +106,7 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 
 	x.Metadata = attributes.metadata()
 	x.UserID = x.Metadata["userid"]
-	x.SessionID = x.Metadata["sessionid"]
+	x.SessionID = cmp.Or(x.Metadata[metadata.SessionID], x.Metadata[metadata.ThreadID])
 
 	x.RequestID = attributes.text("clientrequestid")
 	// KServe's logger gives both events the same ID instead.

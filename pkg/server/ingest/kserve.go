@@ -83,9 +83,15 @@ func parseLoggedHeaders(attribute string) map[string]string {
 // client chooses them, so they must not decide the team. No attribute has a dot in its name, so that also holds for a
 // later --team-by.
 func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy string) {
-	for _, name := range metadata.SessionHeaders() {
-		x.SessionID = cmp.Or(x.SessionID, headers[name])
-		delete(headers, name)
+	for _, header := range metadata.SessionHeaders() {
+		value := headers[header.Name]
+		delete(headers, header.Name)
+		if header.Attribute != metadata.ParentThreadID {
+			x.SessionID = cmp.Or(x.SessionID, value)
+		}
+		if value != "" && header.Attribute != metadata.SessionID && header.Attribute != teamBy {
+			x.Metadata[header.Attribute] = cmp.Or(x.Metadata[header.Attribute], value)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		value := headers[name]

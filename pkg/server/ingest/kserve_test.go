@@ -107,6 +107,11 @@ func TestKServeLoggerHeaders(t *testing.T) {
 			headers: `{"X-Request-Id":["r"],"Traceparent":["00-` + traceID + `-b7ad6b7169203331-01"],"Session-Id":["s"]}`,
 			wantIDs: [3]string{"r", traceID, "s"},
 		},
+		"sub-agent": {
+			headers: `{"Session-Id":["s"],"Thread-Id":["t"],"X-Codex-Parent-Thread-Id":["p"]}`,
+			wantIDs: [3]string{"", "", "s"}, wantMetadata: map[string]string{"threadid": "t", "parentthreadid": "p"},
+		},
+		"thread as the team": {headers: `{"Thread-Id":["t"]}`, teamBy: "threadid", wantIDs: [3]string{"", "", "t"}},
 		"invalid trace": {
 			headers:      `{"Traceparent":["a-b-c-d"]}`,
 			wantMetadata: map[string]string{"header.traceparent": "a-b-c-d"},

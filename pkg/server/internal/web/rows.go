@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -112,9 +113,10 @@ func listOutput(x *table.Exchange) string {
 }
 
 // listedAttributes returns the sorted names of the metadata attributes that are worth filtering and grouping by.
-func listedAttributes(metadata map[string]string) []string {
-	attributes := slices.Sorted(maps.Keys(metadata))
+func listedAttributes(values map[string]string) []string {
+	attributes := slices.Sorted(maps.Keys(values))
 	return slices.DeleteFunc(attributes, func(attribute string) bool {
-		return attribute == table.FeatureNamesAttribute || len(attribute) > maxNameBytes
+		isThread := attribute == metadata.ThreadID || attribute == metadata.ParentThreadID
+		return isThread || attribute == table.FeatureNamesAttribute || len(attribute) > maxNameBytes
 	})
 }
