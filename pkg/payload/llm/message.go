@@ -99,6 +99,15 @@ func (p Part) String() string {
 	return p.Text
 }
 
+// Answers reports whether a result can belong to a call: by their IDs if both have one, or else by the name of the tool
+// if the result has one. A result belongs to the first such call that has none yet, so equal IDs pair by order.
+func (p Part) Answers(call Part) bool {
+	if p.ToolCallID != "" && call.ToolCallID != "" {
+		return p.ToolCallID == call.ToolCallID
+	}
+	return p.ToolName == "" || p.ToolName == call.ToolName
+}
+
 // Tool is a tool that a model may call.
 type Tool struct {
 	Name, Description string

@@ -148,8 +148,6 @@ func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 }
 
 func (c pendingCall) fits(result *Part) bool {
-	if c.id != "" && result.ToolCallID != "" {
-		return c.id == result.ToolCallID
-	}
-	return result.ToolName == "" || result.ToolName == c.part.ToolName
+	call := llm.Part{ToolCallID: c.id, ToolName: c.part.ToolName}
+	return llm.Part{ToolCallID: result.ToolCallID, ToolName: result.ToolName}.Answers(call)
 }
