@@ -523,5 +523,8 @@ func (p *Payload) addMessage(role string, parts ...llm.Part) {
 		p.Messages = slices.Delete(p.Messages, maxMessages/16, maxMessages/2)
 		p.Truncated = true
 	}
+	if role == llm.RoleAssistant {
+		parts = llm.SeparateThoughts(parts)
+	}
 	p.Messages = append(p.Messages, llm.Message{Role: role, Parts: parts})
 }

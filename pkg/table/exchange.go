@@ -98,7 +98,7 @@ type Exchange struct {
 	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if the body is
 	// not stored or has nothing readable.
 	Output string `json:"output,omitempty" column:"29,text"`
-	// Reasoning is the reasoning that an LLM returned separately from its output. NULL if there is none.
+	// Reasoning is the reasoning that an LLM returned in a field, or in tags before its output. NULL if there is none.
 	Reasoning string `json:"reasoning,omitempty" column:"30,text"`
 	// SearchText is the strings that a search of the other columns could miss, one per line: those in binary tensors,
 	// multipart forms and other binary bodies, texts that are split into parts, and the decoded form of percent escapes,

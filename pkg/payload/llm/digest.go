@@ -44,7 +44,8 @@ func NormalForm(role string, part Part) string {
 	case part.Kind == PartToolCall:
 		return part.ToolName + "(" + normalArguments(part.Text) + ")"
 	case part.Kind == PartText && role == RoleAssistant:
-		return withoutSpace(withoutThoughts(part.Text))
+		_, answer := splitThoughts(part.Text)
+		return withoutSpace(answer)
 	default:
 		return withoutSpace(part.Text)
 	}
@@ -57,17 +58,6 @@ func withoutSpace(text string) string {
 		kept.WriteString(word)
 	}
 	return kept.String()
-}
-
-// withoutThoughts removes the reasoning that precedes an answer in the same text. The opening tag can be missing,
-// because some chat templates put it into the prompt.
-func withoutThoughts(text string) string {
-	for _, endTag := range [...]string{"</think>", "</thinking>"} {
-		if _, answer, found := strings.Cut(text, endTag); found {
-			return answer
-		}
-	}
-	return text
 }
 
 func normalArguments(arguments string) string {

@@ -174,7 +174,7 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 					"tool_calls":[{"id":"x","function":{"name":"f","arguments":"a"}}]}`)},
 				{chat(q, a, calls("a"), result("a", "R")), done},
 			},
-			want: []string{"starts user:Q => assistant:<think>T</think> A f(a)=R", "continues 1 => assistant:Done"},
+			want: []string{"starts user:Q => reasoning:T assistant:A f(a)=R", "continues 1 => assistant:Done"},
 		},
 		"the client changes the last digit of a 64-bit argument": {
 			exchanges: []exchange{

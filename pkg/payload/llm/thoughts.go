@@ -1,0 +1,119 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package llm
+
+import (
+	"encoding/json"
+	"regexp"
+	"strings"
+)
+
+// thoughtName matches the names of XML tags such as think, seed:think and chain_of_thought.
+const thoughtName = `((?i:(?:\w+[:_])?(?:think|thinking|thoughts?|reasoning)(?:[:_]\w+)?))`
+
+var (
+	openingTag = regexp.MustCompile(`^<` + thoughtName + `(?: [^<>]*)?>`)
+	closingTag = regexp.MustCompile(`</` + thoughtName + `>`)
+	// otherTags are the opening and closing tags that are no XML, from the chat templates of these models.
+	otherTags = [][2]string{
+		{"[THINK]", "[/THINK]"},                                           // Magistral
+		{"◁think▷", "◁/think▷"},                                           // Kimi
+		{"<|channel|>analysis<|message|>", "<|channel|>final<|message|>"}, // gpt-oss
+		{"<|channel>thought", "<channel|>"},                               // Gemma 4
+		{"<|START_THINKING|>", "<|END_THINKING|>"},                        // Command A
+		{"<|begin_of_thought|>", "<|end_of_thought|>"},                    // OpenThinker
+	}
+	// framing matches the tokens that these models put around their thoughts and their answer.
+	framing = regexp.MustCompile(`<\|(?:start\|>assistant|(?:end|return|\w+_RESPONSE|\w+_of_solution)\|>)`)
+
+	// These match the text beside a tag that is a word of a sentence.
+	sentenceBefore = regexp.MustCompile(`(?:[\pL,:] |[(/]) *$`)
+	sentenceAfter  = regexp.MustCompile(`^ \p{Ll}`)
+)
+
+// SeparateThoughts returns the parts of an assistant's message, with the thoughts that begin a text as a part of their
+// own. A server without a reasoning parser leaves them in the text, between tags.
+func SeparateThoughts(parts []Part) []Part {
+	separated := make([]Part, 0, len(parts))
+	for _, part := range parts {
+		var thoughts string
+		if part.Kind == PartText && part.Inexact == Exact {
+			thoughts, part.Text = splitThoughts(part.Text)
+		}
+		if thoughts != "" {
+			separated = append(separated, Part{Kind: PartReasoning, Text: thoughts})
+		}
+		if thoughts == "" || part.Text != "" {
+			separated = append(separated, part)
+		}
+	}
+	return separated
+}
+
+// splitThoughts returns the thoughts at the beginning of a text, and the rest. The closing tag is missing if the model
+// got no further, and the opening tag if the chat template has put it into the prompt.
+func splitThoughts(text string) (thoughts, answer string) {
+	var blocks []string
+	answer = text
+	for {
+		rest, closing := cutOpeningTag(answer)
+		block, rest, isClosed := strings.Cut(rest, closing)
+		if closing == "" || !isClosed && sentenceAfter.MatchString(block) {
+			break
+		}
+		blocks, answer = append(blocks, strings.TrimSpace(block)), rest
+	}
+	if blocks == nil {
+		block, rest, isFound := cutAtClosingTag(text)
+		if !isFound {
+			return "", text
+		}
+		blocks, answer = []string{block}, rest
+	}
+
+	thoughts = strings.Join(blocks, "\n")
+	if hasTokens := strings.HasPrefix(strings.TrimSpace(text), "<|"); hasTokens {
+		thoughts, answer = framing.ReplaceAllString(thoughts, ""), framing.ReplaceAllString(answer, "")
+	}
+	return strings.TrimSpace(thoughts), strings.TrimLeft(answer, " \t\r\n")
+}
+
+// cutOpeningTag returns a text without its leading tag, and the tag that closes it. That is "" if there is none.
+func cutOpeningTag(text string) (rest, closing string) {
+	text = strings.TrimPrefix(strings.TrimLeft(text, " \t\r\n"), "<|start|>assistant")
+	if match := openingTag.FindStringSubmatch(text); match != nil {
+		return text[len(match[0]):], "</" + match[1] + ">"
+	}
+	for _, tags := range otherTags {
+		if rest, isFound := strings.CutPrefix(text, tags[0]); isFound {
+			return rest, tags[1]
+		}
+	}
+	return "", ""
+}
+
+// cutAtClosingTag cuts a text at a closing tag that nothing has opened, unless the text only mentions it.
+func cutAtClosingTag(text string) (before, after string, isFound bool) {
+	closing := closingTag.FindString(text)
+	opening := strings.Replace(strings.TrimSuffix(closing, ">"), "/", "", 1)
+	for _, tags := range otherTags {
+		if closing == "" && strings.Contains(text, tags[1]) {
+			opening, closing = tags[0], tags[1]
+		}
+	}
+	if closing == "" {
+		return "", "", false
+	}
+
+	before, after, _ = strings.Cut(text, closing)
+	line := before[strings.LastIndexByte(before, '\n')+1:]
+	isCode := strings.Count(before, "```")%2 == 1 || strings.Count(strings.ReplaceAll(line, "```", ""), "`")%2 == 1
+	isQuoted := strings.HasSuffix(line, `"`) && strings.HasPrefix(after, `"`) ||
+		strings.HasSuffix(line, "'") && strings.HasPrefix(after, "'")
+	isWord := sentenceBefore.MatchString(line) && !strings.HasPrefix(after, "\n\n")
+	isMention := isCode || isQuoted || isWord || strings.Contains(before, opening) || json.Valid([]byte(text))
+	return before, after, !isMention
+}
