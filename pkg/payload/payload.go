@@ -168,6 +168,8 @@ type Payload struct {
 	Identity
 	// ResponseID is the ID of a response. PreviousResponseID is the response that a request continues.
 	ResponseID, PreviousResponseID string
+	// ItemIDs are the IDs of the first 16 items of a response, by which a later request can refer to them.
+	ItemIDs []string
 	// ServerConversationID names the history that the server keeps, and that a request continues.
 	ServerConversationID string
 	// IsWarmUp reports that a request asks for no output. The server keeps its messages for a request that continues it.

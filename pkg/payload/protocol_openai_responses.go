@@ -185,22 +185,56 @@ func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
 		eventType := frame.Get("type").Str
 		if !strings.HasPrefix(eventType, "response.") {
-			setLabel(&p.ResponseID, frame.Get("id"))
+			p.addStoredIDs(frame)
 			collectFrame(c, frame)
 			return
 		}
 		at := position{item: int(frame.Get("output_index").Int()), hasItem: true}
 		switch {
 		case strings.HasPrefix(eventType, "response.output_item."):
-			c.replace(at, frame.Get("item"))
+			item := frame.Get("item")
+			p.addItemID(item)
+			c.replace(at, item)
 		case strings.HasSuffix(eventType, ".delta"):
 			collectResponseDelta(c, eventType, at, frame.Get("delta"))
 		default:
 			response := frame.Get("response")
-			setLabel(&p.ResponseID, response.Get("id"))
+			p.addStoredIDs(response)
 			collectFrame(c, response)
 		}
 	})
+}
+
+func (p *Payload) addStoredIDs(response gjson.Result) {
+	setLabel(&p.ResponseID, response.Get("id"))
+	for _, item := range elements(response.Get("output")) {
+		p.addItemID(item)
+	}
+}
+
+func (p *Payload) addItemID(item gjson.Result) {
+	const maxItemIDs = 16
+	id := label(item.Get("id"))
+	if id != "" && len(p.ItemIDs) < maxItemIDs && !slices.Contains(p.ItemIDs, id) {
+		p.ItemIDs = append(p.ItemIDs, id)
+	}
+}
+
+// FirstItemReference returns the ID of the first stored item to which a request refers, or "". Only a protocol that
+// [Protocol.StoresResponses] has such references.
+func FirstItemReference(request Body) string {
+	for _, item := range elements(parseView(request.Data).Get("input")) {
+		if isItemReference(item) {
+			return label(item.Get("id"))
+		}
+	}
+	return ""
+}
+
+// isItemReference recognises an item that stands for a stored one. Its type is optional.
+func isItemReference(item gjson.Result) bool {
+	itemType := item.Get("type").Str
+	return itemType == "item_reference" || itemType == "" && item.Get("id").Exists() && !item.Get("role").Exists()
 }
 
 func collectResponseDelta(c *collector, eventType string, at position, delta gjson.Result) {
