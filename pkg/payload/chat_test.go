@@ -27,9 +27,9 @@ func formatParts(messages []llm.Message) string {
 func TestPartsRecordWhatIsInexact(t *testing.T) {
 	const geminiPath = "/v1beta/models/m:generateContent"
 	for name, test := range map[string]struct{ path, body, wantRequest, wantChat string }{
-		"name and unknown field": {
-			chatPath, `{"messages":[{"role":"user","name":"kim","content":"A","hint":"B"}]}`,
-			"annotation:kim | A | annotation:B", "annotation:kim | A | annotation:B",
+		"citation": {
+			chatPath, `{"messages":[{"role":"assistant","name":"kim","content":"A","annotations":[{"title":"B"}]}]}`,
+			"A | annotation:B", "A | annotation:B",
 		},
 		"image with a URL": {
 			chatPath, `{"messages":[{"role":"user","content":[{"type":"image_url","image_url":{"url":"a.png"}}]}]}`,

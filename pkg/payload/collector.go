@@ -8,6 +8,7 @@ package payload
 import (
 	"bytes"
 	"cmp"
+	"hash/maphash"
 	"math"
 	"slices"
 	"strings"
@@ -32,6 +33,8 @@ type position struct {
 	isCall             bool
 	// isAside marks what is not the message itself: reasoning, or the result of a tool, which also has isResult.
 	isAside, isResult bool
+	// isFreeForm marks JSON whose fields the user has named, so that all of them are read.
+	isFreeForm bool
 }
 
 // fragment is a text, or a tool call with its arguments.
@@ -55,9 +58,8 @@ func (f *fragment) isAnswer() bool {
 	return f.isCall && !f.isAside
 }
 
-// collector collects the readable texts of LLM requests and responses. It reads every string that is not known to be
-// for programs only, so a field that an API adds later can be searched too. It records on each text whether that is
-// known to be content.
+// collector collects the readable texts of LLM requests and responses. It reads only the fields that it knows: see
+// contentType. It records on each text whether that is content or an annotation.
 type collector struct {
 	fragments []fragment
 	// indexes finds the fragment at a position that can be continued.
@@ -66,6 +68,8 @@ type collector struct {
 	isStream bool
 	// isVerbatim keeps what has no text, and leaves texts as they are. See [Decoder.DecodeChat].
 	isVerbatim bool
+	// unknown joins the strings of all other fields in a streamed response, or is nil.
+	unknown *frameJoiner
 
 	// These describe what is being read, and go into each new fragment or message.
 	resultID, participant string
@@ -78,34 +82,56 @@ type collector struct {
 type contentType struct {
 	// inexact is Exact if content has all that the model gets of the object.
 	inexact llm.Inexactness
-	// content has groups of alternatives, of which the first that is not empty counts. Other fields are annotations.
+	// content has groups of alternatives, of which the first that is not empty counts. The others are annotations.
 	content [][]string
-	media   []string
+	// annotations are the other fields that a person reads. A field that is in neither list is skipped.
+	annotations []string
+	media       []string
 	// isItem marks what can be an element of a history without having a role.
 	isItem bool
 	// isResult marks the result of a tool that the client runs.
 	isResult bool
 	// action has the arguments of a built-in tool that the client runs. Such a call is named after its type.
 	action []string
-	// readable and opaque are the exceptions to opaqueFields.
-	readable, opaque []string
 }
 
 var (
-	textType    = contentType{content: [][]string{{"text", "refusal"}}, readable: []string{"data"}}
-	mediaType   = contentType{inexact: llm.Media}
+	textType = contentType{
+		content:     [][]string{{"text", "refusal"}},
+		annotations: []string{"annotations", "citations", "citation", "explanation", "data"},
+	}
+	mediaType = contentType{inexact: llm.Media, annotations: []string{
+		"image_url", "audio_url", "video_url", "file_url", "document_url", "file", "filename", "source", "title", "context",
+	}}
 	messageType = contentType{
 		content: [][]string{{"content"}, {"refusal"}, {"reasoning_content", "reasoning", "thinking"}},
-		media:   []string{"images", "audio"},
+		annotations: []string{
+			"annotations", "audio", "text", "parts", "stop_details",
+			"reasoning_details", "thinking_blocks", "executed_tools", "context", // OpenRouter, LiteLLM, Groq and Azure
+			"variables", "prompt_string", // A prompt of the Responses API, and of llama.cpp
+		},
+		media: []string{"images", "audio"},
 	}
 	toolMessageType = contentType{content: [][]string{{"content"}}, media: messageType.media}
+	compactionType  = contentType{inexact: llm.ServerState, annotations: []string{"content"}}
+	errorType       = contentType{annotations: []string{"message", "detail", "error", "loc", "msg", "metadata", "raw"}}
 )
+
+// textFields are read in an object without an entry in contentTypes, such as a citation or the result of a built-in
+// tool. The last two belong to MCP.
+var textFields = append(concatLists(chatProtocols, chatProtocol.textFields),
+	"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri")
+
+// freeFormFields have the schema of a tool, or the variables of a prompt.
+var freeFormFields = []string{
+	"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema", "variables",
+}
 
 func lookupContentType(name string) contentType {
 	if known, isKnown := contentTypes[name]; isKnown {
 		return known
 	}
-	return contentType{inexact: llm.Unsupported}
+	return contentType{inexact: llm.Unsupported, annotations: textFields}
 }
 
 // typedObject is an object with the value of its field "type", and what is known about that.
@@ -124,34 +150,13 @@ func (o *typedObject) isContent(field string) bool {
 	return false
 }
 
-// opaqueFields are for programs only, or have a file in base64.
-var opaqueFields = newSet(
-	concatLists(chatProtocols, chatProtocol.opaqueFields),
-	"type", "id", "model", "role", "status", "object", "param", "error_type", "code", "format", "detail", "mode",
-	"required", "$schema", "media_type", "mime_type", "mimeType", "mediaType", "data", "blob", "multimodal_data",
-)
-
-func newSet(names []string, more ...string) map[string]bool {
-	set := map[string]bool{}
-	for _, name := range append(names, more...) {
-		set[name] = true
-	}
-	return set
-}
-
 // isReadable reports whether a person reads a field of the object.
-func (o *typedObject) isReadable(name string, value gjson.Result) bool {
-	switch {
-	case name == "logprobs", name == "headers", name == "authorization", name == "authorization_token":
-		return false
-	case name == "internal_chat_message_metadata_passthrough": // Codex
-		return false
-	case value.IsObject():
-		return true // The parameters of a tool can have any name.
-	case slices.Contains(o.readable, name):
-		return true
+func (o *typedObject) isReadable(at position, field string) bool {
+	if at.isFreeForm {
+		return field != "type"
 	}
-	return !opaqueFields[name] && !slices.Contains(o.opaque, name) && !strings.HasSuffix(name, "_id")
+	hasField := func(group []string) bool { return slices.Contains(group, field) }
+	return slices.ContainsFunc(o.content, hasField) || hasField(o.annotations)
 }
 
 func (c *collector) reset() {
@@ -215,6 +220,8 @@ func (c *collector) readObject(at position, value gjson.Result, depth int) {
 	object := typedObject{value: value, typeName: value.Get("type").Str}
 	isMessage := depth == maxDepth && (object.typeName == "" || value.Get("role").Exists())
 	switch {
+	case at.choice == errorChoice:
+		object.contentType = errorType
 	case isMessage:
 		object.contentType = messageType
 	case !at.isCall: // The objects within a call have no type that matters.
@@ -278,25 +285,32 @@ func (c *collector) readField(at position, object *typedObject, name string, val
 	case at.isCall && slices.Contains(object.action, name):
 		c.fragmentAt(at).name = strings.TrimSuffix(object.typeName, "_call")
 		c.addArguments(at, value)
-	case !object.isReadable(name, value):
 	case at.isCall && (name == "function" || name == "custom"):
 		c.readValue(at, value, depth)
+	case !object.isReadable(at, name):
+		if c.unknown != nil && c.isStream && name != "data" { // That is speech, in base64.
+			at.field = name
+			c.unknown.add(int(maphash.Comparable(c.unknown.seed, at)), value, depth)
+		}
 	default:
 		if at.isCall {
 			at.isAside, at.isResult = true, true // What a server-side tool returned.
+			c.resultID = label(firstField(object.value, "call_id", "id"))
 		}
 		at.isCall, at.field = false, name
+		at.isFreeForm = at.isFreeForm || slices.Contains(freeFormFields, name)
 		c.readContent(at, object.isContent(name), value, depth)
 	}
 	c.inexact = outer
 }
 
 // readContent reads the value of a field. Content is a string or a list of parts, but the result of a tool may be any
-// JSON. The model then reads that as a whole, and a person reads its strings.
+// JSON, which the model reads as a whole.
 func (c *collector) readContent(at position, isContent bool, value gjson.Result, depth int) {
 	isJSON := value.Type != gjson.String && value.Type != gjson.Null && !value.IsArray()
-	if isContent && isJSON && c.isVerbatim && (at.isResult || at.field == "content") {
+	if isContent && isJSON && (at.isResult || c.isVerbatim && at.field == "content") {
 		c.addText(at, compact(value.Raw))
+		return
 	}
 	if !isContent || isJSON {
 		c.markInexact(at, llm.Annotation)

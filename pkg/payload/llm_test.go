@@ -311,7 +311,7 @@ func TestOutput(t *testing.T) {
 			"FastAPI's error about a field", chat,
 			`{"detail":[{"type":"missing","loc":["body","messages"],"msg":"Field required",` +
 				`"input":{"prompt":"Hello"}}]}`,
-			`body / messages / Field required / Hello`,
+			`body / messages / Field required`,
 		},
 		{
 			"OpenRouter's error", chat,
@@ -359,7 +359,7 @@ func TestMessages(t *testing.T) {
 				`"description":"The sky of a city","parameters":{"type":"object","required":["city"],` +
 				`"properties":{"city":{"type":"string","description":"Its name"},"id":{"type":"string",` +
 				`"description":"Its number"}}}}}]}`,
-			`tools: weather / The sky of a city / Its name / Its number | system: Be brief. | user: Weather? | ` +
+			`tools: weather / The sky of a city / city / Its name / Its number | system: Be brief. | user: Weather? | ` +
 				`assistant: weather({"city":"Köln"}) | tool: {"sky": "trüb", "sign": "🌧", "quote": "\u0022"} | ` +
 				`user: And now?`,
 		},
@@ -390,7 +390,7 @@ func TestMessages(t *testing.T) {
 				`{"type":"image_url","image_url":{"url":"https://example.com/cat.png"}},{"type":"input_audio",` +
 				`"input_audio":{"data":"UklG","format":"wav"}},{"type":"file","file":{"filename":"bill.pdf",` +
 				`"file_data":"JVBE"}}]}]}`,
-			`user: kim / What is it? / https://example.com/cat.png / bill.pdf`,
+			`user: What is it? / https://example.com/cat.png / bill.pdf`,
 		},
 		{
 			"files of Anthropic's", "/v1/messages",
@@ -430,9 +430,9 @@ func TestMessages(t *testing.T) {
 		},
 		{"a form", "/v1/audio/transcriptions", form, `user: A call with Kim / call.wav`},
 		{
-			"an unknown field", chat,
-			`{"messages":[{"role":"user","content":"Hello","hints":{"spelling":["Müller"]}}]}`,
-			`user: Hello / Müller`,
+			"a result that is JSON", chat,
+			`{"messages":[{"role":"tool","content":{"type":"stock","left": 4}}]}`,
+			`tool: {"type":"stock","left":4}`,
 		},
 		{
 			"a truncated request", chat,

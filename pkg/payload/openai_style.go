@@ -126,7 +126,7 @@ func (openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 		}
 		switch {
 		case role != llm.RoleUser || !value.IsArray() || !value.Get("0").IsObject():
-			c.read(position{}, value)
+			c.read(position{isFreeForm: role == "documents"}, value)
 			c.flushMessage(role, p)
 		case d.isBrief:
 			collectBriefHistory(&c, value, p)
@@ -306,11 +306,12 @@ func (openAIStyle) decodeResponse(_ Decoder, body Body, p *Payload) {
 
 // collectResponse decodes a response by calling collect for each frame.
 func collectResponse(body Body, p *Payload, collect func(c *collector, frame gjson.Result)) {
-	c := collector{isStream: p.IsStream}
+	c := collector{isStream: p.IsStream, unknown: newFrameJoiner()}
 	for frame := range jsonFrames(terminated(body.Data)) {
 		collect(&c, frame)
 	}
 	c.flushResponse(p)
+	p.SearchText = joinLines(p.SearchText, c.unknown.splitTexts())
 }
 
 // collectFrame reads the fields in which the LLM APIs have their output and their errors.
@@ -330,8 +331,11 @@ func collectFrame(c *collector, frame gjson.Result) {
 		case "error", "detail":
 			c.read(position{choice: errorChoice}, value)
 		case "message", "response", "content", "text", "thinking", "results", "content_block", "delta", "stop_details":
-			at.field = name
-			c.read(at, value)
+			// Beside a list of outputs, these are settings or a gateway's status.
+			if !firstField(frame, "choices", "output").Exists() {
+				at.field = name
+				c.read(at, value)
+			}
 		}
 	}
 }

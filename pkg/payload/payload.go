@@ -187,7 +187,8 @@ type Payload struct {
 	// frames of a stream, it has at most 64 KiB.
 	Text string
 	// SearchText has the strings that a search of the raw body can miss, in full, one per line: the elements of
-	// binary BYTES tensors, the fields of a form, and the strings within other binary data.
+	// binary BYTES tensors, the fields of a form, the strings within other binary data, and unknown fields that a
+	// stream divides over its frames.
 	SearchText string
 	// Truncated reports whether messages or Text were cut to a limit of this package.
 	Truncated bool

@@ -118,8 +118,8 @@ type chatProtocol interface {
 
 	// contentTypes describes the objects in a message, by their field "type".
 	contentTypes() map[string]contentType
-	// opaqueFields returns the names of the fields in a message that no person reads, such as a signature.
-	opaqueFields() []string
+	// textFields returns the names of the fields that a person reads in all other objects. Nothing else is shown.
+	textFields() []string
 	// hiddenInputs returns the fields of a request that give the model more than the messages and tools.
 	hiddenInputs() map[string]llm.Inexactness
 	// naturalEnds returns the finish reasons, in lower case, with which the model itself ends an answer.

@@ -178,8 +178,11 @@ func (anthropic) naturalEnds() []string {
 	return []string{"end_turn", "stop_sequence", "tool_use"}
 }
 
-func (anthropic) opaqueFields() []string {
-	return []string{"stop_reason", "stop_sequence", "signature", "encrypted_index", "encrypted_stdout", "ttl"}
+func (anthropic) textFields() []string {
+	return []string{
+		"input_schema", "cited_text", "document_title", "source", "lines", "tool_references", "tool_name", "error_code",
+		"error_message",
+	}
 }
 
 func (anthropic) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
@@ -193,10 +196,10 @@ func (anthropic) contentTypes() map[string]contentType {
 		"message": messageType,
 		"text":    textType, "text_delta": textType,
 		"thinking": thinking, "thinking_delta": thinking, "redacted_thinking": {},
-		"tool_use": {}, "input_json_delta": {}, "citations_delta": {},
+		"tool_use": {}, "input_json_delta": {}, "citations_delta": textType,
 		"tool_result": {isResult: true, content: [][]string{{"content"}}},
 		"image":       mediaType, "document": mediaType,
-		"compaction": {inexact: llm.ServerState},
+		"compaction": compactionType,
 	}
 }
 

@@ -206,8 +206,8 @@ func (gemini) assignsCallIDs() bool   { return false }
 func (gemini) storesResponses() bool  { return false }
 func (gemini) naturalEnds() []string  { return []string{"stop"} }
 
-func (gemini) opaqueFields() []string {
-	return []string{"thoughtSignature", "thought_signature"}
+func (gemini) textFields() []string {
+	return []string{"functionDeclarations", "function_declarations", "parametersJsonSchema", "parameters_json_schema"}
 }
 
 // collectTurn joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.

@@ -118,8 +118,9 @@ func isJSONLines(data []byte) bool {
 
 // joinFrames returns the strings in the frames of a stream of any API, one text per line. Strings at the same place in
 // each frame form one text, so it has the names that are split over frames. Data that is not JSON forms one text too.
+// The types of events are left out.
 func joinFrames(data []byte) string {
-	joiner := frameJoiner{collector: collector{isStream: true}, seed: maphash.MakeSeed()}
+	joiner := newFrameJoiner()
 	text := string(data)
 	for frame := range jsonFrames(text + `"`) {
 		joiner.add(0, frame, maxDepth)
@@ -133,7 +134,7 @@ func joinFrames(data []byte) string {
 	lines := make([]string, len(joiner.fragments))
 	for i, f := range joiner.fragments {
 		lines[i] = string(f.text)
-		if isConstant := strings.Count(lines[i], f.id)*len(f.id) == len(f.text); isConstant {
+		if isRepetition(lines[i], f.id) {
 			lines[i] = f.id
 		}
 	}
@@ -144,6 +145,25 @@ func joinFrames(data []byte) string {
 type frameJoiner struct {
 	collector
 	seed maphash.Seed
+}
+
+func newFrameJoiner() *frameJoiner {
+	return &frameJoiner{collector: collector{isStream: true}, seed: maphash.MakeSeed()}
+}
+
+func isRepetition(text, piece string) bool {
+	return strings.Count(text, piece)*len(piece) == len(text)
+}
+
+// splitTexts returns the texts that no single frame has, one per line.
+func (j *frameJoiner) splitTexts() string {
+	var lines []string
+	for _, f := range j.fragments {
+		if text := string(f.text); !isRepetition(text, f.id) {
+			lines = append(lines, validUTF8(text))
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
@@ -165,6 +185,9 @@ func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
 		index = int(value.Get("index").Int())
 	}
 	for key, child := range value.ForEach {
+		if key.Str == "type" && child.Type == gjson.String {
+			continue
+		}
 		element := pathElement{parent: pathHash, position: int(key.Num), index: index, name: key.Str}
 		j.add(int(maphash.Comparable(j.seed, element)), child, depth-1)
 	}

@@ -132,7 +132,7 @@ func (ollama) modelMarkers() []string { return []string{`"role":"assistant"`} }
 func (ollama) assignsCallIDs() bool   { return false }
 func (ollama) storesResponses() bool  { return false }
 func (ollama) naturalEnds() []string  { return []string{"stop"} }
-func (ollama) opaqueFields() []string { return []string{"images"} }
+func (ollama) textFields() []string   { return nil }
 
 func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	collectMessageAs(c, llm.RoleAssistant, response.Get("message"), p)

@@ -212,8 +212,8 @@ func (openAIChat) naturalEnds() []string {
 	return []string{"stop", "tool_calls", "function_call", "eos", "eos_token"}
 }
 
-func (openAIChat) opaqueFields() []string {
-	return []string{"finish_reason", "file_data", "b64_json"}
+func (openAIChat) textFields() []string {
+	return []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"}
 }
 
 func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {

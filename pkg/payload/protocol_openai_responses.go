@@ -294,11 +294,18 @@ func remoteToolsBlocker(request gjson.Result) ReplayBlocker {
 	return ReplaySafe
 }
 
-func (openAIResponses) historyField() string   { return "input" }
-func (openAIResponses) assignsCallIDs() bool   { return true }
-func (openAIResponses) storesResponses() bool  { return true }
-func (openAIResponses) naturalEnds() []string  { return []string{"completed"} }
-func (openAIResponses) opaqueFields() []string { return []string{"encrypted_content", "phase"} }
+func (openAIResponses) historyField() string  { return "input" }
+func (openAIResponses) assignsCallIDs() bool  { return true }
+func (openAIResponses) storesResponses() bool { return true }
+func (openAIResponses) naturalEnds() []string { return []string{"completed"} }
+
+func (openAIResponses) textFields() []string {
+	return []string{
+		"tools", "parameters", "arguments", "summary", "image_url", "error", "message", "reason",
+		"action", "query", "queries", "pattern", "sources", "results", "snippet", "caption", // Searches
+		"output", "result", "logs", "stdout", "stderr",
+	}
+}
 
 // modelMarkers has the calls, which are items without a role.
 func (openAIResponses) modelMarkers() []string {
@@ -317,23 +324,25 @@ func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Pa
 
 func (openAIResponses) contentTypes() map[string]contentType {
 	clientTool := contentType{inexact: llm.Unsupported, action: []string{"action", "actions", "operation"}}
-	program := contentType{inexact: llm.Unsupported, readable: []string{"code"}}
-	text := contentType{content: textType.content}
+	result := contentType{inexact: llm.Unsupported, isResult: true, annotations: []string{"output"}}
+	program := contentType{inexact: llm.Unsupported, annotations: []string{"code", "outputs"}}
 	return map[string]contentType{
 		"message":    messageType,
-		"input_text": text, "output_text": text, "summary_text": text, "reasoning_text": text,
+		"input_text": textType, "output_text": textType, "summary_text": textType, "reasoning_text": textType,
 		"input_image": mediaType, "input_file": mediaType,
 
 		"reasoning":            {isItem: true, content: [][]string{{"content", "summary"}}},
 		"function_call":        {isItem: true},
 		"function_call_output": {isItem: true, isResult: true, content: [][]string{{"output"}}},
 		"item_reference":       {inexact: llm.ServerState},
-		"compaction":           {inexact: llm.ServerState},
+		"compaction":           compactionType,
 
 		"computer_call": clientTool, "local_shell_call": clientTool, "shell_call": clientTool,
-		"apply_patch_call":      clientTool,
+		"apply_patch_call": clientTool, "custom_tool_call": clientTool,
+		"computer_call_output": result, "local_shell_call_output": result, "shell_call_output": result,
+		"apply_patch_call_output": result, "custom_tool_call_output": result,
 		"code_interpreter_call": program, "program": program,
-		"image_generation_call": {inexact: llm.Unsupported, opaque: []string{"result"}},
+		"image_generation_call": {inexact: llm.Unsupported, annotations: []string{"revised_prompt", "error"}},
 	}
 }
 

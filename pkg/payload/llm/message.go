@@ -66,7 +66,7 @@ type Inexactness uint8
 const (
 	// Exact is a text, a thought, a call of a function, or a result, with nothing missing.
 	Exact Inexactness = iota
-	// Annotation is a text beside the content: a citation, a participant's name, or a field that no decoder knows.
+	// Annotation is a text beside the content, such as a citation.
 	Annotation
 	// Media stands for an image, audio or a file.
 	Media
