@@ -8,7 +8,9 @@ package ingest
 import (
 	"encoding/hex"
 	"hash/maphash"
+	"slices"
 	"strconv"
+	"sync"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
@@ -17,36 +19,32 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const (
-	// maxIndexedResponses is how many responses a previous_response_id can refer to.
-	maxIndexedResponses = 100_000
-	// maxAwaitedResponses is how many turns can overtake their predecessors.
-	maxAwaitedResponses = 10_000
-	// maxCachedBodies should cover the events that wait for the other event of their exchange.
-	maxCachedBodies = 20_000
-)
+// maxCachedBodies should cover the events that wait for the other event of their exchange.
+const maxCachedBodies = 20_000
 
-// conversations assigns conversation IDs. An ID is a hash of the scope (namespace, team and user) and of the first of
-// these that an exchange has:
+// conversations assigns conversation IDs. By default, an ID is a hash of the scope (namespace, team and user) and of
+// the first of these that an exchange has:
 //
-//  1. its session;
+//  1. its session and thread;
 //  2. the server-side conversation that its request names;
-//  3. the conversation of its previous_response_id, or that ID itself if the response is unknown;
-//  4. its opening turn: the user's first messages with their answer and the IDs of its tool calls, from the history
+//  3. its opening turn: the user's first messages with their answer and the IDs of its tool calls, from the history
 //     or else from the response;
+//  4. the stored response or item that it continues;
 //  5. its own key, if it is a chat.
 //
-// Only previous_response_id depends on other exchanges, so all else agrees between servers and in any order of arrival.
-// If a turn overtakes the response that it continues, that response joins the turn's conversation instead.
+// That needs no state, so it agrees between servers and in any order of arrival. But some clients do not resend the
+// first answer as it was. So an exchange without a session takes the ID of another one, if the evidenceIndex has:
+//
+//  1. the response, item, opening turn or tool call to which its request refers;
+//  2. a recent first turn whose question its request begins with, and whose answer it quotes;
+//  3. a later turn that has overtaken it, and refers to an ID in its response.
 //
 // An event gets its ID on arrival if it suffices for one. The rest is left to assign, which runs under the head's lock
-// and so should not decode bodies. It finds what it needs of them in two caches, and decodes only after a miss.
+// and so should not decode bodies. It finds what it needs of them in two caches, and decodes only after a miss, or to
+// look for a quote.
 type conversations struct {
 	teamBy string
-	// byResponse maps a scoped response ID to its conversation.
-	byResponse *lru.Cache[table.Digest, table.Digest]
-	// awaited does the same for responses that have not arrived, but that a request has continued.
-	awaited *lru.Cache[table.Digest, table.Digest]
+	index  evidenceIndex
 
 	// links and answers are keyed by bodyKey.
 	links   *lru.Cache[uint64, link]
@@ -56,17 +54,14 @@ type conversations struct {
 
 func newConversations(teamBy string) *conversations {
 	// New fails only for a size that is not positive.
-	byResponse, _ := lru.New[table.Digest, table.Digest](maxIndexedResponses)
-	awaited, _ := lru.New[table.Digest, table.Digest](maxAwaitedResponses)
 	links, _ := lru.New[uint64, link](maxCachedBodies)
 	answers, _ := lru.New[uint64, answer](maxCachedBodies)
 	return &conversations{
-		teamBy:     teamBy,
-		byResponse: byResponse,
-		awaited:    awaited,
-		links:      links,
-		answers:    answers,
-		seed:       maphash.MakeSeed(),
+		teamBy:  teamBy,
+		index:   newEvidenceIndex(),
+		links:   links,
+		answers: answers,
+		seed:    maphash.MakeSeed(),
 	}
 }
 
@@ -76,12 +71,17 @@ func (c *conversations) observeRequest(x *table.Exchange, request payload.Payloa
 		c.assignThread(x)
 		return
 	}
-	link := newLink(request)
-	switch {
-	case link.kind == linkComplete:
-		x.ConversationID = formatID(c.scoped(x, link.digest))
-	case request.Operation == payload.OperationChat:
-		c.links.Add(c.bodyKey(x, x.Request), link)
+	if request.Operation != payload.OperationChat {
+		return
+	}
+	link := newLink(request, x.RequestBody())
+	c.links.Add(c.bodyKey(x, x.Request), link)
+
+	scope := c.scope(x)
+	if id, exists := c.findReference(scope, link.references); exists {
+		x.ConversationID = formatID(id)
+	} else if link.kind == linkComplete {
+		x.ConversationID = formatID(combine(scope, link.digest))
 	}
 }
 
@@ -95,52 +95,120 @@ func (c *conversations) observeResponse(x *table.Exchange, response payload.Payl
 	}
 }
 
-// assign settles the ConversationID of a row, and lets later requests continue its response.
+// assign settles the ConversationID of a row, and records its evidence.
 func (c *conversations) assign(x *table.Exchange) {
-	id, exists := c.identify(x)
-	if !exists {
+	decoder := x.Decoder()
+	t := chatTurn{Exchange: x, scope: c.scope(x)}
+	// The IDs of other APIs cannot be continued, and would only displace those that can.
+	if x.ResponseID != "" && decoder.Protocol().StoresResponses() {
+		t.offers = append(t.offers, responseDigest(x.ResponseID))
+	}
+
+	var id table.Digest
+	switch {
+	case x.SessionID != "":
+		id = c.assignThread(x)
+	case decoder.Operation() == payload.OperationChat:
+		link := c.decodeLink(x)
+		t.complete(link, c.decodeAnswer(x, link))
+		id = c.identify(&t)
+		x.ConversationID = formatID(id)
+	default:
 		return
 	}
-	x.ConversationID = formatID(id)
 
-	// The IDs of other APIs cannot be continued, and would only displace those that can.
-	if x.ResponseID != "" && x.Decoder().Protocol().StoresResponses() {
-		c.byResponse.Add(c.scoped(x, responseDigest(x.ResponseID)), id)
+	for _, reference := range t.references {
+		c.index.refer(combine(t.scope, reference), id, x.Time)
+	}
+	for _, offer := range t.offers {
+		c.index.offer(combine(t.scope, offer), id, x.Time)
+	}
+	if len(t.quotes) > 0 {
+		c.index.offerQuotes(combine(t.scope, t.question), t.quotes, id, x.Time)
 	}
 }
 
-func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists bool) {
-	if x.SessionID != "" {
-		return c.assignThread(x), true
+// chatTurn is the link of a row, completed by its response.
+type chatTurn struct {
+	*table.Exchange
+	link
+	scope  table.Digest
+	offers []table.Digest
+	// quotes are set for a first turn.
+	quotes []quote
+}
+
+func (t *chatTurn) complete(link link, answer answer) {
+	t.link = link
+	if link.kind == linkNone {
+		// A chat without messages may fetch a response that was generated earlier.
+		t.references = slices.Clone(t.offers)
 	}
-	// An exchange that stood alone may have got its missing body since.
-	if id, isKnown := parseID(x.ConversationID); isKnown && id != c.ownID(x) {
-		return id, true
+	t.offers = append(t.offers, answer.items...)
+	for _, call := range answer.calls {
+		t.offers = append(t.offers, call.evidence(link.question))
 	}
-	if x.Decoder().Operation() != payload.OperationChat {
-		return table.Digest{}, false
+	if isFirst := link.kind == linkQuestion || link.kind == linkPrefill; isFirst && answer.exists {
+		t.kind = linkComplete
+		t.digest = combine(link.question, answer.digest)
+		t.references = []table.Digest{t.digest}
+		t.quotes = answer.quotes
+	}
+}
+
+func (c *conversations) identify(t *chatTurn) table.Digest {
+	ownID := c.ownID(t.Exchange)
+	defaultID := combine(t.scope, t.digest)
+	// A row keeps its ID after a backfill, unless it stood alone for lack of that body.
+	if id, isKnown := parseID(t.ConversationID); isKnown && id != ownID && id != defaultID {
+		return id
+	}
+	if id, exists := c.findReference(t.scope, t.references); exists {
+		return id
+	}
+	if id, exists := c.findQuotedTurn(t); exists {
+		return id
+	}
+	for _, offer := range t.offers {
+		if entry := c.index.get(combine(t.scope, offer)); entry.state == evidenceAwaited {
+			return entry.conversation
+		}
 	}
 
-	switch link := c.decodeLink(x); link.kind {
-	case linkComplete:
-		return c.scoped(x, link.digest), true
-	case linkPrevious:
-		predecessor := c.scoped(x, link.digest)
-		if id, isKnown := c.byResponse.Get(predecessor); isKnown {
-			return id, true
-		}
-		id := c.joinSuccessor(x, predecessor)
-		c.awaited.Add(predecessor, id)
-		return id, true
-	case linkQuestion, linkPrefill:
-		return c.joinSuccessor(x, c.openingID(x, link, c.decodeAnswer(x, link))), true
-	default:
-		// A chat without messages may fetch a response that was generated earlier.
-		if id, isKnown := c.byResponse.Get(c.scoped(x, responseDigest(x.ResponseID))); isKnown {
-			return id, true
-		}
-		return c.joinSuccessor(x, c.ownID(x)), true
+	isAmbiguous := c.index.get(defaultID).state == evidenceAmbiguous
+	if t.kind == linkComplete || t.kind == linkPrevious && !isAmbiguous {
+		return defaultID
 	}
+	return ownID
+}
+
+func (c *conversations) findReference(scope table.Digest, references []table.Digest) (id table.Digest, exists bool) {
+	for _, reference := range references {
+		if entry := c.index.get(combine(scope, reference)); entry.hasConversation() {
+			return entry.conversation, true
+		}
+	}
+	return table.Digest{}, false
+}
+
+func (c *conversations) findQuotedTurn(t *chatTurn) (id table.Digest, exists bool) {
+	decodeOpening := sync.OnceValue(func() opening { return findOpening(decodeBriefRequest(t.Exchange)) })
+	var keys []table.Digest
+	for _, question := range t.earlierQuestions {
+		if key := combine(t.scope, question); c.index.get(key).quoteLengths != 0 {
+			keys = append(keys, c.index.findQuotes(key, decodeOpening().continuation(question), t.Time)...)
+		}
+	}
+	id, exists = c.index.agree(keys)
+	// A request that failed is sent again.
+	if exists && t.kind == linkComplete {
+		c.index.forget(keys)
+	}
+	return id, exists
+}
+
+func decodeBriefRequest(x *table.Exchange) payload.Payload {
+	return x.Decoder().Brief().DecodeRequest(x.RequestBody())
 }
 
 func (c *conversations) decodeLink(x *table.Exchange) link {
@@ -150,7 +218,7 @@ func (c *conversations) decodeLink(x *table.Exchange) link {
 	if cached, isCached := c.links.Get(c.bodyKey(x, x.Request)); isCached {
 		return cached
 	}
-	return newLink(x.Decoder().DecodeRequest(x.RequestBody()))
+	return newLink(decodeBriefRequest(x), x.RequestBody())
 }
 
 func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
@@ -159,7 +227,7 @@ func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
 	}
 	var prefill []llm.Part
 	if link.kind == linkPrefill {
-		prefill = findOpening(x.Decoder().DecodeRequest(x.RequestBody())).answer
+		prefill = findOpening(decodeBriefRequest(x)).answer
 	} else if cached, isCached := c.answers.Get(c.bodyKey(x, x.Response)); isCached {
 		return cached
 	}
@@ -171,35 +239,16 @@ func (c *conversations) bodyKey(x *table.Exchange, body string) uint64 {
 	return maphash.Comparable(c.seed, [4]string{x.Namespace, x.Team(c.teamBy), x.Path, body})
 }
 
-// joinSuccessor returns the conversation of a turn that continues x, but has arrived first. Without one, it returns
-// fallback.
-func (c *conversations) joinSuccessor(x *table.Exchange, fallback table.Digest) table.Digest {
-	if x.ResponseID == "" {
-		return fallback
-	}
-	if id, isAwaited := c.awaited.Get(c.scoped(x, responseDigest(x.ResponseID))); isAwaited {
-		return id
-	}
-	return fallback
-}
-
-func (c *conversations) openingID(x *table.Exchange, link link, answer answer) table.Digest {
-	if !answer.exists {
-		return c.ownID(x)
-	}
-	return c.scoped(x, turnDigest(link.digest, answer.digest))
-}
-
 // ownID is the ID of a conversation that only this exchange can begin. It omits the user, whom a late body can name.
 func (c *conversations) ownID(x *table.Exchange) table.Digest {
 	tenant := x.Tenant(c.teamBy)
 	return table.NewDigest("exchange", string(tenant[:]), x.Service, x.Agent, x.Key().String())
 }
 
-// scoped confines a digest to the namespace, team and user of an exchange. The last two may contain any byte.
-func (c *conversations) scoped(x *table.Exchange, digest table.Digest) table.Digest {
+// scope is the digest of the namespace, team and user of an exchange. The last two may contain any byte.
+func (c *conversations) scope(x *table.Exchange) table.Digest {
 	team := x.Team(c.teamBy)
-	return table.NewDigest(x.Namespace, strconv.Itoa(len(team)), string(digest[:])+team+x.UserID)
+	return table.NewDigest(x.Namespace, strconv.Itoa(len(team)), team, x.UserID)
 }
 
 func formatID(id table.Digest) string {

@@ -564,7 +564,7 @@ func TestPredecessorIsLookedUpWhenTheRowIsFinalized(t *testing.T) {
 
 func TestResponseIndexIsBounded(t *testing.T) {
 	f := newFixture(t, PipelineOptions{})
-	f.pipeline.conversations.byResponse.Resize(1)
+	f.pipeline.conversations.index.entries.Resize(1)
 	var ids []string
 	for i, turn := range []turn{successor("a", "b"), successor("b", "c"), successor("b", "d")} {
 		ids = append(ids, f.row(turn.events(i+1)...).ConversationID)

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
+	"crypto/sha256"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -13,19 +15,34 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// link is what a request says about its conversation.
+const (
+	// maxLinkedCalls is how many calls of one answer serve as evidence.
+	maxLinkedCalls = 16
+	// maxEarlierQuestions bounds the parts of a question after which a quote is sought.
+	maxEarlierQuestions = 64
+)
+
+// link is what a request says about its conversation. Its digests are not scoped.
 type link struct {
-	kind   linkKind
+	kind linkKind
+	// digest identifies the conversation for linkComplete, and the predecessor for linkPrevious.
 	digest table.Digest
+	// references is the evidence to which the request refers, the strongest first.
+	references []table.Digest
+	// question is the digest of the user's first messages.
+	question table.Digest
+	// earlierQuestions are those of opening.questions that a first turn could have had, if this request quotes its answer.
+	earlierQuestions []table.Digest
 }
 
-// linkKind is zero for a request that is not a chat, or that has no user message.
 type linkKind int
 
 const (
+	// linkNone is a request that is not a chat, or that has no user message.
+	linkNone linkKind = iota
 	// linkComplete identifies the conversation: by an opening turn with its answer, or by a server-side ID.
-	linkComplete linkKind = iota + 1
-	// linkPrevious has a previous_response_id.
+	linkComplete
+	// linkPrevious names a stored response or item, and has no opening turn.
 	linkPrevious
 	// linkQuestion has the question of an opening turn, which the response answers.
 	linkQuestion
@@ -33,34 +50,63 @@ const (
 	linkPrefill
 )
 
-func newLink(request payload.Payload) link {
+func newLink(request payload.Payload, body payload.Body) link {
 	if request.Operation != payload.OperationChat {
 		return link{}
 	}
-	if id := request.ServerConversationID; id != "" && id != table.RedactedValue {
+	if id := request.ServerConversationID; isUsableID(id) {
 		return link{kind: linkComplete, digest: table.NewDigest("conversation", id)}
 	}
-	if id := request.PreviousResponseID; id != "" && id != table.RedactedValue {
-		return link{kind: linkPrevious, digest: responseDigest(id)}
+	if id := request.PreviousResponseID; isUsableID(id) {
+		return link{kind: linkPrevious, digest: responseDigest(id), references: []table.Digest{responseDigest(id)}}
 	}
 
 	opening := findOpening(request)
-	switch {
-	case !opening.hasQuestion:
-		return link{}
-	case opening.isAnswered:
-		return link{kind: linkComplete, digest: turnDigest(opening.question, digestAnswer(opening.answer))}
-	case len(opening.answer) > 0:
-		return link{kind: linkPrefill, digest: opening.question}
-	default:
-		return link{kind: linkQuestion, digest: opening.question}
+	result := link{question: opening.question}
+	if request.Protocol.StoresResponses() {
+		if id := payload.FirstItemReference(body); isUsableID(id) {
+			result.references = append(result.references, itemDigest(id))
+		}
 	}
+	switch {
+	case opening.isAnswered:
+		result.kind = linkComplete
+		result.digest = combine(opening.question, digestAnswer(opening.answer))
+		result.references = append(result.references, result.digest)
+		for _, call := range findCalls(opening.answer) {
+			result.references = append(result.references, call.evidence(opening.question))
+		}
+		// A client that resends calls as calls has kept their IDs, and other IDs belong to another run.
+		if !slices.ContainsFunc(opening.answer, isToolCall) {
+			result.earlierQuestions = opening.questions
+		}
+	case len(result.references) > 0:
+		result.kind = linkPrevious
+		result.digest = result.references[0]
+	case len(opening.answer) > 0:
+		result.kind = linkPrefill
+	case opening.hasQuestion:
+		result.kind = linkQuestion
+		// ADK tells an agent what another one has answered in further messages of the user.
+		result.earlierQuestions = slices.DeleteFunc(opening.questions, func(question table.Digest) bool {
+			return question == opening.question
+		})
+	}
+	return result
 }
 
-// answer is what a response contributes to an opening turn.
+func isUsableID(id string) bool {
+	return id != "" && id != table.RedactedValue
+}
+
+// answer is what a response says about its conversation. Its digests are not scoped.
 type answer struct {
+	// digest is the answer's part of an opening turn.
 	digest table.Digest
 	exists bool
+	items  []table.Digest
+	calls  []call
+	quotes []quote
 }
 
 // newAnswer takes the first of several choices, because the response does not show which one the client will keep.
@@ -69,9 +115,14 @@ func newAnswer(prefill []llm.Part, response payload.Payload) answer {
 	if len(response.Messages) == 0 || response.ErrorType != "" {
 		return result
 	}
+	for _, id := range response.ItemIDs {
+		result.items = append(result.items, itemDigest(id))
+	}
 	if parts := answerParts(response.Protocol, response.Messages[0]); len(parts) > 0 {
 		result.digest = digestAnswer(append(prefill, parts...))
 		result.exists = true
+		result.calls = findCalls(parts)
+		result.quotes = answerQuotes(parts)
 	}
 	return result
 }
@@ -80,8 +131,45 @@ func responseDigest(responseID string) table.Digest {
 	return table.NewDigest("response", responseID)
 }
 
-func turnDigest(question, answer table.Digest) table.Digest {
-	return table.NewDigest("turn", string(question[:])+string(answer[:]))
+func itemDigest(itemID string) table.Digest {
+	return table.NewDigest("item", itemID)
+}
+
+// call is the digest of a tool call.
+type call struct {
+	digest      table.Digest
+	hasRandomID bool
+}
+
+func findCalls(answer []llm.Part) []call {
+	var calls []call
+	for _, part := range answer {
+		switch {
+		case !isToolCall(part) || len(calls) == maxLinkedCalls:
+		case isRandomID(part.ToolCallID):
+			calls = append(calls, call{digest: table.NewDigest("call", part.ToolCallID), hasRandomID: true})
+		default:
+			calls = append(calls, call{digest: digestAnswer([]llm.Part{part})})
+		}
+	}
+	return calls
+}
+
+// evidence needs only the ID if that is random, so it survives a client that drops or summarizes the question. Any other
+// call recurs in unrelated runs, and counts only with the same question, name and arguments.
+func (c call) evidence(question table.Digest) table.Digest {
+	if c.hasRandomID {
+		return c.digest
+	}
+	return table.NewDigest("call", string(question[:]), string(c.digest[:]))
+}
+
+// isRandomID tells "call_x7Kq2mPa" from the counted "call_0" and "functions.stock:0".
+func isRandomID(id string) bool {
+	const minRandomLength = 8
+	return slices.ContainsFunc(firstWords(maxQuoteWords, id), func(word string) bool {
+		return len(word) >= minRandomLength && strings.ContainsAny(word, "0123456789")
+	})
 }
 
 // opening is the first turn in the messages of a request.
@@ -89,6 +177,9 @@ type opening struct {
 	// question is the digest of all user messages before the answer.
 	question    table.Digest
 	hasQuestion bool
+	// parts are the texts of the question. questions[i] is the digest of the question up to parts[i].
+	parts     []string
+	questions []table.Digest
 	// answer has the texts and tool calls of the assistant's messages that follow.
 	answer []llm.Part
 	// isAnswered is true if the history continues after the answer.
@@ -98,7 +189,6 @@ type opening struct {
 // findOpening ignores system prompts, which vary with the date or the client's state, and the assistant's greeting.
 func findOpening(request payload.Payload) opening {
 	var result opening
-	question := llm.Message{Role: llm.RoleUser}
 	for _, message := range request.Messages {
 		if message.Role == llm.RoleAssistant && result.hasQuestion {
 			result.answer = append(result.answer, answerParts(request.Protocol, message)...)
@@ -110,12 +200,27 @@ func findOpening(request payload.Payload) opening {
 		}
 		if message.Role == llm.RoleUser {
 			result.hasQuestion = true
-			text := withoutElements(message.Text(), "system-reminder")
-			question.Parts = append(question.Parts, llm.Part{Text: text})
+			for _, part := range message.Parts {
+				result.parts = append(result.parts, withoutElements(part.String(), "system-reminder"))
+			}
 		}
 	}
-	result.question = digestMessage(question)
+
+	hash := sha256.New()
+	for _, text := range result.parts {
+		hash.Write([]byte(llm.NormalForm(llm.RoleUser, llm.Part{Text: text})))
+		result.question = table.Digest(hash.Sum(nil))
+		if len(result.questions) < maxEarlierQuestions {
+			result.questions = append(result.questions, result.question)
+		}
+	}
 	return result
+}
+
+// continuation returns the first words that follow one of the questions.
+func (o opening) continuation(question table.Digest) []string {
+	laterParts := o.parts[slices.Index(o.questions, question)+1:]
+	return firstWords(maxContinuationWords, slices.Concat(laterParts, texts(o.answer))...)
 }
 
 // answerParts returns the parts of a message that every client sends back: its texts and its tool calls.
@@ -137,11 +242,7 @@ func answerParts(protocol payload.Protocol, message llm.Message) []llm.Part {
 // A client that replaces them only splits off its first turn, which hides nothing, whereas joining two runs hides the
 // answer of one.
 func digestAnswer(parts []llm.Part) table.Digest {
-	return digestMessage(llm.Message{Role: llm.RoleAssistant, Parts: parts})
-}
-
-func digestMessage(message llm.Message) table.Digest {
-	digest := message.Digest()
+	digest := llm.Message{Role: llm.RoleAssistant, Parts: parts}.Digest()
 	return table.Digest(digest[:])
 }
 

@@ -36,5 +36,5 @@ func (c *conversations) assignThread(x *table.Exchange) table.Digest {
 
 // threadID includes the session, because the ID of a thread need not be unique beyond it.
 func (c *conversations) threadID(x *table.Exchange, session, thread string) table.Digest {
-	return c.scoped(x, table.NewDigest("session", strconv.Itoa(len(session)), session+thread))
+	return combine(c.scope(x), table.NewDigest("session", strconv.Itoa(len(session)), session+thread))
 }

@@ -1,0 +1,133 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxEvidence bounds the evidence of all tenants. A first turn leaves about three entries, and a later turn one for
+	// each ID in its response.
+	maxEvidence = 200_000
+	// recentPeriod is how long a quote counts, and how long evidence is ambiguous after two conversations have had it.
+	recentPeriod = time.Hour
+)
+
+// evidenceIndex maps evidence to its conversation. Evidence is the scoped digest of something that two turns share,
+// such as the ID of a tool call: one turn offers it in its response, and a later turn refers to it. The least recently
+// used evidence is forgotten.
+type evidenceIndex struct {
+	entries *lru.Cache[table.Digest, evidence]
+}
+
+type evidence struct {
+	conversation table.Digest
+	time         table.Timestamp
+	state        evidenceState
+	// quoteLengths is set for a question. Bit n means that an answer to it has offered a quote of n words.
+	quoteLengths uint64
+}
+
+type evidenceState uint8
+
+const (
+	evidenceUnknown evidenceState = iota
+	// evidenceAwaited was referred to, and not offered. An opening turn stays so, because all its turns refer to it.
+	evidenceAwaited
+	evidenceOffered
+	// evidenceAmbiguous was offered by several conversations, as the ID "call_0" is.
+	evidenceAmbiguous
+)
+
+func newEvidenceIndex() evidenceIndex {
+	entries, _ := lru.New[table.Digest, evidence](maxEvidence) // It fails only for a size that is not positive.
+	return evidenceIndex{entries: entries}
+}
+
+func (e evidence) hasConversation() bool {
+	return e.state == evidenceAwaited || e.state == evidenceOffered
+}
+
+func (e evidence) isRecent(now table.Timestamp) bool {
+	return e.state != evidenceUnknown && now.Time().Sub(e.time.Time()).Abs() <= recentPeriod
+}
+
+func (i evidenceIndex) get(key table.Digest) evidence {
+	entry, _ := i.entries.Get(key)
+	return entry
+}
+
+// refer records that a conversation has referred to evidence, unless the evidence is known.
+func (i evidenceIndex) refer(key, conversation table.Digest, now table.Timestamp) {
+	i.entries.ContainsOrAdd(key, evidence{conversation: conversation, time: now, state: evidenceAwaited})
+}
+
+// offer records that a response of a conversation has evidence.
+func (i evidenceIndex) offer(key, conversation table.Digest, now table.Timestamp) {
+	offered := evidence{conversation: conversation, time: now, state: evidenceOffered}
+	earlier := i.get(key)
+	isTaken := earlier.state == evidenceOffered && earlier.conversation != conversation
+	if (isTaken || earlier.state == evidenceAmbiguous) && earlier.isRecent(now) {
+		offered.state = evidenceAmbiguous
+	}
+	i.entries.Add(key, offered)
+}
+
+// offerQuotes records the quotes by which a first answer to a scoped question can be recognised.
+func (i evidenceIndex) offerQuotes(question table.Digest, quotes []quote, id table.Digest, now table.Timestamp) {
+	asked := i.get(question)
+	for _, quote := range quotes {
+		asked.quoteLengths |= 1 << quote.words
+		i.offer(combine(question, quote.digest), id, now)
+	}
+	i.entries.Add(question, asked)
+}
+
+// findQuotes returns the keys of the recent, unambiguous quotes among the words that follow a scoped question.
+func (i evidenceIndex) findQuotes(question table.Digest, words []string, now table.Timestamp) []table.Digest {
+	var keys []table.Digest
+	lengths := i.get(question).quoteLengths
+	for length := 1; length <= maxQuoteWords; length++ {
+		if lengths&(1<<length) == 0 {
+			continue
+		}
+		for start := 0; start+length <= len(words); start++ {
+			key := combine(question, newQuote(words[start:start+length]).digest)
+			if entry := i.get(key); entry.hasConversation() && entry.isRecent(now) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
+}
+
+// agree returns the conversation to which all keys belong, if there is one.
+func (i evidenceIndex) agree(keys []table.Digest) (conversation table.Digest, exists bool) {
+	for _, key := range keys {
+		entry := i.get(key)
+		if exists && entry.conversation != conversation {
+			return table.Digest{}, false
+		}
+		conversation, exists = entry.conversation, true
+	}
+	return conversation, exists
+}
+
+// forget removes quotes that have served, so that a repetition of the run, with the same answer, is not ambiguous.
+func (i evidenceIndex) forget(keys []table.Digest) {
+	for _, key := range keys {
+		i.entries.Remove(key)
+	}
+}
+
+func combine(a, b table.Digest) table.Digest {
+	return table.NewDigest(string(a[:]), string(b[:]))
+}

@@ -1,0 +1,86 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	maxQuoteWords = 32
+	// maxContinuationWords is how far behind the question a quote is sought. ADK 2.17 puts 80 words before it.
+	maxContinuationWords = 256
+)
+
+// quote is a run of words by which an answer is recognised after a client has rewritten it. Punctuation and case do not
+// count, so the arguments {"sku":"A1"} are found in the text "called `stock` with {'sku': 'A1'}".
+//
+// The question alone would not do. The first turn of a conversation may have gone to another server, and the next turn
+// would then join anybody who has asked the same here.
+type quote struct {
+	digest table.Digest
+	words  int
+}
+
+func newQuote(words []string) quote {
+	return quote{digest: table.NewDigest(words...), words: len(words)}
+}
+
+// answerQuotes returns the beginnings of what clients keep of an answer: its text, and the ID and the arguments of its
+// first call. A call without arguments has its name instead.
+func answerQuotes(answer []llm.Part) []quote {
+	candidates := [][]string{firstWords(maxQuoteWords, texts(answer)...)}
+	if i := slices.IndexFunc(answer, isToolCall); i >= 0 {
+		call := answer[i]
+		arguments := firstWords(maxQuoteWords, call.Text)
+		if len(arguments) == 0 {
+			arguments = firstWords(maxQuoteWords, call.ToolName)
+		}
+		candidates = append(candidates, arguments, firstWords(maxQuoteWords, call.ToolCallID))
+	}
+
+	var quotes []quote
+	for _, words := range candidates {
+		if len(words) > 0 {
+			quotes = append(quotes, newQuote(words))
+		}
+	}
+	return quotes
+}
+
+func texts(parts []llm.Part) []string {
+	var found []string
+	for _, part := range parts {
+		if part.Kind == llm.PartText {
+			found = append(found, part.Text)
+		}
+	}
+	return found
+}
+
+func isToolCall(part llm.Part) bool {
+	return part.Kind == llm.PartToolCall
+}
+
+// firstWords returns up to limit runs of letters and digits, in lower case.
+func firstWords(limit int, texts ...string) []string {
+	isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+	var words []string
+	for _, text := range texts {
+		for word := range strings.FieldsFuncSeq(text, isSeparator) {
+			if len(words) == limit {
+				return words
+			}
+			words = append(words, strings.ToLower(word))
+		}
+	}
+	return words
+}
