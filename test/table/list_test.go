@@ -55,7 +55,7 @@ func TestListGroupsConversations(t *testing.T) {
 		b.waitForCharts()
 		clickAndWaitForLoad(b, `//a[text()="`+row+`"]`)
 		for _, message := range messages {
-			b.waitVisible(`//p[text()="` + message + `"]`)
+			b.waitVisible(`//ol[@class="turns"]//*[text()="` + message + `"]`)
 		}
 
 		linkedExchanges := evaluate[int](b, `new Set([...document.querySelectorAll("main a")]

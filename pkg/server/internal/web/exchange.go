@@ -174,12 +174,16 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	// The most important texts get the budget first, but the page opens at the snippet of the list.
 	marker := formatter.marker
 	place := marker.firstPlace(x)
+	outputRole := llm.RoleAssistant
+	if x.Decoder().Protocol() == payload.ProtocolMCP || x.HasFailed() {
+		outputRole = llm.RoleTool
+	}
 	marker.holdAnchor(place != "output")
-	view.Output = formatter.format(x.Output)
+	view.Output = formatter.format(outputRole, x.Output)
 	marker.holdAnchor(place != "input")
-	view.Input = formatter.format(x.Input)
+	view.Input = formatter.format(llm.RoleUser, x.Input)
 	marker.holdAnchor(place != "reasoning")
-	view.Reasoning = formatter.format(x.Reasoning)
+	view.Reasoning = formatter.format(llm.RoleAssistant, x.Reasoning)
 	marker.holdAnchor(false)
 	view.History, view.Results = formatter.formatHistory(request, x.Input)
 	view.IsTruncated = formatter.isTruncated

@@ -120,7 +120,7 @@ func TestMarkdownIsRenderedSafely(t *testing.T) {
 		"heading":         {"# One", "<h3>One</h3>", "<h1>"},
 		"HTML block":      {"a\n\n<div class=x>\n**b**\n</div>", "&lt;div class=x&gt;", "<div class=x>"},
 		"inline HTML":     {"a <i>b</i> c", "a &lt;i&gt;b&lt;/i&gt; c", "<i>"},
-		"link":            {"[a](https://example.com/b)", "https://example.com/b", "href="},
+		"link":            {"[a](https://example.com/b 'c')", "[a](https://example.com/b 'c')", "href="},
 		"image":           {"![a](https://example.com/b)", "https://example.com/b", "<img"},
 		"link definition": {"[a]: https://example.com/b", "https://example.com/b", "href="},
 		"tool call":       {`search({"a":{"b_c_":"*d*"}})`, `&quot;b_c_&quot;: &quot;*d*&quot;`, "<em>"},

@@ -8,10 +8,11 @@ package web
 import (
 	"bytes"
 	"fmt"
-	"html"
 	"html/template"
 	"regexp"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/yuin/goldmark"
 	"github.com/yuin/goldmark/ast"
@@ -22,43 +23,39 @@ import (
 	"github.com/yuin/goldmark/text"
 	"github.com/yuin/goldmark/util"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// markdown renders untrusted text. It has no parsers for HTML and autolinks, so these stay text, and it renders links
-// and images as text too.
+// markdown renders untrusted text. It lacks the syntax that logged text has by accident, or that hides text: HTML,
+// links, images, quotations (> 5 mg), underlined headings, underscores, escapes and entities all stay as written.
 var markdown = goldmark.New(
 	goldmark.WithParser(parser.NewParser(
 		parser.WithBlockParsers(
-			util.Prioritized(parser.NewSetextHeadingParser(), 100),
 			util.Prioritized(redactedBreakParser{parser.NewThematicBreakParser()}, 200),
 			util.Prioritized(parser.NewListParser(), 300),
 			util.Prioritized(parser.NewListItemParser(), 400),
 			util.Prioritized(parser.NewCodeBlockParser(), 500),
 			util.Prioritized(parser.NewATXHeadingParser(), 600),
 			util.Prioritized(parser.NewFencedCodeBlockParser(), 700),
-			util.Prioritized(parser.NewBlockquoteParser(), 800),
 			util.Prioritized(parser.NewParagraphParser(), 1000),
 		),
 		parser.WithInlineParsers(
 			util.Prioritized(parser.NewCodeSpanParser(), 100),
-			util.Prioritized(parser.NewLinkParser(), 200),
-			util.Prioritized(redactedEmphasisParser{parser.NewEmphasisParser()}, 500),
+			util.Prioritized(wordDelimiterParser{parser.NewEmphasisParser()}, 500),
+			util.Prioritized(wordDelimiterParser{extension.NewStrikethroughParser()}, 500),
 		),
 		parser.WithParagraphTransformers(
 			util.Prioritized(denseTableTransformer{extension.NewTableParagraphTransformer()}, 200),
 		),
-		parser.WithASTTransformers(
-			util.Prioritized(extension.NewTableASTTransformer(), 0),
-			util.Prioritized(headingTransformer{}, 100),
-		),
+		parser.WithASTTransformers(util.Prioritized(headingTransformer{}, 100)),
 	)),
-	goldmark.WithExtensions(extension.Strikethrough),
 	goldmark.WithRendererOptions(
 		htmlrenderer.WithHardWraps(),
+		htmlrenderer.WithWriter(literalWriter{htmlrenderer.DefaultWriter}),
 		renderer.WithNodeRenderers(
 			util.Prioritized(extension.NewTableHTMLRenderer(), 500),
-			util.Prioritized(plainLinkRenderer{}, 100),
+			util.Prioritized(extension.NewStrikethroughHTMLRenderer(), 500),
 		),
 	),
 )
@@ -69,8 +66,9 @@ type markdownBudget struct {
 	spent int64
 }
 
-// render returns Markdown as HTML, or "" if the budget does not cover it.
-func (b *markdownBudget) render(source string) template.HTML {
+// render returns a model's Markdown, or anybody's JSON, as HTML. It returns "" for any other text, if the budget does
+// not cover the text, or if more than markup would vanish.
+func (b *markdownBudget) render(role, source string) template.HTML {
 	const (
 		maxSourceBytes = 32 << 10
 		minCostPerByte = 4 << 10
@@ -80,13 +78,78 @@ func (b *markdownBudget) render(source string) template.HTML {
 	if b.spent+cost > maxSourceBytes*maxSourceBytes {
 		return ""
 	}
+	if role != llm.RoleAssistant && indentJSON(source) == source {
+		return ""
+	}
 	b.spent += cost
 
+	fenced := []byte(fenceJSON(source))
+	document := markdown.Parser().Parse(text.NewReader(fenced))
 	var rendered bytes.Buffer
-	if err := markdown.Convert([]byte(fenceJSON(source)), &rendered); err != nil {
+	if !hidesOnlyMarkup(document, fenced) || markdown.Renderer().Render(&rendered, fenced, document) != nil {
 		return ""
 	}
 	return template.HTML(rendered.String()) //nolint:gosec // No HTML passes through: see markdown.
+}
+
+// markupLine matches a line of Markdown in which NUL has replaced each byte that is shown.
+var markupLine = regexp.MustCompile(`^\s*(?:` + strings.Join([]string{
+	`\s*`,
+	`(?:[-*]\s+|\x00+\s+)*(?:#+\s)?[\s*~|\x60]*[\x00|][\x00\s*~|\x60]*`, // bullets, a heading, and text or cells
+	`(?:[-*]\s+|\x00+\s+)*[~\x60]{3,} ?[\w+#.-]*\s*`,                    // a fence, with the language
+	`[-:|\s]*-[-:|\s]+|[*\s]{3,}`,                                       // a rule, or the line below a table's head
+}, "|") + `)$`)
+
+// hidesOnlyMarkup reports whether a document shows all of its source except for markup. Markdown drops the cells of a
+// row beyond those of the head, the numbers of a list that does not count up, the signs of a diff, and more.
+func hidesOnlyMarkup(document ast.Node, source []byte) bool {
+	hidden := bytes.Clone(source)
+	_ = ast.Walk(document, func(node ast.Node, isEntering bool) (ast.WalkStatus, error) {
+		if !isEntering {
+			return ast.WalkContinue, nil
+		}
+		for _, shown := range shownSegments(node, source) {
+			// The last byte may be the end of the line.
+			clear(bytes.TrimSuffix(hidden[shown.Start:shown.Stop], []byte("\n")))
+		}
+		return ast.WalkContinue, nil
+	})
+	for line := range bytes.SplitSeq(hidden, []byte("\n")) {
+		if !markupLine.Match(line) {
+			return false
+		}
+	}
+	return true
+}
+
+// shownSegments returns the pieces of the source that a node shows, without those of its children.
+func shownSegments(node ast.Node, source []byte) []text.Segment {
+	switch node := node.(type) {
+	case *ast.Text:
+		return []text.Segment{node.Segment}
+	case *ast.CodeBlock, *ast.FencedCodeBlock:
+		return node.Lines().Sliced(0, node.Lines().Len())
+	case *ast.List:
+		var numbers []text.Segment
+		for item := node.FirstChild(); item != nil; item = item.NextSibling() {
+			number := fmt.Appendf(nil, "%d%c", node.Start+len(numbers), node.Marker)
+			if item.Pos() < 0 || item.Pos() > len(source) || !bytes.HasPrefix(source[item.Pos():], number) {
+				break
+			}
+			numbers = append(numbers, text.NewSegment(item.Pos(), item.Pos()+len(number)))
+		}
+		return numbers
+	}
+	return nil
+}
+
+// literalWriter keeps backslashes and entities, which paths, LaTeX and code are full of.
+type literalWriter struct {
+	htmlrenderer.Writer
+}
+
+func (w literalWriter) Write(writer util.BufWriter, source []byte) {
+	w.RawWrite(writer, source)
 }
 
 // toolCallLine matches a tool call as pkg/payload formats it.
@@ -117,21 +180,48 @@ func (p redactedBreakParser) Open(
 	return p.BlockParser.Open(parent, reader, context)
 }
 
-// redactedEmphasisParser opens no emphasis at a redacted value, or the two in a=***, b=*** would vanish.
-type redactedEmphasisParser struct {
+// wordDelimiterParser takes asterisks and ~~ for markup only around whole words. So 2*3*4, 5~9, __init__, COUNT(*) and
+// *.go stay text, and so do redacted values.
+type wordDelimiterParser struct {
 	parser.InlineParser
 }
 
-// leadingRedactedValue matches three asterisks that do not begin a word.
-var leadingRedactedValue = regexp.MustCompile(`^` + regexp.QuoteMeta(table.RedactedValue) + `([^*\pL\pN]|$)`)
-
-func (p redactedEmphasisParser) Parse(parent ast.Node, reader text.Reader, context parser.Context) ast.Node {
+func (p wordDelimiterParser) Parse(parent ast.Node, reader text.Reader, context parser.Context) ast.Node {
+	before := reader.PrecendingCharacter()
 	line, _ := reader.PeekLine()
 	node := p.InlineParser.Parse(parent, reader, context)
-	if delimiter, isDelimiter := node.(*parser.Delimiter); isDelimiter && leadingRedactedValue.Match(line) {
-		delimiter.CanOpen = false
+	delimiter, isDelimiter := node.(*parser.Delimiter)
+	if !isDelimiter {
+		return node
 	}
-	return node
+	after := ' '
+	if delimiter.Length < len(line) {
+		after, _ = utf8.DecodeRune(line[delimiter.Length:])
+	}
+
+	isOutside := func(r rune, punctuation string) bool {
+		// These scripts have no spaces around a word.
+		isUnspaced := unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai)
+		isForeignPunctuation := r > unicode.MaxASCII && unicode.IsPunct(r)
+		return unicode.IsSpace(r) || strings.ContainsRune(punctuation, r) || isForeignPunctuation ||
+			isUnspaced && delimiter.Length > 1
+	}
+	isInside := func(r rune, punctuation string) bool {
+		return isAlphanumeric(r) || r > unicode.MaxASCII || strings.ContainsRune(punctuation, r)
+	}
+	isMarkup := delimiter.Char == '*' || delimiter.Char == '~' && delimiter.Length == 2
+	isQuoted := before == after && !isAlphanumeric(before)
+	isRedacted := string(line[:delimiter.Length]) == table.RedactedValue && !isAlphanumeric(after)
+
+	delimiter.CanOpen = delimiter.CanOpen && isMarkup && !isQuoted && !isRedacted &&
+		isOutside(before, `(["'`) && isInside(after, "([\"'`$<#@+-")
+	delimiter.CanClose = delimiter.CanClose && isMarkup && !isQuoted &&
+		isOutside(after, `)]"'.,:;!?`) && isInside(before, ")]\"'`$>#%+.,:;!?")
+	return delimiter
+}
+
+func isAlphanumeric(r rune) bool {
+	return unicode.IsLetter(r) || unicode.IsDigit(r)
 }
 
 // denseTableTransformer leaves a table as text if most of its cells would be padding for short rows.
@@ -169,29 +259,6 @@ func (headingTransformer) Transform(document *ast.Document, _ text.Reader, _ par
 		}
 		return ast.WalkContinue, nil
 	})
-}
-
-// plainLinkRenderer renders a link or an image as its text, followed by its URL in parentheses.
-type plainLinkRenderer struct{}
-
-func (plainLinkRenderer) RegisterFuncs(registerer renderer.NodeRendererFuncRegisterer) {
-	registerer.Register(ast.KindLink, renderPlainLink)
-	registerer.Register(ast.KindImage, renderPlainLink)
-}
-
-func renderPlainLink(w util.BufWriter, _ []byte, node ast.Node, isEntering bool) (ast.WalkStatus, error) {
-	if isEntering {
-		return ast.WalkContinue, nil
-	}
-	var destination []byte
-	switch node := node.(type) {
-	case *ast.Link:
-		destination = node.Destination
-	case *ast.Image:
-		destination = node.Destination
-	}
-	_, err := fmt.Fprintf(w, " (%s)", html.EscapeString(strings.ToValidUTF8(string(destination), "")))
-	return ast.WalkContinue, err
 }
 
 // boldText matches strong emphasis at the start of a word, and so neither 2**3**4, a/**/b/** nor a redacted text.

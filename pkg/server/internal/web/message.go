@@ -27,11 +27,11 @@ type message struct {
 	Tools []string
 }
 
-// newMessage renders a text as Markdown if the budget is not nil and covers it, and marks the words of a search.
-func newMessage(text string, markdown *markdownBudget, marker *marker) message {
-	formatted := message{Text: text}
+// newMessage marks the words of a search in the text of a role. If the budget is not nil, it may render Markdown.
+func newMessage(role, text string, markdown *markdownBudget, marker *marker) message {
+	formatted := message{Role: role, Text: text}
 	if markdown != nil && text != "" {
-		formatted.HTML = marker.markHTML(markdown.render(text))
+		formatted.HTML = marker.markHTML(markdown.render(role, text))
 	}
 	// Markup can split a word or a phrase, which only the plain text then shows.
 	if !hasMark(formatted.HTML) && marker.matches(text) {
@@ -69,15 +69,15 @@ type messageFormatter struct {
 	isTruncated bool
 }
 
-func (f *messageFormatter) format(text string) message {
+func (f *messageFormatter) format(role, text string) message {
 	remaining := max(maxTextBytes-f.textBytes, 0)
 	f.isTruncated = f.isTruncated || len(text) > remaining
 	f.textBytes += min(len(text), remaining)
 
 	if f.isPlain || remaining == 0 {
-		return newMessage(strutil.Truncate(text, remaining), nil, f.marker)
+		return newMessage(role, strutil.Truncate(text, remaining), nil, f.marker)
 	}
-	return newMessage(strutil.Truncate(text, remaining), &f.markdown, f.marker)
+	return newMessage(role, strutil.Truncate(text, remaining), &f.markdown, f.marker)
 }
 
 // formatHistory returns the messages of a request that a page does not show elsewhere, in two groups: the results of
@@ -126,9 +126,7 @@ func (f *messageFormatter) formatMessages(originals []llm.Message) messages {
 		if original.Role == "tools" {
 			continue
 		}
-		formatted := f.format(original.Text())
-		formatted.Role = original.Role
-		all = append(all, formatted)
+		all = append(all, f.format(original.Role, original.Text()))
 	}
 	return all
 }

@@ -135,7 +135,7 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 		view.IsEarlierOpen = slices.ContainsFunc(view.Earlier, partView.hasMatch)
 	}
 	view.Output = f.formatParts(turn.Output, maxParts, true)
-	view.Error = newMessage(f.clip(turn.Error), nil, f.marker)
+	view.Error = newMessage("", f.clip(turn.Error), nil, f.marker)
 	if len(view.Output) == 0 && turn.Error == "" {
 		view.Missing = describeMissingOutput(turn)
 	}
@@ -190,8 +190,8 @@ func (f *turnFormatter) clip(text string) string {
 	return strutil.Truncate(text, f.textBytes)
 }
 
-func (f *turnFormatter) formatMarkdown(text string) message {
-	return newMessage(f.clip(text), &f.markdown, f.marker)
+func (f *turnFormatter) formatText(role, text string) message {
+	return newMessage(role, f.clip(text), &f.markdown, f.marker)
 }
 
 func (f *turnFormatter) fold(title, text string) *foldedText {
@@ -236,37 +236,37 @@ func (f *turnFormatter) formatParts(messages []transcript.Message, maxParts int,
 
 	var views []partView
 	for i, message := range messages {
-		role := message.Role
+		label := message.Role
 		switch {
 		case isOutput && len(messages) > 1:
-			role = fmt.Sprintf("choice %d", i+1)
+			label = fmt.Sprintf("choice %d", i+1)
 		case isOutput:
-			role = ""
+			label = ""
 		}
 		for _, part := range message.Parts {
 			if omitted--; omitted < 0 {
 				f.bytes += partBytes
-				views = append(views, f.formatPart(role, part)...)
+				views = append(views, f.formatPart(message.Role, label, part)...)
 			}
 		}
 	}
 	return views
 }
 
-func (f *turnFormatter) formatPart(role string, part *transcript.Part) []partView {
+func (f *turnFormatter) formatPart(role, label string, part *transcript.Part) []partView {
 	switch {
 	case part.Kind == transcript.Reasoning:
 		return []partView{{Folded: f.fold("Reasoning", part.Text)}}
 	case part.Kind != transcript.Text:
 		return []partView{{Call: f.formatCall(part)}}
-	case role != llm.RoleUser:
-		return []partView{{Role: strutil.Truncate(role, partBytes), Text: f.formatMarkdown(part.Text)}}
+	case label != llm.RoleUser:
+		return []partView{{Role: strutil.Truncate(label, partBytes), Text: f.formatText(role, part.Text)}}
 	}
 
 	var views []partView
 	own, inserted := llm.SplitInserted(part.Text)
 	if own != "" {
-		views = append(views, partView{IsUser: true, Text: f.formatMarkdown(own)})
+		views = append(views, partView{IsUser: true, Text: f.formatText(role, own)})
 	}
 	if inserted != "" {
 		views = slices.Insert(views, 0, partView{Folded: f.fold("Added by the client", inserted)})
