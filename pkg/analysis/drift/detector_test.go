@@ -333,7 +333,7 @@ func TestDetectorDoesNotVouchForUnreadRequests(t *testing.T) {
 	for hasFailed, want := range map[bool]drift.Verdict{false: drift.TooFewRows, true: drift.Usual} {
 		today := dayOfTraffic(0, 1000, 1, calmRow)
 		for _, x := range today[200:] {
-			x.Request, x.Failed = `{"instances":[[1,[2,3]]]}`, new(hasFailed)
+			x.Request, x.Failed = `{"instances":[[1],[2,3]]}`, new(hasFailed)
 		}
 		detector, _ := newDetector(today, dayOfTraffic(1, 200, 1, calmRow))
 		if result := compareOnlyService(t, detector, nil); result.Verdict != want {

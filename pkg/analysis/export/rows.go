@@ -45,6 +45,7 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 		schema:         newSchema(),
 		outputProblems: make(map[rows.Problem]int),
 		namesProblems:  make(map[rows.Problem]int),
+		omissions:      make(map[rows.Omission]int),
 	}
 	query := table.Query{Filter: e.Filter, OldestFirst: true, Projection: table.WithoutTexts}
 	for x, err := range e.read(ctx, query, &r.summary) {
@@ -79,8 +80,9 @@ type rowExport struct {
 	summary Summary
 	// join is nil without labels.
 	join *labelJoin
-	// outputProblems and namesProblems count rows.
+	// outputProblems, namesProblems and omissions count rows.
 	outputProblems, namesProblems map[rows.Problem]int
+	omissions                     map[rows.Omission]int
 }
 
 func (r *rowExport) add(x *table.Exchange) error {
@@ -94,6 +96,11 @@ func (r *rowExport) add(x *table.Exchange) error {
 	}
 	if read.NamesProblem != rows.ProblemNone {
 		r.namesProblems[read.NamesProblem] += read.Count
+	}
+	for _, omission := range slices.Concat(read.Features.Omitted, read.Outputs.Omitted) {
+		if len(r.omissions) < maxColumns || r.omissions[omission] > 0 {
+			r.omissions[omission] += read.Count
+		}
 	}
 
 	ids, err := r.schema.addFrame(r.batch.columns[:0], featureRole, &read.Features, read.Count)
@@ -150,6 +157,7 @@ func (r *rowExport) layOut(labels *Labels) error {
 	r.summary.Notes = slices.Concat(
 		describeProblems("No outputs in", r.outputProblems),
 		describeProblems("Positions instead of names in", r.namesProblems),
+		describeOmissions(r.omissions),
 		describeColumns(columns, r.summary.Records),
 		originNotes,
 	)
@@ -162,6 +170,18 @@ func describeProblems(heading string, rowCounts map[rows.Problem]int) []string {
 		notes = append(notes, fmt.Sprintf("%s %s: %s", heading, strutil.Count(rowCounts[problem], "row"), problem))
 	}
 	return notes
+}
+
+func describeOmissions(rowCounts map[rows.Omission]int) []string {
+	if len(rowCounts) == 0 {
+		return nil
+	}
+	var items []string
+	for o, count := range rowCounts {
+		items = append(items, fmt.Sprintf("%s (%s: %s)", strutil.Preview(o.Name), strutil.Count(count, "row"), o.Problem))
+	}
+	slices.Sort(items)
+	return []string{"Omitted, because it cannot be read: " + joinFirst(items, ", ")}
 }
 
 func (r *rowExport) write(ctx context.Context, out io.Writer) error {

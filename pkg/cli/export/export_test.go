@@ -100,6 +100,13 @@ func TestExportRows(t *testing.T) {
 			Positions instead of names in 1 row: wrong number of feature names`,
 		wantColumns: "feature_0: 1\nfeature_1: 2\nprediction: 0",
 	}, {
+		name: "odd columns",
+		exchanges: `
+			{"inputs":{"age":[41,52],"tags":[["a","b"],["c"]],"k":5}} {"predictions":[[1,[2]],[0,[3]]]}`,
+		wantStderr: "Wrote 2 rows from 1 exchange to rows.parquet\nOmitted, because it cannot be read: " +
+			"prediction_1 (2 rows: nested lists or objects), tags (2 rows: rows or columns of different lengths)",
+		wantColumns: "age: 41 52\nk: 5 5\nprediction_0: 1 0",
+	}, {
 		name: "features that appear later or change their type",
 		exchanges: `
 			{"instances":[{"a":1.5}]} {"predictions":[0]}

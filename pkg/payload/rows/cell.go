@@ -63,6 +63,10 @@ func float32Cell(value float32) Cell {
 	return numberCell(number)
 }
 
+func oddCell(problem Problem) Cell {
+	return Cell{Kind: cellOdd, Category: string(problem)}
+}
+
 // isLargeInteger reports whether a decimal is an integer that may have lost digits when it was parsed as number.
 func isLargeInteger(decimal string, number float64) bool {
 	return math.Abs(number) >= maxExactInteger && strings.Trim(decimal, "-0123456789") == ""

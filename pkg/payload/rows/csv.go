@@ -57,7 +57,7 @@ func csvLayouts(firstLine []string, cells []Cell) layouts {
 	if width == 0 {
 		return noLayout(ProblemEmpty)
 	}
-	withoutHeader := joinArrays([]array{{cells: cells, width: width}}, false)
+	withoutHeader := arraySet{arrays: []array{{cells: cells, width: width}}, maxCells: len(cells)}.join()
 	first, rest := cells[:width], cells[width:]
 	// Redaction masks no header, and hides whether a value was a number.
 	if len(rest) == 0 || slices.Contains(firstLine, payload.Mask) {

@@ -99,7 +99,7 @@ func (p *parser) parseBatch(batch gjson.Result) layouts {
 	default:
 		p.addList("", batch)
 	}
-	return arrayLayouts(p.arrays, false)
+	return p.arraySet(false).layouts()
 }
 
 // parseSplit parses MLflow's dataframe_split, whose column names are optional.
@@ -109,7 +109,7 @@ func (p *parser) parseSplit(split gjson.Result) layouts {
 		return noLayout(ProblemMalformed)
 	}
 	p.addList("", data)
-	result := joinArrays(p.arrays, false)
+	result := p.arraySet(false).join()
 	columns := split.Get("columns")
 	if !columns.IsArray() {
 		return layouts{preferred: result}
@@ -152,7 +152,10 @@ func (p *parser) addRecord(record gjson.Result) {
 			value = value.Get("0") // Such as scikit-learn's probabilities for one row.
 		}
 		if value.IsArray() {
-			p.records.setList(name, p.addScalars(value))
+			start := len(p.cells)
+			p.addScalars(value)
+			p.records.setList(name, p.endList(start, ProblemNone))
+			p.cells = p.cells[:start]
 		} else {
 			p.records.set(column{name: name, index: noIndex}, p.jsonCell(&value))
 		}
@@ -162,7 +165,8 @@ func (p *parser) addRecord(record gjson.Result) {
 	}
 }
 
-// leaves yields the scalars and lists within an object, until the parser fails. {"a":{"b":1}} has the leaf a.b.
+// leaves yields the scalars and lists within an object, until the parser fails. {"a":{"b":1}} has the leaf a.b. An
+// object that is binary or too deep is a leaf too.
 func (p *parser) leaves(object gjson.Result) iter.Seq2[string, gjson.Result] {
 	return func(yield func(string, gjson.Result) bool) {
 		p.yieldLeaves("", object, maxObjectDepth, yield)
@@ -177,10 +181,10 @@ func (p *parser) yieldLeaves(
 		wantsMore := true
 		switch {
 		case name == "b64": // TensorFlow Serving wraps binary values in it.
-			p.fail(ProblemBinary)
-		case !value.IsObject():
+			wantsMore = yield(strings.TrimSuffix(prefix, "."), object)
+		case !value.IsObject(), depth == 0:
 			wantsMore = yield(prefix+name, value)
-		case depth == 0, len(prefix)+len(name) > maxNameBytes:
+		case len(prefix)+len(name) > maxNameBytes:
 			p.fail(ProblemTooLarge)
 		default:
 			wantsMore = p.yieldLeaves(prefix+name+".", value, depth-1, yield)
@@ -194,35 +198,42 @@ func (p *parser) yieldLeaves(
 
 // addList adds a scalar, a list of scalars, or a list of lists as an array.
 func (p *parser) addList(name string, list gjson.Result) {
-	if !startsWith(list.Raw, "[[") {
-		p.addArray(array{name: name, cells: p.addScalars(list), width: 1, isFlat: true})
-		return
-	}
-	start, width := len(p.cells), 0
-	for i, row := range rawjson.Elements(list) {
-		cells := p.addScalars(row)
-		if i == 0 {
-			width = len(cells)
-		}
-		if !row.IsArray() || len(cells) != width {
-			p.fail(ProblemRagged)
-		}
-		if p.hasFailed() {
-			return
-		}
-	}
-	p.addArray(array{name: name, cells: p.cells[start:], width: width})
+	p.addArray(p.parseList(name, list))
 }
 
-// addScalars adds a scalar or a list of scalars to p.cells, and returns the new cells.
-func (p *parser) addScalars(list gjson.Result) []Cell {
+func (p *parser) parseList(name string, list gjson.Result) array {
+	start, width := len(p.cells), 0
+	if !startsWith(list.Raw, "[[") {
+		p.addScalars(list)
+		return array{name: name, cells: p.endList(start, ProblemNone), width: 1, isFlat: true}
+	}
+	problem := ProblemNone
+	for i, row := range rawjson.Elements(list) {
+		count := p.addScalars(row)
+		if i == 0 {
+			width = count
+		}
+		if !row.IsArray() || count != width {
+			problem = ProblemRagged
+			break
+		}
+	}
+	a := array{name: name, cells: p.endList(start, problem), width: width}
+	if a.problem() == ProblemNested && startsWith(list.Raw, "[[[") {
+		return oddArray(name, ProblemHighRank)
+	}
+	return a
+}
+
+// addScalars adds a scalar or a list of scalars to p.cells, and returns the number of new cells.
+func (p *parser) addScalars(list gjson.Result) int {
 	start := len(p.cells)
 	if list.IsArray() {
 		list.ForEach(func(_, element gjson.Result) bool { return p.addCell(p.jsonCell(&element)) })
 	} else {
 		p.addCell(p.jsonCell(&list))
 	}
-	return p.cells[start:]
+	return len(p.cells) - start
 }
 
 func (p *parser) jsonCell(value *gjson.Result) Cell {
@@ -235,9 +246,9 @@ func (p *parser) jsonCell(value *gjson.Result) Cell {
 		return boolCell(value.Type == gjson.True)
 	case gjson.JSON:
 		if value.IsObject() && value.Get("b64").Exists() {
-			p.fail(ProblemBinary)
+			return oddCell(ProblemBinary)
 		}
-		p.fail(ProblemHighRank)
+		return oddCell(ProblemNested)
 	}
 	return Cell{}
 }

@@ -6,13 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package rows
 
 import (
+	"slices"
+
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // parser parses one body at a time.
 type parser struct {
-	// problem is the first problem with a value. It takes the place of whatever layouts the values would have had.
+	// problem is the first problem with the whole body. It takes the place of whatever layouts the values would have had.
 	problem  Problem
 	maxCells int
 
@@ -87,22 +89,46 @@ func (p *parser) addCell(cell Cell) bool {
 	return !p.hasFailed()
 }
 
+// endList returns the cells that were added since start. If the list has a problem, has only odd cells or did not fit,
+// they are removed, and one odd cell stands for them.
+func (p *parser) endList(start int, problem Problem) []Cell {
+	cells := p.cells[start:]
+	isReadable := func(cell Cell) bool { return cell.Kind != cellOdd }
+	switch {
+	case p.problem == ProblemTooLarge:
+		problem, p.problem = ProblemTooLarge, ProblemNone
+	case problem != ProblemNone:
+	case len(cells) == 0, slices.ContainsFunc(cells, isReadable):
+		return cells
+	default:
+		problem = Problem(cells[0].Category)
+	}
+	p.cells = p.cells[:start]
+	return []Cell{oddCell(problem)}
+}
+
 func (p *parser) addArray(a array) {
 	switch {
-	case len(a.cells) == 0:
-		p.fail(ProblemEmpty)
-	case len(p.arrays) == MaxColumns:
+	case len(p.arrays) == MaxColumns, len(a.name) > maxNameBytes:
 		p.fail(ProblemTooLarge)
-	case !p.hasFailed():
+	case len(a.cells) == 0:
+		p.arrays = append(p.arrays, oddArray(a.name, ProblemEmpty))
+	case a.problem() != ProblemNone: // Its shape no longer applies.
+		p.arrays = append(p.arrays, oddArray(a.name, a.problem()))
+	default:
 		p.arrays = append(p.arrays, a)
 	}
 }
 
-// textCell returns a category, and fails for an image in base64.
+// arraySet returns the arrays that were added.
+func (p *parser) arraySet(hasTensorNames bool) arraySet {
+	return arraySet{arrays: p.arrays, hasTensorNames: hasTensorNames, maxCells: p.maxCells}
+}
+
+// textCell returns a category, or an odd cell for an image in base64.
 func (p *parser) textCell(value string) Cell {
 	if isImage(value) {
-		p.fail(ProblemBinary)
-		return Cell{}
+		return oddCell(ProblemBinary)
 	}
 	return Cell{Kind: CellCategory, Category: p.categories.intern(value)}
 }

@@ -51,7 +51,7 @@ func (p *parser) parsePlainResponse(object gjson.Result, batchRows int) layouts 
 	if len(p.arrays) == 0 {
 		return p.parseObject(object)
 	}
-	return layouts{preferred: joinArrays(p.arrays, false)}
+	return layouts{preferred: p.arraySet(false).join()}
 }
 
 // parseObject parses an object that wraps a list of records, has columns of the same length, or else is one record.

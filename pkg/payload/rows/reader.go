@@ -47,7 +47,8 @@ func (r *Reader) Read(source Source) *Batch {
 		return r.noRows(ProblemLLM)
 	}
 	request := r.request.parse(source.Decoder, source.Request, roleRequest, 0)
-	if request.preferred.problem != ProblemNone && request.alternative.rowCount == 0 {
+	hasOtherLayout := request.alternative.rowCount > 0 || request.preferred.problem == ProblemRagged
+	if request.preferred.problem != ProblemNone && !hasOtherLayout {
 		return r.noRows(request.preferred.problem)
 	}
 	response := noLayout(ProblemFailed)
@@ -56,6 +57,12 @@ func (r *Reader) Read(source Source) *Batch {
 	}
 
 	features := chooseFeatures(request, response, countNames(featureNames))
+	// If the inputs differ in length, the response says which is the batch's, or else most of them do.
+	for _, rowCount := range []int{response.likelyRows(), request.likelyRows()} {
+		if features.problem == ProblemRagged && request.arrays.hasRowCount(rowCount) {
+			features = request.arrays.fit(rowCount)
+		}
+	}
 	if features.problem != ProblemNone {
 		return r.noRows(features.problem)
 	}
@@ -64,9 +71,12 @@ func (r *Reader) Read(source Source) *Batch {
 	names := r.namer.name(features, outputs, featureNames)
 	r.batch = Batch{
 		Count:        features.rowCount(),
-		Features:     Frame{Names: names.features, Cells: features.cells},
-		Outputs:      Frame{Names: names.outputs, Cells: outputs.cells, Problem: outputs.problem},
+		Features:     features.frame(names.features),
+		Outputs:      outputs.frame(names.outputs),
 		NamesProblem: names.problem,
+	}
+	if problem := r.batch.Features.Problem; problem != ProblemNone {
+		return r.noRows(problem)
 	}
 	return &r.batch
 }
@@ -116,6 +126,8 @@ func chooseOutputs(response layouts, rowCount int) table {
 		return response.preferred
 	case response.alternative.rowCount == rowCount:
 		return response.alternative.arrange()
+	case response.arrays.hasRowCount(rowCount):
+		return response.arrays.fit(rowCount)
 	default:
 		return table{problem: cmp.Or(response.preferred.problem, ProblemRowCount)}
 	}

@@ -60,8 +60,13 @@ func (b *recordBuilder) set(c column, cell Cell) {
 	b.cells[offset] = cell
 }
 
-// setList sets one cell of the current row per element of a list.
+// setList sets one cell of the current row per element of a list, unless that leaves no room for other columns.
 func (b *recordBuilder) setList(name string, cells []Cell) {
+	if len(cells) > 1 && len(b.columns)+len(cells) >= MaxColumns {
+		if _, isKnown := b.positions[column{name: name, index: len(cells) - 1}]; !isKnown {
+			cells = []Cell{oddCell(ProblemTooLarge)}
+		}
+	}
 	for i, cell := range cells {
 		b.set(listColumn(name, i, len(cells)), cell)
 	}

@@ -19,6 +19,8 @@ const (
 	CellMissing CellKind = iota
 	CellNumber
 	CellCategory
+	// cellOdd is a value that cannot be read, with the Problem as its Category. No Frame has one: its column is omitted.
+	cellOdd
 )
 
 // Cell is the value of one feature or output in one row. A boolean is the number 0 or 1. An integer from 2^53 on,
@@ -62,6 +64,8 @@ const (
 	ProblemMalformed Problem = "malformed body"
 	// ProblemHighRank is a tensor with more than one dimension per row.
 	ProblemHighRank Problem = "image or other tensor of high rank"
+	// ProblemNested is a list or an object in the place of a value.
+	ProblemNested Problem = "nested lists or objects"
 	// ProblemBinary is a file, or a value that is not text.
 	ProblemBinary Problem = "image or other binary value"
 	// ProblemRagged is rows or columns of different lengths.
@@ -99,6 +103,14 @@ type Frame struct {
 	// Cells is in row-major order.
 	Cells []Cell
 	// Problem is why the frame has no columns. Its values are then unknown, which is not the same as missing.
+	Problem Problem
+	// Omitted has the columns that cannot be read, unless that is all of them. The others keep their names.
+	Omitted []Omission
+}
+
+// Omission is a column that cannot be read, beside others that can. A list or a tensor counts as one column.
+type Omission struct {
+	Name    string
 	Problem Problem
 }
 

@@ -82,6 +82,9 @@ func formatRows(batch *rows.Batch) string {
 	if batch.Outputs.Problem != rows.ProblemNone {
 		fmt.Fprintf(&text, "no outputs: %s\n", batch.Outputs.Problem)
 	}
+	for _, omission := range slices.Concat(batch.Features.Omitted, batch.Outputs.Omitted) {
+		fmt.Fprintf(&text, "omitted %s: %s\n", omission.Name, omission.Problem)
+	}
 	if batch.NamesProblem != rows.ProblemNone {
 		fmt.Fprintf(&text, "no names: %s\n", batch.NamesProblem)
 	}
@@ -136,7 +139,8 @@ func checkRows(t *testing.T, batch *rows.Batch) {
 			seen[name] = true
 		}
 		for _, cell := range frame.Cells {
-			if math.IsNaN(cell.Number) || math.IsInf(cell.Number, 0) || !utf8.ValidString(cell.Category) {
+			isFinite := !math.IsNaN(cell.Number) && !math.IsInf(cell.Number, 0)
+			if cell.Kind > rows.CellCategory || !isFinite || !utf8.ValidString(cell.Category) {
 				t.Fatalf("invalid cell %+v", cell)
 			}
 		}
@@ -197,7 +201,12 @@ func TestRowBounds(t *testing.T) {
 		"many rows":             {repeatJSON("[1,2]", 3000), 6000},
 		"all columns":           {repeatJSON(wideRow, 1), rows.MaxColumns},
 		"too many columns":      {repeatJSON(repeatJSON("1", rows.MaxColumns+1), 1), 0},
-		"too many fields":       {`[{"a":1,"b":` + wideRow + `}]`, 0},
+		"wide field":            {`[{"b":` + wideRow + `,"a":1},{"b":` + wideRow + `,"a":2}]`, 2},
+		"wide field that fits":  {repeatJSON(`{"a":1,"b":`+repeatJSON("1", 3000)+`}`, 2), 6002},
+		"wide list":             {`{"b":[` + wideRow + `],"a":[[1,2]]}`, 2},
+		"long list":             {`{"b":` + repeatJSON("1", rows.MaxCells+1) + `,"a":[[1,2]]}`, 2},
+		"long text to repeat":   {`{"a":` + repeatJSON("[1]", 1000) + `,"b":"` + strings.Repeat("x", 40_000) + `"}`, 1000},
+		"wide row to repeat":    {`{"a":` + repeatJSON("[1]", 1000) + `,"b":[` + repeatJSON("1", 2000) + `]}`, 1000},
 		"too many cells":        {repeatJSON("1", rows.MaxCells+1), 0},
 		"too many absent cells": {`[{"a":` + wideRow + `}` + strings.Repeat(",{}", 256) + `]`, 0},
 		"long prefix":           {`{"a":[1],"` + strings.Repeat("b", 1025) + `":{}}`, 0},

@@ -5,10 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 package rows
 
-import (
-	"slices"
-	"strconv"
-)
+import "strconv"
 
 const (
 	// maxNameBytes limits the name of a column.
@@ -65,6 +62,36 @@ func (t table) acceptsFeatureNames() bool {
 	return true
 }
 
+// frame returns the table without the columns that have an odd cell. It overwrites the table's cells.
+func (t table) frame(names []string) Frame {
+	if !hasKind(t.cells, cellOdd) {
+		return Frame{Names: names, Cells: t.cells, Problem: t.problem}
+	}
+	problems := make([]Problem, len(names))
+	for i, cell := range t.cells {
+		if cell.Kind == cellOdd {
+			problems[i%len(names)] = Problem(cell.Category)
+		}
+	}
+	frame := Frame{Cells: t.cells[:0]}
+	for i, name := range names {
+		if problems[i] == ProblemNone {
+			frame.Names = append(frame.Names, name)
+		} else {
+			frame.Omitted = append(frame.Omitted, Omission{Name: name, Problem: problems[i]})
+		}
+	}
+	if len(frame.Names) == 0 {
+		return Frame{Problem: problems[0]}
+	}
+	for i, cell := range t.cells {
+		if problems[i%len(names)] == ProblemNone {
+			frame.Cells = append(frame.Cells, cell)
+		}
+	}
+	return frame
+}
+
 // withHeader returns the table with one name per column.
 func (t table) withHeader(names []string) table {
 	switch {
@@ -106,6 +133,16 @@ type layouts struct {
 	alternative alternative
 	// isRecord reports that the body is a single row, and not a batch of one.
 	isRecord bool
+	// arrays are set if the body consists of them. If they differ in length, some may still form a table.
+	arrays arraySet
+}
+
+// likelyRows returns the number of rows that a body has by itself, or 0.
+func (l layouts) likelyRows() int {
+	if l.preferred.problem == ProblemRagged {
+		return l.arrays.commonRowCount()
+	}
+	return l.preferred.rowCount()
 }
 
 // batchRows returns the number of rows of a body that is a batch, and 0 if it may be a single row.
@@ -113,7 +150,7 @@ func (l layouts) batchRows() int {
 	if l.isRecord || l.alternative.isAsLikely {
 		return 0
 	}
-	return l.preferred.rowCount()
+	return l.likelyRows()
 }
 
 // alternative is the second layout of a body. The zero value has no rows, and stands for a body with one layout.
@@ -127,77 +164,4 @@ type alternative struct {
 
 func noLayout(problem Problem) layouts {
 	return layouts{preferred: table{problem: problem}}
-}
-
-// array is a list or a tensor with one or two dimensions. It has at least one cell.
-type array struct {
-	name string
-	// cells is in row-major order.
-	cells []Cell
-	// width is the number of cells per row. It is 1 for a flat array.
-	width int
-	// isFlat reports that the array has one dimension, so it may be a column or a row.
-	isFlat bool
-}
-
-func (a array) rowCount() int {
-	return len(a.cells) / a.width
-}
-
-// arrayLayouts returns the layouts of arrays that stand side by side.
-func arrayLayouts(arrays []array, hasTensorNames bool) layouts {
-	result := layouts{preferred: joinArrays(arrays, hasTensorNames)}
-	needsManyRows := func(a array) bool { return !a.isFlat && a.rowCount() > 1 }
-	mayFit := result.preferred.problem == ProblemNone || result.preferred.problem == ProblemRagged
-	if !mayFit || slices.ContainsFunc(arrays, needsManyRows) {
-		return result
-	}
-	result.alternative = alternative{
-		rowCount:   1,
-		isAsLikely: len(arrays) == 1,
-		arrange: func() table {
-			singleRows := slices.Clone(arrays)
-			for i := range singleRows {
-				singleRows[i].width = len(singleRows[i].cells)
-			}
-			return joinArrays(singleRows, hasTensorNames)
-		},
-	}
-	return result
-}
-
-// joinArrays puts arrays side by side.
-func joinArrays(arrays []array, hasTensorNames bool) table {
-	if len(arrays) == 0 {
-		return table{problem: ProblemEmpty}
-	}
-	width := 0
-	for _, a := range arrays {
-		width += a.width
-		if width > MaxColumns || len(a.name) > maxNameBytes {
-			return table{problem: ProblemTooLarge}
-		}
-	}
-
-	rowCount := arrays[0].rowCount()
-	t := table{columns: make([]column, 0, width), hasTensorNames: hasTensorNames}
-	for _, a := range arrays {
-		if a.rowCount() != rowCount {
-			return table{problem: ProblemRagged}
-		}
-		for i := range a.width {
-			t.columns = append(t.columns, listColumn(a.name, i, a.width))
-		}
-	}
-	if len(arrays) == 1 {
-		t.cells = arrays[0].cells
-		return t
-	}
-	t.cells = make([]Cell, 0, rowCount*width)
-	for row := range rowCount {
-		for _, a := range arrays {
-			t.cells = append(t.cells, a.cells[row*a.width:(row+1)*a.width]...)
-		}
-	}
-	return t
 }

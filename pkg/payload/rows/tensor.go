@@ -45,7 +45,7 @@ func (p *parser) parseTensors(tensors iter.Seq[tensor.Tensor]) layouts {
 	for t := range tensors {
 		switch {
 		case len(t.Shape) > maxRank:
-			p.fail(ProblemHighRank)
+			p.addArray(oddArray(t.Name, ProblemHighRank))
 		case t.IsMalformed():
 			p.fail(ProblemMalformed)
 		case t.IsBinary:
@@ -57,7 +57,7 @@ func (p *parser) parseTensors(tensors iter.Seq[tensor.Tensor]) layouts {
 			break
 		}
 	}
-	return arrayLayouts(p.arrays, true)
+	return p.arraySet(true).layouts()
 }
 
 // addTensor adds the cells of a tensor as an array, if they have its shape. MLServer allows -1 for the number of rows.
@@ -70,27 +70,18 @@ func (p *parser) addTensor(name string, shape []int64, cells []Cell) {
 	if len(shape) > 1 {
 		width = shape[1]
 	}
-	switch {
-	case count == 0 && (height == 0 || width == 0):
-		p.fail(ProblemEmpty)
-	case width <= 0, count%width != 0, height != -1 && height != count/width:
-		p.fail(ProblemMalformed)
-	default:
-		p.addArray(array{name: name, cells: cells, width: int(width), isFlat: len(shape) <= 1})
+	a := array{name: name, cells: cells, width: int(width), isFlat: len(shape) <= 1}
+	isEmpty := count == 0 && (height == 0 || width == 0)
+	hasShape := width > 0 && count%width == 0 && (height == -1 || height == count/width)
+	if !isEmpty && !hasShape && a.problem() == ProblemNone {
+		a = oddArray(name, ProblemMalformed)
 	}
+	p.addArray(a)
 }
 
 // tensorCells returns the elements of a tensor in JSON, which are flat or nested by row.
 func (p *parser) tensorCells(datatype string, data gjson.Result) []Cell {
-	start := len(p.cells)
-	if startsWith(data.Raw, "[[") {
-		for _, row := range rawjson.Elements(data) {
-			p.addScalars(row)
-		}
-	} else {
-		p.addScalars(data)
-	}
-	cells := p.cells[start:]
+	cells := p.parseList("", data).cells
 	if datatype != "FP32" && datatype != "FP16" {
 		return cells
 	}
@@ -110,7 +101,7 @@ func (p *parser) binaryCells(values iter.Seq[tensor.Value]) []Cell {
 			break
 		}
 	}
-	return p.cells[start:]
+	return p.endList(start, ProblemNone)
 }
 
 func (p *parser) binaryCell(value tensor.Value) Cell {
@@ -130,8 +121,7 @@ func (p *parser) binaryCell(value tensor.Value) Cell {
 		return numberCell(value.Float)
 	}
 	if !rawjson.IsText(value.Bytes) {
-		p.fail(ProblemBinary)
-		return Cell{}
+		return oddCell(ProblemBinary)
 	}
 	return p.textCell(rawjson.View(value.Bytes))
 }

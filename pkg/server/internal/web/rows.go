@@ -36,6 +36,8 @@ type rowsView struct {
 	Rows    []rowView
 	// OutputsProblem and NamesProblem are empty if there is none.
 	OutputsProblem, NamesProblem rows.Problem
+	// Omitted has the first columns that cannot be read.
+	Omitted []rows.Omission
 	// LacksNames reports that the features are only numbered.
 	LacksNames bool
 }
@@ -59,6 +61,8 @@ func newRowsView(batch *rows.Batch) *rowsView {
 		NamesProblem:   batch.NamesProblem,
 		LacksNames:     features.Names[0] == "feature_0",
 	}
+	omitted := slices.Concat(outputs.Omitted, features.Omitted)
+	view.Omitted = omitted[:min(len(omitted), maxTableFeatures)]
 	for i := range min(batch.Count, maxTableRows) {
 		view.Rows = append(view.Rows, rowView{
 			Outputs:  cellViews(outputs.Row(i), maxTableOutputs),

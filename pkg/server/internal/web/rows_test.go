@@ -54,6 +54,8 @@ func TestTableNamesItsProblems(t *testing.T) {
 		{twoRows, `{"predictions":[1,0]}`, "", "To name the features", 3 * 4},
 		{twoRows, `{"predictions":[1,0]}`, "a,b,c", "not applied: wrong number of feature names", 3 * 4},
 		{twoRows, `{"predictions":[1]}`, "", "no predictions: response with another number of rows", 3 * 3},
+		{`{"instances":[[1,[2]]]}`, `{"predictions":[1]}`, "a,b", "omits <code>b</code>: nested lists", 2 * 3},
+		{`{"instances":[[1]]}`, `{"predictions":[{"y":1,"z":[{}]}]}`, "a", "omits <code>z</code>: nested lists", 2 * 3},
 		{`{"instances":[[[1]]]}`, `{"predictions":[1]}`, "", "as rows: image or other tensor of high rank", 0},
 		{
 			`{"instances":[` + strings.Repeat(wideRow+",", 100) + wideRow + `]}`, "", "",
