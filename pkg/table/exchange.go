@@ -60,8 +60,8 @@ type Exchange struct {
 	// contextId. A value from the body is the client's claim. NULL if there is none.
 	SessionID string `json:"session_id,omitempty" column:"17,label" attribute:"sessionid"`
 	// ConversationID is a hash that all turns of one conversation share. It derives from the namespace, the team, the
-	// user, and the session or else the opening turn with its answer. NULL for an exchange without a session that is not
-	// a chat.
+	// user, and the session or else the opening turn with its answer. A turn that refers to another one takes its hash.
+	// NULL for an exchange without a session that is not a chat.
 	ConversationID string `json:"conversation_id,omitempty" column:"18,scalar"`
 	// ParentConversationID is the conversation_id of the caller of a sub-agent, as the client names it. The caller has
 	// the same namespace, team and user, but may have no rows. NULL if the exchange names no caller.
