@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 package export
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +31,11 @@ import (
 
 // recordNouns says for each value of --format what the summary calls one record.
 var recordNouns = map[string]string{"chats": "conversation", "rows": "row"}
+
+// formatsByExtension says which format a reader expects of a file. It includes some that cannot be written.
+var formatsByExtension = map[string]string{
+	".parquet": "rows", ".jsonl": "chats", ".ndjson": "chats", ".json": "chats", ".csv": "", ".tsv": "", ".xlsx": "",
+}
 
 type exportOptions struct {
 	filter filterflag.Flags
@@ -64,14 +71,15 @@ and 2 if no file was written.`,
   sidenote export --where service=my-model --labels labels.csv --output rows.parquet
 
   # Write the conversations with an LLM as a training set:
-  sidenote export --format chats --where model=llama --output chats.jsonl`,
+  sidenote export --where model=llama --output chats.jsonl`,
 		RunE: func(command *cobra.Command, args []string) error {
 			return tableclient.WithRemedy(options.run(command, args, backends))
 		},
 	}
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
-	command.Flags().StringVar(&options.format, "format", "rows", "`format` of the file: rows or chats")
+	command.Flags().StringVar(&options.format, "format", "",
+		"`format` of the file: rows or chats. The default is chats for a name such as NAME.jsonl, and otherwise rows")
 	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
 	command.Flags().StringVar(&options.labelsPath, "labels", "",
 		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id "+
@@ -83,7 +91,7 @@ and 2 if no file was written.`,
 }
 
 // write writes the file in the format of --format.
-func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
+func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out *atomicFile) (*export.Summary, error) {
 	if o.format == "chats" {
 		return exporter.WriteChats(ctx, out)
 	}
@@ -122,7 +130,15 @@ func (o *exportOptions) validate(command *cobra.Command) error {
 	if isSameFile(o.labelsPath, o.output) {
 		return errors.New("invalid --output: it would replace the file of --labels. Choose another name")
 	}
+	if expected, isKnown := formatsByExtension[o.extension()]; isKnown && expected != o.format {
+		return fmt.Errorf("invalid --output %s: rows are written as Parquet (NAME.parquet), "+
+			"and chats as JSON lines (NAME.jsonl). Choose the name that fits --format", o.output)
+	}
 	return nil
+}
+
+func (o *exportOptions) extension() string {
+	return strings.ToLower(filepath.Ext(o.output))
 }
 
 func isSameFile(a, b string) bool {
@@ -132,6 +148,7 @@ func isSameFile(a, b string) bool {
 }
 
 func (o *exportOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
+	o.format = cmp.Or(o.format, formatsByExtension[o.extension()], "rows")
 	noun, isKnown := recordNouns[o.format]
 	if !isKnown {
 		return fmt.Errorf("invalid --format %q: must be chats or rows", o.format)
@@ -188,7 +205,8 @@ func (o *exportOptions) explainEmpty(
 	ctx context.Context, source *tableclient.Table, filter table.Filter, summary *export.Summary,
 ) error {
 	if len(summary.Skipped) > 0 {
-		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s", o.output, o.format)
+		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s. "+
+			"Use --format chats for an LLM, and --format rows for a predictive model", o.output, o.format)
 	}
 	if err := table.CheckFields(ctx, source, filter); err != nil {
 		return err

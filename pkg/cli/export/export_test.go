@@ -146,7 +146,8 @@ func TestExportRows(t *testing.T) {
 		exchanges:  `{"instances":[]} {}`,
 		wantStatus: 2,
 		wantStderr: `Skipped 1 exchange: empty batch
-			Error: rows.parquet was not written: no matching exchange can be exported with --format rows`,
+			Error: rows.parquet was not written: no matching exchange can be exported with --format rows. ` +
+			"Use --format chats for an LLM, and --format rows for a predictive model",
 	}, {
 		name:      "labels by request ID and row, from pandas through Excel",
 		exchanges: orders,
@@ -237,6 +238,10 @@ func TestExportLeavesTheOldFileAfterAnError(t *testing.T) {
 
 	for _, tc := range []struct{ flags, labels, want string }{
 		{"--format csv", "", "must be chats or rows"},
+		{"--output rows.csv", "", "rows are written as Parquet"},
+		{"--output rows.jsonl --format rows", "", "rows are written as Parquet"},
+		{"--format chats", "", "chats as JSON lines"},
+		{"--output chats.jsonl", "", "can be exported with --format chats. Use --format chats for an LLM"},
 		{"--output=", "", "set --output"},
 		{"-o json", "", "use --format"},
 		{"--output .", "", "not a regular file"},
