@@ -50,7 +50,7 @@ func (openAIStyle) continuesText(item *node, element gjson.Result) bool {
 }
 
 func (openAIStyle) readSettings(_ Decoder, request gjson.Result, s *Settings) {
-	s.readFields(request, maxSettingDepth)
+	walkSettings(request, maxSettingDepth, s.readField)
 	s.Content.User = claimedUser(request.Get("user"), request.Get("safety_identifier"), request.Get("metadata"))
 }
 

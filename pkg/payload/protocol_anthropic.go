@@ -39,7 +39,10 @@ func (anthropic) partLists() map[string]partListReader {
 }
 
 func (anthropic) settingAliases() map[string]string {
-	return map[string]string{"output_config": settingGroup, "effort": "reasoning_effort", "stop_sequences": "stop"}
+	return map[string]string{
+		"output_config": settingGroup,
+		"effort":        "reasoning_effort", "stop_sequences": "stop", "output_format": "response_format",
+	}
 }
 
 func (anthropic) structure() []string {

@@ -60,6 +60,9 @@ func (gemini) settingAliases() map[string]string {
 		"thinkingConfig": settingGroup, "thinking_config": settingGroup,
 		"thinkingLevel": "reasoning_effort", "thinking_level": "reasoning_effort",
 		"responseMimeType": "response_format", "response_mime_type": "response_format",
+		"responseSchema": "response_schema", "responseJsonSchema": "response_schema",
+		"response_json_schema": "response_schema", "thinkingBudget": "thinking_budget",
+		"toolConfig": "tool_choice", "tool_config": "tool_choice",
 		"candidateCount": "n", "candidate_count": "n",
 		"maxOutputTokens": "max_tokens", "max_output_tokens": "max_tokens",
 		"stopSequences": "stop", "stop_sequences": "stop",
@@ -96,7 +99,7 @@ func (gemini) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
 
 func (gemini) readSettings(d Decoder, request gjson.Result, s *Settings) {
 	s.Stream = strings.HasSuffix(d.path, ":streamGenerateContent")
-	s.readFields(request, maxSettingDepth)
+	walkSettings(request, maxSettingDepth, s.readField)
 }
 
 func (gemini) observe(frame gjson.Result, s *summary) {
@@ -228,7 +231,7 @@ func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) it
 		for _, candidate := range elements(response.Get("candidates")) {
 			collectGeminiParts(c, 0, candidate.Get("content"), llm.RoleAssistant)
 			c.flushMessage(llm.RoleAssistant, p)
-			if !yield(candidate.Get("finishReason").Str) {
+			if !yield(cmp.Or(candidate.Get("finishReason").Str, ErrorTypeIncomplete)) {
 				return
 			}
 		}

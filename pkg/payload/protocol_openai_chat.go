@@ -22,9 +22,12 @@ type openAIChat struct {
 	openAIStyle
 }
 
-func (openAIChat) name() Protocol                    { return ProtocolOpenAIChat }
-func (openAIChat) routes() []Route                   { return nil }
-func (openAIChat) settingAliases() map[string]string { return nil }
+func (openAIChat) name() Protocol  { return ProtocolOpenAIChat }
+func (openAIChat) routes() []Route { return nil }
+
+func (openAIChat) settingAliases() map[string]string {
+	return map[string]string{"function_call": "tool_choice"}
+}
 
 func (openAIChat) credentials() []string {
 	return []string{
@@ -221,7 +224,11 @@ func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload
 		for _, choice := range elements(response.Get("choices")) {
 			collectMessageAs(c, llm.RoleAssistant, choice.Get("message"), p)
 			// vLLM's stop_reason is the text that ended the answer, so finish_reason comes first.
-			if !yield(firstField(choice, "finish_reason", "stop_reason").Str) {
+			reason := firstField(choice, "finish_reason", "stop_reason").Str
+			if reason == "" && choice.Get("finish_reason").Exists() {
+				reason = ErrorTypeIncomplete // A gateway sends [DONE] also after a stream that broke off.
+			}
+			if !yield(reason) {
 				return
 			}
 		}

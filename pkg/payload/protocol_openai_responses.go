@@ -316,10 +316,14 @@ func (openAIResponses) modelMarkers() []string {
 }
 
 func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
+	status := response.Get("status").Str
 	for _, item := range elements(response.Get("output")) {
 		collectMessage(c, item, p)
+		if item.Get("status").Str == "incomplete" {
+			status = "incomplete"
+		}
 	}
-	return slices.Values([]string{response.Get("status").Str})
+	return slices.Values([]string{status})
 }
 
 func (openAIResponses) contentTypes() map[string]contentType {

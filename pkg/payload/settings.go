@@ -7,6 +7,7 @@ package payload
 
 import (
 	"cmp"
+	"encoding/json"
 	"math"
 	"slices"
 	"strconv"
@@ -68,14 +69,35 @@ func (d Decoder) RequestSettings(body Body) Settings {
 	return s
 }
 
-// readFields reads the settings of an LLM request, and its groups of settings down to a depth.
-func (s *Settings) readFields(object gjson.Result, depth int) {
+// taskSettings are the settings that change what a model is asked for, rather than how its answer is sampled.
+var taskSettings = []string{
+	"response_format", "response_schema", "tool_choice", "parallel_tool_calls", "stop",
+	"reasoning_effort", "thinking", "thinking_budget", "enable_thinking", "verbosity",
+	"chat_template", "chat_template_kwargs",
+	"structured_outputs", "guided_json", "guided_choice", "guided_regex", "guided_grammar", // vLLM
+	"json_schema", "grammar", "regex", "ebnf", // llama.cpp and SGLang
+}
+
+// TaskSettings returns the settings of an LLM request that change what the model is asked for, such as response_format
+// and tool_choice. A name is OpenAI's if it has the setting. A value is compact JSON, in the form of the request's API.
+func TaskSettings(body Body) map[string]json.RawMessage {
+	settings := map[string]json.RawMessage{}
+	walkSettings(parseView(body.Data), maxSettingDepth, func(name string, value gjson.Result) {
+		if slices.Contains(taskSettings, name) && !isEmpty(value) && json.Valid([]byte(value.Raw)) {
+			settings[strings.Clone(name)] = appendCompact(nil, validUTF8(value.Raw))
+		}
+	})
+	return settings
+}
+
+// walkSettings visits the fields of an LLM request under OpenAI's names, and its groups of settings down to a depth.
+func walkSettings(object gjson.Result, depth int, visit func(name string, value gjson.Result)) {
 	for name, value := range fields(object) {
 		name = cmp.Or(settingAliases[name], name)
 		if name == settingGroup && depth > 0 {
-			s.readFields(value, depth-1)
+			walkSettings(value, depth-1, visit)
 		} else {
-			s.readField(name, value)
+			visit(name, value)
 		}
 	}
 }

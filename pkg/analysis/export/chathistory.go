@@ -7,38 +7,30 @@ package export
 
 import (
 	"container/list"
-	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
-	// maxChatDigests is the number of recent digests that are remembered at least. A turn takes about two.
-	maxChatDigests = 400_000
+	// maxChatDigests is the number of recent digests that are remembered at least. A turn takes one.
+	maxChatDigests = 200_000
 	// maxTailBytes bounds the dialogues that wait for their previous responses.
 	maxTailBytes = 64 << 20
 )
 
-// historyDigest identifies the messages of a request and its tools, within their conversation.
+// historyDigest identifies all that a model was given, within its conversation: the system prompt, the tools, the
+// settings and the messages.
 type historyDigest struct {
-	// whole covers all messages after the system prompt, and each of answers those up to one of the assistant.
+	// whole covers all messages, and each of answers those up to one of the assistant.
 	whole   table.Digest
 	answers []table.Digest
-	// instructions covers the system prompt.
-	instructions table.Digest
 }
 
-func digestHistory(d *dialogue) historyDigest {
+func digestHistory(d *dialogue, line chatLine) historyDigest {
 	instructions, messages := d.splitInstructions()
-	// Another set of tools is another agent, whose line must not be the only one with the calls of its predecessor.
-	parts := []string{string(d.scope[:])}
-	for _, tool := range d.tools {
-		parts = append(parts, tool.Name)
-	}
-	slices.Sort(parts[1:])
-
-	h := historyDigest{whole: table.NewDigest(parts...), instructions: table.NewDigest(instructions)}
+	h := historyDigest{whole: table.NewDigest(
+		string(d.scope[:]), instructions, line.Tools, line.ResponseFormat, line.ToolChoice, line.Settings)}
 	for _, message := range messages {
 		h.whole = h.next(message)
 		if message.Role == llm.RoleAssistant {
@@ -60,35 +52,28 @@ func (h *historyDigest) next(message lineMessage) table.Digest {
 	return table.NewDigest(string(h.whole[:]), message.Role, string(digest[:]))
 }
 
-func (h *historyDigest) withInstructions(digest table.Digest) table.Digest {
-	return table.NewDigest(string(digest[:]), string(h.instructions[:]))
-}
+// isTrained is the entry of an answer that has the weight 1 in a line.
+const isTrained = -1
 
-// digestSet remembers at least the last limit digests, and at most twice as many.
-type digestSet struct {
+// answerIndex has for the digest of each answer in the output the offset of its weight, or isTrained. It remembers at
+// least the last limit digests, and at most twice as many.
+type answerIndex struct {
 	limit        int
-	recent, past map[table.Digest]struct{}
+	recent, past map[table.Digest]int64
 }
 
-func (s *digestSet) add(digest table.Digest) {
-	if s.recent == nil || len(s.recent) >= s.limit {
-		s.past, s.recent = s.recent, make(map[table.Digest]struct{})
+func (a *answerIndex) set(digest table.Digest, offset int64) {
+	if a.recent == nil || len(a.recent) >= a.limit {
+		a.past, a.recent = a.recent, make(map[table.Digest]int64)
 	}
-	s.recent[digest] = struct{}{}
+	a.recent[digest] = offset
 }
 
-func (s *digestSet) has(digest table.Digest) bool {
-	_, isRecent := s.recent[digest]
-	_, isPast := s.past[digest]
-	return isRecent || isPast
-}
-
-// remove reports whether the set had the digest.
-func (s *digestSet) remove(digest table.Digest) bool {
-	had := s.has(digest)
-	delete(s.recent, digest)
-	delete(s.past, digest)
-	return had
+func (a *answerIndex) get(digest table.Digest) (offset int64, isFound bool) {
+	if offset, isFound = a.recent[digest]; !isFound {
+		offset, isFound = a.past[digest]
+	}
+	return offset, isFound
 }
 
 // responseKey includes the conversation, and so the tenant, because a client can name any response.

@@ -8,7 +8,8 @@ package export
 import (
 	"cmp"
 	"encoding/json"
-	"io"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -19,10 +20,16 @@ import (
 // chatLine is a conversation in the form of TRL. Hugging Face's datasets infers a schema from the first 10 MB of a
 // file, and fails on a later line that does not fit. So each field has a type that it infers from any single line.
 type chatLine struct {
-	Messages []lineMessage `json:"messages"`
+	// Messages has an encoded lineMessage in each element. It must be the first field.
+	Messages []json.RawMessage `json:"messages"`
 	// Tools is JSON in a string, as TRL accepts it. A list would get the type of the first tools, or none. Without
 	// tools it is "null", because Llama's templates announce tools for an empty list.
 	Tools string `json:"tools"`
+	// ResponseFormat and ToolChoice are a word, or JSON in a string, or empty.
+	ResponseFormat string `json:"response_format"`
+	ToolChoice     string `json:"tool_choice"`
+	// Settings is a JSON object in a string, with the rest of [payload.TaskSettings].
+	Settings string `json:"settings"`
 	chatSource
 }
 
@@ -40,13 +47,14 @@ type lineMessage struct {
 	Role       string     `json:"role"`
 	Content    string     `json:"content"`
 	Reasoning  string     `json:"reasoning_content,omitempty"`
+	Thinking   string     `json:"thinking,omitempty"`
 	ToolCalls  []lineCall `json:"tool_calls,omitempty"`
 	Name       string     `json:"name,omitempty"`
 	ToolCallID string     `json:"tool_call_id,omitempty"`
-	// Weight is 1 for the last answer, which is the default in OpenAI's format for fine-tuning. If two messages have
-	// different fields, datasets keeps all messages as free-form JSON. Otherwise it fixes their fields, and the fields
-	// of the arguments.
-	Weight int `json:"weight,omitempty"`
+	// Weight says whether to train on a message of the assistant, as in OpenAI's format for fine-tuning. It must be the
+	// last field. If two messages have different fields, datasets keeps all messages as free-form JSON. Otherwise it
+	// fixes their fields, and the fields of the arguments.
+	Weight *int `json:"weight,omitempty"`
 }
 
 type lineCall struct {
@@ -88,35 +96,96 @@ func (d *dialogue) splitInstructions() (instructions string, messages []lineMess
 	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), "\n\n"), messages
 }
 
-func writeChatLine(out io.Writer, d *dialogue, answer lineMessage) error {
-	tools, err := formatTools(d.tools)
-	if err != nil {
-		return err
+// newChatLine returns the line of a dialogue without its messages.
+func newChatLine(d *dialogue) (line chatLine, err error) {
+	settings := maps.Clone(d.settings)
+	take := func(name string) string {
+		text := string(settings[name])
+		_ = json.Unmarshal(settings[name], &text) // Anything but a string stays JSON.
+		delete(settings, name)
+		return text
 	}
+	line = chatLine{ResponseFormat: take("response_format"), ToolChoice: take("tool_choice"), chatSource: d.source}
+	if line.Settings, err = encodeJSON(settings); err != nil {
+		return line, err
+	}
+	line.Tools, err = formatTools(d.tools)
+	return line, err
+}
+
+// encode returns the line with the messages of a dialogue and an answer, which alone has the weight 1. It also returns
+// the offset of the digit of each other weight.
+func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOffsets []int, err error) {
 	instructions, history := d.splitInstructions()
 	var system []lineMessage
 	if instructions != "" || len(history) == 0 {
 		system = []lineMessage{{Role: llm.RoleSystem, Content: instructions}}
 	}
 	messages := slices.Concat(system, history, []lineMessage{answer})
-	nameResults(messages)
-	for i := range messages {
-		if isWhollyRedacted(messages[i].Reasoning) {
-			messages[i].Reasoning = ""
+	pairResults(messages)
+
+	end := len(`{"messages":`)
+	for i, message := range messages {
+		if isWhollyRedacted(message.Reasoning) {
+			message.Reasoning = ""
+		}
+		// The template of gpt-oss reads only this field, and fails if a call has both thoughts and a text.
+		if len(message.ToolCalls) == 0 || message.Content == "" {
+			message.Thinking = message.Reasoning
+		}
+		isEarlierAnswer := message.Role == llm.RoleAssistant && i < len(messages)-1
+		if isEarlierAnswer {
+			message.Weight = new(0)
+		} else if message.Role == llm.RoleAssistant {
+			message.Weight = new(1)
+		}
+		encoded, err := encodeJSON(message)
+		if err != nil {
+			return "", nil, err
+		}
+		l.Messages = append(l.Messages, json.RawMessage(encoded))
+		end += len(",") + len(encoded)
+		if isEarlierAnswer {
+			weightOffsets = append(weightOffsets, end-len("0}"))
 		}
 	}
-	messages[len(messages)-1].Weight = 1
-	return encodeLine(out, chatLine{Messages: messages, Tools: tools, chatSource: d.source})
+	text, err = encodeJSON(l)
+	return text + "\n", weightOffsets, err
 }
 
-// nameResults gives each result the name of its tool, which some templates need. Most APIs have only the call's ID.
-func nameResults(messages []lineMessage) {
+// pairResults gives each result the name and the ID of its call: see [llm.Part.Answers]. Parallel calls with the same
+// ID, or with none, get one each, because templates such as Gemma's pair by the ID alone.
+func pairResults(messages []lineMessage) {
+	type pendingCall struct {
+		sent   llm.Part
+		lineID string
+	}
+	var pending []pendingCall
 	toolNames := make(map[string]string)
-	for i, message := range messages {
-		messages[i].Name = cmp.Or(message.Name, toolNames[message.ToolCallID])
-		for _, call := range message.ToolCalls {
-			if call.ID != "" {
+	for i := range messages {
+		message := &messages[i]
+		switch message.Role {
+		case llm.RoleAssistant:
+			pending, message.ToolCalls = nil, slices.Clone(message.ToolCalls)
+			uses := make(map[string]int)
+			for _, call := range message.ToolCalls {
+				uses[call.ID]++
+			}
+			for j, call := range message.ToolCalls {
+				if uses[call.ID] > 1 {
+					message.ToolCalls[j].ID = fmt.Sprintf("%s_%d_%d", cmp.Or(call.ID, "call"), i, j)
+				}
+				sent := llm.Part{ToolCallID: call.ID, ToolName: call.Function.Name}
+				pending = append(pending, pendingCall{sent: sent, lineID: message.ToolCalls[j].ID})
 				toolNames[call.ID] = call.Function.Name
+			}
+		case llm.RoleTool:
+			result := llm.Part{ToolCallID: message.ToolCallID, ToolName: message.Name}
+			if j := slices.IndexFunc(pending, func(call pendingCall) bool { return result.Answers(call.sent) }); j >= 0 {
+				message.Name, message.ToolCallID = pending[j].sent.ToolName, cmp.Or(pending[j].lineID, result.ToolCallID)
+				pending = slices.Delete(pending, j, j+1)
+			} else if result.ToolCallID != "" {
+				message.Name = cmp.Or(message.Name, toolNames[result.ToolCallID])
 			}
 		}
 	}
@@ -137,13 +206,13 @@ func formatTools(tools []llm.Tool) (string, error) {
 		next.Function.Parameters = json.RawMessage(tool.Schema)
 		converted = append(converted, next)
 	}
-	var text strings.Builder
-	err := encodeLine(&text, converted)
-	return strings.TrimSuffix(text.String(), "\n"), err
+	return encodeJSON(converted)
 }
 
-func encodeLine(out io.Writer, value any) error {
-	encoder := json.NewEncoder(out)
+func encodeJSON(value any) (string, error) {
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
-	return encoder.Encode(value)
+	err := encoder.Encode(value)
+	return strings.TrimSuffix(text.String(), "\n"), err
 }

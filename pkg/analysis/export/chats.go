@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package export
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -34,10 +34,11 @@ const (
 
 // WriteChats writes a line of JSON for each conversation, the one that ended last first. A line is a request with its
 // history and its answer, so it is always something that a model has read and written. An exchange has no line of its
-// own if a later line begins with it. Memory does not grow with the number of conversations.
-func (e *Exporter) WriteChats(ctx context.Context, out io.Writer) (*Summary, error) {
-	buffered := bufio.NewWriter(out)
-	w := newChatWriter(buffered)
+// own if a later line begins with it, and has the same system prompt, tools and settings. Each good answer has the
+// weight 1 in one line, and all other messages of the assistant have 0. Memory does not grow with the number of
+// conversations.
+func (e *Exporter) WriteChats(ctx context.Context, out io.WriterAt) (*Summary, error) {
+	w := newChatWriter(out)
 	for x, err := range e.read(ctx, table.Query{Filter: e.Filter}, w.summary) {
 		if err != nil {
 			return nil, err
@@ -47,21 +48,20 @@ func (e *Exporter) WriteChats(ctx context.Context, out io.Writer) (*Summary, err
 		}
 	}
 	w.finish()
-	if err := buffered.Flush(); err != nil {
-		return nil, fmt.Errorf("write conversation: %w", err)
-	}
 	return w.summary, nil
 }
 
 // chatWriter takes exchanges newest first. In that order, the first exchange of a conversation has all of it, and only
-// digests are needed to recognise the earlier turns. A transcript.Builder is not used, because it shows the parts of
-// several requests together, and needs the bodies of every conversation that may still go on.
+// digests are needed to recognise the earlier turns. Their answers are written with the weight 0, which is overwritten
+// when their exchanges follow. A transcript.Builder is not used, because it shows the parts of several requests
+// together, and needs the bodies of every conversation that may still go on.
 type chatWriter struct {
-	out     io.Writer
+	out io.WriterAt
+	// size is the number of bytes in out.
+	size    int64
 	summary *Summary
-	// seen has the digests of the answers in the output.
-	seen  digestSet
-	tails tailQueue
+	answers answerIndex
+	tails   tailQueue
 	// omittedChoices counts the skipped choices of the exchanges that have another choice in the output.
 	omittedChoices int
 }
@@ -77,8 +77,8 @@ type dialogue struct {
 	exchanges int
 }
 
-func newChatWriter(out io.Writer) *chatWriter {
-	return &chatWriter{out: out, summary: &Summary{}, seen: digestSet{limit: maxChatDigests}}
+func newChatWriter(out io.WriterAt) *chatWriter {
+	return &chatWriter{out: out, summary: &Summary{}, answers: answerIndex{limit: maxChatDigests}}
 }
 
 func (w *chatWriter) add(x *table.Exchange) error {
@@ -134,6 +134,7 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 	if d.chat, reason = newChat(decoder.DecodeChat(request)); reason != "" {
 		return d, reason
 	}
+	d.settings = payload.TaskSettings(request)
 	for _, choice := range decoder.DecodeAnswers(response) {
 		d.answers = append(d.answers, newAnswer(choice))
 	}
@@ -185,32 +186,31 @@ func (w *chatWriter) advance(d *dialogue) error {
 	return nil
 }
 
-// write writes a line for each finished answer that no line has yet.
+// write gives each good answer the weight 1: in a later line that has it, or else in a line of its own.
 func (w *chatWriter) write(d *dialogue) error {
-	history := digestHistory(d)
+	line, err := newChatLine(d)
+	if err != nil {
+		return err
+	}
+	history := digestHistory(d, line)
 	var reasons []string
 	for _, answer := range d.answers {
 		digest := history.next(answer.message)
-		exact := history.withInstructions(digest)
-		switch {
-		case w.seen.has(exact):
-			reasons = append(reasons, reasonChatDuplicate)
-		case answer.message.Role != "" && w.seen.remove(digest):
-			// A later line has this turn. Its system prompt may differ, since many have the time in them. The removal
-			// keeps it from standing in for any number of requests that differ only in their system prompts.
-			w.seen.add(exact)
+		switch offset, isInLine := w.answers.get(digest); {
 		case answer.skipReason != "":
 			reasons = append(reasons, answer.skipReason)
+			continue
+		case offset == isTrained:
+			reasons = append(reasons, reasonChatDuplicate)
+		case isInLine:
+			_, err = w.out.WriteAt([]byte("1"), offset)
 		default:
-			if err := writeChatLine(w.out, d, answer.message); err != nil {
-				return err
-			}
-			w.summary.Records++
-			w.seen.add(exact)
-			for _, earlier := range history.answers {
-				w.seen.add(earlier)
-			}
+			err = w.writeLine(line, d, answer.message, history.answers)
 		}
+		if err != nil {
+			return err
+		}
+		w.answers.set(digest, isTrained)
 	}
 
 	if len(reasons) == len(d.answers) {
@@ -220,6 +220,22 @@ func (w *chatWriter) write(d *dialogue) error {
 	w.summary.Exchanges += d.exchanges
 	w.omittedChoices += len(reasons)
 	return nil
+}
+
+// writeLine appends a line. earlier has the digests of the answers in its history.
+func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, earlier []table.Digest) error {
+	text, weightOffsets, err := line.encode(d, answer)
+	if err != nil {
+		return err
+	}
+	for i, digest := range earlier {
+		offset, _ := w.answers.get(digest)
+		w.answers.set(digest, cmp.Or(offset, w.size+int64(weightOffsets[i])))
+	}
+	_, err = w.out.WriteAt([]byte(text), w.size)
+	w.size += int64(len(text))
+	w.summary.Records++
+	return err
 }
 
 func (w *chatWriter) skipAll(dialogues []*dialogue, reason string) {

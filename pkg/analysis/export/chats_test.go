@@ -10,7 +10,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -83,12 +86,20 @@ func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
 
 func exportChats(t *testing.T, exchanges []*table.Exchange) (lines []string, summary *Summary) {
 	t.Helper()
-	var out strings.Builder
-	summary, err := (&Exporter{Querier: chatQuerier{exchanges: exchanges}}).WriteChats(t.Context(), &out)
+	out, err := os.Create(filepath.Join(t.TempDir(), "chats.jsonl"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines = slices.Collect(strings.Lines(out.String()))
+	defer out.Close()
+	summary, err = (&Exporter{Querier: chatQuerier{exchanges: exchanges}}).WriteChats(t.Context(), out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := io.ReadAll(out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines = slices.Collect(strings.Lines(string(text)))
 	counted := summary.Exchanges
 	for _, count := range summary.Skipped {
 		counted += count
@@ -116,11 +127,17 @@ func TestChatScripts(t *testing.T) {
 					ID       string            `json:"correlation_id"`
 					Tools    string            `json:"tools"`
 					Messages []json.RawMessage `json:"messages"`
+					Format   string            `json:"response_format"`
+					Choice   string            `json:"tool_choice"`
+					Settings string            `json:"settings"`
 				}
 				if err := json.Unmarshal([]byte(text), &line); err != nil {
 					t.Fatal(err)
 				}
 				fmt.Fprintf(&out, "exchange %s, tools %s\n", line.ID, line.Tools)
+				if line.Format != "" || line.Choice != "" || line.Settings != "{}" {
+					fmt.Fprintf(&out, "  format=%s choice=%s settings=%s\n", line.Format, line.Choice, line.Settings)
+				}
 				for _, message := range line.Messages {
 					fmt.Fprintf(&out, "  %s\n", message)
 				}
@@ -154,14 +171,14 @@ func TestChatsThatWaitAreBounded(t *testing.T) {
 	}
 }
 
-func TestDigestSetForgetsTheOldest(t *testing.T) {
-	set := digestSet{limit: 3}
+func TestAnswerIndexForgetsTheOldest(t *testing.T) {
+	index := answerIndex{limit: 3}
 	for i := range byte(7) {
-		set.add(table.Digest{i})
+		index.set(table.Digest{i}, 1)
 	}
 	for i := range byte(7) {
-		if got, want := set.has(table.Digest{i}), i >= 3; got != want {
-			t.Errorf("has(%d) = %t, want %t", i, got, want)
+		if _, got := index.get(table.Digest{i}); got != (i >= 3) {
+			t.Errorf("get(%d) finds it: %t", i, got)
 		}
 	}
 }
@@ -170,7 +187,7 @@ type fullDisk struct{}
 
 var errFullDisk = errors.New("disk is full")
 
-func (fullDisk) Write([]byte) (int, error) { return 0, errFullDisk }
+func (fullDisk) WriteAt([]byte, int64) (int, error) { return 0, errFullDisk }
 
 func TestChatsReportWriteErrors(t *testing.T) {
 	exchanges := parseChatScript(t, "/api/chat", `> {"messages":[{"role":"user","content":"a"}]}

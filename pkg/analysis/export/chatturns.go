@@ -7,6 +7,7 @@ package export
 
 import (
 	"cmp"
+	"encoding/json"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -28,6 +29,7 @@ type chat struct {
 	instructions string
 	messages     []lineMessage
 	tools        []llm.Tool
+	settings     map[string]json.RawMessage
 	// previousResponseID is the response whose history precedes the messages, or "".
 	previousResponseID string
 	// isWarmUp is true for a request without an answer, whose messages only precede a later request.
