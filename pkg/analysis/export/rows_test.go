@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -49,7 +50,7 @@ func TestRedactedValuesDoNotChangeTypes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	got := make(map[string][]flatparquet.Value)
+	got := make(map[string][]rows.Cell)
 	for _, column := range reader.Columns()[len(fixedFields):] {
 		for value, err := range reader.Values(t.Context(), column) {
 			if err != nil {
@@ -58,13 +59,13 @@ func TestRedactedValuesDoNotChangeTypes(t *testing.T) {
 			got[column.Name] = append(got[column.Name], value)
 		}
 	}
-	number := func(n float64) flatparquet.Value { return flatparquet.Value{Kind: flatparquet.Number, Number: n} }
-	want := map[string][]flatparquet.Value{
+	number, text := rows.NumberCell, rows.ParseCell
+	want := map[string][]rows.Cell{
 		"age":        {number(41), number(52)},
 		"zip":        {number(10115), {}},
-		"mail":       {optionalText("none"), optionalText("<EMAIL_ADDRESS>")},
-		"stars":      {optionalText("***"), optionalText("*")},
-		"ssn":        {{}, optionalText("***")},
+		"mail":       {text("none"), text("<EMAIL_ADDRESS>")},
+		"stars":      {text("***"), text("*")},
+		"ssn":        {{}, text("***")},
 		"prediction": {number(1), {}},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -6,13 +6,18 @@ SPDX-License-Identifier: Apache-2.0
 package flatparquet
 
 import (
-	"math"
+	"encoding/binary"
 	"math/big"
 	"regexp"
 	"strconv"
+	"time"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
+	"github.com/x448/float16"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 var pandasIndex = regexp.MustCompile(`^__index_level_\d+__$`)
@@ -20,12 +25,12 @@ var pandasIndex = regexp.MustCompile(`^__index_level_\d+__$`)
 // Values of Column.Unsupported.
 const (
 	nestedReason = "it holds lists, maps or structs"
-	timeReason   = "it holds dates or times"
+	timeReason   = "it holds times of day, or timestamps of the type INT96"
 	typeReason   = "it holds neither numbers nor strings"
 )
 
 // converter converts a value that is not NULL.
-type converter func(parquet.Value) Value
+type converter func(parquet.Value) rows.Cell
 
 func describe(field *parquet.Column) Column {
 	column := Column{Name: field.Name(), leaf: field}
@@ -33,24 +38,37 @@ func describe(field *parquet.Column) Column {
 		column.Unsupported = nestedReason
 		return column
 	}
-	column.convert, column.Unsupported = newConverter(field.Type())
+	var annotation format.LogicalTypeValue
+	if logicalType := field.Type().LogicalType(); logicalType != nil {
+		annotation = logicalType.Value
+	}
+	_, column.IsDecimal = annotation.(*format.DecimalType)
+	column.convert, column.Unsupported = newConverter(field.Type(), annotation)
 	return column
 }
 
-func newConverter(columnType parquet.Type) (convert converter, unsupported string) {
-	var annotation format.LogicalTypeValue
-	if logicalType := columnType.LogicalType(); logicalType != nil {
-		annotation = logicalType.Value
-	}
+func newConverter(columnType parquet.Type, annotation format.LogicalTypeValue) (convert converter, unsupported string) {
 	switch annotation := annotation.(type) {
 	case *format.StringType, *format.EnumType, *format.JsonType:
-		return func(v parquet.Value) Value { return Value{Kind: Text, Text: string(v.ByteArray())} }, ""
-	case *format.DateType, *format.TimeType, *format.TimestampType:
+		return func(v parquet.Value) rows.Cell { return textCell(string(v.ByteArray())) }, ""
+	case *format.DateType:
+		return func(v parquet.Value) rows.Cell { return timeCell(int64(v.Int32())*24*60*60, time.Second) }, ""
+	case *format.TimestampType:
+		if annotation.Unit.Value == nil {
+			return nil, typeReason
+		}
+		return func(v parquet.Value) rows.Cell { return timeCell(v.Int64(), annotation.Unit.Value.Duration()) }, ""
+	case *format.TimeType:
 		return nil, timeReason
 	case *format.NullType:
-		return func(parquet.Value) Value { return Value{} }, ""
+		return func(parquet.Value) rows.Cell { return rows.Cell{} }, ""
 	case *format.DecimalType:
-		return func(v parquet.Value) Value { return convertDecimal(v, annotation.Scale) }, ""
+		return func(v parquet.Value) rows.Cell { return convertDecimal(v, annotation.Scale) }, ""
+	case *format.Float16Type:
+		if columnType.Kind() != parquet.FixedLenByteArray || columnType.Length() != 2 {
+			return nil, typeReason
+		}
+		return convertFloat16, ""
 	case *format.IntType:
 		if !annotation.IsSigned {
 			return convertUnsigned, ""
@@ -62,15 +80,15 @@ func newConverter(columnType parquet.Type) (convert converter, unsupported strin
 
 	switch columnType.Kind() {
 	case parquet.Boolean:
-		return convertBoolean, ""
+		return func(v parquet.Value) rows.Cell { return rows.BoolCell(v.Boolean()) }, ""
 	case parquet.Int32:
-		return func(v parquet.Value) Value { return newNumber(float64(v.Int32())) }, ""
+		return func(v parquet.Value) rows.Cell { return rows.IntCell(int64(v.Int32())) }, ""
 	case parquet.Int64:
-		return func(v parquet.Value) Value { return newNumber(float64(v.Int64())) }, ""
+		return func(v parquet.Value) rows.Cell { return rows.IntCell(v.Int64()) }, ""
 	case parquet.Float:
-		return func(v parquet.Value) Value { return newNumber(float64(v.Float())) }, ""
+		return func(v parquet.Value) rows.Cell { return rows.Float32Cell(v.Float()) }, ""
 	case parquet.Double:
-		return func(v parquet.Value) Value { return newNumber(v.Double()) }, ""
+		return func(v parquet.Value) rows.Cell { return rows.NumberCell(v.Double()) }, ""
 	case parquet.Int96: // Spark's timestamps.
 		return nil, timeReason
 	default:
@@ -78,29 +96,29 @@ func newConverter(columnType parquet.Type) (convert converter, unsupported strin
 	}
 }
 
-func newNumber(number float64) Value {
-	if math.IsNaN(number) {
-		return Value{}
-	}
-	return Value{Kind: Number, Number: number}
+func textCell(text string) rows.Cell {
+	return rows.Cell{Kind: rows.CellCategory, Category: strutil.ValidUTF8(text)}
 }
 
-func convertBoolean(v parquet.Value) Value {
-	if v.Boolean() {
-		return Value{Kind: Boolean, Number: 1}
-	}
-	return Value{Kind: Boolean}
+// timeCell takes the number of units since 1970.
+func timeCell(count int64, unit time.Duration) rows.Cell {
+	perSecond := int64(time.Second / unit)
+	return textCell(time.Unix(count/perSecond, count%perSecond*int64(unit)).UTC().Format(time.RFC3339Nano))
 }
 
-func convertUnsigned(v parquet.Value) Value {
+func convertFloat16(v parquet.Value) rows.Cell {
+	return rows.Float32Cell(float16.Frombits(binary.LittleEndian.Uint16(v.ByteArray())).Float32())
+}
+
+func convertUnsigned(v parquet.Value) rows.Cell {
 	if v.Kind() == parquet.Int32 {
-		return newNumber(float64(v.Uint32()))
+		return rows.UintCell(uint64(v.Uint32()))
 	}
-	return newNumber(float64(v.Uint64()))
+	return rows.UintCell(v.Uint64())
 }
 
 // convertDecimal goes through text, so that the decimal 0.1 gives the same float64 as 0.1 in a JSON body.
-func convertDecimal(v parquet.Value, scale int32) Value {
+func convertDecimal(v parquet.Value, scale int32) rows.Cell {
 	var digits string
 	switch v.Kind() {
 	case parquet.Int32:
@@ -116,7 +134,8 @@ func convertDecimal(v parquet.Value, scale int32) Value {
 		}
 		digits = unscaled.String()
 	}
-	// The syntax is valid, and a number out of range becomes infinite.
-	number, _ := strconv.ParseFloat(digits+"e"+strconv.Itoa(-int(scale)), 64)
-	return newNumber(number)
+	if scale != 0 {
+		digits += "e" + strconv.Itoa(-int(scale))
+	}
+	return rows.ParseCell(digits)
 }

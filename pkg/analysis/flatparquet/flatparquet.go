@@ -12,19 +12,17 @@ type Kind uint8
 
 // Values of Kind.
 const (
-	// Missing is NULL or NaN.
+	// Missing is NULL.
 	Missing Kind = iota
-	// Number is any integer, floating-point or decimal number.
+	// Number is a float64.
 	Number
 	// Text is a string.
 	Text
-	// Boolean has the Number 1 for true, and 0 for false.
-	Boolean
-	// Time has the microseconds since 1970 as its Number. It is only written.
+	// Time has the microseconds since 1970 as its Number.
 	Time
 )
 
-// Value is one cell. The zero value is missing.
+// Value is one cell to write. The zero value is missing.
 type Value struct {
 	Kind   Kind
 	Number float64

@@ -16,11 +16,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-)
 
-func text(s string) Value {
-	return Value{Kind: Text, Text: s}
-}
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
+)
 
 // readAll returns the values of each column, or why it is unsupported.
 func readAll(ctx context.Context, path string) (map[string]any, error) {
@@ -35,7 +33,7 @@ func readAll(ctx context.Context, path string) (map[string]any, error) {
 			columns[column.Name] = column.Unsupported
 			continue
 		}
-		var values []Value
+		var values []rows.Cell
 		for value, err := range reader.Values(ctx, column) {
 			if err != nil {
 				return nil, err
@@ -58,11 +56,11 @@ func writeFile(t *testing.T, path string, content []byte) string {
 	return path
 }
 
-func encode(t *testing.T, fields []Field, rows ...[]Value) []byte {
+func encode(t *testing.T, fields []Field, lines ...[]Value) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	writer := NewWriter(&file, fields)
-	for _, row := range rows {
+	for _, row := range lines {
 		if err := writer.Write(row); err != nil {
 			t.Fatal(err)
 		}
@@ -75,30 +73,38 @@ func encode(t *testing.T, fields []Field, rows ...[]Value) []byte {
 
 // The files come from testdata/generate.py.
 func TestReadsOtherWriters(t *testing.T) {
-	runs := func(first, last Value) []Value {
-		return slices.Concat(slices.Repeat([]Value{first}, 11), make([]Value, 11), slices.Repeat([]Value{last}, 11))
+	runs := func(first, last rows.Cell) []rows.Cell {
+		return slices.Concat(
+			slices.Repeat([]rows.Cell{first}, 11), make([]rows.Cell, 11), slices.Repeat([]rows.Cell{last}, 11))
 	}
+	number := rows.NumberCell
 	for _, name := range []string{
 		"pandas.parquet", "pyarrow.parquet", "pyarrow-v2.parquet", "polars.parquet", "duckdb.parquet",
 		"duckdb-v2.parquet", "spark",
 	} {
 		want := map[string]any{
-			"int":       runs(newNumber(-1), newNumber(3)),
-			"int8":      runs(newNumber(-1), newNumber(3)),
-			"uint32":    runs(newNumber(1), newNumber(1<<32-1)),
-			"uint64":    runs(newNumber(1), newNumber(1<<63)),
-			"float":     runs(newNumber(0.5), Value{}),
-			"text":      runs(text("é"), text("")),
-			"category":  runs(text("a"), text("b")),
-			"bool":      runs(Value{Kind: Boolean, Number: 1}, Value{Kind: Boolean}),
-			"decimal9":  runs(newNumber(1.1), newNumber(-2.35)),
-			"decimal18": runs(newNumber(1.1), newNumber(-2.35)),
-			"decimal38": runs(newNumber(1.1), newNumber(-2.35)),
-			"null":      runs(Value{}, Value{}),
+			"int":       runs(number(-1), number(3)),
+			"int8":      runs(number(-1), number(3)),
+			"uint32":    runs(number(1), number(1<<32-1)),
+			"uint64":    runs(number(1), textCell("9223372036854775808")),
+			"float":     runs(number(0.5), rows.Cell{}),
+			"text":      runs(textCell("é"), textCell("")),
+			"category":  runs(textCell("a"), textCell("b")),
+			"bool":      runs(number(1), number(0)),
+			"decimal9":  runs(number(1.1), number(-2.35)),
+			"decimal18": runs(number(1.1), number(-2.35)),
+			"decimal38": runs(number(1.1), number(-2.35)),
+			"null":      runs(rows.Cell{}, rows.Cell{}),
 			"tags":      nestedReason,
-			"time":      timeReason,
-			"date":      timeReason,
+			"time":      slices.Repeat([]rows.Cell{textCell("2026-01-01T00:00:00Z")}, 33),
+			"date":      slices.Repeat([]rows.Cell{textCell("2026-01-01T00:00:00Z")}, 33),
 			"bytes":     typeReason,
+		}
+		switch name {
+		case "pyarrow-v2.parquet":
+			want["time"] = timeReason
+		case "pandas.parquet": // It makes floats of integers with a missing value.
+			want["uint64"] = runs(number(1), number(1<<63))
 		}
 		got, err := readAll(t.Context(), filepath.Join("testdata", name))
 		if err != nil {
@@ -110,8 +116,8 @@ func TestReadsOtherWriters(t *testing.T) {
 }
 
 func TestReadErrors(t *testing.T) {
-	valid := encode(t, []Field{{"a", Number}}, []Value{newNumber(1)})
-	other := encode(t, []Field{{"b", Number}}, []Value{newNumber(1)})
+	valid := encode(t, []Field{{"a", Number}}, []Value{{}})
+	other := encode(t, []Field{{"b", Number}}, []Value{{}})
 	for _, tc := range []struct {
 		files map[string][]byte
 		want  string
@@ -139,15 +145,19 @@ func TestReadErrors(t *testing.T) {
 }
 
 func TestWritesRowGroupsAsItGoes(t *testing.T) {
-	long := text(strings.Repeat("a", 64<<10))
+	long := textCell(strings.Repeat("a", 64<<10))
 	var file bytes.Buffer
 	writer := NewWriter(&file, []Field{{"z, a.b", Number}, {"a", Text}})
-	var numbers, texts []Value
-	for i := range rowGroupBytes/len(long.Text) + 2 {
-		numbers, texts = append(numbers, newNumber(float64(i)), Value{}), append(texts, Value{}, long)
+	var numbers, texts []rows.Cell
+	for i := range rowGroupBytes/len(long.Category) + 2 {
+		numbers, texts = append(numbers, rows.NumberCell(float64(i)), rows.Cell{}), append(texts, rows.Cell{}, long)
 	}
 	for i := range numbers {
-		if err := writer.Write([]Value{numbers[i], texts[i]}); err != nil {
+		row := []Value{{Kind: Number, Number: numbers[i].Number}, {}}
+		if i%2 == 1 {
+			row = []Value{{}, {Kind: Text, Text: long.Category}}
+		}
+		if err := writer.Write(row); err != nil {
 			t.Fatal(err)
 		}
 	}

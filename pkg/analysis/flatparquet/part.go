@@ -15,6 +15,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 var errCorrupt = errors.New("the file is corrupt")
@@ -76,10 +77,10 @@ func (p *part) close() {
 }
 
 // values yields the values of a column that is supported.
-func (p *part) values(ctx context.Context, column Column) iter.Seq2[Value, error] {
-	return func(yield func(Value, error) bool) {
+func (p *part) values(ctx context.Context, column Column) iter.Seq2[rows.Cell, error] {
+	return func(yield func(rows.Cell, error) bool) {
 		for raw, err := range parquetfile.Values(ctx, p.source, p.file, column.leaf, new(parquetfile.Budget)) {
-			var value Value
+			var value rows.Cell
 			if err != nil {
 				err = fmt.Errorf("read column %q of %s: %w", column.Name, p.source.Name(), err)
 			} else if !raw.IsNull() {

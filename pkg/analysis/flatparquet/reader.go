@@ -16,6 +16,8 @@ import (
 	"strings"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // Reader reads a data frame that pandas, PyArrow, Polars, DuckDB, Spark or a [Writer] has written. It reads one column
@@ -32,8 +34,9 @@ type Reader struct {
 // Column is a top-level column of a data frame.
 type Column struct {
 	Name string
-	// Unsupported says why the values cannot be read, such as "it holds dates or times". It is empty if they can.
+	// Unsupported says why the values cannot be read, and begins with "it holds". It is empty if they can.
 	Unsupported string
+	IsDecimal   bool
 
 	leaf    *parquet.Column
 	convert converter
@@ -125,14 +128,14 @@ func (r *Reader) Columns() []Column {
 }
 
 // Values yields one value for each row, in the order of the files. An error ends the sequence, and is all that an
-// unsupported column yields. Integers and decimals are rounded to the nearest float64. Finish one sequence before
-// starting the next.
-func (r *Reader) Values(ctx context.Context, column Column) iter.Seq2[Value, error] {
-	return func(yield func(Value, error) bool) {
+// unsupported column yields. A value is typed as in a request, and a date or a timestamp is text as in RFC 3339, in
+// UTC. Finish one sequence before starting the next.
+func (r *Reader) Values(ctx context.Context, column Column) iter.Seq2[rows.Cell, error] {
+	return func(yield func(rows.Cell, error) bool) {
 		for i := range r.paths {
 			current, err := r.findColumn(i, column)
 			if err != nil {
-				yield(Value{}, err)
+				yield(rows.Cell{}, err)
 				return
 			}
 			for value, err := range r.current.values(ctx, current) {

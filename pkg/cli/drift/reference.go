@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
@@ -56,23 +55,5 @@ func (f *referenceFile) close() {
 }
 
 func (f *referenceFile) cells(ctx context.Context, column int) iter.Seq2[rows.Cell, error] {
-	return func(yield func(rows.Cell, error) bool) {
-		for value, err := range f.reader.Values(ctx, f.columns[column]) {
-			if !yield(referenceCell(value), err) {
-				return
-			}
-		}
-	}
-}
-
-// referenceCell returns the cell that the same value would be in a request.
-func referenceCell(value flatparquet.Value) rows.Cell {
-	switch {
-	case value.Kind == flatparquet.Text:
-		return rows.Cell{Kind: rows.CellCategory, Category: value.Text}
-	case value.Kind == flatparquet.Missing || math.IsInf(value.Number, 0):
-		return rows.Cell{}
-	default:
-		return rows.Cell{Kind: rows.CellNumber, Number: value.Number}
-	}
+	return f.reader.Values(ctx, f.columns[column])
 }

@@ -45,10 +45,10 @@ func formatColumns(t *testing.T, path string, all bool) string {
 			switch {
 			case err != nil:
 				t.Fatal(err)
-			case value.Kind == flatparquet.Missing:
+			case value.Kind == rows.CellMissing:
 				text.WriteString(" -")
-			case value.Kind == flatparquet.Text:
-				fmt.Fprintf(&text, " %q", value.Text)
+			case value.Kind == rows.CellCategory:
+				fmt.Fprintf(&text, " %q", value.Category)
 			default:
 				fmt.Fprint(&text, " ", value.Number)
 			}

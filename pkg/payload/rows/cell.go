@@ -23,44 +23,48 @@ const (
 	maxInternedBytes   = 128
 )
 
-func numberCell(number float64) Cell {
+// NumberCell returns the cell of a float64. NaN and the infinities are missing.
+func NumberCell(number float64) Cell {
 	if math.IsNaN(number) || math.IsInf(number, 0) {
 		return Cell{}
 	}
 	return Cell{Kind: CellNumber, Number: number}
 }
 
-func boolCell(value bool) Cell {
+// BoolCell returns the number 1 or 0.
+func BoolCell(value bool) Cell {
 	if value {
-		return numberCell(1)
+		return NumberCell(1)
 	}
-	return numberCell(0)
+	return NumberCell(0)
 }
 
-func intCell(value int64) Cell {
+// IntCell returns a number, or a category if that would lose digits.
+func IntCell(value int64) Cell {
 	if value >= maxExactInteger || value <= -maxExactInteger {
 		return Cell{Kind: CellCategory, Category: strconv.FormatInt(value, 10)}
 	}
-	return numberCell(float64(value))
+	return NumberCell(float64(value))
 }
 
-func uintCell(value uint64) Cell {
+// UintCell is IntCell for unsigned integers.
+func UintCell(value uint64) Cell {
 	if value >= maxExactInteger {
 		return Cell{Kind: CellCategory, Category: strconv.FormatUint(value, 10)}
 	}
-	return numberCell(float64(value))
+	return NumberCell(float64(value))
 }
 
-// float32Cell returns the shortest decimal of a float32. So 5.1 is the same number in JSON and in a binary tensor,
+// Float32Cell returns the shortest decimal of a float32. So 5.1 is the same number in JSON and in a binary tensor,
 // and not 5.099999904632568.
-func float32Cell(value float32) Cell {
+func Float32Cell(value float32) Cell {
 	number := float64(value)
 	if number == math.Trunc(number) || math.IsNaN(number) {
-		return numberCell(number)
+		return NumberCell(number)
 	}
 	var buffer [32]byte
 	number, _ = strconv.ParseFloat(rawjson.View(strconv.AppendFloat(buffer[:0], number, 'e', -1, 32)), 64) // It is valid.
-	return numberCell(number)
+	return NumberCell(number)
 }
 
 func oddCell(problem Problem) Cell {

@@ -112,22 +112,34 @@ func hasTextOverNumber(line, nextLine []Cell) bool {
 }
 
 func (p *parser) csvCell(field string) Cell {
+	cell := ParseCell(field)
+	if cell.Kind == CellCategory {
+		return p.textCell(cell.Category)
+	}
+	return cell
+}
+
+// ParseCell types a field of a CSV file. A category aliases the field.
+func ParseCell(field string) Cell {
 	trimmed := strings.TrimSpace(field)
 	switch trimmed {
 	case "", "null", "NULL", "nan", "NaN", "inf", "-inf", "Infinity", "-Infinity":
 		return Cell{}
 	case "true", "True", "TRUE":
-		return boolCell(true)
+		return BoolCell(true)
 	case "false", "False", "FALSE":
-		return boolCell(false)
+		return BoolCell(false)
 	}
 	// ParseFloat allocates each error, and accepts hexadecimal numbers.
 	if !strings.ContainsFunc(trimmed, isNotDecimal) {
-		if number, err := strconv.ParseFloat(trimmed, 64); err == nil {
-			return p.decimalCell(trimmed, number)
+		number, err := strconv.ParseFloat(trimmed, 64)
+		if isLargeInteger(trimmed, number) {
+			field = trimmed
+		} else if err == nil {
+			return NumberCell(number)
 		}
 	}
-	return p.textCell(field)
+	return Cell{Kind: CellCategory, Category: field}
 }
 
 func isNotDecimal(r rune) bool {

@@ -239,11 +239,14 @@ func (p *parser) addScalars(list gjson.Result) int {
 func (p *parser) jsonCell(value *gjson.Result) Cell {
 	switch value.Type {
 	case gjson.Number:
-		return p.decimalCell(value.Raw, value.Num)
+		if isLargeInteger(value.Raw, value.Num) {
+			return p.textCell(value.Raw)
+		}
+		return NumberCell(value.Num)
 	case gjson.String:
 		return p.textCell(value.Str)
 	case gjson.True, gjson.False:
-		return boolCell(value.Type == gjson.True)
+		return BoolCell(value.Type == gjson.True)
 	case gjson.JSON:
 		if value.IsObject() && value.Get("b64").Exists() {
 			return oddCell(ProblemBinary)

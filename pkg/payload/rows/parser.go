@@ -132,11 +132,3 @@ func (p *parser) textCell(value string) Cell {
 	}
 	return Cell{Kind: CellCategory, Category: p.categories.intern(value)}
 }
-
-// decimalCell returns the cell for a number that was parsed from a decimal.
-func (p *parser) decimalCell(decimal string, number float64) Cell {
-	if isLargeInteger(decimal, number) {
-		return p.textCell(decimal)
-	}
-	return numberCell(number)
-}

@@ -88,7 +88,7 @@ func (p *parser) tensorCells(datatype string, data gjson.Result) []Cell {
 	// NumPy's tolist writes the float32 5.1 as 5.099999904632568.
 	for i, cell := range cells {
 		if narrow := float32(cell.Number); cell.Kind == CellNumber && float64(narrow) == cell.Number {
-			cells[i] = float32Cell(narrow)
+			cells[i] = Float32Cell(narrow)
 		}
 	}
 	return cells
@@ -110,15 +110,15 @@ func (p *parser) binaryCell(value tensor.Value) Cell {
 	}
 	switch value.Kind {
 	case tensor.Bool:
-		return boolCell(value.Integer != 0)
+		return BoolCell(value.Integer != 0)
 	case tensor.Int:
-		return intCell(int64(value.Integer))
+		return IntCell(int64(value.Integer))
 	case tensor.Uint:
-		return uintCell(value.Integer)
+		return UintCell(value.Integer)
 	case tensor.Float32:
-		return float32Cell(float32(value.Float))
+		return Float32Cell(float32(value.Float))
 	case tensor.Float64:
-		return numberCell(value.Float)
+		return NumberCell(value.Float)
 	}
 	if !rawjson.IsText(value.Bytes) {
 		return oddCell(ProblemBinary)
