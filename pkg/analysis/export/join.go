@@ -19,11 +19,11 @@ import (
 // LabelSummary says what became of the labels. Each line of the file is in exactly one of Matched, Unmatched,
 // MatchedTwice and Replaced.
 type LabelSummary struct {
-	// Key is the name of the column that the labels were joined by.
+	// Key lists the columns that the labels were joined by.
 	Key string
 	// Matched labels are in one row, Unmatched labels in none, and MatchedTwice labels in two or more.
 	Matched, Unmatched, MatchedTwice int
-	// Replaced labels have the key and row of a later line, which is taken for a correction.
+	// Replaced labels have the key and row of a later line, which repeats or corrects them.
 	Replaced int
 	// WithoutRow counts the Unmatched labels whose ID names a batch, if the file has no column row.
 	WithoutRow int
@@ -44,11 +44,22 @@ func compareEntries(a, b labelEntry) int {
 	return cmp.Or(strings.Compare(a.key, b.key), cmp.Compare(a.row, b.row))
 }
 
+// keySeparator joins the parts of a key. None contains it, because it is not UTF-8.
+const keySeparator = "\xff"
+
+// keyColumn is one part of the key.
+type keyColumn struct {
+	// source is the position in the header.
+	source int
+	// feature is nil for an ID.
+	feature *column
+}
+
 // labelJoin finds the label of each row.
 type labelJoin struct {
-	labels *Labels
-	// keyFeature is nil if the key is an ID.
-	keyFeature *column
+	labels               *Labels
+	key                  []keyColumn
+	hasID, hasKeyFeature bool
 	// columns are the labels, and sources their positions in the header.
 	columns []*column
 	sources []int
@@ -60,24 +71,18 @@ type labelJoin struct {
 // newLabelJoin needs features that have their place in the file.
 func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	j := &labelJoin{labels: labels}
-	keySource, err := j.findKey(features)
-	if err != nil {
+	if err := j.assignColumns(features); err != nil {
 		return nil, err
-	}
-	j.summary.Key = labels.header[keySource]
-	for source, name := range labels.header {
-		if source != keySource && canBeLabel(name) {
-			j.addColumn(source)
-		}
 	}
 
 	j.entries = make([]labelEntry, 0, labels.count())
 	for record := range labels.count() {
-		entry := labelEntry{key: j.normalizeKey(labels.field(record, keySource)), record: int32(record)}
+		key := j.joinKey(func(c keyColumn) string { return c.normalize(labels.field(record, c.source)) })
+		entry := labelEntry{key: key, record: int32(record)}
 		if labels.rows != nil {
 			entry.row = labels.rows[record]
 		}
-		if entry.key == "" {
+		if strings.Trim(key, keySeparator) == "" {
 			j.summary.Unmatched++
 			continue
 		}
@@ -86,40 +91,64 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 	slices.SortFunc(j.entries, func(a, b labelEntry) int {
 		return cmp.Or(compareEntries(a, b), cmp.Compare(b.record, a.record))
 	})
+	// An ID is a whole key, so a later line is a correction. Features may be only a part of one.
+	for i := 1; i < len(j.entries) && !j.hasID; i++ {
+		earlier, later := j.entries[i], j.entries[i-1]
+		if compareEntries(earlier, later) == 0 && !j.haveSameLabels(int(earlier.record), int(later.record)) {
+			return nil, fmt.Errorf("labels %d and %d of the file differ, but have the same %s: "+
+				"add a feature or an ID that tells them apart, or remove one", earlier.record+1, later.record+1, j.summary.Key)
+		}
+	}
 	all := len(j.entries)
 	j.entries = slices.CompactFunc(j.entries, func(a, b labelEntry) bool { return compareEntries(a, b) == 0 })
 	j.summary.Replaced = all - len(j.entries)
 	return j, nil
 }
 
-// findKey returns the position of the key in the header.
-func (j *labelJoin) findKey(features []*column) (int, error) {
-	for _, name := range idNames {
-		if source := slices.Index(j.labels.header, name); source >= 0 {
-			return source, nil
-		}
-	}
+// assignColumns divides the header into the key and the labels.
+func (j *labelJoin) assignColumns(features []*column) error {
+	var names []string
 	for source, name := range j.labels.header {
-		for _, feature := range features {
-			if canBeLabel(name) && (name == feature.name || name == feature.fieldName) {
-				j.keyFeature = feature
-				return source, nil
-			}
+		index := slices.IndexFunc(features, func(c *column) bool { return name == c.name || name == c.fieldName })
+		switch {
+		case slices.Contains(idNames, name):
+			j.key, j.hasID = append(j.key, keyColumn{source: source}), true
+		case !canBeLabel(name):
+			continue
+		case index >= 0:
+			j.key, j.hasKeyFeature = append(j.key, keyColumn{source: source, feature: features[index]}), true
+		default:
+			j.addColumn(source)
+			continue
 		}
+		names = append(names, strutil.Preview(name))
+	}
+	j.summary.Key = joinFirst(names, ", ")
+	if len(j.columns) == 0 {
+		return fmt.Errorf("the header of the labels has only a key (%s): give the label a name that no feature has",
+			j.summary.Key)
+	}
+	if len(j.key) > 0 {
+		return nil
 	}
 
-	var names []string
 	for _, feature := range features {
 		names = append(names, strutil.Preview(feature.fieldName))
 	}
-	return 0, fmt.Errorf("the header of the labels has no key: name a column request_id, response_id or correlation_id, "+
+	return fmt.Errorf("the header of the labels has no key: name a column request_id, response_id or correlation_id, "+
 		"or after a feature (%s)", joinFirst(names, ", "))
+}
+
+func (j *labelJoin) haveSameLabels(a, b int) bool {
+	return !slices.ContainsFunc(j.sources, func(source int) bool {
+		return rows.ParseCell(j.labels.field(a, source)) != rows.ParseCell(j.labels.field(b, source))
+	})
 }
 
 func (j *labelJoin) addColumn(source int) {
 	label := &column{columnKey: columnKey{role: labelRole, name: j.labels.header[source]}}
 	for record := range j.labels.count() {
-		switch parseField(j.labels.field(record, source)).Kind {
+		switch rows.ParseCell(j.labels.field(record, source)).Kind {
 		case rows.CellNumber:
 			label.numbers++
 		case rows.CellCategory:
@@ -130,32 +159,39 @@ func (j *labelJoin) addColumn(source int) {
 	j.sources = append(j.sources, source)
 }
 
-// normalizeKey makes equal numbers equal strings. Text is only rid of a zero fraction, because the IDs 1.1 and 1.10
-// differ, and so do 007 and 7.
-func (j *labelJoin) normalizeKey(key string) string {
-	if j.keyFeature != nil && j.keyFeature.kind() == flatparquet.Number {
-		return parseField(key).String()
+func (j *labelJoin) joinKey(part func(keyColumn) string) string {
+	parts := make([]string, 0, 4) // A constant size needs no allocation.
+	for _, c := range j.key {
+		parts = append(parts, part(c))
 	}
-	return trimZeroFraction(key)
+	return strings.Join(parts, keySeparator)
 }
 
-// rowKey returns the normalized key of a row whose features are in values. It is empty if the row has none.
+// normalize makes equal numbers equal strings. Text is only rid of a zero fraction, because the IDs 1.1 and 1.10
+// differ, and so do 007 and 7.
+func (c keyColumn) normalize(field string) string {
+	if c.feature != nil && c.feature.kind() == flatparquet.Number {
+		return rows.ParseCell(field).String()
+	}
+	return trimZeroFraction(field)
+}
+
+// rowKey returns the normalized key of a row whose features are in values.
 func (j *labelJoin) rowKey(values []flatparquet.Value, b *batch) string {
-	if j.keyFeature != nil {
-		value := values[j.keyFeature.position]
-		if value.Kind == flatparquet.Number {
-			return rows.Cell{Kind: rows.CellNumber, Number: value.Number}.String()
+	return j.joinKey(func(c keyColumn) string {
+		switch name := j.labels.header[c.source]; {
+		case name == correlationIDName:
+			return trimZeroFraction(b.correlationID)
+		case name == requestIDName:
+			return trimZeroFraction(b.requestID)
+		case name == responseIDName:
+			return trimZeroFraction(b.responseID)
+		case values[c.feature.position].Kind == flatparquet.Number:
+			return rows.NumberCell(values[c.feature.position].Number).String()
+		default:
+			return trimZeroFraction(strings.TrimSpace(values[c.feature.position].Text))
 		}
-		return trimZeroFraction(strings.TrimSpace(value.Text))
-	}
-	switch j.summary.Key {
-	case correlationIDName:
-		return trimZeroFraction(b.correlationID)
-	case requestIDName:
-		return trimZeroFraction(b.requestID)
-	default:
-		return trimZeroFraction(b.responseID)
-	}
+	})
 }
 
 // fillRow adds the labels of a row to its values.
@@ -171,7 +207,7 @@ func (j *labelJoin) fillRow(values []flatparquet.Value, b *batch, row int) {
 	}
 	entry := &j.entries[index]
 	// One label for all rows of a batch would most likely be wrong for some, and spoil the accuracy unnoticed.
-	if isAmbiguous := j.keyFeature == nil && j.labels.rows == nil && b.rows > 1; isAmbiguous {
+	if isAmbiguous := !j.hasKeyFeature && j.labels.rows == nil && b.rows > 1; isAmbiguous {
 		entry.namesBatch = true
 		j.summary.UnlabeledRows++
 		return
@@ -183,7 +219,7 @@ func (j *labelJoin) fillRow(values []flatparquet.Value, b *batch, row int) {
 		if label.kind() == flatparquet.Text {
 			values[label.position] = optionalText(field)
 		} else {
-			values[label.position] = label.convert(parseField(field))
+			values[label.position] = label.convert(rows.ParseCell(field))
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,8 +26,8 @@ const byteOrderMark = "\uFEFF"
 
 // Labels is a CSV file of ground truth. Its header names a key, optionally the column row, and the labels.
 //
-// The key is correlation_id, request_id or response_id, in this order of preference, or else the first column that has
-// the name of a feature. Columns without a name, such as the index of a pandas data frame, are ignored.
+// The key is all columns that are named correlation_id, request_id or response_id, or after a feature. Columns without
+// a name, such as the index of a pandas data frame, are ignored.
 type Labels struct {
 	header []string
 	// text has all fields of all records one after the other, and ends has where each field ends.
@@ -130,7 +129,7 @@ func checkHeader(header []string) error {
 	return nil
 }
 
-// idNames are the columns of the table that can be the key, in the order of preference.
+// idNames are the columns of the table that can be in the key.
 var idNames = []string{correlationIDName, requestIDName, responseIDName}
 
 func canBeLabel(name string) bool {
@@ -147,30 +146,6 @@ func (l *Labels) field(record, column int) string {
 		return l.text[:l.ends[0]]
 	}
 	return l.text[l.ends[i-1]:l.ends[i]]
-}
-
-// parseField types a field as package payload types a value, so that a label can be compared with a prediction.
-func parseField(field string) rows.Cell {
-	// From here on, a float64 does not hold every integer.
-	const maxExactInteger = 1 << 53
-
-	switch field {
-	case "", "NaN", "nan":
-		return rows.Cell{}
-	case "true", "True", "TRUE":
-		return rows.Cell{Kind: rows.CellNumber, Number: 1}
-	case "false", "False", "FALSE":
-		return rows.Cell{Kind: rows.CellNumber}
-	}
-	// ParseFloat alone would also accept Inf, 0x1p4 and 1_000.
-	if strings.Trim(field, "0123456789+-.eE") == "" {
-		number, err := strconv.ParseFloat(field, 64)
-		isLongID := math.Abs(number) >= maxExactInteger && isInteger(field)
-		if err == nil && !isLongID {
-			return rows.Cell{Kind: rows.CellNumber, Number: number}
-		}
-	}
-	return rows.Cell{Kind: rows.CellCategory, Category: field}
 }
 
 func isInteger(text string) bool {

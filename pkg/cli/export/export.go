@@ -82,8 +82,8 @@ and 2 if no file was written.`,
 		"`format` of the file: rows or chats. The default is chats for a name such as NAME.jsonl, and otherwise rows")
 	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
 	command.Flags().StringVar(&options.labelsPath, "labels", "",
-		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id "+
-			"or a feature), for batches the column row, and one or more labels")
+		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id, "+
+			"features, or several of these), for batches the column row, and one or more labels")
 	command.Flags().StringVar(&options.featureNames, "feature-names", "",
 		"comma-separated `names` for features that have only positions in the request. "+
 			"By default they come from the metadata attribute featurenames")
@@ -229,7 +229,7 @@ func reportLabels(out io.Writer, labels *export.LabelSummary) error {
 		return nil
 	}
 	fmt.Fprintf(out, "Labels by %s: %d matched, %d did not match, %d matched twice or more. %s without a label\n",
-		strutil.Preview(labels.Key), labels.Matched, labels.Unmatched, labels.MatchedTwice,
+		labels.Key, labels.Matched, labels.Unmatched, labels.MatchedTwice,
 		strutil.Count(labels.UnlabeledRows, "row"))
 	if labels.Replaced > 0 {
 		fmt.Fprintf(out, "Ignored %s: a later line has the same key\n", strutil.Count(labels.Replaced, "label"))

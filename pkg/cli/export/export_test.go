@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // formatColumns returns a line for each column after the fixed ones, or with all for each but the time. Strings are
@@ -120,11 +121,11 @@ func TestExportRows(t *testing.T) {
 	}, {
 		name:      "names that are taken",
 		exchanges: `{"instances":[{"time":1,"Row":2,"feature_time":3}]} {"predictions":[{"revision":4}]}`,
-		labels:    "correlation_id,time\nc1,5",
+		labels:    "correlation_id,Time\nc1,5",
 		wantStderr: "Wrote 1 row from 1 exchange to rows.parquet\nRenamed, because the name is taken: " +
-			"time to feature_time_2, Row to feature_Row, revision to output_revision, time to label_time\n" +
+			"time to feature_time_2, Row to feature_Row, revision to output_revision, Time to label_Time\n" +
 			"Labels by correlation_id: 1 matched, 0 did not match, 0 matched twice or more. 0 rows without a label",
-		wantColumns: "feature_time_2: 1\nfeature_Row: 2\nfeature_time: 3\noutput_revision: 4\nlabel_time: 5",
+		wantColumns: "feature_time_2: 1\nfeature_Row: 2\nfeature_time: 3\noutput_revision: 4\nlabel_Time: 5",
 	}, {
 		name: "services with different features",
 		exchanges: `
@@ -188,6 +189,46 @@ func TestExportRows(t *testing.T) {
 			1 label did not match because the request is a batch: add the column row, which starts at 0
 			Error: no label matched: check the key of --labels, and the filters`,
 		wantColumns: orderColumns + "label: - - - -",
+	}, {
+		name:      "labels by three features, whose parts must not run together",
+		exchanges: `{"inputs":{"shop":["a1","a","a"],"item":["1","11","011"],"month":[1,1,1]}} {"predictions":[0,0,0]}`,
+		labels:    "month,label,shop,item\n1.0,1,a1,1\n001,2,a,11\n1,3,a,011\n2,4,a,11\n1,2.0,a,11",
+		wantStderr: `Wrote 3 rows from 1 exchange to rows.parquet
+			Labels by month, shop, item: 3 matched, 1 did not match, 0 matched twice or more. 0 rows without a label
+			Ignored 1 label: a later line has the same key`,
+		wantColumns: `shop: "a1" "a" "a"
+			item: "1" "11" "011"
+			month: 1 1 1
+			prediction: 0 0 0
+			label: 1 2 3`,
+	}, {
+		name:      "labels by an ID and a feature",
+		exchanges: orders,
+		labels:    "request_id,customer,label\na,17,1\na,2.5,2\n42,8,3",
+		wantStderr: wroteOrders +
+			"Labels by request_id, customer: 3 matched, 0 did not match, 0 matched twice or more. 1 row without a label",
+		wantColumns: orderColumns + "label: 1 2 - 3",
+	}, {
+		name:      "labels by two IDs",
+		exchanges: orders,
+		labels:    "request_id,response_id,label\n42,1.1,1\n42,,2",
+		wantStderr: wroteOrders +
+			"Labels by request_id, response_id: 2 matched, 0 did not match, 0 matched twice or more. 2 rows without a label",
+		wantColumns: orderColumns + "label: - - 2 1",
+	}, {
+		name:       "labels by a key of which only a part is a feature",
+		exchanges:  orders,
+		labels:     "customer,month,label\n17,1,0\n8,1,0\n17.0,2,1",
+		wantStatus: 2,
+		wantStderr: "Error: labels 1 and 3 of the file differ, but have the same customer: " +
+			"add a feature or an ID that tells them apart, or remove one",
+	}, {
+		name:       "a key without labels",
+		exchanges:  orders,
+		labels:     "request_id,customer\na,17",
+		wantStatus: 2,
+		wantStderr: "Error: the header of the labels has only a key (request_id, customer): " +
+			"give the label a name that no feature has",
 	}, {
 		name:       "labels without a key",
 		exchanges:  orders,
