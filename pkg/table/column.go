@@ -82,6 +82,8 @@ var (
 	NamespaceColumn      = MustColumn("namespace")
 	SaltColumn           = MustColumn("salt")
 	MetadataColumn       = MustColumn("metadata")
+
+	ParentConversationIDColumn = MustColumn("parent_conversation_id")
 )
 
 // LookupColumn returns the column with the given name.
