@@ -134,6 +134,12 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	if diff.relation == Edited && slices.EqualFunc(parent.question(), next.items, item.equal) {
 		turn.Relation, turn.Dropped = Restarts, 0
 	}
+	// A side request, such as for a title, can begin with the same messages, but has instructions of its own.
+	hasAnswers := diff.lastInput > 0
+	if turn.Relation == Edited && !hasAnswers && !parent.hasInstructions(next.instructions) {
+		parent, diff = &thread{}, difference{relation: Starts}
+		turn.Relation, turn.Dropped = Starts, 0
+	}
 	turn.Parent = parent.lastTurn
 	turn.setSettings(parent, next)
 
@@ -144,8 +150,10 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	}
 	next.addAnswer(turn)
 
-	// After an edit, the old history may still go on. So may a response that the server has stored.
-	isReplaced := diff.relation == Repeats || diff.relation == Continues && !next.isStateful
+	// After an edit, the old history may still go on. So may a response that the server has stored, and a history that a
+	// side request has continued with other settings.
+	mayBranch := next.isStateful || turn.HasNewInstructions || turn.HasNewTools
+	isReplaced := diff.relation == Repeats || diff.relation == Continues && !mayBranch
 	if isReplaced {
 		b.threads = slices.DeleteFunc(b.threads, func(t *thread) bool { return t == parent })
 	}
@@ -188,9 +196,7 @@ func (t *Turn) setSettings(parent, next *thread) {
 	if next.isStateful && len(next.instructions) == 0 {
 		next.instructions = parent.instructions
 	}
-	t.HasNewInstructions = !slices.EqualFunc(parent.instructions, next.instructions, func(a, b llm.Message) bool {
-		return a.Role == b.Role && slices.Equal(a.Parts, b.Parts)
-	})
+	t.HasNewInstructions = !parent.hasInstructions(next.instructions)
 	if t.HasNewInstructions {
 		t.Instructions = convertMessages(next.instructions)
 	}

@@ -244,6 +244,24 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 				"continues 1 => assistant:Done",
 			},
 		},
+		"a side request begins with the same message": {
+			exchanges: []exchange{
+				{chat(say("system", "T"), q, user("Title?")), done}, {chat(q), reply(a)}, {chat(q, a, user("R")), done},
+			},
+			want: []string{
+				"starts system:T user:Q user:Title? => assistant:Done", "starts user:Q => assistant:A",
+				"continues 2 user:R => assistant:Done",
+			},
+		},
+		"a side request continues the history": {
+			exchanges: []exchange{
+				{chat(q), reply(a)}, {chat(say("system", "T"), q, a, user("Title?")), done}, {chat(q, a, user("R")), done},
+			},
+			want: []string{
+				"starts user:Q => assistant:A", "continues 1 system:T user:Title? => assistant:Done",
+				"continues 1 user:R => assistant:Done",
+			},
+		},
 		"changed system prompt and tools": {
 			exchanges: []exchange{
 				{`{"tools":[{"name":"f"}],"messages":[` + say("system", "S") + "," + q + `]}`, reply(a)},

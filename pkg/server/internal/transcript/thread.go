@@ -96,6 +96,12 @@ func isInstruction(role string) bool {
 	return false
 }
 
+func (t *thread) hasInstructions(instructions []llm.Message) bool {
+	return slices.EqualFunc(t.instructions, instructions, func(a, b llm.Message) bool {
+		return a.Role == b.Role && slices.Equal(a.Parts, b.Parts)
+	})
+}
+
 // addAnswer makes a turn the end of the thread.
 func (t *thread) addAnswer(turn *Turn) {
 	t.lastTurn, t.responseID, t.hasFailed = turn.Number, turn.Exchange.ResponseID, turn.Exchange.HasFailed()
