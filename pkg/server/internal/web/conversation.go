@@ -233,6 +233,9 @@ func (c *conversationReader) findMatch(ctx context.Context, words table.Filter) 
 }
 
 type conversationView struct {
+	Heading string
+	// Caller is nil unless this is a sub-agent whose caller is in the table.
+	Caller *link
 	// Totals, Outline and Tokens cover all pages.
 	Totals  table.Conversation
 	Outline outline
@@ -247,8 +250,8 @@ type conversationView struct {
 	ToolsMS   *int64
 	Timeline  []timelineSpan
 	// Related has the requests of the same traces that began before the first turn.
-	Related     []relatedView
-	RelatedNote string
+	Related      []relatedView
+	RelatedNotes []string
 	// MissesMatch is true if the page was opened from a search, and shows none of its words.
 	MissesMatch bool
 	Unreadable  unreadableView
@@ -341,6 +344,15 @@ func (c *conversationReader) readView(
 	}
 	view.Timeline = newTimeline(view.Turns)
 	if err := c.addRelated(ctx, &view, formatter.filter); err != nil {
+		return conversationView{}, err
+	}
+	if err := c.addSubAgents(ctx, &view, formatter.filter); err != nil {
+		return conversationView{}, err
+	}
+	if view.Heading, err = c.readHeading(ctx); err != nil {
+		return conversationView{}, err
+	}
+	if view.Caller, err = c.readCaller(ctx, formatter.filter); err != nil {
 		return conversationView{}, err
 	}
 	view.Unreadable = newUnreadableView(c.unreadable)

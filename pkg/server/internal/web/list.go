@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -27,6 +28,8 @@ const (
 	rowsPerPage = 50
 	// maxRowTags bounds the metadata attributes of a row, each of which is a link that repeats the filter.
 	maxRowTags = 20
+	// sessionTagRunes is how much a row shows of a long session ID. It is the end, since many begin with the time.
+	sessionTagRunes = 6
 	// maxAttributeMenus bounds the menus for metadata attributes, which go to those that most rows have.
 	maxAttributeMenus = 30
 
@@ -276,10 +279,7 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 	if conversation.FirstInput != latest.Input {
 		row.Opening = conversation.FirstInput
 	}
-	if latest.DurationMS != nil {
-		elapsed := latest.Time.Time().Sub(conversation.Start.Time())
-		row.Duration = formatDuration(new(elapsed.Milliseconds() + *latest.DurationMS))
-	}
+	row.Duration = formatDuration(elapsedMS(conversation))
 	row.Tokens = formatCompactTokens(conversation)
 	row.Summary = strutil.Count(conversation.Turns, "request")
 	if !filter.isEmpty() {
@@ -289,6 +289,15 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		row.Summary += fmt.Sprintf(", %d failed", conversation.Failures)
 	}
 	return row
+}
+
+// elapsedMS returns the time from the first request of a conversation to its last response, or nil if it is unknown.
+func elapsedMS(conversation table.Conversation) *int64 {
+	latest := conversation.Latest
+	if latest.DurationMS == nil {
+		return nil
+	}
+	return new(latest.Time.Time().Sub(conversation.Start.Time()).Milliseconds() + *latest.DurationMS)
 }
 
 // finishWarning returns a word for an answer that has a successful status, although the model did not finish it.
@@ -317,7 +326,11 @@ func newRowTags(filter urlFilter, x *table.Exchange, hasSeveralServices bool) []
 	attributes := listedAttributes(x.Metadata)
 	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
 		field, value := attributeField(attribute), x.Metadata[attribute]
-		tags = append(tags, filter.link(field+"="+value, field, value))
+		label := field + "=" + value
+		if id := []rune(value); attribute == metadata.SessionID && len(id) > 2*sessionTagRunes {
+			label = field + "=…" + string(id[len(id)-sessionTagRunes:])
+		}
+		tags = append(tags, filter.link(label, field, value))
 	}
 	return tags
 }

@@ -20,8 +20,8 @@ import (
 
 const (
 	traceField = "trace_id"
-	// traceMargin is how long before and after a request the others of its trace are looked for.
-	traceMargin = time.Hour
+	// relatedMargin is how long before and after a request its sub-agents and the others of its trace are looked for.
+	relatedMargin = time.Hour
 	// contextTimeout keeps a large table from delaying the page of a request for the sake of its links.
 	contextTimeout = 3 * time.Second
 )
@@ -34,12 +34,12 @@ func traceURL(traceID string) string {
 	return "/?" + url.Values{traceField: {traceID}}.Encode()
 }
 
-// relatedView is a request that shares a trace with what a page shows.
+// relatedView is a request that shares a trace with what a page shows, or the whole conversation of a sub-agent.
 type relatedView struct {
 	// Exchange has no bodies, and only excerpts of its texts.
-	Exchange   *table.Exchange
-	Label, URL string
-	IsCurrent  bool
+	Exchange           *table.Exchange
+	Label, URL, Anchor string
+	IsCurrent          bool
 }
 
 func newRelatedView(x *table.Exchange, filter urlFilter) relatedView {
@@ -51,13 +51,35 @@ func newRelatedView(x *table.Exchange, filter urlFilter) relatedView {
 	return relatedView{Exchange: x, Label: table.Excerpt(label), URL: filter.url(exchangePath(x.Key()))}
 }
 
-func traceQuery(traceID string, first, last table.Timestamp) table.Query {
-	filter := table.Filter{
-		Where: map[string]string{traceField: traceID},
-		Since: first.Time().Add(-traceMargin),
-		Until: last.Time().Add(traceMargin),
+// filterAround selects the exchanges with a value in a field, from relatedMargin before a period until as long after.
+func filterAround(field, value string, first, last table.Timestamp) table.Filter {
+	return table.Filter{
+		Where: map[string]string{field: value},
+		Since: first.Time().Add(-relatedMargin),
+		Until: last.Time().Add(relatedMargin),
 	}
+}
+
+// relatedFilter is filterAround for the turns of a view, which are not empty. It leaves out the time of other pages.
+func (c *conversationReader) relatedFilter(view *conversationView, field, value string) table.Filter {
+	first, last := view.Turns[0], view.Turns[len(view.Turns)-1]
+	filter := filterAround(field, value, first.Exchange.Time, last.Exchange.Time)
+	if first.Number > 1 {
+		filter.Since = first.Exchange.Time.Time()
+	}
+	if last.Number < c.totals.Turns {
+		filter.Until = last.Exchange.Time.Time().Add(turnDuration(last) + time.Microsecond)
+	}
+	return filter
+}
+
+func relatedQuery(filter table.Filter) table.Query {
 	return table.Query{Filter: filter, OldestFirst: true, Projection: table.WithoutBodies}
+}
+
+// countTurnsUntil returns how many turns had begun at a time.
+func countTurnsUntil(turns []*turnView, at table.Timestamp) int {
+	return sort.Search(len(turns), func(i int) bool { return turns[i].Exchange.Time > at })
 }
 
 // addRelated puts the requests that share a trace with a turn, such as sub-agents' requests and MCP calls, after
@@ -75,19 +97,11 @@ func (c *conversationReader) addRelated(ctx context.Context, view *conversationV
 		return nil
 	}
 	isPartial := len(traceIDs) > maxTraces
-	first, last := view.Turns[0], view.Turns[len(view.Turns)-1]
 
 	var related []relatedView
 	for _, id := range traceIDs[:min(len(traceIDs), maxTraces)] {
-		query := traceQuery(id, first.Exchange.Time, last.Exchange.Time)
-		if first.Number > 1 {
-			query.Filter.Since = first.Exchange.Time.Time()
-		}
-		if last.Number < c.totals.Turns {
-			query.Filter.Until = last.Exchange.Time.Time().Add(turnDuration(last) + time.Microsecond)
-		}
-		err := c.each(ctx, query, func(x *table.Exchange) bool {
-			if x.ConversationID == c.id {
+		err := c.each(ctx, relatedQuery(c.relatedFilter(view, traceField, id)), func(x *table.Exchange) bool {
+			if x.ConversationID == c.id || x.ParentConversationID == c.id {
 				return true
 			}
 			if len(related) == maxRelated {
@@ -102,14 +116,12 @@ func (c *conversationReader) addRelated(ctx context.Context, view *conversationV
 		}
 	}
 	if isPartial {
-		view.RelatedNote = "Not all requests of the same traces are shown between these turns."
+		view.RelatedNotes = append(view.RelatedNotes, "Not all requests of the same traces are shown between these turns.")
 	}
 
 	slices.SortStableFunc(related, func(a, b relatedView) int { return a.Exchange.Key().Compare(b.Exchange.Key()) })
 	for _, other := range related {
-		later := sort.Search(len(view.Turns), func(i int) bool {
-			return view.Turns[i].Exchange.Time > other.Exchange.Time
-		})
+		later := countTurnsUntil(view.Turns, other.Exchange.Time)
 		if later == 0 {
 			view.Related = append(view.Related, other)
 		} else {
@@ -217,7 +229,8 @@ func (v *contextView) readNeighbours(
 func (v *contextView) readTrace(ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter) error {
 	const maxBefore, maxRequests = 10, 21
 
-	err := c.each(ctx, traceQuery(x.TraceID, x.Time, x.Time), func(other *table.Exchange) bool {
+	query := relatedQuery(filterAround(traceField, x.TraceID, x.Time, x.Time))
+	err := c.each(ctx, query, func(other *table.Exchange) bool {
 		order := other.Key().Compare(x.Key())
 		if len(v.Trace) == maxRequests {
 			v.IsTracePartial = true

@@ -56,6 +56,8 @@ type turnView struct {
 	IsTruncated bool
 	// Related has the other requests of the same traces that began before the next turn.
 	Related []relatedView
+	// SubAgents has the conversations that this turn began.
+	SubAgents []relatedView
 
 	toolCalls int
 }
