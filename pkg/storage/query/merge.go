@@ -165,7 +165,7 @@ func (m *merger) openNext(ctx context.Context) error {
 }
 
 func (m *merger) openCursor(ctx context.Context, partition *Partition) (*cursor, error) {
-	set, release, err := partition.open(ctx)
+	set, release, err := m.plan.open(ctx, partition)
 	if err != nil {
 		return nil, err
 	}

@@ -57,6 +57,14 @@ func (p *plan) matcherFor(partition *Partition) *table.Matcher {
 	return p.matcher
 }
 
+// open is [Partition.open], but skips a partition that cannot have the conversation that the filter names.
+func (p *plan) open(ctx context.Context, partition *Partition) (table.RowSet, func(), error) {
+	if id := p.matcher.Filter().Where[table.ConversationIDColumn.Name]; id != "" {
+		return partition.openConversations(ctx, []string{id})
+	}
+	return partition.open(ctx)
+}
+
 // selectRows narrows a selection to the rows of a partition that are in the sample and match.
 func (p *plan) selectRows(
 	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,
