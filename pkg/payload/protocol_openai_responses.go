@@ -255,13 +255,8 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 		return ReplayWarmUp
 	}
 	// A background request only returns an ID, and leaves a job running.
-	if firstField(request, "previous_response_id", "conversation").Exists() || request.Get("background").Bool() {
+	if refersToResponses(request) || !isEmpty(request.Get("conversation")) || request.Get("background").Bool() {
 		return ReplayServerState
-	}
-	for _, item := range elements(request.Get("input")) {
-		if item.Get("type").Str == "item_reference" {
-			return ReplayServerState
-		}
 	}
 	return remoteToolsBlocker(request)
 }

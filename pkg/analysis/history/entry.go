@@ -1,0 +1,132 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package history
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// entry is what a model server has stored under an ID: one item, or the input and the output of a response.
+type entry struct {
+	reference
+	origin *origin
+	// previousID is the response that precedes the items, or "".
+	previousID string
+	items      []item
+	// isWhole is false if the table lacks a part of it.
+	isWhole bool
+}
+
+// reference is the ID of a response or of an item.
+type reference struct {
+	id     string
+	isItem bool
+}
+
+type item struct {
+	payload.Item
+	isRedacted bool
+}
+
+// origin is what decides which responses an exchange can refer to.
+type origin struct {
+	conversation
+	key      table.Key
+	service  string
+	metadata map[string]string
+}
+
+// conversation is within one team, because the team is a part of the hash that is its ID.
+type conversation struct {
+	namespace, userID, id string
+	// soleKey is the key of an exchange that has no conversation ID.
+	soleKey table.Key
+}
+
+func newOrigin(x *table.Exchange) *origin {
+	c := conversation{namespace: x.Namespace, userID: x.UserID, id: x.ConversationID}
+	if c.id == "" {
+		c.soleKey = x.Key()
+	}
+	return &origin{conversation: c, key: x.Key(), service: x.Service, metadata: x.Metadata}
+}
+
+// follows accepts an equal time, since the clock of a sender may be coarse.
+func (o *origin) follows(other *origin) bool {
+	return other.key.Time <= o.key.Time && other.key != o.key
+}
+
+// newInputEntry returns the entry of a response without its output.
+func newInputEntry(x *table.Exchange) *entry {
+	input, previousID, isWhole := payload.InputItems(x.RequestBody())
+	return &entry{
+		reference:  reference{id: x.ResponseID},
+		origin:     newOrigin(x),
+		previousID: previousID,
+		items:      newItems(input, x.RequestRedacted),
+		isWhole:    isWhole,
+	}
+}
+
+// newEntries returns the entries of an exchange's output items, or else the one of its response.
+func newEntries(x *table.Exchange, ofItems bool) []*entry {
+	// A GET only repeats a response, and lacks its input.
+	if x.Method == http.MethodGet || !x.Decoder().Protocol().StoresResponses() {
+		return nil
+	}
+	stored, isWhole := payload.OutputItems(x.ResponseBody())
+	output := newItems(stored, x.Redacted)
+	if !ofItems {
+		response := newInputEntry(x)
+		response.items = append(response.items, output...)
+		response.isWhole = response.isWhole && isWhole
+		return []*entry{response}
+	}
+
+	origin := newOrigin(x)
+	entries := make([]*entry, len(output))
+	for i, current := range output {
+		id := reference{id: current.ID, isItem: true}
+		entries[i] = &entry{reference: id, origin: origin, items: []item{current}, isWhole: true}
+	}
+	return entries
+}
+
+func newItems(stored []payload.Item, isRedacted bool) []item {
+	items := make([]item, len(stored))
+	for i, current := range stored {
+		items[i] = item{Item: current, isRedacted: isRedacted && table.HasPlaceholder(current.JSON)}
+	}
+	return items
+}
+
+// equal is true for a response that was logged twice, as by a transformer and its predictor.
+func (e *entry) equal(other *entry) bool {
+	return e.previousID == other.previousID && e.isWhole == other.isWhole && slices.Equal(e.items, other.items)
+}
+
+func (e *entry) sizeBytes() int64 {
+	const entryBytes = 512
+
+	size := int64(entryBytes + len(e.id) + len(e.previousID))
+	for name, value := range e.origin.metadata {
+		size += int64(table.MetadataEntryBytes + len(name) + len(value))
+	}
+	for _, current := range e.items {
+		size += current.sizeBytes()
+	}
+	return size
+}
+
+func (i item) sizeBytes() int64 {
+	const itemBytes = 64
+
+	return int64(itemBytes + len(i.ID) + len(i.JSON))
+}

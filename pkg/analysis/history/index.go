@@ -1,0 +1,193 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+const (
+	day = 24 * time.Hour
+	// lookBack is how long OpenAI keeps a response.
+	lookBack = 30 * day
+
+	// The index is emptied between two requests if it exceeds maxIndexBytes. One request can fill it to twice that.
+	maxIndexBytes = 64 << 20
+	// maxIndexAge bounds how long a running command can use a text that has been erased from the table.
+	maxIndexAge = time.Minute
+)
+
+// index finds entries in the table, and caches them by conversation.
+type index struct {
+	querier table.Querier
+	ahead   queue
+
+	entries map[indexKey][]*entry
+	// loaded and searched have the queries that were run.
+	loaded   map[loadKey]bool
+	searched map[indexKey]bool
+	created  time.Time
+	bytes    int64
+	memory   *membudget.Scope
+}
+
+type indexKey struct {
+	conversation conversation
+	reference    reference
+}
+
+// loadKey stands for the items or the responses of a conversation, up to the end of a day.
+type loadKey struct {
+	conversation conversation
+	day          time.Time
+	ofItems      bool
+}
+
+func newIndex(ctx context.Context, querier table.Querier) *index {
+	return &index{querier: querier, memory: membudget.NewScope(ctx)}
+}
+
+// refresh empties the index if it is too old or too large, and adds the exchanges that were read ahead.
+func (ix *index) refresh() {
+	if time.Since(ix.created) > maxIndexAge || ix.bytes > maxIndexBytes {
+		ix.entries, ix.loaded, ix.searched = map[indexKey][]*entry{}, map[loadKey]bool{}, map[indexKey]bool{}
+		ix.created, ix.bytes, ix.ahead.indexed = time.Now(), 0, 0
+		ix.memory.Release()
+	}
+	for _, x := range ix.ahead.exchanges[ix.ahead.indexed:] {
+		for _, e := range append(newEntries(x, false), newEntries(x, true)...) {
+			ix.add(e.origin.conversation, e)
+		}
+	}
+	ix.ahead.indexed = len(ix.ahead.exchanges)
+}
+
+func (ix *index) add(c conversation, e *entry) {
+	key := indexKey{conversation: c, reference: e.reference}
+	ix.entries[key] = append(ix.entries[key], e)
+	ix.bytes += e.sizeBytes()
+}
+
+// find returns the entry that an exchange refers to, or nil if there is none or the ID is ambiguous. Without maySearch,
+// it does not look in other conversations.
+func (ix *index) find(ctx context.Context, from *origin, wanted reference, maySearch bool) (*entry, error) {
+	if wanted.id == "" || wanted.id == table.RedactedValue {
+		return nil, nil
+	}
+	key := indexKey{conversation: from.conversation, reference: wanted}
+	// What was read ahead may be a part of the conversation. That will do unless the server repeats its IDs.
+	if known := ix.entries[key]; len(known) == 1 && from.follows(known[0].origin) {
+		return known[0], nil
+	}
+	if err := ix.load(ctx, from, wanted.isItem); err != nil {
+		return nil, fmt.Errorf("read the earlier turns of a conversation: %w", err)
+	}
+	if found, exists := choose(ix.entries[key], from); exists || !maySearch || ix.searched[key] {
+		return found, nil
+	}
+	ix.searched[key] = true
+	if err := ix.search(ctx, from, wanted); err != nil {
+		return nil, fmt.Errorf("search for an earlier response: %w", err)
+	}
+	found, _ := choose(ix.entries[key], from)
+	return found, nil
+}
+
+// choose returns the entry that precedes an exchange. It is nil, and yet exists, if several different ones do.
+func choose(entries []*entry, from *origin) (found *entry, exists bool) {
+	for _, e := range entries {
+		switch {
+		case !from.follows(e.origin):
+		case found == nil:
+			found = e
+		case !found.equal(e):
+			return nil, true
+		}
+	}
+	return found, found != nil
+}
+
+// load adds the first maxHistoryBytes of an exchange's conversation, unless it has done so before. It reads the inputs
+// only for responses, because those with item references grow with each turn.
+func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
+	key := loadKey{conversation: from.conversation, day: from.key.Time.Time().Truncate(day), ofItems: ofItems}
+	if from.id == "" || ix.loaded[key] {
+		return nil
+	}
+	ix.loaded[key] = true
+	filter := table.Filter{
+		Where: map[string]string{table.ConversationIDColumn.Name: from.id},
+		Since: key.day.Add(-lookBack),
+		Until: key.day.Add(day),
+	}
+	maxBytes := ix.bytes + maxHistoryBytes
+	return ix.read(ctx, filter, ofItems, func(e *entry) bool {
+		ix.add(e.origin.conversation, e)
+		return ix.bytes < maxBytes
+	})
+}
+
+// search adds the entries of other conversations to that of an exchange: the first one, and one that differs from it.
+// A command does not know which attribute names the team, so all attributes must be equal.
+func (ix *index) search(ctx context.Context, from *origin, wanted reference) error {
+	filter := table.Filter{
+		Where: map[string]string{"namespace": from.namespace, "service": from.service, "user_id": from.userID},
+		Since: from.key.Time.Time().Add(-lookBack),
+		Until: (from.key.Time + 1).Time(),
+	}
+	maps.DeleteFunc(filter.Where, func(_, value string) bool { return value == "" })
+	if wanted.isItem {
+		filter.Text = wanted.id
+	} else {
+		filter.Where["response_id"] = wanted.id
+	}
+
+	var first *entry
+	return ix.read(ctx, filter, wanted.isItem, func(e *entry) bool {
+		other := e.origin
+		hasSameOwner := other.namespace == from.namespace && other.service == from.service &&
+			other.userID == from.userID && maps.Equal(other.metadata, from.metadata)
+		if e.reference != wanted || !hasSameOwner || !from.follows(other) || first != nil && first.equal(e) {
+			return true
+		}
+		ix.add(from.conversation, e)
+		if first != nil {
+			return false
+		}
+		first = e
+		return true
+	})
+}
+
+// read passes the entries of the matching exchanges to visit, oldest first, until that returns false. A response in an
+// unreadable file is missing like any other.
+func (ix *index) read(ctx context.Context, filter table.Filter, ofItems bool, visit func(*entry) bool) error {
+	if ix.bytes > 2*maxIndexBytes {
+		return nil
+	}
+	query := table.Query{Filter: filter, OldestFirst: true, SkipPending: true, Projection: table.WithoutTexts}
+	for x, err := range table.SkipUnreadable(ix.querier.Select(ctx, query), nil) {
+		if errors.Is(err, table.ErrInvalid) {
+			return nil // A client has chosen an ID that cannot be searched for.
+		}
+		if err != nil {
+			return err
+		}
+		for _, e := range newEntries(x, ofItems) {
+			if err := ix.memory.ReserveAtLeast(ctx, ix.bytes+e.sizeBytes()); err != nil || !visit(e) {
+				return err
+			}
+		}
+	}
+	return nil
+}

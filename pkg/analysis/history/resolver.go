@@ -1,0 +1,164 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package history makes requests to the Responses API self-contained.
+//
+// With previous_response_id or an item reference, a client leaves its history to the model server. A [Resolver] finds
+// that history in the table, and returns the exchange as it would be if the client had resent it. So the conversation
+// page, export and replay treat all clients alike.
+package history
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+const (
+	// maxHistoryBytes bounds the history of one request, and thereby ends a cycle.
+	maxHistoryBytes = 16 << 20
+	// readAheadBytes bounds the exchanges that ResolveNewestFirst holds back.
+	readAheadBytes = 16 << 20
+)
+
+// Resolver resolves the references of requests for one page or command. It is not safe for concurrent use.
+type Resolver struct {
+	index *index
+	// bodyMemory covers the largest request so far, and the work on it.
+	bodyMemory *membudget.Scope
+}
+
+// NewResolver returns a Resolver that reserves its memory in the lease of ctx, if that has one.
+func NewResolver(ctx context.Context, querier table.Querier) *Resolver {
+	return &Resolver{index: newIndex(ctx, querier), bodyMemory: membudget.NewScope(ctx)}
+}
+
+// Resolve returns a copy of an exchange whose request has its whole history, or the exchange itself if there is nothing
+// to add. The exchange must have its bodies. If the history has lost a value to redaction, the copy is RequestRedacted.
+//
+// An ID stands for an earlier response of the same conversation. If there is none, it stands for one of the last 30 days
+// with the same namespace, service, user and attributes. It stays in the request if no such response is stored whole,
+// if different ones have it, or if the history exceeds 16 MiB.
+func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Exchange, error) {
+	if !refersToResponses(x) {
+		return x, nil
+	}
+	r.index.refresh()
+	chain, err := r.findChain(ctx, newInputEntry(x))
+	if err != nil || chain == nil {
+		return x, err
+	}
+
+	resolved := *x
+	var items []payload.Item
+	var size int64
+	// One missing item makes a request unusable, so it cannot cause a search for each further one.
+	maySearch := true
+	for _, turn := range slices.Backward(chain) {
+		for _, current := range turn.items {
+			if current.IsReference {
+				stored, err := r.index.find(ctx, turn.origin, reference{id: current.ID, isItem: true}, maySearch)
+				if err != nil {
+					return nil, err
+				}
+				if stored != nil {
+					current = stored.items[0]
+				} else {
+					maySearch = false
+				}
+			}
+			if current.isRedacted {
+				resolved.Redacted, resolved.RequestRedacted = true, true
+			}
+			items = append(items, current.Item)
+			if size += current.sizeBytes(); size > maxHistoryBytes {
+				return x, nil
+			}
+		}
+	}
+	if err := r.bodyMemory.ReserveAtLeast(ctx, (1+membudget.RowCopies)*size); err != nil {
+		return nil, err
+	}
+	resolved.SetRequestBody(payload.WithInput(x.RequestBody(), items))
+	return &resolved, nil
+}
+
+func refersToResponses(x *table.Exchange) bool {
+	return x.Decoder().RefersToResponses(x.RequestBody())
+}
+
+// findChain returns a turn and all its previous responses, newest first, or nil if one is missing.
+func (r *Resolver) findChain(ctx context.Context, turn *entry) ([]*entry, error) {
+	var chain []*entry
+	for size := int64(0); turn != nil && turn.isWhole && size <= maxHistoryBytes; {
+		chain = append(chain, turn)
+		if turn.previousID == "" {
+			return chain, nil
+		}
+		size += turn.sizeBytes()
+		var err error
+		if turn, err = r.index.find(ctx, turn.origin, reference{id: turn.previousID}, true); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// ResolveNewestFirst applies Resolve to a sequence that ends with its first error. It reads ahead, so a history that is
+// among the next 16 MiB of the sequence costs no query. Those exchanges are not reserved in a memory budget.
+func (r *Resolver) ResolveNewestFirst(
+	ctx context.Context, exchanges iter.Seq2[*table.Exchange, error],
+) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		ahead := &r.index.ahead
+		drain := func(maxBytes int64) bool {
+			for ahead.bytes > maxBytes {
+				x, err := r.Resolve(ctx, ahead.exchanges[0])
+				ahead.pop()
+				if !yield(x, err) || err != nil {
+					return false
+				}
+			}
+			return true
+		}
+		for x, err := range exchanges {
+			if err != nil || len(ahead.exchanges) == 0 && !refersToResponses(x) {
+				if !yield(x, err) || err != nil {
+					return
+				}
+				continue
+			}
+			ahead.push(x)
+			if !drain(readAheadBytes) {
+				return
+			}
+		}
+		drain(0)
+	}
+}
+
+// queue has the exchanges that were read ahead.
+type queue struct {
+	exchanges []*table.Exchange
+	bytes     int64
+	// indexed is how many of the first exchanges are in the index.
+	indexed int
+}
+
+func (q *queue) push(x *table.Exchange) {
+	q.exchanges = append(q.exchanges, x)
+	q.bytes += x.SizeBytes()
+}
+
+func (q *queue) pop() {
+	q.bytes -= q.exchanges[0].SizeBytes()
+	q.exchanges[0] = nil
+	q.exchanges = q.exchanges[1:]
+	q.indexed = max(q.indexed-1, 0)
+}

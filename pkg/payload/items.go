@@ -1,0 +1,138 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// Item is an element of the input or the output in OpenAI's Responses API. It shares no memory with its body.
+type Item struct {
+	// ID is the ID that the server gave the item. It may be empty.
+	ID string
+	// JSON is the item as a server accepts it that never stored it: messages, reasoning, calls and their results lack
+	// the field "id", which OpenAI would look up. All other values are byte for byte as in the body.
+	JSON string
+	// IsReference reports that the item only stands for the stored item with its ID.
+	IsReference bool
+}
+
+func newItem(value gjson.Result) Item {
+	item := Item{ID: label(value.Get("id")), IsReference: isItemReference(value)}
+	// The items of built-in tools are not valid without their ID.
+	hasOptionalID := hasAnyField(value, "role", "call_id") || value.Get("type").Str == "reasoning"
+	if item.ID == "" || item.IsReference || !hasOptionalID {
+		item.JSON = strings.Clone(value.Raw)
+		return item
+	}
+	item.JSON = string(append(openObject(value, "id"), '}'))
+	return item
+}
+
+// openObject returns an object without the named fields and without its closing brace.
+func openObject(object gjson.Result, omitted ...string) []byte {
+	result := append(make([]byte, 0, len(object.Raw)), '{')
+	for name, value := range fields(object) {
+		if slices.Contains(omitted, name) {
+			continue
+		}
+		if len(result) > 1 {
+			result = append(result, ',')
+		}
+		result = append(append(rawjson.AppendQuoted(result, name), ':'), value.Raw...)
+	}
+	return result
+}
+
+// RefersToResponses reports whether a request has a previous_response_id or an item reference.
+func (d Decoder) RefersToResponses(request Body) bool {
+	return d.Protocol().StoresResponses() && refersToResponses(parseView(request.Data))
+}
+
+func refersToResponses(request gjson.Result) bool {
+	hasReference := FirstItemReference(Body{Data: rawjson.Bytes(request.Raw)}) != ""
+	return hasReference || !isEmpty(request.Get("previous_response_id"))
+}
+
+// InputItems returns the input of a request to the Responses API, and the ID of the response that precedes it, if any.
+// These are all that a later request inherits: instructions and tools do not carry over. isWhole is false if the body
+// is not valid, or continues a conversation that the server keeps.
+func InputItems(request Body) (items []Item, previousID string, isWhole bool) {
+	value := parseView(request.Data)
+	if !value.IsObject() || !isValidJSON(value.Raw) {
+		return nil, "", false
+	}
+	for name, field := range fields(value) {
+		switch {
+		case isEmpty(field):
+		case name == "previous_response_id":
+			if previousID = label(field); previousID == "" {
+				return nil, "", false
+			}
+		case name == "input" && field.Type == gjson.String:
+			items = append(items, Item{JSON: `{"role":"user","content":` + field.Raw + "}"})
+		case name == "input" && field.IsArray():
+			for _, element := range elements(field) {
+				items = append(items, newItem(element))
+			}
+		case name == "input", name == "conversation":
+			return nil, "", false
+		}
+	}
+	return items, previousID, true
+}
+
+// OutputItems returns the output of a response of the Responses API, which may be a stream. isWhole is false unless the
+// server has finished the response. A warm-up is whole, and has no items.
+func OutputItems(response Body) (items []Item, isWhole bool) {
+	var output []gjson.Result
+	for frame := range jsonFrames(view(response.Data)) {
+		switch frame.Get("type").Str {
+		case "response.output_item.done":
+			output = append(output, frame.Get("item"))
+			continue
+		case "response.completed", "response.incomplete":
+			frame = frame.Get("response")
+		case "":
+		default:
+			continue
+		}
+		status := frame.Get("status").Str
+		isWhole = (status == "" || status == "completed" || status == "incomplete") && isValidJSON(frame.Raw)
+		// Some servers do not repeat the items in the final event.
+		if final := frame.Get("output"); !isEmpty(final) {
+			output = final.Array()
+		}
+	}
+	for _, value := range output {
+		if !value.IsObject() || !isValidJSON(value.Raw) {
+			return nil, false
+		}
+		items = append(items, newItem(value))
+	}
+	return items, isWhole
+}
+
+// WithInput returns a valid request to the Responses API with another input, and without its previous_response_id.
+func WithInput(request Body, items []Item) []byte {
+	body := openObject(parseView(request.Data), "input", "previous_response_id")
+	if len(body) > 1 {
+		body = append(body, ',')
+	}
+	body = append(body, `"input":[`...)
+	for i, item := range items {
+		if i > 0 {
+			body = append(body, ',')
+		}
+		body = append(body, item.JSON...)
+	}
+	return append(body, "]}"...)
+}
