@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -28,8 +29,8 @@ const (
 	reasonChatUnfinished = "unfinished answer"
 	reasonChatEmpty      = "empty answer"
 	reasonChatDuplicate  = "duplicate"
+	reasonChatWarmUp     = string(payload.ReplayWarmUp)
 	reasonMissingHistory = "previous response not available"
-	reasonLongHistory    = "previous response too far back"
 )
 
 // WriteChats writes a line of JSON for each conversation, the one that ended last first. A line is a request with its
@@ -39,7 +40,8 @@ const (
 // conversations.
 func (e *Exporter) WriteChats(ctx context.Context, out io.WriterAt) (*Summary, error) {
 	w := newChatWriter(out)
-	for x, err := range e.read(ctx, table.Query{Filter: e.Filter}, w.summary) {
+	exchanges := e.read(ctx, table.Query{Filter: e.Filter}, w.summary)
+	for x, err := range history.NewResolver(ctx, e.Querier).ResolveNewestFirst(ctx, exchanges) {
 		if err != nil {
 			return nil, err
 		}
@@ -61,20 +63,17 @@ type chatWriter struct {
 	size    int64
 	summary *Summary
 	answers answerIndex
-	tails   tailQueue
 	// omittedChoices counts the skipped choices of the exchanges that have another choice in the output.
 	omittedChoices int
 }
 
 // dialogue is a request with its answers.
 type dialogue struct {
-	// source is the last exchange, and scope its conversation.
+	// source is the exchange, and scope its conversation.
 	source chatSource
 	scope  table.Digest
 	chat
 	answers []answer
-	// exchanges is the number of exchanges that share the fate of the dialogue in the summary.
-	exchanges int
 }
 
 func newChatWriter(out io.WriterAt) *chatWriter {
@@ -83,39 +82,16 @@ func newChatWriter(out io.WriterAt) *chatWriter {
 
 func (w *chatWriter) add(x *table.Exchange) error {
 	d, reason := readDialogue(x)
-	tails := w.tails.take(responseKey{scope: d.scope, id: x.ResponseID})
-	if d.isWarmUp && len(tails) == 0 {
-		reason = reasonChatEmpty
-	}
 	if reason != "" {
 		w.summary.skip(reason, 1)
-		w.skipAll(tails, reasonMissingHistory)
 		return nil
 	}
-	if len(tails) == 0 || len(d.answers) > 1 {
-		w.skipAll(tails, reasonMissingHistory)
-		return w.advance(d)
-	}
-
-	history := d.messages
-	if !d.isWarmUp {
-		history = append(history, d.answers[0].message)
-	}
-	tails[0].exchanges++
-	for _, tail := range tails {
-		// The instructions and tools of an earlier response do not carry over.
-		tail.messages = slices.Concat(history, tail.messages)
-		tail.previousResponseID = d.previousResponseID
-		if err := w.advance(tail); err != nil {
-			return err
-		}
-	}
-	return nil
+	return w.write(d)
 }
 
-// readDialogue returns a dialogue with at least one answer, or a reason to skip the exchange. The scope is always set.
+// readDialogue returns a dialogue with at least one answer, or a reason to skip the exchange.
 func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
-	d = &dialogue{source: newChatSource(x), scope: table.NewDigest(x.Namespace, x.ConversationID), exchanges: 1}
+	d = &dialogue{source: newChatSource(x), scope: table.NewDigest(x.Namespace, x.ConversationID)}
 	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
 	isUnknown := x.Path == "" && len(request.Data) == 0
 	switch {
@@ -139,10 +115,7 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 		d.answers = append(d.answers, newAnswer(choice))
 	}
 	hasMessage := func(a answer) bool { return a.message.Role != "" }
-	hasAnswer := slices.ContainsFunc(d.answers, hasMessage)
-	// A server that does not know warm-ups answers them.
-	d.isWarmUp = d.isWarmUp && !hasAnswer
-	if !hasAnswer && !d.isWarmUp {
+	if !slices.ContainsFunc(d.answers, hasMessage) {
 		return d, d.answers[0].skipReason
 	}
 	if x.Redacted && d.hasRedactedMessage() {
@@ -171,31 +144,16 @@ func isWhollyRedacted(text string) bool {
 	return strings.HasPrefix(text, table.RedactedValue) && strings.Trim(text, "*\n") == ""
 }
 
-// advance writes a dialogue, or lets it wait for its previous response.
-func (w *chatWriter) advance(d *dialogue) error {
-	if d.previousResponseID == "" {
-		return w.write(d)
-	}
-	isUsable := func(a answer) bool { return a.skipReason == "" }
-	if !slices.ContainsFunc(d.answers, isUsable) {
-		// It must not take its earlier turns with it.
-		w.summary.skip(d.answers[0].skipReason, d.exchanges)
-		return nil
-	}
-	w.skipAll(w.tails.put(d), reasonLongHistory)
-	return nil
-}
-
 // write gives each good answer the weight 1: in a later line that has it, or else in a line of its own.
 func (w *chatWriter) write(d *dialogue) error {
 	line, err := newChatLine(d)
 	if err != nil {
 		return err
 	}
-	history := digestHistory(d, line)
+	given := digestHistory(d, line)
 	var reasons []string
 	for _, answer := range d.answers {
-		digest := history.next(answer.message)
+		digest := given.next(answer.message)
 		switch offset, isInLine := w.answers.get(digest); {
 		case answer.skipReason != "":
 			reasons = append(reasons, answer.skipReason)
@@ -205,7 +163,7 @@ func (w *chatWriter) write(d *dialogue) error {
 		case isInLine:
 			_, err = w.out.WriteAt([]byte("1"), offset)
 		default:
-			err = w.writeLine(line, d, answer.message, history.answers)
+			err = w.writeLine(line, d, answer.message, given.answers)
 		}
 		if err != nil {
 			return err
@@ -214,10 +172,10 @@ func (w *chatWriter) write(d *dialogue) error {
 	}
 
 	if len(reasons) == len(d.answers) {
-		w.summary.skip(reasons[0], d.exchanges)
+		w.summary.skip(reasons[0], 1)
 		return nil
 	}
-	w.summary.Exchanges += d.exchanges
+	w.summary.Exchanges++
 	w.omittedChoices += len(reasons)
 	return nil
 }
@@ -238,14 +196,7 @@ func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, e
 	return err
 }
 
-func (w *chatWriter) skipAll(dialogues []*dialogue, reason string) {
-	for _, d := range dialogues {
-		w.summary.skip(reason, d.exchanges)
-	}
-}
-
 func (w *chatWriter) finish() {
-	w.skipAll(w.tails.drain(), reasonMissingHistory)
 	if w.omittedChoices > 0 {
 		const note = "Choices that were left out because they are unusable or equal another: %d"
 		w.summary.Notes = append(w.summary.Notes, fmt.Sprintf(note, w.omittedChoices))

@@ -36,8 +36,13 @@ func (q chatQuerier) Select(_ context.Context, query table.Query) iter.Seq2[*tab
 		if !query.OldestFirst {
 			slices.Reverse(exchanges)
 		}
+		matcher, err := table.Compile(query.Filter)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
 		for _, x := range exchanges {
-			if !yield(x, nil) {
+			if matcher.Matches(x) && !yield(x, nil) {
 				return
 			}
 		}
@@ -68,6 +73,8 @@ func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
 			x.Path = value
 		case name == "conversation":
 			x.ConversationID = value
+		case name == "user":
+			x.UserID = value
 		case name == "failed":
 			x.Failed = new(true)
 		case name == "omitted":
@@ -148,27 +155,6 @@ func TestChatScripts(t *testing.T) {
 			return out.String() + strings.Join(summary.Notes, "\n")
 		})
 	})
-}
-
-func TestChatsThatWaitAreBounded(t *testing.T) {
-	const conversations = 70
-	text := strings.Repeat("x", 1<<20)
-	var firstTurns, secondTurns []*table.Exchange
-	for i := range conversations {
-		first := table.Exchange{Path: "/v1/responses", ConversationID: fmt.Sprint(i), Request: `{"input":"a"}`}
-		first.Response = `{"output":[{"role":"assistant","content":"b"}]}`
-		second := first
-		first.ResponseID = "r"
-		second.Request = `{"previous_response_id":"r","input":"` + text + `"}`
-		firstTurns, secondTurns = append(firstTurns, &first), append(secondTurns, &second)
-	}
-
-	lines, summary := exportChats(t, append(firstTurns, secondTurns...))
-	// The first turn of a conversation that did not fit is written by itself.
-	if got := summary.Skipped[reasonLongHistory]; got != 7 || len(lines) != conversations {
-		t.Errorf("got %d lines and skipped %v, want %d lines and 7 that did not fit",
-			len(lines), summary.Skipped, conversations)
-	}
 }
 
 func TestAnswerIndexForgetsTheOldest(t *testing.T) {

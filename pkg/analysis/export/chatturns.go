@@ -30,10 +30,6 @@ type chat struct {
 	messages     []lineMessage
 	tools        []llm.Tool
 	settings     map[string]json.RawMessage
-	// previousResponseID is the response whose history precedes the messages, or "".
-	previousResponseID string
-	// isWarmUp is true for a request without an answer, whose messages only precede a later request.
-	isWarmUp bool
 }
 
 // answer is a choice of a response. With a reason to skip it, its message is zero, unless all of an unfinished or
@@ -54,17 +50,14 @@ func newChat(request payload.Payload) (c chat, skipReason string) {
 			preamble.add(message)
 		}
 	}
-	c = chat{messages: history.finish(), previousResponseID: request.PreviousResponseID, isWarmUp: request.IsWarmUp}
+	c = chat{messages: history.finish()}
 	for _, message := range preamble.finish() {
 		c.instructions = cmp.Or(message.Content, c.instructions)
 	}
 	for _, tool := range request.Tools {
 		history.check(tool.Inexact)
 		if tool.Inexact == llm.Exact {
-			// The copies keep a chat that waits for its previous response from retaining the whole body.
-			c.tools = append(c.tools, llm.Tool{
-				Name: tool.Name, Description: strings.Clone(tool.Description), Schema: tool.Schema,
-			})
+			c.tools = append(c.tools, tool)
 		}
 	}
 
@@ -72,7 +65,10 @@ func newChat(request payload.Payload) (c chat, skipReason string) {
 	switch {
 	case skipReason != "":
 		return chat{}, skipReason
-	case c.isWarmUp:
+	case request.IsWarmUp:
+		return chat{}, reasonChatWarmUp
+	case request.PreviousResponseID != "":
+		return chat{}, reasonMissingHistory
 	case len(c.messages) == 0:
 		return chat{}, reasonsByInexactness[llm.Unreadable]
 	case c.messages[len(c.messages)-1].Role == llm.RoleAssistant:

@@ -252,6 +252,27 @@ func TestReplaySelectsRequests(t *testing.T) {
 	}
 }
 
+func TestReplayResendsAStoredHistory(t *testing.T) {
+	source := clitest.NewTable(t)
+	for n, request := range []string{`{"input":"a"}`, `{"input":[{"id":"msg_0"}]}`, `{"input":[{"id":"msg_9"}]}`} {
+		source.AddEvent(n, "request", "/v1/responses", request)
+		source.AddEvent(n, "response", "/v1/responses",
+			fmt.Sprintf(`{"id":"resp_%d","output":[{"id":"msg_%[1]d","role":"assistant","content":"b"}]}`, n))
+	}
+	var last atomic.Value
+	model := clitest.ServeHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		last.Store(string(body))
+	})
+
+	// The period leaves out the first exchange.
+	report, got := replayJSON(t, "--from %s --to %s --since 99m30s", source.URL, model)
+	const want = `{"input":[{"role":"assistant","content":"b"}]}`
+	if report.Requests != 1 || last.Load() != want || !strings.Contains(got.Stdout, "depends on server state") {
+		t.Errorf("the model got %v, want %s\n%s", last.Load(), want, got)
+	}
+}
+
 func TestReplaySkipsTheRecordedModel(t *testing.T) {
 	source := newReplayTable(t)
 	model := serveCases(t, recordedResponse)

@@ -16,6 +16,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
@@ -108,8 +109,12 @@ func (r *replayRun) selectExchanges(ctx context.Context, models []table.Model) i
 	return func(yield func(*table.Exchange, error) bool) {
 		var unreadableFiles table.UnreadableFiles
 		selected := 0
+		resolver := history.NewResolver(ctx, r.source)
 		hits := r.source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: r.config.includesResent})
 		for x, err := range table.SkipUnreadable(table.Exchanges(hits), &unreadableFiles) {
+			if err == nil {
+				x, err = resolver.Resolve(ctx, x)
+			}
 			if err != nil {
 				yield(nil, errors.Join(err, tableclient.UnreadableFilesError(unreadableFiles)))
 				return

@@ -24,6 +24,8 @@ type thread struct {
 	// isStateful is true if the server has the earlier messages.
 	isStateful         bool
 	previousResponseID string
+	// isWarmUp is true if the request only precedes another, with which it need not share an item.
+	isWarmUp bool
 
 	lastTurn   int
 	responseID string
@@ -60,7 +62,7 @@ type answerPart struct {
 }
 
 func newThread(request payload.Payload) *thread {
-	t := &thread{tools: request.Tools, previousResponseID: request.PreviousResponseID}
+	t := &thread{tools: request.Tools, previousResponseID: request.PreviousResponseID, isWarmUp: request.IsWarmUp}
 	t.isStateful = t.previousResponseID != "" || request.ServerConversationID != ""
 	t.items = make([]item, 0, 2*len(request.Messages))
 
@@ -195,7 +197,7 @@ func compare(old *thread, items []item) difference {
 	if d.relation == Edited {
 		// What the model is asked to answer is shown even if it is old.
 		d.prefix = min(d.prefix, d.lastInput)
-	} else if d.score > 0 {
+	} else if d.score > 0 || old.isWarmUp {
 		d.score++
 	}
 	return d

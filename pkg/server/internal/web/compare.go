@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -157,8 +158,8 @@ func selectLatest(r *request) (latestExchanges, error) {
 	return latest, nil
 }
 
-// read yields the exchanges with all columns. It picks them by their keys: within a shorter period, a search takes a
-// resent turn for the first of its conversation.
+// read yields the exchanges with all columns and their histories. It picks them by their keys: within a shorter period,
+// a search takes a resent turn for the first of its conversation.
 func (l latestExchanges) read(
 	ctx context.Context, querier table.Querier, isOldestFirst bool,
 ) iter.Seq2[*table.Exchange, error] {
@@ -168,9 +169,13 @@ func (l latestExchanges) read(
 		if remaining == 0 {
 			return
 		}
+		resolver := history.NewResolver(ctx, querier)
 		for x, err := range selectListed(ctx, querier, query) {
 			if err == nil && !l.keys[x.Key()] {
 				continue
+			}
+			if err == nil {
+				x, err = resolver.Resolve(ctx, x)
 			}
 			if remaining--; !yield(x, err) || err != nil || remaining == 0 {
 				return

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -167,7 +169,13 @@ func (c *conversationReader) eachTurn(ctx context.Context, from position, visit 
 		}
 		return wantsMore
 	}
-	if err := c.each(ctx, query, func(x *table.Exchange) bool { return visitAll(builder.Add(x)) }); err != nil {
+	resolver := history.NewResolver(ctx, c.querier)
+	var resolveErr error
+	err := c.each(ctx, query, func(x *table.Exchange) bool {
+		x, resolveErr = resolver.Resolve(ctx, x)
+		return resolveErr == nil && visitAll(builder.Add(x))
+	})
+	if err := cmp.Or(err, resolveErr); err != nil {
 		return err
 	}
 	visitAll(builder.Flush())

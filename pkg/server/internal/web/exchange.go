@@ -93,7 +93,11 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
 	view.Context = s.readContext(r, x, matchesResult)
 	if s.isOperator() {
-		view.SkipReason = replay.SkipReason(x, x.Path) // The form asks whether to allow an unknown path.
+		resolved, err := r.withHistory(x)
+		if err != nil {
+			return err
+		}
+		view.SkipReason = replay.SkipReason(resolved, x.Path) // The form asks whether to allow an unknown path.
 		if view.SkipReason == "" {
 			view.ResendURL = resendPath(x.Key())
 		}

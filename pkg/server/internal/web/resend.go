@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -37,7 +38,11 @@ type resendFormView struct {
 
 // handleResendForm has a page of its own, because the exchange's page would otherwise contain the request twice.
 func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
-	x, err := r.exchange()
+	recorded, err := r.exchange()
+	if err != nil {
+		return err
+	}
+	x, err := r.withHistory(recorded)
 	if err != nil {
 		return err
 	}
@@ -52,18 +57,23 @@ func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
 
 	view := resendFormView{
 		ExchangeURL: exchangePath(x.Key()),
-		DownloadURL: requestBody(x).URL,
+		DownloadURL: requestBody(recorded).URL,
 		SkipReason:  replay.SkipReason(x, x.Path),
 		Target:      target,
 		Request:     editableRequest(x),
-		Curl:        curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, x)),
-		IsTooLong:   len(x.RequestBody().Data) > maxTextBytes,
+		Curl:        curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, recorded)),
+		IsTooLong:   len(recorded.RequestBody().Data) > maxTextBytes,
 	}
 	if x.ConversationID != "" {
 		view.ConversationURL = compareConversationURL(x.ConversationID)
 	}
 	s.render(w, http.StatusOK, "resend_form.html", view)
 	return nil
+}
+
+// withHistory returns an exchange as it is sent again.
+func (r *request) withHistory(x *table.Exchange) (*table.Exchange, error) {
+	return history.NewResolver(r.Context(), r.querier).Resolve(r.Context(), x)
 }
 
 // editableRequest returns "" if a text area would change the body: it has one kind of line break, and no NUL.
@@ -127,6 +137,9 @@ func (s *Server) handleResend(w http.ResponseWriter, r *request) error {
 func submittedExchange(r *request) (*table.Exchange, error) {
 	x, err := r.exchange()
 	if err != nil {
+		return nil, err
+	}
+	if x, err = r.withHistory(x); err != nil {
 		return nil, err
 	}
 	if reason := replay.SkipReason(x, r.PostForm[allowedPathField]...); reason != "" {
