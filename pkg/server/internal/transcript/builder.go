@@ -154,6 +154,7 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	// side request has continued with other settings.
 	mayBranch := next.isStateful || turn.HasNewInstructions || turn.HasNewTools
 	isReplaced := diff.relation == Repeats || diff.relation == Continues && !mayBranch
+	parent.isContinued = parent.isContinued || diff.relation == Continues
 	if isReplaced {
 		b.threads = slices.DeleteFunc(b.threads, func(t *thread) bool { return t == parent })
 	}
@@ -168,7 +169,10 @@ func (b *Builder) findParent(next *thread) (*thread, difference) {
 	}
 	parent, best := &thread{}, difference{relation: Starts}
 	for _, candidate := range b.threads {
-		if diff := compare(candidate, next.items); diff.score > best.score {
+		diff := compare(candidate, next.items)
+		// A request that has lost the answer of a continued turn is an edit of the later turn, as after a compaction.
+		isOutdated := candidate.isContinued && len(diff.repeated) == 0
+		if diff.score > best.score && !isOutdated {
 			parent, best = candidate, diff
 		}
 	}

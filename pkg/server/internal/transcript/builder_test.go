@@ -262,6 +262,16 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 				"continues 1 user:R => assistant:Done",
 			},
 		},
+		"a side request makes the summary that replaces the history": {
+			exchanges: []exchange{
+				{chat(q), reply(a)}, {chat(say("system", "T"), q, a, user("Sum up")), done},
+				{chat(say("system", "T"), q, user("Summary")), done},
+			},
+			want: []string{
+				"starts user:Q => assistant:A", "continues 1 system:T user:Sum up => assistant:Done",
+				"edited 2 -2 user:Q user:Summary => assistant:Done",
+			},
+		},
 		"changed system prompt and tools": {
 			exchanges: []exchange{
 				{`{"tools":[{"name":"f"}],"messages":[` + say("system", "S") + "," + q + `]}`, reply(a)},

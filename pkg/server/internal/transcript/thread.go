@@ -30,6 +30,8 @@ type thread struct {
 	lastTurn   int
 	responseID string
 	hasFailed  bool
+	// isContinued is true once a later turn has added to the history.
+	isContinued bool
 	// answer is what the next request is expected to repeat after the items.
 	answer []answerPart
 	calls  pendingCalls
