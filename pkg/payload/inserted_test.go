@@ -36,6 +36,24 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 		"no own words": {
 			"/v1/messages", `{"messages":[` + user(reminder) + steps + `,` + user(reminder) + `]}`, reminder,
 		},
+		"later question in XML": {
+			chatPath,
+			`{"messages":[` + user("Why?") + steps + `,` + user("<a>1</a>") + `,` + user("<q>How?</q>") + steps + `]}`,
+			"<q>How?</q>",
+		},
+		"XML after a later question": {
+			chatPath, `{"messages":[` + user("Why?") + steps + `,` + user("How?") + `,` + user("<a>1</a>") + `]}`, "How?",
+		},
+		"XML after a result": {
+			chatPath, `{"messages":[` + user("Why?") + steps + `,{"role":"tool","content":"1"},` + user("<a>1</a>") + `]}`,
+			"Why?",
+		},
+		"words on the server": {"/v1/responses", `{"previous_response_id":"r","input":[` + user(reminder) + `]}`, ""},
+		"Gemini's parts": {
+			"/v1beta/models/m:generateContent",
+			`{"contents":[{"parts":[{"fileData":{"fileUri":"a.pdf"}},{"text":"<a>1</a>"},{"text":"Why?"}]}]}`,
+			"a.pdf\nWhy?",
+		},
 		"result of a Gemini function": {
 			"/v1beta/models/m:generateContent",
 			`{"contents":[{"role":"user","parts":[{"text":"Why?"}]},` +

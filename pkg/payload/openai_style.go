@@ -202,12 +202,13 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 	var later Payload
 	// lastWords has words of the user. lastInserted is a later message that has none.
 	var lastWords, lastInserted llm.Message
-	turns, wasAssistant := 0, false
+	turns, wasAssistant, collected := 0, false, 0
 	for _, message := range elements(messages) {
 		role := messageRole(message)
 		switch {
 		case turns < briefTurns:
 			collectMessage(c, message, p)
+			collected++
 			if wasAssistant && role != llm.RoleAssistant {
 				turns++
 			}
@@ -224,8 +225,17 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 			}
 		}
 	}
-	p.addMessage(llm.RoleUser, lastWords.Parts...)
-	p.addMessage(llm.RoleUser, lastInserted.Parts...)
+	if !llm.IsXML(lastWords.OwnWords()) {
+		p.addMessage(llm.RoleUser, lastWords.Parts...)
+		p.addMessage(llm.RoleUser, lastInserted.Parts...)
+		return
+	}
+	// Whether XML is the user's depends on the messages before it.
+	for i, message := range elements(messages) {
+		if i >= collected {
+			collectMessage(c, message, p)
+		}
+	}
 }
 
 // hasOnlyToolResults recognises the user messages in which Anthropic's API carries the results of tools.

@@ -194,22 +194,31 @@ type Payload struct {
 	Truncated bool
 }
 
-// Input returns the last words that the user wrote in a request: see [llm.Message.OwnWords]. Without any, it returns the
-// last user message, or Text if there is none.
+// Input returns the last words that the user wrote in a request: see [llm.Message.OwnWords]. A message that is only XML
+// does not count if it follows other words of the user, or the result of a tool. Without any words, Input returns the
+// last user message, unless the words are in a previous response. Without that, it returns Text.
 func (p Payload) Input() string {
-	var lastMessage string
+	var lastMessage, xml string
 	for _, message := range slices.Backward(p.Messages) {
-		if message.Role != llm.RoleUser {
-			continue
-		}
-		if words := message.OwnWords(); words != "" {
-			return words
-		}
-		if lastMessage == "" {
-			lastMessage = message.Text()
+		switch message.Role {
+		case llm.RoleAssistant:
+			if xml != "" {
+				return xml
+			}
+		case llm.RoleTool:
+			xml = ""
+		case llm.RoleUser:
+			if words := message.OwnWords(); llm.IsXML(words) {
+				xml = cmp.Or(xml, words)
+			} else if words != "" {
+				return words
+			}
+			if lastMessage == "" && p.PreviousResponseID == "" {
+				lastMessage = message.Text()
+			}
 		}
 	}
-	return cmp.Or(lastMessage, p.Text)
+	return cmp.Or(xml, lastMessage, p.Text)
 }
 
 // Output returns the texts and the tool calls of a response, or else Text, and then its error message, one per

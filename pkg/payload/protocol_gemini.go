@@ -245,13 +245,13 @@ func (gemini) hiddenInputs() map[string]llm.Inexactness {
 	return map[string]llm.Inexactness{"cachedContent": llm.ServerState, "cached_content": llm.ServerState}
 }
 
-// collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.
-// Only the model's do in a verbatim chat.
+// collectGeminiParts reads the parts of a content. The model's text parts form one text, because they may end inside
+// a word.
 func collectGeminiParts(c *collector, choice int, content gjson.Result, role string) {
 	for i, part := range elements(content.Get("parts")) {
 		textAt := position{choice: choice, field: "text", isAside: part.Get("thought").Bool()}
-		if c.isVerbatim && role != llm.RoleAssistant {
-			textAt.part, textAt.isAside = i, false
+		if role != llm.RoleAssistant {
+			textAt.part, textAt.isAside = -i, false // The other fields of parts have positive numbers.
 		}
 		if !part.IsObject() {
 			c.markInexact(textAt, llm.Unsupported)

@@ -6,94 +6,175 @@ SPDX-License-Identifier: Apache-2.0
 package llm
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 )
 
 // insertion is a block of text that a client sends with the role user, although no user wrote it.
 type insertion struct {
-	// An empty end means that the block takes the rest of the text.
+	// client and version say where the block was seen.
+	client, version string
+	kind            insertionKind
+	// start begins a line. An empty end means that the block takes the rest of the message.
 	start, end string
 }
 
-func element(name string) insertion {
-	return insertion{start: "<" + name + ">", end: "</" + name + ">"}
+type insertionKind int
+
+const (
+	// leading precedes the user's words, if there are any.
+	leading insertionKind = iota
+	// anywhere may also follow them.
+	anywhere
+	// toolResult is the result of a tool. It is leading too.
+	toolResult
+)
+
+// insertions has what the rule for XML in [SplitInserted] misses: other text, and elements that come alone or in one
+// part with the user's words. The first entry that fits counts.
+var insertions = [...]insertion{
+	{"ADK", "2.17.1", leading, "For context: below is a transcript of what another agent did", ""},
+	{"ADK", "1", leading, "For context:\n[", ""},
+	{"Claude Code", "2.1", anywhere, "<system-reminder>", "</system-reminder>"},
+	{"Claude Code", "2.1", leading, "<task-notification>", "</task-notification>"},
+	{"Cline", "3", anywhere, "<environment_details>", "</environment_details>"},
+	{"Codex", "0.177.3", leading, "# AGENTS.md instructions", "</INSTRUCTIONS>"},
+	{"Codex", "0.177.3", leading, "<subagent_notification>", "</subagent_notification>"},
+	{"Codex", "0.177.3", leading, "You are performing a CONTEXT CHECKPOINT COMPACTION", ""},
+	{"Codex", "0.177.3", leading, "Another language model started to solve this problem", ""},
+	{"CrewAI", "1.15.44", leading, "Current Task: ", ": "},
+	{"CrewAI", "1.15.44", anywhere, "This is the expected criteria for your final answer:", ""},
+	{"CrewAI", "1.15.44", leading, "Analyze the tool result. If requirements are met", ""},
+	{"Gemini CLI", "0.72.0", anywhere, "--- Content from referenced files ---", ""},
+	{"opencode", "1.19.5", anywhere, "Called the Read tool with the following input:", "\n"},
+	{"smolagents", "1.26.0", leading, "New task:\n", "\n"},
+	{"smolagents", "1.26.0", leading, "Now proceed and carry out this plan.", ""},
+	{"smolagents", "1.26.0", leading, "Calling tools:\n[", ""},
+	{"smolagents", "1.26.0", leading, "</code>\nCalling tools:\n[", ""},
+	{"smolagents", "1.26.0", toolResult, "Observation:", "\nNew task:\n"},
+	{"smolagents", "1.26.0", toolResult, "Observation:", ""},
+	{"smolagents", "1.26.0", toolResult, "Call id: ", "try a completely different approach."},
+	{"smolagents", "1.26.0", toolResult, "Error:\n", "try a completely different approach."},
+	// These are conventions of prompts that describe tools, and belong to no client.
+	{kind: toolResult, start: "<tool_response>", end: "</tool_response>"},
+	{kind: toolResult, start: "<tool_result>", end: "</tool_result>"},
+	{kind: toolResult, start: "<function_results>", end: "</function_results>"},
 }
 
-// insertions lists only the markers of known clients, because users write XML in their prompts too.
-var insertions = []insertion{
-	// Claude Code
-	element("system-reminder"), element("local-command-caveat"), element("local-command-stdout"),
-	element("ide_opened_file"), element("ide_selection"), element("task-notification"),
-	// Codex
-	element("environment_context"), element("user_instructions"), element("turn_aborted"),
-	element("subagent_notification"), element("recommended_plugins"),
-	{start: "# AGENTS.md instructions", end: "</INSTRUCTIONS>"},
-	// Cline and its forks
-	element("environment_details"),
-	// Clients that describe tools in the prompt, and send their results as text
-	element("tool_response"), element("tool_result"), element("function_results"),
-	{start: "Observation:\n"},
+// quotedResult matches the part before a result in ADK's transcript (2.17.1). Its group is the name of the tool.
+var quotedResult = regexp.MustCompile("^\\[.+\\] `(.+)` tool returned result:\n<<<BEGIN_QUOTED_AGENT_CONTENT>>>")
+
+// SplitInserted divides the parts of a user's message into the user's own words, the results of tools, and context:
+// what a known client inserts, and each part that is only XML. Without other words, the last such part is the user's.
+// Anyone can type these markers, so the result is for display only.
+func SplitInserted(parts ...string) (own, results, context string) {
+	var others, elements []string
+	for _, part := range parts {
+		isListed := func(block insertion) bool { return strings.HasPrefix(strings.TrimSpace(part), block.start) }
+		if IsXML(part) && !slices.ContainsFunc(insertions[:], isListed) {
+			elements = append(elements, part)
+		} else {
+			others = append(others, part)
+		}
+	}
+	own, results, context = splitBlocks(strings.Join(others, "\n"))
+	if last := len(elements) - 1; last >= 0 && own == "" && results == "" {
+		own, elements = elements[last], elements[:last]
+	}
+	return own, results, strings.TrimSpace(strings.Join(append(elements, context), "\n"))
 }
 
-// SplitInserted separates the words of a user from the blocks that a known client has put before and after them, such
-// as reminders, its environment, and the results of tools. A text without such blocks is returned unchanged. Anyone can
-// type these markers, so the result is for display only.
-func SplitInserted(text string) (own, inserted string) {
-	var leading, trailing []string
-	rest := strings.TrimSpace(text)
-	for length := leadingInsertion(rest); length > 0; length = leadingInsertion(rest) {
-		leading = append(leading, rest[:length])
+// splitBlocks is SplitInserted for the insertions alone. A text without any is returned unchanged.
+func splitBlocks(text string) (own, results, context string) {
+	var finder blockFinder
+	var ownText, resultText, contextText strings.Builder
+	ownText.Grow(len(text))
+	for rest := strings.TrimSpace(text); rest != ""; {
+		block, length := finder.find(rest, ownText.Len() > 0)
+		switch {
+		case length == 0:
+			length = cmp.Or(strings.IndexByte(rest, '\n')+1, len(rest))
+			ownText.WriteString(rest[:length])
+			rest = rest[length:]
+			continue
+		case block.kind == toolResult:
+			resultText.WriteString(rest[:length] + "\n")
+		default:
+			contextText.WriteString(rest[:length] + "\n")
+		}
 		rest = strings.TrimSpace(rest[length:])
 	}
-	for length := trailingInsertion(rest); length > 0; length = trailingInsertion(rest) {
-		trailing = append(trailing, rest[len(rest)-length:])
-		rest = strings.TrimSpace(rest[:len(rest)-length])
+	if resultText.Len() == 0 && contextText.Len() == 0 {
+		return text, "", ""
 	}
-	if len(leading) == 0 && len(trailing) == 0 {
-		return text, ""
-	}
-	slices.Reverse(trailing)
-	return rest, strings.Join(append(leading, trailing...), "\n")
+	return strings.TrimSpace(ownText.String()), strings.TrimSpace(resultText.String()), contextText.String()
 }
 
-// leadingInsertion returns the length of the block with which a text begins, or 0.
-func leadingInsertion(text string) int {
-	for _, block := range insertions {
-		if !strings.HasPrefix(text, block.start) {
+// blockFinder finds the insertions in one text, from its beginning to its end.
+type blockFinder struct {
+	// lacksEnd keeps the text from being searched for the same end in every line.
+	lacksEnd [len(insertions)]bool
+}
+
+// find returns the block with which the rest of the text begins. Its length is 0 if there is none.
+func (f *blockFinder) find(rest string, followsWords bool) (_ insertion, length int) {
+	for i := range insertions {
+		block := &insertions[i]
+		if followsWords && block.kind != anywhere || f.lacksEnd[i] || !strings.HasPrefix(rest, block.start) {
 			continue
 		}
 		if block.end == "" {
-			return len(text)
+			return *block, len(rest)
 		}
-		if i := strings.Index(text, block.end); i >= 0 {
-			return i + len(block.end)
+		if _, after, isClosed := strings.Cut(rest, block.end); isClosed {
+			return *block, len(rest) - len(after)
 		}
+		f.lacksEnd[i] = true
 	}
-	return 0
+	return insertion{}, 0
 }
 
-// trailingInsertion returns the length of the block with which a text ends, or 0. The block must begin a line, unlike
-// one that a user quotes in a sentence.
-func trailingInsertion(text string) int {
-	for _, block := range insertions {
-		if block.end == "" || !strings.HasSuffix(text, block.end) {
-			continue
+// CutResult returns the result of a tool with which a text of the user begins, and the rest of the text.
+func CutResult(text string) (result Part, rest string, isFound bool) {
+	result.Kind = PartToolResult
+	if match := quotedResult.FindStringSubmatch(text); match != nil {
+		result.ToolName = match[1]
+		result.Text, rest, _ = strings.Cut(text[len(match[0]):], "<<<END_QUOTED_AGENT_CONTENT>>>")
+	} else if block, length := new(blockFinder).find(text, false); block.kind == toolResult {
+		result.Text = strings.TrimSuffix(strings.TrimPrefix(text[:length], "Observation:"), "New task:\n")
+		rest = text[length:]
+	} else {
+		return Part{}, text, false
+	}
+	result.Text = strings.TrimSpace(result.Text)
+	return result, rest, true
+}
+
+var startTag = regexp.MustCompile(`^(?:<\?xml[^>]*>\s*)?<([\pL_][\pL\d_.:-]*)(?:\s[^<>]*)?>`)
+
+// IsXML reports whether a text consists of one or more XML elements. Their content need not be well-formed.
+func IsXML(text string) bool {
+	for rest := strings.TrimSpace(text); strings.HasSuffix(rest, ">"); {
+		match := startTag.FindStringSubmatch(rest)
+		if match == nil {
+			return false
 		}
-		if i := strings.LastIndex(text, block.start); i > 0 && text[i-1] == '\n' {
-			return len(text) - i
+		_, after, isClosed := strings.Cut(rest, "</"+match[1]+">")
+		if rest = strings.TrimSpace(after); rest == "" {
+			return isClosed
 		}
 	}
-	return 0
+	return false
 }
 
 // OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted].
 func (m Message) OwnWords() string {
-	var lines []string
-	for _, part := range m.Parts {
-		if own, _ := SplitInserted(part.String()); own != "" {
-			lines = append(lines, own)
-		}
+	texts := make([]string, len(m.Parts))
+	for i, part := range m.Parts {
+		texts[i] = part.String()
 	}
-	return strings.Join(lines, "\n")
+	own, _, _ := SplitInserted(texts...)
+	return own
 }

@@ -5,28 +5,63 @@ SPDX-License-Identifier: Apache-2.0
 
 package llm
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestSplitInserted(t *testing.T) {
-	const reminder = "<system-reminder>No tasks.</system-reminder>"
-	const agentsFile = "# AGENTS.md instructions for /src\n\n<INSTRUCTIONS>\nBe brief.\n</INSTRUCTIONS>"
-	const environment = "<environment_context>\n<cwd>/src</cwd>\n</environment_context>"
+	const (
+		reminder   = "<system-reminder>No tasks.</system-reminder>"
+		agentsFile = "# AGENTS.md instructions for /src\n\n<INSTRUCTIONS>\nBe brief.\n</INSTRUCTIONS>"
+		file       = "<path>a.txt</path>\n<content lines=\"1\">\n1 < 2\n</content>"
+		document   = "<?xml version=\"1.0\"?>\n<bill><sum>4</sum></bill>"
+		question   = "<question>Why?</question>"
+		read       = "Called the Read tool with the following input: {}"
+		criteria   = "This is the expected criteria for your final answer: Short."
+		references = "--- Content from referenced files ---"
+	)
 
-	for name, test := range map[string]struct{ text, wantOwn, wantInserted string }{
-		"plain":          {text: " Why?\n", wantOwn: " Why?\n"},
-		"before":         {reminder + "\n" + reminder + "Why?", "Why?", reminder + "\n" + reminder},
-		"after":          {"Why?\n" + reminder + "\n" + environment + "\n", "Why?", reminder + "\n" + environment},
-		"nothing else":   {agentsFile + environment, "", agentsFile + "\n" + environment},
-		"observation":    {"Observation:\n42", "", "Observation:\n42"},
-		"quoted":         {text: "Explain " + reminder, wantOwn: "Explain " + reminder},
-		"never closed":   {text: "<system-reminder> means what?", wantOwn: "<system-reminder> means what?"},
-		"the user's XML": {text: "<document>A</document>\nWhy?", wantOwn: "<document>A</document>\nWhy?"},
+	// A text has its parts between bars.
+	for name, test := range map[string]struct{ text, own, results, context string }{
+		"before":             {text: reminder + reminder + "Why?", own: "Why?", context: reminder + "\n" + reminder},
+		"after":              {text: "Why?\n" + reminder + "\n", own: "Why?", context: reminder},
+		"between":            {text: "Why?|" + reminder + "|How?", own: "Why?\nHow?", context: reminder},
+		"nothing else":       {text: agentsFile + "|" + reminder, context: agentsFile + "\n" + reminder},
+		"unknown element":    {text: "<new_hint>A</new_hint>|Why?", own: "Why?", context: "<new_hint>A</new_hint>"},
+		"attached file":      {text: read + "|" + file + "|Why?", own: "Why?", context: file + "\n" + read},
+		"pasted document":    {text: "Why?|" + document, own: "Why?", context: document},
+		"XML after context":  {text: file + "|" + question + "|" + reminder, own: question, context: file + "\n" + reminder},
+		"over several parts": {text: "Why?|\n" + references + "|A", own: "Why?", context: references + "\nA"},
+		"template": {
+			text: "\nCurrent Task: Why?\n\n" + criteria, own: "Why?", context: "Current Task: \n" + criteria,
+		},
+		"observation":        {text: "Observation: 42", results: "Observation: 42"},
+		"task after results": {text: "Observation:\n4\nNew task:\nWhy?", own: "Why?", results: "Observation:\n4\nNew task:"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			own, inserted := SplitInserted(test.text)
-			if own != test.wantOwn || inserted != test.wantInserted {
-				t.Errorf("got %q and %q, want %q and %q", own, inserted, test.wantOwn, test.wantInserted)
-			}
-		})
+		own, results, context := SplitInserted(strings.Split(test.text, "|")...)
+		if own != test.own || results != test.results || context != test.context {
+			t.Errorf("%s: got %q, %q and %q, want %+v", name, own, results, context, test)
+		}
+	}
+}
+
+func TestWordsThatResembleInsertedText(t *testing.T) {
+	for _, parts := range [][]string{
+		{" Why?\n"},
+		{"<question>Why?</question>"},
+		{"Classify:\n<review>Good</review>"},
+		{"<b>Why</b> is it <b>blue</b>", "Be brief."},
+		{"<b>Why is it blue <br>", "Be brief."},
+		{"Explain <system-reminder>A</system-reminder>"},
+		{"<system-reminder> means what?"},
+		{"New task: buy milk\nand eggs"},
+		{"For context: I am a nurse."},
+		{"The patient coughs.\nObservation:\nFever"},
+		{"Error:\nno such file"},
+	} {
+		if own, results, context := SplitInserted(parts...); own != strings.Join(parts, "\n") || results+context != "" {
+			t.Errorf("%q: got %q, %q and %q", parts, own, results, context)
+		}
 	}
 }

@@ -150,6 +150,14 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 			text + `"}]}`
 	}
 
+	const transcribed = "For context: below is a transcript of what another agent did."
+	quote := func(tool, result string) string {
+		return fmt.Sprintf("[a] `%s` tool returned result:\n<<<BEGIN_QUOTED_AGENT_CONTENT>>>\n%s\n"+
+			"<<<END_QUOTED_AGENT_CONTENT>>>", tool, result)
+	}
+	retold := fmt.Sprintf(`{"role":"user","content":[{"text":%q},{"text":%q},{"text":%q},{"text":%q}]}`,
+		transcribed, quote("f", "Old"), quote("f", "New"), quote("g", "Other"))
+
 	tests := map[string]struct {
 		path      string
 		exchanges []exchange
@@ -189,6 +197,58 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 		"the client changes the answer": {
 			exchanges: []exchange{{chat(q), reply(a)}, {chat(q, assistant("B"), user("R")), done}},
 			want:      []string{"starts user:Q => assistant:A", "continues 1 assistant:B user:R => assistant:Done"},
+		},
+		"the client appends to the answer": {
+			exchanges: []exchange{
+				{chat(q), reply(assistant("Run f\n"))},
+				{chat(q, assistant("Run f\nObservation: 4"), user("Go on")), reply(a)},
+				{chat(q, assistant("Run f\nObservation: 4"), user("Go on"), assistant("A = 5"), user("R")), done},
+			},
+			want: []string{
+				"starts user:Q => assistant:Run f\n", "continues 1 tool:Observation: 4 user:Go on => assistant:A",
+				"continues 2 client:= 5 user:R => assistant:Done",
+			},
+		},
+		"smolagents resends calls and their results as text": {
+			exchanges: []exchange{
+				{chat(q), reply(calls("a", "b"))},
+				{chat(q, assistant("Calling tools:\n[a, b]"), user("Observation:\n4, 5\nNew task:\nR")), done},
+			},
+			want: []string{
+				"starts user:Q => f(a)=4, 5 f(b)=4, 5", "continues 1 context:Calling tools:\n[a, b] user:R => assistant:Done",
+			},
+		},
+		"a text is not the result of a call that has its own, or of another history's": {
+			exchanges: []exchange{
+				{chat(q), reply(calls("a"))},
+				{chat(user("Sub"), a, user("Observation: 1")), done},
+				{chat(q, calls("a"), result("a", "R"), user("Observation: 2")), done},
+			},
+			want: []string{
+				"starts user:Q => f(a)=R", "starts user:Sub assistant:A tool:Observation: 1 => assistant:Done",
+				"continues 1 tool:Observation: 2 => assistant:Done",
+			},
+		},
+		"ADK retells the history for another agent": {
+			exchanges: []exchange{
+				{chat(q, calls("a"), result("a", "Old")), reply(calls("b"))},
+				{chat(q, retold), done},
+			},
+			want: []string{
+				"starts user:Q f(a)=Old => f(b)=New",
+				"continues 1 context:" + transcribed + "\n" + quote("f", "Old") + "\n" + quote("g", "Other") +
+					" => assistant:Done",
+			},
+		},
+		"XML is context only beside other words": {
+			exchanges: []exchange{
+				{chat(user("<a>1</a>"), q), reply(a)}, {chat(user("<a>1</a>"), q, a, user("<q>R</q>")), done},
+				{chat(user("<b>2</b>"), user("Other"), assistant("B"), user("<q>S</q>")), done},
+			},
+			want: []string{
+				"starts context:<a>1</a> user:Q => assistant:A", "continues 1 user:<q>R</q> => assistant:Done",
+				"starts context:<b>2</b> user:Other assistant:B user:<q>S</q> => assistant:Done",
+			},
 		},
 		"the first request has a history": {
 			exchanges: []exchange{{chat(q, calls("a"), result("a", "R"), result("b", "S")), done}},

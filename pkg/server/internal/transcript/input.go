@@ -8,6 +8,7 @@ package transcript
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -26,6 +27,10 @@ type inputBuilder struct {
 }
 
 func (b *inputBuilder) build(items []item) {
+	for _, result := range b.diff.textResults {
+		result.call.setResult(result.text, b.turn)
+		b.resultBytes += len(result.text)
+	}
 	for i := b.diff.prefix; i < len(items); i++ {
 		current := items[i]
 		if i > 0 && current.role == llm.RoleAssistant && items[i-1].role != llm.RoleAssistant {
@@ -37,6 +42,15 @@ func (b *inputBuilder) build(items []item) {
 		}
 
 		part := newPart(current.part)
+		if rest, isRemainder := b.diff.remainders[i]; isRemainder {
+			if current.role == llm.RoleAssistant {
+				current.role = RoleClient
+			}
+			if part.Text = rest; rest != "" {
+				b.append(current.role, current.message, part)
+			}
+			continue
+		}
 		if part.Kind == ToolResult && b.resolve(part, i) {
 			continue
 		}
@@ -49,6 +63,57 @@ func (b *inputBuilder) build(items []item) {
 		b.append(current.role, current.message, part)
 	}
 	b.nameResults(items)
+	b.turn.Input = separateInserted(b.turn.Input)
+}
+
+// separateInserted separates what the user wrote from context and from results. See [llm.SplitInserted].
+func separateInserted(input []Message) []Message {
+	var separated []Message
+	add := func(role string, kind Kind, text string) {
+		if text != "" {
+			separated = append(separated, Message{Role: role, Parts: []*Part{{Kind: kind, Text: text}}})
+		}
+	}
+	hasWords := false
+	for i, message := range input {
+		if i == 0 || input[i-1].Role == llm.RoleAssistant {
+			hasWords = hasPlainWords(input[i:])
+		}
+		own, results, context := message.splitInserted()
+		if hasWords && llm.IsXML(own) {
+			own, context = "", strings.TrimSpace(context+"\n"+own)
+		}
+		if results == "" && context == "" {
+			separated = append(separated, message)
+			continue
+		}
+		add(message.Role, Context, context)
+		add(llm.RoleTool, Text, results)
+		add(message.Role, Text, own)
+	}
+	return separated
+}
+
+// hasPlainWords reports whether the user has written anything but XML before the assistant's next message.
+func hasPlainWords(messages []Message) bool {
+	for i := 0; i < len(messages) && messages[i].Role != llm.RoleAssistant; i++ {
+		if own, _, _ := messages[i].splitInserted(); own != "" && !llm.IsXML(own) {
+			return true
+		}
+	}
+	return false
+}
+
+// splitInserted returns nothing unless the message consists of texts of the user or the client.
+func (m Message) splitInserted() (own, results, context string) {
+	var texts []string
+	for _, part := range m.Parts {
+		if part.Kind != Text || m.Role != llm.RoleUser && m.Role != RoleClient {
+			return "", "", ""
+		}
+		texts = append(texts, part.Text)
+	}
+	return llm.SplitInserted(texts...)
 }
 
 func (b *inputBuilder) resolve(result *Part, index int) bool {
@@ -127,11 +192,7 @@ func (c pendingCalls) rename(part *Part, id string) {
 func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 	for _, call := range c {
 		if call.part.Result == nil && call.fits(result) {
-			call.part.Result = &Result{Text: result.Text, Turn: current.Number}
-			if call.turn != current && call.turn.Exchange.DurationMS != nil && call.turn.Number == current.Parent {
-				gap := current.Exchange.Time.Time().Sub(call.turn.End())
-				call.turn.ToolsMS = new(max(gap.Milliseconds(), 0))
-			}
+			call.setResult(result.Text, current)
 			return true
 		}
 	}
@@ -145,6 +206,14 @@ func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 		}
 	}
 	return false
+}
+
+func (c pendingCall) setResult(text string, current *Turn) {
+	c.part.Result = &Result{Text: text, Turn: current.Number}
+	if c.turn != current && c.turn.Exchange.DurationMS != nil && c.turn.Number == current.Parent {
+		gap := current.Exchange.Time.Time().Sub(c.turn.End())
+		c.turn.ToolsMS = new(max(gap.Milliseconds(), 0))
+	}
 }
 
 func (c pendingCall) fits(result *Part) bool {

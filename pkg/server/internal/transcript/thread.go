@@ -8,6 +8,7 @@ package transcript
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -173,12 +174,23 @@ type difference struct {
 	// the item repeats, or else to nil.
 	prefix   int
 	repeated map[int]*Part
+	// remainders has the rest of the items that only begin with the answer, or with one of textResults.
+	remainders  map[int]string
+	textResults []textResult
 	// lastInput is the index of the first item after the last one of the assistant.
 	lastInput int
 }
 
+// textResult is the result of a call that the client has sent as a text of the user.
+type textResult struct {
+	call pendingCall
+	text string
+}
+
 func compare(old *thread, items []item) difference {
-	d := difference{relation: Continues, repeated: make(map[int]*Part), lastInput: len(items)}
+	d := difference{
+		relation: Continues, repeated: make(map[int]*Part), remainders: make(map[int]string), lastInput: len(items),
+	}
 	for d.prefix < min(len(old.items), len(items)) && old.items[d.prefix].equal(items[d.prefix]) {
 		d.prefix++
 	}
@@ -194,6 +206,11 @@ func compare(old *thread, items []item) difference {
 		d.relation = Repeats
 	}
 	d.findAnswer(old.answer, items)
+	d.findTextResults(old, items)
+	if len(d.textResults) > 0 && d.lastInput <= d.prefix {
+		// The client has retold all that the model did as a text of the user, as ADK does for the next agent.
+		d.relation, d.dropped = Continues, 0
+	}
 
 	d.score = 2 * (d.prefix + len(d.repeated))
 	if d.relation == Edited {
@@ -222,7 +239,8 @@ func (d *difference) findKept(old, items []item) {
 	d.dropped = len(old) - d.prefix - len(d.repeated)
 }
 
-// findAnswer finds the items that repeat the last response. A client may split a text, or drop a piece of it.
+// findAnswer finds the items that repeat the last response. A client may split a text, drop a piece of it, or
+// append to it.
 func (d *difference) findAnswer(answer []answerPart, items []item) {
 	// Each miss costs a search of the whole answer.
 	const maxMisses = 100
@@ -237,6 +255,8 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 		}
 	}
 	unmatched := text.String()
+	// An answer without a text is extended too if the client writes its calls as text.
+	mayBeExtended := func(i int) bool { return i == d.lastInput-1 && (unmatched != "" || len(calls) > 0) }
 
 	for i, misses := d.prefix, 0; i < d.lastInput && misses < maxMisses; i++ {
 		part := items[i].part
@@ -248,6 +268,8 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 			if _, rest, isFound := strings.Cut(unmatched, form); isFound {
 				unmatched = rest
 				d.repeated[i] = nil
+			} else if added, isExtended := cutNormalPrefix(part.Text, unmatched); isExtended && mayBeExtended(i) {
+				d.remainders[i] = added
 			} else {
 				misses++
 			}
@@ -255,6 +277,42 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 		}
 		if candidates := calls[form]; len(candidates) > 0 {
 			d.repeated[i], calls[form] = candidates[0], candidates[1:]
+		}
+	}
+}
+
+// cutNormalPrefix is [strings.CutPrefix] for a prefix that has lost its white space.
+func cutNormalPrefix(text, prefix string) (rest string, isFound bool) {
+	for i, r := range text {
+		if prefix == "" {
+			return strings.TrimSpace(text[i:]), true
+		}
+		if prefix, isFound = strings.CutPrefix(prefix, string(r)); !isFound && !unicode.IsSpace(r) {
+			break
+		}
+	}
+	return "", false
+}
+
+// findTextResults pairs the last response's calls with the results among the last texts of the user. Those of earlier
+// calls may precede them. A text that names no tool has the results of all calls.
+func (d *difference) findTextResults(old *thread, items []item) {
+	calls := slices.DeleteFunc(slices.Clone(old.calls), func(call pendingCall) bool {
+		return call.part.Result != nil || call.turn.Number != old.lastTurn
+	})
+	first := max(d.prefix, d.lastInput)
+	if slices.ContainsFunc(items[first:], func(i item) bool { return i.part.Kind == llm.PartToolResult }) {
+		return
+	}
+	for i := len(items) - 1; i >= first && len(calls) > 0; i-- {
+		result, rest, isResult := llm.CutResult(items[i].part.Text)
+		for c := len(calls) - 1; c >= 0 && isResult; c-- {
+			if calls[c].fits(newPart(result)) {
+				d.textResults = append(d.textResults, textResult{call: calls[c], text: result.Text})
+				d.remainders[i] = strings.TrimSpace(rest)
+				calls = slices.Delete(calls, c, c+1)
+				isResult = result.ToolName == ""
+			}
 		}
 	}
 }

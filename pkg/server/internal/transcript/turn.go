@@ -77,7 +77,10 @@ const (
 	Unknown Relation = "unknown"
 )
 
-// Message has at least one part. Its role is a role of package llm, or any other that a request names.
+// RoleClient is the role of the text that a client has appended to the model's answer.
+const RoleClient = "client"
+
+// Message has at least one part. Its role is a role of package llm, RoleClient, or any other that a request names.
 type Message struct {
 	Role  string  `json:"role"`
 	Parts []*Part `json:"parts"`
@@ -91,6 +94,8 @@ const (
 	Text      Kind = "text"
 	Reasoning Kind = "reasoning"
 	ToolCall  Kind = "tool_call"
+	// Context stands beside the user's words: a text that the client has inserted, or a part that is only XML.
+	Context Kind = "context"
 	// ToolResult is a result whose call is in no recent turn, or already has another result.
 	ToolResult Kind = "tool_result"
 )

@@ -77,6 +77,18 @@ func TestRunShowsEachCallWithItsResult(t *testing.T) {
 	p.assertContains("None was recorded", "3 tool calls", "<span>2.4 s</span>", "Model 1.2 s", "Tools 1.2 s")
 }
 
+func TestRunFoldsContextButNoResult(t *testing.T) {
+	x := newTurn(1, "c", "Why?", "Four")
+	x.Request = `{"messages":[{"role":"user","content":[{"text":"<bill>\n4</bill>"},{"text":"Why?"}]},` +
+		`{"role":"assistant","content":"Action: add"},{"role":"user","content":"Observation:\n4"}]}`
+	p := newClient(t, newStore(x)).get("/conversation/c")
+
+	assertEqual(t, "inputs", p.findAll(turnInputPattern), []string{"Why?"})
+	assertEqual(t, "folded", p.findAll(`<summary>Context: [^<]*</summary><div class="plain">([^<]*)`),
+		[]string{"<bill>\n4</bill>"})
+	assertEqual(t, "results", p.findAll(`<small>tool</small><div class="\w+">([^<]*)`), []string{"Observation:\n4"})
+}
+
 func TestRunSaysWhatIsMissing(t *testing.T) {
 	rows := newRun("One", "Two")
 	rows[1].Request, rows[1].RequestOmitted = "", "size"

@@ -248,32 +248,29 @@ func (f *turnFormatter) formatParts(messages []transcript.Message, maxParts int,
 		for _, part := range message.Parts {
 			if omitted--; omitted < 0 {
 				f.bytes += partBytes
-				views = append(views, f.formatPart(message.Role, label, part)...)
+				views = append(views, f.formatPart(message.Role, label, part))
 			}
 		}
 	}
 	return views
 }
 
-func (f *turnFormatter) formatPart(role, label string, part *transcript.Part) []partView {
+func (f *turnFormatter) formatPart(role, label string, part *transcript.Part) partView {
+	const maxTitleBytes = 60
+
 	switch {
 	case part.Kind == transcript.Reasoning:
-		return []partView{{Folded: f.fold("Reasoning", part.Text)}}
+		return partView{Folded: f.fold("Reasoning", part.Text)}
+	case part.Kind == transcript.Context:
+		firstLine, _, _ := strings.Cut(part.Text, "\n")
+		return partView{Folded: f.fold("Context: "+strutil.Truncate(firstLine, maxTitleBytes), part.Text)}
 	case part.Kind != transcript.Text:
-		return []partView{{Call: f.formatCall(part)}}
-	case label != llm.RoleUser:
-		return []partView{{Role: strutil.Truncate(label, partBytes), Text: f.formatText(role, part.Text)}}
+		return partView{Call: f.formatCall(part)}
+	case label == llm.RoleUser:
+		return partView{IsUser: true, Text: f.formatText(role, part.Text)}
+	default:
+		return partView{Role: strutil.Truncate(label, partBytes), Text: f.formatText(role, part.Text)}
 	}
-
-	var views []partView
-	own, inserted := llm.SplitInserted(part.Text)
-	if own != "" {
-		views = append(views, partView{IsUser: true, Text: f.formatText(role, own)})
-	}
-	if inserted != "" {
-		views = slices.Insert(views, 0, partView{Folded: f.fold("Added by the client", inserted)})
-	}
-	return views
 }
 
 func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
