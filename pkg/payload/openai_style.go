@@ -260,6 +260,8 @@ func messageRole(message gjson.Result) string {
 		return llm.RoleUser
 	case strings.HasSuffix(itemType, "_output"):
 		return llm.RoleTool
+	case itemType == "agent_message": // What one of Codex's agents tells another.
+		return "agent"
 	default:
 		return llm.RoleAssistant
 	}
