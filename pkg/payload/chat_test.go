@@ -39,8 +39,12 @@ func TestPartsRecordWhatIsInexact(t *testing.T) {
 			geminiPath, `{"contents":[{"parts":[{"inlineData":{"data":"AAAA"}},{"text":"A"}]}]}`, "A", "media: | A",
 		},
 		"built-in tool": {
+			"/v1/responses", `{"input":[{"type":"shell_call","action":"ls"}]}`,
+			"unsupported:shell(ls)", "unsupported: | unsupported:shell(ls)",
+		},
+		"custom tool": {
 			"/v1/responses", `{"input":[{"type":"custom_tool_call","name":"run","input":"ls"}]}`,
-			"unsupported:run(ls)", "unsupported: | unsupported:run(ls)",
+			"run(ls)", `run({"input":"ls"})`,
 		},
 		"stored history": {"/v1/responses", `{"conversation":"c","input":"A"}`, "A", "A | server state:"},
 		"escapes": {

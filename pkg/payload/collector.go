@@ -40,8 +40,8 @@ type position struct {
 // fragment is a text, or a tool call with its arguments.
 type fragment struct {
 	position
-	id, name string
-	text     []byte
+	id, name, namespace string
+	text                []byte
 	// result numbers the results of tools, each of which can have several fragments.
 	result  int
 	inexact llm.Inexactness
@@ -275,6 +275,10 @@ func (c *collector) readField(at position, object *typedObject, name string, val
 	case at.isCall && name == "name":
 		call := c.fragmentAt(at)
 		call.name = cmp.Or(value.Str, call.name)
+	case at.isCall && name == "namespace" && c.isVerbatim:
+		c.fragmentAt(at).namespace = label(value)
+	case at.isCall && name == "input" && c.isVerbatim && value.Type == gjson.String && object.typeName != "tool_use":
+		c.addText(at, `{"input":`+value.Raw+`}`) // See customToolSchema.
 	case at.isCall && name == "call_id":
 		c.fragmentAt(at).id = value.Str
 	case at.isCall && name == "id":
@@ -320,7 +324,7 @@ func (c *collector) readContent(at position, isContent bool, value gjson.Result,
 
 // readCall reads an element of tool_calls, or a fragment of one.
 func (c *collector) readCall(at position, call gjson.Result, depth int) {
-	if !c.isStream && !call.Get("function").IsObject() {
+	if !c.isStream && !firstField(call, "function", "custom").IsObject() {
 		c.markInexact(at, llm.Unsupported)
 	}
 	if !call.IsObject() {
@@ -454,7 +458,7 @@ func (c *collector) toPart(f fragment, role string) llm.Part {
 
 func (c *collector) toCall(f fragment) llm.Part {
 	call := newToolCall(f.id, f.name, string(f.text))
-	call.Inexact = f.inexact
+	call.Inexact, call.Namespace = f.inexact, f.namespace
 	switch {
 	case f.isAside:
 		return llm.Part{Kind: llm.PartReasoning, Inexact: cmp.Or(f.inexact, llm.Unsupported), Text: call.String()}

@@ -33,16 +33,17 @@ type cachedRequest struct {
 	chat    chatProtocol
 	// head ends with the opening bracket of the array, and tail begins with the closing one.
 	head, elements, tail string
-	// envelope is the request without the elements, and messages is what they add to it.
+	// envelope is the request without the elements, and messages and tools are what they add to it.
 	envelope Payload
 	messages []llm.Message
+	tools    []llm.Tool
 	// checkpoints are the places where decoding can resume, in ascending order.
 	checkpoints []checkpoint
 }
 
-// checkpoint says that the first bytes of the elements decode to the first messages.
+// checkpoint says that the first bytes of the elements decode to the first messages and tools.
 type checkpoint struct {
-	bytes, messages int
+	bytes, messages, tools int
 }
 
 // DecodeRequest returns what [Decoder.DecodeRequest] does. The cache retains up to four bodies, which must not be
@@ -63,6 +64,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 	if shared > 0 {
 		request.checkpoints = slices.Clone(base.checkpoints[:shared])
 		request.messages = slices.Clone(base.messages[:base.checkpoints[shared-1].messages])
+		request.tools = slices.Clone(base.tools[:base.checkpoints[shared-1].tools])
 	}
 	if !request.decodeElements(rest) || !request.decodeEnvelope(base) {
 		return d.DecodeRequest(body)
@@ -74,7 +76,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 	h.requests = slices.Insert(h.requests[:min(len(h.requests), maxCachedRequests-1)], 0, request)
 
 	p := request.envelope
-	p.Messages = slices.Concat(p.Messages, request.messages)
+	p.Messages, p.Tools = slices.Concat(p.Messages, request.messages), slices.Concat(p.Tools, request.tools)
 	return p
 }
 
@@ -114,7 +116,7 @@ func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest
 // decodeElements continues at the last checkpoint. It returns false unless the array is whole, and has only objects.
 func (r *cachedRequest) decodeElements(text string) bool {
 	var c collector
-	p := Payload{Messages: r.messages}
+	p := Payload{Messages: r.messages, Tools: r.tools}
 	offset := 0
 	if len(r.checkpoints) > 0 {
 		offset = r.checkpoints[len(r.checkpoints)-1].bytes
@@ -137,15 +139,15 @@ func (r *cachedRequest) decodeElements(text string) bool {
 		element := gjson.Parse(strings.Clone(rest[:length]))
 		r.chat.collectTurn(&c, element, &p)
 		if len(c.fragments) == 0 {
-			r.checkpoints = append(r.checkpoints, checkpoint{bytes: offset, messages: len(p.Messages)})
+			r.checkpoints = append(r.checkpoints, checkpoint{bytes: offset, messages: len(p.Messages), tools: len(p.Tools)})
 		}
-		if len(p.Messages) >= maxMessages/2 || len(r.checkpoints) >= maxMessages {
+		if len(p.Messages) >= maxMessages/2 || len(r.checkpoints) >= maxMessages || p.Truncated {
 			return false
 		}
 	}
 	c.flushMessage(llm.RoleAssistant, &p)
 
-	r.messages, r.elements, r.tail = p.Messages, text[:offset], text[offset:]
+	r.messages, r.tools, r.elements, r.tail = p.Messages, p.Tools, text[:offset], text[offset:]
 	return strings.HasPrefix(r.tail, "]") && len(r.messages) > 0
 }
 

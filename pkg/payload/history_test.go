@@ -25,7 +25,7 @@ func TestHistoryCacheAgreesWithDecoder(t *testing.T) {
 		`{"role":"assistant","tool_calls":[{"id":"1","function":{"name":"f","arguments":"{}"}}]}`,
 		`{"role":"tool","tool_call_id":"1","name":"f","content":"d"}`, `{}`,
 		`{"role":"user","content":[{"type":"tool_result","tool_use_id":"1","content":"e"},{"type":"text","text":"f"}]}`,
-		`{"type":"function_call_output","call_id":"1","output":""}`,
+		`{"type":"function_call_output","call_id":"1","output":""}`, `{"type":"additional_tools","tools":[{"name":"g"}]}`,
 	}
 	tests := map[string]struct{ envelopes, elements []string }{
 		"/v1/chat/completions": {

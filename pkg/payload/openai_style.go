@@ -7,11 +7,13 @@ package payload
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -80,7 +82,7 @@ var promptFields = [...]promptField{
 	{"queries", llm.RoleUser}, {"text_1", llm.RoleUser}, {"data_1", llm.RoleUser},
 }
 
-func (openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
+func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 	var values [len(promptFields)]gjson.Result
 	var user, safetyIdentifier, metadata gjson.Result
 	for name, value := range fields(parseCopy(body.Data)) {
@@ -99,7 +101,7 @@ func (openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 			p.ServerConversationID = cmp.Or(label(value), label(value.Get("id")))
 		case "tools", "functions":
 			if !d.isBrief {
-				p.addTools(value, "function.parameters", "parameters", "input_schema")
+				p.addTools(value, gjson.Result{})
 			}
 		}
 		i := slices.IndexFunc(promptFields[:], func(field promptField) bool { return field.name == name })
@@ -132,7 +134,7 @@ func (openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 			collectBriefHistory(&c, value, p)
 		default:
 			for _, message := range elements(value) {
-				collectMessage(&c, message, p)
+				s.collectTurn(&c, message, p)
 			}
 		}
 	}
@@ -144,6 +146,10 @@ func claimedUser(user, safetyIdentifier, metadata gjson.Result) string {
 }
 
 func (openAIStyle) collectTurn(c *collector, turn gjson.Result, p *Payload) {
+	if turn.Get("type").Str == "additional_tools" { // Codex sends its tools in this item of the Responses API.
+		p.addTools(turn.Get("tools"), gjson.Result{})
+		return
+	}
 	collectMessage(c, turn, p)
 }
 
@@ -267,26 +273,40 @@ func messageRole(message gjson.Result) string {
 	}
 }
 
-// addTools adds the elements of a list of tools. The JSON schema of a tool is at the first of the paths that it has.
-func (p *Payload) addTools(tools gjson.Result, schemaPaths ...string) {
+// schemaPaths are the places of a tool's JSON schema in all APIs.
+var schemaPaths = []string{
+	"function.parameters", "parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema",
+}
+
+// addTools adds the elements of a list of tools, which belong to a namespace if that exists.
+func (p *Payload) addTools(tools, namespace gjson.Result) {
+	namespaceName, namespaceDescription := label(namespace.Get("name")), validUTF8(namespace.Get("description").Str)
 	for _, definition := range elements(tools) {
+		if definition.Get("type").Str == "namespace" && !namespace.Exists() {
+			p.addTools(definition.Get("tools"), definition)
+			continue
+		}
 		if len(p.Tools) == maxTools {
 			p.Truncated = true
 			return
 		}
 		definition = gjson.Parse(validUTF8(compact(definition.Raw)))
 		tool := llm.Tool{
-			Name:        label(firstField(definition, "function.name", "name", "type")),
-			Description: validUTF8(firstField(definition, "function.description", "description").Str),
+			Name:        label(firstField(definition, "function.name", "custom.name", "name", "type")),
+			Description: validUTF8(firstField(definition, "function.description", "custom.description", "description").Str),
 			Type:        cmp.Or(label(definition.Get("type")), "function"),
 			Definition:  definition.Raw,
+			Namespace:   namespaceName, NamespaceDescription: namespaceDescription,
 		}
+		namespaceDescription = ""
 		schema := firstField(definition, schemaPaths...)
 		if schema.IsObject() && isValidJSON(schema.Raw) {
 			tool.Schema = schema.Raw
 		}
 		isFunction := tool.Type == "function" && tool.Name != "" || hasAnyField(definition, "function", "input_schema")
 		switch {
+		case tool.Type == "custom" && !isFunction:
+			tool.Schema = customToolSchema(definition)
 		case !isFunction:
 			tool.Inexact = llm.Annotation
 		case schema.Exists() && tool.Schema == "":
@@ -294,6 +314,14 @@ func (p *Payload) addTools(tools gjson.Result, schemaPaths ...string) {
 		}
 		p.Tools = append(p.Tools, tool)
 	}
+}
+
+// customToolSchema describes a tool that takes any text as a function of one string, which is all that chat templates
+// know. The string's description is the grammar of the text.
+func customToolSchema(tool gjson.Result) string {
+	grammar := firstField(tool, "format.definition", "custom.format.grammar.definition").Str
+	return fmt.Sprintf(`{"type":"object","properties":{"input":{"type":"string","description":%s}},"required":["input"]}`,
+		rawjson.AppendQuoted(nil, validUTF8(grammar)))
 }
 
 func (p *Payload) addParameter(name string, value gjson.Result) {

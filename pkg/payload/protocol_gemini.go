@@ -173,7 +173,7 @@ func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 	tools := request.Get("tools")
 	for _, tool := range elements(tools) {
 		functions := firstField(tool, "functionDeclarations", "function_declarations")
-		p.addTools(functions, "parameters", "parametersJsonSchema", "parameters_json_schema")
+		p.addTools(functions, gjson.Result{})
 	}
 	toolTexts := collector{inexact: llm.Annotation, isOutsideHistory: true}
 	toolTexts.read(position{}, tools)

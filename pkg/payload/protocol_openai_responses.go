@@ -324,23 +324,24 @@ func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Pa
 func (openAIResponses) contentTypes() map[string]contentType {
 	clientTool := contentType{inexact: llm.Unsupported, action: []string{"action", "actions", "operation"}}
 	result := contentType{inexact: llm.Unsupported, isResult: true, annotations: []string{"output"}}
+	output := contentType{isItem: true, isResult: true, content: [][]string{{"output"}}}
 	program := contentType{inexact: llm.Unsupported, annotations: []string{"code", "outputs"}}
 	return map[string]contentType{
 		"message":    messageType,
 		"input_text": textType, "output_text": textType, "summary_text": textType, "reasoning_text": textType,
 		"input_image": mediaType, "input_file": mediaType,
 
-		"reasoning":            {isItem: true, content: [][]string{{"content", "summary"}}},
-		"function_call":        {isItem: true},
-		"function_call_output": {isItem: true, isResult: true, content: [][]string{{"output"}}},
-		"item_reference":       {inexact: llm.ServerState},
-		"compaction":           compactionType,
+		"reasoning":     {isItem: true, content: [][]string{{"content", "summary"}}},
+		"function_call": {isItem: true}, "function_call_output": output,
+		"custom_tool_call": {isItem: true}, "custom_tool_call_output": output,
+		"item_reference": {inexact: llm.ServerState},
+		"compaction":     compactionType,
 
 		"computer_call": clientTool, "local_shell_call": clientTool, "shell_call": clientTool,
-		"apply_patch_call": clientTool, "custom_tool_call": clientTool,
+		"apply_patch_call":     clientTool,
 		"computer_call_output": result, "local_shell_call_output": result, "shell_call_output": result,
-		"apply_patch_call_output": result, "custom_tool_call_output": result,
-		"code_interpreter_call": program, "program": program,
+		"apply_patch_call_output": result,
+		"code_interpreter_call":   program, "program": program,
 		"image_generation_call": {inexact: llm.Unsupported, annotations: []string{"revised_prompt", "error"}},
 	}
 }

@@ -62,6 +62,7 @@ type lineCall struct {
 	Type     string `json:"type"`
 	Function struct {
 		Name      string          `json:"name"`
+		Namespace string          `json:"namespace,omitempty"`
 		Arguments json.RawMessage `json:"arguments"`
 	} `json:"function"`
 }
@@ -69,9 +70,11 @@ type lineCall struct {
 type lineTool struct {
 	Type     string `json:"type"`
 	Function struct {
-		Name        string          `json:"name"`
-		Description string          `json:"description"`
-		Parameters  json.RawMessage `json:"parameters"`
+		Name                 string          `json:"name"`
+		Description          string          `json:"description"`
+		Parameters           json.RawMessage `json:"parameters"`
+		Namespace            string          `json:"namespace,omitempty"`
+		NamespaceDescription string          `json:"namespace_description,omitempty"`
 	} `json:"function"`
 }
 
@@ -191,10 +194,10 @@ func pairResults(messages []lineMessage) {
 	}
 }
 
-// newLineCall copies the strings of a part, which may point into a whole body.
 func newLineCall(part llm.Part) lineCall {
-	call := lineCall{ID: strings.Clone(part.ToolCallID), Type: "function"}
-	call.Function.Name, call.Function.Arguments = strings.Clone(part.ToolName), json.RawMessage(part.Text)
+	call := lineCall{ID: part.ToolCallID, Type: "function"}
+	call.Function.Name, call.Function.Namespace = part.ToolName, part.Namespace
+	call.Function.Arguments = json.RawMessage(part.Text)
 	return call
 }
 
@@ -204,6 +207,7 @@ func formatTools(tools []llm.Tool) (string, error) {
 		next := lineTool{Type: "function"}
 		next.Function.Name, next.Function.Description = tool.Name, tool.Description
 		next.Function.Parameters = json.RawMessage(tool.Schema)
+		next.Function.Namespace, next.Function.NamespaceDescription = tool.Namespace, tool.NamespaceDescription
 		converted = append(converted, next)
 	}
 	return encodeJSON(converted)

@@ -89,6 +89,8 @@ type Part struct {
 	// ToolName is set for a tool call, and for a result that names its tool. ToolCallID is set for both if the API has
 	// one.
 	ToolName, ToolCallID string
+	// Namespace is the group of the tool that is called. Only an exact chat has it.
+	Namespace string
 }
 
 // String returns the text, or name(arguments) for a tool call.
@@ -111,9 +113,12 @@ func (p Part) Answers(call Part) bool {
 // Tool is a tool that a model may call.
 type Tool struct {
 	Name, Description string
-	// Type is "function", or the type of a tool that is built into the API.
+	// Namespace is the group of the tool, or "". Only its first tool has the NamespaceDescription.
+	Namespace, NamespaceDescription string
+	// Type is "function", "custom" for a tool that takes any text, or the type of a tool that is built into the API.
 	Type string
-	// Schema is the JSON schema of the arguments as a valid JSON object, or "".
+	// Schema is the JSON schema of the arguments as a valid JSON object, or "". A custom tool has the one
+	// argument "input".
 	Schema string
 	// Definition is the tool as JSON, in the form of its API.
 	Definition string
