@@ -32,14 +32,16 @@ var trainingExample = regexp.MustCompile("```python\n([^`]*SFTTrainer[^`]*)```")
 var otherChats = []struct{ path, request, response string }{
 	{
 		"/v1/responses",
-		`{"model":"m","input":"Hello"}`,
+		`{"model":"m","input":"Hello","text":{"format":{"type":"text"}},"chat_template_kwargs":{"enable_thinking":true}}`,
 		`{"id":"resp_1","object":"response","status":"completed","output":[
-			{"type":"message","role":"assistant","content":[{"type":"output_text","text":"Grüß dich!"}]}]}`,
+			{"type":"message","role":"assistant","content":[{"type":"output_text","text":"Greet.</think>Grüß dich!"}]}]}`,
 	},
 	{
 		"/v1/messages",
-		`{"model":"m","system":"Be brief.","messages":[{"role":"user","content":"Is it dry in Rome?"},
-			{"role":"assistant","content":[{"type":"tool_use","id":"t1","name":"weather","input":{"city":"Rome"}}]},
+		`{"model":"m","system":"Be brief.","tool_choice":{"type":"auto"},
+			"messages":[{"role":"user","content":"Is it dry in Rome?"},
+			{"role":"assistant","content":[{"type":"thinking","thinking":"Ask."},{"type":"text","text":"One moment."},
+			{"type":"tool_use","id":"t1","name":"weather","input":{"city":"Rome"}}]},
 			{"role":"user","content":[{"type":"tool_result","tool_use_id":"t1","content":"sunny"}]}],
 			"tools":[{"name":"weather","description":"Get the weather.",
 			"input_schema":{"type":"object","properties":{"city":{"type":"string"}}}}]}`,
@@ -90,8 +92,8 @@ func TestTRL(t *testing.T) {
 	}
 	// The recording has three customers and two sub-agents, in 15 requests.
 	run("Wrote 9 conversations from 19 exchanges",
-		dev.sidenoteBinary, "export", "--from", dev.uiURL, "--format", "chats", "--output", "chats.jsonl")
-	run("trained on 9 conversations", python, script, string(example[1]))
+		dev.sidenoteBinary, "export", "--from", dev.uiURL, "--output", "chats.jsonl")
+	run("trained on 19 answers of 9 conversations", python, script, string(example[1]))
 }
 
 // recordChats returns a session that has the recording and otherChats.

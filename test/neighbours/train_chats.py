@@ -5,7 +5,7 @@
 
 Usage: train_chats.py CODE
 
-CODE is the example of the guide. The script prints "trained on N conversations", or fails.
+CODE is the example of the guide. The script prints "trained on N answers of M conversations", or fails.
 """
 
 import json
@@ -47,6 +47,8 @@ def check_template(tokenizer, name, chat):
     text = tokenizer.apply_chat_template(chat["messages"], tools=tools, chat_template=template, tokenize=False)
 
     wanted = [chat["messages"][-1]["content"]]
+    if name in ("qwen3", "gptoss"):
+        wanted.append(chat["messages"][-1].get("thinking", ""))
     wanted += [tool["function"]["description"] for tool in tools or []]
     for function in [call["function"] for parallel in calls for call in parallel]:
         # A template would quote a string again.
@@ -88,11 +90,13 @@ def main():
     exec(sys.argv[1], scope)
     trainer = scope["trainer"]
     assert trainer.state.global_step == 1
-    for example, line in zip(trainer.train_dataset, lines, strict=True):
+    chats = [json.loads(line) for line in lines]
+    answers = [chat for chat in chats for message in chat["messages"] if message.get("weight")]
+    for example, chat in zip(trainer.train_dataset, answers, strict=True):
         text = tokenizer.decode(example["input_ids"])
-        for tool in json.loads(json.loads(line)["tools"]) or []:
+        for tool in json.loads(chat["tools"]) or []:
             assert tool["function"]["description"] in text, f"the trainer lacks {tool}: {text}"
-    print(f"trained on {len(lines)} conversations")
+    print(f"trained on {len(answers)} answers of {len(lines)} conversations")
 
 
 main()

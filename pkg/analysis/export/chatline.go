@@ -47,7 +47,7 @@ type lineMessage struct {
 	Role       string     `json:"role"`
 	Content    string     `json:"content"`
 	Reasoning  string     `json:"reasoning_content,omitempty"`
-	Thinking   string     `json:"thinking,omitempty"`
+	Thinking   *string    `json:"thinking,omitempty"`
 	ToolCalls  []lineCall `json:"tool_calls,omitempty"`
 	Name       string     `json:"name,omitempty"`
 	ToolCallID string     `json:"tool_call_id,omitempty"`
@@ -129,12 +129,14 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 
 	end := len(`{"messages":`)
 	for i, message := range messages {
-		if isWhollyRedacted(message.Reasoning) {
+		switch {
+		case message.Reasoning == "" || isWhollyRedacted(message.Reasoning):
 			message.Reasoning = ""
-		}
-		// The template of gpt-oss reads only this field, and fails if a call has both thoughts and a text.
-		if len(message.ToolCalls) == 0 || message.Content == "" {
-			message.Thinking = message.Reasoning
+		case len(message.ToolCalls) > 0 && message.Content != "":
+			// gpt-oss's template fails if a call has both thinking and a text, and Transformers fills a missing field.
+			message.Thinking = new("")
+		default:
+			message.Thinking = new(message.Reasoning)
 		}
 		isEarlierAnswer := message.Role == llm.RoleAssistant && i < len(messages)-1
 		if isEarlierAnswer {
