@@ -52,6 +52,15 @@ func TestSelectReadsOnlyWhatItReturns(t *testing.T) {
 	}
 }
 
+func TestSelectSkipsTheFilesOfOtherConversations(t *testing.T) {
+	sets := consecutiveFiles(10, 2)
+	sets[4][1].ConversationID = "c"
+	s, engine := newStorage(t, sets...)
+	q := table.Query{Filter: table.Filter{Where: map[string]string{"conversation_id": "c"}}}
+	expectEqual(t, "returned rows", strings.Fields(must(selectIDs(t.Context(), engine, q, nil))), []string{"9"})
+	expectEqual(t, "opened files", s.count("open"), 1)
+}
+
 func TestSelectBoundsTheBytesInMemory(t *testing.T) {
 	const megabytes, rowsPerFile, files = 4, 2, 64
 	body := strings.Repeat("x", megabytes<<20)
