@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -33,33 +34,28 @@ func newItem(value gjson.Result) Item {
 		item.JSON = strings.Clone(value.Raw)
 		return item
 	}
-	item.JSON = string(append(openObject(value, "id"), '}'))
+	item.JSON = strings.TrimSuffix(string(openObject(value, "id")), ",") + "}"
 	return item
 }
 
-// openObject returns an object without the named fields and without its closing brace.
+// openObject returns an object without the named fields. It has a comma after each field, and no closing brace.
 func openObject(object gjson.Result, omitted ...string) []byte {
 	result := append(make([]byte, 0, len(object.Raw)), '{')
 	for name, value := range fields(object) {
-		if slices.Contains(omitted, name) {
-			continue
+		if !slices.Contains(omitted, name) {
+			result = fmt.Appendf(rawjson.AppendQuoted(result, name), ":%s,", value.Raw)
 		}
-		if len(result) > 1 {
-			result = append(result, ',')
-		}
-		result = append(append(rawjson.AppendQuoted(result, name), ':'), value.Raw...)
 	}
 	return result
 }
 
 // RefersToResponses reports whether a request has a previous_response_id or an item reference.
 func (d Decoder) RefersToResponses(request Body) bool {
-	return d.Protocol().StoresResponses() && refersToResponses(parseView(request.Data))
+	return d.Protocol().StoresResponses() && refersToResponses(request)
 }
 
-func refersToResponses(request gjson.Result) bool {
-	hasReference := FirstItemReference(Body{Data: rawjson.Bytes(request.Raw)}) != ""
-	return hasReference || !isEmpty(request.Get("previous_response_id"))
+func refersToResponses(request Body) bool {
+	return !isEmpty(parseView(request.Data).Get("previous_response_id")) || FirstItemReference(request) != ""
 }
 
 // InputItems returns the input of a request to the Responses API, and the ID of the response that precedes it, if any.
@@ -124,9 +120,6 @@ func OutputItems(response Body) (items []Item, isWhole bool) {
 // WithInput returns a valid request to the Responses API with another input, and without its previous_response_id.
 func WithInput(request Body, items []Item) []byte {
 	body := openObject(parseView(request.Data), "input", "previous_response_id")
-	if len(body) > 1 {
-		body = append(body, ',')
-	}
 	body = append(body, `"input":[`...)
 	for i, item := range items {
 		if i > 0 {

@@ -7,7 +7,6 @@ package payload
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -254,8 +253,9 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 	if request.Get("generate").Raw == "false" && request.Get("type").Str == responseCreate {
 		return ReplayWarmUp
 	}
+	hasStoredHistory := refersToResponses(Body{Data: rawjson.Bytes(request.Raw)}) || !isEmpty(request.Get("conversation"))
 	// A background request only returns an ID, and leaves a job running.
-	if refersToResponses(request) || !isEmpty(request.Get("conversation")) || request.Get("background").Bool() {
+	if hasStoredHistory || request.Get("background").Bool() {
 		return ReplayServerState
 	}
 	return remoteToolsBlocker(request)
@@ -268,15 +268,7 @@ func HTTPBody(body []byte) []byte {
 	if request.Get("type").Str != responseCreate || !isValidJSON(view(body)) {
 		return body
 	}
-	converted := []byte{'{'}
-	for name, value := range fields(request) {
-		switch name {
-		case "type", "stream_id", "generate", "stream":
-		default:
-			converted = fmt.Appendf(rawjson.AppendQuoted(converted, name), ":%s,", value.Raw)
-		}
-	}
-	return append(converted, `"stream":true}`...)
+	return append(openObject(request, "type", "stream_id", "generate", "stream"), `"stream":true}`...)
 }
 
 // remoteToolsBlocker recognises a request for which the server would call the tools of a remote MCP server again.
