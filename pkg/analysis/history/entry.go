@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package history
 
 import (
+	"maps"
 	"net/http"
 	"slices"
 
@@ -56,6 +57,12 @@ func newOrigin(x *table.Exchange) *origin {
 		c.soleKey = x.Key()
 	}
 	return &origin{conversation: c, key: x.Key(), service: x.Service, metadata: x.Metadata}
+}
+
+// hasSameOwner compares all attributes of two conversations, because a command does not know which one names the team.
+func (o *origin) hasSameOwner(other *origin) bool {
+	hasSameUser := o.namespace == other.namespace && o.userID == other.userID
+	return o.conversation == other.conversation || hasSameUser && maps.Equal(o.metadata, other.metadata)
 }
 
 // follows accepts an equal time, since the clock of a sender may be coarse.

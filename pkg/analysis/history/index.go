@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,10 +52,6 @@ type loadKey struct {
 	conversation conversation
 	day          time.Time
 	ofItems      bool
-}
-
-func newIndex(ctx context.Context, querier table.Querier) *index {
-	return &index{querier: querier, memory: membudget.NewScope(ctx)}
 }
 
 // refresh empties the index if it is too old or too large, and adds the exchanges that were read ahead.
@@ -138,7 +135,6 @@ func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 }
 
 // search adds the entries of other conversations to that of an exchange: the first one, and one that differs from it.
-// A command does not know which attribute names the team, so all attributes must be equal.
 func (ix *index) search(ctx context.Context, from *origin, wanted reference) error {
 	filter := table.Filter{
 		Where: map[string]string{"namespace": from.namespace, "service": from.service, "user_id": from.userID},
@@ -154,18 +150,13 @@ func (ix *index) search(ctx context.Context, from *origin, wanted reference) err
 
 	var first *entry
 	return ix.read(ctx, filter, wanted.isItem, func(e *entry) bool {
-		other := e.origin
-		hasSameOwner := other.namespace == from.namespace && other.service == from.service &&
-			other.userID == from.userID && maps.Equal(other.metadata, from.metadata)
-		if e.reference != wanted || !hasSameOwner || !from.follows(other) || first != nil && first.equal(e) {
+		isCandidate := e.reference == wanted && from.hasSameOwner(e.origin) && from.follows(e.origin)
+		if !isCandidate || first != nil && first.equal(e) {
 			return true
 		}
 		ix.add(from.conversation, e)
-		if first != nil {
-			return false
-		}
-		first = e
-		return true
+		first = cmp.Or(first, e)
+		return first == e
 	})
 }
 

@@ -29,22 +29,22 @@ const (
 
 // Resolver resolves the references of requests for one page or command. It is not safe for concurrent use.
 type Resolver struct {
-	index *index
+	index index
 	// bodyMemory covers the largest request so far, and the work on it.
 	bodyMemory *membudget.Scope
 }
 
 // NewResolver returns a Resolver that reserves its memory in the lease of ctx, if that has one.
 func NewResolver(ctx context.Context, querier table.Querier) *Resolver {
-	return &Resolver{index: newIndex(ctx, querier), bodyMemory: membudget.NewScope(ctx)}
+	return &Resolver{index: index{querier: querier, memory: membudget.NewScope(ctx)}, bodyMemory: membudget.NewScope(ctx)}
 }
 
 // Resolve returns a copy of an exchange whose request has its whole history, or the exchange itself if there is nothing
 // to add. The exchange must have its bodies. If the history has lost a value to redaction, the copy is RequestRedacted.
 //
-// An ID stands for an earlier response of the same conversation. If there is none, it stands for one of the last 30 days
-// with the same namespace, service, user and attributes. It stays in the request if no such response is stored whole,
-// if different ones have it, or if the history exceeds 16 MiB.
+// An ID stands for an earlier response of the same conversation. If there is none, it stands for one of the last 30
+// days with the same namespace, service, user and attributes. It stays in the request if no such response is stored
+// whole, if different ones have it, or if the history exceeds 16 MiB.
 func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Exchange, error) {
 	if !refersToResponses(x) {
 		return x, nil
