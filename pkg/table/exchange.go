@@ -68,7 +68,8 @@ type Exchange struct {
 	ParentConversationID string `json:"parent_conversation_id,omitempty" column:"63,label"`
 
 	// Model is the LLM named in the response, or the one named in the request if the response names none. For a
-	// predictive model it is the model_name of the response, or else the name in the path. NULL if there is none.
+	// predictive model it is the name in the path or the gRPC request, or else the model_name of the response. NULL if
+	// there is none.
 	Model string `json:"model,omitempty" column:"19,label"`
 	// RequestModel is the LLM named in the request. NULL if the request names none.
 	RequestModel string `json:"request_model,omitempty" column:"20,label"`

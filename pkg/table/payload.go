@@ -154,7 +154,8 @@ func (x *Exchange) DecodeResponseBody() payload.Payload {
 		x.addSearchLines(search.Reveal(x.Output + "\n" + x.Reasoning))
 	}
 	if response.Protocol.Family() == payload.FamilyPredictive {
-		x.Model = cmp.Or(response.ResponseModel, x.Model)
+		inPath := payload.ForPath(x.Path).RequestMetadata(payload.Body{}).RequestModel
+		x.Model = cmp.Or(x.Model, inPath, response.ResponseModel)
 	}
 	return response
 }

@@ -150,9 +150,9 @@ func TestReadableColumns(t *testing.T) {
 			want: columns{input: `{"instances":["München"]}`, output: `{"predictions":[1]}`, model: "m"},
 		},
 		"model in the path": {path: inferPath, request: `{}`, want: columns{input: `{}`, model: "m"}},
-		"model in the response": {
+		"another model in the response": {
 			path: "/v2/models/alias/infer", request: `{}`, response: `{"model_name":"m"}`,
-			want: columns{input: `{}`, output: `{"model_name":"m"}`, model: "m"},
+			want: columns{input: `{}`, output: `{"model_name":"m"}`, model: "alias"},
 		},
 		"unknown API": {path: "/predict", response: `[1]`, want: columns{output: `[1]`}},
 		"binary tensor": {

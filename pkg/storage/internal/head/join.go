@@ -14,12 +14,17 @@ func joinKey(tenant table.Digest, x *table.Exchange) table.Digest {
 	return table.NewDigest(string(tenant[:]), x.Service, x.Component, x.CorrelationID)
 }
 
-// join returns the row of a request and its response. Where both have a column, the response wins: it knows which model
+// join returns the row of a request and its response. Where both have a column, the response wins: it knows which LLM
 // answered, and at which rate failures are sampled.
 func join(request, response *table.Exchange) *table.Exchange {
 	row := *response
 	fillNulls(&row, request)
 	row.Time = request.Time
+	isPredictive := request.Model != "" && request.RequestModel == ""
+	if isPredictive {
+		// A server may answer under another name, such as churn_1 for churn, but its errors have none.
+		row.Model = request.Model
+	}
 	row.SearchText = joinLines(request.SearchText, response.SearchText)
 	return &row
 }
