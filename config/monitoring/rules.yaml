@@ -267,10 +267,19 @@ spec:
           Features and outputs that differ from the days before: {{ $value }}. "sidenote drift" names them.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotemodeldrifting
     - alert: SidenoteDriftCheckFailing
-      # This outlasts two rounds at the default interval.
+      # This outlasts two rounds at the default interval. Some models never have rows, or always have a redacted
+      # column, so these results count only if they are new since yesterday.
       expr: |
         max by (namespace, server) (
           sidenote_table_drift_models{result=~"failed|unreadable"} or sidenote_table_drift_incomplete
+            or
+          (
+            sidenote_table_drift_models{result=~"no_rows|partial"}
+              unless on (namespace, model_namespace, service, result)
+            sidenote_table_drift_models offset 1d
+          )
+            and on (namespace, model_namespace, service)
+          sidenote_table_drift_models{result="compared"} offset 1d
         ) > 0
       for: 2h30m
       labels: {severity: warning}

@@ -50,6 +50,11 @@ var faults = []fault{
 	}},
 }
 
+// lastingFault is judged after it has lasted for lastingDays.
+var lastingFault = fault{name: "missing in 30 % of rows, day 15", change: replaceSome("")}
+
+const lastingDays = 14
+
 func replaceSome(replacement string) func(string, string, float64) string {
 	return func(field, _ string, random float64) string {
 		if random < 0.3 {
@@ -88,6 +93,7 @@ func evaluate(path string) error {
 		features: header[2:],
 		calm:     strings.Fields(string(calm)),
 		random:   rand.New(rand.NewPCG(1, 1)),
+		lasting:  &evaluation{features: header[2:], random: rand.New(rand.NewPCG(2, 2))},
 		tallies:  map[string]*tally{},
 	}
 	var today day
@@ -129,6 +135,8 @@ type evaluation struct {
 	// days and mornings are the summaries so far.
 	days, mornings []*drift.Summary
 	tallies        map[string]*tally
+	// lasting has the days with lastingFault.
+	lasting *evaluation
 }
 
 func (e *evaluation) count(name string, hit bool) {
@@ -145,6 +153,8 @@ func (e *evaluation) addDay(rows day) {
 	morning := slices.DeleteFunc(slices.Clone(rows), func(row []string) bool { return row[0] >= date(row)+" 09" })
 	e.days = append(e.days, e.summarize(rows))
 	e.mornings = append(e.mornings, e.summarize(morning))
+	broken, isPlanted := e.lasting.plant(lastingFault, rows)
+	e.lasting.days = append(e.lasting.days, broken)
 	today := len(e.days) - 1
 	if today < drift.HistoryDays {
 		return
@@ -166,18 +176,21 @@ func (e *evaluation) addDay(rows day) {
 	// Every third day covers all days of the week.
 	if today%3 == 0 {
 		for _, f := range faults {
-			e.plant(f, rows, history)
+			broken, isPlanted := e.plant(f, rows)
+			e.countFound(f, date(rows[0]), drift.Compare(broken, history), isPlanted)
 		}
+		history = slices.Concat(history[:len(history)-lastingDays], e.lasting.days[today-lastingDays:today])
+		e.countFound(lastingFault, date(rows[0]), drift.Compare(broken, history), isPlanted)
 	}
 }
 
 // plant breaks all features at once, because each is judged alone.
-func (e *evaluation) plant(f fault, rows day, history []*drift.Summary) {
+func (e *evaluation) plant(f fault, rows day) (_ *drift.Summary, isPlanted map[string]bool) {
 	broken := make(day, len(rows))
 	for i, row := range rows {
 		broken[i] = slices.Clone(row)
 	}
-	isPlanted := map[string]bool{}
+	isPlanted = map[string]bool{}
 	for i, name := range e.features {
 		middle := middleValue(rows, i+2)
 		isPlanted[name] = middle != "" && (!f.numbersOnly || !strings.HasPrefix(middle, "="))
@@ -185,7 +198,11 @@ func (e *evaluation) plant(f fault, rows day, history []*drift.Summary) {
 			row[i+2] = f.change(row[i+2], middle, e.random.Float64())
 		}
 	}
-	for _, finding := range drift.Compare(e.summarize(broken), history).Findings {
+	return e.summarize(broken), isPlanted
+}
+
+func (e *evaluation) countFound(f fault, date string, report *drift.Report, isPlanted map[string]bool) {
+	for _, finding := range report.Findings {
 		group := "other"
 		if slices.Contains(e.calm, finding.Name) {
 			group = "calm"
@@ -196,7 +213,7 @@ func (e *evaluation) plant(f fault, rows day, history []*drift.Summary) {
 		isFound := finding.Verdict == drift.Drifted
 		e.count("found in "+group+" features: "+f.name, isFound)
 		if *verbose && !isFound && group == "calm" {
-			fmt.Printf("%s %s: missed: %s\n", date(rows[0]), finding.Name, f.name)
+			fmt.Printf("%s %s: missed: %s\n", date, finding.Name, f.name)
 		}
 	}
 }

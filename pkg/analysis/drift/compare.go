@@ -40,29 +40,39 @@ func Compare(current *Summary, reference []*Summary) *Report {
 	report.VariationKnown = days >= MinDays
 
 	var columns []Column
+	var areOmitted bool
+	var redacted []string
 	if current.rows > 0 {
-		columns, report.ColumnsOmitted = allColumns(append([]*Summary{current}, reference...))
+		columns, areOmitted = allColumns(append([]*Summary{current}, reference...))
 	}
 	for _, column := range columns {
-		c := comparison{current: current.distribution(column), columns: len(columns)}
+		var days pool
 		for _, summary := range reference {
 			if d := summary.distribution(column); d != nil {
-				c.reference = append(c.reference, d)
+				days = append(days, d)
 			}
 		}
-		isOmitted := c.current == nil || (len(c.reference) == 0 && len(reference) > 0)
+		isOmitted := current.distribution(column) == nil || (len(days) == 0 && len(reference) > 0)
 		if isOmitted {
 			isRedacted := func(s *Summary) bool { return s.isRedacted(column) }
 			if isRedacted(current) || slices.ContainsFunc(reference, isRedacted) {
-				report.RedactedColumns = append(report.RedactedColumns, column.Name)
+				redacted = append(redacted, column.Name)
 			}
 			continue
 		}
-		finding := c.judge()
+		finding := newComparison(current.distribution(column), days, len(columns)).judge()
 		finding.Column = column
 		report.Findings = append(report.Findings, finding)
 	}
-	report.conclude()
+	report.conclude(len(columns))
+	if areOmitted {
+		report.skip(fmt.Sprintf(
+			"Some columns were not compared. The limits are %d features, %d outputs and names of %d bytes.",
+			MaxColumns, maxOutputs, maxNameBytes))
+	}
+	if len(redacted) > 0 {
+		report.skip("Not compared, because they were redacted: " + listNames(redacted) + ".")
+	}
 	return report
 }
 
@@ -91,7 +101,7 @@ func allColumns(summaries []*Summary) (columns []Column, omitted bool) {
 }
 
 // conclude sets the verdict and the notes.
-func (r *Report) conclude() {
+func (r *Report) conclude(columns int) {
 	verdicts := map[Verdict]int{}
 	for _, finding := range r.Findings {
 		verdicts[finding.Verdict]++
@@ -99,7 +109,7 @@ func (r *Report) conclude() {
 	switch {
 	case verdicts[Drifted] > 0:
 		r.Verdict = Drifted
-	case verdicts[TooFewRows] > 0 || len(r.Findings) == 0:
+	case verdicts[TooFewRows] > 0 || columns == 0 || r.ReferenceRows == 0:
 		r.Verdict = TooFewRows
 	default:
 		r.Verdict = Usual
@@ -118,10 +128,5 @@ func (r *Report) conclude() {
 	if verdicts[TooFewRows] > 0 && r.ReferenceRows > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf("There are too few rows to tell for %d of %d features and outputs.",
 			verdicts[TooFewRows], len(r.Findings)))
-	}
-	if r.ColumnsOmitted {
-		r.Notes = append(r.Notes, fmt.Sprintf(
-			"Some columns were not compared. The limits are %d features, %d outputs and names of %d bytes.",
-			MaxColumns, maxOutputs, maxNameBytes))
 	}
 }

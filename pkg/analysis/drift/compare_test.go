@@ -226,6 +226,165 @@ func TestCompareLearnsFromHistory(t *testing.T) {
 	}
 }
 
+// draw returns one of some categories at random. With isSkewed, their shares follow Zipf's law.
+func draw(random *rand.Rand, prefix string, categories int, isSkewed bool) generator {
+	zipf := rand.NewZipf(random, 1.1, 10, uint64(categories-1))
+	return func(int) drift.Value {
+		if isSkewed {
+			return drift.Category(fmt.Sprint(prefix, zipf.Uint64()))
+		}
+		return drift.Category(fmt.Sprint(prefix, random.IntN(categories)))
+	}
+}
+
+// summarizeDays returns summaries of independent rows.
+func summarizeDays(days, rows int, values generator) []*drift.Summary {
+	summaries := make([]*drift.Summary, days)
+	for i := range summaries {
+		summaries[i] = summarizeColumn(rows, 1, values)
+	}
+	return summaries
+}
+
+func TestCompareJudgesAllCategories(t *testing.T) {
+	const rows = 4000
+	random := rand.New(rand.NewPCG(1, 1))
+	for _, categories := range []int{25, 30, 60, 200, 5000} {
+		usual := draw(random, "r", categories, false)
+		skewed := draw(random, "r", categories, true)
+		for _, days := range []int{1, 7} {
+			history, skewedHistory := summarizeDays(days, rows, usual), summarizeDays(days, rows, skewed)
+			for name, test := range map[string]struct {
+				history []*drift.Summary
+				current generator
+				want    string
+			}{
+				"unchanged":        {history, usual, "as usual"},
+				"unchanged skewed": {skewedHistory, skewed, "as usual"},
+				"all replaced":     {history, draw(random, "R", categories, false), "a new category in 100 % of rows"},
+				"some new":         {skewedHistory, mix(3, draw(random, "R", 20, false), skewed), "a new category in "},
+			} {
+				got := onlyFinding(t, drift.Compare(summarizeColumn(rows, 1, test.current), test.history))
+				if !strings.HasPrefix(got.Sentence, test.want) {
+					t.Errorf("%s, %d categories, %d days: got %s: %s", name, categories, days, got.Verdict, got.Sentence)
+				}
+			}
+		}
+	}
+
+	half := draw(random, "r", 100, false)
+	history := summarizeDays(1, rows, draw(random, "r", 200, false))
+	got := onlyFinding(t, drift.Compare(summarizeColumn(rows, 1, half), history))
+	if !strings.HasSuffix(got.Sentence, "moved to other categories") || countMatches(*got.Condition, rows, half) == 0 {
+		t.Errorf("half of the categories are gone: got %s: %s", got.Verdict, got.Sentence)
+	}
+}
+
+func TestCompareJudgesRareClasses(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for _, values := range [][3]generator{
+		{always(0), always(1), always(0)},
+		{always(0), always(1), always(2)},
+		{cycle("ok"), cycle("fraud"), cycle("ok")},
+	} {
+		flags := func(share float64) generator {
+			return func(i int) drift.Value {
+				if random.Float64() < share {
+					return values[1](i)
+				}
+				return mix(9, values[0], values[2])(i)
+			}
+		}
+		for _, test := range []struct {
+			usual, current float64
+			rows           int
+			want           drift.Verdict
+		}{
+			{0.04, 0, 2000, drift.Drifted},
+			{0.004, 0.045, 2000, drift.Drifted},
+			{0.003, 0, 10_000, drift.Drifted},
+			{0.04, 0.04, 2000, drift.Usual},
+			{0.004, 0, 500, drift.Usual},
+			{0.04, 0.06, 10_000, drift.Usual},
+		} {
+			for _, days := range []int{1, 7} {
+				history := summarizeDays(days, test.rows, flags(test.usual))
+				got := onlyFinding(t, drift.Compare(summarizeColumn(test.rows, 1, flags(test.current)), history))
+				if got.Verdict != test.want {
+					t.Errorf("%v, %+v, %d days: got %s: %s", values[1](0), test, days, got.Verdict, got.Sentence)
+				}
+			}
+		}
+	}
+}
+
+func TestCompareKeepsReportingLastingFault(t *testing.T) {
+	const rows = 1000
+	random := rand.New(rand.NewPCG(1, 1))
+	normal := func(int) drift.Value { return drift.Number(5 + random.NormFloat64()) }
+	flags := func(int) drift.Value { return drift.Number(math.Floor(random.Float64() + 0.04)) }
+	colors := draw(random, "c", 4, false)
+	for name, test := range map[string]struct {
+		healthy, broken generator
+		// reason is empty for a change that becomes usual.
+		reason drift.Reason
+	}{
+		"stuck":           {normal, always(0), drift.ReasonStuck},
+		"partly stuck":    {normal, mix(3, always(0), normal), drift.ReasonStuck},
+		"stuck category":  {colors, cycle("c1"), drift.ReasonStuck},
+		"no more flags":   {flags, always(0), drift.ReasonStuck},
+		"missing":         {normal, noValue, drift.ReasonMissing},
+		"partly missing":  {mix(1, noValue, normal), mix(3, noValue, normal), drift.ReasonMissing},
+		"quoted":          {normal, unique(""), drift.ReasonType},
+		"no more strings": {colors, normal, drift.ReasonType},
+		"shifted":         {ordinary, spread(5, 7), ""},
+		"new":             {noValue, normal, ""},
+		"next month":      {always(3), always(4), ""},
+	} {
+		healthy, broken := summarizeDays(24, rows, test.healthy), summarizeDays(28, rows, test.broken)
+		today := summarizeColumn(rows, 1, test.broken)
+		for _, brokenDays := range []int{4, 13, 22, 26, 27, 28} {
+			got := onlyFinding(t, drift.Compare(today, slices.Concat(healthy[:28-brokenDays], broken[:brokenDays])))
+			want := test.reason
+			if brokenDays == drift.HistoryDays {
+				want = ""
+			}
+			advice := fmt.Sprintf("also on %d earlier days. If this is intended, accept it with --reference", brokenDays)
+			if got.Reason != want || strings.HasSuffix(got.Sentence, advice) != (want != "") {
+				t.Errorf("%s for %d days: got %s: %s", name, brokenDays, got.Verdict, got.Sentence)
+			}
+		}
+	}
+}
+
+func TestCompareTellsLastingFaultFromPattern(t *testing.T) {
+	summaries := map[rune]*drift.Summary{
+		'.': summarizeColumn(500, 1, ordinary),
+		'/': summarizeColumn(500, 1, mix(4, noValue, ordinary)),
+		'X': summarizeColumn(500, 1, noValue),
+	}
+	// The last day is judged.
+	for days, want := range map[string]drift.Verdict{
+		"..X":                           drift.Drifted,
+		"....XXXXX":                     drift.Drifted,
+		"........../XXXXXXXXXXXXXXXXXX": drift.Drifted,
+		"..XXXXXXXXXX.XXXXXXXXXXXXXXXX": drift.Drifted,
+		"..........X.X.X.X.X.X.X.X.X.X": drift.Drifted,
+		"....................XXXXXXXX.": drift.Usual,
+		"..XX.....XX.....XX.....XX..X":  drift.Usual,
+		".XXXXXX.XXXXXX.XXXXXX.XXXXXX":  drift.Usual,
+	} {
+		var history []*drift.Summary
+		for _, day := range days {
+			history = append(history, summaries[day])
+		}
+		last := len(history) - 1
+		if got := onlyFinding(t, drift.Compare(history[last], history[:last])); got.Verdict != want {
+			t.Errorf("%s: got %s: %s", days, got.Verdict, got.Sentence)
+		}
+	}
+}
+
 func TestCompareDiscountsAlikeRowsOfRequest(t *testing.T) {
 	perRequest := func(values generator) generator {
 		return func(i int) drift.Value { return values(i / 100) }
@@ -310,8 +469,7 @@ func TestSampleIsBounded(t *testing.T) {
 		return sample.Summarize()
 	}
 	report := drift.Compare(wide(0), []*drift.Summary{wide(1)})
-	if !report.ColumnsOmitted || report.Verdict != drift.Usual || len(report.Findings) != drift.MaxColumns-1 {
-		t.Errorf("got %s with %d findings and ColumnsOmitted %t",
-			report.Verdict, len(report.Findings), report.ColumnsOmitted)
+	if report.Verdict != drift.Partial || len(report.Findings) != drift.MaxColumns-1 {
+		t.Errorf("got %s with %d findings", report.Verdict, len(report.Findings))
 	}
 }

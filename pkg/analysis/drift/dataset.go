@@ -36,11 +36,28 @@ func (e *MismatchError) Error() string {
 }
 
 // match returns the columns that both sides have, and lists the others in the result.
-func (d *Dataset) match(ctx context.Context, current *reservoir, result *Result) (features, outputs sides, err error) {
+func (d *Dataset) match(
+	ctx context.Context, s *sampler, current *reservoir, result *Result,
+) (features, outputs sides, err error) {
 	featureNames, outputNames := current.names()
+	isUnknown := func(name string) bool {
+		return !slices.Contains(featureNames, name) && !slices.Contains(outputNames, name)
+	}
+	if len(featureNames) > 0 && slices.ContainsFunc(d.Names, isUnknown) {
+		// Only earlier traffic tells a column that has vanished from one that was never sent, such as the label.
+		var earlier reservoir
+		history := Period{Since: result.Period.History()[0].Since, Until: result.Period.Since}
+		if _, _, err := s.visit(ctx, history, earlier.addExchange); err != nil {
+			return sides{}, sides{}, err
+		}
+		isIrrelevant := func(name string) bool { return !isUnknown(name) || !slices.Contains(d.Names, name) }
+		earlierFeatures, earlierOutputs := earlier.names()
+		featureNames = append(featureNames, slices.DeleteFunc(earlierFeatures, isIrrelevant)...)
+		outputNames = append(outputNames, slices.DeleteFunc(earlierOutputs, isIrrelevant)...)
+	}
 	isMatched := make(map[string]bool)
 	for _, name := range d.Names {
-		isMatched[name] = slices.Contains(featureNames, name) || slices.Contains(outputNames, name)
+		isMatched[name] = !isUnknown(name)
 		if !isMatched[name] && len(featureNames) > 0 {
 			result.UnmatchedColumns = append(result.UnmatchedColumns, name)
 		}

@@ -9,9 +9,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -48,14 +50,14 @@ type Result struct {
 	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges that were read.
 	Exchanges        int `json:"exchanges"`
 	SampledExchanges int `json:"sampled_exchanges"`
-	// UnreadExchanges counts the SampledExchanges that gave no rows although they did not fail.
+	// UnreadExchanges counts the SampledExchanges that gave no rows.
 	UnreadExchanges int `json:"unread_exchanges,omitempty"`
 	// Problems counts the exchanges that were read, in any period, and did not give all their rows, outputs or names.
 	Problems map[rows.Problem]int `json:"problems,omitempty"`
 	// UnmatchedColumns are in the reference, and not in the traffic. UnmatchedFeatures are the reverse.
 	UnmatchedColumns  []string `json:"unmatched_columns,omitempty"`
 	UnmatchedFeatures []string `json:"unmatched_features,omitempty"`
-	// Unreadable lists the files that were skipped. The verdict Usual is then no claim about their rows.
+	// Unreadable lists the files that were skipped.
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
 }
 
@@ -79,10 +81,11 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	}
 	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
 	result.UnreadExchanges = s.withoutRows
+	omitted, rowsWithoutOutput := maps.Clone(s.omitted), current.countWithoutOutput()
 
 	var features, outputs sides
 	if query.Reference != nil {
-		features, outputs, err = query.Reference.match(ctx, current, result)
+		features, outputs, err = query.Reference.match(ctx, s, current, result)
 	} else {
 		features.current, outputs.current = current.summarize(nil)
 		features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query, features.current.Rows() > 0)
@@ -91,73 +94,87 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 		return nil, err
 	}
 
-	result.Report = mergeReports(features, outputs)
-	if result.Verdict == Usual && result.HasManyUnread() {
-		result.Verdict = TooFewRows
-	}
 	result.Problems, result.Unreadable = s.problems, s.unreadable
-	result.Notes = append(result.Notes, result.samplingNotes()...)
+	result.Report = *Compare(features.current, features.reference)
+	// With logger.mode request, no period has outputs to judge.
+	if result.Rows > 0 && result.ReferenceRows > 0 && s.responses > 0 {
+		result.addOutputs(outputs, rowsWithoutOutput)
+	}
+	result.addNotes(omitted)
 	return result, nil
 }
 
-// HasManyUnread reports whether a gross change could hide in the UnreadExchanges. The verdict is then never Usual.
-func (r *Result) HasManyUnread() bool {
-	return float64(r.UnreadExchanges) > grossChange*float64(r.SampledExchanges)
-}
-
-// sides holds the arguments of Compare. Features and outputs have one each, because the outputs of a failed or
-// pending request are unknown, and must not count as missing.
+// sides holds the arguments of Compare. Features and outputs have one each, because the outputs of a request whose
+// response was not logged are unknown, and must not count as missing.
 type sides struct {
 	current   *Summary
 	reference []*Summary
 }
 
-func mergeReports(features, outputs sides) Report {
-	report := *Compare(features.current, features.reference)
-	hasRows := func(s *Summary) bool { return s.Rows() > 0 }
-	if !hasRows(outputs.current) || !slices.ContainsFunc(outputs.reference, hasRows) {
-		if report.ReferenceRows > 0 && report.Rows > 0 {
-			report.Notes = append(report.Notes, "Outputs were not compared, because one side has none.")
+// addOutputs adds the comparison of the outputs to that of the features.
+func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
+	if unknown := r.Rows - outputs.current.Rows(); float64(unknown) > minChange*float64(r.Rows) {
+		r.skip(fmt.Sprintf("The outputs of %d of %d rows are unknown, because their responses are not stored.",
+			unknown, r.Rows))
+	}
+	other := Compare(outputs.current, outputs.reference)
+	isCompared := other.ReferenceRows > 0 && (len(other.Findings) > 0 || other.IsPartial)
+	// It may be usual that some rows get no output, but never that all do.
+	isUnexplained := !isCompared || rowsWithoutOutput == other.Rows && other.Verdict != Drifted
+	if isUnexplained && float64(rowsWithoutOutput) > minChange*float64(r.Rows) {
+		r.skip(fmt.Sprintf("No output could be read for %d of %d rows.", rowsWithoutOutput, r.Rows))
+	}
+	if !isCompared {
+		const note = "Outputs were not compared, because one side has none."
+		if outputs.reference == nil { // A training set has no predictions.
+			r.Notes = append(r.Notes, note)
+		} else {
+			r.skip(note)
 		}
-		return report
+		return
 	}
 
-	other := Compare(outputs.current, outputs.reference)
-	report.Findings = append(report.Findings, other.Findings...)
-	report.ColumnsOmitted = report.ColumnsOmitted || other.ColumnsOmitted
-	report.RedactedColumns = append(report.RedactedColumns, other.RedactedColumns...)
-	areAllRedacted := len(other.Findings) == 0 && len(other.RedactedColumns) > 0
-	if report.Verdict == Usual && !areAllRedacted || other.Verdict == Drifted {
-		report.Verdict = other.Verdict
+	r.Findings = append(r.Findings, other.Findings...)
+	r.IsPartial = r.IsPartial || other.IsPartial
+	if slices.Index(verdictsByWeight, other.Verdict) > slices.Index(verdictsByWeight, r.Verdict) {
+		r.Verdict = other.Verdict
 	}
 	for _, note := range other.Notes {
-		if !slices.Contains(report.Notes, note) {
-			report.Notes = append(report.Notes, note)
+		if !slices.Contains(r.Notes, note) {
+			r.Notes = append(r.Notes, note)
 		}
 	}
-	return report
 }
 
-func (r *Result) samplingNotes() []string {
-	var notes []string
-	for problem, count := range r.Problems {
-		exchanges := fmt.Sprintf("%d sampled exchanges were", count)
-		if count == 1 {
-			exchanges = "1 sampled exchange was"
-		}
-		notes = append(notes, fmt.Sprintf("%s not read in full: %s.", exchanges, problem))
+// verdictsByWeight orders the verdicts of parts by which of them is that of the whole.
+var verdictsByWeight = []Verdict{Usual, Partial, TooFewRows, Drifted}
+
+// addNotes says what was not read.
+func (r *Result) addNotes(omitted map[string]int) {
+	for _, problem := range slices.Sorted(maps.Keys(r.Problems)) {
+		exchanges := strutil.Count(r.Problems[problem], "exchange")
+		r.Notes = append(r.Notes, fmt.Sprintf("%s could not be read in full: %s.", exchanges, problem))
 	}
-	slices.Sort(notes)
+	areMany := func(exchanges int) bool { return float64(exchanges) > minChange*float64(r.SampledExchanges) }
+	note := "Omitted, because they could not be read: " + listNames(slices.Sorted(maps.Keys(omitted))) + "."
+	if slices.ContainsFunc(slices.Collect(maps.Values(omitted)), areMany) {
+		r.skip(note)
+	} else if len(omitted) > 0 {
+		r.Notes = append(r.Notes, note)
+	}
+	if r.Rows > 0 && areMany(r.UnreadExchanges) {
+		r.skip(fmt.Sprintf("%d of %d requests could not be read as rows. If they are no predictions, filter them out.",
+			r.UnreadExchanges, r.SampledExchanges))
+	}
+	if len(r.Unreadable) > 0 {
+		r.skip("The rows of unreadable files were not compared.")
+	}
 	if len(r.UnmatchedColumns) > 0 {
-		notes = append(notes, "Columns of the reference that match no feature: "+listNames(r.UnmatchedColumns)+".")
+		r.Notes = append(r.Notes, "Columns of the reference that match no feature: "+listNames(r.UnmatchedColumns)+".")
 	}
 	if len(r.UnmatchedFeatures) > 0 {
-		notes = append(notes, "Not compared, because the reference lacks them: "+listNames(r.UnmatchedFeatures)+".")
+		r.skip("Not compared, because the reference lacks them: " + listNames(r.UnmatchedFeatures) + ".")
 	}
-	if len(r.RedactedColumns) > 0 {
-		notes = append(notes, "Not compared, because they were redacted: "+listNames(r.RedactedColumns)+".")
-	}
-	return notes
 }
 
 func listNames(names []string) string {
@@ -208,7 +225,7 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 	s := d.newSampler(query.Service)
 	var err error
 	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *rows.Batch) {
-		match := query.match(r)
+		match := query.match(x, r)
 		if match.MatchingRows == 0 {
 			return
 		}
@@ -227,13 +244,13 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 	return result, nil
 }
 
-func (q MatchQuery) match(batch *rows.Batch) Match {
+func (q MatchQuery) match(x *table.Exchange, batch *rows.Batch) Match {
 	match := Match{Rows: batch.Count}
 	frame := &batch.Features
 	if q.Column.Output {
 		frame = &batch.Outputs
 	}
-	if frame.Problem != rows.ProblemNone {
+	if q.Column.Output && !isOutputKnown(x, batch) {
 		return match
 	}
 

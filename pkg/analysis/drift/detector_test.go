@@ -88,7 +88,7 @@ func newDetector(sets ...table.Rows) (*drift.Detector, *bodyCounter) {
 
 func compareOnlyService(t *testing.T, detector *drift.Detector, reference *drift.Dataset) *drift.Result {
 	t.Helper()
-	list, err := detector.Services(t.Context(), table.Filter{})
+	list, err := detector.Services(t.Context(), testPeriod.Restrict(table.Filter{}))
 	if err != nil || len(list.Services) != 1 {
 		t.Fatalf("Services() = %+v, %v, want one", list, err)
 	}
@@ -110,7 +110,7 @@ func TestRedactedColumnsAreNotJudged(t *testing.T) {
 		}
 		return exchanges
 	}
-	const note = "Not compared, because they were redacted: feature_1, prediction."
+	const note = "Not compared, because they were redacted: prediction."
 	for name, test := range map[string]struct {
 		today, yesterday, before float64
 		wantFindings             int
@@ -125,7 +125,11 @@ func TestRedactedColumnsAreNotJudged(t *testing.T) {
 		detector, _ := newDetector(redactedDay(0, test.today), redactedDay(1, test.yesterday), redactedDay(2, test.before))
 		result := compareOnlyService(t, detector, nil)
 		hasNote := slices.Contains(result.Notes, note)
-		if result.Verdict != drift.Usual || len(result.Findings) != test.wantFindings || hasNote != (test.wantFindings == 1) {
+		want := drift.Usual
+		if hasNote {
+			want = drift.Partial
+		}
+		if result.Verdict != want || len(result.Findings) != test.wantFindings || hasNote != (test.wantFindings == 1) {
 			t.Errorf("%s: got %s with %d findings and the notes %q, want no drift in %d",
 				name, result.Verdict, len(result.Findings), result.Notes, test.wantFindings)
 		}
@@ -171,9 +175,9 @@ func TestDetectorDoesNotDependOnFiles(t *testing.T) {
 func TestDetectorFindsFaultAndItsExchanges(t *testing.T) {
 	today := dayOfTraffic(0, 100, 10, lateFault)
 	for i, x := range today {
-		// The history has no names, and an error is not a missing prediction.
+		// The history has no names.
 		x.Metadata = map[string]string{table.FeatureNamesAttribute: "age,income"}
-		x.Failed = new(i%4 == 0)
+		x.Failed = new(i%25 == 0)
 	}
 	sets := []table.Rows{today}
 	for daysAgo := 1; daysAgo <= drift.HistoryDays+1; daysAgo++ {
@@ -186,8 +190,8 @@ func TestDetectorFindsFaultAndItsExchanges(t *testing.T) {
 	if len(result.Findings) != 3 || len(drifted) != 1 || drifted[0].Name != "income" {
 		t.Fatalf("got the findings %+v, want drift in income alone", result.Findings)
 	}
-	if result.ReferencePeriods != drift.HistoryDays || result.Problems[rows.ProblemFailed] != 25 {
-		t.Errorf("got %d days and the problems %v, want 28 and 25 failures", result.ReferencePeriods, result.Problems)
+	if result.ReferencePeriods != drift.HistoryDays || result.Problems[rows.ProblemFailed] != 4 {
+		t.Errorf("got %d days and the problems %v, want 28 and 4 failures", result.ReferencePeriods, result.Problems)
 	}
 
 	matches, err := detector.Matches(t.Context(), drift.MatchQuery{
@@ -217,7 +221,7 @@ func TestDetectorSamplesSortedReference(t *testing.T) {
 	detector, _ := newDetector(dayOfTraffic(0, 200, 10, calmRow))
 	result := compareOnlyService(t, detector, reference)
 	got := fmt.Sprint(result.Verdict, " ", result.ReferenceRows, result.UnmatchedColumns, result.UnmatchedFeatures)
-	if want := "usual 10000 [label] [feature_0]"; got != want {
+	if want := "partial 10000 [label] [feature_0]"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -321,7 +325,7 @@ func TestDetectorBoundsInventedNames(t *testing.T) {
 	meter := &heapMeter{Querier: query.NewEngine(querytest.RowsSource(rows))}
 	before := liveHeap()
 	result := compareOnlyService(t, &drift.Detector{Querier: meter}, nil)
-	if result.Rows != len(rows) || !result.ColumnsOmitted {
+	if result.Rows != len(rows) || !result.IsPartial {
 		t.Errorf("got %d rows and the notes %q, want all rows and omitted columns", result.Rows, result.Notes)
 	}
 	if meter.peak > before+20<<20 {
@@ -329,15 +333,145 @@ func TestDetectorBoundsInventedNames(t *testing.T) {
 	}
 }
 
-func TestDetectorDoesNotVouchForUnreadRequests(t *testing.T) {
-	for hasFailed, want := range map[bool]drift.Verdict{false: drift.TooFewRows, true: drift.Usual} {
-		today := dayOfTraffic(0, 1000, 1, calmRow)
-		for _, x := range today[200:] {
-			x.Request, x.Failed = `{"instances":[[1],[2,3]]}`, new(hasFailed)
+// describe returns the verdict, and the sentences of what has drifted.
+func describe(result *drift.Result) string {
+	text := string(result.Verdict)
+	for _, finding := range result.Drifted() {
+		text += "; " + finding.Name + " " + finding.Sentence
+	}
+	return text
+}
+
+func TestDetectorNeverVouchesForBrokenModel(t *testing.T) {
+	const gone = "drifted; label missing in 100 % of rows, usually 0 %; score missing in 100 % of rows, usually 0 %"
+	type change = func(*table.Exchange)
+	healthy := func(*table.Exchange) {}
+	respond := func(body string) change { return func(x *table.Exchange) { x.Response = body } }
+	request := func(body string) change { return func(x *table.Exchange) { x.Request = body } }
+	fail := func(status int64) change {
+		return func(x *table.Exchange) { x.Failed, x.Status, x.Response = new(true), status, `{"error":"no"}` }
+	}
+	inTenth := func(broken change) change {
+		return func(x *table.Exchange) {
+			if strings.HasSuffix(x.CorrelationID, "0") {
+				broken(x)
+			}
 		}
-		detector, _ := newDetector(today, dayOfTraffic(1, 200, 1, calmRow))
-		if result := compareOnlyService(t, detector, nil); result.Verdict != want {
-			t.Errorf("unread requests failed: %t: got the verdict %s, want %s", hasFailed, result.Verdict, want)
+	}
+	unanswered := func(x *table.Exchange) { x.Failed, x.Response = nil, "" }
+	omitted := func(x *table.Exchange) { x.Response, x.ResponseOmitted = "", "size" }
+	rejected := func(x *table.Exchange) { x.Request, x.Failed = "{", new(true) }
+	nulls := respond(`{"predictions":[{"label":null,"score":null}]}`)
+	withList := request(`{"instances":[{"age":1,"tags":[[1],[2,3]]}]}`)
+	for name, test := range map[string]struct {
+		yesterday, today change
+		want             string
+	}{
+		"healthy":          {healthy, healthy, "usual"},
+		"null predictions": {healthy, respond(`{"message":"out of memory","predictions":null}`), gone},
+		"null values":      {healthy, nulls, gone},
+		"empty body":       {healthy, respond(""), gone},
+		"unreadable body":  {healthy, respond(`{"predictions":[`), gone},
+		"all fail":         {healthy, fail(500), gone},
+		"unloaded":         {healthy, fail(404), gone},
+		"one output gone": {healthy, respond(`{"predictions":[{"label":1}]}`),
+			"drifted; score missing in 100 % of rows, usually 0 %"},
+		"always null":        {nulls, nulls, "partial"},
+		"always failing":     {fail(500), fail(500), "partial"},
+		"some always fail":   {inTenth(fail(500)), inTenth(fail(500)), "usual"},
+		"no more responses":  {healthy, unanswered, "partial"},
+		"first responses":    {unanswered, healthy, "partial"},
+		"only requests":      {unanswered, unanswered, "usual"},
+		"omitted responses":  {healthy, inTenth(omitted), "partial"},
+		"unreadable request": {healthy, inTenth(request(`{"instances":[`)), "partial"},
+		"rejected request":   {healthy, inTenth(rejected), "partial"},
+		"odd column":         {withList, withList, "partial"},
+	} {
+		day := func(daysAgo int, apply change) table.Rows {
+			exchanges := dayOfTraffic(daysAgo, 400, 1, calmRow)
+			for _, x := range exchanges {
+				x.Model, x.Response = "churn", `{"predictions":[{"label":1,"score":0.5}]}`
+				apply(x)
+			}
+			return exchanges
+		}
+		detector, _ := newDetector(day(0, test.today), day(1, test.yesterday))
+		result := compareOnlyService(t, detector, nil)
+		if got := describe(result); got != test.want {
+			t.Errorf("%s: got %q with the notes %q, want %q", name, got, result.Notes, test.want)
+		}
+		if name == "odd column" && !strings.Contains(fmt.Sprint(result.Notes), "tags") {
+			t.Errorf("got the notes %q, want the name of the omitted column", result.Notes)
+		}
+		for _, finding := range result.Drifted() {
+			matches, err := detector.Matches(t.Context(), drift.MatchQuery{
+				Service: result.Service, Period: testPeriod,
+				Column: finding.Column, Condition: *finding.Condition, Limit: 1,
+			})
+			if err != nil || matches.Total != 400 {
+				t.Errorf("%s: Matches() = %+v, %v, want all exchanges", name, matches, err)
+			}
+		}
+	}
+}
+
+func TestReferenceDoesNotHideWhatVanished(t *testing.T) {
+	reference := &drift.Dataset{
+		Names: []string{"label", "age", "income"},
+		Rows:  400,
+		Cells: func(context.Context, int) iter.Seq2[rows.Cell, error] {
+			return func(yield func(rows.Cell, error) bool) {
+				for i := 0; i < 400 && yield(rows.Cell{Kind: rows.CellNumber, Number: 1}, nil); {
+					i++
+				}
+			}
+		},
+	}
+	const whole = `{"age":1,"income":1}`
+	for _, test := range []struct{ row, response, want string }{
+		{whole, `{"predictions":[1]}`, "usual"},
+		{whole, `{"predictions":[null]}`, "partial"},
+		{`{"age":1}`, `{"predictions":[1]}`, "drifted; income missing in 100 % of rows, usually 0 %"},
+	} {
+		today := dayOfTraffic(0, 400, 1, func(float64, int) string { return test.row })
+		for _, x := range today {
+			x.Response = test.response
+		}
+		detector, _ := newDetector(today, dayOfTraffic(3, 5, 1, func(float64, int) string { return whole }))
+		if got := describe(compareOnlyService(t, detector, reference)); got != test.want {
+			t.Errorf("got %q, want %+v", got, test)
+		}
+	}
+}
+
+func TestRepeatedIDsAreNoNewCategories(t *testing.T) {
+	for _, days := range []int{1, 2, 7} {
+		var sets []table.Rows
+		for daysAgo := range days + 1 {
+			// A session lasts for ten requests.
+			sets = append(sets, dayOfTraffic(daysAgo, 600, 1, func(_ float64, n int) string {
+				return fmt.Sprintf(`["id-%d-%d","session-%d-%d"]`, daysAgo, n, daysAgo, (n+5)/10)
+			}))
+		}
+		detector, _ := newDetector(sets...)
+		if got := describe(compareOnlyService(t, detector, nil)); got != "usual" {
+			t.Errorf("%d days: got %q", days, got)
+		}
+	}
+}
+
+// KServe's logger names the model only in a response that has not failed.
+func TestUnnamedFailuresBelongToOnlyModel(t *testing.T) {
+	for models, want := range map[int]string{1: "churn (model m0)", 2: "churn"} {
+		today, yesterday := dayOfTraffic(0, 400, 1, calmRow), dayOfTraffic(1, 400, 1, calmRow)
+		for i := range today {
+			today[i].Failed, yesterday[i].Model = new(true), fmt.Sprint("m", i%models)
+		}
+		detector, _ := newDetector(today, yesterday)
+		result := compareOnlyService(t, detector, nil)
+		got := result.Service.String()
+		if got != want || (result.Verdict == drift.Drifted) != (models == 1) {
+			t.Errorf("%d models: got %s and %s, want %s", models, got, result.Verdict, want)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (c *comparison) histogram() []Bin {
 
 func (c *comparison) numberBins(all pool) []Bin {
 	var bins []Bin
-	if numbers, ok := fewNumbers(all); ok {
+	if numbers, ok := fewNumbers(all, maxSteps); ok {
 		for _, number := range numbers {
 			bins = append(bins, Bin{Label: formatValue(equalTo(number)), Condition: equalTo(number)})
 		}
@@ -86,13 +86,13 @@ func (c *comparison) numberBins(all pool) []Bin {
 	return bins
 }
 
-// fewNumbers returns the distinct numbers in ascending order, if each can have a bin.
-func fewNumbers(p pool) ([]float64, bool) {
+// fewNumbers returns the distinct numbers in ascending order, unless there are more than limit.
+func fewNumbers(p pool, limit int) ([]float64, bool) {
 	numbers := map[float64]bool{}
 	for _, d := range p {
 		for _, number := range d.points {
 			numbers[number] = true
-			if len(numbers) > maxSteps {
+			if len(numbers) > limit {
 				return nil, false
 			}
 		}

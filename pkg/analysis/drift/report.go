@@ -17,6 +17,9 @@ const (
 	Usual Verdict = "usual"
 	// TooFewRows means that even a gross change could have gone unnoticed. It is no claim that nothing drifted.
 	TooFewRows Verdict = "too_few_rows"
+	// Partial means that something was not compared, and that the rest is usual. The notes say what. It is no claim
+	// that nothing drifted either.
+	Partial Verdict = "partial"
 )
 
 // Reason says how a column drifted. It holds no payload.
@@ -33,7 +36,8 @@ const (
 
 // Report is the result of Compare. Its Findings hold payload: names and values. All its numbers are finite.
 type Report struct {
-	// Verdict is Drifted if any finding is, otherwise TooFewRows if any finding is or there is none, otherwise Usual.
+	// Verdict is Drifted if any finding is, otherwise TooFewRows if any finding is or a side is empty, otherwise Partial
+	// or Usual.
 	Verdict Verdict `json:"verdict"`
 	// Rows and ReferenceRows are the sizes of the samples.
 	Rows          int `json:"rows"`
@@ -42,11 +46,9 @@ type Report struct {
 	ReferencePeriods int `json:"reference_periods"`
 	// VariationKnown is false with fewer than MinDays days of history. An ordinary change may then count as drift.
 	VariationKnown bool `json:"variation_known"`
-	// ColumnsOmitted is true if there were more columns than are compared.
-	ColumnsOmitted bool `json:"columns_omitted,omitempty"`
-	// RedactedColumns names the features and outputs that have no finding, because one side was redacted.
-	RedactedColumns []string `json:"redacted_columns,omitempty"`
-	// Notes are whole sentences about the limits of this comparison, to be shown with it. They hold no payload.
+	// IsPartial is true if something was not compared. The verdict is then never Usual.
+	IsPartial bool `json:"partial,omitempty"`
+	// Notes are whole sentences about the limits of this comparison, to be shown with it. They may name columns.
 	Notes []string `json:"notes,omitempty"`
 	// Findings has the features and then the outputs, each in the order of their first appearance.
 	Findings []Finding `json:"findings"`
@@ -55,6 +57,15 @@ type Report struct {
 // Drifted returns the findings with the verdict Drifted, for both features and outputs.
 func (r *Report) Drifted() []Finding {
 	return slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Verdict != Drifted })
+}
+
+// skip records that something was not compared. Call it after the verdict is set.
+func (r *Report) skip(note string) {
+	r.Notes = append(r.Notes, note)
+	r.IsPartial = true
+	if r.Verdict == Usual {
+		r.Verdict = Partial
+	}
 }
 
 // Finding is the result for one feature or output.

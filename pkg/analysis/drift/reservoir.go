@@ -29,6 +29,10 @@ type reservoir struct {
 // maxKnownNames bounds the names in a reservoir. A body of 1 KiB can spell 100 KiB of them, with a named list.
 const maxKnownNames = 2 * maxFindings
 
+// periodParts is the number of parts that a period is divided into by time. With more, sessions would span parts,
+// and pass for categories. With fewer, rare categories would stay within one, and pass for IDs.
+const periodParts = 4
+
 // omittedName stands for the names beyond maxKnownNames. A Sample reports it as omitted, because it is too long.
 var omittedName = strings.Repeat(".", maxNameBytes+1)
 
@@ -36,7 +40,9 @@ type sampledRow struct {
 	hash float64
 	// request identifies the exchange, and is empty if that has one row.
 	request string
-	// outputs has no names if they are unknown.
+	time    table.Timestamp
+	// isOutputKnown is false if the table does not have the response. Otherwise outputs without names are missing.
+	isOutputKnown     bool
 	features, outputs namedCells
 }
 
@@ -73,11 +79,18 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 		default:
 			continue
 		}
-		row.hash, row.request = hash, request
+		row.hash, row.request, row.time = hash, request, x.Time
+		row.isOutputKnown = isOutputKnown(x, batch)
 		row.features.pack(r.featureNames, batch.Features.Row(i))
 		row.outputs.pack(r.outputNames, batch.Outputs.Row(i))
 		heap.Push(&r.rows, row)
 	}
+}
+
+// isOutputKnown tells a model that gave no prediction from a response that was not logged, or is spoilt by redaction.
+func isOutputKnown(x *table.Exchange, batch *rows.Batch) bool {
+	isIntact := x.Failed != nil && x.ResponseOmitted == "" && !x.Redacted
+	return isIntact || x.HasFailed() || batch.Outputs.Problem == rows.ProblemNone
 }
 
 // shareNames returns a copy of the first names, or the previous copy if that is equal.
@@ -161,14 +174,34 @@ func (r *reservoir) sorted() []*sampledRow {
 func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summary) {
 	var featureSample, outputSample Sample
 	var cells []Cell
+	times := make([]table.Timestamp, len(r.rows))
+	for i, row := range r.rows {
+		times[i] = row.time
+	}
+	slices.Sort(times)
 	for _, row := range r.sorted() {
+		rank, _ := slices.BinarySearch(times, row.time)
+		part := uint16(periodParts * rank / len(times))
 		cells = row.features.unpack(cells[:0], false, included)
-		featureSample.Add(row.request, cells)
-		if cells = row.outputs.unpack(cells[:0], true, included); len(cells) > 0 {
-			outputSample.Add(row.request, cells)
+		featureSample.addToPart(part, row.request, cells)
+		if row.isOutputKnown {
+			cells = row.outputs.unpack(cells[:0], true, included)
+			outputSample.addToPart(part, row.request, cells)
 		}
 	}
 	return featureSample.Summarize(), outputSample.Summarize()
+}
+
+// countWithoutOutput returns the number of rows that are known to have got no value in any output.
+func (r *reservoir) countWithoutOutput() int {
+	count := 0
+	for _, row := range r.rows {
+		hasNumber := slices.ContainsFunc(row.outputs.numbers, func(number float64) bool { return !math.IsNaN(number) })
+		if row.isOutputKnown && !hasNumber && len(row.outputs.categories) == 0 {
+			count++
+		}
+	}
+	return count
 }
 
 // names returns the distinct names of the features and of the outputs.

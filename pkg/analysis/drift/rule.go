@@ -14,6 +14,9 @@ import (
 const (
 	// minChange is the smallest change of a share that counts as drift.
 	minChange = 0.05
+	// minRatio takes its place for a class that is rarer than that. It is what a change by minChange does to a share of
+	// minChange.
+	minRatio = 2
 	// falseAlarmRate bounds how often sampling noise alone makes a measure drift in any column.
 	falseAlarmRate = 0.01
 	// variationFactor is how many times a change must exceed the largest change of a day in the history. If that day
@@ -33,6 +36,18 @@ type comparison struct {
 	columns int
 	// quantiles are the reference's quantiles at 0, 1, ... 100 %.
 	quantiles []float64
+	// vocabulary is nil unless the column has categories.
+	vocabulary *vocabulary
+}
+
+func newComparison(current *distribution, reference pool, columns int) *comparison {
+	return &comparison{
+		current:    current,
+		reference:  reference,
+		columns:    columns,
+		quantiles:  reference.quantiles(),
+		vocabulary: newVocabulary(current, reference),
+	}
 }
 
 // measure is one way in which a period can differ from others: the largest change in the share of some conditions.
@@ -43,7 +58,20 @@ type measure struct {
 	// ownConditions, if set, replaces conditions: it derives them from a period's own values. Only an increase in
 	// their share counts.
 	ownConditions func(*distribution) []Condition
+	// size, if set, replaces both. It compares a period with the rest of the reference, and explain gives the condition
+	// and the sentence for the current period.
+	size    func(*distribution) float64
+	explain func() (Condition, string)
+	// classes is set if the only condition is a rare class. It has all classes of the column.
+	classes []Condition
 }
+
+// The measures that tell of a broken column, and not of a change in the world.
+var (
+	missingMeasure = measure{reason: ReasonMissing, conditions: []Condition{{Operator: IsMissing}}}
+	typeMeasure    = measure{reason: ReasonType, conditions: []Condition{{Operator: InRange}}}
+	stuckMeasure   = measure{reason: ReasonStuck, ownConditions: commonValues}
+)
 
 // base returns the number of rows that shares refer to. Missing values do not affect the other measures.
 func (m measure) base(d *distribution) int {
@@ -51,6 +79,20 @@ func (m measure) base(d *distribution) int {
 		return d.rows
 	}
 	return d.present()
+}
+
+func (m measure) share(p pool, condition Condition) float64 {
+	return float64(p.count(condition)) / float64(max(1, p.sum(m.base)))
+}
+
+// difference returns how much more common a condition is in a period than in others. For a rare class, it uses the
+// arcsine transformation, which gives every share the noise that one of 50 % has.
+func (m measure) difference(d *distribution, others pool, condition Condition) float64 {
+	share, usual := m.share(pool{d}, condition), m.share(others, condition)
+	if m.classes != nil {
+		return math.Asin(math.Sqrt(share)) - math.Asin(math.Sqrt(usual))
+	}
+	return share - usual
 }
 
 // change is a difference in the share of a condition. The condition is the one that became more common.
@@ -63,30 +105,31 @@ func (c *comparison) judge() Finding {
 	if len(c.reference) == 0 {
 		return Finding{Verdict: TooFewRows, Sentence: "nothing to compare with", Histogram: c.histogram()}
 	}
-	c.quantiles = c.reference.quantiles()
+	if finding, isFound := c.findLastingFault(); isFound {
+		return finding
+	}
 	c.dropIncidents()
 
-	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram()}
 	isVolatile := false
 	for _, m := range c.measures() {
-		largest := m.largestChange(c.current, c.reference)
-		ordinary := variationFactor * slices.Max(append(m.dailyChanges(c.reference), 0))
-		if largest.size > max(minChange, c.noise(m), ordinary) {
-			finding.Verdict = Drifted
-			finding.Condition = &largest.condition
-			finding.Reason, finding.Sentence = c.describe(m.reason, largest)
-			return finding
+		ordinary := 0.0
+		if len(c.reference.usableDays()) >= MinDays {
+			ordinary = variationFactor * m.variation(c.reference)
+		}
+		if largest := m.largestChange(c.current, c.reference); largest.size > max(c.threshold(m), ordinary) {
+			return c.drifted(m, largest)
 		}
 		isVolatile = isVolatile || ordinary > 0.5
 	}
 
+	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram()}
 	missing := Condition{Operator: IsMissing}
-	fewRows := c.noise(measure{reason: ReasonMissing}) > grossChange
+	fewRows := c.noise(missingMeasure) > grossChange
 	fewValues := c.noise(measure{reason: ReasonShifted}) > grossChange
 	switch {
 	case !fewRows && c.isSequence():
 		finding.Sentence = "looks like a counter or a timestamp, so its growth is ignored"
-	case !fewRows && fewValues && max(c.reference.share(missing), c.currentShare(missing)) > 0.5:
+	case !fewRows && fewValues && c.currentShare(missing) > 1-grossChange:
 		finding.Sentence = c.shares("missing", missing) + "; too few values to compare"
 	case fewRows || fewValues:
 		finding.Verdict = TooFewRows
@@ -96,19 +139,34 @@ func (c *comparison) judge() Finding {
 		}
 	case isVolatile:
 		finding.Sentence = "within its usual variation, which is wide"
-	case c.current.numbers == 0 && len(c.current.categories) == 0:
+	case c.current.numbers == 0 && c.vocabulary == nil:
 		finding.Sentence = "looks like text or IDs, whose content is not compared"
+	}
+	return finding
+}
+
+// threshold returns the change that is neither a trifle nor sampling noise.
+func (c *comparison) threshold(m measure) float64 {
+	if m.classes != nil {
+		return c.noise(m)
+	}
+	return max(minChange, c.noise(m))
+}
+
+func (c *comparison) drifted(m measure, found change) Finding {
+	finding := Finding{Verdict: Drifted, Condition: &found.condition, Histogram: c.histogram()}
+	if m.explain != nil {
+		finding.Reason = m.reason
+		found.condition, finding.Sentence = m.explain()
+	} else {
+		finding.Reason, finding.Sentence = c.describe(m, found)
 	}
 	return finding
 }
 
 // measures returns the measures in the order in which they explain a change best.
 func (c *comparison) measures() []measure {
-	measures := []measure{
-		{reason: ReasonMissing, conditions: []Condition{{Operator: IsMissing}}},
-		{reason: ReasonType, conditions: []Condition{{Operator: InRange}}},
-		{reason: ReasonStuck, ownConditions: commonValues},
-	}
+	measures := []measure{missingMeasure, typeMeasure, stuckMeasure}
 	shift := measure{reason: ReasonShifted}
 	if c.quantiles != nil && !c.isSequence() {
 		// The extremes are left out, so that one outlier does not widen the range.
@@ -133,7 +191,7 @@ func (c *comparison) measures() []measure {
 	for _, category := range commonCategories(c.reference, 20) {
 		shift.conditions = append(shift.conditions, Condition{Operator: IsCategory, Categories: []string{category}})
 	}
-	return append(measures, shift)
+	return slices.Concat(measures, []measure{shift}, c.categoryMeasures(), c.rareClassMeasures())
 }
 
 // commonValues returns a condition for each value that is common enough to have grown by minChange.
@@ -172,16 +230,18 @@ func finite(number float64) *float64 {
 
 func (m measure) largestChange(d *distribution, others pool) change {
 	var largest change
-	base, otherBase := float64(m.base(d)), float64(others.sum(m.base))
-	if base == 0 || otherBase == 0 {
+	if m.base(d) == 0 || others.sum(m.base) == 0 {
 		return largest
+	}
+	if m.size != nil {
+		return change{size: m.size(d)}
 	}
 	conditions := m.conditions
 	if m.ownConditions != nil {
 		conditions = m.ownConditions(d)
 	}
 	for _, condition := range conditions {
-		size := float64(d.count(condition))/base - float64(others.count(condition))/otherBase
+		size := m.difference(d, others, condition)
 		if size < 0 && m.ownConditions == nil {
 			size, condition = -size, opposite(condition)
 		}
@@ -194,34 +254,37 @@ func (m measure) largestChange(d *distribution, others pool) change {
 
 // opposite returns the condition that becomes more common when one of a measure's conditions becomes rarer.
 func opposite(c Condition) Condition {
-	switch c.Operator {
-	case IsMissing:
+	switch {
+	case c.Operator == IsMissing:
 		c.Operator = IsPresent
-	case OutOfRange:
+	case c.Operator == OutOfRange:
 		c.Operator = InRange
+	case c.Min != nil || c.Max != nil:
+		c.Operator = OutOfRange
 	default:
 		c.Operator = IsOther
 	}
 	return c
 }
 
-// dailyChanges returns how much each day differs from the others, or nil if there are too few days.
+// variation returns the most that a day differs from the others.
+func (m measure) variation(days pool) float64 {
+	return slices.Max(append(m.dailyChanges(days), 0))
+}
+
+// dailyChanges returns how much each day differs from the others.
 func (m measure) dailyChanges(days pool) []float64 {
+	if m.classes != nil {
+		// A rare class has too little history of its own, so all classes tell how much one can vary.
+		m.conditions = m.classes
+	}
 	changes := make([]float64, len(days))
 	others := make(pool, 0, len(days))
-	usable := 0
 	for i, day := range days {
-		if day.rows < minDayRows {
-			continue
-		}
-		usable++
 		if m.base(day) >= minDayRows {
 			others = append(append(others[:0], days[:i]...), days[i+1:]...)
 			changes[i] = m.largestChange(day, others).size
 		}
-	}
-	if usable < MinDays {
-		return nil
 	}
 	return changes
 }
@@ -229,7 +292,7 @@ func (m measure) dailyChanges(days pool) []float64 {
 // dropIncidents removes days from the reference that stand far out. Otherwise one broken day would make the same fault
 // look ordinary for four weeks. What happens once a week is not an incident, so at most three days of 28 are removed.
 func (c *comparison) dropIncidents() {
-	weeks := c.reference.sum(func(d *distribution) int { return min(1, d.rows/minDayRows) }) / 7
+	weeks := len(c.reference.usableDays()) / 7
 	if weeks < 2 {
 		return
 	}
@@ -249,14 +312,24 @@ func (c *comparison) dropIncidents() {
 		}
 	}
 	if len(kept) < len(c.reference) {
-		c.reference = kept
-		c.quantiles = kept.quantiles()
+		*c = *newComparison(c.current, kept, c.columns)
 	}
 }
 
-// noise returns the change that sampling alone rarely exceeds, by the Dvoretzky-Kiefer-Wolfowitz inequality. Rows of a
-// request count for less the more alike they are (Kish's design effect). It is infinite without rows.
+// noise returns the change that sampling alone rarely exceeds, by the inequalities of Dvoretzky-Kiefer-Wolfowitz and
+// of McDiarmid. It is infinite without rows.
 func (c *comparison) noise(m measure) float64 {
+	exponent := math.Log(2*float64(c.columns)/falseAlarmRate) / 2
+	if m.classes != nil {
+		// Each class is another chance. And near a count of 0, Chernoff's bound needs twice the exponent.
+		exponent = math.Log(2 * float64(c.columns*len(m.classes)) / falseAlarmRate)
+	}
+	return math.Sqrt(exponent) * c.standardError(m, c.current)
+}
+
+// standardError returns sqrt(1/n + 1/m) for the rows of a period and of the reference. Rows of a request count for
+// less the more alike they are (Kish's design effect).
+func (c *comparison) standardError(m measure, period *distribution) float64 {
 	// The reference is preferred, because a fault in some requests also makes their rows alike.
 	batched := slices.DeleteFunc(slices.Clone(c.reference), func(d *distribution) bool { return !d.batched })
 	if len(batched) == 0 {
@@ -277,7 +350,7 @@ func (c *comparison) noise(m measure) float64 {
 	for _, d := range c.reference {
 		referenceRows += effectiveRows(d)
 	}
-	return math.Sqrt(math.Log(2*float64(c.columns)/falseAlarmRate) / 2 * (1/effectiveRows(c.current) + 1/referenceRows))
+	return math.Sqrt(1/effectiveRows(period) + 1/referenceRows)
 }
 
 // isSequence reports whether the column is a counter or a Unix time, which grows by its nature.

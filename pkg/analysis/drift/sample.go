@@ -85,6 +85,8 @@ type Sample struct {
 	// batches has the index of the request of each row.
 	batches  []uint16
 	requests map[string]uint16
+	// parts has the part of the period of each row. An ID, such as that of a session, tends to stay within one part.
+	parts []uint16
 }
 
 // sampleColumn has one element per row in each slice, up to the last row with a value of that type.
@@ -112,17 +114,23 @@ func (s *Sample) Rows() int {
 // period. Rows of one batch must have the same request, because they may not be independent. An empty request marks an
 // independent row. A column without a cell is missing in this row. Add keeps no reference to its arguments.
 func (s *Sample) Add(request string, cells []Cell) bool {
-	row := s.Rows()
-	if row == MaxRows {
+	if s.Rows() == MaxRows {
 		return false
 	}
+	// Without times, each request is a part.
+	s.addToPart(s.batch(request), request, cells)
+	return true
+}
+
+func (s *Sample) addToPart(part uint16, request string, cells []Cell) {
+	row := s.Rows()
 	s.batches = append(s.batches, s.batch(request))
+	s.parts = append(s.parts, part)
 	for i, cell := range cells {
 		if column := s.column(i, cell.Column); column != nil {
 			s.set(column, row, cell.Value)
 		}
 	}
-	return true
 }
 
 // batch identifies a request by the index of its first row.

@@ -8,7 +8,9 @@ package drift
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -32,8 +34,10 @@ type sampler struct {
 
 	problems   map[rows.Problem]int
 	unreadable table.UnreadableFiles
-	// withoutRows counts the exchanges that gave no rows although they did not fail.
-	withoutRows int
+	// omitted counts the exchanges by the columns that were omitted from them, as "NAME (PROBLEM)".
+	omitted map[string]int
+	// withoutRows counts the exchanges that gave no rows, and responses those that have a response or have failed.
+	withoutRows, responses int
 }
 
 func (d *Detector) newSampler(service Service) *sampler {
@@ -42,6 +46,7 @@ func (d *Detector) newSampler(service Service) *sampler {
 		service:  service,
 		reader:   rows.Reader{FeatureNames: d.FeatureNames},
 		problems: make(map[rows.Problem]int),
+		omitted:  make(map[string]int),
 	}
 }
 
@@ -123,8 +128,11 @@ func (s *sampler) readStep(
 		if batch.Count > 0 {
 			read.rows += batch.Count
 			add(x, batch)
-		} else if !x.HasFailed() {
+		} else {
 			s.withoutRows++
+		}
+		if x.Failed != nil {
+			s.responses++
 		}
 	}
 	return nil
@@ -138,6 +146,12 @@ func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
 	}
 	if batch.NamesProblem != rows.ProblemNone {
 		s.problems[batch.NamesProblem]++
+	}
+	for _, column := range slices.Concat(batch.Features.Omitted, batch.Outputs.Omitted) {
+		label := fmt.Sprintf("%s (%s)", strutil.Clip(column.Name, maxNameBytes), column.Problem)
+		if s.omitted[label] > 0 || len(s.omitted) < maxFindings {
+			s.omitted[label]++
+		}
 	}
 }
 

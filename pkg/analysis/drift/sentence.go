@@ -12,8 +12,11 @@ import (
 )
 
 // describe puts a change into words. It refines the reason of the measure that found it.
-func (c *comparison) describe(reason Reason, largest change) (Reason, string) {
-	condition := largest.condition
+func (c *comparison) describe(m measure, largest change) (Reason, string) {
+	reason, condition := m.reason, largest.condition
+	if m.classes != nil && reason == ReasonShifted {
+		return reason, c.shares("equal to "+formatValue(m.conditions[0]), m.conditions[0])
+	}
 	switch reason {
 	case ReasonMissing:
 		if c.reference.count(Condition{Operator: IsPresent}) == 0 {
@@ -102,7 +105,7 @@ func (c *comparison) shares(what string, condition Condition) string {
 func formatShare(share float64) string {
 	switch {
 	case share > 0 && share < 0.01:
-		return "under 1 %"
+		return strconv.FormatFloat(100*share, 'g', 1, 64) + " %"
 	case share > 0.99 && share < 1:
 		return "over 99 %"
 	default:

@@ -43,6 +43,8 @@ type Service struct {
 	Filter table.Filter `json:"-"`
 
 	teamBy string
+	// isOnlyModel is true if the exchanges that name no model belong to this one.
+	isOnlyModel bool
 	// featureNames is the newest value of the attribute featurenames.
 	featureNames string
 }
@@ -72,7 +74,23 @@ func (s Service) String() string {
 // includes is exact where Filter is not: a filter cannot ask for NULL, and only excludes the values that were seen.
 func (s Service) includes(x *table.Exchange) bool {
 	isOfTenant := x.Namespace == s.Namespace && (s.teamBy == "" || x.Metadata[s.teamBy] == s.Team)
-	return isOfTenant && x.Service == s.Name && x.Component == s.Component && x.Model == s.Model
+	isOfModel := x.Model == s.Model || x.Model == "" && s.isOnlyModel
+	return isOfTenant && x.Service == s.Name && x.Component == s.Component && isOfModel
+}
+
+// evidence selects the exchanges that show that a model exists, in the period of the filter or its history. A client
+// that misspells a name must not create a model, and a model that has begun to answer 404 must not vanish.
+func evidence(filter table.Filter) table.Filter {
+	if !filter.Since.IsZero() {
+		filter.Since = filter.Since.AddDate(0, 0, -HistoryDays)
+	}
+	return narrow(filter, "status", table.NotEqual, "404")
+}
+
+func narrow(filter table.Filter, field string, operator table.Operator, value string) table.Filter {
+	comparison := table.Comparison{Field: field, Operator: operator, Value: value}
+	filter.Comparisons = append(slices.Clone(filter.Comparisons), comparison)
+	return filter
 }
 
 // lendNames names the features of an exchange from before the attribute was set. They would all seem to have vanished.
@@ -98,9 +116,6 @@ type ServiceList struct {
 // Services returns the predictive models that have a matching exchange. It reads no body of an LLM or an agent at a
 // known path, and the newest few of any other service.
 func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceList, error) {
-	// A client that misspells the name of a model must not create a service.
-	unknownModel := table.Comparison{Field: "status", Operator: table.NotEqual, Value: "404"}
-	filter.Comparisons = append(slices.Clone(filter.Comparisons), unknownModel)
 	count, err := table.Count(ctx, d.Querier, filter)
 	if err != nil {
 		return nil, fmt.Errorf("count exchanges: %w", err)
@@ -195,13 +210,17 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 	}
 
 	field := fields[0]
-	counts, err := f.values(ctx, group, field.name)
+	counts, err := f.values(ctx, group.Filter, field.name)
 	if err != nil {
 		return err
 	}
 	f.isTruncated = f.isTruncated || len(counts.Others) > 0
+	if len(fields) == 1 {
+		if counts.Groups, err = f.resolveModels(ctx, &group, counts.Groups); err != nil {
+			return err
+		}
+	}
 	rest := group
-	rest.Filter.Comparisons = slices.Clone(group.Filter.Comparisons)
 	for i, count := range counts.Groups {
 		parts := len(counts.Groups) - i
 		if rest.Exchanges > count.Exchanges {
@@ -217,8 +236,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		}
 		rest.Exchanges -= count.Exchanges
 		if len(counts.Groups) <= MaxServices {
-			other := table.Comparison{Field: field.name, Operator: table.NotEqual, Value: count.Values[0]}
-			rest.Filter.Comparisons = append(rest.Filter.Comparisons, other)
+			rest.Filter = narrow(rest.Filter, field.name, table.NotEqual, count.Values[0])
 		}
 	}
 	if rest.Exchanges <= 0 {
@@ -231,14 +249,45 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 	return f.split(ctx, rest, fields[1:], limit)
 }
 
-func (f *serviceFinder) values(ctx context.Context, group Service, field string) (table.Aggregation, error) {
-	counts, err := table.CountBy(ctx, f.querier, group.Filter, field)
+// resolveModels drops the names of models that do not exist. If the group is one model, it names it and returns none.
+func (f *serviceFinder) resolveModels(ctx context.Context, group *Service, names []table.Group) ([]table.Group, error) {
+	known, err := f.values(ctx, evidence(group.Filter), "model")
+	if err != nil {
+		return nil, err
+	}
+	f.isTruncated = f.isTruncated || len(known.Others) > 0
+	unnamed := group.Exchanges
+	names = slices.DeleteFunc(names, func(name table.Group) bool {
+		unnamed -= name.Exchanges
+		isKnown := slices.ContainsFunc(known.Groups, func(g table.Group) bool { return g.Values[0] == name.Values[0] })
+		if !isKnown {
+			group.Exchanges -= name.Exchanges
+		}
+		return !isKnown
+	})
+	if unnamed == 0 || len(known.Groups) != 1 {
+		return names, nil
+	}
+
+	// KServe's logger sends no path, so only a response names the model, and an error does not.
+	model := known.Groups[0].Values[0]
+	outcomes, err := f.values(ctx, narrow(evidence(group.Filter), "model", table.NotEqual, model), "failed")
+	haveAllFailed := len(outcomes.Groups) == 1 && outcomes.Groups[0].Values[0] == "true"
+	if !haveAllFailed {
+		return names, err
+	}
+	group.Model, group.isOnlyModel = model, true
+	return nil, err
+}
+
+func (f *serviceFinder) values(ctx context.Context, filter table.Filter, field string) (table.Aggregation, error) {
+	counts, err := table.CountBy(ctx, f.querier, filter, field)
 	f.unreadable.Add(counts.Unreadable...)
 	return counts, err
 }
 
 func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (bool, error) {
-	paths, err := f.values(ctx, group, "path")
+	paths, err := f.values(ctx, group.Filter, "path")
 	others := group.Exchanges
 	for _, path := range paths.Groups {
 		family := payload.ForPath(path.Values[0]).Family()
@@ -254,7 +303,7 @@ func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices in
 	var reader rows.Reader
 	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
 	for _, limit := range []int{1, probeExchanges} {
-		query := table.Query{Filter: group.Filter, Projection: table.WithoutTexts, Limit: limit}
+		query := table.Query{Filter: evidence(group.Filter), Projection: table.WithoutTexts, Limit: limit}
 		for x, err := range table.SkipUnreadable(f.querier.Select(ctx, query), &f.unreadable) {
 			if err != nil {
 				return err

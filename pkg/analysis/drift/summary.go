@@ -7,6 +7,7 @@ package drift
 
 import (
 	"cmp"
+	"hash/crc32"
 	"math"
 	"slices"
 	"sort"
@@ -19,7 +20,8 @@ const (
 	keptCategories = 50
 )
 
-// Summary is the distribution of each column of a Sample, in a few KiB per column. It is immutable, and holds payload.
+// Summary is the distribution of each column of a Sample, in a few KiB per column and 8 bytes per distinct string.
+// It is immutable, and holds payload.
 type Summary struct {
 	rows    int
 	omitted bool
@@ -40,6 +42,10 @@ type distribution struct {
 	points     []float64
 	atMost     []uint16
 	categories map[string]int
+	// allCategories is nil if there are no strings, or if the sample did not tell many of them apart.
+	allCategories []categoryCount
+	// turnover is the share of the strings that occur in only one part of the period.
+	turnover float64
 	// serial is true if the numbers are integers, and none repeats.
 	serial bool
 
@@ -74,7 +80,7 @@ func (s *Sample) Summarize() *Summary {
 		sorted = slices.DeleteFunc(append(sorted[:0], column.numbers...), math.IsNaN)
 		slices.Sort(sorted)
 		d.setNumbers(sorted)
-		commonest := d.setCategories(column)
+		commonest := d.setCategories(column, s.parts)
 		if summary.batched {
 			d.missingCorrelation = s.correlation(sizes, func(row int) (bool, bool) {
 				return math.IsNaN(column.numberAt(row)) && column.codeAt(row) == 0, true
@@ -113,6 +119,8 @@ func (d *distribution) setNumbers(sorted []float64) {
 	d.numbers = len(sorted)
 	d.serial = true
 	kept := 0
+	// A rare class must keep its own point.
+	areClasses := len(slices.Compact(slices.Clone(sorted))) <= keptCategories
 	for i, number := range sorted {
 		isLast := i == len(sorted)-1
 		if !isLast && sorted[i+1] == number {
@@ -122,7 +130,7 @@ func (d *distribution) setNumbers(sorted []float64) {
 		d.serial = d.serial && number == math.Trunc(number)
 		isLowest := len(d.points) == 0 || math.IsInf(d.points[len(d.points)-1], -1)
 		isHighest := isLast || math.IsInf(sorted[i+1], 1)
-		if isLowest || isHighest || (i+1-kept)*resolution >= len(sorted) || isCommon(sorted, i+1) {
+		if areClasses || isLowest || isHighest || (i+1-kept)*resolution >= len(sorted) || isCommon(sorted, i+1) {
 			kept = i + 1
 			d.points = append(d.points, number)
 			d.atMost = append(d.atMost, uint16(kept))
@@ -138,16 +146,31 @@ func isCommon(sorted []float64, i int) bool {
 }
 
 // setCategories returns the code of the most common string.
-func (d *distribution) setCategories(column *sampleColumn) uint16 {
+func (d *distribution) setCategories(column *sampleColumn, parts []uint16) uint16 {
 	counts := make([]int, len(column.categories)+1)
-	for _, code := range column.codes {
+	lastPart, recurs := make([]uint16, len(counts)), make([]bool, len(counts))
+	known := 0
+	for row, code := range column.codes {
 		if code != 0 {
 			d.strings++
 		}
 		if code != 0 && code != otherCode {
+			recurs[code] = recurs[code] || counts[code] > 0 && lastPart[code] != parts[row]
+			lastPart[code] = parts[row]
 			counts[code]++
+			known++
 		}
 	}
+	if float64(known) > (1-minChange)*float64(d.strings) {
+		d.allCategories = make([]categoryCount, len(column.categories))
+		for i, category := range column.categories {
+			d.allCategories[i] = categoryCount{hashCategory(category), uint16(counts[i+1])}
+			if !recurs[i+1] {
+				d.turnover += float64(counts[i+1]) / float64(d.strings)
+			}
+		}
+	}
+
 	var codes []uint16
 	for code, count := range counts {
 		// Among many strings, one that occurs once is an ID or text.
@@ -164,6 +187,10 @@ func (d *distribution) setCategories(column *sampleColumn) uint16 {
 		d.categories[column.categories[code-1]] = counts[code]
 	}
 	return codes[0]
+}
+
+func hashCategory(category string) uint32 {
+	return crc32.ChecksumIEEE([]byte(category))
 }
 
 func (c *sampleColumn) numberAt(row int) float64 {
@@ -286,6 +313,11 @@ func (p pool) sum(count func(*distribution) int) int {
 		sum += count(d)
 	}
 	return sum
+}
+
+// usableDays returns the periods that are large enough to tell anything by themselves.
+func (p pool) usableDays() pool {
+	return slices.DeleteFunc(slices.Clone(p), func(d *distribution) bool { return d.rows < minDayRows })
 }
 
 func (p pool) count(c Condition) int {

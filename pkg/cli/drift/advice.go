@@ -50,9 +50,6 @@ func (r *driftRun) explainUndecided(ctx context.Context, result *drift.Result) e
 	switch {
 	case result.Rows == 0:
 		return fmt.Errorf("%s was not compared: no request could be read as rows. Choose other models with --where", service)
-	case result.HasManyUnread():
-		return fmt.Errorf("%s was compared only in part: %d of %d sampled requests could not be read as rows. "+
-			"If they are no predictions, leave them out with --where", service, result.UnreadExchanges, result.SampledExchanges)
 	case result.ReferenceRows > 0:
 		return fmt.Errorf("%s has too few rows to tell: send more requests, or choose longer periods", service)
 	case r.query.Baseline != nil:

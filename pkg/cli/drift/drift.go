@@ -55,11 +55,13 @@ each day are sampled, the same ones each time.
 
 --since and --until choose another period than today. --reference compares it
 with a file instead of the preceding days, and --reference-since with another
-time window. The other filters apply to all periods.
+time window. That also accepts a change: against the preceding days, a feature
+that is stuck, missing or of another type is reported for up to 28 days. The
+other filters apply to all periods.
 
 The exit status is 0 if everything was compared and nothing drifted. It is 1 if
-something drifted, or if files of the table were unreadable. Otherwise it is 2,
-for example because a model has too few rows or no history.`,
+something drifted. Otherwise it is 2, for example because a model has too few
+rows or no history, or because a column or a file could not be read.`,
 		Example: `  # Compare today with the 28 days before:
   sidenote drift
 
@@ -226,13 +228,16 @@ func (r *driftRun) compareAll(ctx context.Context) error {
 		if result.Verdict == drift.TooFewRows {
 			failures = append(failures, r.explainUndecided(ctx, result))
 		}
-		if result.ColumnsOmitted {
-			failures = append(failures, fmt.Errorf("%s was compared only in part: some columns are beyond the limits. "+
-				"Compare those in another tool, with sidenote export", service))
+		if result.IsPartial {
+			failures = append(failures, fmt.Errorf("%s was compared only in part: see the notes of its report", service))
 		}
 	}
 
-	err = errors.Join(append(failures, tableclient.UnreadableFilesError(unreadable))...)
+	if len(unreadable) > 0 {
+		// Here they are no finding: their rows could not be judged.
+		failures = append(failures, errors.New(tableclient.UnreadableFilesError(unreadable).Error()))
+	}
+	err = errors.Join(failures...)
 	if drifted > 0 {
 		// Whatever else went wrong, a script must learn of the drift.
 		return exitstatus.Found(errors.Join(fmt.Errorf("found drift in %s", countColumns(drifted)), err))

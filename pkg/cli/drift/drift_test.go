@@ -131,7 +131,7 @@ func TestDrift(t *testing.T) {
 		{"as trained", named + " --until " + at(5) + " --reference " + reference, 0, "match no feature: label."},
 		{"not as trained", named + " --since " + at(5) + " --reference " + reference, 1, "variation is unknown"},
 		{"omitted column", named + strings.Repeat("s", 300) + " --reference-since " + at(0) + " --since " + at(5), 2,
-			"no drift in the columns that were compared"},
+			"churn: compared only in part"},
 		{"no column matches", command + " --since " + at(0) + " --reference " + reference, 2, "with --feature-names"},
 		{"no file", command + " --reference " + reference + ".missing", 2, "invalid --reference"},
 		{"few rows", named + " --since " + at(0) + " --where id=7 --reference " + reference, 2, "too few rows"},
@@ -147,6 +147,53 @@ func TestDrift(t *testing.T) {
 				t.Errorf("want status %d and %q, got %s", test.status, test.want, result)
 			}
 		})
+	}
+}
+
+func TestModelKeepsItsHistory(t *testing.T) {
+	tt := clitest.NewTable(t)
+	send := func(age time.Duration, path, income, response, kind string) {
+		id := fmt.Sprint(age, path)
+		data := strings.TrimSuffix(strings.Repeat(income+",", 100), ",")
+		request := `{"inputs":[{"name":"income","shape":[100,1],"datatype":"FP32","data":[` + data + `]}]}`
+		for kind, body := range map[string]string{"request": request, kind: response} {
+			event := cloudevents.New()
+			event.SetID(id + kind)
+			event.SetSource("server")
+			event.SetSubject("/v2/models/" + path + "/infer")
+			event.SetType("io.kubeflow.serving.inference." + kind)
+			event.SetTime(time.Now().Add(-age))
+			event.SetExtension("correlationid", id)
+			event.SetDataContentType("application/json")
+			event.DataEncoded = []byte(body)
+			if err := tt.Handler.Ingest(t.Context(), &event); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	answer := func(model string) string {
+		return `{"model_name":"` + model + `","outputs":[{"name":"y","shape":[100],"datatype":"FP32","data":[0` +
+			strings.Repeat(",0", 99) + `]}]}`
+	}
+	for i := range 30 {
+		now := time.Duration(i+1) * time.Minute
+		before := now + time.Hour
+		send(before, "churn", "1", answer("churn_1"), "response")
+		send(before, "fraud", "7", answer("fraud_1"), "response")
+		send(now, "churn/versions/2", "1", answer("churn_2"), "response")
+		send(now, "churn", "null", `{"error":"Input contains NaN"}`, "failure")
+		send(now, "fraud", "7", answer("fraud_2"), "response")
+	}
+
+	result := cli.Run(t, "drift --since 1h --reference-since 2h --from "+tt.URL)
+	got := regexp.MustCompile(`(?m)^server .*|missing in .*`).FindAllString(result.Stdout, -1)
+	want := []string{
+		"server (model churn): drift in 2 of 2 features or outputs",
+		"missing in 50 % of rows, usually 0 %", "missing in 50 % of rows, usually 0 %",
+		"server (model fraud): no drift",
+	}
+	if !slices.Equal(got, want) || strings.Contains(result.Stdout, "sampled") {
+		t.Errorf("want %q, got %s", want, result)
 	}
 }
 

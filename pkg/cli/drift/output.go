@@ -53,10 +53,8 @@ func summarizeDrift(result *drift.Result) string {
 	switch {
 	case result.Verdict == drift.Drifted:
 		return fmt.Sprintf("drift in %d of %s", len(result.Drifted()), countColumns(len(result.Findings)))
-	case result.Verdict == drift.Usual && len(result.Unreadable) > 0:
-		return "no drift in the files that are readable"
-	case result.Verdict == drift.Usual && result.ColumnsOmitted:
-		return "no drift in the columns that were compared"
+	case result.Verdict == drift.Partial:
+		return "compared only in part"
 	case result.Verdict == drift.Usual:
 		return "no drift"
 	case result.Rows == 0 || result.ReferenceRows == 0:

@@ -37,13 +37,14 @@ var (
 	featuresMetric = ServiceMetric{
 		Name: "sidenote_table_drift_features",
 		Help: "Number of a service's features and outputs that drift today. It is absent, and not 0, " +
-			"if nothing could be compared, or if a check that found nothing has failed or missed a file or a column.",
+			"if nothing was found and one of its models was not compared in full.",
 		Labels: []string{"model_namespace", "service"},
 	}
 	modelsMetric = ServiceMetric{
 		Name: "sidenote_table_drift_models",
 		Help: "Number of a service's models by the result of their last check for drift: " +
-			"compared, partial (some columns are beyond the limits), short_history, too_few_rows, no_rows, unreadable or failed.",
+			"compared, partial (a column or some requests were skipped), short_history, " +
+			"too_few_rows, no_rows, unreadable or failed.",
 		Labels: []string{"model_namespace", "service", "result"},
 	}
 
@@ -73,8 +74,9 @@ type round struct {
 type serviceLabels struct{ namespace, service string }
 
 type serviceResults struct {
-	drifting          int
-	hasOmittedColumns bool
+	drifting int
+	// isInconclusive is true if a count of 0 would claim more than is known.
+	isInconclusive bool
 	// models counts by the label result.
 	models map[string]int
 }
@@ -94,7 +96,9 @@ func (r *round) add(service drift.Service, result *drift.Result, err error) {
 	results.models[classify(result, err)]++
 	if result != nil {
 		results.drifting += len(result.Drifted())
-		results.hasOmittedColumns = results.hasOmittedColumns || result.ColumnsOmitted
+	}
+	if err != nil || result.Verdict != drift.Usual {
+		results.isInconclusive = true
 	}
 }
 
@@ -111,18 +115,11 @@ func classify(result *drift.Result, err error) string {
 	case !result.VariationKnown:
 		// This comes before partial, because it holds back the alert.
 		return resultShortHistory
-	case result.ColumnsOmitted:
+	case result.IsPartial:
 		return resultPartial
 	default:
 		return resultCompared
 	}
-}
-
-// hasVerdict is false if a count of 0 would claim more than is known.
-func (s *serviceResults) hasVerdict() bool {
-	isCompared := s.models[resultCompared]+s.models[resultShortHistory] > 0
-	isBroken := s.models[resultFailed]+s.models[resultUnreadable] > 0
-	return s.drifting > 0 || isCompared && !isBroken && !s.hasOmittedColumns
 }
 
 // metrics is also the collector of the last round, so that a scrape never sees a part of one, or an older series.
@@ -187,7 +184,7 @@ func (m *metrics) Collect(samples chan<- prometheus.Metric) {
 		gauge(incompleteDesc, 1)
 	}
 	for labels, results := range last.services {
-		if results.hasVerdict() {
+		if results.drifting > 0 || !results.isInconclusive {
 			gauge(featuresDesc, int64(results.drifting), labels.namespace, labels.service)
 		}
 		for result, count := range results.models {

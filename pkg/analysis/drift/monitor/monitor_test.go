@@ -331,6 +331,18 @@ func TestOmittedColumnIsNotCompared(t *testing.T) {
 	f.expectMetric("features", "wide broken 1")
 }
 
+func TestComparedModelDoesNotVouchForAnother(t *testing.T) {
+	f := newFixture(t, "team")
+	for team, days := range map[string]int{"old": 1, "new": 0} {
+		metadata := func(int, int) map[string]string { return map[string]string{"team": team} }
+		f.store(drifttest.Traffic{Namespace: "a", Name: "churn", HistoryDays: days, Metadata: metadata})
+	}
+
+	f.Check(t.Context())
+	f.expectMetric("models", "a short_history churn 1", "a too_few_rows churn 1")
+	f.expectMetric("features")
+}
+
 func TestEventIsRetriedUntilDelivered(t *testing.T) {
 	f := newFixture(t, "")
 	f.store(model("a", "churn", true))

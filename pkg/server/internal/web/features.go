@@ -244,10 +244,10 @@ func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 	switch {
 	case result.Verdict == drift.Drifted:
 		return columns + " drifted"
-	case result.Verdict != drift.Usual:
+	case result.Verdict == drift.TooFewRows:
 		return "Too few rows to rule out drift"
-	case hasUnreadableFiles || result.ColumnsOmitted || len(result.Problems) > 0:
-		return "No drift in what could be read"
+	case result.Verdict == drift.Partial || hasUnreadableFiles:
+		return "Compared only in part, so drift is not ruled out"
 	default:
 		return "No drift in " + columns
 	}
@@ -259,12 +259,7 @@ func driftCommand(r *request, page *driftPage) string {
 	if teamBy := page.detector.TeamBy; teamBy != "" {
 		words = append(words, "--team-by", shellWord(teamBy))
 	}
-	filter := page.service.Filter
-	filter.Comparisons = slices.DeleteFunc(slices.Clone(filter.Comparisons), func(c table.Comparison) bool {
-		// The command adds this one itself.
-		return c == table.Comparison{Field: "status", Operator: table.NotEqual, Value: "404"}
-	})
-	parameters := filter.Values()
+	parameters := page.service.Filter.Values()
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		for _, value := range parameters[name] {
 			words = append(words, whereFlag(name, value)...)

@@ -192,7 +192,7 @@ func TestFeaturesSayWhatCannotBeRead(t *testing.T) {
 	store := newStore(newPredictions(time.Hour, 60, false)...)
 	store.unreadable = []*table.UnreadableError{{File: "broken.parquet"}}
 	p := newClient(t, store).get("/features")
-	assertEqual(t, "verdict", p.verdict(), "No drift in what could be read")
+	assertEqual(t, "verdict", p.verdict(), "Compared only in part, so drift is not ruled out")
 	p.assertContains("broken.parquet")
 }
 
