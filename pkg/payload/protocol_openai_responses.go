@@ -326,6 +326,7 @@ func (openAIResponses) contentTypes() map[string]contentType {
 		"reasoning":     {isItem: true, content: [][]string{{"content", "summary"}}},
 		"function_call": {isItem: true}, "function_call_output": output,
 		"custom_tool_call": {isItem: true}, "custom_tool_call_output": output,
+		"agent_message":  {isItem: true, content: [][]string{{"content"}}},
 		"item_reference": {inexact: llm.ServerState},
 		"compaction":     compactionType,
 

@@ -114,10 +114,6 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 	for _, choice := range decoder.DecodeAnswers(response) {
 		d.answers = append(d.answers, newAnswer(choice))
 	}
-	hasMessage := func(a answer) bool { return a.message.Role != "" }
-	if !slices.ContainsFunc(d.answers, hasMessage) {
-		return d, d.answers[0].skipReason
-	}
 	if x.Redacted && d.hasRedactedMessage() {
 		return d, reasonChatRedacted
 	}

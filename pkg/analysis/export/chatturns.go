@@ -32,8 +32,7 @@ type chat struct {
 	settings     map[string]json.RawMessage
 }
 
-// answer is a choice of a response. With a reason to skip it, its message is zero, unless all of an unfinished or
-// empty answer could be read.
+// answer is a choice of a response. It has a message, or a reason to skip it.
 type answer struct {
 	message    lineMessage
 	skipReason string
@@ -83,25 +82,18 @@ func newAnswer(choice llm.Answer) answer {
 	for _, message := range choice.Messages {
 		b.add(message)
 	}
-	var result answer
 	switch turns := b.finish(); {
-	case len(turns) == 1 && turns[0].Role == llm.RoleAssistant:
-		result.message = turns[0]
-	case len(turns) > 0:
-		b.check(llm.Unsupported)
-	}
-
-	switch {
-	case b.skipReason != "" && choice.IsFinished:
-		return answer{skipReason: b.skipReason}
-	case b.skipReason != "":
-		return answer{skipReason: reasonChatUnfinished} // The cause of arguments that break off.
 	case !choice.IsFinished:
-		result.skipReason = reasonChatUnfinished
-	case strings.TrimSpace(result.message.Content) == "" && len(result.message.ToolCalls) == 0:
-		result.skipReason = reasonChatEmpty
+		return answer{skipReason: reasonChatUnfinished}
+	case b.skipReason != "":
+		return answer{skipReason: b.skipReason}
+	case len(turns) > 1 || len(turns) == 1 && turns[0].Role != llm.RoleAssistant:
+		return answer{skipReason: reasonsByInexactness[llm.Unsupported]}
+	case len(turns) == 0 || strings.TrimSpace(turns[0].Content) == "" && len(turns[0].ToolCalls) == 0:
+		return answer{skipReason: reasonChatEmpty}
+	default:
+		return answer{message: turns[0]}
 	}
-	return result
 }
 
 // turnBuilder joins the parts of each message into the one text that a line has for it. It also joins consecutive
@@ -125,6 +117,8 @@ func (b *turnBuilder) add(message llm.Message) {
 	switch role {
 	case "developer":
 		role = llm.RoleSystem
+	case "agent":
+		role = llm.RoleUser
 	case "function":
 		role = llm.RoleTool
 	case llm.RoleSystem, llm.RoleUser, llm.RoleAssistant, llm.RoleTool:

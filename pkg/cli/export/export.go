@@ -91,7 +91,7 @@ and 2 if no file was written.`,
 }
 
 // write writes the file in the format of --format.
-func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out *atomicFile) (*export.Summary, error) {
+func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out *os.File) (*export.Summary, error) {
 	if o.format == "chats" {
 		return exporter.WriteChats(ctx, out)
 	}
@@ -178,7 +178,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		Querier:  source,
 		Filter:   filter,
 		Progress: func() { _ = progress.Add(1) }, // It fails only if the table has grown since it was counted.
-	}, file)
+	}, file.File)
 	stopProgress()
 	if ctx.Err() != nil {
 		return fmt.Errorf("the export was interrupted, and %s was not written: %w", o.output, ctx.Err())
