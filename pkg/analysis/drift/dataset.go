@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -19,7 +20,11 @@ import (
 type Dataset struct {
 	// Names has the names of the columns, by which they are matched with features and outputs.
 	Names []string
-	Rows  int64
+	// Untyped has the Names whose numbers cannot be told from strings of digits, as in CSV.
+	Untyped []string
+	// Unreadable names further columns, which have no cells.
+	Unreadable []string
+	Rows       int64
 	// Cells yields one cell per row for an index of Names. It is called only for the columns that match.
 	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
 }
@@ -71,16 +76,25 @@ func (d *Dataset) match(
 		return sides{}, sides{}, &MismatchError{Columns: d.Names, Features: featureNames}
 	}
 
-	features.current, outputs.current = current.summarize(isMatched)
-	if features.reference, err = d.summarize(ctx, featureNames, false); err != nil {
+	// A reference need not have outputs, but those that it has must be compared. A list NAME is NAME_0 in the traffic.
+	for _, name := range outputNames {
+		isPrefix := func(column string) bool { return strings.HasPrefix(name, column) }
+		if !isMatched[name] && slices.ContainsFunc(d.Unreadable, isPrefix) {
+			result.UnmatchedFeatures = append(result.UnmatchedFeatures, name)
+		}
+	}
+
+	if features.reference, err = d.summarize(ctx, current, featureNames, false); err != nil {
 		return sides{}, sides{}, err
 	}
-	outputs.reference, err = d.summarize(ctx, outputNames, true)
+	outputs.reference, err = d.summarize(ctx, current, outputNames, true)
+	features.current, outputs.current = current.summarize(isMatched)
 	return features, outputs, err
 }
 
-// summarize returns one summary of the columns with the given names, or none if there are no such columns.
-func (d *Dataset) summarize(ctx context.Context, names []string, isOutput bool) ([]*Summary, error) {
+// summarize returns one summary of the columns with the given names, or none if there are no such columns. It
+// aligns them and the current rows with each other.
+func (d *Dataset) summarize(ctx context.Context, current *reservoir, names []string, isOutput bool) ([]*Summary, error) {
 	var cells []Cell
 	var columns []packedCells
 	for _, name := range names {
@@ -92,6 +106,7 @@ func (d *Dataset) summarize(ctx context.Context, names []string, isOutput bool) 
 		if err != nil {
 			return nil, fmt.Errorf("read column %q of the reference: %w", name, err)
 		}
+		align(&column, current.column(name), current.hasCSV || slices.Contains(d.Untyped, name))
 		cells = append(cells, Cell{Column: Column{Name: name, Output: isOutput}})
 		columns = append(columns, column)
 	}

@@ -24,6 +24,9 @@ type reservoir struct {
 	featureNames, outputNames []string
 	// knownNames has the one copy of each name, up to maxKnownNames.
 	knownNames map[string]string
+	// omittedFeatures could not be read in some exchange, which has them as missing.
+	omittedFeatures []string
+	hasCSV          bool
 }
 
 // maxKnownNames bounds the names in a reservoir. A body of 1 KiB can spell 100 KiB of them, with a named list.
@@ -63,6 +66,12 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 	// One column more than a Sample holds lets it report that some were omitted.
 	r.featureNames = r.shareNames(r.featureNames, batch.Features.Names, MaxColumns+1)
 	r.outputNames = r.shareNames(r.outputNames, batch.Outputs.Names, maxOutputs+1)
+	r.hasCSV = r.hasCSV || x.RequestBody().IsCSV() || x.ResponseBody().IsCSV()
+	for _, column := range batch.Features.Omitted {
+		if len(r.omittedFeatures) < MaxColumns && !slices.Contains(r.omittedFeatures, column.Name) {
+			r.omittedFeatures = append(r.omittedFeatures, column.Name)
+		}
+	}
 	var request string
 	if batch.Count > 1 {
 		request = x.Key().String()
@@ -220,7 +229,7 @@ func (r *reservoir) names() (features, outputs []string) {
 		features = add(features, row.features.names)
 		outputs = add(outputs, row.outputs.names)
 	}
-	return features, outputs
+	return add(features, r.omittedFeatures), outputs
 }
 
 // rowHeap implements [heap.Interface], with the highest hash first.

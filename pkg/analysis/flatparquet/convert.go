@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"math/big"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -32,7 +33,7 @@ const (
 // converter converts a value that is not NULL.
 type converter func(parquet.Value) rows.Cell
 
-func describe(field *parquet.Column) Column {
+func describe(field *parquet.Column, schema []format.SchemaElement) Column {
 	column := Column{Name: field.Name(), leaf: field}
 	if !field.Leaf() || field.Repeated() {
 		column.Unsupported = nestedReason
@@ -41,6 +42,16 @@ func describe(field *parquet.Column) Column {
 	var annotation format.LogicalTypeValue
 	if logicalType := field.Type().LogicalType(); logicalType != nil {
 		annotation = logicalType.Value
+	}
+	// The types of parquet-go lack FLOAT16.
+	isFloat16 := func(element format.SchemaElement) bool {
+		_, hasType := element.LogicalType.Value.(*format.Float16Type)
+		return hasType && element.Name == field.Name()
+	}
+	hasTwoBytes := field.Type().Kind() == parquet.FixedLenByteArray && field.Type().Length() == 2
+	if hasTwoBytes && slices.ContainsFunc(schema, isFloat16) {
+		column.convert = convertFloat16
+		return column
 	}
 	_, column.IsDecimal = annotation.(*format.DecimalType)
 	column.convert, column.Unsupported = newConverter(field.Type(), annotation)
@@ -64,11 +75,6 @@ func newConverter(columnType parquet.Type, annotation format.LogicalTypeValue) (
 		return func(parquet.Value) rows.Cell { return rows.Cell{} }, ""
 	case *format.DecimalType:
 		return func(v parquet.Value) rows.Cell { return convertDecimal(v, annotation.Scale) }, ""
-	case *format.Float16Type:
-		if columnType.Kind() != parquet.FixedLenByteArray || columnType.Length() != 2 {
-			return nil, typeReason
-		}
-		return convertFloat16, ""
 	case *format.IntType:
 		if !annotation.IsSigned {
 			return convertUnsigned, ""

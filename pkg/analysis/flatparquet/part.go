@@ -66,7 +66,7 @@ func (p *part) readFooter() error {
 				return fmt.Errorf("two columns have the name %q", field.Name())
 			}
 			names[field.Name()] = true
-			p.columns = append(p.columns, describe(field))
+			p.columns = append(p.columns, describe(field, p.file.Metadata().Schema))
 		}
 		return nil
 	})

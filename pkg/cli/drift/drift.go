@@ -87,7 +87,7 @@ rows or no history, or because a column or a file could not be read.`,
 	since.Usage = strings.Replace(since.Usage, "there is no lower bound", "the last local midnight before --until", 1)
 	until.Usage = strings.Replace(until.Usage, "there is no upper bound", "now", 1)
 	flags.StringVar(&options.reference, "reference", "",
-		"Parquet `file` to compare with, such as the training set. Its columns are matched with features by name")
+		"Parquet or .csv `file` to compare with, such as the training set. Its columns are matched with features by name")
 	flags.StringVar(&options.referenceSince, "reference-since", "",
 		"start `time` of a window to compare with, in the same formats as --since")
 	flags.StringVar(&options.referenceUntil, "reference-until", "",
@@ -127,7 +127,7 @@ func (o *driftOptions) run(command *cobra.Command, args []string, backends table
 		if err != nil {
 			return fmt.Errorf("invalid --reference: %w", err)
 		}
-		defer reference.close()
+		defer reference.Close()
 		r.query.Reference = &reference.Dataset
 		for _, note := range reference.notes {
 			fmt.Fprintln(command.ErrOrStderr(), note)

@@ -1,0 +1,126 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+)
+
+// readTestdata returns a file of testdata/generate.py. The four rows of CSV and JSON are repeated to 400.
+func readTestdata(t *testing.T, name string) string {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join("testdata", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	switch filepath.Ext(name) {
+	case ".csv":
+		header, lines, _ := strings.Cut(string(data), "\n")
+		return header + "\n" + strings.Repeat(lines, 100)
+	case ".json":
+		header, lines, _ := strings.Cut(strings.TrimSuffix(string(data), "]}"), `"data":[`)
+		return `{"dataframe_split":` + header + `"data":[` + strings.Repeat(lines+",", 99) + lines + "]}}"
+	default:
+		return string(data)
+	}
+}
+
+// newTraffic returns a table with one request of 400 rows, and their predictions.
+func newTraffic(t *testing.T, request string) *clitest.Table {
+	t.Helper()
+	tt := clitest.NewTable(t)
+	response := `{"predictions":[` + strings.Repeat("[0,1],", 399) + "[0,1]]}"
+	start := time.Now().Add(-time.Minute)
+	for kind, body := range map[string]string{"request": request, "response": response} {
+		event := cloudevents.New()
+		event.SetID(kind)
+		event.SetSource("churn")
+		event.SetSubject("/invocations")
+		event.SetType("io.kubeflow.serving.inference." + kind)
+		event.SetTime(start)
+		event.SetExtension("correlationid", "1")
+		event.SetDataContentType("text/csv")
+		if strings.HasPrefix(body, "{") {
+			event.SetDataContentType("application/json")
+		}
+		event.DataEncoded = []byte(body)
+		if err := tt.Handler.Ingest(t.Context(), &event); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return tt
+}
+
+// compareWithFile returns the exit status and the columns that drifted, and then all output.
+func compareWithFile(t *testing.T, tt *clitest.Table, name, content string) (summary, output string) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	result := cli.Run(t, "drift -o json --since 1h --from "+tt.URL+" --reference "+path)
+	summary = fmt.Sprint(result.Status())
+	var report drift.Result
+	_ = json.Unmarshal([]byte(result.Stdout), &report) // An error leaves no findings.
+	for _, finding := range report.Drifted() {
+		summary += fmt.Sprintf(" %s:%s", finding.Name, finding.Reason)
+	}
+	return summary, strings.Join(report.Notes, "\n") + "\n" + result.Stderr
+}
+
+func TestReferenceIsTypedLikeTraffic(t *testing.T) {
+	// Polars writes no index, which would be a feature.
+	for _, request := range []string{"iso.json", "epoch.json", "polars.csv"} {
+		tt := newTraffic(t, readTestdata(t, request))
+		for _, reference := range []string{
+			"pandas-v1.parquet", "pandas-v2.parquet", "polars.parquet", "duckdb.parquet", "pandas.csv", "polars.csv",
+		} {
+			if got, output := compareWithFile(t, tt, reference, readTestdata(t, reference)); got != "0" {
+				t.Errorf("%s against %s: got %s, want status 0:\n%s", request, reference, got, output)
+			}
+		}
+	}
+}
+
+func TestReferenceFindsChanges(t *testing.T) {
+	const parquet = "pandas-v2.parquet"
+	for _, test := range []struct{ name, reference, old, new, want, wantOutput string }{
+		{"boolean", parquet, "0.1,true", "0.1,false", "1 flag:shifted", ""},
+		{"float32", parquet, "0.1000000015", "0.100001", "1 single:shifted", ""},
+		{"last digit of an ID", parquet, "9007199254740993", "9007199254740992", "1 id:shifted", ""},
+		{"date", "pandas.csv", "1960-02-01", "1960-02-02", "1 born:shifted", ""},
+		{"string becomes number", parquet, `"10115"`, "10115", "1 postcode:type", ""},
+		{"odd column", parquet, `"S"`, `["S"]`, "1 size:missing", "nested lists or objects"},
+		{"unreadable column", "list.parquet", "", "", "2", "the column prediction of the reference cannot be read"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			tt := newTraffic(t, strings.ReplaceAll(readTestdata(t, "iso.json"), test.old, test.new))
+			got, output := compareWithFile(t, tt, test.reference, readTestdata(t, test.reference))
+			if got != test.want || !strings.Contains(output, test.wantOutput) {
+				t.Errorf("got %s, want %s and %q:\n%s", got, test.want, test.wantOutput, output)
+			}
+		})
+	}
+}
+
+func TestSortedCSVIsSampledEvenly(t *testing.T) {
+	tt := newTraffic(t, "a\n"+strings.Repeat("1\n2\n", 200))
+	reference := "\uFEFFa\n" + strings.Repeat("1\n", drift.MaxRows) + strings.Repeat("2\n", drift.MaxRows)
+	if got, output := compareWithFile(t, tt, "train.CSV", reference); got != "0" {
+		t.Errorf("got %s, want status 0:\n%s", got, output)
+	}
+}
