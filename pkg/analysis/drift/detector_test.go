@@ -475,3 +475,18 @@ func TestUnnamedFailuresBelongToOnlyModel(t *testing.T) {
 		}
 	}
 }
+
+func TestDetectorJudgesOmittedColumns(t *testing.T) {
+	const plain, odd = `{"instances":[{"age":41,"tags":"a"}]}`, `{"instances":[{"age":41,"tags":[{}]}]}`
+	for before, want := range map[string]drift.Verdict{plain: drift.Drifted, odd: drift.Partial} {
+		today, yesterday := dayOfTraffic(0, 200, 1, calmRow), dayOfTraffic(1, 200, 1, calmRow)
+		for i := range today {
+			today[i].Request, yesterday[i].Request = odd, before
+		}
+		detector, _ := newDetector(today, yesterday)
+		result := compareOnlyService(t, detector, nil)
+		if notes := strings.Join(result.Notes, "\n"); result.Verdict != want || !strings.Contains(notes, "tags (nested") {
+			t.Errorf("after %s: got %s, want %s and a note about tags:\n%s", before, result.Verdict, want, notes)
+		}
+	}
+}
