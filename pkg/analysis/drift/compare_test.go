@@ -362,6 +362,7 @@ func TestCompareTellsLastingFaultFromPattern(t *testing.T) {
 		'.': summarizeColumn(500, 1, ordinary),
 		'/': summarizeColumn(500, 1, mix(4, noValue, ordinary)),
 		'X': summarizeColumn(500, 1, noValue),
+		'S': summarizeColumn(500, 1, unique("")),
 	}
 	// The last day is judged.
 	for days, want := range map[string]drift.Verdict{
@@ -370,7 +371,9 @@ func TestCompareTellsLastingFaultFromPattern(t *testing.T) {
 		"........../XXXXXXXXXXXXXXXXXX": drift.Drifted,
 		"..XXXXXXXXXX.XXXXXXXXXXXXXXXX": drift.Drifted,
 		"..........X.X.X.X.X.X.X.X.X.X": drift.Drifted,
+		"XXXXXX..........XXXXXXXXXXXXX": drift.Drifted,
 		"....................XXXXXXXX.": drift.Usual,
+		"..........SSSSSSSS...........": drift.Usual,
 		"..XX.....XX.....XX.....XX..X":  drift.Usual,
 		".XXXXXX.XXXXXX.XXXXXX.XXXXXX":  drift.Usual,
 	} {

@@ -15,9 +15,8 @@ import (
 // findLastingFault looks for a column that became missing, of another type or stuck on a day of the reference, and
 // compares it with the days before that. All days together would make the fault look ordinary.
 func (c *comparison) findLastingFault() (Finding, bool) {
-	days := c.reference.usableDays()
 	for _, fault := range c.possibleFaults() {
-		healthy, faulty := fault.divide(c.current, days)
+		healthy, faulty := fault.divide(c.current, c.reference)
 		if len(faulty) == 0 {
 			continue
 		}
@@ -68,23 +67,26 @@ func (c *comparison) possibleFaults() []fault {
 	return faults
 }
 
-// divide returns the days before the fault began, and the days that have it: they are more like the current period than
-// like the oldest day. It returns none if the fault comes and goes, as a weekly pattern does.
+// divide returns the days before the fault began, and the later days that have it: they are more like the current
+// period than like the best day. It returns none if the fault comes and goes, as a weekly pattern does.
 func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
-	if len(days) == 0 || f.base(days[0]) == 0 {
+	days = slices.DeleteFunc(slices.Clone(days), func(d *distribution) bool { return f.base(d) < minDayRows })
+	size := 0.0
+	for _, day := range days {
+		size = max(size, f.difference(current, pool{day}, f.condition))
+	}
+	if size == 0 {
 		return nil, nil
 	}
-	size := f.difference(current, days[:1], f.condition)
-	if size <= 0 {
+	hasFault := func(day *distribution) bool { return f.difference(current, pool{day}, f.condition) < size/2 }
+	start := slices.IndexFunc(days, func(day *distribution) bool { return !hasFault(day) })
+	days = days[start:]
+	onset := slices.IndexFunc(days, hasFault)
+	faulty = slices.DeleteFunc(slices.Clone(days), func(day *distribution) bool { return !hasFault(day) })
+	// Between days that are like today, a few others are an incident. So are any of another type, as neither is wrong.
+	isIncident := start > 0 && (onset < MinDays || f.reason == ReasonType)
+	if onset < 0 || isIncident {
 		return nil, nil
-	}
-	onset := 0
-	for i, day := range days {
-		if f.difference(day, days[:1], f.condition) > size/2 {
-			faulty = append(faulty, day)
-		} else if len(faulty) == 0 {
-			onset = i + 1
-		}
 	}
 	// A weekly pattern pauses in every week, and is never absent for a whole one.
 	pauses := len(days) - onset - len(faulty)
