@@ -308,7 +308,7 @@ func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices in
 			if err != nil {
 				return err
 			}
-			if x.Decoder().Family() == payload.FamilyPredictive || x.Rows(&reader).Count > 0 {
+			if group.includes(x) && (x.Decoder().Family() == payload.FamilyPredictive || x.Rows(&reader).Count > 0) {
 				group.featureNames = x.Metadata[table.FeatureNamesAttribute]
 				f.add(group, maxServices)
 				return nil
