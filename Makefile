@@ -92,7 +92,7 @@ kafka: ## Test the event contract through Kafka and the CloudEvents Java SDK. Ne
 	$(call go-test,test/kafka) -tags=kafka -count=1 -timeout=30m
 
 .PHONY: neighbours
-neighbours: ## Test with real model servers, query engines and trace backends. Installs 10 GB.
+neighbours: ## Test with real model servers, query engines and trace backends. Installs 13 GB.
 	@./test/neighbours/install.sh bin/neighbours
 	$(call go-test,test/neighbours) -tags=neighbours -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
