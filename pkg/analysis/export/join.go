@@ -82,7 +82,7 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 		if labels.rows != nil {
 			entry.row = labels.rows[record]
 		}
-		if strings.Trim(key, keySeparator) == "" {
+		if isEmpty := key == strings.Repeat(keySeparator, len(j.key)-1); isEmpty {
 			j.summary.Unmatched++
 			continue
 		}
@@ -96,7 +96,8 @@ func newLabelJoin(labels *Labels, features []*column) (*labelJoin, error) {
 		earlier, later := j.entries[i], j.entries[i-1]
 		if compareEntries(earlier, later) == 0 && !j.haveSameLabels(int(earlier.record), int(later.record)) {
 			return nil, fmt.Errorf("labels %d and %d of the file differ, but have the same %s: "+
-				"add a feature or an ID that tells them apart, or remove one", earlier.record+1, later.record+1, j.summary.Key)
+				"add a feature or an ID that tells them apart, or remove one",
+				earlier.record+1, later.record+1, j.summary.Key)
 		}
 	}
 	all := len(j.entries)
