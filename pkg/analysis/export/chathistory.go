@@ -10,9 +10,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxChatDigests is the number of recent digests that are remembered at least. A turn takes one.
-const maxChatDigests = 200_000
-
 // historyDigest identifies all that a model was given, within its conversation: the system prompt, the tools, the
 // settings and the messages.
 type historyDigest struct {
@@ -44,28 +41,4 @@ func (h *historyDigest) next(message lineMessage) table.Digest {
 	}
 	digest := llm.Message{Role: message.Role, Parts: parts}.Digest()
 	return table.NewDigest(string(h.whole[:]), message.Role, string(digest[:]))
-}
-
-// isTrained is the entry of an answer that has the weight 1 in a line.
-const isTrained = -1
-
-// answerIndex has for the digest of each answer in the output the offset of its weight, or isTrained. It remembers at
-// least the last limit digests, and at most twice as many.
-type answerIndex struct {
-	limit        int
-	recent, past map[table.Digest]int64
-}
-
-func (a *answerIndex) set(digest table.Digest, offset int64) {
-	if a.recent == nil || len(a.recent) >= a.limit {
-		a.past, a.recent = a.recent, make(map[table.Digest]int64)
-	}
-	a.recent[digest] = offset
-}
-
-func (a *answerIndex) get(digest table.Digest) (offset int64, isFound bool) {
-	if offset, isFound = a.recent[digest]; !isFound {
-		offset, isFound = a.past[digest]
-	}
-	return offset, isFound
 }

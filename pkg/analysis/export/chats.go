@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 
+	lru "github.com/hashicorp/golang-lru/v2"
+
 	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -31,6 +33,13 @@ const (
 	reasonChatDuplicate  = "duplicate"
 	reasonChatWarmUp     = string(payload.ReplayWarmUp)
 	reasonMissingHistory = "previous response not available"
+)
+
+const (
+	// maxRememberedAnswers bounds chatWriter.weightOffsets.
+	maxRememberedAnswers = 200_000
+	// alreadyWeighted replaces the offset of an answer that has the weight 1 in some line.
+	alreadyWeighted = -1
 )
 
 // WriteChats writes a line of JSON for each conversation, the one that ended last first. A line is a request with its
@@ -62,7 +71,8 @@ type chatWriter struct {
 	// size is the number of bytes in out.
 	size    int64
 	summary *Summary
-	answers answerIndex
+	// weightOffsets maps the digest of each answer in out to the offset of its weight.
+	weightOffsets *lru.Cache[table.Digest, int64]
 	// omittedChoices counts the skipped choices of the exchanges that have another choice in the output.
 	omittedChoices int
 }
@@ -77,7 +87,8 @@ type dialogue struct {
 }
 
 func newChatWriter(out io.WriterAt) *chatWriter {
-	return &chatWriter{out: out, summary: &Summary{}, answers: answerIndex{limit: maxChatDigests}}
+	weightOffsets, _ := lru.New[table.Digest, int64](maxRememberedAnswers) // The size is valid.
+	return &chatWriter{out: out, summary: &Summary{}, weightOffsets: weightOffsets}
 }
 
 func (w *chatWriter) add(x *table.Exchange) error {
@@ -150,11 +161,11 @@ func (w *chatWriter) write(d *dialogue) error {
 	var reasons []string
 	for _, answer := range d.answers {
 		digest := given.next(answer.message)
-		switch offset, isInLine := w.answers.get(digest); {
+		switch offset, isInLine := w.weightOffsets.Get(digest); {
 		case answer.skipReason != "":
 			reasons = append(reasons, answer.skipReason)
 			continue
-		case offset == isTrained:
+		case offset == alreadyWeighted:
 			reasons = append(reasons, reasonChatDuplicate)
 		case isInLine:
 			_, err = w.out.WriteAt([]byte("1"), offset)
@@ -164,7 +175,7 @@ func (w *chatWriter) write(d *dialogue) error {
 		if err != nil {
 			return err
 		}
-		w.answers.set(digest, isTrained)
+		w.weightOffsets.Add(digest, alreadyWeighted)
 	}
 
 	if len(reasons) == len(d.answers) {
@@ -183,8 +194,8 @@ func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, e
 		return err
 	}
 	for i, digest := range earlier {
-		offset, _ := w.answers.get(digest)
-		w.answers.set(digest, cmp.Or(offset, w.size+int64(weightOffsets[i])))
+		offset, _ := w.weightOffsets.Get(digest)
+		w.weightOffsets.Add(digest, cmp.Or(offset, w.size+int64(weightOffsets[i])))
 	}
 	_, err = w.out.WriteAt([]byte(text), w.size)
 	w.size += int64(len(text))

@@ -157,18 +157,6 @@ func TestChatScripts(t *testing.T) {
 	})
 }
 
-func TestAnswerIndexForgetsTheOldest(t *testing.T) {
-	index := answerIndex{limit: 3}
-	for i := range byte(7) {
-		index.set(table.Digest{i}, 1)
-	}
-	for i := range byte(7) {
-		if _, got := index.get(table.Digest{i}); got != (i >= 3) {
-			t.Errorf("get(%d) finds it: %t", i, got)
-		}
-	}
-}
-
 type fullDisk struct{}
 
 var errFullDisk = errors.New("disk is full")
