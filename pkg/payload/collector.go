@@ -33,7 +33,7 @@ type position struct {
 	isCall             bool
 	// isAside marks what is not the message itself: reasoning, or the result of a tool, which also has isResult.
 	isAside, isResult bool
-	// isFreeForm marks JSON whose fields the user has named, so that all of them are read.
+	// isFreeForm marks JSON whose fields the user has named, such as a schema. All of them are read.
 	isFreeForm bool
 }
 
@@ -118,14 +118,12 @@ var (
 )
 
 // textFields are read in an object without an entry in contentTypes, such as a citation or the result of a built-in
-// tool. The last two belong to MCP.
-var textFields = append(concatLists(chatProtocols, chatProtocol.textFields),
-	"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri")
+// tool. "resource" and "uri" belong to MCP.
+var textFields = slices.Concat(concatLists(chatProtocols, chatProtocol.textFields), schemaFields,
+	[]string{"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri"})
 
-// freeFormFields have the schema of a tool, or the variables of a prompt.
-var freeFormFields = []string{
-	"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema", "variables",
-}
+// schemaFields are the names of a tool's JSON schema in all APIs.
+var schemaFields = []string{"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema"}
 
 func lookupContentType(name string) contentType {
 	if known, isKnown := contentTypes[name]; isKnown {
@@ -302,7 +300,7 @@ func (c *collector) readField(at position, object *typedObject, name string, val
 			c.resultID = label(firstField(object.value, "call_id", "id"))
 		}
 		at.isCall, at.field = false, name
-		at.isFreeForm = at.isFreeForm || slices.Contains(freeFormFields, name)
+		at.isFreeForm = at.isFreeForm || name == "variables" || slices.Contains(schemaFields, name)
 		c.readContent(at, object.isContent(name), value, depth)
 	}
 	c.inexact = outer

@@ -273,12 +273,9 @@ func messageRole(message gjson.Result) string {
 	}
 }
 
-// schemaPaths are the places of a tool's JSON schema in all APIs.
-var schemaPaths = []string{
-	"function.parameters", "parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema",
-}
+var schemaPaths = append([]string{"function.parameters"}, schemaFields...)
 
-// addTools adds the elements of a list of tools, which belong to a namespace if that exists.
+// addTools adds the elements of a list of tools. namespace is the object that contains the list, or zero.
 func (p *Payload) addTools(tools, namespace gjson.Result) {
 	namespaceName, namespaceDescription := label(namespace.Get("name")), validUTF8(namespace.Get("description").Str)
 	for _, definition := range elements(tools) {

@@ -183,8 +183,7 @@ func (anthropic) naturalEnds() []string {
 
 func (anthropic) textFields() []string {
 	return []string{
-		"input_schema", "cited_text", "document_title", "source", "lines", "tool_references", "tool_name", "error_code",
-		"error_message",
+		"cited_text", "document_title", "source", "lines", "tool_references", "tool_name", "error_code", "error_message",
 	}
 }
 

@@ -210,7 +210,7 @@ func (gemini) storesResponses() bool  { return false }
 func (gemini) naturalEnds() []string  { return []string{"stop"} }
 
 func (gemini) textFields() []string {
-	return []string{"functionDeclarations", "function_declarations", "parametersJsonSchema", "parameters_json_schema"}
+	return []string{"functionDeclarations", "function_declarations"}
 }
 
 // collectTurn joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.

@@ -288,7 +288,7 @@ func (openAIResponses) naturalEnds() []string { return []string{"completed"} }
 
 func (openAIResponses) textFields() []string {
 	return []string{
-		"tools", "parameters", "arguments", "summary", "image_url", "error", "message", "reason",
+		"tools", "arguments", "summary", "image_url", "error", "message", "reason",
 		"action", "query", "queries", "pattern", "sources", "results", "snippet", "caption", // Searches
 		"output", "result", "logs", "stdout", "stderr",
 	}
