@@ -49,13 +49,26 @@ func openObject(object gjson.Result, omitted ...string) []byte {
 	return result
 }
 
-// RefersToResponses reports whether a request has a previous_response_id or an item reference.
-func (d Decoder) RefersToResponses(request Body) bool {
-	return d.Protocol().StoresResponses() && refersToResponses(request)
+// RefersToResponses reports whether a request to the Responses API has a previous_response_id or an item reference.
+func RefersToResponses(request Body) bool {
+	return !isEmpty(parseView(request.Data).Get("previous_response_id")) || FirstItemReference(request) != ""
 }
 
-func refersToResponses(request Body) bool {
-	return !isEmpty(parseView(request.Data).Get("previous_response_id")) || FirstItemReference(request) != ""
+// FirstItemReference returns the ID of the first stored item to which a request refers, or "". Only a protocol that
+// [Protocol.StoresResponses] has such references.
+func FirstItemReference(request Body) string {
+	for _, item := range elements(parseView(request.Data).Get("input")) {
+		if isItemReference(item) {
+			return label(item.Get("id"))
+		}
+	}
+	return ""
+}
+
+// isItemReference recognises an item that stands for a stored one. Its type is optional.
+func isItemReference(item gjson.Result) bool {
+	itemType := item.Get("type").Str
+	return itemType == "item_reference" || itemType == "" && item.Get("id").Exists() && !item.Get("role").Exists()
 }
 
 // InputItems returns the input of a request to the Responses API, and the ID of the response that precedes it, if any.

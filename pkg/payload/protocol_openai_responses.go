@@ -219,23 +219,6 @@ func (p *Payload) addItemID(item gjson.Result) {
 	}
 }
 
-// FirstItemReference returns the ID of the first stored item to which a request refers, or "". Only a protocol that
-// [Protocol.StoresResponses] has such references.
-func FirstItemReference(request Body) string {
-	for _, item := range elements(parseView(request.Data).Get("input")) {
-		if isItemReference(item) {
-			return label(item.Get("id"))
-		}
-	}
-	return ""
-}
-
-// isItemReference recognises an item that stands for a stored one. Its type is optional.
-func isItemReference(item gjson.Result) bool {
-	itemType := item.Get("type").Str
-	return itemType == "item_reference" || itemType == "" && item.Get("id").Exists() && !item.Get("role").Exists()
-}
-
 func collectResponseDelta(c *collector, eventType string, at position, delta gjson.Result) {
 	switch {
 	case strings.HasSuffix(eventType, "audio.delta"):
@@ -253,7 +236,7 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 	if request.Get("generate").Raw == "false" && request.Get("type").Str == responseCreate {
 		return ReplayWarmUp
 	}
-	hasStoredHistory := refersToResponses(Body{Data: rawjson.Bytes(request.Raw)}) || !isEmpty(request.Get("conversation"))
+	hasStoredHistory := RefersToResponses(Body{Data: rawjson.Bytes(request.Raw)}) || !isEmpty(request.Get("conversation"))
 	// A background request only returns an ID, and leaves a job running.
 	if hasStoredHistory || request.Get("background").Bool() {
 		return ReplayServerState
