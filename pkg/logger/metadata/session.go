@@ -24,8 +24,9 @@ type SessionHeader struct {
 	Attribute string
 }
 
-// SessionHeaders returns the known headers. Of those for one attribute, the first that a request has counts.
-// Codex also sends its headers in the handshake of a WebSocket, and opens one for each thread.
+// SessionHeaders returns the known headers. If a request has several for one attribute, the first is used.
+// Codex also sends its headers in the handshake of a WebSocket, and opens one for each thread. Claude Code's headers
+// are as of version 2.1.358.
 func SessionHeaders() []SessionHeader {
 	return []SessionHeader{
 		{"X-Claude-Code-Session-Id", SessionID},

@@ -28,18 +28,18 @@ const (
 	leading insertionKind = iota
 	// anywhere may also follow them.
 	anywhere
-	// toolResult is the result of a tool. It is leading too.
+	// toolResult is the result of a tool, and precedes the words as well.
 	toolResult
 )
 
-// insertions has what the rule for XML in [SplitInserted] misses: other text, and elements that come alone or in one
-// part with the user's words. The first entry that fits counts.
+// insertions lists the blocks that the XML rule of [SplitInserted] misses: plain text, and elements that come alone or
+// share a part with the user's words. The first matching entry is used.
 var insertions = [...]insertion{
 	{"ADK", "2.17.1", leading, "For context: below is a transcript of what another agent did", ""},
-	{"ADK", "1", leading, "For context:\n[", ""},
-	{"Claude Code", "2.1", anywhere, "<system-reminder>", "</system-reminder>"},
-	{"Claude Code", "2.1", leading, "<task-notification>", "</task-notification>"},
-	{"Cline", "3", anywhere, "<environment_details>", "</environment_details>"},
+	{"ADK", "1.40.0", leading, "For context:\n[", ""},
+	{"Claude Code", "2.1.358", anywhere, "<system-reminder>", "</system-reminder>"},
+	{"Claude Code", "2.1.358", leading, "<task-notification>", "</task-notification>"},
+	{"Cline CLI", "2.18.0", anywhere, "<environment_details>", "</environment_details>"},
 	{"Codex", "0.177.3", leading, "# AGENTS.md instructions", "</INSTRUCTIONS>"},
 	{"Codex", "0.177.3", leading, "<subagent_notification>", "</subagent_notification>"},
 	{"Codex", "0.177.3", leading, "You are performing a CONTEXT CHECKPOINT COMPACTION", ""},
