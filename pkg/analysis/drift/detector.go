@@ -136,7 +136,7 @@ func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 
 	r.Findings = append(r.Findings, other.Findings...)
 	r.IsPartial = r.IsPartial || other.IsPartial
-	if slices.Index(verdictsByWeight, other.Verdict) > slices.Index(verdictsByWeight, r.Verdict) {
+	if slices.Index(verdictsBySeverity, other.Verdict) > slices.Index(verdictsBySeverity, r.Verdict) {
 		r.Verdict = other.Verdict
 	}
 	for _, note := range other.Notes {
@@ -146,8 +146,8 @@ func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	}
 }
 
-// verdictsByWeight orders the verdicts of parts by which of them is that of the whole.
-var verdictsByWeight = []Verdict{Usual, Partial, TooFewRows, Drifted}
+// verdictsBySeverity is in ascending order. A report has the most severe verdict of its parts.
+var verdictsBySeverity = []Verdict{Usual, Partial, TooFewRows, Drifted}
 
 // addNotes says what was not read.
 func (r *Result) addNotes(omitted map[string]int) {

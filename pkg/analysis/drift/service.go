@@ -78,16 +78,16 @@ func (s Service) includes(x *table.Exchange) bool {
 	return isOfTenant && x.Service == s.Name && x.Component == s.Component && isOfModel
 }
 
-// evidence selects the exchanges that show that a model exists, in the period of the filter or its history. A client
+// existenceFilter selects the exchanges that prove that a model exists, in the filter's period or its history. A client
 // that misspells a name must not create a model, and a model that has begun to answer 404 must not vanish.
-func evidence(filter table.Filter) table.Filter {
+func existenceFilter(filter table.Filter) table.Filter {
 	if !filter.Since.IsZero() {
 		filter.Since = filter.Since.AddDate(0, 0, -HistoryDays)
 	}
-	return narrow(filter, "status", table.NotEqual, "404")
+	return withComparison(filter, "status", table.NotEqual, "404")
 }
 
-func narrow(filter table.Filter, field string, operator table.Operator, value string) table.Filter {
+func withComparison(filter table.Filter, field string, operator table.Operator, value string) table.Filter {
 	comparison := table.Comparison{Field: field, Operator: operator, Value: value}
 	filter.Comparisons = append(slices.Clone(filter.Comparisons), comparison)
 	return filter
@@ -236,7 +236,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		}
 		rest.Exchanges -= count.Exchanges
 		if len(counts.Groups) <= MaxServices {
-			rest.Filter = narrow(rest.Filter, field.name, table.NotEqual, count.Values[0])
+			rest.Filter = withComparison(rest.Filter, field.name, table.NotEqual, count.Values[0])
 		}
 	}
 	if rest.Exchanges <= 0 {
@@ -251,7 +251,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 
 // resolveModels drops the names of models that do not exist. If the group is one model, it names it and returns none.
 func (f *serviceFinder) resolveModels(ctx context.Context, group *Service, names []table.Group) ([]table.Group, error) {
-	known, err := f.values(ctx, evidence(group.Filter), "model")
+	known, err := f.values(ctx, existenceFilter(group.Filter), "model")
 	if err != nil {
 		return nil, err
 	}
@@ -271,7 +271,8 @@ func (f *serviceFinder) resolveModels(ctx context.Context, group *Service, names
 
 	// KServe's logger sends no path, so only a response names the model, and an error does not.
 	model := known.Groups[0].Values[0]
-	outcomes, err := f.values(ctx, narrow(evidence(group.Filter), "model", table.NotEqual, model), "failed")
+	others := withComparison(existenceFilter(group.Filter), "model", table.NotEqual, model)
+	outcomes, err := f.values(ctx, others, "failed")
 	haveAllFailed := len(outcomes.Groups) == 1 && outcomes.Groups[0].Values[0] == "true"
 	if !haveAllFailed {
 		return names, err
@@ -303,7 +304,7 @@ func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices in
 	var reader rows.Reader
 	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
 	for _, limit := range []int{1, probeExchanges} {
-		query := table.Query{Filter: evidence(group.Filter), Projection: table.WithoutTexts, Limit: limit}
+		query := table.Query{Filter: existenceFilter(group.Filter), Projection: table.WithoutTexts, Limit: limit}
 		for x, err := range table.SkipUnreadable(f.querier.Select(ctx, query), &f.unreadable) {
 			if err != nil {
 				return err
