@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// categoryCount is the number of rows with one string. It has a hash instead, because a column can have thousands.
+// categoryCount is the number of rows with one string. Only its hash is kept, because a column can have thousands.
 type categoryCount struct {
 	hash  uint32
 	count uint16
@@ -28,8 +28,8 @@ type vocabulary struct {
 	spread float64
 }
 
-// newVocabulary returns nil if the strings cannot be compared, or if they are IDs: so many are ordinarily new that a
-// gross change has no room.
+// newVocabulary returns nil if the strings cannot be compared, or if they are IDs: so many of them are new in every
+// period that even a gross change would not stand out.
 func newVocabulary(current *distribution, reference pool) *vocabulary {
 	v := &vocabulary{counts: map[uint32]int{}}
 	for _, day := range reference {
@@ -117,8 +117,8 @@ func (c *comparison) categoryMeasures() []measure {
 	return []measure{newCategories, otherMix}
 }
 
-// selectCategories returns a condition for those of the most common current strings that have grown. If none has, the
-// growth is in the rare ones.
+// selectCategories returns a condition that matches the common categories whose share has grown. If there are none, it
+// matches all rare categories.
 func (c *comparison) selectCategories(hasGrown func(share, usual float64) bool) Condition {
 	common := commonCategories(pool{c.current}, keptCategories)
 	grown := slices.DeleteFunc(slices.Clone(common), func(category string) bool {

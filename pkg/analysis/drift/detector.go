@@ -111,7 +111,7 @@ type sides struct {
 	reference []*Summary
 }
 
-// addOutputs adds the comparison of the outputs to that of the features.
+// addOutputs compares the outputs, and merges the result into the report on the features.
 func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	if unknown := r.Rows - outputs.current.Rows(); float64(unknown) > minChange*float64(r.Rows) {
 		r.skip(fmt.Sprintf("The outputs of %d of %d rows are unknown, because their responses are not stored.",

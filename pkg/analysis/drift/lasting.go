@@ -13,7 +13,7 @@ import (
 )
 
 // findLastingFault looks for a column that became missing, of another type or stuck on a day of the reference, and
-// compares it with the days before that. All days together would make the fault look ordinary.
+// compares it with the days before that. Against all days, the fault would look ordinary.
 func (c *comparison) findLastingFault() (Finding, bool) {
 	for _, fault := range c.possibleFaults() {
 		healthy, faulty := fault.divide(c.current, c.reference)
@@ -24,11 +24,11 @@ func (c *comparison) findLastingFault() (Finding, bool) {
 		before.dropIncidents()
 		variation := fault.variation(before.reference)
 		if len(healthy) < MinDays {
-			// So few days may be the odd ones, unless the fault is the same on each day after its first.
+			// A few healthy days may be the exception. They count only if the fault is steady after its first day.
 			level := measure{reason: fault.reason, conditions: []Condition{fault.condition}, classes: fault.classes}
 			variation = max(variation, fault.variation(faulty[1:]), level.variation(faulty[1:]))
 		}
-		// The days were divided at half of the change, so any of them would meet variationFactor.
+		// divide leaves only days that vary by less than half of the change, so variationFactor would be too lenient.
 		found := change{fault.difference(c.current, before.reference, fault.condition), fault.condition}
 		if found.size <= max(before.threshold(fault.measure), incidentFactor*variation) {
 			continue
@@ -67,8 +67,9 @@ func (c *comparison) possibleFaults() []fault {
 	return faults
 }
 
-// divide returns the days before the fault began, and the later days that have it: they are more like the current
-// period than like the best day. It returns none if the fault comes and goes, as a weekly pattern does.
+// divide returns the days before the fault began, and the later days that have it. A day has the fault if it is closer
+// to the current period than to the healthiest day. Both results are nil if the fault comes and goes, as a weekly
+// pattern does.
 func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	days = slices.DeleteFunc(slices.Clone(days), func(d *distribution) bool { return f.base(d) < minDayRows })
 	size := 0.0
@@ -83,7 +84,8 @@ func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	days = days[start:]
 	onset := slices.IndexFunc(days, hasFault)
 	faulty = slices.DeleteFunc(slices.Clone(days), func(day *distribution) bool { return !hasFault(day) })
-	// Between days that are like today, a few others are an incident. So are any of another type, as neither is wrong.
+	// If the history begins like today, a few different days were an incident, and no repair. For a change of type,
+	// any number of days were, because neither type is known to be the right one.
 	isIncident := start > 0 && (onset < MinDays || f.reason == ReasonType)
 	if onset < 0 || isIncident {
 		return nil, nil

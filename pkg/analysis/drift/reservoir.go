@@ -24,9 +24,10 @@ type reservoir struct {
 	featureNames, outputNames []string
 	// knownNames has the one copy of each name, up to maxKnownNames.
 	knownNames map[string]string
-	// omittedFeatures could not be read in some exchange, which has them as missing.
+	// omittedFeatures could not be read in some exchange. They count as missing in its rows.
 	omittedFeatures []string
-	hasCSV          bool
+	// hasCSV is true if a body was CSV, in which a number cannot be told from a string of digits.
+	hasCSV bool
 }
 
 // maxKnownNames bounds the names in a reservoir. A body of 1 KiB can spell 100 KiB of them, with a named list.
@@ -96,7 +97,7 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 	}
 }
 
-// isOutputKnown tells a model that gave no prediction from a response that was not logged, or is spoilt by redaction.
+// isOutputKnown is false if the outputs are absent only because the response was not logged, or was redacted.
 func isOutputKnown(x *table.Exchange, batch *rows.Batch) bool {
 	isIntact := x.Failed != nil && x.ResponseOmitted == "" && !x.Redacted
 	return isIntact || x.HasFailed() || batch.Outputs.Problem == rows.ProblemNone

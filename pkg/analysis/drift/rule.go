@@ -14,8 +14,7 @@ import (
 const (
 	// minChange is the smallest change of a share that counts as drift.
 	minChange = 0.05
-	// minRatio takes its place for a class that is rarer than that. It is what a change by minChange does to a share of
-	// minChange.
+	// minRatio replaces minChange for a class whose share is below minChange: the share must double or halve.
 	minRatio = 2
 	// falseAlarmRate bounds how often sampling noise alone makes a measure drift in any column.
 	falseAlarmRate = 0.01
@@ -145,7 +144,7 @@ func (c *comparison) judge() Finding {
 	return finding
 }
 
-// threshold returns the change that is neither a trifle nor sampling noise.
+// threshold returns the smallest change that is both relevant and beyond sampling noise.
 func (c *comparison) threshold(m measure) float64 {
 	if m.classes != nil {
 		return c.noise(m)

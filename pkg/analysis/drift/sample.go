@@ -85,7 +85,7 @@ type Sample struct {
 	// batches has the index of the request of each row.
 	batches  []uint16
 	requests map[string]uint16
-	// parts has the part of the period of each row. An ID, such as that of a session, tends to stay within one part.
+	// parts says for each row in which part of the period it lies. An ID, such as a session's, tends to stay in one part.
 	parts []uint16
 }
 

@@ -36,7 +36,8 @@ type Column struct {
 	Name string
 	// Unsupported says why the values cannot be read, and begins with "it holds". It is empty if they can.
 	Unsupported string
-	IsDecimal   bool
+	// IsDecimal is true for the logical type DECIMAL.
+	IsDecimal bool
 
 	leaf    *parquet.Column
 	convert converter

@@ -36,7 +36,7 @@ type item struct {
 	isRedacted bool
 }
 
-// origin is what decides which responses an exchange can refer to.
+// origin has the columns of an exchange that decide to which responses it can refer.
 type origin struct {
 	conversation
 	key      table.Key
@@ -44,7 +44,7 @@ type origin struct {
 	metadata map[string]string
 }
 
-// conversation is within one team, because the team is a part of the hash that is its ID.
+// conversation needs no field for the team, because the team is hashed into the ID.
 type conversation struct {
 	namespace, userID, id string
 	// soleKey is the key of an exchange that has no conversation ID.
@@ -59,7 +59,7 @@ func newOrigin(x *table.Exchange) *origin {
 	return &origin{conversation: c, key: x.Key(), service: x.Service, metadata: x.Metadata}
 }
 
-// hasSameOwner compares all attributes of two conversations, because a command does not know which one names the team.
+// hasSameOwner requires equal attributes across conversations, because a command does not know which names the team.
 func (o *origin) hasSameOwner(other *origin) bool {
 	hasSameUser := o.namespace == other.namespace && o.userID == other.userID
 	return o.conversation == other.conversation || hasSameUser && maps.Equal(o.metadata, other.metadata)
@@ -82,7 +82,7 @@ func newInputEntry(x *table.Exchange) *entry {
 	}
 }
 
-// newEntries returns the entries of an exchange's output items, or else the one of its response.
+// newEntries returns one entry per output item if ofItems is set, and otherwise one for the whole response.
 func newEntries(x *table.Exchange, ofItems bool) []*entry {
 	// A GET only repeats a response, and lacks its input.
 	if x.Method == http.MethodGet || !x.Decoder().Protocol().StoresResponses() {

@@ -82,7 +82,7 @@ func (ix *index) find(ctx context.Context, from *origin, wanted reference, maySe
 		return nil, nil
 	}
 	key := indexKey{conversation: from.conversation, reference: wanted}
-	// What was read ahead may be a part of the conversation. That will do unless the server repeats its IDs.
+	// The exchanges that were read ahead may be only a part of the conversation. They suffice unless IDs repeat.
 	if known := ix.entries[key]; len(known) == 1 && from.follows(known[0].origin) {
 		return known[0], nil
 	}
@@ -100,7 +100,7 @@ func (ix *index) find(ctx context.Context, from *origin, wanted reference, maySe
 	return found, nil
 }
 
-// choose returns the entry that precedes an exchange. It is nil, and yet exists, if several different ones do.
+// choose returns the entry that precedes an exchange. If several different ones do, it returns nil and true.
 func choose(entries []*entry, from *origin) (found *entry, exists bool) {
 	for _, e := range entries {
 		switch {
@@ -114,8 +114,8 @@ func choose(entries []*entry, from *origin) (found *entry, exists bool) {
 	return found, found != nil
 }
 
-// load adds the first maxHistoryBytes of an exchange's conversation, unless it has done so before. It reads the inputs
-// only for responses, because those with item references grow with each turn.
+// load adds the first maxHistoryBytes of an exchange's conversation, unless it has done so before. For items it skips
+// the inputs, because a list of item references grows with each turn.
 func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 	key := loadKey{conversation: from.conversation, day: from.key.Time.Time().Truncate(day), ofItems: ofItems}
 	if from.id == "" || ix.loaded[key] {
@@ -134,7 +134,8 @@ func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 	})
 }
 
-// search adds the entries of other conversations to that of an exchange: the first one, and one that differs from it.
+// search looks for an ID in other conversations. It adds the first match to the exchange's conversation, and stops at
+// a second match that differs, which makes the ID ambiguous.
 func (ix *index) search(ctx context.Context, from *origin, wanted reference) error {
 	filter := table.Filter{
 		Where: map[string]string{"namespace": from.namespace, "service": from.service, "user_id": from.userID},

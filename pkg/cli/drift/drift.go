@@ -234,7 +234,7 @@ func (r *driftRun) compareAll(ctx context.Context) error {
 	}
 
 	if len(unreadable) > 0 {
-		// Here they are no finding: their rows could not be judged.
+		// errors.New drops the exit status 1, because rows that could not be judged are no finding.
 		failures = append(failures, errors.New(tableclient.UnreadableFilesError(unreadable).Error()))
 	}
 	err = errors.Join(failures...)

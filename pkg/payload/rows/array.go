@@ -130,7 +130,7 @@ func (s arraySet) join() table {
 func (s arraySet) fit(rowCount int) table {
 	t := table{hasTensorNames: s.hasTensorNames}
 	arrays := slices.Clone(s.arrays)
-	// Each array is sure of one column.
+	// One column is reserved for each array.
 	spareColumns, spareCells := MaxColumns-len(arrays), s.maxCells-rowCount*len(arrays)
 	if spareCells < 0 {
 		return table{problem: ProblemTooLarge}

@@ -104,7 +104,8 @@ type Frame struct {
 	Cells []Cell
 	// Problem is why the frame has no columns. Its values are then unknown, which is not the same as missing.
 	Problem Problem
-	// Omitted has the columns that cannot be read, unless that is all of them. The others keep their names.
+	// Omitted lists the columns that cannot be read. The others keep their names. If none can be read, it is empty
+	// and Problem is set.
 	Omitted []Omission
 }
 

@@ -31,7 +31,8 @@ type link struct {
 	references []table.Digest
 	// question is the digest of the user's first messages.
 	question table.Digest
-	// earlierQuestions are those of opening.questions that a first turn could have had, if this request quotes its answer.
+	// earlierQuestions are the prefixes of the question that an earlier first turn may have asked. This request
+	// continues that turn if it quotes the answer.
 	earlierQuestions []table.Digest
 }
 

@@ -100,8 +100,8 @@ var markupLine = regexp.MustCompile(`^\s*(?:` + strings.Join([]string{
 	`[-:|\s]*-[-:|\s]+|[*\s]{3,}`,                                       // a rule, or the line below a table's head
 }, "|") + `)$`)
 
-// hidesOnlyMarkup reports whether a document shows all of its source except for markup. Markdown drops the cells of a
-// row beyond those of the head, the numbers of a list that does not count up, the signs of a diff, and more.
+// hidesOnlyMarkup reports whether a document shows all of its source except for markup. Markdown drops a row's surplus
+// cells, the numbers of a list that does not count up, the signs of a diff, and more.
 func hidesOnlyMarkup(document ast.Node, source []byte) bool {
 	hidden := bytes.Clone(source)
 	_ = ast.Walk(document, func(node ast.Node, isEntering bool) (ast.WalkStatus, error) {
@@ -122,7 +122,7 @@ func hidesOnlyMarkup(document ast.Node, source []byte) bool {
 	return true
 }
 
-// shownSegments returns the pieces of the source that a node shows, without those of its children.
+// shownSegments returns the pieces of the source that a node itself shows, and not its children.
 func shownSegments(node ast.Node, source []byte) []text.Segment {
 	switch node := node.(type) {
 	case *ast.Text:

@@ -20,7 +20,7 @@ import (
 
 const (
 	traceField = "trace_id"
-	// relatedMargin is how long before and after a request its sub-agents and the others of its trace are looked for.
+	// relatedMargin is how far before and after a request to look for its sub-agents and the rest of its trace.
 	relatedMargin = time.Hour
 	// contextTimeout keeps a large table from delaying the page of a request for the sake of its links.
 	contextTimeout = 3 * time.Second
