@@ -17,6 +17,7 @@ func TestNewMessagesFollowTheLastOfTheModel(t *testing.T) {
 		`{"contents":[{"role":"model","parts":[{"text":"a"}]},{"b":1}]}`:                `,{"b":1}]`,
 		`{"input":[{"type":"function_call"},{"type":"function_call_output"}]}`:          `,{"type":"function_call_output"}]`,
 		`{"input":[{"type":"shell_call"},{"type":"shell_call_output"}]}`:                `,{"type":"shell_call_output"}]`,
+		`{"input":[{"a":1},{"type":"item_reference","id":"msg_1"},{"b":1}]}`:            `,{"b":1}]`,
 		`[{"role":"assistant"},{"a":1},{"role":"assistant"}]`:                           `,{"a":1},{"role":"assistant"}]`,
 		`[{"role":"user"},{"role":"assistant","content":"{"} ]`:                         none,
 		`{"messages":[{"role":"assistant","content":"cut`:                               "",

@@ -281,7 +281,7 @@ func (openAIResponses) textFields() []string {
 func (openAIResponses) modelMarkers() []string {
 	return []string{
 		`"role":"assistant"`, `"type":"function_call"`, `"type":"custom_tool_call"`, `"type":"computer_call"`,
-		`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`,
+		`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`, `"type":"item_reference"`,
 	}
 }
 
