@@ -101,6 +101,12 @@ func TestCallerMayBeMissingOrCircular(t *testing.T) {
 	c.get("/conversation/orphan").assertLacks("Sub-agent of")
 }
 
+func TestListMarksSubAgents(t *testing.T) {
+	rows := append(inSession("c", "", newChat(1, "Refund it", "")), inSession("d", "c", newChat(2, "Count", ""))...)
+	list := newClient(t, newStore(rows...)).get("/")
+	assertEqual(t, "rows", list.findAll(`>(Refund it|Count|sub-agent)<`), []string{"Count", "sub-agent", "Refund it"})
+}
+
 func TestListShortensTheIDsOfASession(t *testing.T) {
 	const id = "01a2b7a2-4f00-71c1-bb62-6a76b0087f5e"
 	x := newChat(1, "Count", "Four")
