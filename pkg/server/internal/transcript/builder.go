@@ -140,7 +140,7 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 		parent, diff = &thread{}, difference{relation: Starts}
 		turn.Relation, turn.Dropped = Starts, 0
 	}
-	turn.Parent = parent.lastTurn
+	turn.Parent, turn.IsWarmUp = parent.lastTurn, request.IsWarmUp
 	turn.setSettings(parent, next)
 
 	input := inputBuilder{turn: turn, parent: parent, diff: diff}

@@ -74,6 +74,9 @@ func separateInserted(input []Message) []Message {
 			separated = append(separated, Message{Role: role, Parts: []*Part{{Kind: kind, Text: text}}})
 		}
 	}
+	// Adjacent contexts become one part. joined is the text of the last, which ends at the index joinedEnd.
+	var joined strings.Builder
+	joinedEnd := -1
 	hasWords := false
 	for i, message := range input {
 		if i == 0 || input[i-1].Role == llm.RoleAssistant {
@@ -87,7 +90,17 @@ func separateInserted(input []Message) []Message {
 			separated = append(separated, message)
 			continue
 		}
-		add(message.Role, Context, context)
+		if context != "" {
+			if joinedEnd == len(separated) {
+				separated = separated[:joinedEnd-1]
+				joined.WriteString("\n\n")
+			} else {
+				joined.Reset()
+			}
+			joined.WriteString(context)
+			add(message.Role, Context, joined.String())
+			joinedEnd = len(separated)
+		}
 		add(llm.RoleTool, Text, results)
 		add(message.Role, Text, own)
 	}

@@ -23,6 +23,8 @@ type Turn struct {
 	Parent   int      `json:"parent,omitempty"`
 	// Dropped is the number of the parent's texts, calls and results that an Edited history no longer has.
 	Dropped int `json:"dropped,omitempty"`
+	// IsWarmUp is true if the request asks for no output.
+	IsWarmUp bool `json:"warm_up,omitempty"`
 
 	// Instructions are the system prompt and the documents before the first message. They are set only if
 	// HasNewInstructions, which means that they differ from the parent's instructions. The same holds for Tools.

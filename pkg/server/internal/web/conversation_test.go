@@ -89,6 +89,30 @@ func TestRunFoldsContextButNoResult(t *testing.T) {
 	assertEqual(t, "results", p.findAll(`<small>tool</small><div class="\w+">([^<]*)`), []string{"Observation:\n4"})
 }
 
+func TestRunFoldsAdjacentContextOnceAndLaterInstructions(t *testing.T) {
+	x := newTurn(1, "c", "Why?", "Four")
+	x.Request = `{"messages":[{"role":"user","content":"<a>1</a>"},{"role":"user","content":"<b>2</b>"},` +
+		`{"role":"user","content":"Why?"},{"role":"user","content":"<c>3</c>"},` +
+		`{"role":"developer","content":"Be brief.\nVery."}]}`
+	p := newClient(t, newStore(x)).get("/conversation/c")
+
+	assertEqual(t, "titles", p.findAll(`"turn-aside"><summary>([^<]*)`),
+		[]string{"Context: <a>1</a>", "Context: <c>3</c>", "developer: Be brief."})
+	assertEqual(t, "texts", p.findAll(`</summary><div class="plain">([^<]*)`),
+		[]string{"<a>1</a>\n\n<b>2</b>", "<c>3</c>", "Be brief.\nVery."})
+}
+
+func TestRunNamesAWarmUp(t *testing.T) {
+	warmUp := newExchange(1, "/v1/responses", `{"type":"response.create","model":"m","input":[],"generate":false}`,
+		`data: {"type":"response.completed","response":{"id":"r","object":"response","output":[]}}`+"\n\n")
+	first := newExchange(2, "/v1/responses",
+		`{"previous_response_id":"r","instructions":"Be brief","tools":[{"name":"f"}],"input":"Why?"}`, "")
+	warmUp.ResponseID = "r"
+	p := newClient(t, newStore(inSession("c", "", warmUp, first)...)).get("/conversation/c")
+
+	p.assertContains("A warm-up, which asks for no answer.", ">System prompt<", ">1 available tool<")
+}
+
 func TestRunSaysWhatIsMissing(t *testing.T) {
 	rows := newRun("One", "Two")
 	rows[1].Request, rows[1].RequestOmitted = "", "size"

@@ -103,6 +103,8 @@ type turnFormatter struct {
 	// instructions is the system prompt that was shown last, and hasInstructions has the numbers of its turns.
 	instructions    string
 	hasInstructions map[int]bool
+	// warmUp is the number of the last warm-up, or 0.
+	warmUp int
 }
 
 func newTurnFormatter(filter urlFilter, limits turnLimits, marker *marker) *turnFormatter {
@@ -111,6 +113,11 @@ func newTurnFormatter(filter urlFilter, limits turnLimits, marker *marker) *turn
 
 func (f *turnFormatter) isFull() bool {
 	return f.turns >= f.limits.turns
+}
+
+// isOpening reports whether a turn continues nothing, or only a warm-up. Its settings are then no change.
+func (f *turnFormatter) isOpening(turn *transcript.Turn) bool {
+	return turn.Parent == 0 || turn.Parent == f.warmUp
 }
 
 func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
@@ -145,6 +152,9 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 	view.Instructions = f.formatInstructions(turn)
 	f.formatTools(turn, view, maxParts)
 	view.IsTruncated = f.isTruncated
+	if turn.IsWarmUp {
+		f.warmUp = turn.Number
+	}
 
 	for _, part := range turn.Parts() {
 		if part.Kind == transcript.ToolCall {
@@ -258,14 +268,17 @@ func (f *turnFormatter) formatParts(messages []transcript.Message, maxParts int,
 func (f *turnFormatter) formatPart(role, label string, part *transcript.Part) partView {
 	const maxTitleBytes = 60
 
+	firstLine, _, _ := strings.Cut(part.Text, "\n")
+	firstLine = strutil.Truncate(firstLine, maxTitleBytes)
 	switch {
 	case part.Kind == transcript.Reasoning:
 		return partView{Folded: f.fold("Reasoning", part.Text)}
 	case part.Kind == transcript.Context:
-		firstLine, _, _ := strings.Cut(part.Text, "\n")
-		return partView{Folded: f.fold("Context: "+strutil.Truncate(firstLine, maxTitleBytes), part.Text)}
+		return partView{Folded: f.fold("Context: "+firstLine, part.Text)}
 	case part.Kind != transcript.Text:
 		return partView{Call: f.formatCall(part)}
+	case label == llm.RoleSystem || label == "developer":
+		return partView{Folded: f.fold(label+": "+firstLine, part.Text)}
 	case label == llm.RoleUser:
 		return partView{IsUser: true, Text: f.formatText(role, part.Text)}
 	default:
@@ -318,7 +331,7 @@ func (f *turnFormatter) formatInstructions(turn *transcript.Turn) *foldedText {
 	f.hasInstructions = map[int]bool{turn.Number: true}
 
 	switch {
-	case turn.Parent == 0:
+	case f.isOpening(turn):
 		return f.fold("System prompt", f.instructions)
 	case isParentShown:
 		return f.fold("Changed system prompt", changedLines(previous, f.instructions))
@@ -350,7 +363,7 @@ func changedLines(older, text string) string {
 
 func (f *turnFormatter) formatTools(turn *transcript.Turn, view *turnView, maxTools int) {
 	view.ToolsTitle = strutil.Count(len(turn.Tools), "available tool")
-	if turn.Parent != 0 {
+	if !f.isOpening(turn) {
 		view.ToolsTitle = "Changed to " + view.ToolsTitle
 	}
 	f.isTruncated = f.isTruncated || len(turn.Tools) > maxTools
@@ -403,6 +416,8 @@ func describeMissingOutput(turn *transcript.Turn) string {
 		return "The response was omitted. Reason: " + x.ResponseOmitted + "."
 	case x.Failed == nil || x.HasFailed():
 		return newStatusBadge(x).Title + "."
+	case turn.IsWarmUp:
+		return "A warm-up, which asks for no answer."
 	default:
 		return "No text"
 	}
