@@ -30,7 +30,7 @@ import (
 )
 
 // recordNouns says for each value of --format what the summary calls one record.
-var recordNouns = map[string]string{"chats": "conversation", "rows": "row"}
+var recordNouns = map[string]string{"chats": "chat", "rows": "row"}
 
 // formatsByExtension says which format a reader expects of a file. It includes some that cannot be written.
 var formatsByExtension = map[string]string{
@@ -60,7 +60,7 @@ It is a copy that sidenote erase does not reach.
 --format rows is for a predictive model: flat Parquet with one row per instance.
 Its columns are time, correlation_id, request_id, row, revision and sampled_rate,
 and then the features, the outputs and the labels. --format chats is for an LLM:
-JSON lines with one conversation each, which TRL and datasets load as they are.
+JSON lines with one chat each, which TRL and datasets load as they are.
 
 The exit status is 1 if files of the table were unreadable or no label matched,
 and 2 if no file was written.`,
