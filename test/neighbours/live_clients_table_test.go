@@ -187,13 +187,14 @@ var liveClients = []liveClient{
 		wantCalls: []shownCall{{"read_file", shopPrice}, {"read_file", shopStock}},
 	},
 	{
+		// read_file needs an absolute path. The shell tool sometimes loses the output of a fast command.
 		name: "qwen", program: "node/bin/qwen",
 		script: []step{
-			getPrice.calling("run_shell_command", `{"command":"cat price.txt"}`),
-			getStock.calling("run_shell_command", `{"command":"cat stock.txt"}`),
+			{after: `(/[\w./-]+/shop)\b`, tool: "read_file", arguments: `{"file_path":"$1/price.txt"}`},
+			{after: `(/[\w./-]+/shop)\b.*` + shopPrice, tool: "read_file", arguments: `{"file_path":"$1/stock.txt"}`},
 			giveAnswer,
 		},
 		wantTurns: 3, wantChats: 1,
-		wantCalls: []shownCall{{"run_shell_command", shopPrice}, {"run_shell_command", shopStock}},
+		wantCalls: []shownCall{{"read_file", shopPrice}, {"read_file", shopStock}},
 	},
 }
