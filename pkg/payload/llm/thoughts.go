@@ -12,7 +12,7 @@ import (
 )
 
 // thoughtName matches the names of XML tags such as think, seed:think and chain_of_thought.
-const thoughtName = `((?i:(?:\w+[:_])?(?:think|thinking|thoughts?|reasoning)(?:[:_]\w+)?))`
+const thoughtName = `((?i:(?:\w+[:_])?(?:think|thinking|thoughts?|reasoning|scratchpad|monologue)(?:[:_]\w+)?))`
 
 var (
 	openingTag = regexp.MustCompile(`^<` + thoughtName + `(?: [^<>]*)?>`)
@@ -29,9 +29,13 @@ var (
 	// framing matches the tokens that these models put around their thoughts and their answer.
 	framing = regexp.MustCompile(`<\|(?:start\|>assistant|(?:end|return|\w+_RESPONSE|\w+_of_solution)\|>)`)
 
-	// These match the text beside a tag that is a word of a sentence.
-	sentenceBefore = regexp.MustCompile(`(?:[\pL,:] |[(/]) *$`)
+	// These match the text beside a tag that is a word of a sentence, a list or a table: after another word, or after
+	// an opening bracket, quotation mark or markup.
+	sentenceBefore = regexp.MustCompile(`(?:[\pL,:|-] |[/\p{Han}\p{Ps}\p{Pi}]|(?:^| )\*+|<\w+>) *$`)
 	sentenceAfter  = regexp.MustCompile(`^ \p{Ll}`)
+
+	// gap matches the space before an answer, but not the indentation of its first line.
+	gap = regexp.MustCompile(`^(?:\s*\n| *)`)
 )
 
 // SeparateThoughts returns the parts of an assistant's message, with the thoughts that begin a text as a part of their
@@ -78,7 +82,7 @@ func splitThoughts(text string) (thoughts, answer string) {
 	if hasTokens := strings.HasPrefix(strings.TrimSpace(text), "<|"); hasTokens {
 		thoughts, answer = framing.ReplaceAllString(thoughts, ""), framing.ReplaceAllString(answer, "")
 	}
-	return strings.TrimSpace(thoughts), strings.TrimLeft(answer, " \t\r\n")
+	return strings.TrimSpace(thoughts), answer[len(gap.FindString(answer)):]
 }
 
 // cutOpeningTag returns a text without its leading tag, and the tag that closes it. That is "" if there is none.
@@ -95,25 +99,37 @@ func cutOpeningTag(text string) (rest, closing string) {
 	return "", ""
 }
 
-// cutAtClosingTag cuts a text at a closing tag that nothing has opened, unless the text only mentions it.
+// cutAtClosingTag cuts a text at the first closing tag that it does not merely mention.
 func cutAtClosingTag(text string) (before, after string, isFound bool) {
-	closing := closingTag.FindString(text)
-	opening := strings.Replace(strings.TrimSuffix(closing, ">"), "/", "", 1)
-	for _, tags := range otherTags {
-		if closing == "" && strings.Contains(text, tags[1]) {
-			opening, closing = tags[0], tags[1]
+	// Thoughts can quote the tags that a prompt asks for. Each takes a pass over the text.
+	const maxTags = 16
+
+	cut := func(start int, opening, closing string) bool {
+		before, after = text[:start], text[start+len(closing):]
+		isFirst := !strings.Contains(before, opening) && !strings.Contains(before, closing)
+		return isFirst && !isMention(before, after) && !json.Valid([]byte(text))
+	}
+	for _, match := range closingTag.FindAllStringSubmatchIndex(text, maxTags) {
+		if cut(match[0], "<"+text[match[2]:match[3]], text[match[0]:match[1]]) {
+			return before, after, true
 		}
 	}
-	if closing == "" {
-		return "", "", false
+	for _, tags := range otherTags {
+		if start := strings.Index(text, tags[1]); start >= 0 && cut(start, tags[0], tags[1]) {
+			return before, after, true
+		}
 	}
+	return "", "", false
+}
 
-	before, after, _ = strings.Cut(text, closing)
+// isMention reports whether the tag between two texts is code, a quotation or a word.
+func isMention(before, after string) bool {
+	const contextBytes = 32
+
 	line := before[strings.LastIndexByte(before, '\n')+1:]
 	isCode := strings.Count(before, "```")%2 == 1 || strings.Count(strings.ReplaceAll(line, "```", ""), "`")%2 == 1
 	isQuoted := strings.HasSuffix(line, `"`) && strings.HasPrefix(after, `"`) ||
 		strings.HasSuffix(line, "'") && strings.HasPrefix(after, "'")
-	isWord := sentenceBefore.MatchString(line) && !strings.HasPrefix(after, "\n\n")
-	isMention := isCode || isQuoted || isWord || strings.Contains(before, opening) || json.Valid([]byte(text))
-	return before, after, !isMention
+	isWord := sentenceBefore.MatchString(line[max(len(line)-contextBytes, 0):]) && !strings.HasPrefix(after, "\n\n")
+	return isCode || isQuoted || isWord
 }
