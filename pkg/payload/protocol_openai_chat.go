@@ -26,7 +26,7 @@ func (openAIChat) name() Protocol  { return ProtocolOpenAIChat }
 func (openAIChat) routes() []Route { return nil }
 
 func (openAIChat) settingAliases() map[string]string {
-	return map[string]string{"function_call": "tool_choice"}
+	return map[string]string{"function_call": "tool_choice", "enabled": "enable_thinking"} // OpenRouter's reasoning
 }
 
 func (openAIChat) credentials() []string {
@@ -184,6 +184,9 @@ func finishChoice(m *merger, choice *node) {
 	}
 	if message.field("content") == nil {
 		m.set(message, "content", nodeRaw, "null")
+	}
+	if choice.field("finish_reason") == nil { // Some gateways omit what is null.
+		m.set(choice, "finish_reason", nodeRaw, "null")
 	}
 	choice.fields["message"] = message
 	delete(choice.fields, "delta")

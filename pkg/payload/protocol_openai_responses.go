@@ -156,7 +156,8 @@ func (openAIResponses) merge(frame gjson.Result, m *merger) {
 
 func (openAIResponses) finishMerge(m *merger, s *summary) {
 	output := m.root.field("output")
-	if !s.hasFinalEvent || output == nil || len(output.items) == 0 {
+	hasResponse := s.hasFinalEvent && len(m.root.fields) > 1 // A gateway's [DONE] is no final event.
+	if !hasResponse || output == nil || len(output.items) == 0 {
 		m.fail(ErrNotMergeable)
 		return
 	}

@@ -72,7 +72,7 @@ func (d Decoder) RequestSettings(body Body) Settings {
 // taskSettings are the settings that change what a model is asked for, rather than how its answer is sampled.
 var taskSettings = []string{
 	"response_format", "response_schema", "tool_choice", "parallel_tool_calls", "stop",
-	"reasoning_effort", "thinking", "thinking_budget", "enable_thinking", "verbosity",
+	"reasoning_effort", "thinking", "thinking_budget", "thinking_token_budget", "enable_thinking", "verbosity",
 	"chat_template", "chat_template_kwargs",
 	"structured_outputs", "guided_json", "guided_choice", "guided_regex", "guided_grammar", // vLLM
 	"json_schema", "grammar", "regex", "ebnf", // llama.cpp and SGLang
