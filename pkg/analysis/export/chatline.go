@@ -129,6 +129,9 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 
 	end := len(`{"messages":`)
 	for i, message := range messages {
+		if len(message.ToolCalls) > 0 && strings.TrimSpace(message.Content) == "" {
+			message.Content = "" // vLLM leaves the line breaks between the thoughts and a call.
+		}
 		switch {
 		case message.Reasoning == "" || isWhollyRedacted(message.Reasoning):
 			message.Reasoning = ""
@@ -158,7 +161,7 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 	return text + "\n", weightOffsets, err
 }
 
-// pairResults gives each result the name and the ID of its call: see [llm.Part.Answers]. Parallel calls with the same
+// pairResults gives each result the name and the ID of its call: see [llm.Part.Fit]. Parallel calls with the same
 // ID, or with none, get one each, because templates such as Gemma's pair by the ID alone.
 func pairResults(messages []lineMessage) {
 	type pendingCall struct {
@@ -186,9 +189,15 @@ func pairResults(messages []lineMessage) {
 			}
 		case llm.RoleTool:
 			result := llm.Part{ToolCallID: message.ToolCallID, ToolName: message.Name}
-			if j := slices.IndexFunc(pending, func(call pendingCall) bool { return result.Answers(call.sent) }); j >= 0 {
-				message.Name, message.ToolCallID = pending[j].sent.ToolName, cmp.Or(pending[j].lineID, result.ToolCallID)
-				pending = slices.Delete(pending, j, j+1)
+			best, bestFit := 0, 0
+			for j, call := range pending {
+				if fit := result.Fit(call.sent); fit > bestFit {
+					best, bestFit = j, fit
+				}
+			}
+			if bestFit > 0 {
+				message.Name, message.ToolCallID = pending[best].sent.ToolName, cmp.Or(pending[best].lineID, result.ToolCallID)
+				pending = slices.Delete(pending, best, best+1)
 			} else if result.ToolCallID != "" {
 				message.Name = cmp.Or(message.Name, toolNames[result.ToolCallID])
 			}

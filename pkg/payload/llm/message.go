@@ -101,13 +101,22 @@ func (p Part) String() string {
 	return p.Text
 }
 
-// Answers reports whether a result can belong to a call: by their IDs if both have one, or else by the name of the tool
-// if the result has one. A result belongs to the first such call that has none yet, so equal IDs pair by order.
-func (p Part) Answers(call Part) bool {
-	if p.ToolCallID != "" && call.ToolCallID != "" {
-		return p.ToolCallID == call.ToolCallID
+// Fit says how well a result fits a call, or is 0 if it cannot belong to it. The IDs decide if both have one, or else
+// the name of the tool if the result has one. A result belongs to the first of the calls without one that fit best, so
+// equal IDs pair by name, and then by order.
+func (p Part) Fit(call Part) int {
+	hasIDs, hasSameName := p.ToolCallID != "" && call.ToolCallID != "", p.ToolName == call.ToolName
+	switch {
+	case hasIDs && p.ToolCallID != call.ToolCallID:
+		return 0
+	case hasIDs && hasSameName:
+		return 3
+	case hasIDs:
+		return 2
+	case hasSameName, p.ToolName == "":
+		return 1
 	}
-	return p.ToolName == "" || p.ToolName == call.ToolName
+	return 0
 }
 
 // Tool is a tool that a model may call.

@@ -384,6 +384,13 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 			},
 			want: []string{`starts user:Q => f({"a":1})=R f({"a":2})=S`, "continues 1 =>"},
 		},
+		"equal IDs pair by name": {
+			exchanges: []exchange{{chat(q,
+				`{"role":"assistant","tool_calls":[{"id":"1","function":{"name":"f"}},{"id":"1","function":{"name":"g"}}]}`,
+				`{"role":"tool","tool_call_id":"1","name":"g","content":"G"}`,
+				`{"role":"tool","tool_call_id":"1","name":"f","content":"F"}`), pending}},
+			want: []string{"starts user:Q f({})=F g({})=G =>"},
+		},
 		"previous_response_id": {
 			path: responsesPath,
 			exchanges: []exchange{

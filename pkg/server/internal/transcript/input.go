@@ -200,14 +200,18 @@ func (c pendingCalls) rename(part *Part, id string) {
 	}
 }
 
-// resolve gives a result to the first call without one that it fits: by ID, or else by the name of the tool, or else by
-// order. A further part of a result with an ID is appended. It reports whether there is such a call.
+// resolve gives a result to its call: see [llm.Part.Fit]. A further part of a result with an ID is appended. It reports
+// whether there is such a call.
 func (c pendingCalls) resolve(result *Part, current *Turn) bool {
-	for _, call := range c {
-		if call.part.Result == nil && call.fits(result) {
-			call.setResult(result.Text, current)
-			return true
+	best, bestFit := 0, 0
+	for i, call := range c {
+		if fit := call.fit(result); call.part.Result == nil && fit > bestFit {
+			best, bestFit = i, fit
 		}
+	}
+	if bestFit > 0 {
+		c[best].setResult(result.Text, current)
+		return true
 	}
 	for i, call := range slices.Backward(c) {
 		earlier := call.part.Result
@@ -229,7 +233,7 @@ func (c pendingCall) setResult(text string, current *Turn) {
 	}
 }
 
-func (c pendingCall) fits(result *Part) bool {
+func (c pendingCall) fit(result *Part) int {
 	call := llm.Part{ToolCallID: c.id, ToolName: c.part.ToolName}
-	return llm.Part{ToolCallID: result.ToolCallID, ToolName: result.ToolName}.Answers(call)
+	return llm.Part{ToolCallID: result.ToolCallID, ToolName: result.ToolName}.Fit(call)
 }

@@ -307,7 +307,7 @@ func (d *difference) findTextResults(old *thread, items []item) {
 	for i := len(items) - 1; i >= first && len(calls) > 0; i-- {
 		result, rest, isResult := llm.CutResult(items[i].part.Text)
 		for c := len(calls) - 1; c >= 0 && isResult; c-- {
-			if calls[c].fits(newPart(result)) {
+			if calls[c].fit(newPart(result)) > 0 {
 				d.textResults = append(d.textResults, textResult{call: calls[c], text: result.Text})
 				d.remainders[i] = strings.TrimSpace(rest)
 				calls = slices.Delete(calls, c, c+1)
