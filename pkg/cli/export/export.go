@@ -205,8 +205,12 @@ func (o *exportOptions) explainEmpty(
 	ctx context.Context, source *tableclient.Table, filter table.Filter, summary *export.Summary,
 ) error {
 	if len(summary.Skipped) > 0 {
-		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s. "+
-			"Use --format chats for an LLM, and --format rows for a predictive model", o.output, o.format)
+		advice := "For an LLM, use --format chats"
+		if o.format == "chats" {
+			advice = "For a predictive model, use --format rows"
+		}
+		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s. %s",
+			o.output, o.format, advice)
 	}
 	if err := table.CheckFields(ctx, source, filter); err != nil {
 		return err

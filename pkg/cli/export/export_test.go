@@ -148,7 +148,7 @@ func TestExportRows(t *testing.T) {
 		wantStatus: 2,
 		wantStderr: `Skipped 1 exchange: empty batch
 			Error: rows.parquet was not written: no matching exchange can be exported with --format rows. ` +
-			"Use --format chats for an LLM, and --format rows for a predictive model",
+			"For an LLM, use --format chats",
 	}, {
 		name:      "labels by request ID and row, from pandas through Excel",
 		exchanges: orders,
@@ -282,7 +282,7 @@ func TestExportLeavesTheOldFileAfterAnError(t *testing.T) {
 		{"--output rows.csv", "", "rows are written as Parquet"},
 		{"--output rows.jsonl --format rows", "", "rows are written as Parquet"},
 		{"--format chats", "", "chats as JSON lines"},
-		{"--output chats.jsonl", "", "can be exported with --format chats. Use --format chats for an LLM"},
+		{"--output chats.jsonl", "", "can be exported with --format chats. For a predictive model, use --format rows"},
 		{"--output=", "", "set --output"},
 		{"-o json", "", "use --format"},
 		{"--output .", "", "not a regular file"},

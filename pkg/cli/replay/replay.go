@@ -153,14 +153,14 @@ func noRequestsError(ctx context.Context, source *tableclient.Table, filter tabl
 	for _, reason := range slices.Sorted(maps.Keys(report.Skipped)) {
 		reasons = append(reasons, fmt.Sprintf("%d × %s", report.Skipped[reason], reason))
 	}
-	details := ""
-	if len(reasons) > 0 {
-		details = " (skipped: " + strings.Join(reasons, ", ") + ")"
+	if len(reasons) == 0 {
+		return fmt.Errorf("no replayable requests in %s: check the filters with sidenote find", source.Name)
 	}
+	details := " (skipped: " + strings.Join(reasons, ", ") + ")"
 	if hint := report.PathHint(); hint != "" {
-		return fmt.Errorf("no replayable requests in %s%s. %s", source.Name, details, hint)
+		details += ". " + hint
 	}
-	return fmt.Errorf("no replayable requests in %s%s: check the filters with sidenote find", source.Name, details)
+	return fmt.Errorf("no replayable requests in %s%s", source.Name, details)
 }
 
 // replayLimits decide the exit status of a replay. The shares are from 0 to 1.

@@ -283,7 +283,8 @@ func TestReplaySkipsTheRecordedModel(t *testing.T) {
 	for _, from := range []string{source.URL, source.Dir} {
 		for _, to := range []string{model, "http://my-model.invalid"} {
 			got := cli.Run(t, fmt.Sprintf("replay --from %s --to %s", from, to))
-			if got.Status() != 2 || !strings.Contains(got.Stderr, "(skipped: 7 × "+sameModelReason) {
+			if got.Status() != 2 || !strings.Contains(got.Stderr, "(skipped: 7 × "+sameModelReason) ||
+				strings.Contains(got.Stderr, "filters") {
 				t.Errorf("from %s to %s: want all requests skipped, got %s", from, to, got)
 			}
 		}
