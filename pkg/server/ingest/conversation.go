@@ -135,11 +135,12 @@ type chatTurn struct {
 	scope  table.Digest
 	offers []table.Digest
 	// quotes are set for a first turn.
-	quotes []quote
+	quotes     []quote
+	hasPrefill bool
 }
 
 func (t *chatTurn) complete(link link, answer answer) {
-	t.link = link
+	t.link, t.hasPrefill = link, link.kind == linkPrefill
 	if link.kind == linkNone {
 		// A chat without messages may fetch a response that was generated earlier.
 		t.references = slices.Clone(t.offers)
@@ -152,6 +153,9 @@ func (t *chatTurn) complete(link link, answer answer) {
 		t.kind = linkComplete
 		t.digest = combine(link.question, answer.digest)
 		t.references = []table.Digest{t.digest}
+	}
+	// A prefill such as "Yes or no:" would quote the answer of another run.
+	if link.kind == linkQuestion {
 		t.quotes = answer.quotes
 	}
 }
@@ -200,8 +204,8 @@ func (c *conversations) findQuotedTurn(t *chatTurn) (id table.Digest, exists boo
 		}
 	}
 	id, exists = c.index.agree(keys)
-	// A request that failed is sent again.
-	if exists && t.kind == linkComplete {
+	// A request that failed is sent again, and so is a prefill.
+	if exists && t.kind == linkComplete && !t.hasPrefill {
 		c.index.forget(keys)
 	}
 	return id, exists

@@ -157,6 +157,8 @@ func TestEvidence(t *testing.T) {
 		return responsesTurn(input(question, item, user("Why?")), "", outputText("So."))
 	}
 	transferred := []string{question, user("[shop] called look_up: {'shelf': 1}")}
+	step := assistant("Action: look_up\nObservation: " + strings.Repeat("fish ", maxContinuationWords))
+	namedCall := toolCalls(toolCall("functions.context7_docs:0", "context7_docs", `{}`))
 	long := strings.Repeat("Fish swim. ", 20)
 
 	for name, test := range map[string]struct {
@@ -179,6 +181,21 @@ func TestEvidence(t *testing.T) {
 		"second transfer": {"aaa", []turn{
 			adk(1)[0], chat(append(transferred, assistant("Ask the depot."))...),
 			chat(append(transferred, user("[store] said: Ask the depot."), reply)...),
+		}},
+		"arguments as Python prints them": {"aa", []turn{
+			chat(question, toolCalls(toolCall("c", "pay", `{"sum":4990.00,"tip": 0.50,"to":null,"bill":"1.10"}`))),
+			chat(question, user("[shop] called pay: {'sum': 4990.0, 'tip': 0.5, 'to': None, 'bill': '1.10'}"), reply),
+		}},
+		"history that ends with an extended answer": {"aaa", []turn{
+			chat(question, assistant("Action: look_up")), chat(question, step, assistant("Action: count")),
+			chat(question, step, assistant("Action: count\nObservation: 4"), reply),
+		}},
+		"prefill with an earlier answer": {"ab", []turn{
+			chat(question, assistant("Yes or no:"), assistant("Yes")),
+			chat(question, assistant("Yes or no:"), assistant("No")),
+		}},
+		"ID with the name of the tool": {"ab", []turn{
+			chat(question, namedCall), followUp(user("What is a dog?"), namedCall, lookUpResult),
 		}},
 		"random ID after a summary":  {"aaa", summarized(randomID("call", 1))},
 		"counted ID after a summary": {"aab", summarized("functions.look_up:0")},

@@ -47,7 +47,8 @@ const (
 	linkPrevious
 	// linkQuestion has the question of an opening turn, which the response answers.
 	linkQuestion
-	// linkPrefill is linkQuestion with an answer that begins in the request, and continues in the response.
+	// linkPrefill is linkQuestion with an answer that begins in the request, and continues in the response. A ReAct
+	// client that appends its observations to the answer sends all its steps like this.
 	linkPrefill
 )
 
@@ -77,10 +78,6 @@ func newLink(request payload.Payload, body payload.Body) link {
 		for _, call := range findCalls(opening.answer) {
 			result.references = append(result.references, call.evidence(opening.question))
 		}
-		// A client that resends calls as calls has kept their IDs, and other IDs belong to another run.
-		if !slices.ContainsFunc(opening.answer, isToolCall) {
-			result.earlierQuestions = opening.questions
-		}
 	case len(result.references) > 0:
 		result.kind = linkPrevious
 		result.digest = result.references[0]
@@ -92,6 +89,10 @@ func newLink(request payload.Payload, body payload.Body) link {
 		result.earlierQuestions = slices.DeleteFunc(opening.questions, func(question table.Digest) bool {
 			return question == opening.question
 		})
+	}
+	// A client that resends calls as calls has kept their IDs, and other IDs belong to another run.
+	if len(opening.answer) > 0 && !slices.ContainsFunc(opening.answer, isToolCall) {
+		result.earlierQuestions = opening.questions
 	}
 	return result
 }
@@ -147,7 +148,7 @@ func findCalls(answer []llm.Part) []call {
 	for _, part := range answer {
 		switch {
 		case !isToolCall(part) || len(calls) == maxLinkedCalls:
-		case isRandomID(part.ToolCallID):
+		case hasRandomID(part):
 			calls = append(calls, call{digest: table.NewDigest("call", part.ToolCallID), hasRandomID: true})
 		default:
 			calls = append(calls, call{digest: digestAnswer([]llm.Part{part})})
@@ -165,9 +166,10 @@ func (c call) evidence(question table.Digest) table.Digest {
 	return table.NewDigest("call", string(question[:]), string(c.digest[:]))
 }
 
-// isRandomID tells "call_x7Kq2mPa" from the counted "call_0" and "functions.stock:0".
-func isRandomID(id string) bool {
+// hasRandomID tells "call_x7Kq2mPa" from the counted "call_0" and "functions.sha256sum:0".
+func hasRandomID(call llm.Part) bool {
 	const minRandomLength = 8
+	id := strings.Replace(call.ToolCallID, "."+call.ToolName+":", " ", 1)
 	return slices.ContainsFunc(firstWords(maxQuoteWords, id), func(word string) bool {
 		return len(word) >= minRandomLength && strings.ContainsAny(word, "0123456789")
 	})

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -45,6 +46,9 @@ func answerQuotes(answer []llm.Part) []quote {
 			arguments = firstWords(maxQuoteWords, call.ToolName)
 		}
 		candidates = append(candidates, arguments, firstWords(maxQuoteWords, call.ToolCallID))
+		if printed := firstWords(maxQuoteWords, asPython(call.Text)); !slices.Equal(printed, arguments) {
+			candidates = append(candidates, printed)
+		}
 	}
 
 	var quotes []quote
@@ -54,6 +58,13 @@ func answerQuotes(answer []llm.Part) []quote {
 		}
 	}
 	return quotes
+}
+
+var trailingZeros = regexp.MustCompile(`(":-?\d+\.\d+?)0+\b`)
+
+// asPython changes the words of compact JSON to those that Python prints for it, as ADK does.
+func asPython(arguments string) string {
+	return trailingZeros.ReplaceAllString(strings.ReplaceAll(arguments, `":null`, `":None`), "$1")
 }
 
 func texts(parts []llm.Part) []string {
