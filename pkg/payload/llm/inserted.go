@@ -33,7 +33,7 @@ const (
 )
 
 // insertions lists the blocks that the XML rule of [SplitInserted] misses: plain text, and elements that come alone or
-// share a part with the user's words. The first matching entry is used.
+// follow the user's words in one part. The first matching entry is used.
 var insertions = [...]insertion{
 	{"ADK", "2.17.1", leading, "For context: below is a transcript of what another agent did", ""},
 	{"ADK", "1.40.0", leading, "For context:\n[", ""},
@@ -67,8 +67,8 @@ var insertions = [...]insertion{
 var quotedResult = regexp.MustCompile("^\\[.+\\] `(.+)` tool returned result:\n<<<BEGIN_QUOTED_AGENT_CONTENT>>>")
 
 // SplitInserted divides the parts of a user's message into the user's own words, the results of tools, and context:
-// what a known client inserts, and each part that is only XML. Without other words, the last such part is the user's.
-// Anyone can type these markers, so the result is for display only.
+// what a known client inserts, each part that is only XML, and lines of XML before the words. Without other words, the
+// last part that is XML is the user's. Anyone can type these markers, so the result is for display only.
 func SplitInserted(parts ...string) (own, results, context string) {
 	var others, elements []string
 	for _, part := range parts {
@@ -81,7 +81,11 @@ func SplitInserted(parts ...string) (own, results, context string) {
 	}
 	own, results, context = splitBlocks(strings.Join(others, "\n"))
 	if last := len(elements) - 1; last >= 0 && own == "" && results == "" {
-		own, elements = elements[last], elements[:last]
+		var appended string
+		own, _, appended = splitBlocks(elements[last])
+		elements, context = elements[:last], context+appended
+	} else if xml, words := cutXML(own); xml != "" && words != "" {
+		own, elements = words, append(elements, xml)
 	}
 	return own, results, strings.TrimSpace(strings.Join(append(elements, context), "\n"))
 }
@@ -156,17 +160,29 @@ var startTag = regexp.MustCompile(`^(?:<\?xml[^>]*>\s*)?<([\pL_][\pL\d_.:-]*)(?:
 
 // IsXML reports whether a text consists of one or more XML elements. Their content need not be well-formed.
 func IsXML(text string) bool {
-	for rest := strings.TrimSpace(text); strings.HasSuffix(rest, ">"); {
+	xml, rest := cutXML(text)
+	return xml != "" && rest == ""
+}
+
+// cutXML cuts a text after the last of its leading XML elements that ends a line, and trims both halves.
+func cutXML(text string) (xml, rest string) {
+	text = strings.TrimSpace(text)
+	end := 0
+	for rest = text; ; {
 		match := startTag.FindStringSubmatch(rest)
 		if match == nil {
-			return false
+			break
 		}
 		_, after, isClosed := strings.Cut(rest, "</"+match[1]+">")
-		if rest = strings.TrimSpace(after); rest == "" {
-			return isClosed
+		if !isClosed {
+			break
+		}
+		rest = strings.TrimSpace(after)
+		if rest == "" || strings.Contains(after[:len(after)-len(rest)], "\n") {
+			end = len(text) - len(after)
 		}
 	}
-	return false
+	return text[:end], strings.TrimSpace(text[end:])
 }
 
 // OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted].

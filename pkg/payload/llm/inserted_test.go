@@ -24,15 +24,22 @@ func TestSplitInserted(t *testing.T) {
 
 	// A text has its parts between bars.
 	for name, test := range map[string]struct{ text, own, results, context string }{
-		"before":             {text: reminder + reminder + "Why?", own: "Why?", context: reminder + "\n" + reminder},
-		"after":              {text: "Why?\n" + reminder + "\n", own: "Why?", context: reminder},
-		"between":            {text: "Why?|" + reminder + "|How?", own: "Why?\nHow?", context: reminder},
-		"nothing else":       {text: agentsFile + "|" + reminder, context: agentsFile + "\n" + reminder},
-		"unknown element":    {text: "<new_hint>A</new_hint>|Why?", own: "Why?", context: "<new_hint>A</new_hint>"},
-		"attached file":      {text: read + "|" + file + "|Why?", own: "Why?", context: file + "\n" + read},
-		"pasted document":    {text: "Why?|" + document, own: "Why?", context: document},
-		"XML after context":  {text: file + "|" + question + "|" + reminder, own: question, context: file + "\n" + reminder},
-		"over several parts": {text: "Why?|\n" + references + "|A", own: "Why?", context: references + "\nA"},
+		"before":          {text: reminder + reminder + "Why?", own: "Why?", context: reminder + "\n" + reminder},
+		"after":           {text: "Why?\n" + reminder + "\n", own: "Why?", context: reminder},
+		"between":         {text: "Why?|" + reminder + "|How?", own: "Why?\nHow?", context: reminder},
+		"nothing else":    {text: agentsFile + "|" + reminder, context: agentsFile + "\n" + reminder},
+		"unknown element": {text: "<new_hint>A</new_hint>|Why?", own: "Why?", context: "<new_hint>A</new_hint>"},
+		"attached file":   {text: read + "|" + file + "|Why?", own: "Why?", context: file + "\n" + read},
+		"pasted document": {text: "Why?|" + document, own: "Why?", context: document},
+		"XML after context": {
+			text: file + "|" + question + "|" + reminder, own: question, context: file + "\n" + reminder,
+		},
+		"over several parts":     {text: "Why?|\n" + references + "|A", own: "Why?", context: references + "\nA"},
+		"XML on the first lines": {text: file + "\nWhy?\n" + question, own: "Why?\n" + question, context: file},
+		"listed and unlisted XML in one part": {
+			text: reminder + "\n" + file + "\n\nWhy?", own: "Why?", context: file + "\n" + reminder,
+		},
+		"context after XML in one part": {text: question + "\n" + reminder, own: question, context: reminder},
 		"template": {
 			text: "\nCurrent Task: Why?\n\n" + criteria, own: "Why?", context: "Current Task: \n" + criteria,
 		},
@@ -51,6 +58,8 @@ func TestWordsThatResembleInsertedText(t *testing.T) {
 		{" Why?\n"},
 		{"<question>Why?</question>"},
 		{"Classify:\n<review>Good</review>"},
+		{"<b>Why</b> is it blue?\nBe brief."},
+		{"<question>Why?</question>\n<style>Brief</style>"},
 		{"<b>Why</b> is it <b>blue</b>", "Be brief."},
 		{"<b>Why is it blue <br>", "Be brief."},
 		{"Explain <system-reminder>A</system-reminder>"},
