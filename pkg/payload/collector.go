@@ -108,13 +108,17 @@ var (
 		annotations: []string{
 			"annotations", "audio", "text", "parts", "stop_details",
 			"reasoning_details", "thinking_blocks", "executed_tools", "context", // OpenRouter, LiteLLM, Groq and Azure
+			"reasoning_text",             // GitHub Copilot
 			"variables", "prompt_string", // A prompt of the Responses API, and of llama.cpp
 		},
 		media: []string{"images", "audio"},
 	}
 	toolMessageType = contentType{content: [][]string{{"content"}}, media: messageType.media}
 	compactionType  = contentType{inexact: llm.ServerState, annotations: []string{"content"}}
-	errorType       = contentType{annotations: []string{"message", "detail", "error", "loc", "msg", "metadata", "raw"}}
+	errorType       = contentType{annotations: []string{
+		"message", "detail", "error", "loc", "msg",
+		"metadata", "raw", "failed_generation", // OpenRouter and Groq
+	}}
 )
 
 // textFields are read in an object without an entry in contentTypes, such as a citation or the result of a built-in
@@ -310,6 +314,9 @@ func (c *collector) readField(at position, object *typedObject, name string, val
 // JSON, which the model reads as a whole.
 func (c *collector) readContent(at position, isContent bool, value gjson.Result, depth int) {
 	isJSON := value.Type != gjson.String && value.Type != gjson.Null && !value.IsArray()
+	if isContent && at.isResult && value.IsArray() {
+		isJSON = value.Get("0").IsObject() && !hasAnyField(value.Get("0"), "type", "text")
+	}
 	if isContent && isJSON && (at.isResult || c.isVerbatim && at.field == "content") {
 		c.addText(at, compact(value.Raw))
 		return

@@ -75,3 +75,15 @@ func TestUnknownFieldsAreNoContent(t *testing.T) {
 		t.Errorf("changed %d samples, want at least 100", changed)
 	}
 }
+
+func TestKnownFieldsAreContent(t *testing.T) {
+	decoder := payload.ForPath(chatPath)
+	copilot := decoder.DecodeResponse(textBody(`{"choices":[{"message":{"content":"4","reasoning_text":"2+2"}}]}`))
+	groq := decoder.DecodeResponse(textBody(`{"error":{"message":"Bad call","failed_generation":"f(1"}}`))
+	records := decoder.DecodeRequest(textBody(`{"messages":[{"role":"tool","content":[{"name":"A","left":4}]}]}`))
+
+	got := []string{copilot.Reasoning(), groq.ErrorMessage, records.Messages[0].Text()}
+	if diff := cmp.Diff([]string{"2+2", "Bad call\nf(1", `[{"name":"A","left":4}]`}, got); diff != "" {
+		t.Errorf("texts (-want, +got):\n%s", diff)
+	}
+}
