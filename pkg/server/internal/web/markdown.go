@@ -95,9 +95,9 @@ func (b *markdownBudget) render(role, source string) template.HTML {
 // markupLine matches a line of Markdown in which NUL has replaced each byte that is shown.
 var markupLine = regexp.MustCompile(`^\s*(?:` + strings.Join([]string{
 	`\s*`,
-	`(?:[-*]\s+|\x00+\s+)*(?:#+\s)?[\s*~|\x60]*[\x00|][\x00\s*~|\x60]*`, // bullets, a heading, and text or cells
-	`(?:[-*]\s+|\x00+\s+)*[~\x60]{3,} ?[\w+#.-]*\s*`,                    // a fence, with the language
-	`[-:|\s]*-[-:|\s]+|[*\s]{3,}`,                                       // a rule, or the line below a table's head
+	`(?:[-*]\s+|\x00+\s+)?(?:#+\s+)?[*~\x60]*[\x00|][\x00\s*~|\x60]*`, // a bullet, a heading, and text or cells
+	`(?:[-*]\s+|\x00+\s+)*[~\x60]{3,} ?[\w+#.-]*\s*`,                  // a fence, with the language
+	`[-:|\s]*-[-:|\s]+|(?:\*{3,}|\* \* \*)\s*`,                        // a rule, or the line below a table's head
 }, "|") + `)$`)
 
 // hidesOnlyMarkup reports whether a document shows all of its source except for markup. Markdown drops a row's surplus

@@ -74,7 +74,7 @@ func TestMarkdownKeepsWhatIsNoMarkup(t *testing.T) {
 func TestMarkdownThatWouldHideTextStaysPlain(t *testing.T) {
 	for _, answer := range []string{
 		"|a|b|\n|-|-|\n|1|2|3|", "1. a\n3. b", "1. a\n1. b", "007. Bond", "- old\n+ new", "-", "*", "#", "Fill in:\n\n___",
-		"## Use C #", "```go title=a.go\nx\n```", "ls \\\n  -l",
+		"## Use C #", "```go title=a.go\nx\n```", "ls \\\n  -l", "* * * * *", "* * * * * backup", "- - 5",
 	} {
 		if shown, _ := showAnswer(t, answer); shown != answer {
 			t.Errorf("got %q, want %q", shown, answer)
