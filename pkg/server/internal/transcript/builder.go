@@ -136,7 +136,8 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	}
 	// A side request, such as for a title, can begin with the same messages, but has instructions of its own.
 	hasAnswers := diff.lastInput > 0
-	if turn.Relation == Edited && !hasAnswers && !parent.hasInstructions(next.instructions) {
+	isAlike := turn.Relation == Edited || turn.Relation == Repeats && !slices.Equal(parent.tools, next.tools)
+	if isAlike && !hasAnswers && !parent.hasInstructions(next.instructions) {
 		parent, diff = &thread{}, difference{relation: Starts}
 		turn.Relation, turn.Dropped = Starts, 0
 	}

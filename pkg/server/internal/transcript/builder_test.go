@@ -313,6 +313,12 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 				"continues 2 user:R => assistant:Done",
 			},
 		},
+		"a side request has the same messages": {
+			exchanges: []exchange{
+				{chat(say("system", "T"), q), done}, {`{"tools":[{"name":"f"}],"messages":[` + q + `]}`, reply(a)},
+			},
+			want: []string{"starts system:T user:Q => assistant:Done", "starts tools=1 user:Q => assistant:A"},
+		},
 		"a side request continues the history": {
 			exchanges: []exchange{
 				{chat(q), reply(a)}, {chat(say("system", "T"), q, a, user("Title?")), done}, {chat(q, a, user("R")), done},
