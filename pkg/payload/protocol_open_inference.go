@@ -132,7 +132,7 @@ func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
 		p.setText(validUTF8(parseCopy(body.Data).Get("text_input").Str))
 	}
 	message := parseInferenceMessage(d, body, true)
-	p.RequestModel = cmp.Or(message.Model, p.RequestModel)
+	p.RequestModel = cmp.Or(p.RequestModel, message.Model) // Servers route by the path.
 	message.describe(body, p)
 }
 

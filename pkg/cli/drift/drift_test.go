@@ -155,7 +155,9 @@ func TestModelKeepsItsHistory(t *testing.T) {
 	send := func(age time.Duration, path, income, response, kind string) {
 		id := fmt.Sprint(age, path)
 		data := strings.TrimSuffix(strings.Repeat(income+",", 100), ",")
-		request := `{"inputs":[{"name":"income","shape":[100,1],"datatype":"FP32","data":[` + data + `]}]}`
+		// KServe's client sends a name of its own, which no server routes by.
+		request := `{"model_name":"` + id + `","inputs":[{"name":"income","shape":[100,1],"datatype":"FP32","data":[` +
+			data + `]}]}`
 		for kind, body := range map[string]string{"request": request, kind: response} {
 			event := cloudevents.New()
 			event.SetID(id + kind)
@@ -194,6 +196,26 @@ func TestModelKeepsItsHistory(t *testing.T) {
 	}
 	if !slices.Equal(got, want) || strings.Contains(result.Stdout, "sampled") {
 		t.Errorf("want %q, got %s", want, result)
+	}
+}
+
+func TestUnreadableFileIsNotJudged(t *testing.T) {
+	start := time.Now().Add(-time.Hour).UTC()
+	tt := newDriftTable(t, start)
+	tt.MustFlush()
+	at := func(offset time.Duration) string { return start.Add(offset).Format(time.RFC3339Nano) }
+	command := fmt.Sprintf("drift --from %s --reference-since %s --since %s --until %s",
+		tt.Dir, at(0), at(150*time.Second), at(299*time.Second))
+	clitest.CheckResult(t, cli.Run(t, command), 0, "no drift")
+
+	damaged := filepath.Join(tt.Dir, "day="+start.Format(time.DateOnly), "damaged.parquet")
+	if err := os.WriteFile(damaged, []byte("PAR1"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	result := cli.Run(t, command)
+	isNamed := strings.Contains(result.Stderr, "damaged.parquet")
+	if result.Status() != 2 || !isNamed || !strings.Contains(result.Stdout, "unreadable files were not compared") {
+		t.Errorf("want status 2, a note and the name of the file, got %s", result)
 	}
 }
 
