@@ -460,7 +460,7 @@ func TestRepeatedIDsAreNoNewCategories(t *testing.T) {
 	}
 }
 
-// KServe's logger names the model only in a response that has not failed.
+// KServe's logger names the model only in a response that has not failed. By default, it sends no other.
 func TestUnnamedFailuresBelongToOnlyModel(t *testing.T) {
 	for models, want := range map[int]string{1: "churn (model m0)", 2: "churn"} {
 		today, yesterday := dayOfTraffic(0, 400, 1, calmRow), dayOfTraffic(1, 400, 1, calmRow)
@@ -473,6 +473,20 @@ func TestUnnamedFailuresBelongToOnlyModel(t *testing.T) {
 		if got != want || (result.Verdict == drift.Drifted) != (models == 1) {
 			t.Errorf("%d models: got %s and %s, want %s", models, got, result.Verdict, want)
 		}
+	}
+
+	today, yesterday := dayOfTraffic(0, 400, 1, lateFault), dayOfTraffic(1, 400, 1, calmRow)
+	for _, x := range slices.Concat(today, yesterday) {
+		if strings.Contains(x.Request, "null") {
+			x.Failed, x.Response = nil, ""
+		} else {
+			x.Model = "churn_1"
+		}
+	}
+	detector, _ := newDetector(today, yesterday)
+	const want = "drifted; feature_1 missing in 30 % of rows, usually 0 %"
+	if got := describe(compareOnlyService(t, detector, nil)); got != want {
+		t.Errorf("without the responses of failures: got %q, want %q", got, want)
 	}
 }
 

@@ -269,12 +269,12 @@ func (f *serviceFinder) resolveModels(ctx context.Context, group *Service, names
 		return names, nil
 	}
 
-	// KServe's logger sends no path, so only a response names the model, and an error does not.
+	// KServe's logger sends no path, so only a response names the model. An error does not, or is not even sent.
 	model := known.Groups[0].Values[0]
 	others := withComparison(existenceFilter(group.Filter), "model", table.NotEqual, model)
 	outcomes, err := f.values(ctx, others, "failed")
-	haveAllFailed := len(outcomes.Groups) == 1 && outcomes.Groups[0].Values[0] == "true"
-	if !haveAllFailed {
+	hasSucceeded := func(outcome table.Group) bool { return outcome.Values[0] == "false" }
+	if slices.ContainsFunc(outcomes.Groups, hasSucceeded) {
 		return names, err
 	}
 	group.Model, group.isOnlyModel = model, true
