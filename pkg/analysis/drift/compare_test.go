@@ -81,6 +81,7 @@ func TestCompareDescribesChanges(t *testing.T) {
 	const rows = 1000
 	huge := spread(-math.MaxFloat64, math.MaxFloat64)
 	infinity := always(math.Inf(1))
+	long := strings.Repeat("ä", 100)
 	tests := map[string]struct {
 		usual, current generator
 		reason         drift.Reason
@@ -114,7 +115,9 @@ func TestCompareDescribesChanges(t *testing.T) {
 		"category vanished": {mix(2, cycle("red"), unique("a")), unique("a"),
 			drift.ReasonShifted, `other than "red" in 100 % of rows, usually 80 %`, 1000},
 		"IDs":       {unique("a"), unique("b"), "", "looks like text or IDs, whose content is not compared", 0},
-		"long text": {unique(strings.Repeat("a", 200)), cycle(strings.Repeat("b", 200)), "", "looks like text", 0},
+		"long text": {unique(long + "a"), unique(long + "b"), "", "looks like text", 0},
+		"stuck text": {unique(long), cycle(long),
+			drift.ReasonStuck, `stuck at "` + long[:80], 1000},
 		"stuck IDs": {unique("a"), cycle("none"),
 			drift.ReasonStuck, `stuck at "none" in 100 % of rows, usually 0 %`, 1000},
 		"counter":   {counter(0, 1), counter(5000, 1), "", "looks like a counter or a timestamp", 0},
@@ -363,6 +366,10 @@ func TestCompareTellsLastingFaultFromPattern(t *testing.T) {
 		'/': summarizeColumn(500, 1, mix(4, noValue, ordinary)),
 		'X': summarizeColumn(500, 1, noValue),
 		'S': summarizeColumn(500, 1, unique("")),
+		'%': summarizeColumn(500, 1, mix(7, noValue, ordinary)),
+		'0': summarizeColumn(500, 1, always(0)),
+		'1': summarizeColumn(500, 1, always(1)),
+		'2': summarizeColumn(500, 1, always(2)),
 	}
 	// The last day is judged.
 	for days, want := range map[string]drift.Verdict{
@@ -376,6 +383,20 @@ func TestCompareTellsLastingFaultFromPattern(t *testing.T) {
 		"..........SSSSSSSS...........": drift.Usual,
 		"..XX.....XX.....XX.....XX..X":  drift.Usual,
 		".XXXXXX.XXXXXX.XXXXXX.XXXXXX":  drift.Usual,
+		// A fault that has returned.
+		"...X..........XXXXXXXXXXXXXXX": drift.Drifted,
+		".../..........///////////////": drift.Drifted,
+		".....0000000000....0000000000": drift.Drifted,
+		".....SSSSSSSSSS....SSSSSSSSSS": drift.Drifted,
+		"XXXXXXXXXX....XXXXXXXXXXXXXXX": drift.Drifted,
+		"..XX.....XX":                   drift.Usual,
+		"XXXX...XXXXXXXXXXXX...XXXXXXX": drift.Usual,
+		// A fault in all rows of a column that varies widely, and a stale cache.
+		"..%%.....%%.....%%.....XXXXXX": drift.Drifted,
+		"..................01201201201": drift.Drifted,
+		// A holiday in another time zone, and the canary of a version.
+		"0000000000..00000000000000000": drift.Usual,
+		"1111111111....222222222222222": drift.Usual,
 	} {
 		var history []*drift.Summary
 		for _, day := range days {

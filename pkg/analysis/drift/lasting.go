@@ -36,12 +36,36 @@ func (c *comparison) findLastingFault() (Finding, bool) {
 		if fault.reason == ReasonStuck && !before.hasBecomeStuck(found) {
 			continue
 		}
-		finding := before.drifted(fault.measure, found)
-		finding.Sentence += fmt.Sprintf("; also on %s. If this is intended, accept it with --reference",
-			strutil.Count(len(faulty), "earlier day"))
-		return finding, true
+		return before.driftedSince(len(faulty), fault.measure, found), true
 	}
 	return Finding{}, false
+}
+
+// findOutage looks for a fault in all rows. That is no matter of degree, so how much the column varies does not count.
+func (c *comparison) findOutage() (Finding, bool) {
+	for _, fault := range c.possibleFaults() {
+		days := fault.usableDays(c.reference)
+		healthy, isOrdinary := fault.daysWithoutOutage(days)
+		// A holiday or the start of a month can vary on two days, if its time zone is not ours.
+		if !fault.fills(c.current) || isOrdinary || len(days) < MinDays || len(healthy) <= 2 {
+			continue
+		}
+		before := newComparison(c.current, healthy, c.columns)
+		found := change{fault.difference(c.current, healthy, fault.condition), fault.condition}
+		if found.size > before.threshold(fault.measure) {
+			return before.driftedSince(len(days)-len(healthy), fault.measure, found), true
+		}
+	}
+	return Finding{}, false
+}
+
+func (c *comparison) driftedSince(earlierDays int, m measure, found change) Finding {
+	finding := c.drifted(m, found)
+	if earlierDays > 0 {
+		finding.Sentence += fmt.Sprintf("; also on %s. If this is intended, accept it with --reference",
+			strutil.Count(earlierDays, "earlier day"))
+	}
+	return finding
 }
 
 // fault is a condition whose growth means that something is broken, and the measure that judges it.
@@ -67,11 +91,40 @@ func (c *comparison) possibleFaults() []fault {
 	return faults
 }
 
+func (f fault) usableDays(days pool) pool {
+	return slices.DeleteFunc(slices.Clone(days), func(d *distribution) bool { return f.base(d) < minDayRows })
+}
+
+func (f fault) fills(d *distribution) bool {
+	return f.share(pool{d}, f.condition) == 1
+}
+
+// daysWithoutOutage returns the days that the fault does not fill. The fault is ordinary if it has ended more than
+// once, may be weekly, or is a change from one constant to another.
+func (f fault) daysWithoutOutage(days pool) (healthy pool, isOrdinary bool) {
+	// A stale cache has another value now and then.
+	isConstant := func(d *distribution) bool { return f.reason == ReasonStuck && !d.varies() }
+	onset := len(days)
+	for onset > 0 && (f.fills(days[onset-1]) || isConstant(days[onset-1])) {
+		onset--
+	}
+	healthy = slices.DeleteFunc(slices.Clone(days[:onset]), f.fills)
+	isOrdinary = slices.ContainsFunc(healthy, isConstant)
+	if start := slices.IndexFunc(days[:onset], f.fills); start >= 0 {
+		end := start + onset - len(healthy)
+		isFrequent := slices.ContainsFunc(days[end:onset], f.fills)
+		isWeekly := max(start, end-start, onset-end, len(days)+1-onset) < MinDays
+		isRepair := start == 0 && f.reason == ReasonType
+		isOrdinary = isOrdinary || isFrequent || isWeekly || isRepair
+	}
+	return healthy, isOrdinary
+}
+
 // divide returns the days before the fault began, and the later days that have it. A day has the fault if it is closer
 // to the current period than to the healthiest day. Both results are nil if the fault comes and goes, as a weekly
 // pattern does.
 func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
-	days = slices.DeleteFunc(slices.Clone(days), func(d *distribution) bool { return f.base(d) < minDayRows })
+	days = f.usableDays(days)
 	size := 0.0
 	for _, day := range days {
 		size = max(size, f.difference(current, pool{day}, f.condition))
@@ -80,10 +133,11 @@ func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 		return nil, nil
 	}
 	hasFault := func(day *distribution) bool { return f.difference(current, pool{day}, f.condition) < size/2 }
-	start := slices.IndexFunc(days, func(day *distribution) bool { return !hasFault(day) })
+	lacksFault := func(day *distribution) bool { return !hasFault(day) }
+	start := slices.IndexFunc(days, lacksFault)
 	days = days[start:]
 	onset := slices.IndexFunc(days, hasFault)
-	faulty = slices.DeleteFunc(slices.Clone(days), func(day *distribution) bool { return !hasFault(day) })
+	faulty = slices.DeleteFunc(slices.Clone(days), lacksFault)
 	// If the history begins like today, a few different days were an incident, and no repair. For a change of type,
 	// any number of days were, because neither type is known to be the right one.
 	isIncident := start > 0 && (onset < MinDays || f.reason == ReasonType)
@@ -93,19 +147,23 @@ func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	// A weekly pattern pauses in every week, and is never absent for a whole one.
 	pauses := len(days) - onset - len(faulty)
 	isSteady := pauses < max(1, (len(days)-onset)/7)
+	hasReturned := len(days)-len(faulty) >= MinDays && !slices.ContainsFunc(days[len(days)-MinDays:], lacksFault)
 	isGrossAndNew := size > grossChange && onset >= MinDays
-	if !isSteady && !isGrossAndNew {
+	if !isSteady && !hasReturned && !isGrossAndNew {
 		return nil, nil
 	}
 	// The fault may have begun late on the day before.
 	return days[:max(onset-1, 1)], faulty
 }
 
-// hasBecomeStuck is false for a column that had one value before too, such as a month or a version.
+// hasBecomeStuck is false for a column that mostly had one value before too, such as a month or a version.
 func (c *comparison) hasBecomeStuck(grown change) bool {
-	hasVaried := slices.ContainsFunc(c.reference, func(d *distribution) bool {
-		values := commonValues(d)
-		return d.present() > 0 && (len(values) == 0 || d.count(values[0]) < d.present())
-	})
+	constantDays := slices.DeleteFunc(slices.Clone(c.reference), (*distribution).varies)
+	hasVaried := 2*len(constantDays) <= len(c.reference)
 	return hasVaried && (c.isStuck(grown.condition) || grown.size > grossChange)
+}
+
+func (d *distribution) varies() bool {
+	values := commonValues(d)
+	return d.present() > 0 && (len(values) == 0 || d.count(values[0]) < d.present())
 }

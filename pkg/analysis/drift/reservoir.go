@@ -160,8 +160,7 @@ func (p *packedCells) append(cell rows.Cell) {
 	}
 	if cell.Kind == rows.CellCategory {
 		p.categories = append(p.categories, make([]string, len(p.numbers)-len(p.categories))...)
-		// A Sample does not tell longer strings apart.
-		p.categories = append(p.categories, strings.Clone(cell.Category[:min(len(cell.Category), maxCategoryBytes+1)]))
+		p.categories = append(p.categories, strings.Clone(Category(cell.Category).category))
 	}
 	p.numbers = append(p.numbers, number)
 }

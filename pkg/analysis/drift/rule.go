@@ -107,6 +107,7 @@ func (c *comparison) judge() Finding {
 	if finding, isFound := c.findLastingFault(); isFound {
 		return finding
 	}
+	outage, hasOutage := c.findOutage()
 	c.dropIncidents()
 
 	isVolatile := false
@@ -119,6 +120,9 @@ func (c *comparison) judge() Finding {
 			return c.drifted(m, largest)
 		}
 		isVolatile = isVolatile || ordinary > 0.5
+	}
+	if hasOutage {
+		return outage
 	}
 
 	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram()}

@@ -10,8 +10,11 @@ SPDX-License-Identifier: Apache-2.0
 package drift
 
 import (
+	"fmt"
 	"math"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -24,7 +27,7 @@ const (
 	// Each column of a Sample tells ownCategories distinct strings apart, and all columns share room for more.
 	ownCategories    = 100
 	sharedCategories = 50_000
-	// maxCategoryBytes is the length above which a string counts as text.
+	// maxCategoryBytes is the length to which a string is abridged.
 	maxCategoryBytes = 100
 	// maxNameBytes is the length of the longest name of a column.
 	maxNameBytes = 256
@@ -54,8 +57,13 @@ func Number(number float64) Value {
 	return Value{number: number, isNumber: true}
 }
 
-// Category returns a categorical value, such as "red" or "true". The empty string is missing.
+// Category returns a categorical value, such as "red" or "true". The empty string is missing. A long one is
+// abridged, and ends in a checksum that tells it from others.
 func Category(category string) Value {
+	if len(category) > maxCategoryBytes {
+		checksum := fmt.Sprintf("… %08x", hashCategory(category))
+		category = strutil.Clip(category, maxCategoryBytes-len(checksum)) + checksum
+	}
 	return Value{category: category}
 }
 
@@ -102,7 +110,7 @@ type sampleColumn struct {
 	redacted int
 }
 
-// otherCode stands for the strings that are too long or too many.
+// otherCode stands for the strings that are too many.
 const otherCode = math.MaxUint16
 
 // Rows returns the number of rows in the sample.
@@ -205,7 +213,7 @@ func (s *Sample) code(c *sampleColumn, category string) uint16 {
 		return code
 	}
 	needsShared := len(c.categories) >= ownCategories
-	if len(category) > maxCategoryBytes || (needsShared && s.shared == sharedCategories) {
+	if needsShared && s.shared == sharedCategories {
 		return otherCode
 	}
 	if needsShared {
