@@ -53,7 +53,7 @@ func TestScreenshots(t *testing.T) {
 	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]
 		.find(row => row.innerText.includes("kettle")).querySelector("`+rowLinkSelector+`").href`)
 	b.navigate(runURL + "&search=" + wrongAmount)
-	b.saveScreenshot("agent-run.png", 976, 1020)
+	b.saveScreenshot("agent-run.png", 976, 1078)
 
 	classifier := newTestServer(t)
 	classifier.addEvents(churnEvents(time.Now())...)
