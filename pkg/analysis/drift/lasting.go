@@ -41,12 +41,12 @@ func (c *comparison) findLastingFault() (Finding, bool) {
 	return Finding{}, false
 }
 
-// findOutage looks for a fault in all rows. That is no matter of degree, so how much the column varies does not count.
+// findOutage looks for a fault in all rows, which is a finding however much the column ordinarily varies.
 func (c *comparison) findOutage() (Finding, bool) {
 	for _, fault := range c.possibleFaults() {
 		days := fault.usableDays(c.reference)
 		healthy, isOrdinary := fault.daysWithoutOutage(days)
-		// A holiday or the start of a month can vary on two days, if its time zone is not ours.
+		// Two days are no proof: a calendar feature in another time zone varies on the days on which it changes.
 		if !fault.fills(c.current) || isOrdinary || len(days) < MinDays || len(healthy) <= 2 {
 			continue
 		}

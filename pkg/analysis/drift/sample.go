@@ -110,7 +110,7 @@ type sampleColumn struct {
 	redacted int
 }
 
-// otherCode stands for the strings that are too many.
+// otherCode stands for the strings beyond ownCategories and sharedCategories.
 const otherCode = math.MaxUint16
 
 // Rows returns the number of rows in the sample.

@@ -101,9 +101,9 @@ func (p Part) String() string {
 	return p.Text
 }
 
-// Fit says how well a result fits a call, or is 0 if it cannot belong to it. The IDs decide if both have one, or else
-// the name of the tool if the result has one. A result belongs to the first of the calls without one that fit best, so
-// equal IDs pair by name, and then by order.
+// Fit scores how well a result matches a call, from 0 for not at all to 3. The IDs decide if both have one, and
+// otherwise the tool's name, if the result has it. A result belongs to the first unanswered call with the highest score,
+// so calls with equal IDs are paired by name, and then by order.
 func (p Part) Fit(call Part) int {
 	hasIDs, hasSameName := p.ToolCallID != "" && call.ToolCallID != "", p.ToolName == call.ToolName
 	switch {
