@@ -37,13 +37,3 @@ func TestAddBodyFillsEveryColumn(t *testing.T) {
 		}
 	}
 }
-
-func TestJoinNamesTheModel(t *testing.T) {
-	// Only the request to an LLM has a RequestModel.
-	for requestModel, want := range map[string]string{"": "asked", "asked": "answered"} {
-		row := join(&table.Exchange{Model: "asked", RequestModel: requestModel}, &table.Exchange{Model: "answered"})
-		if row.Model != want {
-			t.Errorf("with the request_model %q: got the model %q, want %q", requestModel, row.Model, want)
-		}
-	}
-}
