@@ -23,6 +23,9 @@ type Exchange struct {
 	// FirstChunkMS is the time from the start of the request to the first byte of a streamed LLM response, in
 	// milliseconds. NULL for all other responses.
 	FirstChunkMS *int64 `json:"first_chunk_ms,omitempty" column:"3,scalar"`
+	// FirstTokenMS is the time from the start of the request to the first generated output of a streamed LLM response,
+	// such as text, reasoning or a tool call, in milliseconds. NULL for all other responses, and if it is unknown.
+	FirstTokenMS *int64 `json:"first_token_ms,omitempty" column:"64,scalar"`
 	// Status is the HTTP status code of the response. NULL if the model server did not respond, without a response
 	// event, and if KServe's logger sent none.
 	Status int64 `json:"status,omitempty" column:"4,label"`

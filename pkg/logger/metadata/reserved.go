@@ -39,7 +39,7 @@ var reservedNames = toSet(
 	"agentchain", "agenthops", "agentinstance", "agentsequence",
 	"clientrequestid", ClientTraceParent, "component", "durationms", EncodedAttributes, "grpcstatus",
 	"genaicachedtokens", "genaicachewritetokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms",
-	"genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
+	"genaifirsttokenms", "genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",
 	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "merged", "namespace",
 	"omitted", OmittedAttributes, "partial", "revision", "statuscode", Unpaired, Unsplit, "urlquery", "urlquerypartial",

@@ -145,6 +145,7 @@ func setResponseColumns(event *table.Event, cloudEvent *cloudevents.Event, attri
 	}
 	x.ResponseSequence = int64(event.Sequence)
 	x.FirstChunkMS = attributes.integer("genaifirstchunkms")
+	x.FirstTokenMS = attributes.integer("genaifirsttokenms")
 	x.Failed = new(event.Kind == table.KindFailure)
 	if status := attributes.integer("statuscode"); status != nil {
 		x.Status = *status
