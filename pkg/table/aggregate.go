@@ -18,6 +18,8 @@ const (
 	// MaxGroups is the highest [AggregateQuery.Limit].
 	MaxGroups = 50_000
 
+	// MaxGroupFields bounds [AggregateQuery.GroupBy].
+	MaxGroupFields = 8
 	// MissingTokens can be summed like a column. It is 1 if an LLM has answered without token counts, and otherwise NULL:
 	//
 	//	status BETWEEN 200 AND 299 AND NOT coalesce(input_tokens > 0 OR output_tokens > 0, false)
@@ -87,14 +89,15 @@ func (g *Group) Add(other Group) {
 	g.Exchanges += other.Exchanges
 	g.Weight = addSaturating(g.Weight, other.Weight)
 	for i, sum := range other.Sums {
-		g.Sums[i].add(sum)
+		g.Sums[i].Add(sum)
 	}
 	for i, histogram := range other.Histograms {
-		g.Histograms[i].merge(histogram)
+		g.Histograms[i].Merge(histogram)
 	}
 }
 
-func (s *Sum) add(other Sum) {
+// Add adds another sum.
+func (s *Sum) Add(other Sum) {
 	s.Total = addSaturating(s.Total, other.Total)
 	s.Count = addSaturating(s.Count, other.Count)
 }

@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-const maxGroupFields, maxSums, maxHistograms = 8, 16, 4
+const maxSums, maxHistograms = 16, 4
 
 // nullNumber stands for NULL among the results of [ReadNumbers], which are never negative.
 const nullNumber = -1
@@ -42,9 +42,9 @@ func NewAggregator(query AggregateQuery) (*Aggregator, error) {
 	if query.Limit < 0 || query.Limit > MaxGroups {
 		return nil, Invalidf("invalid limit %d: must be at most %d groups", query.Limit, MaxGroups)
 	}
-	if len(query.GroupBy) > maxGroupFields || len(query.Sums) > maxSums || len(query.Histograms) > maxHistograms {
+	if len(query.GroupBy) > MaxGroupFields || len(query.Sums) > maxSums || len(query.Histograms) > maxHistograms {
 		return nil, Invalidf("too many names: use at most %d fields to group by, %d sums and %d histograms",
-			maxGroupFields, maxSums, maxHistograms)
+			MaxGroupFields, maxSums, maxHistograms)
 	}
 	for _, name := range query.GroupBy {
 		if err := checkGroupField(name); err != nil {
@@ -284,7 +284,7 @@ func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
 		if overflow > 0 || product > math.MaxInt64 {
 			product = math.MaxInt64
 		}
-		s.groups[i].totals.Sums[n].add(Sum{Total: int64(product), Count: weight})
+		s.groups[i].totals.Sums[n].Add(Sum{Total: int64(product), Count: weight})
 	}
 	return nil
 }

@@ -27,6 +27,9 @@ const (
 	GreaterOrEqual Operator = ">="
 )
 
+// AnyValue stands for all values after [NotEqual]. So team!=(any) selects the exchanges without a team.
+const AnyValue = "(any)"
+
 // operators has <= before <, and >= before >, so that the longest match is found first.
 var operators = []Operator{NotEqual, LessOrEqual, GreaterOrEqual, Equal, Less, Greater}
 
@@ -161,7 +164,9 @@ func (c Comparison) compile() (condition, error) {
 	predicate := func(v Value) bool {
 		return v.Key == field.MetadataKey && c.Operator.holds(strings.Compare(v.Text, c.Value))
 	}
-	if column := field.Columns[0]; column.isNumeric() {
+	if c.Operator == NotEqual && c.Value == AnyValue {
+		predicate = func(v Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
+	} else if column := field.Columns[0]; column.isNumeric() {
 		low, high, err := parseIntRange(column, c.Value)
 		if err != nil {
 			return condition{}, err

@@ -89,8 +89,8 @@ func (c *bucketCounts) take() Histogram {
 	return histogram
 }
 
-// merge shares no memory with other.
-func (h *Histogram) merge(other Histogram) {
+// Merge adds the counts of another histogram, and shares no memory with it.
+func (h *Histogram) Merge(other Histogram) {
 	if len(*h) == 0 {
 		*h = slices.Clone(other)
 		return
