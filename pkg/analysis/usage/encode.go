@@ -1,0 +1,161 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"cmp"
+	"encoding/csv"
+	"encoding/json"
+	"io"
+	"regexp"
+	"strconv"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// NullLabel is how a person sees the value NULL.
+const NullLabel = "(none)"
+
+// measure is a column of the CSV, and a field of the JSON. Its value is a JSON number or boolean, or empty if unknown.
+type measure struct{ name, value string }
+
+func (t Totals) measures() []measure {
+	number := func(n int64, isKnown bool) string {
+		if !isKnown {
+			return ""
+		}
+		return strconv.FormatInt(n, 10)
+	}
+	sum := func(s table.Sum) string { return number(s.Total, s.Count > 0) }
+	quantile := func(h table.Histogram, q float64) string { return number(h.Quantile(q), len(h) > 0) }
+	var cost string
+	if t.Cost.Valid {
+		cost = t.Cost.Decimal.String()
+	}
+	return []measure{
+		{"requests", number(t.Requests, true)},
+		{"failures", number(t.Failures, true)},
+		{"input_tokens", sum(t.InputTokens)},
+		{"cached_tokens", sum(t.CachedTokens)},
+		{"cache_write_tokens", sum(t.CacheWriteTokens)},
+		{"output_tokens", sum(t.OutputTokens)},
+		{"duration_p50_ms", quantile(t.Duration, 0.5)},
+		{"duration_p95_ms", quantile(t.Duration, 0.95)},
+		{"first_token_p50_ms", quantile(t.FirstToken, 0.5)},
+		{"first_token_p95_ms", quantile(t.FirstToken, 0.95)},
+		{"cost", cost},
+		{"without_tokens", number(t.WithoutTokens, true)},
+		{"without_price", number(t.WithoutPrice, true)},
+		{"estimated", strconv.FormatBool(t.IsEstimate())},
+	}
+}
+
+// FormatStart returns the step of a row in the report's time zone: 2026-12, 2026-12-21, or a time in RFC 3339.
+func (r *Report) FormatStart(row Row) string {
+	switch r.Step {
+	case table.Month:
+		return row.Start.Format("2006-01")
+	case table.Day:
+		return row.Start.Format(time.DateOnly)
+	default:
+		return row.Start.Format(time.RFC3339)
+	}
+}
+
+// Currency returns the currency of the costs, which can be empty.
+func (r *Report) Currency() string {
+	if r.Prices == nil {
+		return ""
+	}
+	return r.Prices.Currency
+}
+
+// WriteCSV writes a header and the rows, without their total. An unknown value is an empty cell.
+func (r *Report) WriteCSV(w io.Writer) error {
+	writer := csv.NewWriter(w)
+	write := func(start string, values []string, measures []measure, currency string) {
+		var record []string
+		if r.Step != "" {
+			record = append(record, start)
+		}
+		for _, value := range values {
+			record = append(record, escapeFormula(value))
+		}
+		for _, m := range measures {
+			record = append(record, m.value)
+		}
+		// Error reports a failed write.
+		_ = writer.Write(append(record, escapeFormula(currency)))
+	}
+
+	header := Totals{}.measures()
+	for i := range header {
+		header[i].value = header[i].name
+	}
+	write("start", r.By, header, "currency")
+	for _, row := range r.Rows {
+		write(r.FormatStart(row), row.Values, row.measures(), r.Currency())
+	}
+	writer.Flush()
+	return writer.Error()
+}
+
+// formulaStart matches where a spreadsheet may see a formula begin. In many locales it splits cells at semicolons.
+var formulaStart = regexp.MustCompile(`(^|[;\t\r\n])([\s"]*[-=+@])`)
+
+// escapeFormula keeps a spreadsheet from running a value that a client chose, by putting an apostrophe before it. See
+// https://owasp.org/www-community/attacks/CSV_Injection.
+func escapeFormula(value string) string {
+	return formulaStart.ReplaceAllString(value, "$1'$2")
+}
+
+// WriteJSON writes the report as one object. Rows have the fields of the CSV, and an unknown value is null.
+func (r *Report) WriteJSON(w io.Writer) error {
+	rows := make([]map[string]any, len(r.Rows))
+	for i, row := range r.Rows {
+		group := map[string]*string{}
+		for n, name := range r.By {
+			group[name] = nil
+			if row.Values[n] != "" {
+				group[name] = &row.Values[n]
+			}
+		}
+		rows[i] = row.jsonFields()
+		rows[i]["group"] = group
+		if r.Step != "" {
+			rows[i]["start"] = row.Start
+		}
+	}
+	report := struct {
+		Since      time.Time        `json:"since,omitzero"`
+		Until      time.Time        `json:"until,omitzero"`
+		Currency   string           `json:"currency,omitempty"`
+		Rows       []map[string]any `json:"rows"`
+		Total      map[string]any   `json:"total"`
+		LostEvents *uint64          `json:"lost_events"`
+		Warnings   []string         `json:"warnings"`
+	}{
+		Since:    r.Filter.Since,
+		Until:    r.Filter.Until,
+		Currency: r.Currency(),
+		Rows:     rows,
+		Total:    r.Total.jsonFields(),
+		Warnings: append([]string{}, r.Warnings()...),
+	}
+	if count, isKnown := r.LostEvents(); isKnown {
+		report.LostEvents = &count
+	}
+	return json.NewEncoder(w).Encode(report)
+}
+
+func (t Totals) jsonFields() map[string]any {
+	fields := map[string]any{}
+	for _, m := range t.measures() {
+		fields[m.name] = json.RawMessage(cmp.Or(m.value, "null"))
+	}
+	return fields
+}

@@ -1,0 +1,221 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/shopspring/decimal"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Prices is a price list, as docs/guides/usage.md describes it. Nil is a list without prices. Its JSON form is valid
+// input for [ParsePrices].
+type Prices struct {
+	// Currency labels the amounts, and can be empty.
+	Currency string `json:"currency,omitempty"`
+	// Models is in ascending order of From.
+	Models []Price `json:"models"`
+}
+
+// Price is what a model costs from one day on, until its next price starts.
+type Price struct {
+	Model string `json:"model"`
+	// From is a date in UTC, such as 2026-12-01. Empty means since ever.
+	From string `json:"from,omitempty"`
+	// These are per million tokens. Either all or none of them are valid.
+	Input      decimal.NullDecimal `json:"input,omitzero"`
+	Cached     decimal.NullDecimal `json:"cached,omitzero"`
+	CacheWrite decimal.NullDecimal `json:"cache_write,omitzero"`
+	Output     decimal.NullDecimal `json:"output,omitzero"`
+	// Request is charged for each request that has not failed, in addition to its tokens.
+	Request decimal.NullDecimal `json:"request,omitzero"`
+
+	start time.Time
+}
+
+// ParsePrices reads a price list in YAML. An error names the line.
+func ParsePrices(data []byte) (*Prices, error) {
+	var file struct {
+		Currency string      `yaml:"currency"`
+		Models   []yaml.Node `yaml:"models"`
+	}
+	var document, next yaml.Node
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+		return nil, errors.New("line 1: missing models")
+	} else if err != nil {
+		return nil, err
+	}
+	if err := decoder.Decode(&next); !errors.Is(err, io.EOF) {
+		return nil, errors.Join(err, fmt.Errorf("line %d: must be one YAML document", next.Line))
+	}
+	if err := decodeFields(document.Content[0], &file, "currency", "models"); err != nil {
+		return nil, err
+	}
+
+	prices := &Prices{Currency: file.Currency, Models: []Price{}}
+	for _, node := range file.Models {
+		price, err := parsePrice(&node)
+		if err != nil {
+			return nil, err
+		}
+		isDuplicate := func(other Price) bool { return other.Model == price.Model && other.From == price.From }
+		if slices.ContainsFunc(prices.Models, isDuplicate) {
+			return nil, fmt.Errorf("line %d: %q has a price already: give this one another from", node.Line, price.Model)
+		}
+		prices.Models = append(prices.Models, price)
+	}
+	slices.SortStableFunc(prices.Models, func(a, b Price) int { return a.start.Compare(b.start) })
+	return prices, nil
+}
+
+// decodeFields decodes a map that may have only the given fields.
+func decodeFields(node *yaml.Node, target any, names ...string) error {
+	if node.Kind != yaml.MappingNode {
+		return fmt.Errorf("line %d: must be a map with the fields %v", node.Line, names)
+	}
+	for field := range slices.Chunk(node.Content, 2) {
+		if key := field[0]; !slices.Contains(names, key.Value) {
+			return fmt.Errorf("line %d: unknown field %q: must be one of %v", key.Line, key.Value, names)
+		}
+	}
+	return node.Decode(target)
+}
+
+// amountPattern bounds the exponent, because exact arithmetic writes out all digits.
+var amountPattern = regexp.MustCompile(`^\d*\.?\d+([eE][-+]?\d\d?)?$`)
+
+func parsePrice(node *yaml.Node) (Price, error) {
+	var fields map[string]yaml.Node
+	err := decodeFields(node, &fields, "model", "from", "input", "cached", "cache_write", "output", "request")
+	if err != nil {
+		return Price{}, err
+	}
+	parseAmount := func(name string, fallback decimal.NullDecimal) decimal.NullDecimal {
+		field, exists := fields[name]
+		if !exists {
+			return fallback
+		}
+		if !amountPattern.MatchString(field.Value) {
+			err = fmt.Errorf("line %d: invalid %s %q: must be a number such as 0.15", field.Line, name, field.Value)
+			return fallback
+		}
+		return decimal.NewNullDecimal(decimal.RequireFromString(field.Value))
+	}
+
+	var none decimal.NullDecimal
+	price := Price{Model: fields["model"].Value, From: fields["from"].Value}
+	price.Input = parseAmount("input", none)
+	price.Cached = parseAmount("cached", price.Input)
+	price.CacheWrite = parseAmount("cache_write", price.Input)
+	price.Output = parseAmount("output", none)
+	price.Request = parseAmount("request", none)
+	if err != nil {
+		return Price{}, err
+	}
+	if from, exists := fields["from"]; exists {
+		if price.start, err = time.Parse(time.DateOnly, price.From); err != nil {
+			return Price{}, fmt.Errorf("line %d: invalid from %q: must be a date such as 2026-12-01", from.Line, from.Value)
+		}
+	}
+
+	hasTokenPrice := price.Cached.Valid || price.CacheWrite.Valid || price.Output.Valid
+	switch {
+	case price.Model == "":
+		return Price{}, fmt.Errorf("line %d: missing model", node.Line)
+	case hasTokenPrice && !(price.Input.Valid && price.Output.Valid):
+		return Price{}, fmt.Errorf("line %d: a price for tokens needs input and output: write 0 if free", node.Line)
+	case !hasTokenPrice && !price.Request.Valid:
+		return Price{}, fmt.Errorf("line %d: missing price: set input and output, or request", node.Line)
+	}
+	return price, nil
+}
+
+// Cost returns the cost of one exchange, without its sampling weight. It is invalid if the model has no price, or if
+// the exchange has nothing that the price applies to.
+func (p *Prices) Cost(x *table.Exchange) decimal.NullDecimal {
+	price, isFound := p.lookup(x.Model, x.RequestModel, x.Time.Time())
+	if !isFound {
+		return decimal.NullDecimal{}
+	}
+	sum := func(tokens *int64) table.Sum {
+		if tokens == nil {
+			return table.Sum{}
+		}
+		return table.Sum{Total: max(*tokens, 0), Count: 1}
+	}
+	totals := Totals{
+		Requests:         1,
+		InputTokens:      sum(x.InputTokens),
+		CachedTokens:     sum(x.CachedTokens),
+		CacheWriteTokens: sum(x.CacheWriteTokens),
+		OutputTokens:     sum(x.OutputTokens),
+	}
+	if x.HasFailed() {
+		totals.Failures = 1
+	}
+	return price.cost(totals)
+}
+
+// lookup returns the price of the model that answered, or else of the model that was asked for. So a price for gpt-4o
+// also covers its answers as gpt-4o-2024-08-06.
+func (p *Prices) lookup(model, requestModel string, at time.Time) (Price, bool) {
+	if p == nil {
+		return Price{}, false
+	}
+	for _, name := range []string{model, requestModel} {
+		for _, price := range slices.Backward(p.Models) {
+			if price.Model == name && !price.start.After(at) {
+				return price, true
+			}
+		}
+	}
+	return Price{}, false
+}
+
+// splitPeriod divides a filter into periods in which no price changes.
+func (p *Prices) splitPeriod(filter table.Filter) []table.Filter {
+	if p == nil {
+		return []table.Filter{filter}
+	}
+	var periods []table.Filter
+	for _, price := range p.Models {
+		if price.start.After(filter.Since) && (filter.Until.IsZero() || price.start.Before(filter.Until)) {
+			before := filter
+			before.Until, filter.Since = price.start, price.start
+			periods = append(periods, before)
+		}
+	}
+	return append(periods, filter)
+}
+
+func (p Price) cost(t Totals) decimal.NullDecimal {
+	var cost decimal.NullDecimal
+	if charged := t.Requests - t.Failures; p.Request.Valid && charged > 0 {
+		cost = decimal.NewNullDecimal(p.Request.Decimal.Mul(decimal.NewFromInt(charged)))
+	}
+	if !p.Input.Valid || !t.hasTokens() {
+		return cost
+	}
+	addTokens := func(perMillion decimal.NullDecimal, tokens int64) {
+		cost = decimal.NewNullDecimal(cost.Decimal.Add(perMillion.Decimal.Mul(decimal.New(tokens, -6))))
+	}
+	uncached := max(t.InputTokens.Total-t.CachedTokens.Total, 0)
+	addTokens(p.Input, max(uncached-t.CacheWriteTokens.Total, 0))
+	addTokens(p.Cached, t.CachedTokens.Total)
+	addTokens(p.CacheWrite, t.CacheWriteTokens.Total)
+	addTokens(p.Output, t.OutputTokens.Total)
+	return cost
+}

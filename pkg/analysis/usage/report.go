@@ -1,0 +1,229 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package usage reports who used which model, and what it cost. It reads an inference table only through
+// [table.Querier.Aggregate], and applies the prices to the sums, so a corrected price corrects the past.
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// detailFields are what a report groups by besides [Query.By]. So each group has one price, one logger, and either
+// only failures or none.
+var detailFields = []string{"service", "component", "model", "request_model", "failed"}
+
+// Query is the argument of [NewReport].
+type Query struct {
+	Filter table.Filter
+	// By has the names of columns or attributes: up to 3, besides service, component, model, request_model and failed.
+	By []string
+	// Step also groups by time, unless it is empty. The filter must then have Since and Until.
+	Step table.Step
+	// TimeZone is the IANA name of the zone in which days and months begin. Empty means UTC.
+	TimeZone string
+	// Prices can be nil.
+	Prices *Prices
+}
+
+// Report is the usage in a period, together with what it is known to lack.
+type Report struct {
+	Query
+	// Rows is in ascending order of time, and then of the values. It has at most [table.MaxGroups] elements.
+	Rows  []Row
+	Total Totals
+	// Completeness sums up the UTC days that the period touches. Of the other conditions of the filter, only those for
+	// one namespace or service apply. It is nil if it is unknown.
+	Completeness *table.Completeness
+	// Unreadable lists the files whose rows the report lacks.
+	Unreadable []*table.UnreadableError
+
+	zone *time.Location
+	// steps has the start of each step, and the end of the last.
+	steps []table.Timestamp
+	// unpricedModels has the models of the requests that Total.WithoutPrice counts.
+	unpricedModels map[string]bool
+	// components has the components that logged tokens, and services the services that did so for each model.
+	components map[string]bool
+	services   map[string]map[string]bool
+}
+
+// Row is the usage of the requests that have the same values and step.
+type Row struct {
+	// Values has an element for each field of [Query.By]. NULL is the empty string.
+	Values []string
+	// Start is the beginning of the step in the query's time zone, or zero without steps.
+	Start time.Time
+	Totals
+}
+
+// NewReport computes a report. It also asks for lost events, if the querier has [table.Store.Completeness]. The error
+// matches [table.ErrInvalid] if the query is invalid or has too many rows.
+func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {
+	if len(query.aggregation(query.Filter).GroupBy) > table.MaxGroupFields {
+		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
+			table.MaxGroupFields-len(detailFields), strings.Join(detailFields, ", "))
+	}
+	if _, err := (table.AggregateQuery{TimeZone: query.TimeZone}).Steps(); err != nil {
+		return nil, err
+	}
+	r := &Report{
+		Query:          query,
+		unpricedModels: map[string]bool{},
+		components:     map[string]bool{},
+		services:       map[string]map[string]bool{},
+	}
+	var err error
+	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
+		return nil, fmt.Errorf("load time zone: %w", err)
+	}
+	if r.steps, err = query.aggregation(query.Filter).Steps(); err != nil {
+		return nil, err
+	}
+
+	rowIndexes := map[rowKey]int{}
+	for _, period := range query.Prices.splitPeriod(query.Filter) {
+		if err := r.addPeriod(ctx, querier, period, rowIndexes); err != nil {
+			return nil, err
+		}
+	}
+	slices.SortFunc(r.Rows, func(a, b Row) int {
+		return cmp.Or(a.Start.Compare(b.Start), slices.Compare(a.Values, b.Values))
+	})
+	r.Completeness = sumCompleteness(ctx, querier, query.Filter)
+	return r, nil
+}
+
+// aggregation returns the query for a part of the period.
+func (q Query) aggregation(period table.Filter) table.AggregateQuery {
+	aggregation := table.AggregateQuery{
+		Filter:     period,
+		GroupBy:    slices.Clone(q.By),
+		Step:       q.Step,
+		Sums:       sums,
+		Histograms: histograms,
+		IsWeighted: true,
+		Limit:      table.MaxGroups,
+	}
+	// Other steps would begin at different times in the parts before and after a change of the clocks.
+	if q.Step == table.Day || q.Step == table.Month {
+		aggregation.TimeZone = q.TimeZone
+	}
+	for _, name := range detailFields {
+		if !slices.Contains(q.By, name) {
+			aggregation.GroupBy = append(aggregation.GroupBy, name)
+		}
+	}
+	return aggregation
+}
+
+type rowKey struct {
+	values string
+	start  table.Timestamp
+}
+
+var errTooManyRows = table.Invalidf("the report has more than %d groups: "+
+	"group by fewer fields, choose a longer step, or add a filter", table.MaxGroups)
+
+// addPeriod adds a period in which no price changes. If it has too many groups, it adds each half on its own.
+func (r *Report) addPeriod(
+	ctx context.Context, querier table.Querier, period table.Filter, indexes map[rowKey]int,
+) error {
+	query := r.aggregation(period)
+	result, err := querier.Aggregate(ctx, query)
+	if err != nil {
+		return err
+	}
+	if len(result.Others) > 0 {
+		steps, err := query.Steps()
+		if err != nil || len(steps) <= 2 {
+			return errTooManyRows
+		}
+		first, second := period, period
+		first.Until = steps[len(steps)/2].Time()
+		second.Since = first.Until
+		if err := r.addPeriod(ctx, querier, first, indexes); err != nil {
+			return err
+		}
+		return r.addPeriod(ctx, querier, second, indexes)
+	}
+
+	for _, file := range result.Unreadable {
+		isListed := func(other *table.UnreadableError) bool { return other.Error() == file.Error() }
+		if !slices.ContainsFunc(r.Unreadable, isListed) {
+			r.Unreadable = append(r.Unreadable, file)
+		}
+	}
+	for _, group := range result.Groups {
+		values := group.Values[:len(r.By)]
+		// Values are valid UTF-8, which never has this byte.
+		key := rowKey{values: strings.Join(values, "\xff"), start: group.Start}
+		if _, exists := indexes[key]; !exists {
+			if len(r.Rows) == table.MaxGroups {
+				return errTooManyRows
+			}
+			row := Row{Values: values}
+			if r.Step != "" {
+				row.Start = group.Start.Time().In(r.zone)
+			}
+			indexes[key] = len(r.Rows)
+			r.Rows = append(r.Rows, row)
+		}
+		totals := r.accountGroup(query, group)
+		r.Rows[indexes[key]].Add(totals)
+		r.Total.Add(totals)
+	}
+	return nil
+}
+
+// accountGroup prices a group, and notes what the warnings need to know about it.
+func (r *Report) accountGroup(query table.AggregateQuery, group table.Group) Totals {
+	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
+	totals := newTotals(group, value("failed") == "true")
+	if totals.hasTokens() {
+		r.noteLogger(value("model"), value("service"), value("component"))
+	}
+	if price, isFound := r.Prices.lookup(value("model"), value("request_model"), query.Filter.Since); isFound {
+		totals.Cost = price.cost(totals)
+		return totals
+	}
+	totals.WithoutPrice = max(totals.Requests-totals.Failures, totals.InputTokens.Count, totals.OutputTokens.Count)
+	if totals.WithoutPrice > 0 {
+		r.unpricedModels[value("model")] = true
+	}
+	return totals
+}
+
+// RowFilter returns the filter that selects exactly the requests of a row.
+func (r *Report) RowFilter(row Row) table.Filter {
+	filter := r.Filter
+	filter.Where = map[string]string{}
+	maps.Copy(filter.Where, r.Filter.Where)
+	for i, name := range r.By {
+		if row.Values[i] == "" {
+			isNull := table.Comparison{Field: name, Operator: table.NotEqual, Value: table.AnyValue}
+			filter.Comparisons = append(slices.Clip(filter.Comparisons), isNull)
+		} else {
+			filter.Where[name] = row.Values[i]
+		}
+	}
+	if i, isStep := slices.BinarySearch(r.steps, table.NewTimestamp(row.Start)); isStep && i+1 < len(r.steps) {
+		if row.Start.After(filter.Since) {
+			filter.Since = row.Start
+		}
+		if end := r.steps[i+1].Time(); end.Before(filter.Until) {
+			filter.Until = end
+		}
+	}
+	return filter
+}

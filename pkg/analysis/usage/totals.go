@@ -1,0 +1,83 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"math"
+
+	"github.com/shopspring/decimal"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Totals sums up requests. All fields but Logged are weighted by the column sampled_rate.
+type Totals struct {
+	// Logged is the number of rows in the inference table.
+	Logged             int
+	Requests, Failures int64
+	// A sum is unknown if its Count is 0. InputTokens includes CachedTokens and CacheWriteTokens.
+	InputTokens, CachedTokens, CacheWriteTokens, OutputTokens table.Sum
+	// WithoutTokens counts the requests that an LLM answered without token counts: see [table.MissingTokens].
+	WithoutTokens int64
+	// WithoutPrice counts the requests whose model has no price, except for failures without tokens.
+	WithoutPrice int64
+	// Cost is the exact sum of the known costs. It is invalid if none is known.
+	Cost decimal.NullDecimal
+	// Duration and FirstToken are in milliseconds. They omit failures, which are often fast.
+	Duration, FirstToken table.Histogram
+}
+
+// The measures of a report's aggregation, in the order in which newTotals reads them.
+var (
+	sums       = []string{"input_tokens", "cached_tokens", "cache_write_tokens", "output_tokens", table.MissingTokens}
+	histograms = []string{"duration_ms", "first_token_ms"}
+)
+
+// newTotals converts a group in which either all requests have failed, or none. It does not price them.
+func newTotals(group table.Group, hasFailed bool) Totals {
+	t := Totals{Logged: group.Exchanges, Requests: group.Weight, WithoutTokens: group.Sums[4].Total}
+	// Some servers report 0 for tokens that they have not counted.
+	if group.Sums[0].Total > 0 || group.Sums[3].Total > 0 {
+		t.InputTokens, t.CachedTokens = group.Sums[0], group.Sums[1]
+		t.CacheWriteTokens, t.OutputTokens = group.Sums[2], group.Sums[3]
+	}
+	if hasFailed {
+		t.Failures = group.Weight
+	} else {
+		t.Duration, t.FirstToken = group.Histograms[0], group.Histograms[1]
+	}
+	return t
+}
+
+// IsEstimate reports whether sampling has left out requests, for which the logged ones stand.
+func (t Totals) IsEstimate() bool {
+	return t.Requests != int64(t.Logged)
+}
+
+func (t Totals) hasTokens() bool {
+	return t.InputTokens.Total > 0 || t.OutputTokens.Total > 0
+}
+
+// Add adds other requests. The receiver can be the zero value, and shares no memory with other.
+func (t *Totals) Add(other Totals) {
+	// A sender can forge any sampling rate.
+	add := func(count *int64, more int64) { *count += min(more, math.MaxInt64-*count) }
+
+	t.Logged += other.Logged
+	add(&t.Requests, other.Requests)
+	add(&t.Failures, other.Failures)
+	add(&t.WithoutTokens, other.WithoutTokens)
+	add(&t.WithoutPrice, other.WithoutPrice)
+	t.InputTokens.Add(other.InputTokens)
+	t.CachedTokens.Add(other.CachedTokens)
+	t.CacheWriteTokens.Add(other.CacheWriteTokens)
+	t.OutputTokens.Add(other.OutputTokens)
+	if other.Cost.Valid {
+		t.Cost = decimal.NewNullDecimal(t.Cost.Decimal.Add(other.Cost.Decimal))
+	}
+	t.Duration.Merge(other.Duration)
+	t.FirstToken.Merge(other.FirstToken)
+}

@@ -1,0 +1,130 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Warnings returns a few sentences for each reason why the report may be too low or too high.
+func (r *Report) Warnings() []string {
+	var warnings []string
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+
+	if len(r.Unreadable) > 0 {
+		warn("The report lacks the rows of %s.", strutil.Count(len(r.Unreadable), "unreadable file"))
+	}
+	if r.Total.IsEstimate() {
+		warn("Totals are estimates: sampling logged %d of about %d requests.", r.Total.Logged, r.Total.Requests)
+	}
+	if count := r.Total.WithoutTokens; count > 0 {
+		warn("Tokens and their cost are unknown for %s. A stream has no token counts unless the client sets "+
+			"stream_options.include_usage, or vLLM runs with --enable-force-include-usage.", strutil.Count(count, "request"))
+	}
+	if count := r.Total.WithoutPrice; count > 0 && r.Prices != nil {
+		warn("The cost omits %s without a price, for the model %s.",
+			strutil.Count(count, "request"), listNames(r.unpricedModels))
+	}
+	if field, values := r.findOverlap(); len(values) > 1 {
+		warn("Tokens may be counted twice, because several %ss log them: %s. If one passes requests to another, "+
+			"keep only one, with a filter such as %s!=%s.",
+			field, listNames(values), field, slices.Min(slices.Collect(maps.Keys(values))))
+	}
+
+	switch c := r.Completeness; {
+	case c == nil && len(r.Rows) > 0:
+		warn("Whether events were lost is unknown.")
+	case c == nil:
+	case len(c.Counts().Findings()) > 0:
+		warn("Events on these days, counted per service: %s.", strings.Join(c.Counts().Findings(), ", "))
+	case c.Unnumbered:
+		warn("Whether events were lost is unknown: KServe's logger does not number its events.")
+	case c.NeedsAttention():
+		warn("Whether events were lost is unknown: %s.", c.Limit)
+	}
+	return warnings
+}
+
+// LostEvents returns the number of events that are known to be lost. isKnown is false if no loss could be seen.
+func (r *Report) LostEvents() (count uint64, isKnown bool) {
+	c := r.Completeness
+	if c == nil {
+		return 0, false
+	}
+	count = table.SaturatingAdd(c.Missing, c.Losses.Rows())
+	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || table.Completeness{Limit: c.Limit}.NeedsAttention()
+	return count, count > 0 || !mayHideLoss
+}
+
+func listNames(set map[string]bool) string {
+	const maxNames = 5
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		if len(names) == maxNames {
+			return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(set)-maxNames)
+		}
+		names = append(names, cmp.Or(name, NullLabel))
+	}
+	return strings.Join(names, ", ")
+}
+
+// sumCompleteness returns nil if the querier cannot tell. A report is still useful then, and says so.
+func sumCompleteness(ctx context.Context, querier table.Querier, filter table.Filter) *table.Completeness {
+	store, isStore := querier.(interface {
+		Completeness(context.Context, time.Time) ([]table.Completeness, error)
+	})
+	// The verdicts cover all teams.
+	if !isStore || filter.Scope != nil {
+		return nil
+	}
+	verdicts, err := store.Completeness(ctx, filter.Since)
+	if err != nil {
+		return nil
+	}
+	admits := func(field, value string) bool { return cmp.Or(filter.Where[field], value) == value }
+	var total *table.Completeness
+	for _, verdict := range verdicts {
+		isInPeriod := filter.Until.IsZero() || verdict.Day.Before(filter.Until)
+		switch {
+		case !isInPeriod || !admits("namespace", verdict.Namespace) || !admits("service", verdict.Service):
+		case total == nil:
+			total = &verdict
+		default:
+			total.Merge(verdict)
+		}
+	}
+	return total
+}
+
+func (r *Report) noteLogger(model, service, component string) {
+	if component != "" {
+		r.components[component] = true
+	}
+	if r.services[model] == nil {
+		r.services[model] = map[string]bool{}
+	}
+	r.services[model][service] = true
+}
+
+// findOverlap returns the services that log the tokens of one model, unless there are several components, which it
+// returns instead. Only the operator knows whether these are a gateway and its model, or independent.
+func (r *Report) findOverlap() (field string, values map[string]bool) {
+	for _, model := range slices.Sorted(maps.Keys(r.services)) {
+		if len(r.services[model]) > 1 && len(r.components) <= 1 {
+			return "service", r.services[model]
+		}
+	}
+	return "component", r.components
+}
