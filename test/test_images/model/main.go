@@ -22,6 +22,8 @@ SPDX-License-Identifier: Apache-2.0
 //	X-Model-Echo     if "true", echo the request's body, Content-Type and Content-Encoding on any path (REST only)
 //	X-Model-Trailer  value to return in the trailer of the same name (gRPC only)
 //
+// The environment variable MODEL_RESPONSE_DELAY is the default of X-Model-Delay for REST, to simulate a slow Revision.
+//
 // On SIGTERM the server waits for in-flight requests, without a timeout.
 package main
 

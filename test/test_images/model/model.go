@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -73,7 +74,8 @@ func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (m *model) serveREST(w http.ResponseWriter, r *http.Request) {
-	if err := sleep(r.Context(), r.Header.Get(delayHeader)); err != nil {
+	delay := cmp.Or(r.Header.Get(delayHeader), os.Getenv("MODEL_RESPONSE_DELAY"))
+	if err := sleep(r.Context(), delay); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
