@@ -1,0 +1,259 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package compare judges on live traffic whether one Revision, or one value of any field, is worse than another.
+package compare
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const revisionField = "revision"
+
+// revisionScope has the fields in which two Revisions must agree to be versions of the same thing.
+var revisionScope = []string{"namespace", "service", "component"}
+
+// Comparison is the result of [New].
+type Comparison struct {
+	// Field is the column or attribute whose values are compared.
+	Field string
+	// Pairs has the worse candidates first, and then those with too few requests.
+	Pairs []Pair
+	// Report is the usage of the same requests. Its warnings apply to the comparison.
+	Report *usage.Report
+
+	isNamed bool
+	// unpaired counts the scopes that have requests, but no pair.
+	unpaired   int
+	unreadable int
+}
+
+// Pair compares two values within one scope.
+type Pair struct {
+	// Scope has the values of the other fields, such as "default/shop". It is empty without any.
+	Scope     string `json:"scope"`
+	Baseline  Side   `json:"baseline"`
+	Candidate Side   `json:"candidate"`
+	// Verdict is the first of worse, too few requests, better and no difference that one of the measures has.
+	Verdict Verdict `json:"verdict"`
+	// Summary is the verdict as a sentence.
+	Summary  string    `json:"summary"`
+	Measures []Measure `json:"measures"`
+}
+
+// Side is the baseline or the candidate of a [Pair].
+type Side struct {
+	Value string
+	// Filter selects the requests.
+	Filter table.Filter
+}
+
+// MarshalText returns the value.
+func (s Side) MarshalText() ([]byte, error) {
+	return []byte(s.Value), nil
+}
+
+// scope has the samples that agree in all fields but the last. They are in ascending order, and none is for NULL.
+type scope struct {
+	values  []string
+	samples []*sample
+}
+
+// New compares the values of the last field of query.By, among the requests that agree in the other fields. Revisions
+// must also agree in namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it
+// compares each value with the one that has the most requests. The error matches [table.ErrInvalid] for a bad query.
+func New(
+	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string,
+) (*Comparison, error) {
+	if len(query.By) == 0 {
+		return nil, table.Invalidf("nothing to compare: group by a field, such as revision")
+	}
+	isNamed := baseline != "" || candidate != ""
+	if isNamed && (baseline == "" || candidate == "" || baseline == candidate) {
+		return nil, table.Invalidf("cannot compare %.100q with %.100q: name two different values", candidate, baseline)
+	}
+	c := &Comparison{Field: query.By[len(query.By)-1], isNamed: isNamed}
+	query.Step = ""
+	if c.Field == revisionField {
+		isImplied := func(field string) bool { return slices.Contains(revisionScope, field) }
+		query.By = slices.Concat(revisionScope, slices.DeleteFunc(slices.Clone(query.By), isImplied))
+	}
+	var err error
+	if c.Report, err = usage.NewReport(ctx, querier, query); err != nil {
+		return nil, err
+	}
+	scopes, err := c.readScopes(ctx, querier)
+	if err != nil {
+		return nil, err
+	}
+
+	type match struct {
+		scope               []string
+		baseline, candidate *sample
+	}
+	var matches []match
+	for _, s := range scopes {
+		reference, candidates := s.choose(baseline, candidate)
+		if len(candidates) == 0 {
+			c.unpaired++
+		}
+		for _, other := range candidates {
+			matches = append(matches, match{s.values, reference, other})
+		}
+	}
+	for _, m := range matches {
+		c.Pairs = append(c.Pairs, c.judge(m.scope, m.baseline, m.candidate, len(matches)))
+	}
+	slices.SortStableFunc(c.Pairs, func(a, b Pair) int { return comparePrecedence(a.Verdict, b.Verdict) })
+	return c, nil
+}
+
+// readScopes counts the requests again, without weights: a row that stands for 100 requests is the evidence of one.
+func (c *Comparison) readScopes(ctx context.Context, querier table.Querier) ([]*scope, error) {
+	result, err := querier.Aggregate(ctx, table.AggregateQuery{
+		Filter:     c.Report.Filter,
+		GroupBy:    slices.Concat(c.Report.By, []string{"failed", "sampled_rate"}),
+		Histograms: []string{"duration_ms"},
+		Limit:      table.MaxGroups,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("count logged requests: %w", err)
+	}
+	if len(result.Others) > 0 {
+		return nil, table.Invalidf("too many values of %s to compare: add a filter", c.Field)
+	}
+	c.unreadable = max(len(result.Unreadable), len(c.Report.Unreadable))
+
+	var scopes []*scope
+	var current *scope
+	last := len(c.Report.By) - 1
+	for _, group := range result.Groups {
+		values, value := group.Values[:last], group.Values[last]
+		if value == "" {
+			continue
+		}
+		if current == nil || !slices.Equal(current.values, values) {
+			current = &scope{values: values}
+			scopes = append(scopes, current)
+		}
+		if n := len(current.samples); n == 0 || current.samples[n-1].value != value {
+			totals := c.findTotals(group.Values[:last+1])
+			current.samples = append(current.samples, &sample{value: value, totals: totals})
+		}
+		current.samples[len(current.samples)-1].add(group)
+	}
+	return scopes, nil
+}
+
+func (c *Comparison) findTotals(values []string) usage.Totals {
+	compareRow := func(row usage.Row, values []string) int { return slices.Compare(row.Values, values) }
+	if i, isFound := slices.BinarySearchFunc(c.Report.Rows, values, compareRow); isFound {
+		return c.Report.Rows[i].Totals
+	}
+	return usage.Totals{}
+}
+
+// choose returns the baseline and its candidates. If only one of two named values has requests, the other has an empty
+// sample, so that a canary that logs nothing is not overlooked.
+func (s *scope) choose(baseline, candidate string) (*sample, []*sample) {
+	if baseline == "" {
+		busiest := slices.MaxFunc(s.samples, func(a, b *sample) int { return cmp.Compare(a.requests(), b.requests()) })
+		return busiest, slices.DeleteFunc(slices.Clone(s.samples), func(other *sample) bool { return other == busiest })
+	}
+	find := func(value string) *sample {
+		if i := slices.IndexFunc(s.samples, func(other *sample) bool { return other.value == value }); i >= 0 {
+			return s.samples[i]
+		}
+		return &sample{value: value}
+	}
+	before, after := find(baseline), find(candidate)
+	if before.requests()+after.requests() == 0 {
+		return nil, nil
+	}
+	return before, []*sample{after}
+}
+
+func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs int) Pair {
+	side := func(s *sample) Side {
+		row := usage.Row{Values: slices.Concat(scope, []string{s.value})}
+		return Side{Value: s.value, Filter: c.Report.RowFilter(row)}
+	}
+	isNull := func(value string) bool { return value == "" }
+	pair := Pair{
+		Scope:     strings.Join(slices.DeleteFunc(slices.Clone(scope), isNull), "/"),
+		Baseline:  side(baseline),
+		Candidate: side(candidate),
+		Verdict:   NoDifference,
+	}
+	for _, m := range measures {
+		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit}
+		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
+		if m.judge != nil {
+			measure.Verdict = m.judge(baseline, candidate, float64(pairs))
+			pair.Verdict = slices.MinFunc([]Verdict{pair.Verdict, measure.Verdict}, comparePrecedence)
+		}
+		pair.Measures = append(pair.Measures, measure)
+	}
+
+	subject := fmt.Sprintf("%s %q", c.Field, candidate.value)
+	if pair.Scope != "" {
+		subject += fmt.Sprintf(" of %q", pair.Scope)
+	}
+	pair.Summary = fmt.Sprintf(summaries[pair.Verdict], subject, baseline.value)
+	return pair
+}
+
+var summaries = map[Verdict]string{
+	Worse:          "The %s is worse than %q.",
+	Better:         "The %s is better than %q.",
+	NoDifference:   "The %s shows no difference from %q.",
+	TooFewRequests: "There are too few requests with a response to compare the %s with %q.",
+}
+
+// Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].
+func (c *Comparison) Notes() []string {
+	if len(c.Pairs) == 0 {
+		return []string{fmt.Sprintf("There is nothing to compare: the requests lack two such values of %s.", c.Field)}
+	}
+	notes := []string{"The verdicts treat the turns of one conversation as independent, " +
+		"so a few long conversations can cause a false one."}
+	if c.unpaired > 0 && !c.isNamed {
+		notes = append(notes, fmt.Sprintf("Not compared, because they have only one %s: %d of the groups by %s.",
+			c.Field, c.unpaired, strings.Join(c.Report.By[:len(c.Report.By)-1], ", ")))
+	}
+	return notes
+}
+
+// Gate decides whether the candidates may be rolled out: they may if it returns false and nil. An error says why it
+// cannot tell.
+func (c *Comparison) Gate() (isWorse bool, err error) {
+	switch {
+	case c.unreadable > 0:
+		return false, fmt.Errorf("some files are unreadable (%d)", c.unreadable)
+	case len(c.Pairs) == 0:
+		return false, fmt.Errorf("the requests lack two such values of %s", c.Field)
+	case c.Pairs[0].Verdict == Worse:
+		return true, nil
+	case c.Pairs[0].Verdict == TooFewRequests:
+		return false, fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
+			c.Pairs[0].Candidate.Value, c.Pairs[0].Baseline.Value)
+	}
+	// A canary with most of the traffic becomes the baseline. If it is worse, its predecessor is "better".
+	for _, pair := range c.Pairs {
+		isNewer := c.isNamed || c.Field == revisionField && pair.Candidate.Value > pair.Baseline.Value
+		if pair.Verdict == Better && !isNewer {
+			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",
+				pair.Candidate.Value, pair.Baseline.Value)
+		}
+	}
+	return false, nil
+}

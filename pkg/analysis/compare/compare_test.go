@@ -1,0 +1,243 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"math/bits"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// latency draws a duration in milliseconds.
+type latency func(*rand.Rand) float64
+
+func logNormal(r *rand.Rand) float64   { return 400 * math.Exp(r.NormFloat64()) }
+func narrow(r *rand.Rand) float64      { return 400 * math.Exp(r.NormFloat64()/4) }
+func exponential(r *rand.Rand) float64 { return 400 * r.ExpFloat64() }
+func pareto(r *rand.Rand) float64      { return 50 / (1 - r.Float64()) }
+func twoPeaks(r *rand.Rand) float64    { return narrow(r) * []float64{1, 1, 20}[r.IntN(3)] }
+func tied(r *rand.Rand) float64        { return float64(3 + r.IntN(2)) }
+
+func (l latency) times(factor float64) latency {
+	return func(r *rand.Rand) float64 { return factor * l(r) }
+}
+
+// traffic describes the requests of one Revision. As in the agent, sampling spares the failures.
+type traffic struct {
+	requests    int
+	failureRate float64
+	latency     latency
+	sampledRate int
+}
+
+// simulate adds the traffic to the samples without a table, which would be too slow for thousands of comparisons.
+func simulate(r *rand.Rand, periods ...traffic) *sample {
+	s := &sample{}
+	for _, t := range periods {
+		failures := table.Group{Values: []string{"true", ""}}
+		successes := table.Group{Values: []string{"false", strconv.Itoa(t.sampledRate)}}
+		counts := map[int64]int64{}
+		for range t.requests {
+			if r.Float64() < t.failureRate {
+				failures.Exchanges++
+			} else if r.IntN(max(t.sampledRate, 1)) == 0 {
+				successes.Exchanges++
+				ms := int64(t.latency(r))
+				shift := max(bits.Len64(uint64(ms))-6, 0)
+				counts[ms>>shift<<shift]++
+			}
+		}
+		var histogram table.Histogram
+		for least, count := range counts {
+			histogram = append(histogram, table.Bucket{Min: least, Count: count})
+		}
+		slices.SortFunc(histogram, func(a, b table.Bucket) int { return cmp.Compare(a.Min, b.Min) })
+		successes.Histograms = []table.Histogram{histogram}
+		s.add(failures)
+		s.add(successes)
+	}
+	return s
+}
+
+func TestSimulatedComparisons(t *testing.T) {
+	type scenario struct {
+		baseline, candidate []traffic
+		verdict             Verdict
+		// least and most bound how many of 1000 comparisons have the verdict.
+		least, most int
+	}
+	falseAlarms := func(baseline traffic, candidate ...traffic) scenario {
+		return scenario{[]traffic{baseline}, candidate, Worse, 0, 50}
+	}
+	found := func(baseline, candidate traffic) scenario {
+		return scenario{[]traffic{baseline}, []traffic{candidate}, Worse, 950, 1000}
+	}
+	rarelyPasses := func(baseline, candidate traffic) scenario {
+		return scenario{[]traffic{baseline}, []traffic{candidate}, NoDifference, 0, 50}
+	}
+	usual := traffic{500, 0.01, logNormal, 0}
+	rarelySlow := func(r *rand.Rand) float64 { return narrow(r) * []float64{10, 1}[min(r.IntN(7), 1)] }
+	tests := map[string]scenario{
+		"equal 90/10":             falseAlarms(traffic{900, 0.01, logNormal, 0}, traffic{100, 0.01, logNormal, 0}),
+		"equal 10/90":             falseAlarms(traffic{100, 0.03, logNormal, 0}, traffic{900, 0.03, logNormal, 0}),
+		"equal, tiny canary":      falseAlarms(traffic{1000, 0.02, pareto, 0}, traffic{25, 0.02, pareto, 0}),
+		"equal, failing often":    falseAlarms(traffic{500, 0.3, logNormal, 0}, traffic{500, 0.3, logNormal, 0}),
+		"equal, sampled":          falseAlarms(traffic{5000, 0.05, logNormal, 50}, traffic{5000, 0.05, logNormal, 50}),
+		"equal, canary sampled":   falseAlarms(usual, traffic{5000, 0.01, logNormal, 20}),
+		"equal, baseline sampled": falseAlarms(traffic{5000, 0.01, logNormal, 20}, usual),
+		"equal, sampling changed": falseAlarms(usual, usual, traffic{2000, 0.01, logNormal, 50}),
+		"equal passes":            {[]traffic{usual}, []traffic{usual}, NoDifference, 850, 1000},
+		"errors":                  found(usual, traffic{500, 0.05, logNormal, 0}),
+		"errors, sampled":         found(traffic{2000, 0.01, narrow, 10}, traffic{2000, 0.05, narrow, 10}),
+		"slow tail":               found(traffic{500, 0.01, narrow, 0}, traffic{500, 0.01, rarelySlow, 0}),
+		"errors in a few":         rarelyPasses(usual, traffic{40, 0.05, logNormal, 0}),
+		"slower in a few":         rarelyPasses(usual, traffic{100, 0.01, latency(logNormal).times(1.35), 0}),
+	}
+	shapes := map[string]latency{
+		"log-normal": logNormal, "exponential": exponential, "heavy tail": pareto, "two peaks": twoPeaks, "tied": tied,
+	}
+	for name, shape := range shapes {
+		tests["equal, "+name] = falseAlarms(traffic{500, 0.01, shape, 0}, traffic{500, 0.01, shape, 0})
+		tests["slower, "+name] = found(traffic{500, 0.01, shape, 0}, traffic{500, 0.01, shape.times(1.35), 0})
+	}
+
+	c := &Comparison{Report: &usage.Report{}}
+	for name, test := range tests {
+		r := rand.New(rand.NewPCG(1, 2))
+		verdicts := map[Verdict]int{}
+		for range 1000 {
+			verdicts[c.judge(nil, simulate(r, test.baseline...), simulate(r, test.candidate...), 1).Verdict]++
+		}
+		t.Logf("%s: %v", name, verdicts)
+		if got := verdicts[test.verdict]; got < test.least || got > test.most {
+			t.Errorf("%s: got %q %d times, want %d to %d", name, test.verdict, got, test.least, test.most)
+		}
+	}
+}
+
+func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	c := &Comparison{Report: &usage.Report{}}
+	baseline := simulate(r, traffic{1e6, 0.01, narrow, 0})
+	for want, candidates := range map[Verdict][]traffic{
+		NoDifference: {{1e6, 0.011, latency(narrow).times(1.04), 0}},
+		Worse:        {{1e6, 0.015, narrow, 0}, {1e6, 0.01, latency(narrow).times(1.15), 0}},
+	} {
+		for i, candidate := range candidates {
+			if got := c.judge(nil, baseline, simulate(r, candidate), 1).Verdict; got != want {
+				t.Errorf("candidate %d: got %q, want %q", i, got, want)
+			}
+		}
+	}
+}
+
+// rowQuerier aggregates rows in memory, and ignores filters.
+type rowQuerier struct {
+	table.Querier
+	rows       table.Rows
+	unreadable []*table.UnreadableError
+}
+
+func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	aggregator, err := table.NewAggregator(query)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	partial, err := aggregator.Aggregate(ctx, q.rows, table.AllRows(q.rows))
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	result := partial.Result()
+	result.Unreadable = q.unreadable
+	return result, nil
+}
+
+// revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response.
+func revision(name string, succeeded, failed, unanswered int, changes ...func(*table.Exchange)) table.Rows {
+	base := table.Exchange{Namespace: "ns", Service: name[:len(name)-2], Revision: name}
+	success, failure := base, base
+	success.Failed, success.DurationMS = new(false), new(int64(0))
+	failure.Failed = new(true)
+	for _, change := range changes {
+		change(&success)
+	}
+	return slices.Concat(slices.Repeat(table.Rows{&success}, succeeded), slices.Repeat(table.Rows{&failure}, failed),
+		slices.Repeat(table.Rows{&base}, unanswered))
+}
+
+func TestGate(t *testing.T) {
+	const pass, worse, unknown = "pass", "worse", "unknown"
+	stable := revision("shop-1", 990, 10, 0)
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	transformer := func(x *table.Exchange) { x.Component = "transformer" }
+	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
+	var others table.Rows
+	for i := range 30 {
+		name := "other" + strconv.Itoa(i)
+		others = slices.Concat(others, revision(name+"-1", 200, 0, 0), revision(name+"-2", 200, 0, 0))
+	}
+	tests := map[string]struct {
+		rows                table.Rows
+		baseline, candidate string
+		isUnreadable        bool
+		want                string
+	}{
+		"equal":                    {rows: revision("shop-2", 198, 2, 0), want: pass},
+		"better":                   {rows: revision("shop-2", 900, 0, 0), want: pass},
+		"a few in flight":          {rows: revision("shop-2", 495, 5, 2), want: pass},
+		"slower":                   {rows: revision("shop-2", 200, 0, 0, slow), want: worse},
+		"only fails":               {rows: revision("shop-2", 0, 5, 0), want: worse},
+		"only hangs":               {rows: revision("shop-2", 0, 0, 200), want: unknown},
+		"often hangs":              {rows: revision("shop-2", 400, 4, 40), want: unknown},
+		"few requests":             {rows: revision("shop-2", 30, 0, 0), want: unknown},
+		"few logged requests":      {rows: revision("shop-2", 5, 0, 0, sampled), want: unknown},
+		"failures are not sampled": {rows: revision("shop-2", 50, 50, 0, sampled), want: pass},
+		"one Revision":             {want: unknown},
+		"another service":          {rows: revision("cart-2", 200, 0, 0), want: unknown},
+		"another component":        {rows: revision("shop-2", 200, 0, 0, slow, transformer), want: unknown},
+		"unreadable":               {rows: revision("shop-2", 198, 2, 0), isUnreadable: true, want: unknown},
+		"suspicious alone":         {rows: revision("shop-2", 485, 15, 0), want: worse},
+		"suspicious among many":    {rows: slices.Concat(others, revision("shop-2", 485, 15, 0)), want: pass},
+		"bad among many":           {rows: slices.Concat(others, revision("shop-2", 450, 50, 0)), want: worse},
+		"worse and busier":         {rows: revision("shop-2", 1800, 200, 0), want: unknown},
+		"worse, busier and named": {
+			rows: revision("shop-2", 1800, 200, 0), baseline: "shop-1", candidate: "shop-2", want: worse,
+		},
+		"named, but not logged": {
+			rows: revision("shop-2", 198, 2, 0), baseline: "shop-1", candidate: "shop-3", want: unknown,
+		},
+		"named among many": {
+			rows: slices.Concat(others, revision("shop-2", 198, 2, 0)), baseline: "shop-1", candidate: "shop-2", want: pass,
+		},
+	}
+	for name, test := range tests {
+		querier := rowQuerier{rows: slices.Concat(stable, test.rows)}
+		if test.isUnreadable {
+			querier.unreadable = []*table.UnreadableError{{}}
+		}
+		c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}}, test.baseline, test.candidate)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		got := pass
+		if isWorse, err := c.Gate(); err != nil {
+			got = unknown
+		} else if isWorse {
+			got = worse
+		}
+		if got != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+	}
+}

@@ -1,0 +1,202 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// The significance levels add up to 3.3 %, which leaves room below the promise of at most 5 % false alarms.
+const failureAlpha, latencyAlpha, tailAlpha = 0.02, 0.01, 0.003
+
+// Verdict says how a candidate does against its baseline.
+type Verdict string
+
+// Values of Verdict.
+const (
+	// Worse and Better mean a difference that is significant, and large enough to matter.
+	Worse  Verdict = "worse"
+	Better Verdict = "better"
+	// NoDifference means that none was found, and that the requests suffice to rule out a large change for the worse.
+	NoDifference Verdict = "no difference"
+	// TooFewRequests means that a large change for the worse was neither found nor ruled out.
+	TooFewRequests Verdict = "too few requests"
+)
+
+// precedence lists first the verdict that decides over the others.
+var precedence = []Verdict{Worse, TooFewRequests, Better, NoDifference}
+
+func comparePrecedence(a, b Verdict) int {
+	return slices.Index(precedence, a) - slices.Index(precedence, b)
+}
+
+// Unit is the unit of a [Measure].
+type Unit string
+
+// Values of Unit. A Ratio is from 0 to 1, and Currency is the one of the prices.
+const (
+	Number       Unit = "number"
+	Ratio        Unit = "ratio"
+	Milliseconds Unit = "ms"
+	Currency     Unit = "currency"
+)
+
+// Format writes a value for a user, such as "1.20 %", "135 ms", or "unknown" for nil.
+func (u Unit) Format(value *float64) string {
+	switch {
+	case value == nil:
+		return "unknown"
+	case u == Ratio:
+		return fmt.Sprintf("%.2f %%", 100**value)
+	case u == Milliseconds:
+		return fmt.Sprintf("%.0f ms", *value)
+	case u == Currency:
+		return fmt.Sprintf("%.6f", *value)
+	default:
+		return strconv.FormatFloat(math.Round(10**value)/10, 'f', -1, 64)
+	}
+}
+
+// Measure is one figure of both sides of a [Pair], weighted by sampled_rate.
+type Measure struct {
+	// Name is for programs, such as failure_rate, and Label for users.
+	Name  string `json:"name"`
+	Label string `json:"-"`
+	Unit  Unit   `json:"unit"`
+	// Baseline and Candidate are nil if they are unknown.
+	Baseline  *float64 `json:"baseline"`
+	Candidate *float64 `json:"candidate"`
+	// Verdict is empty for a measure that is only shown.
+	Verdict Verdict `json:"verdict,omitempty"`
+}
+
+// sample is what is known about the requests with one value.
+type sample struct {
+	value  string
+	totals usage.Totals
+	// A request that is in flight, that hangs, or whose response was lost is unanswered.
+	failed, succeeded, unanswered count
+	durations                     durations
+}
+
+// add adds an unweighted group whose last values are failed and sampled_rate, with a histogram of duration_ms.
+func (s *sample) add(group table.Group) {
+	failed, sampledRate := group.Values[len(group.Values)-2], group.Values[len(group.Values)-1]
+	// NULL gives 0. The upper limit keeps a forged rate from overflowing a histogram.
+	weight, _ := strconv.ParseInt(sampledRate, 10, 64)
+	weight = min(max(weight, 1), math.MaxInt32)
+	weigh := func(logged int64) count {
+		return count{float64(logged * weight), float64(logged*weight) * float64(weight)}
+	}
+
+	switch requests := weigh(int64(group.Exchanges)); failed {
+	case "true":
+		s.failed = s.failed.plus(requests)
+	case "false":
+		s.succeeded = s.succeeded.plus(requests)
+		for _, bucket := range group.Histograms[0] {
+			s.durations.count = s.durations.plus(weigh(bucket.Count))
+			s.durations.histogram.Merge(table.Histogram{{Min: bucket.Min, Count: bucket.Count * weight}})
+		}
+	default:
+		s.unanswered = s.unanswered.plus(requests)
+	}
+}
+
+func (s *sample) requests() float64 {
+	return s.failed.weight + s.succeeded.weight + s.unanswered.weight
+}
+
+// measures has the figures of a pair in the order in which they are shown. A judge gets the number of pairs in the
+// comparison, and divides its significance level by it (Bonferroni), so that more services give no more false alarms.
+var measures = []struct {
+	name, label string
+	unit        Unit
+	value       func(*sample) *float64
+	judge       func(baseline, candidate *sample, pairs float64) Verdict
+}{
+	{
+		name: "requests", label: "Requests", unit: Number,
+		value: func(s *sample) *float64 { return new(s.requests()) },
+	}, {
+		name: "without_response", label: "Without a response", unit: Number,
+		value: func(s *sample) *float64 { return new(s.unanswered.weight) },
+	}, {
+		name: "failure_rate", label: "Failure rate", unit: Ratio,
+		value: func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
+		judge: judgeFailures,
+	}, {
+		name: "latency_p50", label: "Latency, median", unit: Milliseconds,
+		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
+		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+			return judgeLatency(baseline.durations, candidate.durations, latencyAlpha/pairs)
+		},
+	}, {
+		name: "latency_p95", label: "Latency, p95", unit: Milliseconds,
+		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.95) },
+		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+			return judgeTail(baseline.durations, candidate.durations, tailAlpha/pairs)
+		},
+	}, {
+		name: "first_token_p50", label: "Time to first token, median", unit: Milliseconds,
+		value: func(s *sample) *float64 { return quantile(s.totals.FirstToken, 0.5) },
+	}, {
+		name: "input_tokens", label: "Input tokens per request", unit: Number,
+		value: func(s *sample) *float64 { return mean(s.totals.InputTokens) },
+	}, {
+		name: "output_tokens", label: "Output tokens per request", unit: Number,
+		value: func(s *sample) *float64 { return mean(s.totals.OutputTokens) },
+	}, {
+		name: "cost", label: "Cost per successful request", unit: Currency,
+		value: meanCost,
+	},
+}
+
+// judgeFailures does not know whether an unanswered request will fail. So a candidate passes only if it does both
+// with and without counting those as failures.
+func judgeFailures(baseline, candidate *sample, pairs float64) Verdict {
+	answered := func(s *sample) share { return share{bad: s.failed, good: s.succeeded} }
+	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }
+
+	verdict := judgeShares(answered(baseline), answered(candidate), failureAlpha/pairs, failureTolerance)
+	ifAllFail := judgeShares(all(baseline), all(candidate), failureAlpha/pairs, failureTolerance)
+	if verdict != Worse && (ifAllFail == Worse || ifAllFail == TooFewRequests) {
+		return TooFewRequests
+	}
+	return verdict
+}
+
+// meanCost is unknown unless the cost of every request is known.
+func meanCost(s *sample) *float64 {
+	if !s.totals.Cost.Valid || s.totals.WithoutPrice > 0 || s.totals.WithoutTokens > 0 {
+		return nil
+	}
+	return divide(s.totals.Cost.Decimal.InexactFloat64(), s.succeeded.weight)
+}
+
+func mean(sum table.Sum) *float64 {
+	return divide(float64(sum.Total), float64(sum.Count))
+}
+
+func divide(total, count float64) *float64 {
+	if count == 0 {
+		return nil
+	}
+	return new(total / count)
+}
+
+func quantile(histogram table.Histogram, q float64) *float64 {
+	if len(histogram) == 0 {
+		return nil
+	}
+	return new(float64(histogram.Quantile(q)))
+}

@@ -1,0 +1,208 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// A difference below these is none, however many requests prove it: a tenth, and for a share 0.1 points more.
+	minRelativeChange, minShareChange = 0.1, 0.001
+	// "No difference" needs evidence that the candidate is not worse by this much: a share of the latency, and
+	// differences in the shares of failed and of slow requests.
+	latencyTolerance, failureTolerance, slowTolerance = 0.35, 0.04, 0.1
+	// confidenceZ is the 95th percentile of the normal distribution, and so the strength of that evidence.
+	confidenceZ = 1.645
+	// minDurations is the least sample for which the normal approximation of the rank test is used.
+	minDurations = 20
+)
+
+// count counts logged requests, each of which stands for as many requests as its weight says.
+type count struct {
+	weight, squaredWeight float64
+}
+
+func (c count) plus(other count) count {
+	return count{c.weight + other.weight, c.squaredWeight + other.squaredWeight}
+}
+
+// size is Kish's effective sample size. It is the number of logged requests if they all have the same weight.
+func (c count) size() float64 {
+	if c.weight == 0 {
+		return 0
+	}
+	return max(math.Round(c.weight*c.weight/c.squaredWeight), 1)
+}
+
+// unitWeight is what one request of the effective sample stands for. Without any, it assumes the other's sampling.
+func (c count) unitWeight(other count) float64 {
+	if c = cmp.Or(c, other); c.weight == 0 {
+		return 1
+	}
+	return c.weight / c.size()
+}
+
+// share divides requests in two, such as failed and successful ones.
+type share struct {
+	bad, good count
+}
+
+func (s share) value() float64 {
+	return s.bad.weight / (s.bad.weight + s.good.weight)
+}
+
+// smoothed estimates the share and its variance with one more request of each kind (Agresti and Caffo, 2000). So a
+// few requests without a failure do not prove a rate of zero.
+func (s share) smoothed(other share) (value, variance float64) {
+	bad, good := s.bad.size()+1, s.good.size()+1
+	badWeight, goodWeight := bad*s.bad.unitWeight(other.bad), good*s.good.unitWeight(other.good)
+	value = badWeight / (badWeight + goodWeight)
+	return value, math.Pow(value*(1-value), 2) * (1/bad + 1/good)
+}
+
+// exceeds reports whether s is higher than other, both notably and at the significance level alpha.
+func (s share) exceeds(other share, alpha float64) bool {
+	reference := other.value()
+	isNotable := s.value()-reference > minRelativeChange*min(reference, 1-reference)+minShareChange
+	return isNotable && exactTest(s, other) < alpha
+}
+
+// exactTest returns the one-sided mid-p value of Fisher's exact test that a has the higher share. It counts logged
+// requests. If a and b are sampled differently, equal shares give those an odds ratio other than 1, so the
+// distribution is Fisher's noncentral hypergeometric one.
+func exactTest(a, b share) float64 {
+	oddsRatio := a.good.unitWeight(b.good) / b.good.unitWeight(a.good)
+	oddsRatio *= b.bad.unitWeight(a.bad) / a.bad.unitWeight(b.bad)
+	observed := a.bad.size()
+	bad, sizeA, sizeB := observed+b.bad.size(), observed+a.good.size(), b.bad.size()+b.good.size()
+
+	// The probability that a has k of the bad requests follows from the one for k-1, up to a common factor.
+	probability, total, tail := 1.0, 0.0, 0.0
+	for k := max(0, bad-sizeB); k <= min(bad, sizeA); k++ {
+		total += probability
+		switch {
+		case k == observed:
+			tail += probability / 2
+		case k > observed:
+			tail += probability
+		}
+		probability *= oddsRatio * (sizeA - k) * (bad - k) / ((k + 1) * (sizeB - bad + k + 1))
+		// Rescaling keeps the numbers from overflowing.
+		probability, tail, total = probability/total, tail/total, 1
+	}
+	return tail
+}
+
+// judgeShares tolerates a share that is higher by tolerance, or by half if that is more.
+func judgeShares(baseline, candidate share, alpha, tolerance float64) Verdict {
+	before, varianceBefore := baseline.smoothed(candidate)
+	after, varianceAfter := candidate.smoothed(baseline)
+	maxIncrease := after - before + confidenceZ*math.Sqrt(varianceBefore+varianceAfter)
+	switch {
+	case baseline == share{} || candidate == share{}:
+		return TooFewRequests
+	case candidate.exceeds(baseline, alpha):
+		return Worse
+	case baseline.exceeds(candidate, alpha):
+		return Better
+	case maxIncrease < max(tolerance, baseline.value()/2):
+		return NoDifference
+	default:
+		return TooFewRequests
+	}
+}
+
+// durations is a sample of latencies in milliseconds. The histogram has weighted counts.
+type durations struct {
+	count
+	histogram table.Histogram
+}
+
+// rankTest returns the z-score of the Mann-Whitney U test, with the correction for ties. It is positive if a is slower
+// than b would be if it took factor times as long.
+func rankTest(a, b durations, factor float64) float64 {
+	// Durations are rounded down. The half millisecond lets the factor work on 0 too.
+	sizes := make(map[float64]struct{ a, b float64 })
+	for _, bucket := range a.histogram {
+		sizes[float64(bucket.Min)+0.5] = struct{ a, b float64 }{a: float64(bucket.Count) / a.weight * a.size()}
+	}
+	for _, bucket := range b.histogram {
+		value := (float64(bucket.Min) + 0.5) * factor
+		sizes[value] = struct{ a, b float64 }{sizes[value].a, float64(bucket.Count) / b.weight * b.size()}
+	}
+
+	var u, fasterB, ties float64
+	for _, value := range slices.Sorted(maps.Keys(sizes)) {
+		size := sizes[value]
+		u += size.a * (fasterB + size.b/2)
+		fasterB += size.b
+		ties += math.Pow(size.a+size.b, 3)
+	}
+	n, pairs := a.size()+b.size(), a.size()*b.size()
+	variance := pairs * (n*n*n - ties) / (12 * n * (n - 1))
+	if variance <= 0 {
+		return 0
+	}
+	return (u - pairs/2) / math.Sqrt(variance)
+}
+
+// exceeds reports whether d is slower than other, both notably and at the significance level alpha.
+func (d durations) exceeds(other durations, alpha float64) bool {
+	isNotable := rankTest(d, other, 1+minRelativeChange) > 0
+	return isNotable && math.Erfc(rankTest(d, other, 1)/math.Sqrt2)/2 < alpha
+}
+
+// judgeLatency judges the typical request.
+func judgeLatency(baseline, candidate durations, alpha float64) Verdict {
+	switch {
+	case min(baseline.size(), candidate.size()) < minDurations:
+		return TooFewRequests
+	case candidate.exceeds(baseline, alpha):
+		return Worse
+	case baseline.exceeds(candidate, alpha):
+		return Better
+	case rankTest(candidate, baseline, 1+latencyTolerance) < -confidenceZ:
+		return NoDifference
+	default:
+		return TooFewRequests
+	}
+}
+
+// slowerThan returns the share of the requests that took longer than a limit.
+func (d durations) slowerThan(limit int64) share {
+	var slow, fast float64
+	for _, bucket := range d.histogram {
+		if bucket.Min > limit {
+			slow += float64(bucket.Count)
+		} else {
+			fast += float64(bucket.Count)
+		}
+	}
+	meanWeight := d.squaredWeight / d.weight
+	return share{bad: count{slow, slow * meanWeight}, good: count{fast, fast * meanWeight}}
+}
+
+// judgeTail judges the slowest requests, which hardly move the ranks: it compares the shares beyond the lower p95.
+func judgeTail(baseline, candidate durations, alpha float64) Verdict {
+	if min(baseline.size(), candidate.size()) < minDurations {
+		return TooFewRequests
+	}
+	before, after := baseline.histogram.Quantile(0.95), candidate.histogram.Quantile(0.95)
+	low, high := min(before, after), max(before, after)
+	verdict := judgeShares(baseline.slowerThan(low), candidate.slowerThan(low), alpha, slowTolerance)
+	// Rounding alone can make a difference of one millisecond.
+	isNotable := float64(high) > float64(low)*(1+minRelativeChange)+1
+	if !isNotable && verdict != TooFewRequests {
+		return NoDifference
+	}
+	return verdict
+}
