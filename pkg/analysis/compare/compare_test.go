@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"math/bits"
@@ -47,23 +46,22 @@ func simulate(r *rand.Rand, periods ...traffic) *sample {
 	for _, t := range periods {
 		failures := table.Group{Values: []string{"true", ""}}
 		successes := table.Group{Values: []string{"false", strconv.Itoa(t.sampledRate)}}
-		counts := map[int64]int64{}
+		// The buckets of a histogram, in ascending order, up to 2^30 ms.
+		var buckets [26 * 32]table.Bucket
 		for range t.requests {
 			if r.Float64() < t.failureRate {
 				failures.Exchanges++
 			} else if r.IntN(max(t.sampledRate, 1)) == 0 {
 				successes.Exchanges++
-				ms := int64(t.latency(r))
+				ms := int64(min(t.latency(r), 1e9))
 				shift := max(bits.Len64(uint64(ms))-6, 0)
-				counts[ms>>shift<<shift]++
+				bucket := &buckets[int64(32*shift)+ms>>shift]
+				bucket.Min = ms >> shift << shift
+				bucket.Count++
 			}
 		}
-		var histogram table.Histogram
-		for least, count := range counts {
-			histogram = append(histogram, table.Bucket{Min: least, Count: count})
-		}
-		slices.SortFunc(histogram, func(a, b table.Bucket) int { return cmp.Compare(a.Min, b.Min) })
-		successes.Histograms = []table.Histogram{histogram}
+		isEmpty := func(bucket table.Bucket) bool { return bucket.Count == 0 }
+		successes.Histograms = []table.Histogram{slices.DeleteFunc(buckets[:], isEmpty)}
 		s.add(failures)
 		s.add(successes)
 	}

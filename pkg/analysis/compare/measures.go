@@ -103,10 +103,12 @@ func (s *sample) add(group table.Group) {
 		s.failed = s.failed.plus(requests)
 	case "false":
 		s.succeeded = s.succeeded.plus(requests)
-		for _, bucket := range group.Histograms[0] {
+		weighted := slices.Clone(group.Histograms[0])
+		for i, bucket := range weighted {
 			s.durations.count = s.durations.plus(weigh(bucket.Count))
-			s.durations.histogram.Merge(table.Histogram{{Min: bucket.Min, Count: bucket.Count * weight}})
+			weighted[i].Count *= weight
 		}
+		s.durations.histogram.Merge(weighted)
 	default:
 		s.unanswered = s.unanswered.plus(requests)
 	}

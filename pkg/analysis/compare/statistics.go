@@ -7,9 +7,7 @@ package compare
 
 import (
 	"cmp"
-	"maps"
 	"math"
-	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -131,21 +129,25 @@ type durations struct {
 // than b would be if it took factor times as long.
 func rankTest(a, b durations, factor float64) float64 {
 	// Durations are rounded down. The half millisecond lets the factor work on 0 too.
-	sizes := make(map[float64]struct{ a, b float64 })
-	for _, bucket := range a.histogram {
-		sizes[float64(bucket.Min)+0.5] = struct{ a, b float64 }{a: float64(bucket.Count) / a.weight * a.size()}
+	least := func(h table.Histogram, factor float64) float64 {
+		if len(h) == 0 {
+			return math.Inf(1)
+		}
+		return (float64(h[0].Min) + 0.5) * factor
 	}
-	for _, bucket := range b.histogram {
-		value := (float64(bucket.Min) + 0.5) * factor
-		sizes[value] = struct{ a, b float64 }{sizes[value].a, float64(bucket.Count) / b.weight * b.size()}
-	}
-
 	var u, fasterB, ties float64
-	for _, value := range slices.Sorted(maps.Keys(sizes)) {
-		size := sizes[value]
-		u += size.a * (fasterB + size.b/2)
-		fasterB += size.b
-		ties += math.Pow(size.a+size.b, 3)
+	for restA, restB := a.histogram, b.histogram; len(restA)+len(restB) > 0; {
+		leastA, leastB := least(restA, 1), least(restB, factor)
+		var sizeA, sizeB float64
+		if leastA <= leastB {
+			sizeA, restA = float64(restA[0].Count)/a.weight*a.size(), restA[1:]
+		}
+		if leastB <= leastA {
+			sizeB, restB = float64(restB[0].Count)/b.weight*b.size(), restB[1:]
+		}
+		u += sizeA * (fasterB + sizeB/2)
+		fasterB += sizeB
+		ties += math.Pow(sizeA+sizeB, 3)
 	}
 	n, pairs := a.size()+b.size(), a.size()*b.size()
 	variance := pairs * (n*n*n - ties) / (12 * n * (n - 1))
