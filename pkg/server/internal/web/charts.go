@@ -8,6 +8,8 @@ package web
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"math"
@@ -47,8 +49,7 @@ type chartsView struct {
 	Width      int
 	Steps      []chartStep
 	StepLength string
-	// ShowsSeconds is true if the steps are shorter than a minute.
-	ShowsSeconds bool
+	Axis       []axisTick
 
 	Charts []chart
 	// Sampled counts the requests that stand for several.
@@ -62,6 +63,8 @@ type chart struct {
 	Name, Total string
 	// Note says what Total leaves out.
 	Note string
+	// GroupBy names the fields whose values are the groups.
+	GroupBy string
 	// Top and Middle label the vertical axis.
 	Top, Middle string
 	// Layers are drawn in order, the later ones in front.
@@ -72,6 +75,8 @@ type chart struct {
 type chartLayer struct {
 	// Label is the entry in the legend, if any. Class is a CSS class.
 	Label, Class string
+	// Group identifies the group that the layer shows, if any. With it, app.js keeps the color from page to page.
+	Group string
 	// Path is the SVG path of the bars.
 	Path string
 }
@@ -91,7 +96,7 @@ func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
 
 	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
 	filter := r.filter.bounded(s.now())
-	series, err := querySeries(ctx, r.querier, filter, tokensBy)
+	series, err := querySeries(ctx, r.querier, filter, r.now.Location(), tokensBy)
 
 	// Zoom in on a young table, which would otherwise have a single bar.
 	zooms := 0
@@ -101,7 +106,7 @@ func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
 			break
 		}
 		filter.Since = series.Steps[first].Start
-		series, err = querySeries(ctx, r.querier, filter, tokensBy)
+		series, err = querySeries(ctx, r.querier, filter, r.now.Location(), tokensBy)
 	}
 
 	view := newChartsView(r.filter, series, tokensBy)
@@ -145,7 +150,7 @@ func newChartsView(filter urlFilter, series timeSeries, tokensBy string) chartsV
 
 	view.Start = series.Steps[0].Start
 	view.End = series.Steps[len(series.Steps)-1].End
-	view.StepLength, view.ShowsSeconds = formatStepLength(series.StepLength), series.StepLength < time.Minute
+	view.StepLength, view.Axis = formatStepLength(series.StepLength), series.Axis
 	view.Charts = []chart{newRequestChart(series.Steps)}
 	if series.Latency != nil {
 		view.Charts = append(view.Charts, newLatencyChart(series))
@@ -157,8 +162,6 @@ func newChartsView(filter urlFilter, series timeSeries, tokensBy string) chartsV
 }
 
 func formatStepLength(length time.Duration) string {
-	const day = 24 * time.Hour
-
 	switch {
 	case length >= day:
 		return strutil.Count(int(length/day), "day")
@@ -268,7 +271,7 @@ func newTokenChart(series timeSeries, tokensBy string) chart {
 		return cmp.Or(cmp.Compare(totals[b], totals[a]), cmp.Compare(a, b))
 	})
 
-	view := chart{Name: "Tokens by " + tokensBy, Total: "Unknown"}
+	view := chart{Name: "Tokens by " + tokensBy, Total: "Unknown", GroupBy: tokensBy}
 	if missing > 0 {
 		view.Note = strutil.Count(missing, "LLM request") + " had no token counts"
 	}
@@ -303,22 +306,39 @@ func newTokenChart(series timeSeries, tokensBy string) chart {
 		if rank > 0 {
 			total -= sum(stacks[rank-1])
 		}
-		var name string
+		layer := chartLayer{Class: "series-others", Path: drawBars(stack, top)}
 		switch isLast := rank == len(stacks)-1; {
 		case isLast && otherTokens > 0:
-			name = "too many others to rank"
+			layer.Label = "too many others to rank"
 		case isLast && numGroups > len(stacks):
-			name = fmt.Sprintf("%d others", numGroups-rank)
+			layer.Label = fmt.Sprintf("%d others", numGroups-rank)
 		default:
-			name = cmp.Or(groups[rank], "none")
+			layer = newGroupLayer(rank, groups[rank:rank+1], layer.Path)
 		}
-		view.Layers = append(view.Layers, chartLayer{
-			Label: name + " " + formatCompact(total),
-			Class: fmt.Sprint("series-", rank+1),
-			Path:  drawBars(stack, top),
-		})
+		layer.Label += " " + formatCompact(total)
+		view.Layers = append(view.Layers, layer)
 	}
 	return view
+}
+
+// newGroupLayer returns the layer of the group that has these values. Its rank is from 0 to 7.
+func newGroupLayer(rank int, values []string, path string) chartLayer {
+	// The browser stores the ID, and should not keep the names of users.
+	id := sha256.Sum256(fmt.Appendf(nil, "%q", values))
+	return chartLayer{
+		Label: formatGroup(values),
+		Class: fmt.Sprint("series-", rank+1),
+		Group: hex.EncodeToString(id[:4]),
+		Path:  path,
+	}
+}
+
+func formatGroup(values []string) string {
+	var names []string
+	for _, value := range values {
+		names = append(names, cmp.Or(strutil.Truncate(value, maxNameBytes), "none"))
+	}
+	return strings.Join(names, ", ")
 }
 
 // Legend returns the layers that have a label, the one in front first.
@@ -345,8 +365,10 @@ func formatTick(value float64) string {
 		return fmt.Sprintf("%g", value)
 	case value < 1e6:
 		return fmt.Sprintf("%gk", value/1e3)
-	default:
+	case value < 1e9:
 		return fmt.Sprintf("%gM", value/1e6)
+	default:
+		return fmt.Sprintf("%gB", value/1e9)
 	}
 }
 

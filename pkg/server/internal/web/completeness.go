@@ -77,7 +77,7 @@ func (s *Server) lostBodies(r *request) []link {
 			count := strutil.Count(group.Exchanges, noun)
 			links = append(links, link{
 				Label: fmt.Sprintf("%s without a body (%s) since yesterday", count, table.BodyLoss(omitted)),
-				URL:   "/?" + url.Values{column: {omitted}, "since": {yesterday.Format(time.DateOnly)}}.Encode(),
+				URL:   "/?" + url.Values{column: {omitted}, "since": {yesterday.Format(time.RFC3339)}}.Encode(),
 			})
 		}
 	}

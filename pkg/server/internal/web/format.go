@@ -55,15 +55,17 @@ func formatSize(size *int64) string {
 	}
 }
 
-// formatCompact abbreviates a large number to thousands or millions.
+// formatCompact abbreviates a large number to thousands, millions or billions.
 func formatCompact(number float64) string {
 	switch {
 	case number < 10_000:
 		return fmt.Sprintf("%.0f", number)
 	case number < 1_000_000:
 		return fmt.Sprintf("%.0fk", number/1e3)
-	default:
+	case number < 1e9:
 		return fmt.Sprintf("%.1fM", number/1e6)
+	default:
+		return fmt.Sprintf("%.1fB", number/1e9)
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 // maxChartSteps is how many steps a period is divided into. Aligning them can add one.
 const maxChartSteps = 60
 
+const maxSmallChartTicks = 4
+
 // stepLengths are the lengths below a day. Longer steps are whole days.
 var stepLengths = []time.Duration{
 	time.Second, 5 * time.Second, 15 * time.Second,
@@ -34,6 +36,7 @@ type timeSeries struct {
 	// Steps has no gaps. The first and the last are cut to the filter's period.
 	Steps      []seriesStep
 	StepLength time.Duration
+	Axis       []axisTick
 	// Latency covers all steps. It is nil if no exchange has a duration.
 	Latency    *latencyQuantiles
 	Unreadable []*table.UnreadableError
@@ -57,12 +60,15 @@ type latencyQuantiles struct {
 }
 
 // querySeries gets the data of all charts from one aggregation, which opens each file once. The filter has a period.
-func querySeries(ctx context.Context, querier table.Querier, filter table.Filter, tokensBy string) (timeSeries, error) {
+func querySeries(
+	ctx context.Context, querier table.Querier, filter table.Filter, zone *time.Location, tokensBy string,
+) (timeSeries, error) {
 	length := chooseStepLength(filter.Until.Unix() - filter.Since.Unix())
 	query := table.AggregateQuery{
 		Filter:     filter,
 		GroupBy:    []string{tokensBy},
 		Step:       table.Step(length.String()),
+		TimeZone:   zone.String(),
 		Sums:       []string{"failed", "input_tokens", "output_tokens", table.MissingTokens},
 		Histograms: []string{"duration_ms", "sampled_rate"},
 	}
@@ -80,6 +86,7 @@ func querySeries(ctx context.Context, querier table.Querier, filter table.Filter
 		groupsByStart[group.Start] = append(groupsByStart[group.Start], group)
 	}
 	series := timeSeries{StepLength: length, Unreadable: result.Unreadable}
+	series.Axis = newTimeAxis(bounds, zone, maxSmallChartTicks)
 	var all table.Group
 	for i, start := range bounds[:len(bounds)-1] {
 		step, total := newSeriesStep(groupsByStart[start])
@@ -94,8 +101,6 @@ func querySeries(ctx context.Context, querier table.Querier, filter table.Filter
 
 // chooseStepLength takes seconds, because a period can be too long for a time.Duration.
 func chooseStepLength(periodSeconds int64) time.Duration {
-	const day = 24 * time.Hour
-
 	for _, length := range stepLengths {
 		if periodSeconds <= maxChartSteps*int64(length.Seconds()) {
 			return length

@@ -149,6 +149,24 @@ type request struct {
 	querier table.Querier
 	// filter selects the exchanges of the list. Other pages keep it for their links back to the list.
 	filter urlFilter
+	// now is the current time in the user's time zone.
+	now time.Time
+}
+
+// timeZoneCookie has the IANA name of the browser's time zone. app.js sets it.
+const timeZoneCookie = "sidenote-time-zone"
+
+// userTimeZone is UTC unless the browser has named another.
+func userTimeZone(r *http.Request) *time.Location {
+	cookie, err := r.Cookie(timeZoneCookie)
+	if err != nil {
+		return time.UTC
+	}
+	zone, err := time.LoadLocation(cookie.Value)
+	if err != nil || zone == time.Local {
+		return time.UTC
+	}
+	return zone
 }
 
 // handle registers a handler, which must return an error only if it has written nothing.
@@ -173,9 +191,10 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 			return
 		}
 
-		filter, err := parseURLFilter(r.URL.Query(), s.now())
+		now := s.now().In(userTimeZone(r))
+		filter, err := parseURLFilter(r.URL.Query(), now)
 		if err == nil {
-			err = handler(w, &request{Request: r, querier: querier, filter: filter})
+			err = handler(w, &request{Request: r, querier: querier, filter: filter, now: now})
 		}
 		switch {
 		case errors.Is(err, table.ErrInvalid) && r.URL.Path == "/":

@@ -30,14 +30,12 @@ function setUpLocalTimes() {
   const dayFormat = newFormat(dayOptions);
   const minuteFormat = newFormat(minuteOptions);
   const clockFormat = newFormat({ timeStyle: "medium" });
-  const tickFormat = newFormat({ timeStyle: "short" });
   const exactFormat = newFormat({ dateStyle: "medium", timeStyle: "long" });
 
   function format(date, className) {
     if (className === "exact") return exactFormat.format(date);
     if (className === "minute") return minuteFormat.format(date);
     const isToday = date.toDateString() === new Date().toDateString();
-    if (className === "tick") return isToday ? tickFormat.format(date) : minuteFormat.format(date);
     return isToday ? clockFormat.format(date) : `${dayFormat.format(date)} ${clockFormat.format(date)}`;
   }
 
@@ -45,7 +43,7 @@ function setUpLocalTimes() {
     for (const time of document.querySelectorAll("time")) {
       const date = new Date(time.dateTime);
       time.title = exactFormat.format(date);
-      time.textContent = format(date, time.closest(".seconds") ? "" : time.className);
+      time.textContent = format(date, time.className);
     }
     for (const tooltip of document.querySelectorAll(".steps title")) {
       tooltip.textContent = tooltip.textContent.replace(/\d{4}-\S+Z/g, (utc) => exactFormat.format(new Date(utc)));
@@ -54,6 +52,39 @@ function setUpLocalTimes() {
 
   localize();
   document.addEventListener("htmx:after:swap", localize);
+}
+
+// The server needs the time zone to know where days begin. A page that it made without it is loaded again, once.
+function setUpTimeZone() {
+  const cookie = `sidenote-time-zone=${new Intl.DateTimeFormat().resolvedOptions().timeZone}`;
+  const isSet = () => document.cookie.split("; ").includes(cookie);
+  if (isSet()) return;
+  document.cookie = `${cookie}; path=/; max-age=31536000; samesite=lax`;
+  if (isSet() && document.querySelector(".usage-chart")) location.reload();
+}
+
+// A group keeps the color that it had first, whatever its rank under another filter. When all colors have an owner, a
+// new group takes the last one whose owner is not in the chart.
+function setUpGroupColors() {
+  const numColors = 8;
+
+  function paint(chart) {
+    const key = `colors by ${chart.dataset.groupBy}`;
+    const owners = JSON.parse(localStorage.getItem(key)) ?? [];
+    const shown = [...chart.querySelectorAll(".legend [data-group]")].map((entry) => entry.dataset.group);
+    for (const group of shown.filter((group) => !owners.includes(group))) {
+      const free = owners.length < numColors ? owners.length : owners.findLastIndex((owner) => !shown.includes(owner));
+      owners[free] = group;
+    }
+    localStorage.setItem(key, JSON.stringify(owners));
+    for (const element of chart.querySelectorAll("[data-group]")) {
+      element.setAttribute("class", `series-${owners.indexOf(element.dataset.group) + 1}`);
+    }
+  }
+
+  const paintAll = () => document.querySelectorAll("[data-group-by]").forEach(paint);
+  document.addEventListener("htmx:after:swap", paintAll);
+  paintAll();
 }
 
 function setUpFilter(form) {
@@ -185,6 +216,7 @@ function setUpCommand(form, targetArguments) {
 }
 
 function main() {
+  setUpTimeZone();
   setUpCopyButtons();
   setUpLocalTimes();
   setUpRowClicks();
@@ -200,6 +232,8 @@ function main() {
   if (targetForm && targetArguments) setUpCommand(targetForm, targetArguments);
   const liveIndicator = document.querySelector(".live");
   if (liveIndicator) setUpPolling(liveIndicator);
+  // This throws if the user has forbidden storage, and the colors then follow the ranks.
+  setUpGroupColors();
 }
 
 main();
