@@ -34,7 +34,7 @@ const (
 	// maxTokenGroups includes the group that sums up the smallest ones.
 	maxTokenGroups = 4
 	// minBarHeight keeps a small value visible.
-	minBarHeight = 0.025
+	minBarHeight = 0.015
 	// maxZooms takes the default period from a day to half an hour, and from there to a few minutes.
 	maxZooms = 2
 )
@@ -350,9 +350,14 @@ func (c chart) Legend() []chartLayer {
 
 // axisTop returns the smallest round number that is at least highest, and whose half is a round integer.
 func axisTop(highest float64) float64 {
-	magnitude := math.Pow(10, math.Floor(math.Log10(max(highest, 1))))
+	return roundUp(max(highest, 2))
+}
+
+// roundUp takes a positive number.
+func roundUp(highest float64) float64 {
+	magnitude := math.Pow(10, math.Floor(math.Log10(highest)))
 	for _, factor := range []float64{1, 2, 4, 6, 8} {
-		if top := factor * magnitude; top >= max(highest, 2) {
+		if top := factor * magnitude; top >= highest {
 			return top
 		}
 	}
@@ -362,7 +367,7 @@ func axisTop(highest float64) float64 {
 func formatTick(value float64) string {
 	switch {
 	case value < 1e3:
-		return fmt.Sprintf("%g", value)
+		return fmt.Sprintf("%.3g", value)
 	case value < 1e6:
 		return fmt.Sprintf("%gk", value/1e3)
 	case value < 1e9:

@@ -15,7 +15,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/shopspring/decimal"
+
 	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -190,12 +193,15 @@ type outline struct {
 	Models             []string
 	// WithoutTokens counts the exchanges that are missing in the sums of tokens.
 	WithoutTokens int
+	// Cost is the sum of the known costs. WithoutCost counts the other exchanges, except for failures.
+	Cost        decimal.NullDecimal
+	WithoutCost int
 
 	// context is where to begin reading for the wanted turn.
 	context position
 }
 
-func (c *conversationReader) readOutline(ctx context.Context, firstTurn int) (outline, error) {
+func (c *conversationReader) readOutline(ctx context.Context, firstTurn int, prices *usage.Prices) (outline, error) {
 	const maxModels = 4
 
 	var o outline
@@ -214,6 +220,11 @@ func (c *conversationReader) readOutline(ctx context.Context, firstTurn int) (ou
 		}
 		if x.InputTokens == nil && x.OutputTokens == nil {
 			o.WithoutTokens++
+		}
+		if cost := prices.Cost(x); cost.Valid {
+			o.Cost = decimal.NewNullDecimal(o.Cost.Decimal.Add(cost.Decimal))
+		} else if !x.HasFailed() {
+			o.WithoutCost++
 		}
 		if x.Model != "" && len(o.Models) < maxModels && !slices.Contains(o.Models, x.Model) {
 			o.Models = append(o.Models, x.Model)
@@ -281,7 +292,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	}
 
 	formatter := newTurnFormatter(r.filter, pageLimits, marker)
-	view, err := c.readView(r.Context(), formatter, (page-1)*turnsPerPage+1)
+	view, err := c.readView(r.Context(), formatter, (page-1)*turnsPerPage+1, s.prices)
 	if err != nil {
 		return err
 	}
@@ -321,9 +332,9 @@ func (c *conversationReader) choosePage(r *request, isSearch bool) (int, error) 
 
 // readView reads as many turns as the formatter takes, from the one with the number first.
 func (c *conversationReader) readView(
-	ctx context.Context, formatter *turnFormatter, first int,
+	ctx context.Context, formatter *turnFormatter, first int, prices *usage.Prices,
 ) (conversationView, error) {
-	outline, err := c.readOutline(ctx, first)
+	outline, err := c.readOutline(ctx, first, prices)
 	if err != nil {
 		return conversationView{}, err
 	}

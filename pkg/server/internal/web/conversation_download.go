@@ -25,7 +25,7 @@ func (s *Server) handleConversationHTML(w http.ResponseWriter, r *request) error
 	if err != nil {
 		return err
 	}
-	view, err := c.readView(r.Context(), newTurnFormatter(urlFilter{}, downloadLimits, nil), 1)
+	view, err := c.readView(r.Context(), newTurnFormatter(urlFilter{}, downloadLimits, nil), 1, s.prices)
 	if err != nil {
 		return err
 	}

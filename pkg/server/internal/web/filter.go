@@ -32,6 +32,9 @@ type urlFilter struct {
 	// parameters include sortParameter.
 	parameters url.Values
 	sort       table.Sort
+	// page is the path to which the menus lead, and options are its own parameters, which they keep.
+	page    string
+	options url.Values
 }
 
 // parseURLFilter ignores the UI's own parameters, whose names begin with an underscore, except for the sort. The
@@ -45,7 +48,7 @@ func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 		return urlFilter{}, table.Invalidf("the filter is too long: it must have at most %d bytes", maxFilterBytes)
 	}
 
-	filter := urlFilter{parameters: parameters}
+	filter := urlFilter{parameters: parameters, page: "/"}
 	if filter.Filter, err = table.ParseFilter(parameters, now); err != nil {
 		return filter, err
 	}
@@ -121,6 +124,7 @@ func isTimeCondition(parameter string) bool {
 func (f urlFilter) url(path string, pairs ...string) string {
 	parameters := make(url.Values)
 	maps.Copy(parameters, f.parameters)
+	maps.Copy(parameters, f.options)
 	for pair := range slices.Chunk(pairs, 2) {
 		if pair[0] == table.UntilParameter {
 			maps.DeleteFunc(parameters, func(name string, _ []string) bool { return isTimeCondition(name) })
@@ -154,11 +158,11 @@ type link struct {
 	IsCurrent  bool
 }
 
-// link returns a link to the list with one parameter changed. It has no URL if that filter would be too long.
+// link returns a link to the page with one parameter changed. It has no URL if that filter would be too long.
 func (f urlFilter) link(label, name, value string) link {
 	result := link{Label: strutil.Truncate(label, maxNameBytes), IsCurrent: f.parameters.Get(name) == value}
-	if listURL := f.url("/", name, value); len(listURL) <= len("/?")+maxFilterBytes {
-		result.URL = listURL
+	if pageURL := f.url(f.page, name, value); len(pageURL) <= len("/?")+maxFilterBytes {
+		result.URL = pageURL
 	}
 	return result
 }
@@ -178,9 +182,12 @@ type filterForm struct {
 	Text   string
 	Fields []fieldMenu
 	Time   timeMenu
-	Sort   sortMenu
-	// CanClear is true if the filter has a condition.
-	CanClear bool
+	// Sort is nil on a page without a list.
+	Sort *sortMenu
+	// Options are the parameters of the page.
+	Options url.Values
+	// ClearURL is empty unless the filter has a condition.
+	ClearURL string
 }
 
 type fieldMenu struct {
@@ -199,18 +206,22 @@ type timeMenu struct {
 // commonFields always have a menu.
 var commonFields = []string{"service", "status", "failed", "model", "user_id"}
 
-var timePresets = []struct{ label, since string }{
-	{"any time", ""},
-	{"last hour", "1h"},
-	{"last 24 hours", "24h"},
-	{"last 7 days", "7d"},
-	{"last 30 days", "30d"},
+type timePreset struct{ label, since, until string }
+
+var listPresets = []timePreset{
+	{"any time", "", ""},
+	{"last hour", "1h", ""},
+	{"last 24 hours", "24h", ""},
+	{"last 7 days", "7d", ""},
+	{"last 30 days", "30d", ""},
 }
 
 // newFilterForm has menus for the common fields, for the fields in the filter, and for the given metadata attributes.
-func newFilterForm(filter urlFilter, attributes []string) filterForm {
-	form := filterForm{Text: filter.searchBox(hasMenu), Time: newTimeMenu(filter), Sort: newSortMenu(filter)}
-	form.CanClear = !filter.isEmpty()
+func newFilterForm(filter urlFilter, attributes []string, presets []timePreset) filterForm {
+	form := filterForm{Text: filter.searchBox(hasMenu), Time: newTimeMenu(filter, presets), Options: filter.options}
+	if !filter.isEmpty() {
+		form.ClearURL = urlFilter{options: filter.options}.url(filter.page)
+	}
 
 	others := slices.Collect(maps.Keys(filter.Where))
 	for _, attribute := range attributes {
@@ -223,24 +234,24 @@ func newFilterForm(filter urlFilter, attributes []string) filterForm {
 		form.Fields = append(form.Fields, fieldMenu{
 			Name:      name,
 			Value:     filter.parameters.Get(name),
-			ValuesURL: filter.url("/values/" + url.PathEscape(name)),
+			ValuesURL: filter.url(strings.TrimSuffix(filter.page, "/") + "/values/" + url.PathEscape(name)),
 		})
 	}
 	return form
 }
 
-func newTimeMenu(filter urlFilter) timeMenu {
+func newTimeMenu(filter urlFilter, presets []timePreset) timeMenu {
 	menu := timeMenu{
 		SinceText: filter.parameters.Get(table.SinceParameter),
 		UntilText: filter.parameters.Get(table.UntilParameter),
 		Since:     filter.Since,
 		Until:     filter.Until,
 	}
-	for _, preset := range timePresets {
+	for _, preset := range presets {
 		menu.Presets = append(menu.Presets, link{
 			Label:     preset.label,
-			URL:       filter.url("/", table.SinceParameter, preset.since, table.UntilParameter, ""),
-			IsCurrent: menu.SinceText == preset.since && menu.UntilText == "",
+			URL:       filter.url(filter.page, table.SinceParameter, preset.since, table.UntilParameter, preset.until),
+			IsCurrent: menu.SinceText == preset.since && menu.UntilText == preset.until,
 		})
 	}
 	return menu

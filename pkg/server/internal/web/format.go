@@ -8,6 +8,7 @@ package web
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -67,6 +68,15 @@ func formatCompact(number float64) string {
 	default:
 		return fmt.Sprintf("%.1fB", number/1e9)
 	}
+}
+
+// formatCost rounds to cents, or to three digits where cents would say too little. The CSV has the exact amounts.
+func (s *Server) formatCost(amount float64) string {
+	decimals := 2
+	if amount > 0 && amount < 0.1 {
+		decimals = 2 - int(math.Floor(math.Log10(amount)))
+	}
+	return strings.TrimSpace(fmt.Sprintf("%.*f %s", decimals, amount, s.prices.Currency))
 }
 
 func formatExchangeTokens(x *table.Exchange) string {

@@ -243,7 +243,8 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	})
 	attributes = attributes[:min(len(attributes), maxAttributeMenus)]
 	slices.Sort(attributes)
-	view.Form = newFilterForm(filter, attributes)
+	view.Form = newFilterForm(filter, attributes, listPresets)
+	view.Form.Sort = new(newSortMenu(filter))
 	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(attributes))
 	return view
 }

@@ -302,8 +302,10 @@ func TestReplayCommandHasTheFilter(t *testing.T) {
 		"http://localhost:9080/compare?duration_ms>2000&status!=200&team=it's+$x": " --where 'duration_ms>2000'" +
 			` --where 'status!=200' --where 'team=it'\''s $x'`,
 	}
+	c := newClient(t, newStore())
+	c.header = http.Header{"Cookie": {"sidenote-time-zone=Asia/Tokyo"}}
 	for target, want := range tests {
-		command := newClient(t, newStore()).get(target).find(`<pre id="command"[^>]*>(.*?) <span`)
+		command := c.get(target).find(`<pre id="command"[^>]*>(.*?) <span`)
 		assertEqual(t, target, command, "sidenote replay"+want)
 	}
 }

@@ -27,6 +27,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
@@ -50,6 +51,8 @@ type Options struct {
 	Verifier table.Verifier
 	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
 	TeamBy string
+	// Prices can be nil. Without them no page shows a cost.
+	Prices *usage.Prices
 	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
 	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
@@ -74,6 +77,7 @@ type Server struct {
 	// budget. The operator's is empty.
 	authorize func(*http.Request) (querier table.Querier, team string, err error)
 	teamBy    string
+	prices    *usage.Prices
 	budget    *membudget.Budget
 
 	// These are set only in the operator's UI.
@@ -89,6 +93,7 @@ func New(options Options) *Server {
 	s.authorize = func(*http.Request) (table.Querier, string, error) { return options.Store, "", nil }
 	s.budget = options.Budget
 	s.teamBy = options.TeamBy
+	s.prices = options.Prices
 	s.store = options.Store
 	s.replays = options.Replays
 	s.verifier = options.Verifier
@@ -119,6 +124,7 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 	s.registerExchangeRoutes()
 	s.registerBodyRoutes()
 	s.registerConversationRoutes()
+	s.registerUsageRoutes()
 	s.registerFeatureRoutes()
 	// The page that says that the server is busy needs its style sheet, so these wait for no memory.
 	s.mux.HandleFunc("GET /static/{name}", func(w http.ResponseWriter, r *http.Request) {
@@ -207,16 +213,18 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 
 func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
-		"isOperator": s.isOperator,
-		"hasAudit":   func() bool { return s.verifier != nil },
-		"clock":      func(t table.Timestamp) string { return formatClock(t, s.now()) },
-		"duration":   formatDuration,
-		"size":       formatSize,
-		"tokens":     formatExchangeTokens,
-		"count":      strutil.Count[int],
-		"status":     newStatusBadge,
-		"unsplit":    table.ExplainUnsplit,
-		"bodyLoss":   table.BodyLoss,
+		"isOperator":  s.isOperator,
+		"hasAudit":    func() bool { return s.verifier != nil },
+		"clock":       func(t table.Timestamp) string { return formatClock(t, s.now()) },
+		"duration":    formatDuration,
+		"size":        formatSize,
+		"tokens":      formatExchangeTokens,
+		"cost":        s.formatCost,
+		"requestsURL": requestsURL,
+		"count":       strutil.Count[int],
+		"status":      newStatusBadge,
+		"unsplit":     table.ExplainUnsplit,
+		"bodyLoss":    table.BodyLoss,
 
 		"isDownload":  func() bool { return false },
 		"inlineStyle": loadInlineStyle,

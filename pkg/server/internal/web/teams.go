@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -30,6 +31,8 @@ const groupsHeader = "X-Forwarded-Groups"
 type TeamOptions struct {
 	// TeamBy is the metadata attribute whose values are teams. If it is empty, each namespace is a team.
 	TeamBy string
+	// Prices can be nil. Without them no page shows a cost.
+	Prices *usage.Prices
 	// Proxy contains the addresses of the authenticating proxy. Requests from all other addresses are rejected.
 	Proxy netip.Prefix
 	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses.
@@ -50,6 +53,7 @@ type TeamOptions struct {
 func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 	s := newServer(options.Now, options.Logger)
 	s.teamBy = options.TeamBy
+	s.prices = options.Prices
 	s.budget = options.Budget
 	s.authorize = func(r *http.Request) (table.Querier, string, error) {
 		teams, err := userTeams(r, options)

@@ -1,0 +1,299 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/compare"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (s *Server) registerUsageRoutes() {
+	s.handleUsageRoute("", s.handleUsage)
+	s.handleUsageRoute("/values/{field}", s.handleValues)
+	s.handleUsageRoute("/download.csv", s.handleUsageCSV)
+}
+
+const (
+	usagePath = "/usage"
+	// usageDays is the length of the period if the filter has no start.
+	usageDays = 30
+	// usageTimeout bounds all queries of a page together.
+	usageTimeout = time.Minute
+
+	maxUsageRows, maxUsagePairs, maxUsageAttributes = 100, 10, 8
+)
+
+// The URL parameters of the Usage page, in addition to the filter.
+const (
+	// byParameter has the fields to group by, separated by commas.
+	byParameter      = "_by"
+	measureParameter = "_measure"
+	// compareParameter compares the values of the last field: "true" for all, or two as OLD,NEW. Revisions are always
+	// compared.
+	compareParameter = "_compare"
+	// stepParameter divides the rows of a download by time.
+	stepParameter = "_step"
+)
+
+// handleUsageRoute gives the handler a filter that has a period, and whose menus lead to the Usage page.
+func (s *Server) handleUsageRoute(path string, handler func(http.ResponseWriter, *request) error) {
+	s.handle("GET "+usagePath+path, func(w http.ResponseWriter, r *request) error {
+		r.filter.page, r.filter.options = usagePath, url.Values{}
+		for _, name := range []string{byParameter, measureParameter, compareParameter} {
+			if value := r.URL.Query().Get(name); value != "" {
+				r.filter.options.Set(name, value)
+			}
+		}
+		if len(r.filter.options.Encode()) > maxFilterBytes {
+			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, maxFilterBytes)
+		}
+		if r.filter.Until.IsZero() {
+			r.filter.Until = r.now
+		}
+		if r.filter.Since.IsZero() {
+			r.filter.Since = r.filter.Until.In(r.now.Location()).AddDate(0, 0, -usageDays)
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), usageTimeout)
+		defer cancel()
+		r.Request = r.WithContext(ctx)
+		return handler(w, r)
+	})
+}
+
+func (s *Server) newUsageQuery(r *request, by string) usage.Query {
+	fields := strings.FieldsFunc(by, func(char rune) bool { return char == ',' || char == ' ' })
+	return usage.Query{Filter: r.filter.Filter, By: fields, TimeZone: r.now.Location().String(), Prices: s.prices}
+}
+
+func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
+	query := s.newUsageQuery(r, r.filter.options.Get(byParameter))
+	query.Step = table.Step(r.URL.Query().Get(stepParameter))
+	report, err := usage.NewReport(r.Context(), r.querier, query)
+	if err != nil {
+		return err
+	}
+	// A CSV has no place for a warning.
+	if len(report.Unreadable) > 0 {
+		return report.Unreadable[0]
+	}
+	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	w.Header().Set("Content-Disposition", `attachment; filename="usage.csv"`)
+	if err := report.WriteCSV(w); err != nil {
+		s.logger.Warn("failed to send a usage report", zap.Error(err))
+	}
+	return nil
+}
+
+type usageView struct {
+	Form      filterForm
+	By        []string
+	Groupings []link
+	// Parameters are those that the forms for another grouping or comparison keep.
+	Parameters url.Values
+	// Error replaces all that follows. The filter and the groupings stay, because they are the remedy.
+	Error string
+
+	Measures []measureTab
+	Chart    usageChart
+	Warnings []string
+	// Columns heads the cells of Rows and Total. OmittedRows counts the further rows.
+	Columns     []string
+	Rows        []usageRow
+	Total       []string
+	OmittedRows int
+
+	Comparison   *comparisonSummary
+	CompareLinks []link
+	Downloads    []link
+}
+
+// measureTab shows the total of a measure, and leads to its chart.
+type measureTab struct {
+	link
+	Total string
+}
+
+type usageRow struct {
+	// Layer is the row's color in the chart.
+	Layer chartLayer
+	Name  link
+	Cells []string
+}
+
+// comparisonSummary has the first pairs of a comparison, which are the worst.
+type comparisonSummary struct {
+	Pairs        []compare.Pair
+	OmittedPairs int
+	Notes        []string
+	// Values are the two that the user has named, if any.
+	Values string
+}
+
+func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
+	attributes, err := r.querier.MetadataKeys(r.Context(), r.filter.Filter)
+	if err != nil {
+		return err
+	}
+	attributes = slices.DeleteFunc(attributes, metadata.IsReserved)
+	teamField := chooseTokensBy(attributes)
+	if s.teamBy != "" {
+		teamField = attributeField(s.teamBy)
+	}
+	attributes = attributes[:min(len(attributes), maxUsageAttributes)]
+	query := s.newUsageQuery(r, cmp.Or(r.filter.options.Get(byParameter), teamField))
+
+	view := usageView{Form: newFilterForm(r.filter, attributes, newUsagePresets(r.now)), By: query.By}
+	view.Groupings = newGroupings(r.filter, query.By, teamField, attributes)
+	view.Parameters = r.URL.Query()
+	view.Parameters.Del(byParameter)
+	view.Parameters.Del(compareParameter)
+
+	status := http.StatusOK
+	if err := s.queryUsage(r, query, &view); err != nil {
+		status, view.Error = statusCode(err), s.fragmentError(err)
+	}
+	s.render(w, status, "usage.html", view)
+	return nil
+}
+
+// newUsagePresets has whole months, for bills.
+func newUsagePresets(now time.Time) []timePreset {
+	month := func(offset time.Month) string {
+		return time.Date(now.Year(), now.Month()+offset, 1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+	}
+	return slices.Concat(listPresets[1:], []timePreset{
+		{"this month", month(0), ""},
+		{"last month", month(-1), month(0)},
+		{"last 12 months", month(-11), ""},
+	})
+}
+
+func newGroupings(filter urlFilter, by []string, teamField string, attributes []string) []link {
+	names := []string{teamField, "model"}
+	if teamField != "model" {
+		names = append(names, teamField+",model")
+	}
+	names = append(names, "service", "revision", "user_id")
+	for _, attribute := range attributes {
+		names = append(names, attributeField(attribute))
+	}
+	current := strings.Join(by, ",")
+	names = append(names, current)
+
+	var links []link
+	for i, name := range names {
+		if slices.Index(names, name) == i {
+			target := filter.url(usagePath, byParameter, name, compareParameter, "")
+			links = append(links, link{Label: strings.ReplaceAll(name, ",", " and "), URL: target, IsCurrent: name == current})
+		}
+	}
+	return links
+}
+
+// queryUsage fills the parts of a view that need a report.
+func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) error {
+	if len(query.By) == 0 {
+		return table.Invalidf("missing field in %s: name a column or an attribute, such as model", byParameter)
+	}
+	report, err := usage.NewReport(r.Context(), r.querier, query)
+	if err != nil {
+		return err
+	}
+	view.Warnings = report.Warnings()
+	if len(report.Rows) == 0 {
+		return nil
+	}
+
+	measures := s.usageMeasures(report.Total)
+	measure := chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
+	for _, m := range measures {
+		tab := measureTab{link: r.filter.link(m.label, measureParameter, m.name), Total: m.describe(report.Total)}
+		tab.IsCurrent = m.name == measure.name
+		view.Measures = append(view.Measures, tab)
+	}
+	slices.SortStableFunc(report.Rows, func(a, b usage.Row) int {
+		return cmp.Or(cmp.Compare(measure.size(b.Totals), measure.size(a.Totals)), cmp.Compare(b.Requests, a.Requests))
+	})
+	s.addUsageTable(view, report)
+	if view.Chart, err = queryUsageChart(r, report, measure); err != nil {
+		return err
+	}
+
+	by := strings.Join(query.By, ",")
+	const downloadPath = usagePath + "/download.csv"
+	view.Downloads = []link{{Label: "Download CSV", URL: r.filter.url(downloadPath, byParameter, by)}}
+	if step := view.Chart.step; step == table.Day || step == table.Month {
+		target := r.filter.url(downloadPath, byParameter, by, stepParameter, string(step))
+		view.Downloads = append(view.Downloads, link{Label: "CSV per " + string(step), URL: target})
+	}
+
+	field := query.By[len(query.By)-1]
+	if field != "revision" {
+		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, failuresMeasure, compareParameter, "")
+		view.CompareLinks = []link{{Label: "Compare Revisions", URL: target}}
+	}
+	values := r.filter.options.Get(compareParameter)
+	if field != "revision" && values == "" {
+		view.CompareLinks = append(view.CompareLinks, r.filter.link("Compare by "+field, compareParameter, "true"))
+		return nil
+	}
+	if values == "true" {
+		values = ""
+	}
+	baseline, candidate, _ := strings.Cut(values, ",")
+	comparison, err := compare.New(r.Context(), r.querier, query, baseline, strings.TrimSpace(candidate))
+	if err != nil {
+		return err
+	}
+	pairs := comparison.Pairs[:min(len(comparison.Pairs), maxUsagePairs)]
+	view.Comparison = &comparisonSummary{Pairs: pairs, OmittedPairs: len(comparison.Pairs) - len(pairs)}
+	view.Comparison.Notes, view.Comparison.Values = comparison.Notes(), values
+	return nil
+}
+
+// addUsageTable lists the first rows of a sorted report.
+func (s *Server) addUsageTable(view *usageView, report *usage.Report) {
+	columns := s.usageColumns(report.Total)
+	cells := func(totals usage.Totals) (texts []string) {
+		for _, column := range columns {
+			texts = append(texts, column.describe(totals))
+		}
+		return texts
+	}
+	for _, column := range columns {
+		view.Columns = append(view.Columns, column.label)
+	}
+	for rank, row := range report.Rows[:min(len(report.Rows), maxUsageRows)] {
+		layer := chartLayer{Class: "series-others"}
+		if rank < maxUsageGroups {
+			layer = newGroupLayer(rank, row.Values, "")
+		}
+		name := link{Label: formatGroup(row.Values), URL: requestsURL(report.RowFilter(row))}
+		view.Rows = append(view.Rows, usageRow{Layer: layer, Name: name, Cells: cells(row.Totals)})
+	}
+	view.Total, view.OmittedRows = cells(report.Total), len(report.Rows)-len(view.Rows)
+}
+
+// requestsURL leads to the list of the requests that match a filter. It is empty if the filter is too long.
+func requestsURL(filter table.Filter) string {
+	query := filter.Values().Encode()
+	if len(query) > maxFilterBytes {
+		return ""
+	}
+	return "/?" + query
+}

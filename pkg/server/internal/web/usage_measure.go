@@ -1,0 +1,136 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const failuresMeasure = "failures"
+
+// usageMeasure is a number that the Usage page shows for some requests.
+type usageMeasure struct {
+	name, label string
+	value       func(usage.Totals) (value float64, isKnown bool)
+	// format is for a value, and formatTick for a round one on an axis.
+	format, formatTick func(float64) string
+	// isSum is true if the values of groups add up, so that their bars can be stacked. Other measures are lines.
+	isSum bool
+}
+
+// describe marks a sum that sampling has made an estimate.
+func (m usageMeasure) describe(totals usage.Totals) string {
+	value, isKnown := m.value(totals)
+	switch {
+	case !isKnown:
+		return "unknown"
+	case m.isSum && totals.IsEstimate():
+		return "~" + m.format(value)
+	default:
+		return m.format(value)
+	}
+}
+
+// size ranks the groups. A rate or a latency would put first those with hardly any requests.
+func (m usageMeasure) size(totals usage.Totals) float64 {
+	if !m.isSum {
+		return float64(totals.Requests)
+	}
+	value, _ := m.value(totals)
+	return value
+}
+
+func newCountMeasure(name, label string, count func(usage.Totals) table.Sum) usageMeasure {
+	value := func(t usage.Totals) (float64, bool) { return float64(count(t).Total), count(t).Count > 0 }
+	return usageMeasure{name: name, label: label, value: value, format: formatCompact, formatTick: formatTick, isSum: true}
+}
+
+func newLatencyMeasure(name, label string, q float64, histogram func(usage.Totals) table.Histogram) usageMeasure {
+	value := func(t usage.Totals) (float64, bool) { return float64(histogram(t).Quantile(q)), len(histogram(t)) > 0 }
+	format := func(milliseconds float64) string { return formatDuration(new(int64(milliseconds))) }
+	return usageMeasure{name: name, label: label, value: value, format: format, formatTick: formatDurationTick}
+}
+
+var (
+	requestCount = newCountMeasure("requests", "Requests", func(t usage.Totals) table.Sum {
+		return table.Sum{Total: t.Requests, Count: t.Requests}
+	})
+	tokenCount = newCountMeasure("tokens", "Tokens", func(t usage.Totals) table.Sum {
+		t.InputTokens.Add(t.OutputTokens)
+		return t.InputTokens
+	})
+	failureRate = usageMeasure{
+		name:  failuresMeasure,
+		label: "Failure rate",
+		value: func(t usage.Totals) (float64, bool) {
+			return float64(t.Failures) / float64(max(t.Requests, 1)), t.Requests > 0
+		},
+		format:     formatPercent,
+		formatTick: func(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) },
+	}
+	medianLatency = newLatencyMeasure("latency", "Median latency", 0.5, func(t usage.Totals) table.Histogram {
+		return t.Duration
+	})
+	firstTokenLatency = newLatencyMeasure("first_token", "First token", 0.5, func(t usage.Totals) table.Histogram {
+		return t.FirstToken
+	})
+)
+
+func (s *Server) costMeasure() usageMeasure {
+	value := func(t usage.Totals) (float64, bool) { return t.Cost.Decimal.InexactFloat64(), t.Cost.Valid }
+	return usageMeasure{name: "cost", label: "Cost", value: value, format: s.formatCost, formatTick: formatTick, isSum: true}
+}
+
+// usageMeasures returns the measures that have a chart. Tokens and cost are there even if they are unknown, because
+// users look for them.
+func (s *Server) usageMeasures(total usage.Totals) []usageMeasure {
+	measures := []usageMeasure{requestCount, tokenCount, s.costMeasure(), failureRate, medianLatency}
+	if len(total.FirstToken) > 0 {
+		measures = append(measures, firstTokenLatency)
+	}
+	return measures
+}
+
+// usageColumns returns the columns of the table. It omits those that are unknown in all rows.
+func (s *Server) usageColumns(total usage.Totals) []usageMeasure {
+	columns := []usageMeasure{
+		requestCount,
+		failureRate,
+		newCountMeasure("", "Input tokens", func(t usage.Totals) table.Sum { return t.InputTokens }),
+		newCountMeasure("", "Cached", func(t usage.Totals) table.Sum { return t.CachedTokens }),
+		newCountMeasure("", "Output tokens", func(t usage.Totals) table.Sum { return t.OutputTokens }),
+		medianLatency,
+		firstTokenLatency,
+		s.costMeasure(),
+	}
+	if total.WithoutTokens > 0 {
+		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.WithoutTokens, Count: 1} }
+		columns = append(columns, newCountMeasure("", "Without tokens", count))
+	}
+	if total.WithoutPrice > 0 && s.prices != nil {
+		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.WithoutPrice, Count: 1} }
+		columns = append(columns, newCountMeasure("", "Without price", count))
+	}
+	return slices.DeleteFunc(columns, func(column usageMeasure) bool {
+		_, isKnown := column.value(total)
+		return !isKnown
+	})
+}
+
+// chooseMeasure returns the measure with a name, or else the tokens, or the requests of models that have none.
+func chooseMeasure(measures []usageMeasure, name string, total usage.Totals) usageMeasure {
+	if i := slices.IndexFunc(measures, func(m usageMeasure) bool { return m.name == name }); i >= 0 {
+		return measures[i]
+	}
+	if _, isKnown := tokenCount.value(total); isKnown {
+		return tokenCount
+	}
+	return requestCount
+}

@@ -1,0 +1,165 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	usageRowPattern  = `<td><i [^>]*></i><a[^>]*>([^<]*)`
+	usageLinkPattern = `<td><i [^>]*></i><a href="([^"]*)"`
+	legendPattern    = `<li class="series[^>]*>([^<]*)`
+	markPattern      = `<span><b>\d</b> <a [^>]*>([^<]*)`
+)
+
+// addUsage adds a request of the model llama, which costs 0.25 EUR.
+func (s *memoryStore) addUsage(team string, age time.Duration) *table.Exchange {
+	x := newTurn(len(s.rows), "", "input", "ok")
+	x.Time = table.NewTimestamp(now.Add(-age))
+	x.Model, x.RequestModel, x.DurationMS = "llama", "llama", new(int64(50))
+	if team != "" {
+		x.Metadata = map[string]string{"team": team}
+	}
+	s.rows = append(s.rows, x)
+	return x
+}
+
+func newPricedClient(t *testing.T, store *memoryStore) client {
+	prices, err := usage.ParsePrices([]byte("{currency: EUR, models: [{model: llama, input: 20000, output: 50000}]}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	options := web.Options{Store: store, Replays: store.replays, Prices: prices, Now: fixedClock}
+	return client{t: t, handler: web.New(options)}
+}
+
+func TestUsageRowsLeadToTheirRequests(t *testing.T) {
+	store := newStore()
+	for _, team := range []string{"risk", "a&b", "a&b", "a&b", "", ""} {
+		store.addUsage(team, time.Hour)
+	}
+	store.addUsage("risk", 31*24*time.Hour)
+	c := newPricedClient(t, store)
+
+	p := c.get("/usage")
+	assertEqual(t, "rows", p.findAll(usageRowPattern), []string{"a&b", "none", "risk"})
+	assertEqual(t, "totals", p.findAll(` <b>([^<]*)</b></a>`), []string{"6", "66", "1.50 EUR", "0.0%", "50 ms"})
+	var counts []int
+	for _, target := range p.findAll(usageLinkPattern) {
+		counts = append(counts, len(c.get(target).rowInputs()))
+	}
+	assertEqual(t, "requests of the rows", counts, []int{3, 2, 1})
+	named := c.get("/usage?_compare=risk,a%26b").findAll(`<th scope="col"><a [^>]*>([^<]*)`)
+	assertEqual(t, "baseline and candidate", named, []string{"risk", "a&b"})
+	c.get(p.find(`href="([^"]*)">Download CSV`)).assertContains("team,requests,", "\na&b,3,0,30,", ",0.75,")
+
+	// A menu leads back to the same view.
+	values := c.get(c.get("/usage?_by=model&_measure=cost").find(`hx-get="(/usage/values/team[^"]*)"`))
+	c.get(values.find(`href="([^"]*)">risk`)).assertContains("Cost by model", "<b>0.25 EUR</b>")
+}
+
+func TestUsageSaysWhatIsUnknown(t *testing.T) {
+	store := newStore()
+	store.addUsage("counted", time.Hour).SampledRate = new(int64(10))
+	stream := store.addUsage("stream", time.Hour)
+	stream.InputTokens, stream.OutputTokens = nil, nil
+
+	p := newPricedClient(t, store).get("/usage?_compare=true")
+	p.assertContains("<td>~10</td>", "<td>unknown</td>", "Without tokens")
+	assertEqual(t, "warnings of estimates", strings.Count(p.body, "Totals are estimates"), 1)
+	newClient(t, store).get("/usage?_measure=cost").assertContains("Cost <b>unknown</b>", "--prices")
+
+	invalid := newClient(t, store).do(http.MethodGet, "/usage?_by=time", nil)
+	invalid.assertStatus(http.StatusBadRequest)
+	invalid.assertContains("cannot group by", "Group by")
+
+	store.unreadable = []*table.UnreadableError{{File: "f", Reason: "corrupt"}}
+	newClient(t, store).get("/usage").assertContains("1 unreadable file")
+	newClient(t, store).do(http.MethodGet, "/usage/download.csv", nil).assertLacks("requests,failures")
+}
+
+func TestUsageDaysFollowTheBrowser(t *testing.T) {
+	store := newStore()
+	store.addUsage("risk", 16*time.Hour) // 20:10 UTC
+	for zone, want := range map[string]string{"Asia/Tokyo": "21", "America/Lima": "20", "Local": "20", "Atlantis": "20"} {
+		c := newClient(t, store)
+		c.header = http.Header{"Cookie": {"sidenote-time-zone=" + zone}}
+		p := c.get("/usage?since=2026-12-17")
+		p.assertContains("<title>From " + want + " Dec 2026 00:00: 11")
+		assertEqual(t, "axis in "+zone, p.findAll(`y="15">([^<]*)`), []string{"17 Dec", "18 Dec", "19 Dec", "20 Dec", "21 Dec"})
+		c.get(p.find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-" + want + ",risk,1,")
+	}
+	axis := newClient(t, store).get("/charts?since=24h").findAll(`y="15">([^<]*)`)
+	assertEqual(t, "axis of a day", axis[:2], []string{"20 Dec 12:00", "21 Dec"})
+}
+
+// The two periods take the two ways to query the chart.
+func TestUsageOfManyGroupsIsBounded(t *testing.T) {
+	store := newStore()
+	for n := range 1000 {
+		store.addUsage(fmt.Sprintf("t%03d", n), time.Hour)
+	}
+	store.addUsage("t999", time.Hour)
+
+	for _, since := range []string{"7d", "90d"} {
+		p := newClient(t, store).get("/usage?since=" + since)
+		assertEqual(t, "rows", len(p.findAll(usageRowPattern)), 100)
+		assertEqual(t, "legend", p.findAll(legendPattern), []string{"t999", "t000", "t001", "t002", "t003", "t004", "994 others"})
+		p.assertContains("900 more groups", ": 11k\nt999: 22\nt000: 11\n")
+		assertEqual(t, "height of all", p.find(`class="series-others" d="M[\d.]+ 1v-([\d.]+)`), "0.551")
+	}
+}
+
+func TestUsageMarksNewRevisions(t *testing.T) {
+	const day = 24 * time.Hour
+	store := newStore()
+	store.addUsage("risk", 9*day).Revision = "old"
+	store.addUsage("sales", 3*day).Revision = "old"
+	store.addUsage("sales", 2*day).Revision = "secret"
+	store.addUsage("risk", 2*day).Revision = "new"
+	store.addUsage("risk", day).Revision = "new"
+	store.addUsage("risk", day).Revision = "old"
+	store.verdicts = []table.Completeness{{Day: now.Add(-day), Missing: 77}}
+
+	c := newClient(t, store)
+	c.get("/usage?since=7d").assertContains("secret", "77 ")
+	assertEqual(t, "marks of a team", c.get("/usage?since=7d&team=sales").findAll(markPattern), []string{"secret"})
+
+	team := newTeamClient(t, store, web.TeamOptions{TeamBy: "team", Proxy: testProxy}, "risk")
+	p := team.get("/usage?since=7d")
+	assertEqual(t, "marks", p.findAll(markPattern), []string{"new"})
+	p.assertContains(`new</a> <time class="minute" datetime="2026-12-19T12:10:30.000Z"`)
+	team.get(p.find(`<span><b>1</b> <a href="([^"]*)"`)).assertContains("too few requests")
+	for _, target := range []string{
+		"/usage", "/usage?_by=revision", "/usage?_by=team&_compare=true", "/usage/values/revision",
+		"/usage/values/team", "/usage/download.csv?_by=team,revision",
+	} {
+		team.get(target).assertLacks("secret", "sales", "77 ")
+	}
+	team.get("/usage?team=sales").assertContains("No requests in this period")
+}
+
+func TestConversationShowsItsCost(t *testing.T) {
+	store := newStore()
+	for n := range 3 {
+		store.addUsage("risk", time.Duration(n+1)*time.Minute).ConversationID = "c"
+	}
+	store.rows[0].Model, store.rows[0].RequestModel = "other", "other"
+
+	for _, target := range []string{"/conversation/c", "/conversation/c/download.html"} {
+		newPricedClient(t, store).get(target).assertContains("Cost: 0.50 EUR (unknown for 1 request)")
+		newClient(t, store).get(target).assertLacks("Cost:")
+	}
+}
