@@ -70,6 +70,8 @@ type collector struct {
 	isVerbatim bool
 	// unknown joins the strings of all other fields in a streamed response, or is nil.
 	unknown *frameJoiner
+	// hasMedia is set once audio or an image has been read.
+	hasMedia bool
 
 	// These describe what is being read, and go into each new fragment or message.
 	resultID, participant string
@@ -170,6 +172,7 @@ func (c *collector) reset() {
 // markInexact applies to all that is read until the message ends, or until the caller restores c.inexact. The outermost
 // reason counts, so an image within an annotation is an annotation.
 func (c *collector) markInexact(at position, inexact llm.Inexactness) {
+	c.hasMedia = c.hasMedia || inexact == llm.Media
 	if c.inexact != llm.Exact || inexact == llm.Exact {
 		return
 	}
@@ -533,6 +536,7 @@ func (c *collector) flushResponse(p *Payload) {
 	}
 	p.addMessage(llm.RoleAssistant, parts...)
 	p.ErrorMessage = strings.Join(errorLines, "\n")
+	p.HasMedia = c.hasMedia
 }
 
 // maxMessages limits a conversation. Of a longer one, the first messages and the latest ones are kept.

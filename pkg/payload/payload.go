@@ -177,6 +177,8 @@ type Payload struct {
 
 	// Messages is what the model reads, in order, or one message per choice of a response.
 	Messages []llm.Message
+	// HasMedia reports that a response has audio or an image, whose data is not in Messages.
+	HasMedia bool
 	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAgent, or among gRPC messages.
 	ErrorMessage string
 	// Tools are the tools that a request offers, and Parameters its other settings, sorted by name.

@@ -90,6 +90,8 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 			c.read(position{field: "text"}, frame.Get("delta"))
 		case "transcript.text.done":
 			c.replace(position{}, frame.Get("text"))
+		case "speech.audio.delta":
+			c.hasMedia = true
 		default:
 			collectFrame(c, frame)
 		}

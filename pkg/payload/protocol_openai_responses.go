@@ -195,6 +195,8 @@ func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
 			item := frame.Get("item")
 			p.addItemID(item)
 			c.replace(at, item)
+		case hasAnySuffix(eventType, "audio.delta", ".partial_image"):
+			c.hasMedia = true
 		case strings.HasSuffix(eventType, ".delta"):
 			collectResponseDelta(c, eventType, at, frame.Get("delta"))
 		default:
@@ -222,7 +224,6 @@ func (p *Payload) addItemID(item gjson.Result) {
 
 func collectResponseDelta(c *collector, eventType string, at position, delta gjson.Result) {
 	switch {
-	case strings.HasSuffix(eventType, "audio.delta"):
 	case strings.Contains(eventType, "arguments"), strings.Contains(eventType, "_input"):
 		at.isCall = true
 		c.addArguments(at, delta)

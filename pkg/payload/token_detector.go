@@ -1,0 +1,83 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// maxFramesBeforeLLM is how many frames may precede the first one that shows an exchange to be LLM traffic.
+const maxFramesBeforeLLM = 8
+
+// TokenDetector finds the first token in a response as it arrives. That is the first frame in which DecodeResponse
+// finds output: text, reasoning, a refusal, a tool call or media. A role, a ping, an error and the announcement of a
+// response are none. The caller has the clock.
+//
+// A TokenDetector holds one frame, and at most 256 KiB. It is not safe for concurrent use.
+type TokenDetector struct {
+	stream   *Stream
+	hasToken bool
+}
+
+// NewTokenDetector returns a TokenDetector for the response, or nil if the protocol streams no tokens.
+func (d Decoder) NewTokenDetector() *TokenDetector {
+	mayGenerate := d.Family() == FamilyLLM || d.isTentative || d.isGenerate()
+	if !mayGenerate || d.operation == OperationEmbeddings || d.operation == OperationRerank {
+		return nil
+	}
+	t := &TokenDetector{stream: d.NewStream(StreamOptions{})}
+	t.stream.splitter.consumer = t
+	return t
+}
+
+// Write reads the next chunk, which it does not retain.
+func (t *TokenDetector) Write(chunk []byte) {
+	t.stream.Write(chunk)
+}
+
+// HasToken reports whether a frame with output has arrived in full.
+func (t *TokenDetector) HasToken() bool {
+	return t.hasToken
+}
+
+// IsDone reports whether the first token has arrived, or the response has turned out not to be a stream of tokens.
+func (t *TokenDetector) IsDone() bool {
+	s := t.stream
+	isOtherTraffic := !s.decoder.HasMetadata() && (s.frameCount > maxFramesBeforeLLM || s.hasForeignFrame)
+	return t.hasToken || isOtherTraffic || s.splitter.hasOtherText
+}
+
+// MemoryBytes returns an upper estimate of the memory that the TokenDetector holds.
+func (t *TokenDetector) MemoryBytes() int64 {
+	return t.stream.MemoryBytes()
+}
+
+// consumeFrame implements frameConsumer.
+func (t *TokenDetector) consumeFrame(data string, state frameState) {
+	if t.IsDone() {
+		return
+	}
+	s := t.stream
+	framesBefore := s.frameCount
+	s.consumeFrame(data, state)
+	t.hasToken = s.frameCount > framesBefore && s.hasOutput(gjson.Parse(data))
+}
+
+// hasOutput reports whether the latest frame has something that the model generated.
+func (s *Stream) hasOutput(frame gjson.Result) bool {
+	if s.decoder.isGenerate() {
+		return frame.Get("text_output").Str != ""
+	}
+	// The message of a gateway or of an error can be in a field that has output in another API.
+	if s.protocol.family() != FamilyLLM || !s.protocol.matchResponse(frame) {
+		return false
+	}
+	p := Payload{Metadata: Metadata{IsStream: true}}
+	s.protocol.decodeResponse(s.decoder, Body{Data: rawjson.Bytes(frame.Raw)}, &p)
+	return len(p.Messages) > 0 || p.HasMedia
+}
