@@ -12,8 +12,10 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gorilla/websocket"
 	"github.com/tidwall/gjson"
@@ -106,7 +108,8 @@ func stableContent(e agenttest.Event) map[string]string {
 	for name := range e.Extensions() {
 		content[name] = e.Attribute(name)
 	}
-	for _, name := range []string{"correlationid", "agentsequence", "durationms", "genaifirstchunkms"} {
+	varying := []string{"correlationid", "agentsequence", "durationms", "genaifirstchunkms", "genaifirsttokenms"}
+	for _, name := range varying {
 		content[name] = fmt.Sprint(content[name] != "")
 	}
 	return content
@@ -169,6 +172,34 @@ func TestTurnHasTheEventsOfAnHTTPRequest(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The time to the first token does not end with the event that announces the response.
+func TestTurnHasItsTimeToFirstToken(t *testing.T) {
+	const prefillMS = 20
+	answer := append([]string{createdEvent}, responsesEvents(1)...)
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn, err := (&websocket.Upgrader{}).Upgrade(w, r, nil)
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		_, _, _ = conn.ReadMessage()
+		for _, event := range answer {
+			_ = conn.WriteMessage(websocket.TextMessage, []byte(event))
+			time.Sleep(prefillMS * time.Millisecond)
+		}
+	})
+	h := newHarness(t, agenttest.WithModel(model))
+	conn := dialSocket(t, h, responsesPath, nil, false)
+	takeTurn(t, conn, createRequest("Hello"), answer)
+
+	response := waitForNextExchange(h.Sink, 0)[1]
+	firstToken, _ := strconv.Atoi(response.Attribute("genaifirsttokenms"))
+	duration, _ := strconv.Atoi(response.Attribute("durationms"))
+	if firstToken < prefillMS || firstToken > duration {
+		t.Errorf("got the first token after %d ms, want %d to %d", firstToken, prefillMS, duration)
 	}
 }
 

@@ -53,7 +53,7 @@ var Steps = []Step{
 	{Row: "genairequestmodel", Check: checkGenAIRequest},
 	{
 		Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaicachewritetokens, genaioutputtokens, " +
-			"genaireasoningtokens, genaifinishreasons, genaifirstchunkms, genaierrortype",
+			"genaireasoningtokens, genaifinishreasons, genaifirstchunkms, genaifirsttokenms, genaierrortype",
 		Check: checkGenAIResponse,
 	},
 	{Row: "genaioperation", Check: checkGenAIOperation},
@@ -277,8 +277,17 @@ func checkGenAIResponse(f *Fixture) {
 		"genaioutputtokens":    "3",
 		"genaireasoningtokens": "1",
 		"genaifinishreasons":   "stop",
+		"genaifirsttokenms":    "",
 		"genaierrortype":       "",
 	})
+
+	for content, wantToken := range map[string]bool{"": false, "Hi": true} {
+		stream := `data: {"choices":[{"delta":{"role":"assistant","content":"` + content + `"},"finish_reason":"stop"}]}`
+		response := f.Call(echoExchange(chatPath, stream+"\n\n"))["response"]
+		if hasToken := response.Attribute("genaifirsttokenms") != ""; hasToken != wantToken {
+			f.Errorf("got genaifirsttokenms: %t for the content %q, want %t", hasToken, content, wantToken)
+		}
+	}
 
 	// An error in the body is a failure even though the status is 200.
 	events = f.Call(echoExchange(chatPath, `{"model":"m-1","error":{"type":"overloaded"}}`))

@@ -186,7 +186,7 @@ var tableAttributeNames = []string{
 	"agentinstance", "agentsequence", "statuscode", "durationms", "grpcstatus", "sampledrate",
 	"traceparent", "omitted", "annotations",
 	"genairequestmodel", "genairesponsemodel", "genaiinputtokens", "genaifirstchunkms", "genaifinishreasons",
-	"userid", "team",
+	"genaifirsttokenms", "userid", "team",
 }
 
 // maliciousValues are attribute values that are designed to break parsing, storage or rendering.

@@ -397,8 +397,10 @@ func testGeneration(t *testing.T, harness *agenttest.Harness, api generationAPI,
 			t.Errorf("got %s %q, want %q:\n%s", name, got, want, body)
 		}
 	}
-	if isStream := event.Attribute("genaifirstchunkms") != ""; isStream != stream {
-		t.Errorf("got genaifirstchunkms: %t, want %t", isStream, stream)
+	for _, name := range []string{"genaifirstchunkms", "genaifirsttokenms"} {
+		if isSet := event.Attribute(name) != ""; isSet != stream {
+			t.Errorf("got %s: %t, want %t", name, isSet, stream)
+		}
 	}
 }
 

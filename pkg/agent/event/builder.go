@@ -194,6 +194,10 @@ func responseAttributes(exchange *Exchange, response *Response, decoded *payload
 		timeToFirstChunk := response.FirstByteAt.Sub(exchange.ReceivedAt)
 		attributes = appendAttribute(attributes, "genaifirstchunkms", formatMilliseconds(timeToFirstChunk))
 	}
+	if decoded.IsStream && !response.FirstTokenAt.IsZero() {
+		timeToFirstToken := response.FirstTokenAt.Sub(exchange.ReceivedAt)
+		attributes = appendAttribute(attributes, "genaifirsttokenms", formatMilliseconds(timeToFirstToken))
+	}
 
 	attributes = append(attributes, exchange.mcpAttributes...)
 	if !isLLM && metadata.ValidateValue(decoded.ErrorType) == nil {

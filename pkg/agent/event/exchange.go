@@ -76,6 +76,8 @@ type Response struct {
 	grpcMessage string
 	// FirstByteAt is when the first byte of the body arrived, or zero if none did.
 	FirstByteAt time.Time
+	// FirstTokenAt is when the first generated output arrived, or zero if that is unknown.
+	FirstTokenAt time.Time
 	// EndedAt is when the exchange finished.
 	EndedAt time.Time
 }

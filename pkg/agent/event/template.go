@@ -25,8 +25,8 @@ var (
 	}
 	varyingInRequests  = []string{"httpmethod", "urlquery", "urlquerypartial", "genairequestmodel"}
 	varyingInResponses = []string{
-		"statuscode", "grpcstatus", "durationms", "partial", mergedAttribute,
-		"genairequestmodel", "genairesponsemodel", "genaifinishreasons", "genaifirstchunkms", "genaierrortype",
+		"statuscode", "grpcstatus", "durationms", "partial", mergedAttribute, "genaifirstchunkms", "genaifirsttokenms",
+		"genairequestmodel", "genairesponsemodel", "genaifinishreasons", "genaierrortype",
 		"genaiinputtokens", "genaicachedtokens", "genaicachewritetokens", "genaioutputtokens", "genaireasoningtokens",
 	}
 )

@@ -30,12 +30,13 @@ func TestAttributesBecomeColumns(t *testing.T) {
 	failure := newEvent(table.KindFailure, 1, "/predict", `{"id":"a"}`, append(common,
 		"statuscode", "500", "grpcstatus", "0", "genaifirstchunkms", "7", "genairesponsemodel", "answered",
 		"genaifinishreasons", "stop", "genaierrortype", "overloaded", "genaiinputtokens", "1", "genaicachedtokens", "2",
-		"genaicachewritetokens", "3", "genaireasoningtokens", "5")...)
+		"genaifirsttokenms", "9", "genaicachewritetokens", "3", "genaireasoningtokens", "5")...)
 	failure.SetExtension("genaioutputtokens", 4)
 
 	want := &table.Exchange{
 		Time: table.NewTimestamp(noon), DurationMS: new(int64(100)), FirstChunkMS: new(int64(7)),
-		Status: 500, GRPCStatus: new(int64(0)), Failed: new(true),
+		FirstTokenMS: new(int64(9)),
+		Status:       500, GRPCStatus: new(int64(0)), Failed: new(true),
 		Method: "POST", Path: "/predict", Query: "alt=sse", QueryPartial: true,
 		Namespace: "models", Service: "fraud", Source: "fraud-predictor",
 		Component: "predictor", Revision: "fraud-00001",

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // discardingSender releases the memory of events.
@@ -57,6 +58,43 @@ func BenchmarkPredictiveExchange(b *testing.B) {
 				_, _ = io.Copy(io.Discard, response.Body)
 				response.Body.Close()
 				buildQueuedEvents(recorder)
+			}
+		})
+	}
+}
+
+// BenchmarkStreamUntilFirstToken measures what a client waits for: the serving path up to the first token of a stream.
+func BenchmarkStreamUntilFirstToken(b *testing.B) {
+	created := `data: {"type":"response.created","response":{"instructions":"` + strings.Repeat("Be brief. ", 3000) +
+		`","output":[]}}` + "\n\n"
+	for _, test := range []struct {
+		name, path string
+		chunks     []string
+	}{
+		{"chat", "/v1/chat/completions", []string{roleFrame, agenttest.ChatStream(1).Frames[0]}},
+		{"coding agent", "/v1/responses", []string{created, created, agenttest.ResponsesStream(1).Frames[0]}},
+	} {
+		b.Run(test.name, func(b *testing.B) {
+			recorder := newRecorder(&discardingSender{}, memory.NewLimiter(8<<20), time.Now)
+			transport := recorder.Transport(roundTripperFunc(func(*http.Request) (*http.Response, error) {
+				body := io.NopCloser(&pacedBody{chunks: test.chunks})
+				return &http.Response{StatusCode: http.StatusOK, Body: body, ContentLength: -1}, nil
+			}))
+			buffer := make([]byte, 32<<10)
+			b.ReportAllocs()
+			for b.Loop() {
+				request, _ := http.NewRequest(http.MethodPost, "http://model"+test.path, nil)
+				response, err := transport.RoundTrip(request)
+				if err != nil {
+					b.Fatal(err)
+				}
+				for err == nil {
+					_, err = response.Body.Read(buffer)
+				}
+				b.StopTimer()
+				response.Body.Close()
+				buildQueuedEvents(recorder)
+				b.StartTimer()
 			}
 		})
 	}

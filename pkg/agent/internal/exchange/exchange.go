@@ -53,6 +53,7 @@ type exchange struct {
 	mayBeClientStream bool
 	grpcWatcher       grpcWatcher
 	responseDecoder   responseDecoder
+	tokenWatcher      tokenWatcher
 	// response holds the status and timing of the response. Its Body field is unused.
 	response event.Response
 	// requestDone and responseDone are true once the corresponding event has been queued, filtered or lost.
@@ -151,6 +152,10 @@ func (x *exchange) onResponseRead(chunk []byte, readErr error) (isBatchFull bool
 	if len(chunk) > 0 {
 		if x.responseBody.Size == 0 {
 			x.response.FirstByteAt = x.now()
+			x.startTokenWatcherLocked(chunk)
+		}
+		if x.tokenWatcher.observe(chunk) {
+			x.response.FirstTokenAt = x.now()
 		}
 		x.recordResponseChunkLocked(chunk)
 	}
@@ -191,6 +196,7 @@ func (x *exchange) finishRequestLocked() {
 		x.responseDone = true
 		x.responseBody.discard()
 		x.responseDecoder.stop()
+		x.tokenWatcher.stop()
 		x.recorder.recordExchangeFiltered(event.FilteredPath)
 	case x.config.Mode == agentconfig.ModeResponse:
 		x.filterEvent(&x.requestBody, event.FilteredMode)
@@ -217,6 +223,7 @@ func (x *exchange) finishRequestLocked() {
 // finishResponseLocked queues or filters the response or failure event.
 func (x *exchange) finishResponseLocked(trailer http.Header) {
 	x.response.EndedAt = x.now()
+	x.tokenWatcher.stop()
 	x.response.ReadGRPCStatus(trailer)
 	// The error message may repeat the input, so it becomes a part of the body, and obeys the same settings and limits.
 	x.responseBody.write(x.response.TakeGRPCError(x.responseBody.ContentType))
@@ -285,6 +292,7 @@ func (x *exchange) loseLocked(reason string) {
 		x.responseDone = true
 		x.responseBody.discard()
 		x.responseDecoder.stop()
+		x.tokenWatcher.stop()
 		x.recorder.sender.RecordLost(reason)
 	}
 }

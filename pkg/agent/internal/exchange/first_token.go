@@ -1,0 +1,79 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// tokenWatcher reads the beginning of a stream until its first token. Unlike responseDecoder, it must read each chunk
+// when that arrives. The zero value watches nothing.
+type tokenWatcher struct {
+	detector *payload.TokenDetector
+	// decompressor is nil unless the response is compressed.
+	decompressor *event.Decompressor
+	// reservation accounts for detector and decompressor.
+	reservation *memory.Reservation
+}
+
+// startTokenWatcherLocked starts to watch a response that begins with head, if it may be a stream of tokens.
+func (x *exchange) startTokenWatcherLocked(head []byte) {
+	body, decoder := &x.responseBody, x.info.Decoder()
+	// Some servers label their events or their JSON lines as JSON.
+	isSizedObject := body.contentLength >= 0 && head[0] == '{'
+	isDocument := body.IsJSON() && (isSizedObject || body.IsCompressed())
+	mayBeStream := body.IsEventStream() || !isDocument && decoder.MayDecode(head)
+	if !mayBeStream || x.config.Mode == agentconfig.ModeRequest {
+		return
+	}
+	detector := decoder.NewTokenDetector()
+	if detector == nil {
+		return
+	}
+	x.tokenWatcher = tokenWatcher{detector: detector, reservation: x.recorder.limiter.Reserve(0)}
+	if body.IsCompressed() {
+		x.tokenWatcher.decompressor = event.NewDecompressor(body.ContentEncoding)
+	}
+	x.tokenWatcher.continueOrStop()
+}
+
+// observe reports whether chunk completes the first token. It is true at most once.
+func (w *tokenWatcher) observe(chunk []byte) bool {
+	detector := w.detector
+	if detector == nil {
+		return false
+	}
+	if w.decompressor == nil {
+		detector.Write(chunk)
+	} else {
+		for decompressed := range w.decompressor.Decompress(chunk, false) {
+			detector.Write(decompressed)
+			if detector.IsDone() {
+				break
+			}
+		}
+	}
+	w.continueOrStop()
+	return detector.HasToken()
+}
+
+// continueOrStop stops the watcher if it is done, or if there is no memory for it.
+func (w *tokenWatcher) continueOrStop() {
+	memoryBytes := w.detector.MemoryBytes() + w.decompressor.MemoryBytes()
+	if w.detector.IsDone() || !w.reservation.ResizeWithHeadroom(memoryBytes) {
+		w.stop()
+	}
+}
+
+// stop releases the watcher's memory.
+func (w *tokenWatcher) stop() {
+	w.decompressor.Close()
+	w.reservation.Release()
+	*w = tokenWatcher{}
+}
