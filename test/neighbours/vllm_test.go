@@ -20,6 +20,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
@@ -54,6 +56,14 @@ type tokenUsage struct {
 	output      int64
 }
 
+func (u tokenUsage) add(other tokenUsage) tokenUsage {
+	return tokenUsage{
+		input:       u.input + other.input,
+		cachedInput: u.cachedInput + other.cachedInput,
+		output:      u.output + other.output,
+	}
+}
+
 func (u tokenUsage) sub(other tokenUsage) tokenUsage {
 	return tokenUsage{
 		input:       u.input - other.input,
@@ -71,27 +81,45 @@ func recordedUsage(row table.Exchange) tokenUsage {
 	}
 }
 
+// scrapeMetric returns the value of one of vLLM's Prometheus metrics.
+func scrapeMetric(t *testing.T, vllmURL, name string) float64 {
+	t.Helper()
+	match := regexp.MustCompile(name + `{.*} (.*)`).FindStringSubmatch(getWithRetry(t, vllmURL+"/metrics"))
+	if match == nil {
+		t.Fatalf("vLLM has no metric %s", name)
+	}
+	value, _ := strconv.ParseFloat(match[1], 64)
+	return value
+}
+
 // scrapeUsage returns the totals in vLLM's Prometheus metrics.
 func scrapeUsage(t *testing.T, vllmURL string) tokenUsage {
 	t.Helper()
-	metrics := getWithRetry(t, vllmURL+"/metrics")
-	counter := func(name string) int64 {
-		match := regexp.MustCompile(name + `{.*} (.*)`).FindStringSubmatch(metrics)
-		if match == nil {
-			t.Fatalf("vLLM has no metric %s", name)
-		}
-		value, _ := strconv.ParseFloat(match[1], 64)
-		return int64(value)
-	}
 	return tokenUsage{
-		input:       counter("vllm:prompt_tokens_total"),
-		cachedInput: counter("vllm:prompt_tokens_cached_total"),
-		output:      counter("vllm:generation_tokens_total"),
+		input:       int64(scrapeMetric(t, vllmURL, "vllm:prompt_tokens_total")),
+		cachedInput: int64(scrapeMetric(t, vllmURL, "vllm:prompt_tokens_cached_total")),
+		output:      int64(scrapeMetric(t, vllmURL, "vllm:generation_tokens_total")),
+	}
+}
+
+// reportedUsage returns the totals of "sidenote usage".
+func reportedUsage(t *testing.T, dev *devSession) tokenUsage {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), dev.sidenoteBinary, "usage", "--from", dev.uiURL, "-o", "json")
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("sidenote usage: %v", err)
+	}
+	total := gjson.GetBytes(output, "total")
+	return tokenUsage{
+		input:       total.Get("input_tokens").Int(),
+		cachedInput: total.Get("cached_tokens").Int(),
+		output:      total.Get("output_tokens").Int(),
 	}
 }
 
 // TestVLLMTokenUsage verifies that vLLM responds the same with and without the agent, and that the recorded token
-// counts match vLLM's own metrics.
+// counts, the usage report and the time to first token match vLLM's own metrics.
 func TestVLLMTokenUsage(t *testing.T) {
 	// The prompt must fill at least one block of vLLM's prefix cache, which is 128 tokens.
 	prompt := strings.Repeat("Paris is a city. ", 30) + "What is the capital of France?"
@@ -103,6 +131,7 @@ func TestVLLMTokenUsage(t *testing.T) {
 		stream            = `"stream": true`
 		streamWithUsage   = `"stream": true, "stream_options": {"include_usage": true}`
 		invalidRequestID  = "invalid"
+		firstTokenMetric  = "vllm:time_to_first_token_seconds_sum"
 	)
 	requests := map[string]modelRequest{
 		"chat":             jsonRequest(chatPath, chatFields),
@@ -120,10 +149,13 @@ func TestVLLMTokenUsage(t *testing.T) {
 	sendRequest(t, vllmURL, "", requests["chat"]) // Warm the prefix cache.
 
 	wantUsage := make(map[string]tokenUsage)
+	vllmFirstTokenMS := make(map[string]int64)
 	for requestID, request := range requests {
 		directResponse := sendRequest(t, vllmURL, requestID, request)
 		usageBefore := scrapeUsage(t, vllmURL)
+		secondsBefore := scrapeMetric(t, vllmURL, firstTokenMetric)
 		proxiedResponse := sendRequest(t, dev.agentURL, requestID, request)
+		vllmFirstTokenMS[requestID] = int64(1000 * (scrapeMetric(t, vllmURL, firstTokenMetric) - secondsBefore))
 		wantUsage[requestID] = scrapeUsage(t, vllmURL).sub(usageBefore)
 		assertSameResponse(t, requestID, directResponse, proxiedResponse)
 	}
@@ -142,7 +174,9 @@ func TestVLLMTokenUsage(t *testing.T) {
 	wantUsage["first-fetch"] = scrapeUsage(t, vllmURL).sub(usageBefore)
 	wantUsage["second-fetch"] = tokenUsage{}
 
+	var wantTotal tokenUsage
 	for requestID, row := range dev.waitForRows(t, len(wantUsage)) {
+		wantTotal = wantTotal.add(wantUsage[requestID])
 		usage := recordedUsage(row)
 		if usage != wantUsage[requestID] {
 			t.Errorf("%s: got usage %+v, want %+v\n%+v", requestID, usage, wantUsage[requestID], row)
@@ -153,6 +187,25 @@ func TestVLLMTokenUsage(t *testing.T) {
 		if usage.output > 0 && !strings.Contains(row.Output, "France") {
 			t.Errorf("%s: got output %q, want it to contain France", requestID, row.Output)
 		}
+		if strings.HasSuffix(requestID, "-stream") {
+			assertFirstToken(t, row, vllmFirstTokenMS[requestID])
+		}
+	}
+	if got := reportedUsage(t, dev); got != wantTotal || got.cachedInput == 0 {
+		t.Errorf("got %+v from sidenote usage, want %+v with cached tokens", got, wantTotal)
+	}
+	t.Logf("tokens of all requests: %+v", wantTotal)
+}
+
+// assertFirstToken checks the time to first token of a stream. The agent's clock starts before vLLM's and stops after
+// it, and further tokens follow.
+func assertFirstToken(t *testing.T, row table.Exchange, vllmMS int64) {
+	t.Helper()
+	got := valueOrZero(row.FirstTokenMS)
+	t.Logf("%s: first chunk after %d ms, first token after %d ms, for vLLM after %d ms, end after %d ms",
+		row.RequestID, valueOrZero(row.FirstChunkMS), got, vllmMS, *row.DurationMS)
+	if got < vllmMS || got >= *row.DurationMS {
+		t.Errorf("%s: got first_token_ms %d, want at least %d and less than %d", row.RequestID, got, vllmMS, *row.DurationMS)
 	}
 }
 
