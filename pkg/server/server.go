@@ -27,6 +27,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
@@ -83,6 +84,8 @@ type Options struct {
 	OTLPEndpoint string
 	// OTLPContent adds inputs and outputs to the spans.
 	OTLPContent bool
+	// Prices gives requests a cost.
+	Prices *usage.Prices
 	// DriftInterval is how often the models are checked for drift. If it is 0, they are not.
 	DriftInterval time.Duration
 	// DriftLag is how long it can take until the engine's queries see a row.
@@ -243,7 +246,8 @@ func (s *Server) EventHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	apiServer := api.NewServer(s.Engine, s.replays, s.options.Logger).WithFeed(&s.feed).WithBudget(s.budget)
+	apiServer := api.NewServer(s.Engine, s.replays, s.options.Logger).
+		WithFeed(&s.feed).WithBudget(s.budget).WithPrices(s.options.Prices)
 	mux.Handle(api.Prefix+"/", apiServer)
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.Engine,

@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -119,6 +120,19 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 	}
 	response, err := callJSON[completenessResponse](ctx, c, request{path: "/completeness", filter: table.Filter{Since: since}})
 	return response.Verdicts, err
+}
+
+// Prices returns the prices that the server was started with, or nil if it has none.
+func (c *Client) Prices(ctx context.Context) (*usage.Prices, error) {
+	response, err := callJSON[json.RawMessage](ctx, c, request{path: "/prices"})
+	if err != nil {
+		return nil, err
+	}
+	prices, err := usage.ParsePrices(response)
+	if err != nil || len(prices.Models) == 0 {
+		return nil, err
+	}
+	return prices, nil
 }
 
 // ServerInfo implements [table.Store].

@@ -300,6 +300,37 @@ paths:
                     items: {$ref: '#/components/schemas/Model'}
         default: {$ref: '#/components/responses/Error'}
 
+  /prices:
+    get:
+      operationId: getPrices
+      summary: Get the prices that the server was started with. Without `--prices`, the list is empty.
+      responses:
+        '200':
+          description: The prices. Amounts are exact decimals, per million tokens or per request.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [models]
+                properties:
+                  currency: {type: string}
+                  models:
+                    type: array
+                    items:
+                      type: object
+                      additionalProperties: false
+                      required: [model]
+                      properties:
+                        model: {type: string}
+                        from: {type: string, format: date}
+                        input: {type: string}
+                        cached: {type: string}
+                        cache_write: {type: string}
+                        output: {type: string}
+                        request: {type: string}
+        default: {$ref: '#/components/responses/Error'}
+
   /server:
     get:
       operationId: getServer

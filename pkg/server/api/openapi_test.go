@@ -22,6 +22,7 @@ import (
 	"go.uber.org/zap"
 	"sigs.k8s.io/yaml"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -83,14 +84,23 @@ func callCount(ctx context.Context, client fullStore) (any, error) {
 	return callJSON[table.Total](ctx, client.(*Client), request{path: "/count"})
 }
 
+func callPrices(ctx context.Context, client fullStore) (any, error) {
+	return client.(*Client).Prices(ctx)
+}
+
 func TestResponsesMatchOpenAPI(t *testing.T) {
 	document := loadOpenAPI(t)
 	compiler := newSchemaCompiler(t)
 
+	prices, err := usage.ParsePrices([]byte("models: [{model: a, from: 2026-12-01, input: 1, output: 2, request: 3}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	validated := make(map[string]bool)
 	for _, store := range []*fakeStore{{}, {streamErr: table.ErrConflict}, {err: table.ErrUnavailable}} {
-		server := NewServer(store, store, zap.NewNop())
-		for _, call := range append(slices.Collect(maps.Values(storeCalls)), callCount) {
+		server := NewServer(store, store, zap.NewNop()).WithPrices(prices)
+		for _, call := range append(slices.Collect(maps.Values(storeCalls)), callCount, callPrices) {
 			request, response := recordCall(t, server, func(client *Client) { _, _ = call(t.Context(), client) })
 			path := strings.TrimPrefix(request.Pattern, request.Method+" "+Prefix)
 			method := strings.ToLower(request.Method)

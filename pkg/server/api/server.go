@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
+	"cmp"
 	"context"
 	_ "embed" // openapi.yaml
 	"encoding/json"
@@ -18,6 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -53,6 +55,8 @@ type Server struct {
 	feed *Feed
 	// budget is nil unless WithBudget was called.
 	budget *membudget.Budget
+	// prices is nil unless WithPrices was called.
+	prices *usage.Prices
 }
 
 // route is one operation of openapi.yaml.
@@ -89,6 +93,12 @@ func (s *Server) WithBudget(budget *membudget.Budget) *Server {
 	return s
 }
 
+// WithPrices sets the prices that clients get, and returns the server. Call it before the first request.
+func (s *Server) WithPrices(prices *usage.Prices) *Server {
+	s.prices = prices
+	return s
+}
+
 // admit runs a handler within the operator's share of the budget.
 func (s *Server) admit(handle handlerFunc) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
@@ -117,6 +127,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
 		{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
 		{http.MethodGet, "/models", nil, s.models},
+		{http.MethodGet, "/prices", nil, s.servePrices},
 		{http.MethodGet, "/server", nil, s.serverInfo},
 		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
 	}
@@ -199,6 +210,10 @@ func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params par
 		return err
 	}
 	return writeJSON(w, http.StatusOK, completenessResponse{Verdicts: emptyIfNil(verdicts)})
+}
+
+func (s *Server) servePrices(w http.ResponseWriter, _ *http.Request, _ parameters) error {
+	return writeJSON(w, http.StatusOK, cmp.Or(s.prices, &usage.Prices{Models: []usage.Price{}}))
 }
 
 func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, _ parameters) error {
