@@ -48,7 +48,7 @@ func (r *Report) Warnings() []string {
 		warn("Whether events were lost is unknown.")
 	case c == nil:
 	case len(c.Counts().Findings()) > 0:
-		warn("Events on these days, counted per service: %s.", strings.Join(c.Counts().Findings(), ", "))
+		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Counts().Findings(), ", "))
 	case c.Unnumbered:
 		warn("Whether events were lost is unknown: KServe's logger does not number its events.")
 	case c.NeedsAttention():

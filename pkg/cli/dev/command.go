@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/completion"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
 )
@@ -97,6 +98,7 @@ func NewCommand() *cobra.Command {
 	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
 	options.Redact.AddFlags(flags)
+	pricesflag.AddTo(cmd, &options.Prices, pricesflag.ServerPurpose)
 	flags.BoolVar(&options.Full, "full", false,
 		"print complete request and response bodies instead of one-line previews")
 	outputFormat.AddTo(cmd,

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 )
 
@@ -36,6 +37,8 @@ type Options struct {
 	OTLPContent bool
 	// Redact says what is redacted in the inference table.
 	Redact redact.Options
+	// Prices can be nil.
+	Prices *usage.Prices
 	// Once sends one prediction to each sample model, prints what the Triggers receive, and exits.
 	Once bool
 	// Full prints complete bodies instead of one-line previews.

@@ -48,6 +48,7 @@ func openTable(options Options, driftSink monitor.Sink) (*localTable, error) {
 		DB: db.Options{Dir: t.dir, Syncer: fsync.None{}},
 		Options: server.Options{
 			Redact:        options.Redact,
+			Prices:        options.Prices,
 			OTLPEndpoint:  options.OTLP,
 			OTLPContent:   options.OTLPContent,
 			DriftInterval: driftInterval,

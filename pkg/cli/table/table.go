@@ -27,6 +27,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/keyflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/server"
@@ -192,6 +193,7 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 	flags.BoolVar(&o.plainGroups, "team-plain-groups", false,
 		"expect plain names in X-Forwarded-Groups. "+
 			"Safe only if no group's name can contain a comma, or begin or end with white space")
+	pricesflag.AddTo(command, &o.server.Prices, pricesflag.ServerPurpose)
 	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/table"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tail"
 	"github.com/sidenote-dev/sidenote/pkg/cli/ui"
+	"github.com/sidenote-dev/sidenote/pkg/cli/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cli/verify"
 	"github.com/sidenote-dev/sidenote/pkg/cli/version"
 )
@@ -56,6 +57,7 @@ func newCommands(backends Backends) []*cobra.Command {
 		find.NewCommand(backends),
 		show.NewCommand(backends),
 		tail.NewCommand(backends),
+		usage.NewCommand(backends),
 		export.NewCommand(backends),
 		drift.NewCommand(backends),
 		replay.NewCommand(backends),

@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 package filterflag
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -25,6 +26,8 @@ type Flags struct {
 	Where        []string
 	since, until string
 	FlagSet      *pflag.FlagSet
+	// Zone is the time zone of dates and times. Nil means the local one.
+	Zone *time.Location
 }
 
 // AddTo defines --where, --since and --until.
@@ -106,7 +109,7 @@ func (f *Flags) parse(textParameter string, args []string) (table.Filter, error)
 		}
 		parameters.Set(name, value)
 	}
-	return table.ParseFilter(parameters, time.Now())
+	return table.ParseFilter(parameters, time.Now().In(cmp.Or(f.Zone, time.Local)))
 }
 
 // IncludeResentUsage is the help text of --include-resent.

@@ -85,3 +85,9 @@ func newBar(total int, description string) *progressbar.ProgressBar {
 		progressbar.OptionClearOnFinish(),
 	)
 }
+
+// StartSpinner shows that work of unknown length is going on, if stderr is a terminal.
+func StartSpinner(description string) (stop func()) {
+	bar := newBar(unknownTotal, description)
+	return func() { _ = bar.Finish() }
+}

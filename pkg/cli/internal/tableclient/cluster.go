@@ -143,6 +143,7 @@ func (t *ClusterTable) Open(ctx context.Context) (*Table, error) {
 		Name:    t.String(),
 		Cluster: t,
 		Close:   func() {},
+		servers: servers,
 	}, nil
 }
 

@@ -61,6 +61,9 @@ type Table struct {
 	// Cluster is nil unless the table is in one.
 	Cluster *ClusterTable
 	Close   func()
+
+	// servers is empty for a directory or a bucket.
+	servers []*Server
 }
 
 // Open connects to a server, or opens a directory or a bucket without modifying it. Notes for the user go to stderr.
@@ -81,6 +84,7 @@ func (l Location) Open(ctx context.Context, backends Backends, stderr io.Writer)
 			Name:      server.Name,
 			ServerURL: server.URL,
 			Close:     func() {},
+			servers:   []*Server{server},
 		}, nil
 	}
 

@@ -1,0 +1,212 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shopspring/decimal"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+var start = time.Date(2026, 10, 23, 7, 0, 0, 0, time.UTC)
+
+func mustParse(t *testing.T, file string) *usage.Prices {
+	t.Helper()
+	prices, err := usage.ParsePrices([]byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return prices
+}
+
+func TestPriceErrorsNameTheLine(t *testing.T) {
+	const head = "models:\n- {model: a, request: 1}\n"
+	for file, want := range map[string]string{
+		"":                                     "line 1: missing models",
+		"- model: a":                           "line 1: must be a map",
+		head + "curency: USD":                  `line 3: unknown field "curency"`,
+		head + "---\n" + head:                  "line 3: must be one YAML document",
+		head + "- a":                           "line 3: must be a map",
+		head + "- {model: a, request: 2}":      `line 3: "a" has a price already`,
+		head + "- {request: 2}":                "line 3: missing model",
+		head + "- {model: b}":                  "line 3: missing price",
+		head + "- {model: b, input: 1}":        "line 3: a price for tokens needs input and output",
+		head + "- model: b\n  ouput: 1":        `line 4: unknown field "ouput"`,
+		head + "- model: b\n  input: -1":       `line 4: invalid input "-1"`,
+		head + "- model: b\n  input: 1,5":      `line 4: invalid input "1,5"`,
+		head + "- model: b\n  input:":          `line 4: invalid input ""`,
+		head + "- model: b\n  from: 1.12.2026": "line 4: invalid from",
+		head + "- model: b\n  model: c":        "line 4: mapping key",
+	} {
+		if _, err := usage.ParsePrices([]byte(file)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got error %v, want %q", file, err, want)
+		}
+	}
+}
+
+const priceFile = `
+models:
+- {model: a, from: 2026-10-26, input: 10, output: 20}
+- {model: a, input: 0.1, cached: 0.01, cache_write: 0.2, output: 0.3}
+- {model: b, request: 0.1}
+`
+
+func TestCost(t *testing.T) {
+	prices := mustParse(t, priceFile)
+	change := time.Date(2026, 10, 26, 0, 0, 0, 0, time.UTC)
+	for _, test := range []struct {
+		model, requestModel  string
+		time                 time.Time
+		hasTokens, hasFailed bool
+		want                 string
+	}{
+		{"a", "", change.Add(-time.Microsecond), true, false, "0.000075"},
+		{"a", "", change, true, false, "0.0102"},
+		{"a-2026", "a", change, true, true, "0.0102"},
+		{"b", "a", change, true, false, "0.1"},
+		{"b", "", change, false, true, "unknown"},
+		{"a", "", change, false, false, "unknown"},
+		{"c", "", change, true, false, "unknown"},
+	} {
+		x := &table.Exchange{
+			Model: test.model, RequestModel: test.requestModel, Time: table.NewTimestamp(test.time), Failed: &test.hasFailed,
+		}
+		if test.hasTokens {
+			x.InputTokens, x.OutputTokens = new(int64(1000)), new(int64(10))
+			x.CachedTokens, x.CacheWriteTokens = new(int64(400)), new(int64(80))
+		}
+		got := "unknown"
+		if cost := prices.Cost(x); cost.Valid {
+			got = cost.Decimal.String()
+		}
+		if got != test.want {
+			t.Errorf("%+v: got %s", test, got)
+		}
+	}
+}
+
+// limitedQuerier has a lower limit of groups.
+type limitedQuerier struct {
+	table.Querier
+	limit int
+}
+
+func (q limitedQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	query.Limit = q.limit
+	return q.Querier.Aggregate(ctx, query)
+}
+
+// The period has a change of prices and a change of the clocks.
+func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	var rows table.Rows
+	for i := range 500 {
+		rows = append(rows, &table.Exchange{
+			Time:          table.NewTimestamp(start.Add(time.Duration(i) * 15 * time.Minute)),
+			CorrelationID: fmt.Sprint(i),
+			Model:         []string{"a", "b", "c"}[random.IntN(3)],
+			Failed:        new(random.IntN(5) == 0),
+			SampledRate:   new(1 + random.Int64N(3)),
+			InputTokens:   new(100 + random.Int64N(100)),
+			CachedTokens:  new(random.Int64N(100)),
+			Metadata:      []map[string]string{nil, {"team": "x"}, {"team": "y"}}[random.IntN(3)],
+		})
+	}
+	engine := query.NewEngine(querytest.RowsSource(rows))
+	q := usage.Query{By: []string{"team"}, TimeZone: "Europe/Berlin", Prices: mustParse(t, priceFile)}
+	q.Filter = table.Filter{Since: start, Until: start.Add(500 * 15 * time.Minute)}
+
+	for _, q.Step = range []table.Step{table.Day, "6h"} {
+		report, err := usage.NewReport(t.Context(), limitedQuerier{engine, 20}, q)
+		if err != nil || report.Total.Logged != len(rows) {
+			t.Fatalf("got %+v and error %v, want %d requests", report, err, len(rows))
+		}
+		for _, row := range report.Rows {
+			matcher, err := table.Compile(report.RowFilter(row))
+			if err != nil {
+				t.Fatal(err)
+			}
+			var cost decimal.Decimal
+			var requests, input, unpriced int64
+			for _, x := range rows {
+				if !matcher.Matches(x) {
+					continue
+				}
+				weight := *x.SampledRate
+				requests += weight
+				input += weight * *x.InputTokens
+				cost = cost.Add(q.Prices.Cost(x).Decimal.Mul(decimal.NewFromInt(weight)))
+				if x.Model == "c" {
+					unpriced += weight
+				}
+			}
+			got := fmt.Sprint(row.Requests, row.InputTokens.Total, row.WithoutPrice, row.Cost.Decimal)
+			if want := fmt.Sprint(requests, input, unpriced, cost); got != want {
+				t.Errorf("%v at %v: got %s, want %s", row.Values, row.Start, got, want)
+			}
+		}
+	}
+
+	if _, err := usage.NewReport(t.Context(), limitedQuerier{engine, 2}, q); !errors.Is(err, table.ErrInvalid) {
+		t.Errorf("got error %v for too many groups in one step", err)
+	}
+}
+
+func TestDoubleCounting(t *testing.T) {
+	// Each logger is SERVICE/COMPONENT/MODEL.
+	for loggers, want := range map[string]string{
+		"gateway//a vllm//a":            "service!=gateway",
+		"s/predictor/a s/transformer/b": "component!=predictor",
+		"s//a t//b":                     "",
+		"s/predictor/a t/predictor/b":   "",
+	} {
+		var rows table.Rows
+		for logger := range strings.FieldsSeq(loggers) {
+			names := strings.Split(logger, "/")
+			rows = append(rows, &table.Exchange{
+				Time: table.NewTimestamp(start), Service: names[0], Component: names[1], Model: names[2],
+				InputTokens: new(int64(1)),
+			})
+		}
+		report, err := usage.NewReport(t.Context(), query.NewEngine(querytest.RowsSource(rows)), usage.Query{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := strings.Join(report.Warnings(), "\n")
+		if strings.Contains(got, "twice") != (want != "") || !strings.Contains(got, want) {
+			t.Errorf("%s: got warnings %q, want %q", loggers, got, want)
+		}
+	}
+}
+
+func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
+	for value, want := range map[string]string{"=1+1": "'=1+1", " @a": "' @a", "a;-1": "a;'-1", "a-b": "a-b"} {
+		rows := table.Rows{{Time: table.NewTimestamp(start), Model: value}}
+		engine := query.NewEngine(querytest.RowsSource(rows))
+		report, err := usage.NewReport(t.Context(), engine, usage.Query{By: []string{"model"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got strings.Builder
+		if err := report.WriteCSV(&got); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasSuffix(got.String(), "\n"+want+",1,0,,,,,,,,,,0,1,false,\n") {
+			t.Errorf("%q: got %s", value, &got)
+		}
+	}
+}

@@ -1,0 +1,99 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const unknown = "-"
+
+// writeText prints the rows and their total as a table.
+func writeText(out io.Writer, report *usage.Report) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	printLine := func(labels, cells []string) { fmt.Fprintln(w, strings.Join(slices.Concat(labels, cells), "\t")) }
+
+	var names []string
+	if report.Step != "" {
+		names = append(names, "START")
+	}
+	for _, name := range report.By {
+		names = append(names, strings.ToUpper(name))
+	}
+	printLine(names, []string{
+		"REQUESTS", "FAILED", "INPUT", "CACHED", "OUTPUT", "P50", "P95",
+		strings.TrimSpace("COST " + report.Currency()), "NO TOKENS", "NO PRICE",
+	})
+	for _, row := range report.Rows {
+		var labels []string
+		if report.Step != "" {
+			labels = append(labels, report.FormatStart(row))
+		}
+		for _, value := range row.Values {
+			labels = append(labels, cmp.Or(strutil.Preview(value), usage.NullLabel))
+		}
+		printLine(labels, formatTotals(row.Totals))
+	}
+	if len(report.Rows) > 1 {
+		labels := make([]string, len(names))
+		labels[0] = "TOTAL"
+		printLine(labels, formatTotals(report.Total))
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+
+	lost := "unknown"
+	if count, isKnown := report.LostEvents(); isKnown {
+		lost = strconv.FormatUint(count, 10)
+	}
+	_, err := fmt.Fprintf(out, "\nEvents known to be lost: %s\n", lost)
+	return err
+}
+
+func formatTotals(t usage.Totals) []string {
+	var mark string
+	if t.IsEstimate() {
+		mark = "~"
+	}
+	count := func(n int64) string { return strconv.FormatInt(n, 10) }
+	sum := func(s table.Sum) string {
+		if s.Count == 0 {
+			return unknown
+		}
+		return mark + count(s.Total)
+	}
+	latency := func(quantile float64) string {
+		if len(t.Duration) == 0 {
+			return unknown
+		}
+		return count(t.Duration.Quantile(quantile)) + "ms"
+	}
+	cost := unknown
+	if t.Cost.Valid {
+		// Two significant digits keep a small cost from looking like zero.
+		leadingZeros := -t.Cost.Decimal.Exponent() - int32(t.Cost.Decimal.NumDigits())
+		places := int32(2)
+		if !t.Cost.Decimal.IsZero() {
+			places += max(leadingZeros, 0)
+		}
+		cost = mark + t.Cost.Decimal.StringFixed(places)
+	}
+	return []string{
+		mark + count(t.Requests), count(t.Failures), sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),
+		latency(0.5), latency(0.95), cost, count(t.WithoutTokens), count(t.WithoutPrice),
+	}
+}

@@ -1,0 +1,164 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package usage implements "sidenote usage", which reports requests, tokens and cost.
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+var formats = []string{"text", "csv", "json"}
+
+type usageOptions struct {
+	filter filterflag.Flags
+	from   tableclient.Flags
+	query  usage.Query
+	output string
+}
+
+// NewCommand returns the command "usage".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options usageOptions
+	command := &cobra.Command{
+		Use:   "usage [WORD...]",
+		Short: "Report requests, tokens, latency and cost",
+		Long: `Sum up the exchanges that match the filters and contain all words, by any columns
+or attributes. Latency is the median and the 95th percentile of the requests
+that have not failed.
+
+A dash is an unknown value, and ~ marks an estimate from sampled requests.
+Warnings on stderr say what the report lacks, or may count twice.`,
+		Example: `  # Tokens and cost per team, model and day:
+  sidenote usage --by team,model --step day --since 30d
+
+  # One month as a spreadsheet:
+  sidenote usage --by team --since 2026-11-01 --until 2026-12-01 --time-zone Europe/Berlin -o csv`,
+		RunE: func(command *cobra.Command, args []string) error {
+			return tableclient.WithRemedy(options.run(command, args, backends))
+		},
+	}
+	options.filter.AddTo(command)
+	options.from.AddTo(command, backends.Cluster)
+	flags := command.Flags()
+	flags.StringSliceVar(&options.query.By, "by", []string{"model"},
+		"`columns` or metadata attributes to group by, such as team,model")
+	flags.StringVar((*string)(&options.query.Step), "step", "",
+		"also group by `period`: day, month, or a duration such as 1h")
+	flags.StringVar(&options.query.TimeZone, "time-zone", "UTC",
+		"time `zone` of days and months, also in --since and --until, such as Europe/Berlin")
+	pricesflag.AddTo(command, &options.query.Prices, ". By default, the prices of the table server are used")
+	flags.StringVarP(&options.output, "output", "o", "text", "output `format`: text, csv or json")
+	// The only possible errors are a missing flag and a second completion.
+	_ = command.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
+	return command
+}
+
+func (o *usageOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
+	if !slices.Contains(formats, o.output) {
+		return fmt.Errorf("invalid --output %q: must be text, csv or json", o.output)
+	}
+	var err error
+	if o.filter.Zone, err = time.LoadLocation(o.query.TimeZone); err != nil {
+		return fmt.Errorf("invalid --time-zone %q: must be a name such as UTC or Europe/Berlin", o.query.TimeZone)
+	}
+	if o.query.Filter, err = o.filter.ParseSearch(args); err != nil {
+		return err
+	}
+
+	ctx, stdout, stderr := command.Context(), command.OutOrStdout(), command.ErrOrStderr()
+	source, err := o.from.Open(ctx, backends, stderr)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if err := o.completeQuery(ctx, source); err != nil {
+		return err
+	}
+
+	stopSpinner := progress.StartSpinner("Summing up")
+	report, err := usage.NewReport(ctx, source, o.query)
+	stopSpinner()
+	if err != nil {
+		return err
+	}
+	if err := checkNames(ctx, source, report); err != nil {
+		return err
+	}
+	switch {
+	case o.output == "csv":
+		err = report.WriteCSV(stdout)
+	case o.output == "json":
+		err = report.WriteJSON(stdout)
+	case len(report.Rows) > 0:
+		err = writeText(stdout, report)
+	}
+	if err != nil {
+		return fmt.Errorf("print report: %w", err)
+	}
+
+	if len(report.Rows) == 0 {
+		fmt.Fprintln(stderr, "No exchange matches in", source.Name)
+	} else if report.Prices == nil {
+		fmt.Fprintln(stderr, "To see costs, set --prices here or on the table server.")
+	}
+	for _, warning := range report.Warnings() {
+		fmt.Fprintln(stderr, "Warning:", warning)
+	}
+	return tableclient.UnreadableFilesError(report.Unreadable)
+}
+
+// completeQuery adds the server's prices, and the bounds that steps need, unless the flags have given them.
+func (o *usageOptions) completeQuery(ctx context.Context, source *tableclient.Table) (err error) {
+	if o.query.Prices == nil {
+		if o.query.Prices, err = source.Prices(ctx); err != nil {
+			return fmt.Errorf("get the server's prices: %w", err)
+		}
+	}
+	if o.query.Step == "" {
+		return nil
+	}
+	filter := &o.query.Filter
+	filter.Until = cmp.Or(filter.Until, time.Now())
+	if !filter.Since.IsZero() {
+		return nil
+	}
+	oldest := table.Query{Filter: *filter, OldestFirst: true, Projection: table.ShortColumns, Limit: 1}
+	filter.Since = filter.Until
+	for x, err := range table.SkipUnreadable(source.Select(ctx, oldest), nil) {
+		if err != nil {
+			return fmt.Errorf("find the oldest exchange: %w", err)
+		}
+		filter.Since = x.Time.Time()
+	}
+	return nil
+}
+
+// checkNames fails for a misspelled attribute, which would give no rows, or a column without values.
+func checkNames(ctx context.Context, querier table.Querier, report *usage.Report) error {
+	if len(report.Rows) == 0 {
+		return table.CheckFields(ctx, querier, report.Filter)
+	}
+	suspects := table.Filter{Where: map[string]string{}}
+	for i, name := range report.By {
+		if !slices.ContainsFunc(report.Rows, func(row usage.Row) bool { return row.Values[i] != "" }) {
+			suspects.Where[name] = ""
+		}
+	}
+	return table.CheckFields(ctx, querier, suspects)
+}

@@ -1,0 +1,127 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
+)
+
+var cli = clitest.CLI{NewCommand}
+
+// addResponses stores one exchange for each line of attributes.
+func addResponses(tt *clitest.Table, at time.Time, lines ...string) {
+	for i, line := range lines {
+		event := cloudevents.New()
+		event.SetID(fmt.Sprint(at.Unix(), "-", i))
+		event.SetSource("my-model")
+		event.SetTime(at)
+		event.SetType("io.kubeflow.serving.inference.response")
+		for attribute := range strings.FieldsSeq("unpaired=true statuscode=200 durationms=40 " + line) {
+			name, value, _ := strings.Cut(attribute, "=")
+			event.SetExtension(name, value)
+		}
+		if err := tt.Handler.Ingest(tt.T.Context(), &event); err != nil {
+			tt.T.Fatal(err)
+		}
+	}
+}
+
+const (
+	stream = "genairesponsemodel=llama genaifinishreasons=stop "
+	chat   = stream + "genaiinputtokens=90000 genaicachedtokens=60000 genaioutputtokens=2000 "
+)
+
+func TestGuide(t *testing.T) {
+	guide, err := os.ReadFile("../../../docs/guides/usage.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var commands []string
+	blocks := map[string]string{}
+	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)```").FindAllStringSubmatch(string(guide), -1) {
+		blocks[block[1]] = block[2]
+		if command, isCommand := strings.CutPrefix(block[2], "sidenote "); isCommand {
+			command, _, _ = strings.Cut(command, " > ")
+			commands = append(commands, strings.ReplaceAll(command, "'", ""))
+		}
+	}
+	if len(commands) != 4 {
+		t.Fatalf("got the commands %q, want 4", commands)
+	}
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("prices.yaml", []byte(blocks["yaml"]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	prices, err := usage.ParsePrices([]byte(blocks["yaml"]))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	tt := clitest.NewTable(t)
+	server := httptest.NewServer(api.NewServer(tt.DB, nil, nil).WithPrices(prices))
+	defer server.Close()
+	at := time.Now().UTC().Add(-time.Minute)
+	addResponses(tt, at, chat+"team=risk agentinstance=a agentsequence=1", chat+"team=search sampledrate=10",
+		stream+"team=support agentinstance=a agentsequence=4")
+
+	got := cli.Run(t, commands[0]+" --from "+server.URL)
+	if want := strings.ReplaceAll(blocks["text"], "2026-12-21", at.Format(time.DateOnly)); got.Stdout != want {
+		t.Errorf("want stdout:\n%sgot %s", want, got)
+	}
+	clitest.CheckResult(t, got, 0, "--enable-force-include-usage", "estimates", "2 missing")
+	clitest.CheckResult(t, cli.Run(t, commands[1]+" --from "+tt.Dir), 0, "~0.055", "lost: unknown")
+
+	addResponses(tt, at.Add(time.Second), chat+"team=risk inferenceservicename=gateway")
+	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "service!=gateway", "set --prices")
+	if got := cli.Run(t, commands[2]+" --from "+tt.URL); got.Err != nil || strings.Contains(got.Stderr, "twice") {
+		t.Errorf("got %s", got)
+	}
+
+	// Only the first is in November in Berlin.
+	tt = clitest.NewTable(t)
+	addResponses(tt, time.Date(2025, 10, 31, 23, 30, 0, 0, time.UTC), chat+"team=first")
+	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=second")
+	got = cli.Run(t, strings.ReplaceAll(commands[3], "2026", "2025")+" --from "+tt.URL)
+	if !strings.HasSuffix(got.Stdout, "currency\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,1,false,\n") {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestFlags(t *testing.T) {
+	tt := clitest.NewTable(t)
+	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=risk", stream)
+	for _, test := range []struct {
+		flags  string
+		status int
+		want   string
+	}{
+		{"--step month --time-zone Europe/Berlin", 0, "\n2025-12 "},
+		{"--by team -o json", 0, `"cost":null,`},
+		{"--by team -o json", 0, `"group":{"team":null},"input_tokens":null,`},
+		{"--where team!=(any) --by team -o csv", 0, "currency\n,1,0,,"},
+		{"--where team=none --step day", 0, "No exchange matches"},
+		{"--by taem", 2, "use team"},
+		{"--by team,path,method,status", 2, "too many fields"},
+		{"--step week", 2, "invalid step"},
+		{"--time-zone Berlin", 2, "invalid --time-zone"},
+		{"--prices usage.go", 2, "line "},
+		{"-o yaml", 2, "must be text, csv or json"},
+	} {
+		clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL+" "+test.flags), test.status, test.want)
+	}
+}
