@@ -59,6 +59,12 @@ delivery:
   # exclusive with deadLetterSink.
   inheritFromBroker: false
 
+# The content of a price file (docs/guides/usage.md), for the costs in the web UI and in "sidenote usage":
+#   currency: USD
+#   models:
+#     - {model: llama, input: 0.20, output: 0.60}
+prices: {}
+
 # The table server checks the features of predictive models for drift, and counts them in a metric.
 drift:
   # The URL that receives a CloudEvent when a feature starts to drift. {namespace} stands for the

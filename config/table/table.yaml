@@ -48,6 +48,7 @@ spec:
           image: ko://github.com/sidenote-dev/sidenote/cmd/sidenote-table
           # The web UI needs no token: it listens on localhost, so only port forwarding reaches it.
           # To send drift events, add --sink=http://broker-ingress.knative-eventing.svc/{namespace}/default in quotes.
+          # For costs, mount a ConfigMap with a price file, and add --prices=FILE. See docs/guides/usage.md.
           args: [table, --dir=/data, --ui-token=false]
           ports: [{name: events, containerPort: 8080}]
           readinessProbe:

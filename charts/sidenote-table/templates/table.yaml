@@ -54,6 +54,16 @@ data:
   key: {{ b64enc $key | quote }}
   routes: {{ b64enc $routesFile | quote }}
 {{- end }}
+{{- with .Values.prices }}
+{{- $args = append $args "--prices=/etc/sidenote/prices/prices.yaml" }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: sidenote-table-prices
+data:
+  prices.yaml: {{ toYaml . | quote }}
+{{- end }}
 {{- range $shard := until (int .Values.tables) }}
 {{- /* The first shard has no suffix, so that it keeps its name and volume when shards are added. */}}
 {{- $name := ternary "sidenote-table" (printf "sidenote-table-%d" $shard) (eq $shard 0) }}
@@ -94,6 +104,15 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- $_ := set $container "volumeMounts" (append $container.volumeMounts $mount) }}
 {{- /* The table server reads its routes only when it starts. */}}
 {{- $_ := set $pod.metadata "annotations" (dict "checksum/routes" (sha256sum $routesFile)) }}
+{{- end }}
+{{- with $.Values.prices }}
+{{- $pod := $object.spec.template }}
+{{- $volume := dict "name" "prices" "configMap" (dict "name" "sidenote-table-prices") }}
+{{- $_ := set $pod.spec "volumes" (append $pod.spec.volumes $volume) }}
+{{- $mount := dict "name" "prices" "mountPath" "/etc/sidenote/prices" "readOnly" true }}
+{{- $_ := set $container "volumeMounts" (append $container.volumeMounts $mount) }}
+{{- /* The table server reads its prices only when it starts. */}}
+{{- $_ := merge $pod.metadata (dict "annotations" (dict "checksum/prices" (toYaml . | sha256sum))) }}
 {{- end }}
 {{- if $.Values.signingKeys.enabled }}
 {{- $podSpec := $object.spec.template.spec }}
