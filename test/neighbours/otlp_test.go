@@ -103,6 +103,49 @@ func TestOTLPExport(t *testing.T) {
 	})
 }
 
+// TestPhoenixGroupsTurns sends two conversations without a session ID, and without exporting their content.
+func TestPhoenixGroupsTurns(t *testing.T) {
+	python := requireInstalled(t, "phoenix/bin/python")
+	port := freePort(t)
+	startProcess(t, python, "phoenix_server.py", port, t.TempDir())
+	sidenoteBinary := buildBinary(t, "sidenote")
+	phoenixURL := "http://127.0.0.1:" + port
+	projectURL := phoenixURL + "/v1/projects/default"
+	getWithRetry(t, projectURL) // Wait for Phoenix to start.
+
+	server := agenttest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"id":%q,"choices":[{"message":{"role":"assistant","content":"Which one?"}}]}`,
+			r.Header.Get("X-Request-Id"))
+	}))
+	dev := startDev(t, sidenoteBinary, server.URL, "--otlp="+phoenixURL)
+	const question = `{"role":"user","content":"Where is my parcel?"}`
+	for id, messages := range map[string]string{
+		"parcel-1": question,
+		"parcel-2": question + `,{"role":"assistant","content":"Which one?"},{"role":"user","content":"The blue one."}`,
+		"refund-1": `{"role":"user","content":"Refund my order."}`,
+	} {
+		sendRequest(t, dev.agentURL, id, modelRequest{path: chatPath, body: `{"messages":[` + messages + `]}`})
+	}
+	rows := dev.waitForRows(t, 3)
+	agenttest.Eventually(t, "all spans in Phoenix", func() bool { return countResults(t, projectURL+"/spans") == 3 })
+
+	spans, sessions := getWithRetry(t, projectURL+"/spans"), getWithRetry(t, projectURL+"/sessions")
+	if got := gjson.Get(sessions, "data.#").Int(); got != 2 {
+		t.Errorf("got %d sessions, want 2: %s", got, sessions)
+	}
+	for id, row := range rows {
+		span := gjson.Get(spans, fmt.Sprintf(`data.#(attributes.gen_ai\.response\.id==%q)`, id))
+		traceID := span.Get("context.trace_id").String()
+		if traceID == "" {
+			t.Fatalf("got no span with the response ID %s: %s", id, spans)
+		}
+		assertJSONContains(t, sessions, map[string]string{
+			fmt.Sprintf(`data.#(session_id==%q).traces`, row.ConversationID): traceID,
+		})
+	}
+}
+
 // exportToolCalls adds the spans of a chat that calls a tool, and of an MCP call. A script plays the server, because
 // the small model calls no tools.
 func exportToolCalls(t *testing.T, sidenoteBinary, port string) {

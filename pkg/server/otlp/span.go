@@ -77,7 +77,7 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 func (r *record) weight() int {
 	// SizeBytes assumes that these are short, but a client can choose them.
 	labelBytes := len(r.Path) + len(r.Model) + len(r.RequestModel) + len(r.UserID) + len(r.SessionID) +
-		len(r.CorrelationID) + len(r.FinishReason) + len(r.ErrorType) + len(r.settings.PromptName)
+		len(r.CorrelationID) + len(r.FinishReason) + len(r.ErrorType) + len(r.settings.PromptName) + len(r.ResponseID)
 	return max(int(r.SizeBytes())+labelBytes, minRowBytes)
 }
 
@@ -157,6 +157,8 @@ func spanAttributes(r *record) attributes {
 	var a attributes
 	if operation := decoder.Operation(); operation != payload.OperationNone {
 		a.addString("gen_ai.operation.name", string(operation))
+		// Only an LLM server generates this ID. Other protocols echo text from the request.
+		a.addString("gen_ai.response.id", x.ResponseID)
 		a.addSettings(r)
 	} else if r.mcpMethod != "" {
 		a.addMCP(r)
@@ -182,7 +184,9 @@ func spanAttributes(r *record) attributes {
 	}
 
 	a.addString("user.id", x.UserID)
-	a.addString("session.id", x.SessionID)
+	a.addString("gen_ai.conversation.id", x.ConversationID)
+	// Backends group traces by their session, and most clients name none.
+	a.addString("session.id", cmp.Or(x.SessionID, x.ConversationID))
 	a.addString("url.path", x.Path)
 	if x.Status != 0 {
 		a.addInt("http.response.status_code", &x.Status)

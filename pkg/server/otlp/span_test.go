@@ -23,6 +23,7 @@ func TestChatSpanHasNoContentByDefault(t *testing.T) {
 	x := newChat()
 	x.CachedTokens, x.CacheWriteTokens, x.ReasoningTokens = new(int64(8)), new(int64(4)), new(int64(1))
 	x.FinishReason = "stop,length"
+	x.ConversationID, x.ResponseID = "conversation-1", "chatcmpl-1"
 	x.Request = `{"temperature":0,"top_p":0.9,"top_k":40,"frequency_penalty":1,"presence_penalty":2,"max_tokens":7,` +
 		`"seed":5,"n":2,"reasoning_effort":"low","response_format":{"type":"json_object"},"stop":["END"],` +
 		`"user":"someone else","metadata":{"a":"b"},"tools":[{"name":"find"}],` + x.Request[1:]
@@ -61,6 +62,8 @@ func TestChatSpanHasNoContentByDefault(t *testing.T) {
 		"gen_ai.usage.reasoning.output_tokens":     "1",
 		"gen_ai.response.finish_reasons":           "[stop length]",
 		"gen_ai.response.time_to_first_chunk":      "0.04",
+		"gen_ai.response.id":                       "chatcmpl-1",
+		"gen_ai.conversation.id":                   "conversation-1",
 		"user.id":                                  "user-1",
 		"session.id":                               "session-1",
 		"sidenote.team":                            "risk",
@@ -68,6 +71,14 @@ func TestChatSpanHasNoContentByDefault(t *testing.T) {
 	}
 	if !maps.Equal(span.attributes, want) {
 		t.Errorf("\n got %v\nwant %v", span.attributes, want)
+	}
+}
+
+func TestConversationStandsInForAMissingSession(t *testing.T) {
+	x := newChat()
+	x.SessionID, x.ConversationID = "", "conversation-1"
+	if got := exportSpan(t, Options{}, x).attributes["session.id"]; got != x.ConversationID {
+		t.Errorf("got session %q, want %q", got, x.ConversationID)
 	}
 }
 
