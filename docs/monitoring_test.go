@@ -32,6 +32,7 @@ func TestReferencedMetricsExist(t *testing.T) {
 			t.Errorf("%s: got no metric names, want at least one", path)
 		}
 		for _, name := range names {
+			name = strings.TrimSuffix(name, "_bucket")
 			if !strings.Contains(reference, "| `"+name+"` |") {
 				t.Errorf("%s refers to %s, which is not in the metrics reference", path, name)
 			}

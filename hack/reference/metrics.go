@@ -13,13 +13,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/server/modelmetrics"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 func renderMetrics(out *bytes.Buffer) error {
@@ -42,7 +45,8 @@ func renderMetrics(out *bytes.Buffer) error {
 	agentRows.writeTo(out)
 
 	out.WriteString("\n## Table server\n\n" +
-		"The table server serves these at `:8080/metrics`, together with the standard metrics of a Go process.\n\n")
+		"The table server serves these at `:8080/metrics`, together with the standard metrics of a Go process. " +
+		"The labels of `sidenote_table_model_*` have [limits](../guides/monitoring.md#requests-tokens-and-latency).\n\n")
 	families, err := gatherTableMetrics()
 	if err != nil {
 		return fmt.Errorf("gather the metrics of the table server: %w", err)
@@ -94,7 +98,15 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	if err != nil {
 		return nil, err
 	}
-	families, err := tableServer.Metrics.Gather()
+
+	// The metrics of models have no series before their first row.
+	models := modelmetrics.NewCollector("", nil)
+	one := new(int64(1))
+	models.Observe(&table.Exchange{Failed: new(false), InputTokens: one, DurationMS: one, FirstTokenMS: one})
+	modelRegistry := prometheus.NewRegistry()
+	modelRegistry.MustRegister(models)
+
+	families, err := prometheus.Gatherers{tableServer.Metrics, modelRegistry}.Gather()
 	return families, errors.Join(err, tableServer.Close())
 }
 

@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 // Package server is the table server, for "sidenote table" and "sidenote dev". It works with any [Engine], and package
 // embedded assembles it with the default one:
 //
-//	event port -> ingest -> engine -> otlp
+//	event port -> ingest -> engine -> modelmetrics, otlp
 //	                        ^
 //	UI port -> access -> api, web
 //
@@ -33,6 +33,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/server/modelmetrics"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -110,6 +111,7 @@ type Server struct {
 	budget  *membudget.Budget
 	feed    api.Feed
 	replays *replaycache.Cache
+	models  *modelmetrics.Collector
 	// erasures counts the erasures that have ended.
 	erasures atomic.Uint64
 	// exporter is nil without an OTLP endpoint.
@@ -126,6 +128,8 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 	s := &Server{Metrics: prometheus.NewRegistry(), options: options}
 	s.droppedConns = newDroppedConns(s.Metrics)
 	s.budget = membudget.New(budgetBytes(), s.Metrics)
+	s.models = modelmetrics.NewCollector(options.TeamBy, options.Now)
+	s.Metrics.MustRegister(s.models)
 
 	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{Redact: options.Redact, TeamBy: options.TeamBy})
 	if err != nil {
@@ -198,6 +202,7 @@ func budgetBytes() int64 {
 }
 
 func (s *Server) publishRow(x *table.Exchange) {
+	s.models.Observe(x)
 	if s.exporter != nil {
 		s.exporter.Export(x)
 	}
@@ -232,15 +237,31 @@ func (s *Server) SpanStats() otlp.Stats {
 
 // EventHandler serves GET /healthz and GET /metrics, and takes all other requests for events.
 func (s *Server) EventHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", s.Ingest)
+	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	mux.Handle("GET /metrics", s.metricsHandler())
+	return mux
+}
+
+// metricsHandler bounds the scrapes, because each one holds all series in memory until its client has read them.
+func (s *Server) metricsHandler() http.Handler {
+	const (
+		maxScrapes    = 4
+		scrapeTimeout = 30 * time.Second
+	)
+
 	runtimeMetrics := prometheus.NewRegistry()
 	runtimeMetrics.MustRegister(collectors.NewGoCollector())
 	runtimeMetrics.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
-	mux := http.NewServeMux()
-	mux.Handle("/", s.Ingest)
-	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
-	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.Gatherers{s.Metrics, runtimeMetrics}, promhttp.HandlerOpts{}))
-	return mux
+	gatherers := prometheus.Gatherers{s.Metrics, runtimeMetrics}
+	handler := promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// This fails only without a connection, on which nothing could block.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(scrapeTimeout))
+		handler.ServeHTTP(w, r)
+	})
 }
 
 // UIHandler serves the operator's web UI and the API behind a guard.

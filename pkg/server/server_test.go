@@ -190,6 +190,24 @@ func TestTwoServersAssignTheSameConversation(t *testing.T) {
 	}
 }
 
+func TestModelMetricsCountEachRowOnce(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	for range 2 {
+		s.send("request", "finished", firstRequest)
+		s.send("response", "finished", firstResponse)
+		s.send("request", "pending", firstRequest)
+	}
+
+	_, metrics := s.do(http.MethodGet, s.eventURL+"/metrics", nil, "")
+	for result, count := range map[string]int{"success": 1, "unknown": 0} {
+		want := fmt.Sprintf(`sidenote_table_model_requests_total{component="",model="",model_namespace="team-a",`+
+			`result=%q,service="my-model",team="team-a"} %d`, result, count)
+		if !strings.Contains(metrics, want+"\n") {
+			t.Errorf("got no line %s in:\n%s", want, metrics)
+		}
+	}
+}
+
 func TestEachPortServesOnlyItsOwnRoutes(t *testing.T) {
 	s := startServer(t, t.TempDir())
 	s.send("request", "turn-1", firstRequest)

@@ -1,0 +1,162 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package modelmetrics counts the requests, tokens and latency of the logged models for Prometheus.
+package modelmetrics
+
+import (
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// otherValue replaces a label value that is refused. It is OpenTelemetry's name for that.
+	otherValue    = "_OTHER"
+	maxValueBytes = 128
+	// idleTimeout is long because rate() misses what a new series has counted before its first scrape.
+	idleTimeout = 24 * time.Hour
+)
+
+// labelSet has the values of labelNames, from the widest scope to the narrowest.
+type labelSet [5]string
+
+const modelIndex = 4
+
+// Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
+var labelNames = labelSet{"model_namespace", "service", "component", "team", "model"}
+
+// maxLabelSets[n] limits the label sets that share their first n values: 2000 in all, 1000 in a namespace, and so on.
+// So whoever invents the values of a label leaves room for the other namespaces, services or teams.
+var maxLabelSets = [len(labelSet{})]int{2000, 1000, 500, 500, 20}
+
+// prefix returns the first n values, followed by otherValue.
+func (l labelSet) prefix(n int) labelSet {
+	for i := n; i < len(l); i++ {
+		l[i] = otherValue
+	}
+	return l
+}
+
+// scope identifies the label sets that count against one limit of maxLabelSets.
+type scope struct {
+	length int
+	prefix labelSet
+}
+
+// Collector has the metrics sidenote_table_model_*. It is safe for concurrent use.
+type Collector struct {
+	teamBy string
+	now    func() time.Time
+
+	mu         sync.Mutex
+	totals     map[labelSet]*totals
+	scopeSizes map[scope]int
+}
+
+// NewCollector returns a collector without series. For teamBy, see [table.Exchange.Team]. If now is nil, it is
+// [time.Now].
+func NewCollector(teamBy string, now func() time.Time) *Collector {
+	if now == nil {
+		now = time.Now
+	}
+	return &Collector{teamBy: teamBy, now: now, totals: make(map[labelSet]*totals), scopeSizes: make(map[scope]int)}
+}
+
+// Observe counts a finished row. Every row is counted, under the label value _OTHER if need be.
+func (c *Collector) Observe(x *table.Exchange) {
+	labels := labelSet{x.Namespace, x.Service, x.Component, x.Team(c.teamBy), x.Model}
+	for i, value := range labels {
+		if len(value) > maxValueBytes || !utf8.ValidString(value) {
+			labels[i] = otherValue
+		}
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// Until the server has answered for a model, its name is only some text from a request.
+	isUnconfirmed := x.Model != "" && classify(x) != resultSuccess && c.totals[labels] == nil
+	if isUnconfirmed {
+		labels[modelIndex] = otherValue
+	}
+	c.findOrCreate(labels).add(x, c.now())
+}
+
+// findOrCreate returns the totals for the longest prefix of labels that exists or has room. For example, a team's 21st
+// model keeps all labels but the model. The empty prefix always has room.
+func (c *Collector) findOrCreate(labels labelSet) *totals {
+	for n := len(labels); ; n-- {
+		labels = labels.prefix(n)
+		if existing := c.totals[labels]; existing != nil {
+			return existing
+		}
+		if c.hasRoom(labels, n) {
+			break
+		}
+	}
+	for i, value := range labels {
+		labels[i] = strings.Clone(value) // It may be a part of a large body.
+	}
+	created := new(totals)
+	c.totals[labels] = created
+	c.resizeScopes(labels, 1)
+	return created
+}
+
+// hasRoom reports whether the n widest scopes of labels are below their limits.
+func (c *Collector) hasRoom(labels labelSet, n int) bool {
+	for length, limit := range maxLabelSets[:n] {
+		if c.scopeSizes[scope{length, labels.prefix(length)}] >= limit {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *Collector) resizeScopes(labels labelSet, change int) {
+	for length := range maxLabelSets {
+		key := scope{length, labels.prefix(length)}
+		c.scopeSizes[key] += change
+		if c.scopeSizes[key] == 0 {
+			delete(c.scopeSizes, key)
+		}
+	}
+}
+
+// Describe implements [prometheus.Collector].
+func (c *Collector) Describe(descs chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{requestsDesc, tokensDesc, durationDesc, firstTokenDesc} {
+		descs <- desc
+	}
+}
+
+// Collect implements [prometheus.Collector]. It also removes the idle label sets.
+func (c *Collector) Collect(metrics chan<- prometheus.Metric) {
+	for labels, totals := range c.expireAndCopy() {
+		totals.collect(labels, metrics)
+	}
+}
+
+// expireAndCopy returns a copy, so that no row waits for a scrape.
+func (c *Collector) expireAndCopy() map[labelSet]totals {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	cutoff := c.now().Add(-idleTimeout)
+	active := make(map[labelSet]totals, len(c.totals))
+	for labels, totals := range c.totals {
+		if totals.updatedAt.After(cutoff) {
+			active[labels] = *totals
+		} else {
+			delete(c.totals, labels)
+			c.resizeScopes(labels, -1)
+		}
+	}
+	return active
+}
