@@ -15,7 +15,7 @@ data:
     {
       "uid": "sidenote",
       "title": "Sidenote",
-      "description": "Event delivery by Sidenote's agents, and the health of its controllers and table servers. The metrics are described in docs/reference/metrics.md.",
+      "description": "Event delivery by Sidenote's agents, the health of its controllers and table servers, and the usage of models. The metrics are described in docs/reference/metrics.md.",
       "tags": ["sidenote"],
       "annotations": {"list": []},
       "schemaVersion": 39,
@@ -34,6 +34,12 @@ data:
           {
             "name": "service", "label": "Service", "type": "query", "datasource": {"type": "prometheus", "uid": "${datasource}"},
             "query": {"query": "label_values(sidenote_events_sent_total{namespace=~\"$namespace\"}, service)", "refId": "service"},
+            "refresh": 2, "sort": 1, "multi": true, "includeAll": true, "allValue": ".*", "current": {"text": ["All"], "value": ["$__all"]}
+          },
+          {
+            "name": "model_service", "label": "Model service", "type": "query", "datasource": {"type": "prometheus", "uid": "${datasource}"},
+            "description": "The service in the panels of models. For KServe it is the InferenceService, and not one of its Knative Services.",
+            "query": {"query": "label_values(sidenote_table_model_requests_total{model_namespace=~\"$namespace\"}, service)", "refId": "model_service"},
             "refresh": 2, "sort": 1, "multi": true, "includeAll": true, "allValue": ".*", "current": {"text": ["All"], "value": ["$__all"]}
           }
         ]
@@ -159,6 +165,63 @@ data:
           "targets": [
             {"refId": "A", "legendFormat": "{{namespace}}/{{server}}: age", "expr": "max by (namespace, server) (sidenote_table_oldest_unflushed_row_age_seconds)"},
             {"refId": "B", "legendFormat": "{{namespace}}/{{server}}: flush interval", "expr": "max by (namespace, server) (sidenote_table_flush_interval_seconds)"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "s", "min": 0}, "overrides": []}
+        },
+        {"id": 13, "title": "Models, as the table servers count them", "type": "row", "collapsed": false, "gridPos": {"x": 0, "y": 49, "w": 24, "h": 1}, "panels": []},
+        {
+          "id": 14, "title": "Requests", "type": "timeseries", "gridPos": {"x": 0, "y": 50, "w": 12, "h": 8},
+          "description": "Estimated if requests are sampled. The model _OTHER stands for names that never succeeded, or exceed a limit.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}} {{model}}", "expr": "sum by (model_namespace, service, component, model) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\"}[$__rate_interval]))"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "reqps", "min": 0}, "overrides": []}
+        },
+        {
+          "id": 15, "title": "Failure rate", "type": "timeseries", "gridPos": {"x": 12, "y": 50, "w": 12, "h": 8},
+          "description": "Share of the requests with a known result that failed.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}}", "expr": "sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result=\"failure\"}[$__rate_interval])) / sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result!=\"unknown\"}[$__rate_interval]))"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0}, "overrides": []}
+        },
+        {
+          "id": 16, "title": "Tokens per second by model", "type": "timeseries", "gridPos": {"x": 0, "y": 58, "w": 12, "h": 8},
+          "description": "Input includes cached tokens. A stream has no token counts unless its server reports them.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}} {{model}}: {{type}}", "expr": "sum by (model_namespace, service, component, model, type) (rate(sidenote_table_model_tokens_total{model_namespace=~\"$namespace\", service=~\"$model_service\"}[$__rate_interval]))"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "short", "min": 0}, "overrides": []}
+        },
+        {
+          "id": 17, "title": "Tokens per second by team", "type": "timeseries", "gridPos": {"x": 12, "y": 58, "w": 12, "h": 8},
+          "description": "Input and output tokens. A gateway and its model count the same tokens, so select one of them as the model service.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{team}} {{component}}", "expr": "sum by (team, component) (rate(sidenote_table_model_tokens_total{model_namespace=~\"$namespace\", service=~\"$model_service\", type=~\"input|output\"}[$__rate_interval]))"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "short", "min": 0}, "overrides": []}
+        },
+        {
+          "id": 18, "title": "Request duration", "type": "timeseries", "gridPos": {"x": 0, "y": 66, "w": 12, "h": 8},
+          "description": "Successful requests only.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}} {{model}}: p50", "expr": "histogram_quantile(0.5, sum by (model_namespace, service, component, model, le) (rate(sidenote_table_model_request_duration_seconds_bucket{model_namespace=~\"$namespace\", service=~\"$model_service\"}[$__rate_interval])))"},
+            {"refId": "B", "legendFormat": "{{model_namespace}}/{{service}} {{component}} {{model}}: p95", "expr": "histogram_quantile(0.95, sum by (model_namespace, service, component, model, le) (rate(sidenote_table_model_request_duration_seconds_bucket{model_namespace=~\"$namespace\", service=~\"$model_service\"}[$__rate_interval])))"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "s", "min": 0}, "overrides": []}
+        },
+        {
+          "id": 19, "title": "Time to first token", "type": "timeseries", "gridPos": {"x": 12, "y": 66, "w": 12, "h": 8},
+          "description": "Successful streams only.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}} {{model}}: p50", "expr": "histogram_quantile(0.5, sum by (model_namespace, service, component, model, le) (rate(sidenote_table_model_time_to_first_token_seconds_bucket{model_namespace=~\"$namespace\", service=~\"$model_service\"}[$__rate_interval])))"},
+            {"refId": "B", "legendFormat": "{{model_namespace}}/{{service}} {{component}} {{model}}: p95", "expr": "histogram_quantile(0.95, sum by (model_namespace, service, component, model, le) (rate(sidenote_table_model_time_to_first_token_seconds_bucket{model_namespace=~\"$namespace\", service=~\"$model_service\"}[$__rate_interval])))"}
           ],
           "fieldConfig": {"defaults": {"unit": "s", "min": 0}, "overrides": []}
         }

@@ -196,6 +196,9 @@ install_venv phoenix arize-phoenix==20.26.1 opentelemetry-sdk==1.45.0
 # Version 1.75.0 of the module contains Jaeger 2.12.
 build_go_program jaeger github.com/jaegertracing/jaeger@v1.75.0 cmd/jaeger || record_failure Jaeger
 
+# The dashboard's data source.
+install_conda_package prometheus prometheus=2.34.0
+
 # The Iceberg catalog.
 build_go_program weed github.com/seaweedfs/seaweedfs@v0.0.0-20261109003541-7506e5f91cd6 weed || record_failure SeaweedFS
 
