@@ -274,6 +274,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		Store:         s.Engine,
 		Replays:       s.replays,
 		Verifier:      s.Engine,
+		Prices:        s.options.Prices,
 		TeamBy:        s.options.TeamBy,
 		Budget:        s.budget,
 		AllowLoopback: guard.Token != "",
@@ -287,6 +288,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
 	return web.NewForTeams(s.Engine, web.TeamOptions{
 		TeamBy:      s.options.TeamBy,
+		Prices:      s.options.Prices,
 		Proxy:       listeners.TeamProxy,
 		Hosts:       listeners.UIGuard.Hosts,
 		PlainGroups: listeners.PlainGroups,
