@@ -83,13 +83,13 @@ func (r *Report) WriteCSV(w io.Writer) error {
 			record = append(record, start)
 		}
 		for _, value := range values {
-			record = append(record, escapeFormula(value))
+			record = append(record, EscapeFormula(value))
 		}
 		for _, m := range measures {
 			record = append(record, m.value)
 		}
 		// Error reports a failed write.
-		_ = writer.Write(append(record, escapeFormula(currency)))
+		_ = writer.Write(append(record, EscapeFormula(currency)))
 	}
 
 	header := Totals{}.measures()
@@ -107,9 +107,9 @@ func (r *Report) WriteCSV(w io.Writer) error {
 // formulaStart matches where a spreadsheet may see a formula begin. In many locales it splits cells at semicolons.
 var formulaStart = regexp.MustCompile(`(^|[;\t\r\n])([\s"]*[-=+@])`)
 
-// escapeFormula keeps a spreadsheet from running a value that a client chose, by putting an apostrophe before it. See
+// EscapeFormula keeps a spreadsheet from running a value that a client chose, by putting an apostrophe before it. See
 // https://owasp.org/www-community/attacks/CSV_Injection.
-func escapeFormula(value string) string {
+func EscapeFormula(value string) string {
 	return formulaStart.ReplaceAllString(value, "$1'$2")
 }
 

@@ -26,10 +26,11 @@ import (
 var formats = []string{"text", "csv", "json"}
 
 type usageOptions struct {
-	filter filterflag.Flags
-	from   tableclient.Flags
-	query  usage.Query
-	output string
+	filter  filterflag.Flags
+	from    tableclient.Flags
+	query   usage.Query
+	output  string
+	compare compareFlags
 }
 
 // NewCommand returns the command "usage".
@@ -48,7 +49,10 @@ Warnings on stderr say what the report lacks, or may count twice.`,
   sidenote usage --by team,model --step day --since 30d
 
   # One month as a spreadsheet:
-  sidenote usage --by team --since 2026-11-01 --until 2026-12-01 --time-zone Europe/Berlin -o csv`,
+  sidenote usage --by team --since 2026-11-01 --until 2026-12-01 --time-zone Europe/Berlin -o csv
+
+  # Exit with 1 if a canary fails more often or is slower:
+  sidenote usage --since 15m --compare=shop-00001,shop-00002 --fail-if-worse`,
 		RunE: func(command *cobra.Command, args []string) error {
 			return tableclient.WithRemedy(options.run(command, args, backends))
 		},
@@ -64,6 +68,7 @@ Warnings on stderr say what the report lacks, or may count twice.`,
 		"time `zone` of days and months, also in --since and --until, such as Europe/Berlin")
 	pricesflag.AddTo(command, &options.query.Prices, ". By default, the prices of the table server are used")
 	flags.StringVarP(&options.output, "output", "o", "text", "output `format`: text, csv or json")
+	options.compare.addTo(command)
 	// The only possible errors are a missing flag and a second completion.
 	_ = command.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	return command
@@ -89,6 +94,9 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	defer source.Close()
 	if err := o.completeQuery(ctx, source); err != nil {
 		return err
+	}
+	if command.Flags().Changed("compare") || o.compare.failIfWorse {
+		return o.runComparison(command, source)
 	}
 
 	stopSpinner := progress.StartSpinner("Summing up")

@@ -1,0 +1,135 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/compare"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// allValues is the value of --compare if it has none.
+const allValues = "all"
+
+type compareFlags struct {
+	values      string
+	failIfWorse bool
+}
+
+func (f *compareFlags) addTo(command *cobra.Command) {
+	flags := command.Flags()
+	flags.StringVar(&f.values, "compare", "", "compare the values `OLD,NEW` of the last field of --by, "+
+		"which then defaults to revision. Without them, compare all values with the busiest one")
+	flags.Lookup("compare").NoOptDefVal = allValues
+	flags.BoolVar(&f.failIfWorse, "fail-if-worse", false,
+		"with --compare, exit with 1 if a candidate is worse, and with 2 if there are too few requests to tell")
+	command.MarkFlagsMutuallyExclusive("compare", "step")
+}
+
+func (o *usageOptions) runComparison(command *cobra.Command, querier table.Querier) error {
+	if !command.Flags().Changed("by") {
+		o.query.By = []string{"revision"}
+	}
+	if !command.Flags().Changed("compare") {
+		return errors.New("--fail-if-worse needs --compare")
+	}
+	var baseline, candidate string
+	if o.compare.values != allValues {
+		baseline, candidate, _ = strings.Cut(o.compare.values, ",")
+		if baseline == "" || candidate == "" {
+			return fmt.Errorf("invalid --compare %q: must be OLD,NEW, such as shop-00001,shop-00002", o.compare.values)
+		}
+	}
+	stopSpinner := progress.StartSpinner("Comparing")
+	comparison, err := compare.New(command.Context(), querier, o.query, baseline, candidate)
+	stopSpinner()
+	if err != nil {
+		return err
+	}
+	if err := checkNames(command.Context(), querier, comparison.Report); err != nil {
+		return err
+	}
+	if err := comparisonWriters[o.output](command.OutOrStdout(), comparison); err != nil {
+		return fmt.Errorf("print comparison: %w", err)
+	}
+	for _, warning := range comparison.Report.Warnings() {
+		fmt.Fprintln(command.ErrOrStderr(), "Warning:", warning)
+	}
+	if len(comparison.Pairs) > 0 {
+		fmt.Fprintln(command.ErrOrStderr(), strings.Join(comparison.Notes(), "\n"))
+	}
+
+	isWorse, err := comparison.Gate()
+	isIncomplete := len(comparison.Pairs) == 0 || len(comparison.Report.Unreadable) > 0
+	switch {
+	case err != nil && (o.compare.failIfWorse || isIncomplete):
+		return fmt.Errorf("cannot judge: %w", err)
+	case isWorse && o.compare.failIfWorse:
+		return exitstatus.Found(errors.New("a candidate is worse than its baseline"))
+	default:
+		return nil
+	}
+}
+
+var comparisonWriters = map[string]func(io.Writer, *compare.Comparison) error{
+	"text": writeComparisonText, "csv": writeComparisonCSV, "json": writeComparisonJSON,
+}
+
+func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, pair := range comparison.Pairs {
+		fmt.Fprintf(w, "%s\n\n\t\t%.40q\t%.40q\t\n", pair.Summary, pair.Baseline.Value, pair.Candidate.Value)
+		for _, m := range pair.Measures {
+			if m.Baseline != nil || m.Candidate != nil || m.Verdict != "" {
+				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, m.Unit.Format(m.Baseline), m.Unit.Format(m.Candidate), m.Verdict)
+			}
+		}
+		fmt.Fprintln(w)
+	}
+	return w.Flush()
+}
+
+// writeComparisonCSV writes a row for each measure of each pair. An unknown value is an empty cell.
+func writeComparisonCSV(out io.Writer, comparison *compare.Comparison) error {
+	number := func(value *float64) string {
+		if value == nil {
+			return ""
+		}
+		return strconv.FormatFloat(*value, 'f', -1, 64)
+	}
+	records := [][]string{{"scope", "baseline", "candidate", "measure", "baseline_value", "candidate_value", "verdict"}}
+	for _, pair := range comparison.Pairs {
+		for _, m := range pair.Measures {
+			records = append(records, []string{
+				usage.EscapeFormula(pair.Scope),
+				usage.EscapeFormula(pair.Baseline.Value), usage.EscapeFormula(pair.Candidate.Value),
+				m.Name, number(m.Baseline), number(m.Candidate), string(m.Verdict),
+			})
+		}
+	}
+	return csv.NewWriter(out).WriteAll(records)
+}
+
+func writeComparisonJSON(out io.Writer, comparison *compare.Comparison) error {
+	return json.NewEncoder(out).Encode(map[string]any{
+		"field":    comparison.Field,
+		"pairs":    append([]compare.Pair{}, comparison.Pairs...),
+		"warnings": append(comparison.Report.Warnings(), comparison.Notes()...),
+	})
+}

@@ -1,0 +1,66 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+)
+
+func TestCompare(t *testing.T) {
+	guide, err := os.ReadFile("../../../docs/guides/canary.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := regexp.MustCompile("(?s)```\\w*\n(?:sidenote )?(.*?)```").FindAllStringSubmatch(string(guide), -1)
+	if len(blocks) != 3 {
+		t.Fatalf("got the blocks %q, want 3", blocks)
+	}
+	gate, output, byVersion := blocks[0][1], blocks[1][1], blocks[2][1]
+
+	tt := clitest.NewTable(t)
+	const shop = chat + "namespace=default inferenceservicename=shop "
+	addResponses(tt, time.Now().Add(-time.Minute), slices.Concat(
+		slices.Repeat([]string{shop + "revision=shop-00001 version=v1"}, 120),
+		slices.Repeat([]string{shop + "revision=shop-00002 version=v2 durationms=60"}, 80),
+		[]string{shop + "revision=shop-00003 version==v3"},
+	)...)
+
+	got := cli.Run(t, gate+" --from "+tt.URL)
+	if !slices.Equal(strings.Fields(got.Stdout), strings.Fields(output)) {
+		t.Errorf("want stdout:\n%sgot %s", output, got)
+	}
+	for _, test := range []struct {
+		command string
+		status  int
+		want    string
+	}{
+		{gate, 1, "turns of one conversation"},
+		{byVersion, 0, `"scope":"shop","baseline":"v1","candidate":"v2","verdict":"worse"`},
+		{"usage --compare", 0, `is worse than "shop-00001".`},
+		{"usage --compare --fail-if-worse", 1, `to compare the revision "shop-00003"`},
+		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, "is better than"},
+		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, "too few requests"},
+		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot judge"},
+		{"usage --compare --by version -o csv", 0, ",v1,v2,latency_p50,40,60,worse\n"},
+		{"usage --compare --by version -o csv", 0, ",v1,'=v3,cost,,,\n"},
+		{"usage --compare --by vresion", 2, "use version"},
+		// A script's variables can be empty.
+		{"usage --compare=, --fail-if-worse", 2, "must be OLD,NEW"},
+		{"usage --compare= --fail-if-worse", 2, "must be OLD,NEW"},
+		{"usage --compare=v1,v1", 2, "two different values"},
+		{"usage --compare --step day", 2, "step"},
+		{"usage --fail-if-worse", 2, "needs --compare"},
+	} {
+		clitest.CheckResult(t, cli.Run(t, strings.TrimSpace(test.command)+" --from "+tt.URL), test.status, test.want)
+	}
+}
