@@ -46,7 +46,7 @@ type Report struct {
 	// one namespace or service apply. It is nil if it is unknown.
 	Completeness *table.Completeness
 	// Unreadable lists the files whose rows the report lacks.
-	Unreadable []*table.UnreadableError
+	Unreadable table.UnreadableFiles
 
 	zone *time.Location
 	// steps has the start of each step, and the end of the last.
@@ -104,6 +104,19 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	return r, nil
 }
 
+// FindFirstRequest returns the time of the oldest readable exchange that matches a filter, or else the zero time. A
+// query with steps can begin there.
+func FindFirstRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
+	query := table.Query{Filter: filter, OldestFirst: true, Limit: 1, Projection: table.ShortColumns}
+	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
+		if err != nil {
+			return time.Time{}, fmt.Errorf("find the first request: %w", err)
+		}
+		return x.Time.Time(), nil
+	}
+	return time.Time{}, nil
+}
+
 // aggregation returns the query for a part of the period.
 func (q Query) aggregation(period table.Filter) table.AggregateQuery {
 	aggregation := table.AggregateQuery{
@@ -158,12 +171,7 @@ func (r *Report) addPeriod(
 		return r.addPeriod(ctx, querier, second, indexes)
 	}
 
-	for _, file := range result.Unreadable {
-		isListed := func(other *table.UnreadableError) bool { return other.Error() == file.Error() }
-		if !slices.ContainsFunc(r.Unreadable, isListed) {
-			r.Unreadable = append(r.Unreadable, file)
-		}
-	}
+	r.Unreadable.Add(result.Unreadable...)
 	for _, group := range result.Groups {
 		values := group.Values[:len(r.By)]
 		// Values are valid UTF-8, which never has this byte.

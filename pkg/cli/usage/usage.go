@@ -146,15 +146,9 @@ func (o *usageOptions) completeQuery(ctx context.Context, source *tableclient.Ta
 	if !filter.Since.IsZero() {
 		return nil
 	}
-	oldest := table.Query{Filter: *filter, OldestFirst: true, Projection: table.ShortColumns, Limit: 1}
-	filter.Since = filter.Until
-	for x, err := range table.SkipUnreadable(source.Select(ctx, oldest), nil) {
-		if err != nil {
-			return fmt.Errorf("find the oldest exchange: %w", err)
-		}
-		filter.Since = x.Time.Time()
-	}
-	return nil
+	first, err := usage.FindFirstRequest(ctx, source, *filter)
+	filter.Since = cmp.Or(first, filter.Until)
+	return err
 }
 
 // checkNames fails for a misspelled attribute, which would give no rows, or a column without values.

@@ -63,7 +63,7 @@ func queryUsageChart(r *request, report *usage.Report, measure usageMeasure) (us
 	query := report.Query
 	if !r.filter.parameters.Has(table.SinceParameter) {
 		// A young table would otherwise have a single bar.
-		first, err := findFirstRequest(r.Context(), r.querier, query.Filter)
+		first, err := usage.FindFirstRequest(r.Context(), r.querier, query.Filter)
 		if err != nil {
 			return usageChart{}, err
 		}
@@ -123,21 +123,6 @@ func chooseUsageStep(query *usage.Query) string {
 		return formatStepLength(length)
 	}
 	return "1 " + string(query.Step)
-}
-
-// findFirstRequest returns the zero time if no readable exchange matches.
-func findFirstRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
-	query := table.Query{Filter: filter, OldestFirst: true, Limit: 1, Projection: table.ShortColumns}
-	for x, err := range querier.Select(ctx, query) {
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue // The report warns of it.
-		}
-		if err != nil {
-			return time.Time{}, err
-		}
-		return x.Time.Time(), nil
-	}
-	return time.Time{}, nil
 }
 
 // usageSeries has the totals of each step: for each group with a color, and for all requests.
@@ -278,7 +263,7 @@ func (c *usageChart) markRevisions(r *request, bounds []table.Timestamp) error {
 				filter.Where[fields[i]] = value
 			}
 		}
-		first, err := findFirstRequest(r.Context(), r.querier, filter)
+		first, err := usage.FindFirstRequest(r.Context(), r.querier, filter)
 		if err != nil {
 			return err
 		}
