@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/shopspring/decimal"
+
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -60,7 +62,7 @@ func (u Unit) Format(value *float64) string {
 	case u == Milliseconds:
 		return fmt.Sprintf("%.0f ms", *value)
 	case u == Currency:
-		return fmt.Sprintf("%.6f", *value)
+		return usage.FormatCost(decimal.NewFromFloat(*value))
 	default:
 		return strconv.FormatFloat(math.Round(10**value)/10, 'f', -1, 64)
 	}

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/shopspring/decimal"
+
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -64,6 +66,15 @@ func (r *Report) FormatStart(row Row) string {
 	default:
 		return row.Start.Format(time.RFC3339)
 	}
+}
+
+// FormatCost rounds an amount for display: to cents, or to three significant digits if it is less than 0.1.
+func FormatCost(amount decimal.Decimal) string {
+	leadingZeros := -amount.Exponent() - int32(amount.NumDigits())
+	if amount.IsZero() || leadingZeros <= 0 {
+		return amount.StringFixed(2)
+	}
+	return amount.StringFixed(leadingZeros + 3)
 }
 
 // Currency returns the currency of the costs, which can be empty.

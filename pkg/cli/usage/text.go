@@ -84,13 +84,7 @@ func formatTotals(t usage.Totals) []string {
 	}
 	cost := unknown
 	if t.Cost.Valid {
-		// Two significant digits keep a small cost from looking like zero.
-		leadingZeros := -t.Cost.Decimal.Exponent() - int32(t.Cost.Decimal.NumDigits())
-		places := int32(2)
-		if !t.Cost.Decimal.IsZero() {
-			places += max(leadingZeros, 0)
-		}
-		cost = mark + t.Cost.Decimal.StringFixed(places)
+		cost = mark + usage.FormatCost(t.Cost.Decimal)
 	}
 	return []string{
 		mark + count(t.Requests), count(t.Failures), sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),

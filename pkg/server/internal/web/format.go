@@ -8,11 +8,13 @@ package web
 import (
 	"encoding/json"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/shopspring/decimal"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -70,13 +72,8 @@ func formatCompact(number float64) string {
 	}
 }
 
-// formatCost rounds to cents, or to three digits where cents would say too little. The CSV has the exact amounts.
 func (s *Server) formatCost(amount float64) string {
-	decimals := 2
-	if amount > 0 && amount < 0.1 {
-		decimals = 2 - int(math.Floor(math.Log10(amount)))
-	}
-	return strings.TrimSpace(fmt.Sprintf("%.*f %s", decimals, amount, s.prices.Currency))
+	return strings.TrimSpace(usage.FormatCost(decimal.NewFromFloat(amount)) + " " + s.prices.Currency)
 }
 
 func formatExchangeTokens(x *table.Exchange) string {
