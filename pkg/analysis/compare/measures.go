@@ -139,28 +139,28 @@ var measures = []struct {
 		value: func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
 		judge: judgeFailures,
 	}, {
-		name: "latency_p50", label: "Latency, median", unit: Milliseconds,
+		name: "duration_p50_ms", label: "Latency, median", unit: Milliseconds,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
 		judge: func(baseline, candidate *sample, pairs float64) Verdict {
 			return judgeLatency(baseline.durations, candidate.durations, latencyAlpha/pairs)
 		},
 	}, {
-		name: "latency_p95", label: "Latency, p95", unit: Milliseconds,
+		name: "duration_p95_ms", label: "Latency, p95", unit: Milliseconds,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.95) },
 		judge: func(baseline, candidate *sample, pairs float64) Verdict {
 			return judgeTail(baseline.durations, candidate.durations, tailAlpha/pairs)
 		},
 	}, {
-		name: "first_token_p50", label: "Time to first token, median", unit: Milliseconds,
+		name: "first_token_p50_ms", label: "Time to first token, median", unit: Milliseconds,
 		value: func(s *sample) *float64 { return quantile(s.totals.FirstToken, 0.5) },
 	}, {
-		name: "input_tokens", label: "Input tokens per request", unit: Number,
+		name: "input_tokens_per_request", label: "Input tokens per request", unit: Number,
 		value: func(s *sample) *float64 { return mean(s.totals.InputTokens) },
 	}, {
-		name: "output_tokens", label: "Output tokens per request", unit: Number,
+		name: "output_tokens_per_request", label: "Output tokens per request", unit: Number,
 		value: func(s *sample) *float64 { return mean(s.totals.OutputTokens) },
 	}, {
-		name: "cost", label: "Cost per successful request", unit: Currency,
+		name: "cost_per_success", label: "Cost per successful request", unit: Currency,
 		value: meanCost,
 	},
 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -336,7 +337,7 @@ func newGroupLayer(rank int, values []string, path string) chartLayer {
 func formatGroup(values []string) string {
 	var names []string
 	for _, value := range values {
-		names = append(names, cmp.Or(strutil.Truncate(value, maxNameBytes), "none"))
+		names = append(names, cmp.Or(strutil.Truncate(value, maxNameBytes), usage.NullLabel))
 	}
 	return strings.Join(names, ", ")
 }

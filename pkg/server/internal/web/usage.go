@@ -244,7 +244,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 
 	field := query.By[len(query.By)-1]
 	if field != "revision" {
-		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, failuresMeasure, compareParameter, "")
+		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, failureRate.name, compareParameter, "")
 		view.CompareLinks = []link{{Label: "Compare Revisions", URL: target}}
 	}
 	values := r.filter.options.Get(compareParameter)

@@ -273,7 +273,7 @@ func (c *usageChart) markRevisions(r *request, bounds []table.Timestamp) error {
 		}
 		i, _ := slices.BinarySearch(bounds[1:], at+1)
 		steps := float64(i) + float64(at-bounds[i])/float64(bounds[i+1]-bounds[i])
-		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, failuresMeasure,
+		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, failureRate.name,
 			"namespace", revision.Values[0], "service", revision.Values[1], "revision", "", compareParameter, "")
 		name := link{Label: formatGroup(revision.Values[2:]), URL: target}
 		c.Marks = append(c.Marks, revisionMark{link: name, Time: first, X: formatPosition(steps, c.Width)})

@@ -13,8 +13,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const failuresMeasure = "failures"
-
 // usageMeasure is a number that the Usage page shows for some requests.
 type usageMeasure struct {
 	name, label string
@@ -52,8 +50,10 @@ func newCountMeasure(name, label string, count func(usage.Totals) table.Sum) usa
 	return usageMeasure{name: name, label: label, value: value, format: formatCompact, formatTick: formatTick, isSum: true}
 }
 
-func newLatencyMeasure(name, label string, q float64, histogram func(usage.Totals) table.Histogram) usageMeasure {
-	value := func(t usage.Totals) (float64, bool) { return float64(histogram(t).Quantile(q)), len(histogram(t)) > 0 }
+func newMedianMeasure(name, label string, histogram func(usage.Totals) table.Histogram) usageMeasure {
+	value := func(t usage.Totals) (float64, bool) {
+		return float64(histogram(t).Quantile(0.5)), len(histogram(t)) > 0
+	}
 	format := func(milliseconds float64) string { return formatDuration(new(int64(milliseconds))) }
 	return usageMeasure{name: name, label: label, value: value, format: format, formatTick: formatDurationTick}
 }
@@ -67,7 +67,7 @@ var (
 		return t.InputTokens
 	})
 	failureRate = usageMeasure{
-		name:  failuresMeasure,
+		name:  "failure_rate",
 		label: "Failure rate",
 		value: func(t usage.Totals) (float64, bool) {
 			return float64(t.Failures) / float64(max(t.Requests, 1)), t.Requests > 0
@@ -75,17 +75,19 @@ var (
 		format:     formatPercent,
 		formatTick: func(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) },
 	}
-	medianLatency = newLatencyMeasure("latency", "Median latency", 0.5, func(t usage.Totals) table.Histogram {
+	medianLatency = newMedianMeasure("duration_p50_ms", "Median latency", func(t usage.Totals) table.Histogram {
 		return t.Duration
 	})
-	firstTokenLatency = newLatencyMeasure("first_token", "First token", 0.5, func(t usage.Totals) table.Histogram {
+	firstTokenLatency = newMedianMeasure("first_token_p50_ms", "First token", func(t usage.Totals) table.Histogram {
 		return t.FirstToken
 	})
 )
 
 func (s *Server) costMeasure() usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return t.Cost.Decimal.InexactFloat64(), t.Cost.Valid }
-	return usageMeasure{name: "cost", label: "Cost", value: value, format: s.formatCost, formatTick: formatTick, isSum: true}
+	return usageMeasure{
+		name: "cost", label: "Cost", value: value, format: s.formatCost, formatTick: formatTick, isSum: true,
+	}
 }
 
 // usageMeasures returns the measures that have a chart. Tokens and cost are there even if they are unknown, because

@@ -54,7 +54,7 @@ func TestUsageRowsLeadToTheirRequests(t *testing.T) {
 	c := newPricedClient(t, store)
 
 	p := c.get("/usage")
-	assertEqual(t, "rows", p.findAll(usageRowPattern), []string{"a&b", "none", "risk"})
+	assertEqual(t, "rows", p.findAll(usageRowPattern), []string{"a&b", "(none)", "risk"})
 	assertEqual(t, "totals", p.findAll(` <b>([^<]*)</b></a>`), []string{"6", "66", "1.50 EUR", "0.0%", "50 ms"})
 	var counts []int
 	for _, target := range p.findAll(usageLinkPattern) {
