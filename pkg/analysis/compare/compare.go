@@ -31,6 +31,7 @@ type Comparison struct {
 	// Report is the usage of the same requests. Its warnings apply to the comparison.
 	Report *usage.Report
 
+	// isNamed is true if the caller has named the baseline and the candidate.
 	isNamed bool
 	// unpaired counts the scopes that have requests, but no pair.
 	unpaired   int

@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// NullLabel is how a person sees the value NULL.
+// NullLabel stands for NULL in text and on web pages.
 const NullLabel = "(none)"
 
 // measure is a column of the CSV, and a field of the JSON. Its value is a JSON number or boolean, or empty if unknown.

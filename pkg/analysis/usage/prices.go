@@ -32,7 +32,7 @@ type Prices struct {
 // Price is what a model costs from one day on, until its next price starts.
 type Price struct {
 	Model string `json:"model"`
-	// From is a date in UTC, such as 2026-12-01. Empty means since ever.
+	// From is a date in UTC, such as 2026-12-01. If it is empty, the price has no start.
 	From string `json:"from,omitempty"`
 	// These are per million tokens. Either all or none of them are valid.
 	Input      decimal.NullDecimal `json:"input,omitzero"`
@@ -73,7 +73,7 @@ func ParsePrices(data []byte) (*Prices, error) {
 		}
 		isDuplicate := func(other Price) bool { return other.Model == price.Model && other.From == price.From }
 		if slices.ContainsFunc(prices.Models, isDuplicate) {
-			return nil, fmt.Errorf("line %d: %q has a price already: give this one another from", node.Line, price.Model)
+			return nil, fmt.Errorf("line %d: %q has a price already: set a different date in from", node.Line, price.Model)
 		}
 		prices.Models = append(prices.Models, price)
 	}

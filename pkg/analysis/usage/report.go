@@ -74,6 +74,7 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
 			table.MaxGroupFields-len(detailFields), strings.Join(detailFields, ", "))
 	}
+	// This also checks the time zone of a query whose steps do not use it.
 	if _, err := (table.AggregateQuery{TimeZone: query.TimeZone}).Steps(); err != nil {
 		return nil, err
 	}
@@ -187,19 +188,19 @@ func (r *Report) addPeriod(
 			indexes[key] = len(r.Rows)
 			r.Rows = append(r.Rows, row)
 		}
-		totals := r.accountGroup(query, group)
+		totals := r.priceGroup(query, group)
 		r.Rows[indexes[key]].Add(totals)
 		r.Total.Add(totals)
 	}
 	return nil
 }
 
-// accountGroup prices a group, and notes what the warnings need to know about it.
-func (r *Report) accountGroup(query table.AggregateQuery, group table.Group) Totals {
+// priceGroup returns the totals of a group with their cost, and records what the warnings need to know about it.
+func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed") == "true")
 	if totals.hasTokens() {
-		r.noteLogger(value("model"), value("service"), value("component"))
+		r.recordLogger(value("model"), value("service"), value("component"))
 	}
 	if price, isFound := r.Prices.lookup(value("model"), value("request_model"), query.Filter.Since); isFound {
 		totals.Cost = price.cost(totals)

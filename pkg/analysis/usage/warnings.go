@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Warnings returns a few sentences for each reason why the report may be too low or too high.
+// Warnings returns a message for each reason why the report may be too low or too high.
 func (r *Report) Warnings() []string {
 	var warnings []string
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
@@ -108,7 +108,7 @@ func sumCompleteness(ctx context.Context, querier table.Querier, filter table.Fi
 	return total
 }
 
-func (r *Report) noteLogger(model, service, component string) {
+func (r *Report) recordLogger(model, service, component string) {
 	if component != "" {
 		r.components[component] = true
 	}
@@ -118,8 +118,8 @@ func (r *Report) noteLogger(model, service, component string) {
 	r.services[model][service] = true
 }
 
-// findOverlap returns the services that log the tokens of one model, unless there are several components, which it
-// returns instead. Only the operator knows whether these are a gateway and its model, or independent.
+// findOverlap returns the loggers that may have logged the same tokens: the components if there are several, or else
+// the services that share a model. Only the operator knows whether they are a gateway and its model, or independent.
 func (r *Report) findOverlap() (field string, values map[string]bool) {
 	for _, model := range slices.Sorted(maps.Keys(r.services)) {
 		if len(r.services[model]) > 1 && len(r.components) <= 1 {

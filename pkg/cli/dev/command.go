@@ -98,7 +98,7 @@ func NewCommand() *cobra.Command {
 	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
 	options.Redact.AddFlags(flags)
-	pricesflag.AddTo(cmd, &options.Prices, pricesflag.ServerPurpose)
+	pricesflag.AddTo(cmd, &options.Prices, pricesflag.ServerHelp)
 	flags.BoolVar(&options.Full, "full", false,
 		"print complete request and response bodies instead of one-line previews")
 	outputFormat.AddTo(cmd,

@@ -193,7 +193,7 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 	flags.BoolVar(&o.plainGroups, "team-plain-groups", false,
 		"expect plain names in X-Forwarded-Groups. "+
 			"Safe only if no group's name can contain a comma, or begin or end with white space")
-	pricesflag.AddTo(command, &o.server.Prices, pricesflag.ServerPurpose)
+	pricesflag.AddTo(command, &o.server.Prices, pricesflag.ServerHelp)
 	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
 }
 

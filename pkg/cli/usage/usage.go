@@ -66,7 +66,8 @@ Warnings on stderr say what the report lacks, or may count twice.`,
 		"also group by `period`: day, month, or a duration such as 1h")
 	flags.StringVar(&options.query.TimeZone, "time-zone", "UTC",
 		"time `zone` of days and months, also in --since and --until, such as Europe/Berlin")
-	pricesflag.AddTo(command, &options.query.Prices, ". By default, the prices of the table server are used")
+	pricesflag.AddTo(command, &options.query.Prices,
+		"YAML `file` with the prices of models. By default, the prices of the table server are used")
 	flags.StringVarP(&options.output, "output", "o", "text", "output `format`: text, csv or json")
 	options.compare.addTo(command)
 	// The only possible errors are a missing flag and a second completion.

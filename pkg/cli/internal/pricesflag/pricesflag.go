@@ -14,9 +14,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 )
 
-// AddTo defines the flag, which reads its file into prices. purpose ends the help text.
-func AddTo(command *cobra.Command, prices **usage.Prices, purpose string) {
-	command.Flags().Func("prices", "YAML `file` with the prices of models"+purpose, func(path string) error {
+// ServerHelp is the help text for a command that runs a table server.
+const ServerHelp = "YAML `file` with the prices of models, for the costs in the web UI and in sidenote usage. " +
+	"It is read at startup"
+
+// AddTo defines the flag, which reads its file into prices.
+func AddTo(command *cobra.Command, prices **usage.Prices, help string) {
+	command.Flags().Func("prices", help, func(path string) error {
 		content, err := os.ReadFile(path)
 		if err != nil {
 			return err
@@ -25,6 +29,3 @@ func AddTo(command *cobra.Command, prices **usage.Prices, purpose string) {
 		return err
 	})
 }
-
-// ServerPurpose is the purpose for a command that runs a table server.
-const ServerPurpose = ", for the costs in the web UI and in sidenote usage. It is read at startup"

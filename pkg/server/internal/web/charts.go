@@ -354,7 +354,7 @@ func axisTop(highest float64) float64 {
 	return roundUp(max(highest, 2))
 }
 
-// roundUp takes a positive number.
+// roundUp returns the smallest round number that is at least highest, which must be positive.
 func roundUp(highest float64) float64 {
 	magnitude := math.Pow(10, math.Floor(math.Log10(highest)))
 	for _, factor := range []float64{1, 2, 4, 6, 8} {

@@ -98,7 +98,8 @@ func TestUsageDaysFollowTheBrowser(t *testing.T) {
 		c.header = http.Header{"Cookie": {"sidenote-time-zone=" + zone}}
 		p := c.get("/usage?since=2026-12-17")
 		p.assertContains("<title>From " + want + " Dec 2026 00:00: 11")
-		assertEqual(t, "axis in "+zone, p.findAll(`y="15">([^<]*)`), []string{"17 Dec", "18 Dec", "19 Dec", "20 Dec", "21 Dec"})
+		axis := p.findAll(`y="15">([^<]*)`)
+		assertEqual(t, "axis in "+zone, axis, []string{"17 Dec", "18 Dec", "19 Dec", "20 Dec", "21 Dec"})
 		c.get(p.find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-" + want + ",risk,1,")
 	}
 	axis := newClient(t, store).get("/charts?since=24h").findAll(`y="15">([^<]*)`)
@@ -116,7 +117,8 @@ func TestUsageOfManyGroupsIsBounded(t *testing.T) {
 	for _, since := range []string{"7d", "90d"} {
 		p := newClient(t, store).get("/usage?since=" + since)
 		assertEqual(t, "rows", len(p.findAll(usageRowPattern)), 100)
-		assertEqual(t, "legend", p.findAll(legendPattern), []string{"t999", "t000", "t001", "t002", "t003", "t004", "994 others"})
+		legend := p.findAll(legendPattern)
+		assertEqual(t, "legend", legend, []string{"t999", "t000", "t001", "t002", "t003", "t004", "994 others"})
 		p.assertContains("900 more groups", ": 11k\nt999: 22\nt000: 11\n")
 		assertEqual(t, "height of all", p.find(`class="series-others" d="M[\d.]+ 1v-([\d.]+)`), "0.551")
 	}
