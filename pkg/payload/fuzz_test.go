@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -78,7 +79,21 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 		if whole.Err == nil && (!json.Valid([]byte(whole.Merged)) || response.Failure() != "") {
 			t.Errorf("%+v was merged into %s", response.Metadata, whole.Merged)
 		}
+		if findsToken(decoder, data, int(chunkSize)+1) != findsToken(decoder, data, len(data)+1) {
+			t.Error("the first token depends on the size of the chunks")
+		}
 	})
+}
+
+func findsToken(decoder payload.Decoder, data []byte, chunkSize int) bool {
+	detector := decoder.NewTokenDetector()
+	if detector == nil {
+		return false
+	}
+	for chunk := range slices.Chunk(data, chunkSize) {
+		detector.Write(chunk)
+	}
+	return detector.HasToken()
 }
 
 func checkSpans(t *testing.T, decoder payload.Decoder, data []byte) {

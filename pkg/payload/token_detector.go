@@ -6,9 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"slices"
+
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // maxFramesBeforeLLM is how many frames may precede the first one that shows an exchange to be LLM traffic.
@@ -79,5 +82,8 @@ func (s *Stream) hasOutput(frame gjson.Result) bool {
 	}
 	p := Payload{Metadata: Metadata{IsStream: true}}
 	s.protocol.decodeResponse(s.decoder, Body{Data: rawjson.Bytes(frame.Raw)}, &p)
-	return len(p.Messages) > 0 || p.HasMedia
+	// An item of an unknown type that is no call may be the server's own, as mcp_list_tools is.
+	isGenerated := func(part llm.Part) bool { return part.Kind != llm.PartReasoning || part.Inexact != llm.Unsupported }
+	hasGenerated := func(message llm.Message) bool { return slices.ContainsFunc(message.Parts, isGenerated) }
+	return p.HasMedia || slices.ContainsFunc(p.Messages, hasGenerated)
 }

@@ -27,6 +27,9 @@ func TestTokenDetector(t *testing.T) {
 			`","output":[],"text":{"format":{"type":"text"},"verbosity":"low"},"tools":[{"type":"function","name":"f"}]}}`)
 	}
 	responsesStart := created("Be brief.") + events(
+		`{"type":"response.output_item.added","item":{"type":"mcp_list_tools","server_label":"shop","tools":[]}}`,
+		`{"type":"response.mcp_list_tools.completed","item_id":"mcpl_1"}`,
+		`{"type":"response.output_item.done","item":{"type":"mcp_list_tools","tools":[{"name":"f","description":"a"}]}}`,
 		`{"type":"response.output_item.added","item":{"type":"reasoning","id":"rs_1","summary":[]}}`,
 		`{"type":"response.output_item.added","item":{"type":"message","role":"assistant","content":[]}}`,
 		`{"type":"response.content_part.added","part":{"type":"output_text","text":""}}`)
