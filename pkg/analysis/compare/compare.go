@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
@@ -250,11 +251,27 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 	}
 	// A canary with most of the traffic becomes the baseline. If it is worse, its predecessor is "better".
 	for _, pair := range c.Pairs {
-		isNewer := c.isNamed || c.Field == revisionField && pair.Candidate.Value > pair.Baseline.Value
-		if pair.Verdict == Better && !isNewer {
+		if pair.Verdict == Better && !c.isNamed && !c.hasLatestRevision(pair) {
 			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",
 				pair.Candidate.Value, pair.Baseline.Value)
 		}
 	}
 	return false, nil
+}
+
+// hasLatestRevision reports whether Knative's numbers, as in shop-00002, show that the candidate is the latest Revision
+// in its scope. Names such as shop-blue show nothing.
+func (c *Comparison) hasLatestRevision(pair Pair) bool {
+	precedes := func(side Side) bool {
+		earlier, later := revisionNumber(side.Value), revisionNumber(pair.Candidate.Value)
+		return 0 < earlier && earlier <= later
+	}
+	mayBeLater := func(other Pair) bool { return other.Scope == pair.Scope && !precedes(other.Candidate) }
+	return c.Field == revisionField && precedes(pair.Baseline) && !slices.ContainsFunc(c.Pairs, mayBeLater)
+}
+
+// revisionNumber returns 0 for a name that does not end with a number.
+func revisionNumber(name string) int {
+	number, _ := strconv.Atoi(name[strings.LastIndexByte(name, '-')+1:])
+	return number
 }

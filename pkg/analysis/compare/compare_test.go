@@ -209,6 +209,10 @@ func TestGate(t *testing.T) {
 		"suspicious among many":    {rows: slices.Concat(others, revision("shop-2", 485, 15, 0)), want: pass},
 		"bad among many":           {rows: slices.Concat(others, revision("shop-2", 450, 50, 0)), want: worse},
 		"worse and busier":         {rows: revision("shop-2", 1800, 200, 0), want: unknown},
+		"worse and busier, with a name that sorts first": {rows: revision("shop--", 1800, 200, 0), want: unknown},
+		"worse than a better predecessor": {
+			rows: slices.Concat(revision("shop-2", 900, 0, 0), revision("shop-3", 495, 5, 0)), want: unknown,
+		},
 		"worse, busier and named": {
 			rows: revision("shop-2", 1800, 200, 0), baseline: "shop-1", candidate: "shop-2", want: worse,
 		},
