@@ -9,16 +9,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 )
 
 func TestTablePrices(t *testing.T) {
 	objects := renderTable(t, "prices: {models: [{model: llama, from: 2026-12-01, request: 0.0000001}]}")
 	file := fmt.Sprint(nestedField(objects["ConfigMap /sidenote-table-prices"], "data", "prices.yaml"))
-	prices, err := usage.ParsePrices([]byte(file))
-	if err != nil || len(prices.Models) != 1 || prices.Models[0].Request.Decimal.String() != "0.0000001" {
-		t.Errorf("got %+v and error %v for:\n%s", prices, err, file)
+	if want := "models:\n- from: \"2026-12-01\"\n  model: llama\n  request: 1e-07"; file != want {
+		t.Errorf("got the file %q, want %q", file, want)
 	}
 
 	pod := fmt.Sprint(nestedField(objects["Deployment /sidenote-table"], "spec", "template"))
