@@ -53,7 +53,7 @@ type Report struct {
 	steps []table.Timestamp
 	// unpricedModels has the models of the requests that Total.WithoutPrice counts.
 	unpricedModels map[string]bool
-	// components has the components that logged tokens, and services the services that did so for each model.
+	// components has the components that logged tokens or costs, and services the services that did so for each model.
 	components map[string]bool
 	services   map[string]map[string]bool
 }
@@ -199,10 +199,11 @@ func (r *Report) addPeriod(
 func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed") == "true")
-	if totals.hasTokens() {
+	price, hasPrice := r.Prices.lookup(value("model"), value("request_model"), query.Filter.Since)
+	if totals.hasTokens() || price.Request.Valid {
 		r.recordLogger(value("model"), value("service"), value("component"))
 	}
-	if price, isFound := r.Prices.lookup(value("model"), value("request_model"), query.Filter.Since); isFound {
+	if hasPrice {
 		totals.Cost = price.cost(totals)
 		return totals
 	}

@@ -177,22 +177,25 @@ func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 }
 
 func TestDoubleCounting(t *testing.T) {
-	// Each logger is SERVICE/COMPONENT/MODEL.
+	// Each logger is SERVICE/COMPONENT/MODEL. The model p has a price per request, and no tokens.
 	for loggers, want := range map[string]string{
 		"gateway//a vllm//a":            "service!=gateway",
 		"s/predictor/a s/transformer/b": "component!=predictor",
 		"s//a t//b":                     "",
 		"s/predictor/a t/predictor/b":   "",
+		"s/predictor/p s/transformer/p": "component!=predictor",
 	} {
 		var rows table.Rows
 		for logger := range strings.FieldsSeq(loggers) {
 			names := strings.Split(logger, "/")
-			rows = append(rows, &table.Exchange{
-				Time: table.NewTimestamp(start), Service: names[0], Component: names[1], Model: names[2],
-				InputTokens: new(int64(1)),
-			})
+			x := &table.Exchange{Time: table.NewTimestamp(start), Service: names[0], Component: names[1], Model: names[2]}
+			if x.Model != "p" {
+				x.InputTokens = new(int64(1))
+			}
+			rows = append(rows, x)
 		}
-		report, err := usage.NewReport(t.Context(), query.NewEngine(querytest.RowsSource(rows)), usage.Query{})
+		q := usage.Query{Prices: mustParse(t, "models: [{model: p, request: 1}]")}
+		report, err := usage.NewReport(t.Context(), query.NewEngine(querytest.RowsSource(rows)), q)
 		if err != nil {
 			t.Fatal(err)
 		}

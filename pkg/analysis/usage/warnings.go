@@ -38,7 +38,7 @@ func (r *Report) Warnings() []string {
 			strutil.Count(count, "request"), listNames(r.unpricedModels))
 	}
 	if field, values := r.findOverlap(); len(values) > 1 {
-		warn("Tokens may be counted twice, because several %ss log them: %s. If one passes requests to another, "+
+		warn("Usage may be counted twice, because several %ss log it: %s. If one passes requests to another, "+
 			"keep only one, with a filter such as %s!=%s.",
 			field, listNames(values), field, slices.Min(slices.Collect(maps.Keys(values))))
 	}
