@@ -40,7 +40,7 @@ func (t Totals) measures() []measure {
 	}
 	return []measure{
 		{"requests", number(t.Requests, true)},
-		{"failures", number(t.Failures, true)},
+		{"failures", number(t.Failures, t.Answered() > 0)},
 		{"input_tokens", sum(t.InputTokens)},
 		{"cached_tokens", sum(t.CachedTokens)},
 		{"cache_write_tokens", sum(t.CacheWriteTokens)},
@@ -50,6 +50,7 @@ func (t Totals) measures() []measure {
 		{"first_token_p50_ms", quantile(t.FirstToken, 0.5)},
 		{"first_token_p95_ms", quantile(t.FirstToken, 0.95)},
 		{"cost", cost},
+		{"without_response", number(t.WithoutResponse, true)},
 		{"without_tokens", number(t.WithoutTokens, true)},
 		{"without_price", number(t.WithoutPrice, true)},
 		{"estimated", strconv.FormatBool(t.IsEstimate())},

@@ -198,10 +198,14 @@ func (r *Report) addPeriod(
 // priceGroup returns the totals of a group with their cost, and records what the warnings need to know about it.
 func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
-	totals := newTotals(group, value("failed") == "true")
+	totals := newTotals(group, value("failed"))
 	price, hasPrice := r.Prices.lookup(value("model"), value("request_model"), query.Filter.Since)
 	if totals.hasTokens() || price.Request.Valid {
 		r.recordLogger(value("model"), value("service"), value("component"))
+	}
+	if price.Input.Valid && value("failed") == "false" {
+		counted := max(totals.InputTokens.Count, totals.OutputTokens.Count)
+		totals.WithoutTokens = max(totals.WithoutTokens, totals.Requests-counted)
 	}
 	if hasPrice {
 		totals.Cost = price.cost(totals)

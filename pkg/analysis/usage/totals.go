@@ -20,7 +20,11 @@ type Totals struct {
 	Requests, Failures int64
 	// A sum is unknown if its Count is 0. InputTokens includes CachedTokens and CacheWriteTokens.
 	InputTokens, CachedTokens, CacheWriteTokens, OutputTokens table.Sum
-	// WithoutTokens counts the requests that an LLM answered without token counts: see [table.MissingTokens].
+	// WithoutResponse counts the requests whose response is pending, lost or not logged. Whether they failed is unknown,
+	// and so are their tokens.
+	WithoutResponse int64
+	// WithoutTokens counts the requests that were answered without token counts, by an LLM (see [table.MissingTokens])
+	// or by a model whose tokens have a price.
 	WithoutTokens int64
 	// WithoutPrice counts the requests whose model has no price, except for failures without tokens.
 	WithoutPrice int64
@@ -36,17 +40,20 @@ var (
 	histograms = []string{"duration_ms", "first_token_ms"}
 )
 
-// newTotals converts a group in which either all requests have failed, or none. It does not price them.
-func newTotals(group table.Group, hasFailed bool) Totals {
+// newTotals converts a group whose requests agree in the column failed. It does not price them.
+func newTotals(group table.Group, failed string) Totals {
 	t := Totals{Logged: group.Exchanges, Requests: group.Weight, WithoutTokens: group.Sums[4].Total}
 	// Some servers report 0 for tokens that they have not counted.
 	if group.Sums[0].Total > 0 || group.Sums[3].Total > 0 {
 		t.InputTokens, t.CachedTokens = group.Sums[0], group.Sums[1]
 		t.CacheWriteTokens, t.OutputTokens = group.Sums[2], group.Sums[3]
 	}
-	if hasFailed {
+	switch failed {
+	case "true":
 		t.Failures = group.Weight
-	} else {
+	case "":
+		t.WithoutResponse = group.Weight
+	default:
 		t.Duration, t.FirstToken = group.Histograms[0], group.Histograms[1]
 	}
 	return t
@@ -55,6 +62,11 @@ func newTotals(group table.Group, hasFailed bool) Totals {
 // IsEstimate reports whether sampling has left out requests, for which the logged ones stand.
 func (t Totals) IsEstimate() bool {
 	return t.Requests != int64(t.Logged)
+}
+
+// Answered returns the number of requests that are known to have failed or succeeded. If it is 0, Failures is unknown.
+func (t Totals) Answered() int64 {
+	return t.Requests - t.WithoutResponse
 }
 
 func (t Totals) hasTokens() bool {
@@ -69,6 +81,7 @@ func (t *Totals) Add(other Totals) {
 	t.Logged += other.Logged
 	add(&t.Requests, other.Requests)
 	add(&t.Failures, other.Failures)
+	add(&t.WithoutResponse, other.WithoutResponse)
 	add(&t.WithoutTokens, other.WithoutTokens)
 	add(&t.WithoutPrice, other.WithoutPrice)
 	t.InputTokens.Add(other.InputTokens)

@@ -206,6 +206,24 @@ func TestDoubleCounting(t *testing.T) {
 	}
 }
 
+func TestMissingCostHasAWarning(t *testing.T) {
+	for want, x := range map[string]*table.Exchange{
+		"Failures and tokens are unknown for 1 request":   {Model: "a", RequestModel: "a"},
+		"Tokens and their cost are unknown for 1 request": {Model: "a", Status: 200, Failed: new(false)},
+		"The cost omits 1 request without a price":        {Model: "c", Status: 200, Failed: new(false)},
+	} {
+		x.Time = table.NewTimestamp(start)
+		engine := query.NewEngine(querytest.RowsSource(table.Rows{x}))
+		report, err := usage.NewReport(t.Context(), engine, usage.Query{Prices: mustParse(t, priceFile)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := report.Warnings(); report.Total.Cost.Valid || !strings.HasPrefix(got[0], want) {
+			t.Errorf("got cost %v and warnings %q, want %q", report.Total.Cost, got, want)
+		}
+	}
+}
+
 func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
 	for value, want := range map[string]string{"=1+1": "'=1+1", " @a": "' @a", "a;-1": "a;'-1", "a-b": "a-b"} {
 		rows := table.Rows{{Time: table.NewTimestamp(start), Model: value}}
@@ -218,7 +236,7 @@ func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
 		if err := report.WriteCSV(&got); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.HasSuffix(got.String(), "\n"+want+",1,0,,,,,,,,,,0,1,false,\n") {
+		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,1,0,1,false,\n") {
 			t.Errorf("%q: got %s", value, &got)
 		}
 	}

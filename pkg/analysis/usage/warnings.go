@@ -29,6 +29,10 @@ func (r *Report) Warnings() []string {
 	if r.Total.IsEstimate() {
 		warn("Totals are estimates: sampling logged %d of about %d requests.", r.Total.Logged, r.Total.Requests)
 	}
+	if count := r.Total.WithoutResponse; count > 0 {
+		warn("Failures and tokens are unknown for %s whose response is pending, lost or not logged. "+
+			"Only a price per request is charged for those.", strutil.Count(count, "request"))
+	}
 	if count := r.Total.WithoutTokens; count > 0 {
 		warn("Tokens and their cost are unknown for %s. A stream has no token counts unless the client sets "+
 			"stream_options.include_usage, or vLLM runs with --enable-force-include-usage.", strutil.Count(count, "request"))

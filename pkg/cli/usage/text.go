@@ -86,8 +86,12 @@ func formatTotals(t usage.Totals) []string {
 	if t.Cost.Valid {
 		cost = mark + usage.FormatCost(t.Cost.Decimal)
 	}
+	failures := unknown
+	if t.Answered() > 0 {
+		failures = count(t.Failures)
+	}
 	return []string{
-		mark + count(t.Requests), count(t.Failures), sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),
-		latency(0.5), latency(0.95), cost, count(t.WithoutTokens), count(t.WithoutPrice),
+		mark + count(t.Requests), failures, sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),
+		latency(0.5), latency(0.95), cost, count(t.WithoutTokens + t.WithoutResponse), count(t.WithoutPrice),
 	}
 }

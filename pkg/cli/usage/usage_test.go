@@ -97,7 +97,7 @@ func TestGuide(t *testing.T) {
 	addResponses(tt, time.Date(2025, 10, 31, 23, 30, 0, 0, time.UTC), chat+"team=first")
 	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=second")
 	got = cli.Run(t, strings.ReplaceAll(commands[3], "2026", "2025")+" --from "+tt.URL)
-	if !strings.HasSuffix(got.Stdout, "currency\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,1,false,\n") {
+	if !strings.HasSuffix(got.Stdout, "currency\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,0,1,false,\n") {
 		t.Errorf("got %s", got)
 	}
 }

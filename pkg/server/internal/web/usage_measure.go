@@ -70,7 +70,7 @@ var (
 		name:  "failure_rate",
 		label: "Failure rate",
 		value: func(t usage.Totals) (float64, bool) {
-			return float64(t.Failures) / float64(max(t.Requests, 1)), t.Requests > 0
+			return float64(t.Failures) / float64(max(t.Answered(), 1)), t.Answered() > 0
 		},
 		format:     formatPercent,
 		formatTick: func(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) },
@@ -112,8 +112,8 @@ func (s *Server) usageColumns(total usage.Totals) []usageMeasure {
 		firstTokenLatency,
 		s.costMeasure(),
 	}
-	if total.WithoutTokens > 0 {
-		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.WithoutTokens, Count: 1} }
+	if total.WithoutTokens+total.WithoutResponse > 0 {
+		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.WithoutTokens + t.WithoutResponse, Count: 1} }
 		columns = append(columns, newCountMeasure("", "Without tokens", count))
 	}
 	if total.WithoutPrice > 0 && s.prices != nil {
