@@ -103,6 +103,12 @@ func parsePrice(node *yaml.Node) (Price, error) {
 	if err != nil {
 		return Price{}, err
 	}
+	// The value of an alias such as *llama is the name of its anchor.
+	for name, field := range fields {
+		if field.Alias != nil {
+			fields[name] = *field.Alias
+		}
+	}
 	parseAmount := func(name string, fallback decimal.NullDecimal) decimal.NullDecimal {
 		field, exists := fields[name]
 		if !exists {

@@ -60,8 +60,8 @@ func TestPriceErrorsNameTheLine(t *testing.T) {
 
 const priceFile = `
 models:
-- {model: a, from: 2026-10-26, input: 10, output: 20}
-- {model: a, input: 0.1, cached: 0.01, cache_write: 0.2, output: 0.3}
+- {model: &name a, from: 2026-10-26, input: 10, output: 20}
+- {model: *name, input: 0.1, cached: 0.01, cache_write: 0.2, output: 0.3}
 - {model: b, from: "2026-01-01", request: 1e-01} # As Helm writes it.
 `
 
