@@ -51,8 +51,8 @@ func TestCompare(t *testing.T) {
 		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, "is better than"},
 		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, "too few requests"},
 		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot judge"},
-		{"usage --compare --by version -o csv", 0, ",v1,v2,latency_p50,40,60,worse\n"},
-		{"usage --compare --by version -o csv", 0, ",v1,'=v3,cost,,,\n"},
+		{"usage --compare --by version -o csv", 0, ",v1,v2,duration_p50_ms,40,60,worse\n"},
+		{"usage --compare --by version -o csv", 0, ",v1,'=v3,cost_per_success,,,\n"},
 		{"usage --compare --by vresion", 2, "use version"},
 		// A script's variables can be empty.
 		{"usage --compare=, --fail-if-worse", 2, "must be OLD,NEW"},
