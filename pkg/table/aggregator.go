@@ -108,6 +108,17 @@ func (a *Aggregator) NewPartial() *Partial {
 	return newPartial(a.query.Limit, nil)
 }
 
+// EstimateBytes returns about the most memory that the result for a number of rows takes, if their values are short.
+func (a *Aggregator) EstimateBytes(rows int) int {
+	groups := len(a.steps) + 1
+	if len(a.query.GroupBy) > 0 {
+		groups += 2 * a.query.Limit
+	}
+	groups = min(groups, rows)
+	buckets := min(groups*numBuckets, rows) * len(a.query.Histograms)
+	return groups*(groupBytes+sumBytes*len(a.query.Sums)) + buckets*bucketBytes
+}
+
 // Aggregate returns the result for some rows that match the filter. Besides the groups, it takes a few MiB while it runs.
 func (a *Aggregator) Aggregate(ctx context.Context, set RowSet, rows Selection) (*Partial, error) {
 	// A scan takes about 40 bytes for each row, and a query has many at once.

@@ -21,6 +21,9 @@ const (
 	escapedNUL = "\x00\xff"
 	// valueBytesPerGroup is the length of values that counts against the limit as a further group does.
 	valueBytesPerGroup = 256
+
+	// These estimate the memory of a group without its values, of one of its sums, and of a bucket of its histograms.
+	groupBytes, sumBytes, bucketBytes = 256, 16, 16
 )
 
 // Partial is the [Aggregation] of some rows. An [Aggregator] creates it.
@@ -151,8 +154,6 @@ func (p *Partial) Merge(other *Partial) {
 
 // SizeBytes estimates the memory of p.
 func (p *Partial) SizeBytes() int {
-	const groupBytes, sumBytes, bucketBytes = 256, 16, 16
-
 	size := 0
 	for _, group := range slices.AppendSeq(slices.Collect(maps.Values(p.groups)), maps.Values(p.others)) {
 		size += groupBytes + len(group.values) + sumBytes*len(group.totals.Sums)

@@ -25,8 +25,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxResponseBytes bounds a response that is not a stream.
-const maxResponseBytes = 64 << 20
+// maxResponseBytes bounds a response that is not a stream. The largest is an aggregation with histograms.
+const maxResponseBytes = 320 << 20
 
 // ErrUnreachable means that no table server answered.
 var ErrUnreachable = errors.New("cannot connect to a table server")

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	_ "embed" // openapi.yaml
@@ -167,8 +168,26 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 	if err != nil {
 		return err
 	}
-	result.Groups = emptyIfNil(result.Groups)
-	return writeJSON(w, http.StatusOK, result)
+
+	// The JSON of all groups at once would take several times the memory of the result.
+	groups := result.Groups
+	result.Groups = []table.Group{}
+	envelope, err := json.Marshal(result)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	split := bytes.IndexByte(envelope, ']') // The groups are the first field.
+	writeBody(w, http.StatusOK, jsonMediaType, envelope[:split])
+	separator := ""
+	for _, group := range groups {
+		encoded, _ := json.Marshal(group) // A group always encodes.
+		if _, err := fmt.Fprintf(w, "%s%s", separator, encoded); err != nil {
+			return nil // The client has left.
+		}
+		separator = ","
+	}
+	_, _ = fmt.Fprintf(w, "%s\n", envelope[split:])
+	return nil
 }
 
 func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {

@@ -7,17 +7,31 @@ package query
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// maxNamesBytes bounds the names of attributes that one query collects.
-const maxNamesBytes = 4 << 20
+const (
+	// maxNamesBytes bounds the names of attributes that one query collects.
+	maxNamesBytes = 4 << 20
+	// maxAggregationBytes bounds the merged results of an aggregation, and maxUnmergedBytes the results that it computes
+	// at once, unless that is only one. Together they fit into what one request can get of the default memory budget.
+	maxAggregationBytes = 160 << 20
+	maxUnmergedBytes    = 32 << 20
+)
+
+var errLargeResult = table.Invalidf("the result takes too much memory: " +
+	"group by fewer fields, choose a longer step or a shorter period, or add a filter")
 
 // partial is the result of an aggregation for some partitions.
 type partial[T any] interface {
@@ -33,6 +47,8 @@ type aggregation[T partial[T]] struct {
 	name    string
 	compute func(ctx context.Context, set table.RowSet, matching table.Selection) (T, error)
 	empty   func() T
+	// estimateBytes returns the memory of the result for a number of rows.
+	estimateBytes func(rows int) int
 }
 
 // run merges the results of all partitions, and returns those that it had to skip.
@@ -49,50 +65,118 @@ func (a aggregation[T]) run(
 	}
 
 	total = a.empty()
+	totalBytes := 0
+	// The caller goes on using the total, so this scope lasts as long as its request.
+	memory := membudget.NewScope(ctx)
 	for _, window := range windows {
-		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) { return a.mergePlan(ctx, e, p) })
+		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) {
+			// A window's result exists twice while it is merged into the total.
+			return a.mergePlan(ctx, e, p, (e.MaxAggregationBytes-totalBytes)/2)
+		})
+		if errors.Is(err, errLargeResult) {
+			return total, nil, errLargeResult // The partition that the error names is not at fault.
+		}
 		if err != nil {
 			return total, nil, err
 		}
+		if err := memory.ReserveAtLeast(ctx, int64(totalBytes+2*result.SizeBytes())); err != nil {
+			return total, nil, err
+		}
 		total.Merge(result)
+		totalBytes = total.SizeBytes()
 	}
 	return total, planner.unreadable.take(), nil
 }
 
-func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan) (T, error) {
+// mergePlan returns the result for one window, or errLargeResult if that exceeds maxBytes.
+func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan, maxBytes int) (T, error) {
 	filterKeys := map[*table.Matcher]string{
 		p.matcher:        filterKey(p.matcher),
 		p.untimedMatcher: filterKey(p.untimedMatcher),
 	}
-	computeCached := func(ctx context.Context, partition *Partition) (T, error) {
+	sum := &accumulator[T]{total: a.empty(), maxBytes: maxBytes, memory: membudget.NewScope(ctx)}
+	defer sum.memory.Release()
+	unmerged := semaphore.NewWeighted(maxUnmergedBytes)
+
+	// Each result is merged at once, because the order does not matter and results can be large.
+	mergePartition := func(ctx context.Context, partition *Partition) error {
 		matcher := p.matcherFor(partition)
 		key := cacheKey{partition: partition.CacheKey, aggregation: a.name, filter: filterKeys[matcher]}
 		if cached, exists := e.cache.get(key); exists {
-			return cached.(T), nil
+			return sum.add(ctx, cached.(T))
 		}
-		result, err := a.computePartition(ctx, partition, matcher)
-		if err == nil && partition.CacheKey != "" {
-			e.cache.add(p.purged, key, result, result.SizeBytes())
-		}
-		return result, err
+		return a.withResult(ctx, partition, matcher, unmerged, func(result T) error {
+			if partition.CacheKey != "" {
+				e.cache.add(p.purged, key, result, result.SizeBytes())
+			}
+			return sum.add(ctx, result)
+		})
 	}
-	total := a.empty()
-	return total, mapPartitions(ctx, p, p.partitions, computeCached, total.Merge)
+	err := inParallel(ctx, len(p.partitions), p.parallelism(), func(ctx context.Context, i int) error {
+		partition := &p.partitions[i]
+		return p.handleFailure(partition, retryReplaced(func() error { return mergePartition(ctx, partition) }))
+	})
+	return sum.total, err
 }
 
-func (a aggregation[T]) computePartition(ctx context.Context, partition *Partition, matcher *table.Matcher) (T, error) {
-	var none T
+// withResult passes the result for a partition to use. Until that returns, it holds the result's memory in unmerged.
+func (a aggregation[T]) withResult(
+	ctx context.Context, partition *Partition, matcher *table.Matcher, unmerged *semaphore.Weighted, use func(T) error,
+) error {
 	set, release, err := partition.open(ctx)
 	if err != nil {
-		return none, err
+		return err
 	}
 	defer release()
-
 	rows, err := matcher.Select(ctx, set, table.AllRows(set))
 	if err != nil {
-		return none, err
+		return err
 	}
-	return a.compute(ctx, set, rows)
+
+	bytes := int64(a.estimateBytes(len(rows)))
+	weight := min(bytes, maxUnmergedBytes)
+	if err := unmerged.Acquire(ctx, weight); err != nil {
+		return err
+	}
+	defer unmerged.Release(weight)
+	memory := membudget.NewScope(ctx)
+	defer memory.Release()
+	if err := memory.Reserve(ctx, bytes); err != nil {
+		return err
+	}
+
+	result, err := a.compute(ctx, set, rows)
+	if err != nil {
+		return err
+	}
+	return use(result)
+}
+
+// accumulator merges results in bounded memory. It is safe for concurrent use.
+type accumulator[T partial[T]] struct {
+	maxBytes int
+	memory   *membudget.Scope
+
+	mu    sync.Mutex
+	total T
+	// Measuring the total takes time, so that waits until the results since the last time have used up spareBytes.
+	spareBytes int
+}
+
+func (a *accumulator[T]) add(ctx context.Context, result T) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.total.Merge(result)
+	a.spareBytes -= result.SizeBytes()
+	if a.spareBytes >= 0 {
+		return nil
+	}
+	bytes := a.total.SizeBytes()
+	if bytes > a.maxBytes {
+		return errLargeResult
+	}
+	a.spareBytes = min(bytes/4, a.maxBytes-bytes)
+	return a.memory.ReserveAtLeast(ctx, int64(bytes+a.spareBytes))
 }
 
 // filterKey returns a string that differs for any two filters that can select different rows.
@@ -112,9 +196,10 @@ func (e *Engine) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 		return table.Aggregation{}, err
 	}
 	total, unreadable, err := aggregation[*table.Partial]{
-		name:    aggregator.CacheKey(),
-		compute: aggregator.Aggregate,
-		empty:   aggregator.NewPartial,
+		name:          aggregator.CacheKey(),
+		compute:       aggregator.Aggregate,
+		empty:         aggregator.NewPartial,
+		estimateBytes: aggregator.EstimateBytes,
 	}.run(ctx, e, query.Filter)
 	if err != nil {
 		return table.Aggregation{}, err
@@ -132,7 +217,8 @@ func (e *Engine) MetadataKeys(ctx context.Context, filter table.Filter) ([]strin
 			names := newNameSet()
 			return names, set.Scan(ctx, table.MetadataColumn, rows, func(_ int, value table.Value) { names.add(value.Key) })
 		},
-		empty: newNameSet,
+		empty:         newNameSet,
+		estimateBytes: func(int) int { return 0 }, // Rows have few names between them.
 	}.run(ctx, e, filter)
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package query_test
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -57,6 +58,30 @@ func TestLongValuesCountAgainstTheLimit(t *testing.T) {
 			expectEqual(t, "value and count", fmt.Sprint(group.Values[0][59998:], group.Exchanges), fmt.Sprintf("%02d2", i))
 		}
 		expectEqual(t, "others", result.Others[0].Exchanges, 200-2*42)
+	}
+}
+
+func TestAggregateRefusesTooLargeAResult(t *testing.T) {
+	// Each file has the same 100 users, with one more bucket for each.
+	var files []table.Rows
+	for duration := range int64(40) {
+		var rows table.Rows
+		for user := range 100 {
+			rows = append(rows, &table.Exchange{UserID: fmt.Sprint(user), DurationMS: &duration})
+		}
+		files = append(files, rows)
+	}
+	_, engine := newStorage(t, files...)
+	engine.MaxAggregationBytes = 128 << 10
+
+	query := table.AggregateQuery{GroupBy: []string{"user_id"}}
+	expectEqual(t, "groups without histograms", len(must(engine.Aggregate(t.Context(), query)).Groups), 100)
+	query.Histograms = []string{"duration_ms"}
+	for _, cache := range []string{"cold", "warm"} {
+		_, err := engine.Aggregate(t.Context(), query)
+		if !errors.Is(err, table.ErrInvalid) || !strings.HasPrefix(err.Error(), "the result takes too much memory: group") {
+			t.Errorf("with a %s cache: got %v, want an error with a remedy", cache, err)
+		}
 	}
 }
 

@@ -32,6 +32,9 @@ import (
 type Engine struct {
 	// OnUnreadable is called with the name of each file that a query skips. It may be nil. Set it before the first query.
 	OnUnreadable func(file string)
+	// MaxAggregationBytes bounds the memory for merging the results of one aggregation. It is 160 MiB unless it is set
+	// before the first query. Beyond it, the error matches [table.ErrInvalid].
+	MaxAggregationBytes int
 
 	source Source
 	cache  *resultCache
@@ -41,7 +44,7 @@ var _ table.Querier = (*Engine)(nil)
 
 // NewEngine returns an engine that reads source. It caches about 16 MiB of partial results at most.
 func NewEngine(source Source) *Engine {
-	return &Engine{source: source, cache: newResultCache(maxCacheBytes)}
+	return &Engine{MaxAggregationBytes: maxAggregationBytes, source: source, cache: newResultCache(maxCacheBytes)}
 }
 
 // Purge empties the cache, which holds search phrases, user IDs and other values of rows. Call it after an erasure.
