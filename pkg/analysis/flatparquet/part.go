@@ -12,8 +12,6 @@ import (
 	"iter"
 	"os"
 
-	"github.com/parquet-go/parquet-go"
-
 	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
@@ -23,7 +21,7 @@ var errCorrupt = errors.New("the file is corrupt")
 // part is one open file.
 type part struct {
 	source  *os.File
-	file    *parquet.File
+	file    *parquetfile.File
 	columns []Column
 }
 
@@ -51,14 +49,14 @@ func (p *part) readFooter() error {
 			return err
 		}
 		var numRows int64
-		for _, group := range p.file.Metadata().RowGroups {
-			numRows += max(group.NumRows, 0)
+		for _, group := range p.file.RowGroups {
+			numRows += group.NumRows
 		}
-		if numRows != p.file.NumRows() {
+		if numRows != p.file.NumRows {
 			return errCorrupt
 		}
 		names := make(map[string]bool)
-		for _, field := range p.file.Root().Columns() {
+		for _, field := range p.file.Root.Columns() {
 			if pandasIndex.MatchString(field.Name()) {
 				continue
 			}
@@ -66,7 +64,7 @@ func (p *part) readFooter() error {
 				return fmt.Errorf("two columns have the name %q", field.Name())
 			}
 			names[field.Name()] = true
-			p.columns = append(p.columns, describe(field, p.file.Metadata().Schema))
+			p.columns = append(p.columns, describe(field, p.file.Elements))
 		}
 		return nil
 	})

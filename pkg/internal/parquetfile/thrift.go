@@ -62,6 +62,12 @@ func (s *scanner) uvarint() uint64 {
 	return value
 }
 
+// varint reads a signed number in zigzag encoding.
+func (s *scanner) varint() int64 {
+	value := s.uvarint()
+	return int64(value>>1) ^ -int64(value&1)
+}
+
 // measureStruct returns the length of the struct with which data begins, or [io.ErrUnexpectedEOF] if it has no end. It
 // fails for a struct that would take too much memory or stack to decode. The encoding is at
 // https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md.
@@ -105,27 +111,41 @@ func (s *thriftScanner) skip(kind thrift.Type, depth int) {
 	case thrift.BINARY:
 		s.take(s.uvarint())
 	case thrift.LIST:
-		s.skipList(depth)
+		s.eachElement(func(kind thrift.Type) { s.skip(kind, depth+1) })
 	case thrift.STRUCT:
-		s.skipFields(depth)
+		s.eachField(func(f field) { s.skipField(f, depth) })
 	default: // Parquet uses no maps and sets.
 		s.fail(errCorrupt)
 	}
 }
 
-func (s *thriftScanner) skipFields(depth int) {
+// field is the header of a field of a struct.
+type field struct {
+	id   int64
+	kind thrift.Type
+}
+
+// eachField calls scan to read the value of each field of a struct.
+func (s *thriftScanner) eachField(scan func(field)) {
+	var id int64
 	for header := s.byte(); header != 0; header = s.byte() {
+		id += int64(header >> 4)
 		if hasLongID := header>>4 == 0; hasLongID {
-			s.uvarint()
+			id = s.varint()
 		}
-		// The type of a boolean field is its value.
-		if kind := thrift.Type(header & 0x0F); kind != thrift.TRUE && kind != thrift.FALSE {
-			s.skip(kind, depth+1)
-		}
+		scan(field{id: id, kind: thrift.Type(header & 0x0F)})
 	}
 }
 
-func (s *thriftScanner) skipList(depth int) {
+func (s *thriftScanner) skipField(f field, depth int) {
+	// The type of a boolean field is its value.
+	if f.kind != thrift.TRUE && f.kind != thrift.FALSE {
+		s.skip(f.kind, depth+1)
+	}
+}
+
+// eachElement calls scan to read each element of a list.
+func (s *thriftScanner) eachElement(scan func(thrift.Type)) {
 	const longList = 0x0F
 
 	header := s.byte()
@@ -134,7 +154,7 @@ func (s *thriftScanner) skipList(depth int) {
 		length = s.uvarint()
 	}
 	for ; length > 0 && s.err == nil; length-- {
-		s.skip(kind, depth+1)
+		scan(kind)
 		s.decodedBytes += decodedScalarBytes
 		if kind == thrift.STRUCT {
 			s.decodedBytes += decodedStructBytes

@@ -13,17 +13,21 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
-	"github.com/parquet-go/parquet-go/format"
 )
 
 // Values yields the value of a column in each row of a file. The column must be a leaf that is not repeated. A value is
 // valid until the next. An error ends the sequence, which does not panic on a corrupt file.
 func Values(
-	ctx context.Context, source io.ReaderAt, file *parquet.File, column *parquet.Column, budget *Budget,
+	ctx context.Context, source io.ReaderAt, file *File, column *parquet.Column, budget *Budget,
 ) iter.Seq2[parquet.Value, error] {
 	return func(yield func(parquet.Value, error) bool) {
-		yieldGroup := func(group *format.RowGroup) bool {
-			pages := NewPages(ctx, source, column, &group.Columns[column.Index()].MetaData, budget)
+		yieldGroup := func(group *RowGroup) bool {
+			chunk, err := group.Chunk(column.Index())
+			if err != nil {
+				yield(parquet.Value{}, err)
+				return false
+			}
+			pages := NewPages(ctx, source, column, &chunk.MetaData, budget)
 			defer pages.Close()
 			for remaining := group.NumRows; remaining > 0; {
 				page, err := pages.nextWithin(remaining)
@@ -38,9 +42,8 @@ func Values(
 			}
 			return true
 		}
-		groups := file.Metadata().RowGroups
-		for i := range groups {
-			if !yieldGroup(&groups[i]) {
+		for i := range file.RowGroups {
+			if !yieldGroup(&file.RowGroups[i]) {
 				return
 			}
 		}

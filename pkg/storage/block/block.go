@@ -12,8 +12,6 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/parquet-go/parquet-go"
-
 	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -47,7 +45,7 @@ type Block struct {
 	// tail holds the last bytes of the file.
 	tail []byte
 
-	file      *parquet.File
+	file      *parquetfile.File
 	numRows   int
 	layout    layout
 	rowGroups []rowGroup
@@ -93,7 +91,6 @@ func (b *Block) readFooter(src *source) error {
 	}
 	b.tail = tail
 
-	// The file keeps src, but never uses it again: each later call brings its own.
 	file, err := parquetfile.Open(src, b.size)
 	if err != nil {
 		return err
@@ -103,19 +100,19 @@ func (b *Block) readFooter(src *source) error {
 	if err := checkVersion(file); err != nil {
 		return err
 	}
-	if b.layout, err = newLayout(file.Root()); err != nil {
+	if b.layout, err = newLayout(file.Root); err != nil {
 		return err
 	}
-	for i := range file.RowGroups() {
-		if err := b.addRowGroup(file, i); err != nil {
+	for i := range file.RowGroups {
+		if err := b.addRowGroup(&file.RowGroups[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkVersion(file *parquet.File) error {
-	text, isSet := file.Lookup(versionProperty)
+func checkVersion(file *parquetfile.File) error {
+	text, isSet := file.Properties[versionProperty]
 	if !isSet {
 		return nil
 	}
@@ -131,9 +128,8 @@ func checkVersion(file *parquet.File) error {
 	return nil
 }
 
-func (b *Block) addRowGroup(file *parquet.File, index int) error {
-	metadata := &file.Metadata().RowGroups[index]
-	if metadata.NumRows < 0 || metadata.NumRows > maxRowsPerByte*b.size-int64(b.numRows) {
+func (b *Block) addRowGroup(metadata *parquetfile.RowGroup) error {
+	if metadata.NumRows > maxRowsPerByte*b.size-int64(b.numRows) {
 		return formatError("corrupt file: implausible row count")
 	}
 	if metadata.NumRows > int64(maxRows-b.numRows) {
@@ -143,24 +139,15 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 		return nil
 	}
 
-	// parquet-go has checked that there is one chunk for each leaf of the schema.
-	group := rowGroup{firstRow: b.numRows, numRows: int(metadata.NumRows), chunks: make([]chunk, 0, len(metadata.Columns))}
-	for i, columnChunk := range file.RowGroups()[index].ColumnChunks() {
-		group.chunks = append(group.chunks, chunk{
-			FileColumnChunk: columnChunk.(*parquet.FileColumnChunk),
-			metadata:        &metadata.Columns[i].MetaData,
-		})
-	}
-	for column, leaves := range b.layout {
-		for _, leaf := range leaves {
-			group.chunks[leaf].nullability = newNullability(group.chunks[leaf].Node().(*parquet.Column), column)
-		}
-	}
 	// A query does not read a chunk that is all NULL, or whose bounds exclude it.
-	timeChunk := group.chunks[b.layout[table.TimeColumn][0]]
-	if timeChunk.NullCount() > 0 {
+	timeChunk, err := metadata.Chunk(b.layout[table.TimeColumn][0])
+	if err != nil {
+		return err
+	}
+	if timeChunk.MetaData.Statistics.NullCount > 0 {
 		return nullError(table.TimeColumn)
 	}
+	group := rowGroup{firstRow: b.numRows, numRows: int(metadata.NumRows), metadata: metadata}
 	b.rowGroups = append(b.rowGroups, group)
 	b.numRows += group.numRows
 	return nil

@@ -72,13 +72,20 @@ func (b *Block) ConversationFilter(ctx context.Context) (*ConversationFilter, er
 
 func (f *ConversationFilter) read(src *source) error {
 	leaves := src.block.layout[table.ConversationIDColumn]
+	if leaves == nil {
+		return nil
+	}
 	// All filters together cannot be larger than the file.
 	maxBytes := min(src.block.size, maxFilterBytes)
 	for _, group := range src.block.rowGroups {
-		if leaves == nil || group.chunks[leaves[0]].isAllNull() {
+		chunk, err := group.chunk(src, table.ConversationIDColumn, leaves[0])
+		if err != nil {
+			return err
+		}
+		if chunk.isAllNull() {
 			continue
 		}
-		filter, err := readBloomFilter(src, group.chunks[leaves[0]].metadata.BloomFilterOffset, maxBytes)
+		filter, err := readBloomFilter(src, chunk.MetaData.BloomFilterOffset, maxBytes)
 		if err != nil {
 			return err
 		}

@@ -22,31 +22,40 @@ import (
 type rowGroup struct {
 	firstRow int
 	numRows  int
-	chunks   []chunk
+	metadata *parquetfile.RowGroup
+}
+
+// chunk returns the chunk of a leaf that stores one of table.Columns.
+func (g rowGroup) chunk(src *source, column *table.Column, leaf int) (chunk, error) {
+	metadata, err := g.metadata.Chunk(leaf)
+	if err != nil {
+		return chunk{}, src.explain(err)
+	}
+	node := src.block.file.Leaves[leaf]
+	return chunk{Chunk: metadata, leaf: node, nullability: newNullability(node, column)}, nil
 }
 
 // chunk is the pages of one Parquet column in one row group.
 type chunk struct {
-	*parquet.FileColumnChunk
-	metadata *format.ColumnMetaData
-	// nullability is set only in the chunks of table.Columns.
+	*parquetfile.Chunk
+	leaf        *parquet.Column
 	nullability nullability
 }
 
 func (c chunk) isAllNull() bool {
-	return c.NumValues() > 0 && c.NullCount() == c.NumValues()
+	return c.MetaData.NumValues > 0 && c.MetaData.Statistics.NullCount == c.MetaData.NumValues
 }
 
 // isFullyIndexed reports whether the footer says that every value is in the dictionary.
 func (c chunk) isFullyIndexed() bool {
-	for _, stats := range c.metadata.EncodingStats {
+	for _, stats := range c.MetaData.EncodingStats {
 		//nolint:staticcheck // Other engines still write the deprecated encoding.
 		isIndexed := stats.Encoding == format.RLEDictionary || stats.Encoding == format.PlainDictionary
 		if stats.PageType != format.DictionaryPage && !isIndexed {
 			return false
 		}
 	}
-	return len(c.metadata.EncodingStats) > 0
+	return len(c.MetaData.EncodingStats) > 0
 }
 
 // cursor moves forward through a chunk, and decodes only the pages with a row that it is asked for. It checks each page
@@ -61,7 +70,7 @@ type cursor struct {
 
 	// These are set by open. offsets is nil if the file has no page index.
 	pages   *parquetfile.Pages
-	offsets *parquet.FileOffsetIndex
+	offsets *format.OffsetIndex
 	// unreadLevels counts down to the end of a chunk without a page index.
 	unreadLevels int64
 
@@ -82,8 +91,9 @@ type cursor struct {
 	row          int
 }
 
-func newCursor(src *source, group rowGroup, leaf int) *cursor {
-	return &cursor{src: src, group: group, chunk: group.chunks[leaf], endRow: group.firstRow, row: group.firstRow - 1}
+func newCursor(src *source, group rowGroup, column *table.Column, leaf int) (*cursor, error) {
+	chunk, err := group.chunk(src, column, leaf)
+	return &cursor{src: src, group: group, chunk: chunk, endRow: group.firstRow, row: group.firstRow - 1}, err
 }
 
 func (c *cursor) close() {
@@ -204,16 +214,16 @@ func (c *cursor) open() error {
 	if c.pages != nil {
 		return nil
 	}
-	offsets, err := parquetfile.ReadOffsetIndex(c.src, c.chunk.FileColumnChunk)
+	offsets, err := c.chunk.ReadOffsetIndex(c.src)
 	if err != nil {
 		return err
 	}
 	c.offsets = offsets
-	c.pages = parquetfile.NewPages(c.src.ctx, c.src, c.chunk.Node().(*parquet.Column), c.chunk.metadata, &c.src.budget)
+	c.pages = parquetfile.NewPages(c.src.ctx, c.src, c.chunk.leaf, &c.chunk.MetaData, &c.src.budget)
 	if c.src.splitsPages {
 		c.pages.SplitLargePages()
 	}
-	c.unreadLevels = c.chunk.NumValues()
+	c.unreadLevels = c.chunk.MetaData.NumValues
 	return nil
 }
 
@@ -221,8 +231,9 @@ func (c *cursor) skipPages(row int) error {
 	if c.offsets == nil {
 		return nil
 	}
-	firstRowOf := func(page int) int { return c.group.firstRow + int(c.offsets.FirstRowIndex(page)) }
-	page := sort.Search(c.offsets.NumPages(), func(page int) bool { return firstRowOf(page) > row }) - 1
+	locations := c.offsets.PageLocations
+	firstRowOf := func(page int) int { return c.group.firstRow + int(locations[page].FirstRowIndex) }
+	page := sort.Search(len(locations), func(page int) bool { return firstRowOf(page) > row }) - 1
 	if page < 0 {
 		return errCorrupt
 	}
@@ -230,7 +241,7 @@ func (c *cursor) skipPages(row int) error {
 		return nil
 	}
 	c.endRow = firstRowOf(page)
-	c.pages.SeekPage(c.offsets.Offset(page))
+	c.pages.SeekPage(locations[page].Offset)
 	return nil
 }
 

@@ -22,7 +22,7 @@ var errCorruptDeletes = errors.New("it is corrupt, or could not be downloaded")
 // PositionDeletes is a position delete file of Iceberg: https://iceberg.apache.org/spec/#position-delete-files.
 type PositionDeletes struct {
 	reader           objstore.Reader
-	file             *parquet.File
+	file             *parquetfile.File
 	paths, positions *parquet.Column
 }
 
@@ -40,7 +40,7 @@ func OpenPositionDeletes(reader objstore.Reader) (deletes *PositionDeletes, err 
 	hasKind := func(column *parquet.Column, kind parquet.Kind) bool {
 		return column != nil && column.Leaf() && !column.Repeated() && column.Type().Kind() == kind
 	}
-	paths, positions := file.Root().Column("file_path"), file.Root().Column("pos")
+	paths, positions := file.Root.Column("file_path"), file.Root.Column("pos")
 	if !hasKind(paths, parquet.ByteArray) || !hasKind(positions, parquet.Int64) {
 		return nil, errCorruptDeletes
 	}
@@ -49,7 +49,7 @@ func OpenPositionDeletes(reader objstore.Reader) (deletes *PositionDeletes, err 
 
 // HasOnlyPositions reports whether the file lacks the optional copies of the deleted rows.
 func (d *PositionDeletes) HasOnlyPositions() bool {
-	return len(d.file.Root().Columns()) == 2
+	return len(d.file.Root.Columns()) == 2
 }
 
 // Read calls visit with each deleted row and the path of its data file, which is valid only during the call. It skips

@@ -182,7 +182,7 @@ func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
 	if len(reader.readGranules()) == 0 || int64(len(b.tail)) != b.size {
 		t.Fatal("want a file that is in memory, and has an index")
 	}
-	index := b.tail[reader.offset:b.file.Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
+	index := b.tail[reader.offset:openParquet(t, b.tail).Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
 
 	lookups := []table.Lookup{textLookup(t, "ticket1x"), textLookup(t, rows[1].CorrelationID), {ID: rows[1].CorrelationID}}
 	for i := range index {

@@ -191,12 +191,17 @@ func (b *Block) eachRowGroup(
 			count, _ := slices.BinarySearch(rows, group.firstRow+group.numRows)
 			selected := rows[:count]
 			rows = rows[count:]
-			if count == 0 || leaves == nil || group.chunks[leaves[0]].isAllNull() {
+			if count == 0 || leaves == nil {
 				continue
 			}
 
-			reader := newColumnReader(src, column, group, leaves)
-			err := read(reader, selected)
+			reader, err := newColumnReader(src, column, group, leaves)
+			if err != nil {
+				return err
+			}
+			if !cmp.Or(reader.keys, reader.values).chunk.isAllNull() {
+				err = read(reader, selected)
+			}
 			reader.close()
 			if err != nil {
 				return err
@@ -219,12 +224,13 @@ type position struct {
 	key, value int
 }
 
-func newColumnReader(src *source, column *table.Column, group rowGroup, leaves []int) *columnReader {
-	reader := &columnReader{column: column, values: newCursor(src, group, leaves[len(leaves)-1])}
-	if column.Type == table.TypeMap {
-		reader.keys = newCursor(src, group, leaves[0])
+func newColumnReader(src *source, column *table.Column, group rowGroup, leaves []int) (*columnReader, error) {
+	values, err := newCursor(src, group, column, leaves[len(leaves)-1])
+	reader := &columnReader{column: column, values: values}
+	if err == nil && column.Type == table.TypeMap {
+		reader.keys, err = newCursor(src, group, column, leaves[0])
 	}
-	return reader
+	return reader, err
 }
 
 func (r *columnReader) close() {

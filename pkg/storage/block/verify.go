@@ -100,7 +100,10 @@ func (b *Block) eachRowInGroup(src *source, group rowGroup, visit func(*table.Ex
 	var readers []*columnReader
 	for _, column := range table.Columns {
 		if leaves := b.layout[column]; leaves != nil {
-			reader := newColumnReader(src, column, group, leaves)
+			reader, err := newColumnReader(src, column, group, leaves)
+			if err != nil {
+				return err
+			}
 			defer reader.close()
 			readers = append(readers, reader)
 		}
