@@ -195,6 +195,12 @@ bench-table: ## Measure the table server's disk, CPU, memory and queries against
 	go -C cmd/sidenote-table test -run='^$$' -bench='Erase$$' -benchtime=1x ./cloudbucket
 	go -C cmd/sidenote-table test -run='^$$' -bench='Commit$$' -benchtime=20x ./icebergbucket
 
+.PHONY: bench-usage
+bench-usage: ## Measure the CPU time of a month's usage report against DuckDB's, which it installs with pip.
+	python3 -m venv bin/duckdb
+	bin/duckdb/bin/pip install --quiet duckdb==2.0.1
+	PATH="$(CURDIR)/bin/duckdb/bin:$$PATH" go run ./test/tablebench -builds current -workloads usage -reuse-tables
+
 .PHONY: bench-tail
 bench-tail: ## Measure the time from a response to its line in sidenote tail, through sidenote dev.
 	go test -run='^$$' -bench=TailLatency -benchtime=1000x ./pkg/cli

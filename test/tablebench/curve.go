@@ -38,7 +38,7 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 	defer os.RemoveAll(dir)
 
 	for days := 1; days <= slices.Max(curveDays); days++ {
-		if err := b.writeDay(ctx, dir, b.busyDay(days-1)); err != nil {
+		if err := writeDay(ctx, dir, slices.Collect(b.busyDay(days-1).Exchanges(b.corpus))); err != nil {
 			return result, err
 		}
 		log.Printf("%d busy days have %.0f MB without seals", days, tableMegabytes(dir))
@@ -57,17 +57,15 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 
 // writeDay writes one file for each team, as a compaction leaves them. It saves the head, the merges and the seals,
 // which no query of a past day reads, and holds all rows in memory instead.
-func (b *bench) writeDay(ctx context.Context, dir string, chats traffic.Chats) error {
-	var rows table.Rows
-	for x := range chats.Exchanges(b.corpus) {
+func writeDay(ctx context.Context, dir string, rows table.Rows) error {
+	for _, x := range rows {
 		x.Salt = seal.NewSalt()
-		rows = append(rows, x)
 	}
 	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.Must(uuid.NewV7()))
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(dayDir(dir, chats.Start), 0o700); err != nil {
+	if err := os.MkdirAll(dayDir(dir, rows[0].Time.Time()), 0o700); err != nil {
 		return err
 	}
 	for _, plan := range plans {

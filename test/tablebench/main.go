@@ -58,6 +58,7 @@ var workloads = map[string]func(*bench, context.Context) (figures, error){
 	"ingest":      (*bench).measureIngest,
 	"sessions":    (*bench).measureSessions,
 	"year":        (*bench).measureYear,
+	"usage":       (*bench).measureUsage,
 	"curve":       (*bench).measureCurve,
 }
 
@@ -79,7 +80,8 @@ func main() {
 	flag.IntVar(&opts.rows, "rows", targetRows, "`number` of exchanges of a busy day. A month has 3/10 of it")
 	flag.StringVar(&opts.builds, "builds", baseline+","+current, "comma-separated `names`")
 	flag.StringVar(&opts.workloads, "workloads", "month,three-teams,day,ingest,sessions,year",
-		"comma-separated `names`. There is also curve, which grows the current build's table to ten busy days")
+		"comma-separated `names`. There is also curve, which grows the current build's table to ten busy days, "+
+			"and usage, which needs DuckDB in python3")
 	flag.BoolVar(&opts.reuseTables, "reuse-tables", false, "keep the current build's tables from the last run, "+
 		"if only queries have changed")
 	flag.Parse()

@@ -43,6 +43,12 @@ const (
 	yearMemory       = "year: peak memory of a flush and a query of 5 minutes, MiB"
 	yearSearch       = "year: start and search of all days, s"
 	yearSearchMemory = "year: peak memory of that search, MiB"
+
+	usageCommand = "usage report: from the directory, s"
+	usageDuckDB  = "usage report: DuckDB, s"
+	usageRatio   = "usage report: from the directory, relative to DuckDB"
+	usageServer  = "usage report: first query of a server, s"
+	usageMemory  = "usage report: peak memory of that server, MiB"
 )
 
 // reportRow is a figure and its targets. A target is 0 if there is none.
@@ -81,6 +87,11 @@ var reportRows = []reportRow{
 	{name: yearMemory, maxValue: 300},
 	{name: yearSearch},
 	{name: yearSearchMemory},
+	{name: usageCommand},
+	{name: usageDuckDB},
+	{name: usageRatio, maxValue: 1},
+	{name: usageServer},
+	{name: usageMemory},
 }
 
 func curveSuffix(days int) string {
