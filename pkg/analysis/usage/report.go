@@ -159,6 +159,8 @@ func (r *Report) addPeriod(
 		return err
 	}
 	if len(result.Others) > 0 {
+		// The details can multiply the groups of a report whose rows would fit, so one without steps is divided too.
+		query.Step = cmp.Or(query.Step, table.Day)
 		steps, err := query.Steps()
 		if err != nil || len(steps) <= 2 {
 			return errTooManyRows

@@ -140,7 +140,7 @@ func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 	q := usage.Query{By: []string{"team"}, TimeZone: "Europe/Berlin", Prices: mustParse(t, priceFile)}
 	q.Filter = table.Filter{Since: start, Until: start.Add(500 * 15 * time.Minute)}
 
-	for _, q.Step = range []table.Step{table.Day, "6h"} {
+	for _, q.Step = range []table.Step{"", table.Day, "6h"} {
 		report, err := usage.NewReport(t.Context(), limitedQuerier{engine, 20}, q)
 		if err != nil || report.Total.Logged != len(rows) {
 			t.Fatalf("got %+v and error %v, want %d requests", report, err, len(rows))
