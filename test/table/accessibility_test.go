@@ -84,6 +84,12 @@ func TestAccessibility(t *testing.T) {
 	assertNoAxeViolations(b, axeSource, "features")
 	b.navigateToLink(featureLinkSelector)
 	assertNoAxeViolations(b, axeSource, "requests behind a feature")
+
+	usageServer := newTestServer(t)
+	usageServer.addEvents(usageEvents(time.Now())...)
+	b.navigate(usageServer.loginURL())
+	b.navigate(usageServer.url + "/usage?_by=revision")
+	assertNoAxeViolations(b, axeSource, "usage")
 }
 
 // saveReplay replays the successful exchanges to a model, and returns the name of the replay.

@@ -15,6 +15,8 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
@@ -45,7 +47,11 @@ type testServer struct {
 func newTestServer(t testing.TB) *testServer {
 	t.Helper()
 	dir := t.TempDir()
-	tableServer, err := embedded.Open(embedded.Options{DB: db.Options{Dir: dir}})
+	prices, err := usage.ParsePrices([]byte(usagePrices))
+	if err != nil {
+		t.Fatal(err)
+	}
+	tableServer, err := embedded.Open(embedded.Options{Options: server.Options{Prices: prices}, DB: db.Options{Dir: dir}})
 	if err != nil {
 		t.Fatalf("open table: %v", err)
 	}
