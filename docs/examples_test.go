@@ -18,6 +18,7 @@ import (
 	"knative.dev/pkg/apis"
 	"sigs.k8s.io/yaml"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
@@ -86,6 +87,9 @@ func validateExample(t *testing.T, example string) error {
 		return yaml.UnmarshalStrict([]byte(example), &networkingv1.NetworkPolicy{})
 	case strings.Contains(example, "kind: ConfigMap\n"):
 		return yaml.UnmarshalStrict([]byte(example), &corev1.ConfigMap{})
+	case strings.HasPrefix(example, "currency:"):
+		_, err := usage.ParsePrices([]byte(example))
+		return err
 	default:
 		return validateChartValues(t, example)
 	}
