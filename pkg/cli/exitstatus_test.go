@@ -31,6 +31,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"table":   {"--dir=/dev/null/table", "surplus"},
 		"tail":    {"--from " + unreachable, "--from no-such-directory", "--since=1h", "--output=yaml"},
 		"ui":      {"--kubeconfig=no-such-file", "--port=9080", "surplus"},
+		"usage":   {"--from " + unreachable, "--from no-such-directory", "--prices=no-such-file", "--time-zone=Atlantis"},
 		"verify":  {"--from no-such-directory --key no-such-file", ""},
 		"version": {"surplus"},
 	}
