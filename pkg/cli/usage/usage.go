@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,6 +61,8 @@ Warnings on stderr say what the report lacks, or may count twice.`,
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
 	flags := command.Flags()
+	since := flags.Lookup("since")
+	since.Usage = strings.ReplaceAll(since.Usage, "local ", "") + ". Dates and times are in --time-zone"
 	flags.StringSliceVar(&options.query.By, "by", []string{"model"},
 		"`columns` or metadata attributes to group by, such as team,model")
 	flags.StringVar((*string)(&options.query.Step), "step", "",
