@@ -56,7 +56,7 @@ func ParsePrices(data []byte) (*Prices, error) {
 	if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 		return nil, errors.New("line 1: missing models")
 	} else if err != nil {
-		return nil, err
+		return nil, locateSyntaxError(data, err)
 	}
 	if err := decoder.Decode(&next); !errors.Is(err, io.EOF) {
 		return nil, errors.Join(err, fmt.Errorf("line %d: must be one YAML document", next.Line))
@@ -79,6 +79,22 @@ func ParsePrices(data []byte) (*Prices, error) {
 	}
 	slices.SortStableFunc(prices.Models, func(a, b Price) int { return a.start.Compare(b.start) })
 	return prices, nil
+}
+
+var syntaxErrorPrefix = regexp.MustCompile(`^yaml: (line \d+: )?`)
+
+// locateSyntaxError names the first line with which the file has this error. The YAML library names no line for the
+// first line or for an unknown alias, and the line before for an unclosed bracket.
+func locateSyntaxError(data []byte, err error) error {
+	var number, end int
+	for line := range bytes.Lines(data) {
+		number++
+		end += len(line)
+		if partErr := yaml.Unmarshal(data[:end], &yaml.Node{}); partErr != nil && partErr.Error() == err.Error() {
+			break
+		}
+	}
+	return fmt.Errorf("line %d: invalid YAML: %s", number, syntaxErrorPrefix.ReplaceAllString(err.Error(), ""))
 }
 
 // decodeFields decodes a map that may have only the given fields.
