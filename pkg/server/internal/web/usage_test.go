@@ -36,12 +36,16 @@ func (s *memoryStore) addUsage(team string, age time.Duration) *table.Exchange {
 	return x
 }
 
-func newPricedClient(t *testing.T, store *memoryStore) client {
+func newPrices(t *testing.T) *usage.Prices {
 	prices, err := usage.ParsePrices([]byte("{currency: EUR, models: [{model: llama, input: 20000, output: 50000}]}"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	options := web.Options{Store: store, Replays: store.replays, Prices: prices, Now: fixedClock}
+	return prices
+}
+
+func newPricedClient(t *testing.T, store *memoryStore) client {
+	options := web.Options{Store: store, Replays: store.replays, Prices: newPrices(t), Now: fixedClock}
 	return client{t: t, handler: web.New(options)}
 }
 
@@ -151,6 +155,17 @@ func TestUsageMarksNewRevisions(t *testing.T) {
 		team.get(target).assertLacks("secret", "sales", "77 ")
 	}
 	team.get("/usage?team=sales").assertContains("No requests in this period")
+}
+
+func TestTeamSeesOnlyItsOwnCost(t *testing.T) {
+	store := newStore()
+	for n, team := range []string{"risk", "risk", "sales"} {
+		store.addUsage(team, time.Duration(n+1)*time.Minute).ConversationID = "c"
+	}
+
+	team := newTeamClient(t, store, web.TeamOptions{TeamBy: "team", Proxy: testProxy, Prices: newPrices(t)}, "risk")
+	team.get("/usage").assertContains("Cost <b>0.50 EUR</b>")
+	team.get("/conversation/c").assertContains("Cost: 0.50 EUR")
 }
 
 func TestConversationShowsItsCost(t *testing.T) {
