@@ -8,6 +8,7 @@ package web
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -85,9 +86,8 @@ var (
 
 func (s *Server) costMeasure() usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return t.Cost.Decimal.InexactFloat64(), t.Cost.Valid }
-	return usageMeasure{
-		name: "cost", label: "Cost", value: value, format: s.formatCost, formatTick: formatTick, isSum: true,
-	}
+	tick := func(amount float64) string { return strings.TrimSpace(formatTick(amount) + " " + s.prices.Currency) }
+	return usageMeasure{name: "cost", label: "Cost", value: value, format: s.formatCost, formatTick: tick, isSum: true}
 }
 
 // usageMeasures returns the measures that have a chart. Tokens and cost are there even if they are unknown, because

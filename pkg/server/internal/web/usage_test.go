@@ -71,7 +71,7 @@ func TestUsageRowsLeadToTheirRequests(t *testing.T) {
 
 	// A menu leads back to the same view.
 	values := c.get(c.get("/usage?_by=model&_measure=cost").find(`hx-get="(/usage/values/team[^"]*)"`))
-	c.get(values.find(`href="([^"]*)">risk`)).assertContains("Cost by model", "<b>0.25 EUR</b>")
+	c.get(values.find(`href="([^"]*)">risk`)).assertContains("Cost by model", "<b>0.25 EUR</b>", " EUR</span><span>0</span>")
 }
 
 func TestUsageSaysWhatIsUnknown(t *testing.T) {
