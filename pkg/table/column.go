@@ -223,6 +223,9 @@ func parseColumns() []*Column {
 	owners := map[int]string{MetadataKeyID: "the metadata keys", MetadataValueID: "the metadata values"}
 	var columns []*Column
 	for field := range reflect.TypeFor[Exchange]().Fields() {
+		if field.Tag.Get("column") == "-" {
+			continue
+		}
 		column, err := parseColumn(field)
 		if err != nil {
 			panic(fmt.Sprintf("table: Exchange.%s: %v", field.Name, err))

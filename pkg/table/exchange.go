@@ -197,6 +197,10 @@ type Exchange struct {
 	// genaitool, and omittedattributes if the agent omitted any. The headers that KServe's logger sends have names such
 	// as header.x_tenant. Never NULL, but empty if there are no such attributes.
 	Metadata map[string]string `json:"metadata,omitempty" column:"55,label"`
+
+	// Scores has the newest version of each score, ordered by name and ID, if [Query.WithScores] is set. It is no column:
+	// scores are stored apart, and joined at query time.
+	Scores []Score `json:"scores,omitempty" column:"-"`
 }
 
 // Key returns the position of the exchange in the order of query results.

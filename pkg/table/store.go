@@ -59,6 +59,8 @@ type Query struct {
 	// Sample omits the exchanges outside a sample, without reading their bodies.
 	Sample     Sample
 	Projection Projection
+	// WithScores fills in Exchange.Scores. A filter or a sort by a score does not need it.
+	WithScores bool
 	// Limit is the maximum number of exchanges. Zero means no limit.
 	Limit int
 }

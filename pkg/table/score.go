@@ -1,0 +1,167 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	// ScoreEventType is the type of the CloudEvent whose data is a [Score].
+	ScoreEventType = "io.kubeflow.serving.inference.score"
+	// ScorePrefix begins the name of the [Field] for a score, as in score.helpful.
+	ScorePrefix = "score."
+	// ScoreScale is the unit of a score in a [Sum]: a value of 0.5 adds 500,000.
+	ScoreScale = 1_000_000
+	// MaxScoreValue bounds the magnitude of Score.Value.
+	MaxScoreValue = 1_000_000
+	// MaxExplanationBytes bounds Score.Explanation.
+	MaxExplanationBytes = 16 << 10
+	// ScoreWaitTime is how long a score is kept while it matches no exchange, or several.
+	ScoreWaitTime = 14 * 24 * time.Hour
+
+	maxScoreTextBytes = 256
+)
+
+var scoreNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
+
+// Score says how good one exchange was. It follows the event gen_ai.evaluation.result of OpenTelemetry's semantic
+// conventions. Scores with the same exchange, Name and ID are versions of one score, and the newest counts.
+type Score struct {
+	// Exchange is the correlation ID, the response ID or the request ID of the exchange.
+	Exchange string `json:"exchange,omitempty"`
+	// Name is what was judged, such as helpful: a letter, and up to 62 letters, digits, dots, dashes and underscores.
+	Name string `json:"name"`
+	// A score has a Value, a Label of up to 256 bytes, or both.
+	Value *float64 `json:"value,omitempty"`
+	Label string   `json:"label,omitempty"`
+	// Explanation is optional. It is redacted like a body.
+	Explanation string `json:"explanation,omitempty"`
+	// Source is optional.
+	Source ScoreSource `json:"source,omitempty"`
+	// ID is chosen by the sender, and has up to 256 bytes. Two people who judge one exchange use different IDs.
+	ID string `json:"id"`
+	// Time is when the score was given. It orders the versions.
+	Time time.Time `json:"time,omitzero"`
+}
+
+// ScoreSource is the kind of a score's author.
+type ScoreSource string
+
+// Values of ScoreSource.
+const (
+	ScoreSourceHuman ScoreSource = "human"
+	ScoreSourceCode  ScoreSource = "code"
+	ScoreSourceLLM   ScoreSource = "llm"
+)
+
+// Validate returns an error that names the field and the remedy, and matches [ErrInvalid].
+func (s Score) Validate() error {
+	switch {
+	case s.Exchange == "" || !isScoreText(s.Exchange):
+		return Invalidf("invalid exchange: give the correlation ID, the response ID or the request ID of the exchange")
+	case !scoreNamePattern.MatchString(s.Name):
+		return Invalidf("invalid name %.100q: use a letter and up to 62 letters, digits, dots, dashes or underscores", s.Name)
+	case s.Value == nil && s.Label == "":
+		return Invalidf("missing value: give a number as value, or a text as label")
+	case s.Value != nil && (math.IsNaN(*s.Value) || math.Abs(*s.Value) > MaxScoreValue):
+		return Invalidf("invalid value %g: must be between -%d and %[2]d", *s.Value, MaxScoreValue)
+	case !isScoreText(s.Label):
+		return Invalidf("invalid label: must be one line of at most %d bytes; put more in explanation", maxScoreTextBytes)
+	case len(s.Explanation) > MaxExplanationBytes || !utf8.ValidString(s.Explanation):
+		return Invalidf("invalid explanation: must be at most %d bytes of UTF-8", MaxExplanationBytes)
+	case s.ID == "" || !isScoreText(s.ID):
+		return Invalidf("invalid id: must be one line of 1 to %d bytes", maxScoreTextBytes)
+	}
+	switch s.Source {
+	case "", ScoreSourceHuman, ScoreSourceCode, ScoreSourceLLM:
+		return nil
+	default:
+		return Invalidf("invalid source %.100q: must be human, code or llm", s.Source)
+	}
+}
+
+func isScoreText(text string) bool {
+	return len(text) <= maxScoreTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+}
+
+// FormatScoreValue writes a value as the field of its score has it: with up to six decimals, and without an exponent.
+func FormatScoreValue(value float64) string {
+	millionths := int64(math.Round(value * ScoreScale))
+	return strconv.FormatFloat(float64(millionths)/ScoreScale, 'f', -1, 64)
+}
+
+// ScoreValues returns the value of the field score.NAME for each name among the current scores of one exchange. It is
+// the mean of the values, or the newest label if no score of that name has a value.
+func ScoreValues(scores []Score) map[string]string {
+	type summary struct {
+		total, count float64
+		newest       Score
+	}
+	summaries := make(map[string]summary)
+	for _, score := range scores {
+		s := summaries[score.Name]
+		if score.Value != nil {
+			s.total += math.Round(*score.Value * ScoreScale)
+			s.count++
+		}
+		isNewer := score.Time.After(s.newest.Time) || score.Time.Equal(s.newest.Time) && score.ID > s.newest.ID
+		if isNewer {
+			s.newest = score
+		}
+		summaries[score.Name] = s
+	}
+
+	values := make(map[string]string, len(summaries))
+	for name, s := range summaries {
+		values[name] = s.newest.Label
+		if s.count > 0 {
+			values[name] = FormatScoreValue(s.total / s.count / ScoreScale)
+		}
+	}
+	return values
+}
+
+// ScoreRequest is the argument of [Scorer.AddScores].
+type ScoreRequest struct {
+	// Scores has 1 to [MaxScoresPerRequest] valid scores. A zero Time stands for now.
+	Scores []Score `json:"scores"`
+	// Where narrows down the exchanges that the scores can name, as Filter.Where does. It tells a transformer from its
+	// predictor, which log the same IDs.
+	Where map[string]string `json:"where,omitempty"`
+	// Namespaces are the only ones whose exchanges the sender may score. Nil means all.
+	Namespaces []string `json:"-"`
+	// Await looks for the exchanges before it returns. Otherwise all scores are reported as waiting.
+	Await bool `json:"-"`
+}
+
+// MaxScoresPerRequest bounds ScoreRequest.Scores.
+const MaxScoresPerRequest = 1000
+
+// ScoreState says what has become of a score.
+type ScoreState string
+
+// Values of ScoreState. Unless it is attached, a score is kept for [ScoreWaitTime], and no query sees it.
+const (
+	ScoreAttached ScoreState = "attached"
+	// ScoreWaiting means that no exchange has the ID yet.
+	ScoreWaiting ScoreState = "waiting"
+	// ScoreAmbiguous means that several exchanges have the ID.
+	ScoreAmbiguous ScoreState = "ambiguous"
+)
+
+// Scorer stores scores.
+type Scorer interface {
+	// AddScores returns the state of each score once all are durable. After an error the sender may repeat the request.
+	AddScores(ctx context.Context, request ScoreRequest) ([]ScoreState, error)
+}
