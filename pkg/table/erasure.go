@@ -56,7 +56,7 @@ func (r EraseRequest) Validate() error {
 			TextParameter, SearchParameter)
 	}
 	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
-	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0
+	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0 || r.Filter.IDs != nil
 	if !hasField && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
 		return Invalidf("refusing to erase every exchange: give a text, a field or a period")
 	}

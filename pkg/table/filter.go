@@ -32,6 +32,9 @@ type Filter struct {
 	Since, Until time.Time
 	// Scope limits the result to some teams. Nil means all teams.
 	Scope *Scope
+	// IDs limits the result to the exchanges that have one of them as their correlation ID, response ID or request ID.
+	// Nil means all exchanges, and an empty list none. It is set by the server, and is never part of a URL.
+	IDs []string
 }
 
 // Scope is the set of teams whose exchanges a user may read. It is set by the server, and is never part of a URL.
@@ -108,7 +111,7 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 	return filter, nil
 }
 
-// Values returns the filter as URL parameters, without its scope.
+// Values returns the filter as URL parameters, without its scope and IDs.
 func (f Filter) Values() url.Values {
 	values := make(url.Values)
 	for name, value := range f.Where {

@@ -42,6 +42,9 @@ func Compile(filter Filter) (*Matcher, error) {
 	if filter.Scope != nil {
 		m.conditions = append(m.conditions, scopeCondition(filter.Scope))
 	}
+	if filter.IDs != nil {
+		m.conditions = append(m.conditions, idsCondition(filter.IDs))
+	}
 	for _, name := range slices.Sorted(maps.Keys(filter.Where)) {
 		equality, err := Comparison{Field: name, Operator: Equal, Value: filter.Where[name]}.compile()
 		if err != nil {
@@ -214,6 +217,18 @@ func scopeCondition(scope *Scope) condition {
 		predicate: func(v Value) bool {
 			return v.Key == scope.TeamBy && v.Text != "" && slices.Contains(scope.Teams, v.Text)
 		},
+	}
+}
+
+func idsCondition(ids []string) condition {
+	isWanted := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		isWanted[id] = true
+	}
+	return condition{
+		columns:   []*Column{CorrelationIDColumn, MustColumn("request_id"), MustColumn("response_id")},
+		predicate: func(v Value) bool { return isWanted[v.Text] },
+		lookup:    &Lookup{IDs: ids},
 	}
 }
 

@@ -56,8 +56,8 @@ func ReadNumbers(ctx context.Context, set RowSet, column *Column, rows Selection
 type Lookup struct {
 	// Terms must each occur in one of [SearchedColumns].
 	Terms search.Terms
-	// ID must be the value of one of [IDColumns].
-	ID string
+	// One of IDs must be the value of one of [IDColumns].
+	IDs []string
 }
 
 // Selection is a list of row numbers in ascending order. Functions never modify a Selection that they are given.

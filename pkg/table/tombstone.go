@@ -36,7 +36,8 @@ type Tombstone struct {
 // NeedsTombstone reports whether a filter selects a user or a session, and has no condition that a hash cannot stand
 // for, such as a text or a comparison.
 func (m *Matcher) NeedsTombstone() bool {
-	return m.identityName() != "" && !m.filter.HasWords() && len(m.filter.Comparisons) == 0 && m.filter.Scope == nil
+	hasOnlyEqualities := !m.filter.HasWords() && len(m.filter.Comparisons) == 0 && m.filter.IDs == nil
+	return m.identityName() != "" && hasOnlyEqualities && m.filter.Scope == nil
 }
 
 // identityName returns the first name in the filter that is one of identityFields, or the empty string.

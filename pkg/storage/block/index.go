@@ -31,6 +31,7 @@ const (
 
 	// maxSpanBytes bounds what a reader allocates for one span, before and after decompression.
 	maxSpanBytes = 4 << 20
+	idHashBytes  = 4
 )
 
 // span is a range of bytes from the start of the index, with their CRC-32.
@@ -111,6 +112,8 @@ type indexReader struct {
 	offset int64
 	// hasFailed is set by the first span that cannot be read. From then on, nothing is ruled out.
 	hasFailed bool
+	// isWanted has the hashes of the lookup's IDs, once they are needed.
+	isWanted map[[idHashBytes]byte]bool
 	// These are buffers.
 	raw, list, hexWords []byte
 }
@@ -134,9 +137,9 @@ func (r *indexReader) readGranules() []granule {
 func (r *indexReader) rulesOut(g granule, lookup table.Lookup) bool {
 	mayMatch := true
 	switch {
-	case lookup.ID != "" && g.IDs.Length > 0:
+	case len(lookup.IDs) > 0 && g.IDs.Length > 0:
 		r.list = r.readList(g.IDs, r.list)
-		mayMatch = bytes.Contains(r.list, appendIDHash(nil, lookup.ID))
+		mayMatch = r.listHasAny(lookup.IDs)
 	case len(lookup.Terms) > 0 && g.Words.Length > 0:
 		r.list = r.readList(g.Words, r.list)
 		mayMatch = lookup.Terms.MayOccurIn(r.list, sync.OnceValue(func() []byte {
@@ -145,6 +148,25 @@ func (r *indexReader) rulesOut(g granule, lookup table.Lookup) bool {
 		}))
 	}
 	return !mayMatch && !r.hasFailed
+}
+
+// listHasAny reports whether the list has the hash of one of some IDs.
+func (r *indexReader) listHasAny(ids []string) bool {
+	if len(ids) == 1 {
+		return bytes.Contains(r.list, appendIDHash(nil, ids[0]))
+	}
+	if r.isWanted == nil {
+		r.isWanted = make(map[[idHashBytes]byte]bool, len(ids))
+		for _, id := range ids {
+			r.isWanted[[idHashBytes]byte(appendIDHash(nil, id))] = true
+		}
+	}
+	for list := r.list; len(list) >= idHashBytes; list = list[idHashBytes:] {
+		if r.isWanted[[idHashBytes]byte(list)] {
+			return true
+		}
+	}
+	return false
 }
 
 // NewReader fails only for invalid options.

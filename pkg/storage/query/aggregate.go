@@ -106,7 +106,8 @@ func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan, maxBy
 			return sum.add(ctx, cached.(T))
 		}
 		return a.withResult(ctx, partition, matcher, unmerged, func(result T) error {
-			if partition.CacheKey != "" {
+			// A lookup of IDs is not repeated, and they would make a long key.
+			if partition.CacheKey != "" && matcher.Filter().IDs == nil {
 				e.cache.add(p.purged, key, result, result.SizeBytes())
 			}
 			return sum.add(ctx, result)
@@ -183,6 +184,9 @@ func (a *accumulator[T]) add(ctx context.Context, result T) error {
 func filterKey(matcher *table.Matcher) string {
 	filter := matcher.Filter()
 	key := fmt.Sprintf("%q %q %q %q %d", filter.Where, filter.Comparisons, filter.Text, filter.Search, matcher.TimeRange())
+	if filter.IDs != nil {
+		key += " IDs"
+	}
 	if filter.Scope != nil {
 		key += fmt.Sprintf(" %q", *filter.Scope)
 	}

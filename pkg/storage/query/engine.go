@@ -35,6 +35,9 @@ type Engine struct {
 	// MaxAggregationBytes bounds the memory for merging the results of one aggregation. It is 160 MiB unless it is set
 	// before the first query. Beyond it, the error matches [table.ErrInvalid].
 	MaxAggregationBytes int
+	// Scores has the rows of [table.ScoreRow]. It may be nil. Set it before the first query. Only queries that name a
+	// score or ask for scores read it. Call Purge after an erasure in it too.
+	Scores Source
 
 	source Source
 	cache  *resultCache
