@@ -138,6 +138,10 @@ func (f *fakeStore) Erase(_ context.Context, request table.EraseRequest) (table.
 	}, f.record(request)
 }
 
+func (f *fakeStore) AddScores(_ context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
+	return []table.ScoreState{table.ScoreAttached, table.ScoreAmbiguous}, f.record(request)
+}
+
 func (f *fakeStore) ServerInfo(context.Context) (table.ServerInfo, error) {
 	return table.ServerInfo{ID: "my-server", Shard: 1, Servers: 4}, f.record()
 }
@@ -215,6 +219,13 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 		return s.Erase(ctx, table.EraseRequest{
 			Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true,
 		})
+	},
+	"AddScores": func(ctx context.Context, s fullStore) (any, error) {
+		scores := []table.Score{{Exchange: "c-2", Name: "topic", Label: "tax", ID: "a"}, {
+			Exchange: "c-1", Name: "helpful", Value: new(0.0), Label: "no", Explanation: "<Zürich>\nis not Bern",
+			Source: table.ScoreSourceHuman, ID: "b", Time: noon,
+		}}
+		return s.(table.Scorer).AddScores(ctx, table.ScoreRequest{Scores: scores, Where: sampleFilter.Where, Await: true})
 	},
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {

@@ -153,7 +153,8 @@ func (c *Client) SaveReplay(
 		resultsErr <- err
 	}()
 
-	response, err := callJSON[savedReplayResponse](ctx, c, request{method: http.MethodPost, path: "/replays", body: body})
+	req := request{method: http.MethodPost, path: "/replays", body: body, bodyType: cborMediaType}
+	response, err := callJSON[savedReplayResponse](ctx, c, req)
 	body.Close()
 	if cause := <-resultsErr; cause != nil && !errors.Is(cause, io.ErrClosedPipe) {
 		return "", cause
@@ -187,8 +188,9 @@ type request struct {
 	path    string
 	filter  table.Filter
 	options url.Values
-	// body is a stream of records in CBOR, or nil.
-	body io.Reader
+	// body is optional, and bodyType is its media type.
+	body     io.Reader
+	bodyType string
 }
 
 func callJSON[T any](ctx context.Context, c *Client, req request) (T, error) {
@@ -236,7 +238,8 @@ func (c *Client) call(ctx context.Context, req request, mediaType string) (io.Re
 	return nil, c.responseError(response)
 }
 
-// do sends a request without a body again if the server asks for that, as it does when it has no memory to spare.
+// do sends a request again, unless its body is a stream, if the server asks for that, as it does when it has no
+// memory to spare.
 func (c *Client) do(request *http.Request) (*http.Response, error) {
 	const maxAttempts, maxDelaySeconds = 4, 60
 
@@ -246,10 +249,14 @@ func (c *Client) do(request *http.Request) (*http.Response, error) {
 			return response, err
 		}
 		seconds, err := strconv.Atoi(response.Header.Get("Retry-After"))
-		if err != nil || seconds > maxDelaySeconds || request.Body != nil || attempt == maxAttempts {
+		isStream := request.Body != nil && request.GetBody == nil
+		if err != nil || seconds > maxDelaySeconds || isStream || attempt == maxAttempts {
 			return response, nil
 		}
 		response.Body.Close()
+		if request.GetBody != nil {
+			request.Body, _ = request.GetBody() // It reads from memory.
+		}
 
 		select {
 		case <-time.After(time.Duration(seconds) * time.Second):
@@ -271,7 +278,7 @@ func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request
 		return nil, err
 	}
 	if req.body != nil {
-		httpRequest.Header.Set("Content-Type", cborMediaType)
+		httpRequest.Header.Set("Content-Type", req.bodyType)
 	}
 	if c.user != nil {
 		password, _ := c.user.Password()

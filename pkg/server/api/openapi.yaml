@@ -255,6 +255,34 @@ paths:
                     items: {$ref: '#/components/schemas/Completeness'}
         default: {$ref: '#/components/responses/Error'}
 
+  /scores:
+    post:
+      operationId: addScores
+      summary: Store scores, and attach each to the one exchange that has its ID and matches the filter.
+      description: The filter can only have conditions of the form NAME=VALUE. An invalid line fails the whole request.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+      requestBody:
+        description: 1 to 1000 scores, each on one line.
+        required: true
+        content:
+          application/jsonl:
+            schema: {$ref: '#/components/schemas/Score'}
+      responses:
+        '200':
+          description: The state of each score. One that is not attached is kept for 14 days, and no query sees it.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [states]
+                properties:
+                  states:
+                    type: array
+                    items: {enum: [attached, waiting, ambiguous]}
+        default: {$ref: '#/components/responses/Error'}
+
   /replays:
     post:
       operationId: saveReplay
@@ -498,6 +526,20 @@ components:
             done: {type: integer}
             total: {type: integer}
         erasure: {$ref: '#/components/schemas/Erasure'}
+    Score:
+      type: object
+      description: How good an exchange was. It has a value, a label or both. See docs/reference/events.md.
+      additionalProperties: false
+      required: [name, id]
+      properties:
+        exchange: {type: string, description: 'A correlation, response or request ID. Required in a request.'}
+        name: {type: string, pattern: '^[A-Za-z][A-Za-z0-9_.-]{0,62}$'}
+        value: {type: number, minimum: -1000000, maximum: 1000000}
+        label: {type: string}
+        explanation: {type: string}
+        source: {enum: [human, code, llm]}
+        id: {type: string, description: 'Of the scores with one exchange, name and id, the newest counts.'}
+        time: {type: string, format: date-time}
     Snippet:
       type: object
       additionalProperties: false

@@ -126,6 +126,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
 		{http.MethodGet, "/metadata-keys", nil, s.admit(s.metadataKeys)},
 		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
+		{http.MethodPost, "/scores", nil, s.admit(s.addScores)},
 		{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
 		{http.MethodGet, "/models", nil, s.models},
 		{http.MethodGet, "/prices", nil, s.servePrices},
