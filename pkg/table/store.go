@@ -33,6 +33,7 @@ type Querier interface {
 // Store is a whole inference table, as its operator sees it.
 type Store interface {
 	Querier
+	Scorer
 	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
 	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
 	// Erase permanently deletes the matching exchanges. The filter must have a condition. After an error or a crash,

@@ -46,6 +46,7 @@ type Bucket struct {
 	prefix string
 	cache  *Cache
 	now    func() time.Time
+	scores *Bucket
 
 	// changeMu makes checking a version and replacing or deleting it one step.
 	changeMu sync.Mutex
@@ -67,10 +68,25 @@ func Open(ctx context.Context, address string) (objstore.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return New(client, location, NewCache()), nil
+	b := New(client, location, NewCache())
+
+	scoresLocation := *location
+	parameters := location.Query()
+	parameters.Set("prefix", b.prefix+objstore.ScoresName+"/")
+	scoresLocation.RawQuery = parameters.Encode()
+	if client, err = blob.OpenBucket(ctx, scoresLocation.String()); err != nil {
+		return nil, err
+	}
+	b.scores = New(client, &scoresLocation, b.cache)
+	return b, nil
 }
 
-// New returns the Bucket for a client that was opened for location.
+// Scores implements objstore.Bucket.
+func (b *Bucket) Scores() objstore.Bucket {
+	return b.scores
+}
+
+// New returns the Bucket for a client that was opened for location. Unlike [Open], it provides no [Bucket.Scores].
 func New(client *blob.Bucket, location *url.URL, cache *Cache) *Bucket {
 	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache, now: time.Now}
 	b.client.Store(client)

@@ -68,6 +68,7 @@ type Bucket struct {
 	schema *iceberg.Schema
 	logger *zap.Logger
 	now    func() time.Time
+	scores func() *Bucket
 
 	failures failureLog
 	diverted atomic.Uint64
@@ -126,7 +127,20 @@ func New(options Options) *Bucket {
 		schema:   newSchema(table.Columns),
 		logger:   cmp.Or(options.Logger, zap.NewNop()),
 		now:      options.Now,
+		scores:   sync.OnceValue(func() *Bucket { return New(options.forScores()) }),
 	}
+}
+
+func (o Options) forScores() Options {
+	o.Namespace = slices.Clone(o.Namespace)
+	o.Namespace[len(o.Namespace)-1] += "_" + objstore.ScoresName
+	o.Fallback = o.Fallback.Scores()
+	return o
+}
+
+// Scores implements objstore.Bucket. Their tables are in the namespace NAMESPACE_scores.
+func (b *Bucket) Scores() objstore.Bucket {
+	return b.scores()
 }
 
 // List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be read is

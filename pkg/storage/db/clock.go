@@ -68,9 +68,14 @@ func (r clockRecord) remainingDoubt() time.Duration {
 	return min(r.jump().Abs(), maxDoubt) - r.Doubt
 }
 
-// safeDay returns the midnight that began the current UTC day, by the earlier of the clock and the trusted time.
+// safeDay returns the midnight that began the UTC day of the earliest time.
 func (r clockRecord) safeDay() time.Time {
-	return r.Reading.Add(-max(r.jump(), 0)).Truncate(24 * time.Hour)
+	return r.earliest().Truncate(24 * time.Hour)
+}
+
+// earliest returns the earlier of the clock and the trusted time.
+func (r clockRecord) earliest() time.Time {
+	return r.Reading.Add(-max(r.jump(), 0))
 }
 
 // latest returns the later of the clock and the trusted time.

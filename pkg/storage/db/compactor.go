@@ -77,7 +77,8 @@ func newCompactor(db *DB) *compactor {
 // Run is running, nor concurrently.
 func (db *DB) Compact(ctx context.Context) error {
 	clear(db.compactor.retries)
-	return errors.Join(db.compactor.runRound(ctx, time.Now()), db.compactor.purge(ctx))
+	compactScores := func(store *scoreStore) error { return store.table.Compact(ctx) }
+	return errors.Join(db.compactor.runRound(ctx, time.Now()), db.compactor.purge(ctx), db.scores.ifOpen(compactScores))
 }
 
 func (db *DB) compactDue(ctx context.Context) error {

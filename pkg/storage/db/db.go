@@ -51,6 +51,8 @@ type DB struct {
 	retention  *retention
 	compactor  *compactor
 	tombstones *tombstoneStore
+	// scores is nil in a table of scores.
+	scores *scoreKeeper
 
 	// previousKeys are the other keys in PublicKeyName.
 	previousKeys []*seal.PublicKey
@@ -102,14 +104,19 @@ func Open(options Options) (*DB, error) {
 	db.rewriteLock = semaphore.NewWeighted(1)
 	db.openedAt = options.Now()
 	db.tombstones = newTombstoneStore(options.Dir, options.Syncer)
+	finalizeRow := options.FinalizeRow
+	if !options.isForScores() {
+		finalizeRow = withSalt(finalizeRow)
+		db.scores = newScoreKeeper(db)
+	}
 	db.head, err = head.Open(head.Options{
 		Dir:          filepath.Join(options.Dir, headDirName),
 		Syncer:       options.Syncer,
 		SegmentBytes: options.SegmentBytes,
-		FinalizeRow:  withSalt(options.FinalizeRow),
+		FinalizeRow:  finalizeRow,
 		IsErased:     db.tombstones.matches,
 		TeamBy:       options.TeamBy,
-		OnCommit:     options.OnCommit,
+		OnCommit:     db.onCommit,
 		OnCut:        db.requestFlush,
 		Now:          options.Now,
 		Logger:       options.Logger,
@@ -135,15 +142,18 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 		return err
 	}
 	db.hasResumedRows = db.head.Stats().UnflushedRows > 0
-	if key, db.previousKeys, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
-		return err
+	if db.options.isForScores() {
+		db.files = db.options.parent.scores.files
+	} else {
+		db.files = newFileStore(db.options.Bucket, maxOpenBlocks)
+		if key, db.previousKeys, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
+			return err
+		}
 	}
-
 	if err := db.tombstones.load(); err != nil {
 		return err
 	}
 
-	db.files = newFileStore(db.options.Bucket, maxOpenBlocks)
 	db.models = &modelRegistry{state: db.state}
 	db.clock = loadClockGuard(db.options.Dir, db.options.Syncer)
 	db.purger = &purger{head: db.head, bucket: db.options.Bucket, state: db.state}
@@ -157,25 +167,35 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
 	db.engine.OnUnreadable = db.options.OnUnreadable
 	db.Querier = db.engine
-	return db.registerMetrics()
+	if err := db.registerMetrics(); err != nil || db.options.isForScores() {
+		return err
+	}
+	return db.scores.resume()
 }
 
 // Close flushes all rows and seals the shutdown, for at most 20 seconds, and closes the files. Pending events, and the
 // rows that could not be flushed, stay in the head for the next start. Run must have returned. Further calls do nothing.
 func (db *DB) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	return db.close(ctx)
+}
+
+func (db *DB) close(ctx context.Context) error {
 	if db.isClosed.Swap(true) {
 		return nil
 	}
 	defer db.files.cache.close()
 
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-	defer cancel()
-	err := db.Flush(ctx)
+	err := db.flushHead(ctx)
 	if err != nil {
 		err = fmt.Errorf("unflushed rows stay in %s until the next start: %w", db.options.Dir, err)
 	} else {
 		db.sealShutdown(ctx)
 		db.compactor.completeInterrupted(ctx)
+	}
+	if !db.options.isForScores() {
+		err = errors.Join(err, db.scores.close(ctx))
 	}
 	return errors.Join(err, db.head.Close())
 }
@@ -194,6 +214,11 @@ func (db *DB) ExpirePending() error {
 // Flush writes all rows of the head to blocks. Pending events are not rows yet. After an error, the rows that were not
 // flushed stay in the head.
 func (db *DB) Flush(ctx context.Context) error {
+	flushScores := func(store *scoreStore) error { return store.table.Flush(ctx) }
+	return errors.Join(db.flushHead(ctx), db.scores.ifOpen(flushScores))
+}
+
+func (db *DB) flushHead(ctx context.Context) error {
 	// If a full disk prevents the cut, flushing the closed segments is what makes room.
 	return db.countFailure(errors.Join(db.head.CutSegment(), db.flushClosed(ctx)))
 }
@@ -295,6 +320,10 @@ func (db *DB) LatestTime() time.Time {
 // AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table is. Of two
 // owners, one would flush what the other has erased.
 func (db *DB) AcquireOwnership(ctx context.Context) error {
+	if db.options.isForScores() {
+		invalidate(db.options.Bucket)
+		return db.options.parent.AcquireOwnership(ctx)
+	}
 	candidate := db.state.get().Owner
 	owner, err := db.options.Bucket.AcquireOwnership(ctx, candidate)
 	if err != nil {

@@ -74,11 +74,13 @@ func openTable(t testing.TB, options Options) *DB {
 type exchangeSpec struct {
 	id string
 	// number determines the sequence numbers of both events. It starts at 1.
-	number            int
-	time              time.Time
-	namespace, team   string
-	user, agent       string
-	conversation      string
+	number          int
+	time            time.Time
+	namespace, team string
+	user, agent     string
+	conversation    string
+	// requestID is in both events.
+	requestID         string
 	request, response string
 	// status and durationMS are in the response.
 	status     int64
@@ -119,6 +121,7 @@ func (s exchangeSpec) event(kind table.EventKind, receivedAt time.Time) *table.E
 			Time:           table.NewTimestamp(s.time),
 			CorrelationID:  s.id,
 			ConversationID: s.conversation,
+			RequestID:      s.requestID,
 			Namespace:      s.namespace,
 			Service:        "fraud",
 			Source:         "fraud-predictor",

@@ -50,12 +50,16 @@ func (m *machine) start(options Options) (err error) {
 	return err
 }
 
+func (m *machine) scoreBucket() *objstoretest.FaultyBucket {
+	return m.bucket.Scores().(*objstoretest.FaultyBucket)
+}
+
 // shutDown closes the table, and checks that it leaves no file of the bucket open.
 func (m *machine) shutDown() error {
 	m.t.Helper()
 	err := m.db.Close()
 	m.db = nil
-	if readers := m.bucket.OpenReaders(); readers != 0 {
+	if readers := m.bucket.OpenReaders() + m.scoreBucket().OpenReaders(); readers != 0 {
 		m.t.Errorf("got %d open files after Close, want none", readers)
 	}
 	return err
@@ -72,6 +76,7 @@ func (m *machine) cutPower(random *rand.Rand) {
 func (m *machine) abandon() {
 	if m.db != nil {
 		m.bucket.Before(func(objstoretest.Op, string) error { return table.ErrUnavailable })
+		m.scoreBucket().Before(func(objstoretest.Op, string) error { return table.ErrUnavailable })
 		_ = m.shutDown()
 	}
 }

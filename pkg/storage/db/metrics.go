@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
@@ -25,6 +26,7 @@ type sample struct {
 	flushes, flushFailures     uint64
 	merges, compactionFailures uint64
 	divertedBlocks             uint64
+	scores                     waiting.Stats
 }
 
 type metric struct {
@@ -100,6 +102,21 @@ var metrics = []metric{
 	counter("sidenote_table_quarantined_records_total",
 		"Total number of runs of corrupt bytes that were moved from the head to its quarantine directory.",
 		func(s *sample) uint64 { return s.Quarantined }),
+	gauge("sidenote_table_unmatched_scores",
+		"Number of scores that wait for an exchange with their ID.",
+		func(s *sample) float64 { return float64(s.scores.Unmatched) }),
+	gauge("sidenote_table_ambiguous_scores",
+		"Number of scores that are not attached because several exchanges have their ID.",
+		func(s *sample) float64 { return float64(s.scores.Ambiguous) }),
+	counter("sidenote_table_attached_scores_total",
+		"Total number of scores that were attached to their exchange.",
+		func(s *sample) uint64 { return s.scores.Attached }),
+	counter("sidenote_table_expired_scores_total",
+		"Total number of unmatched and ambiguous scores that were deleted after 14 days, or a shorter retention.",
+		func(s *sample) uint64 { return s.scores.Expired }),
+	counter("sidenote_table_evicted_scores_total",
+		"Total number of unmatched and ambiguous scores that were deleted early, because there were too many.",
+		func(s *sample) uint64 { return s.scores.Evicted }),
 }
 
 // collector implements [prometheus.Collector] with one sample for each scrape.
@@ -147,5 +164,23 @@ func (db *DB) takeSample() *sample {
 	if !s.OldestUnflushed.IsZero() {
 		s.oldestUnflushedSeconds = max(db.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)
 	}
+	if store := db.scores.current(); store != nil {
+		s.addScores(store)
+	}
 	return s
+}
+
+// addScores adds the table of the scores to the metrics of storage, so that the same alerts cover it.
+func (s *sample) addScores(store *scoreStore) {
+	rows := store.table.takeSample()
+	s.scores = store.waiting.Stats()
+	s.DiskBytes += rows.DiskBytes
+	s.UnflushedRows += rows.UnflushedRows
+	s.oldestUnflushedSeconds = max(s.oldestUnflushedSeconds, rows.oldestUnflushedSeconds)
+	s.flushes += rows.flushes
+	s.flushFailures += rows.flushFailures
+	s.merges += rows.merges
+	s.compactionFailures += rows.compactionFailures
+	s.divertedBlocks += rows.divertedBlocks
+	s.Quarantined += rows.Quarantined
 }

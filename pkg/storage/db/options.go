@@ -69,6 +69,14 @@ type Options struct {
 	Logger *zap.Logger
 	// Registerer receives the metrics. It may be nil.
 	Registerer prometheus.Registerer
+
+	// parent is set for a table of scores. That has no seals, and leaves ownership and the time of retention to the table
+	// of its exchanges.
+	parent *DB
+}
+
+func (o *Options) isForScores() bool {
+	return o.parent != nil
 }
 
 func (o *Options) validate() error {

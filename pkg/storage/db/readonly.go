@@ -31,6 +31,8 @@ type Reader struct {
 	models *modelRegistry
 	// headDir is empty if there is no head.
 	headDir string
+	// scores reads the rows of the attached scores.
+	scores *Reader
 }
 
 // OpenReadOnly opens a table for queries. It modifies and locks nothing, so a table server can be running on it. If dir
@@ -45,16 +47,14 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 	options.applyDefaults()
 
 	r := &Reader{files: newFileStore(options.Bucket, maxReadOnlyBlocks)}
+	r.scores = &Reader{files: newFileStore(options.Bucket.Scores(), maxReadOnlyBlocks)}
 	saved := new(stateFile)
 	if dir != "" {
 		var err error
 		if saved, err = loadState(dir, options.Syncer); err != nil {
 			return nil, err
 		}
-		headDir := filepath.Join(dir, headDirName)
-		if _, err := os.Stat(headDir); err == nil {
-			r.headDir = headDir
-		} else if !errors.Is(err, fs.ErrNotExist) {
+		if err := errors.Join(r.findHead(dir), r.scores.findHead(filepath.Join(dir, objstore.ScoresName))); err != nil {
 			return nil, err
 		}
 	}
@@ -62,9 +62,25 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 		return nil, err
 	}
 
-	r.Querier = query.NewEngine(&source{files: r.files, takeView: r.takeView})
+	r.Querier = query.NewEngine(r.source())
 	r.models = &modelRegistry{state: saved}
 	return r, nil
+}
+
+func (r *Reader) findHead(dir string) error {
+	headDir := filepath.Join(dir, headDirName)
+	_, err := os.Stat(headDir)
+	if err == nil {
+		r.headDir = headDir
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+func (r *Reader) source() *source {
+	return &source{files: r.files, takeView: r.takeView}
 }
 
 // Models is like [table.Store.Models].
@@ -75,6 +91,7 @@ func (r *Reader) Models(context.Context) ([]table.Model, error) {
 // Close closes the files. It can be called repeatedly, and never fails.
 func (r *Reader) Close() error {
 	r.files.cache.close()
+	r.scores.files.cache.close()
 	return nil
 }
 

@@ -34,8 +34,11 @@ func (db *DB) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { db.runFlushes(ctx) })
 	loops.Go(func() { db.runExpiry(ctx) })
-	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to delete old data", db.cleanUpDue) })
-	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to keep the seals up to date", db.sealDue) })
+	if !db.options.isForScores() {
+		loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to delete old data", db.cleanUpDue) })
+		loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to keep the seals up to date", db.sealDue) })
+		loops.Go(func() { db.runScores(ctx) })
+	}
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to close files", db.closeBlocks) })
 	loops.Go(func() {
 		interval := min(maxCompactionInterval, db.options.FlushInterval)
@@ -46,6 +49,9 @@ func (db *DB) Run(ctx context.Context) {
 
 func (db *DB) closeBlocks(context.Context) error {
 	db.files.cache.closeBlocks()
+	if !db.options.isForScores() {
+		db.scores.files.cache.closeBlocks()
+	}
 	return nil
 }
 
@@ -53,7 +59,10 @@ func (db *DB) closeBlocks(context.Context) error {
 // for a caller that simulates time, and so calls Tick and Flush instead of Run. uptime is the simulated time since
 // Open, and must not decrease. Calls must not be concurrent.
 func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
-	return errors.Join(db.expireDue(uptime), db.cleanUpDue(ctx), db.sealDue(ctx))
+	tickScores := func(store *scoreStore) error {
+		return errors.Join(store.table.expireDue(uptime), db.attachNew(ctx), db.attachDue(ctx))
+	}
+	return errors.Join(db.expireDue(uptime), db.cleanUpDue(ctx), db.sealDue(ctx), db.scores.ifOpen(tickScores))
 }
 
 // repeat runs a task at once, and then at an interval until ctx is done.
@@ -185,7 +194,7 @@ func (db *DB) cleanUpDue(ctx context.Context) error {
 	if day.Equal(db.cleanedDay) {
 		return nil
 	}
-	if err := errors.Join(db.tombstones.expire(day), db.cleanUp(ctx, day)); err != nil {
+	if err := errors.Join(db.tombstones.expire(day), db.cleanUp(ctx, day), db.cleanUpScores(ctx, day)); err != nil {
 		return err
 	}
 	db.cleanedDay = day
@@ -236,6 +245,16 @@ func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 		}
 		return errors.Join(retentionErr, db.purgeAll(ctx))
 	})
+}
+
+// cleanUpScores is cleanUp for the scores, which are in the days of their exchanges.
+func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
+	store, err := db.scores.openExisting(ctx)
+	if store == nil {
+		return err
+	}
+	defer db.engine.Purge()
+	return store.table.cleanUp(ctx, today)
 }
 
 // purgeAll purges the old versions of all scheduled files. It needs the rewrite lock.

@@ -45,6 +45,8 @@ import (
 //	    Each line is "request|response|exchange ID [user=] [team=] [namespace=] [agent=] [time=] [request=] [response=]".
 //	    A line with a known ID is a redelivery, or the other event of that exchange. With user-in-body=true, only the
 //	    body of the request names the user. The kind request-without-body has a body that was omitted for its size.
+//	score [await] [namespaces=(a,b)] [where=(team,red)]
+//	    Each line is "EXCHANGE NAME=VALUE [id=] [explanation=]". A line of append can have a request-id.
 //	flush, expire, merge
 //	    Call Flush, ExpirePending or Compact.
 //	flush-many count=16
@@ -80,6 +82,8 @@ import (
 // These print something:
 //
 //	select [FILTER] [read-only]
+//	scores [read-only]
+//	    List the rows of the attached scores.
 //	files, names, old-versions, completeness, latest-time
 //	seals
 //	    List the seals, and after "!" how they differ from the files.
@@ -133,6 +137,8 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 		s.cutPower(nil)
 	case "append":
 		return s.append(t, d)
+	case "score":
+		return s.addScores(t, d)
 	case "flush":
 		return s.db.Flush(ctx)
 	case "merge":
@@ -205,6 +211,8 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 			querier = reader
 		}
 		s.printRows(querier.Select(ctx, table.Query{Filter: s.scanFilter(t, d), OldestFirst: true}))
+	case "scores":
+		s.printScores(t, d)
 	case "files":
 		files := readFiles(t, s.dir, "")
 		for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -322,6 +330,7 @@ func (s *script) newExchange(t *testing.T, id string, attributes []string) excha
 	check(t, err)
 	spec := numberedExchange(len(s.exchanges) + 1)
 	spec.id = id
+	spec.requestID = values.Get("request-id")
 	spec.user = values.Get("user")
 	spec.isUserInBody = values.Has("user-in-body")
 	spec.team = values.Get("team")

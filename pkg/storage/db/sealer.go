@@ -68,6 +68,8 @@ func (c *chainState) advance(header *seal.Header, hash seal.Hash) {
 
 // sealer extends the table's chain of seals. It is safe for concurrent use.
 type sealer struct {
+	// isOff is true for a table of scores. Such a sealer has no key, and writes nothing.
+	isOff  bool
 	key    *seal.PrivateKey
 	chain  *seal.Chain
 	bucket objstore.Bucket
@@ -86,6 +88,9 @@ type sealer struct {
 }
 
 func newSealer(key *seal.PrivateKey, h *head.Head, state *stateFile, options *Options) *sealer {
+	if options.isForScores() {
+		return &sealer{isOff: true}
+	}
 	s := &sealer{
 		key:    key,
 		chain:  seal.NewChain(options.Bucket, key.Public()),
@@ -105,6 +110,9 @@ func newSealer(key *seal.PrivateKey, h *head.Head, state *stateFile, options *Op
 
 // current returns the state of the chain.
 func (s *sealer) current() chainState {
+	if s.isOff {
+		return chainState{}
+	}
 	return s.ownChain(s.state.get().Chain)
 }
 
@@ -228,6 +236,9 @@ func (s *sealer) makeDurable(ctx context.Context, sequence uint64) error {
 // append completes a draft, and makes it the last seal. Its error never matches table.ErrConflict, which the writer of
 // a file would take for its own.
 func (s *sealer) append(ctx context.Context, draft *seal.Draft) error {
+	if s.isOff {
+		return nil
+	}
 	if err := s.lock.Acquire(ctx, 1); err != nil {
 		return err
 	}

@@ -42,6 +42,9 @@ func ofSegment(id uuid.UUID) func(unfinishedSeal) bool {
 
 // sealFlush seals the rows of a segment and the files that have them, except what an earlier attempt has sealed.
 func (s *sealer) sealFlush(ctx context.Context, rows *head.RowSet, blocks []encodedBlock) error {
+	if s.isOff {
+		return nil
+	}
 	sealed, err := s.readUnfinished(ctx, ofSegment(rows.ID))
 	if err != nil {
 		return err
@@ -110,7 +113,7 @@ type removalSealer struct {
 // seal lists the rows that are about to go, unless an earlier attempt has. A removal without rows stands for its whole
 // file. Rows are hashed as they are found, so that a row which was altered or added is still known as such.
 func (r *removalSealer) seal(ctx context.Context, removals []removal) error {
-	if len(removals) == 0 {
+	if len(removals) == 0 || r.sealer.isOff {
 		return nil
 	}
 	sealed, err := r.sealer.readUnfinished(ctx, unfinishedSeal.isRemoval)

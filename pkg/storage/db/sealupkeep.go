@@ -206,6 +206,9 @@ func (l *listedRows) mayBeIn(name block.Name) bool {
 // expire writes a checkpoint for the days before a midnight, whose files must be gone, and deletes the seals that are
 // no longer needed.
 func (s *sealer) expire(ctx context.Context, cutoff time.Time) error {
+	if s.isOff {
+		return nil
+	}
 	if err := s.catchUp(ctx); err != nil {
 		return err
 	}

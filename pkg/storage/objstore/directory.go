@@ -38,6 +38,7 @@ const (
 type Directory struct {
 	root   string
 	syncer fsync.Syncer
+	scores func() *Directory
 
 	// mu makes checking a version and changing a name one step. It is not held while content is written.
 	mu sync.RWMutex
@@ -51,7 +52,13 @@ var _ Bucket = (*Directory)(nil)
 
 // NewDirectory returns the bucket at path. Nothing is created or modified before the first write.
 func NewDirectory(path string, syncer fsync.Syncer) *Directory {
-	return &Directory{root: filepath.Clean(path), syncer: syncer, writing: map[string]bool{}}
+	scores := sync.OnceValue(func() *Directory { return NewDirectory(filepath.Join(path, ScoresName), syncer) })
+	return &Directory{root: filepath.Clean(path), syncer: syncer, scores: scores, writing: map[string]bool{}}
+}
+
+// Scores implements [Bucket].
+func (d *Directory) Scores() Bucket {
+	return d.scores()
 }
 
 // List implements [Bucket]. A directory that does not exist is empty.

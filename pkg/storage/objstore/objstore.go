@@ -23,6 +23,8 @@ const (
 	SealExtension = ".seal"
 	// OwnerName is the file in which a bucket records its owner. Deleting it releases the bucket.
 	OwnerName = "sidenote-owner"
+	// ScoresName is the directory of [Bucket.Scores].
+	ScoresName = "scores"
 )
 
 // Bucket stores Parquet files and seals under names that use slashes as separators. It is safe for concurrent use, and
@@ -60,6 +62,9 @@ type Bucket interface {
 	PurgeVersions(ctx context.Context, name string) error
 	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
+	// Scores returns the bucket for the scores of this bucket's exchanges, the same one in each call. It does no I/O. That
+	// bucket has no scores of its own, and belongs to the owner of this one.
+	Scores() Bucket
 }
 
 // Committer is a [Bucket] that changes several objects in one step, as a catalog does for each of its tables.

@@ -36,6 +36,7 @@ type Hook func(op Op, name string) error
 // FaultyBucket wraps a bucket to count calls and to inject failures. It is safe for concurrent use.
 type FaultyBucket struct {
 	bucket objstore.Bucket
+	scores func() *FaultyBucket
 
 	mu            sync.Mutex
 	before, after Hook
@@ -47,7 +48,13 @@ var _ objstore.Bucket = (*FaultyBucket)(nil)
 
 // NewFaultyBucket returns a wrapper that injects nothing yet.
 func NewFaultyBucket(bucket objstore.Bucket) *FaultyBucket {
-	return &FaultyBucket{bucket: bucket, calls: map[Op]int{}}
+	scores := sync.OnceValue(func() *FaultyBucket { return NewFaultyBucket(bucket.Scores()) })
+	return &FaultyBucket{bucket: bucket, scores: scores, calls: map[Op]int{}}
+}
+
+// Scores implements objstore.Bucket. It returns a FaultyBucket with hooks and counts of its own.
+func (b *FaultyBucket) Scores() objstore.Bucket {
+	return b.scores()
 }
 
 // Fail returns a hook that fails every call of op with err.

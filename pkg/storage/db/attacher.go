@@ -1,0 +1,297 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// recentPeriod is how far back the exchange of a new score is looked for at once.
+	recentPeriod = 10 * time.Minute
+	// A loop of lookups pauses for minLookupPause, or for lookupPauseFactor times as long as its last round took.
+	minLookupPause    = time.Second
+	lookupPauseFactor = 4
+	// catalogDelay is how long a flush of another server can go unnoticed.
+	catalogDelay = time.Minute
+	// maxParallelAppends is how many scores can share an fsync.
+	maxParallelAppends = 256
+)
+
+// AddScores implements [table.Scorer]. The error matches [table.ErrBusy] if too many scores wait for their lookup.
+func (db *DB) AddScores(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
+	entries, err := newEntries(request, db.options.Now())
+	if err != nil {
+		return nil, err
+	}
+	store, err := db.scores.open()
+	if err != nil {
+		return nil, err
+	}
+	if err := store.waiting.Add(entries); err != nil {
+		return nil, err
+	}
+
+	var found map[*waiting.Entry]table.ScoreState
+	if request.Await {
+		err = db.scores.unlessExcluded(func() (err error) {
+			invalidate(db.options.Bucket)
+			found, err = db.attach(ctx, store, entries, time.Time{})
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	states := slices.Repeat([]table.ScoreState{table.ScoreWaiting}, len(entries))
+	for i, entry := range entries {
+		if state, isKnown := found[entry]; isKnown {
+			states[i] = state
+		}
+	}
+	return states, nil
+}
+
+func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, error) {
+	if count := len(request.Scores); count == 0 || count > table.MaxScoresPerRequest {
+		return nil, table.Invalidf("invalid number of scores %d: must be from 1 to %d", count, table.MaxScoresPerRequest)
+	}
+	if _, err := table.Compile(table.Filter{Where: request.Where}); err != nil {
+		return nil, err
+	}
+	var entries []*waiting.Entry
+	for _, score := range request.Scores {
+		if err := score.Validate(); err != nil {
+			return nil, err
+		}
+		if score.Time.IsZero() {
+			score.Time = now
+		}
+		entry := &waiting.Entry{Score: score, Where: request.Where, Namespaces: request.Namespaces, ReceivedAt: now}
+		entries = append(entries, entry)
+	}
+	return entries, nil
+}
+
+// scorableIDs returns the IDs by which a score can name an exchange, each once.
+func scorableIDs(x *table.Exchange) []string {
+	ids := []string{x.CorrelationID, x.ResponseID, x.RequestID}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// onCommit is head.Options.OnCommit.
+func (db *DB) onCommit(x *table.Exchange) {
+	if store := db.scores.current(); store != nil {
+		store.waiting.Notify(scorableIDs(x), db.options.Now())
+	}
+	if db.options.OnCommit != nil {
+		db.options.OnCommit(x)
+	}
+}
+
+// runScores does the background work for the scores, from the first one on. A search of the whole table can be slow, so
+// the scores of recent exchanges have a loop of their own.
+func (db *DB) runScores(ctx context.Context) {
+	select {
+	case <-db.scores.opened:
+	case <-ctx.Done():
+		return
+	}
+	var loops sync.WaitGroup
+	loops.Go(func() { db.scores.current().table.Run(ctx) })
+	loops.Go(func() { db.runLookups(ctx, db.attachNew) })
+	loops.Go(func() { db.runLookups(ctx, db.attachDue) })
+	loops.Wait()
+}
+
+func (db *DB) runLookups(ctx context.Context, round func(context.Context) error) {
+	for pause := minLookupPause; ; {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+		start := time.Now()
+		err := round(ctx)
+		pause = max(minLookupPause, lookupPauseFactor*time.Since(start))
+		if err != nil && ctx.Err() == nil {
+			db.options.Logger.Error("failed to attach scores; will retry", zap.Error(err))
+			pause = max(pause, waiting.TwinDelay)
+		}
+	}
+}
+
+// attachNew looks among the recent exchanges. What it leaves, also after an error, is for attachDue.
+func (db *DB) attachNew(ctx context.Context) error {
+	store := db.scores.current()
+	return db.scores.unlessExcluded(func() error {
+		_, err := db.attach(ctx, store, store.waiting.TakeNew(), db.options.Now().Add(-recentPeriod))
+		return err
+	})
+}
+
+// lookupSchedule has the times at which all waiting scores were last dealt with.
+type lookupSchedule struct {
+	searchedAt, compactedAt time.Time
+}
+
+// attachDue searches the whole table, and deletes the scores whose time is over. In each flush interval it searches for
+// all scores, because nothing announces the exchanges of other servers. Calls must not be concurrent.
+func (db *DB) attachDue(ctx context.Context) error {
+	store := db.scores.current()
+	now := db.options.Now()
+	isOver := func(last time.Time, interval time.Duration) bool { return now.Sub(last).Abs() >= interval }
+
+	err := db.scores.unlessExcluded(func() error {
+		includeIdle := isOver(store.schedule.searchedAt, db.options.FlushInterval)
+		_, err := db.attach(ctx, store, store.waiting.TakeDue(now, includeIdle), time.Time{})
+		if err != nil {
+			store.schedule.searchedAt = time.Time{}
+		} else if includeIdle {
+			store.schedule.searchedAt = now
+		}
+		return err
+	})
+
+	if isOver(store.schedule.compactedAt, time.Hour) || store.waiting.IsBloated() {
+		store.schedule.compactedAt = now
+		store.waiting.Expire(db.clock.current().earliest().Add(-db.scoreWaitTime()))
+		err = errors.Join(err, store.waiting.Compact())
+	}
+	return err
+}
+
+// scoreWaitTime keeps an explanation no longer than its exchange would have been kept.
+func (db *DB) scoreWaitTime() time.Duration {
+	if days := db.options.RetentionDays; days > 0 {
+		return min(table.ScoreWaitTime, time.Duration(days)*24*time.Hour)
+	}
+	return table.ScoreWaitTime
+}
+
+// attach looks for the exchanges of scores since a time, and stores the scores that have one. Unless since is zero, it
+// cannot rule out a second exchange with an ID, and the result lacks the scores that remain open.
+func (db *DB) attach(
+	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
+) (map[*waiting.Entry]table.ScoreState, error) {
+	if len(entries) == 0 {
+		return nil, nil
+	}
+	lookups, err := db.lookUp(ctx, entries, since)
+	if err != nil {
+		return nil, fmt.Errorf("look for the exchanges of scores: %w", err)
+	}
+
+	states := make(map[*waiting.Entry]table.ScoreState)
+	var appends errgroup.Group
+	appends.SetLimit(maxParallelAppends)
+	for _, l := range lookups {
+		isOnlyMatch := since.IsZero() && l.matches == 1 && db.isSettled(l.exchange)
+		switch {
+		case l.isExact || isOnlyMatch:
+			states[l.entry] = table.ScoreAttached
+			appends.Go(func() error { return store.table.Append(ctx, db.newScoreEvent(l.exchange, l.entry.Score)) })
+		case l.matches > 1:
+			states[l.entry] = table.ScoreAmbiguous
+		case since.IsZero():
+			states[l.entry] = table.ScoreWaiting
+		}
+	}
+	if err := appends.Wait(); err != nil {
+		return nil, fmt.Errorf("store scores: %w", err)
+	}
+	store.waiting.Record(states)
+	return states, nil
+}
+
+// isSettled reports whether an exchange is a row, and old enough for the other servers to have flushed a twin.
+func (db *DB) isSettled(x *table.Exchange) bool {
+	flushedBy := x.Time.Time().Add(db.options.FlushInterval + catalogDelay)
+	return isRow(x) && (db.options.Servers == 1 || flushedBy.Before(db.options.Now()))
+}
+
+// isRow is false for a pending event, whose time can still change.
+func isRow(x *table.Exchange) bool {
+	return x.Salt != ""
+}
+
+// newScoreEvent gives equal scores the same ID, so that the head drops those that are attached twice.
+func (db *DB) newScoreEvent(x *table.Exchange, score table.Score) *table.Event {
+	row := table.ScoreRow(x, score, db.options.TeamBy)
+	content, _ := json.Marshal(row) // It has only strings and a plausible time.
+	now := db.options.Now()
+	return &table.Event{
+		Kind: table.KindResponse, ID: table.NewDigest(string(content)), Time: now, ReceivedAt: now, IsUnpaired: true,
+		Exchange: *row,
+	}
+}
+
+// lookup is the search for the exchange of one score.
+type lookup struct {
+	entry    *waiting.Entry
+	matches  int
+	exchange *table.Exchange
+	// isExact means that the ID is a correlation ID that an agent has generated, which no other exchange has.
+	isExact bool
+}
+
+// observe takes an exchange that has the ID, and reports whether further ones make no difference.
+func (l *lookup) observe(x *table.Exchange) (isDecided bool) {
+	if l.entry.Namespaces != nil && !slices.Contains(l.entry.Namespaces, x.Namespace) {
+		return false
+	}
+	if matcher, err := table.Compile(table.Filter{Where: l.entry.Where}); err != nil || !matcher.Matches(x) {
+		return false
+	}
+	l.matches++
+	l.exchange = x
+	l.isExact = x.Agent != "" && x.CorrelationID == l.entry.Score.Exchange && isRow(x)
+	return l.isExact || l.matches > 1
+}
+
+// lookUp reads the table once for all entries, the newest exchanges first, and only until all are decided. Like any
+// query, it does not see the rows of an unreadable file.
+func (db *DB) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
+	var lookups []*lookup
+	undecided := make(map[string][]*lookup)
+	for _, entry := range entries {
+		l := &lookup{entry: entry}
+		lookups = append(lookups, l)
+		undecided[entry.Score.Exchange] = append(undecided[entry.Score.Exchange], l)
+	}
+
+	filter := table.Filter{IDs: slices.Collect(maps.Keys(undecided)), Since: since}
+	exchanges := db.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	for x, err := range table.SkipUnreadable(exchanges, new(table.UnreadableFiles)) {
+		if err != nil {
+			return nil, err
+		}
+		for _, id := range scorableIDs(x) {
+			undecided[id] = slices.DeleteFunc(undecided[id], func(l *lookup) bool { return l.observe(x) })
+			if len(undecided[id]) == 0 {
+				delete(undecided, id)
+			}
+		}
+		if len(undecided) == 0 {
+			break
+		}
+	}
+	return lookups, nil
+}

@@ -1,0 +1,370 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package waiting stores the scores that are not attached to an exchange, and knows when each is due for a lookup.
+//
+// The set is in memory, and a file of JSON lines has a copy. A new score is appended to the file. A removal reaches the
+// file only with the next rewrite, so a crash can bring back a score that was attached. It is then attached again, which
+// changes no result.
+package waiting
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// TwinDelay is the time within which the exchanges that share an ID arrive, such as a transformer's and its
+	// predictor's.
+	TwinDelay = 5 * time.Second
+	// entryOverheadBytes estimates the memory of an entry beyond its strings.
+	entryOverheadBytes = 400
+	// evictionDivisor is the part of the set that is evicted at a time, because each eviction looks at all entries.
+	evictionDivisor = 16
+)
+
+// Entry is a score, with the exchanges that its sender may mean: see [table.ScoreRequest]. It must not be modified.
+type Entry struct {
+	Score      table.Score       `json:"score"`
+	Where      map[string]string `json:"where,omitempty"`
+	Namespaces []string          `json:"namespaces,omitzero"`
+	ReceivedAt time.Time         `json:"received_at"`
+}
+
+// entryState is what the set knows of an entry.
+type entryState struct {
+	// IsAmbiguous is final: if retention deletes one of two exchanges, the score is not for the other.
+	IsAmbiguous bool `json:"ambiguous,omitempty"`
+	*Entry
+
+	bytes int64
+	// isNew means that the entry or an exchange with its ID has arrived since TakeNew.
+	isNew bool
+	// dueAt is zero if nothing has arrived since TakeDue.
+	dueAt time.Time
+	// isSearched means that the whole table has been searched for the exchange.
+	isSearched bool
+}
+
+func (e *entryState) touch(now time.Time) {
+	e.isNew = true
+	e.dueAt = now.Add(TwinDelay)
+}
+
+func (e *entryState) sender() string {
+	return strings.Join(e.Namespaces, ",")
+}
+
+// Stats describes a set. The counters count since [Open].
+type Stats struct {
+	Unmatched, Ambiguous       int
+	Attached, Expired, Evicted uint64
+}
+
+// Options configures a [Set]. All fields are required.
+type Options struct {
+	Path   string
+	Syncer fsync.Syncer
+	// MaxBytes bounds the memory. One call of [Set.Add] can exceed it.
+	MaxBytes int64
+	Logger   *zap.Logger
+}
+
+// Set has the waiting scores. It is safe for concurrent use, reads no clock, and starts no goroutines.
+type Set struct {
+	options Options
+
+	// fileMu guards file, and is taken before mu.
+	fileMu sync.Mutex
+	file   logFile
+
+	mu sync.Mutex
+	// byID has the durable entries by Score.Exchange.
+	byID map[string][]*entryState
+	// bytes includes the entries that are being written.
+	bytes int64
+	// next collects the entries for the next write. Concurrent calls of Add share its fsync.
+	next  *batch
+	stats Stats
+}
+
+type batch struct {
+	entries []*entryState
+	lines   []byte
+	// fileMu guards the result.
+	isWritten bool
+	err       error
+}
+
+// Open reads the set from its file, which need not exist. All entries count as having arrived now.
+func Open(options Options, now time.Time) (*Set, error) {
+	s := &Set{options: options, byID: make(map[string][]*entryState), next: new(batch)}
+	s.file = logFile{path: options.Path, syncer: options.Syncer}
+	err := s.file.read(func(line []byte) {
+		e := &entryState{Entry: new(Entry), bytes: entryBytes(line)}
+		if json.Unmarshal(line, e) != nil || e.Score.Exchange == "" {
+			options.Logger.Warn("skipping a corrupt line", zap.String("file", options.Path))
+			return
+		}
+		e.touch(now)
+		e.isSearched = e.IsAmbiguous
+		s.byID[e.Score.Exchange] = append(s.byID[e.Score.Exchange], e)
+		s.bytes += e.bytes
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the waiting scores: %w", err)
+	}
+	return s, nil
+}
+
+func entryBytes(line []byte) int64 {
+	return int64(len(line)) + entryOverheadBytes
+}
+
+// Add returns once the entries are durable. If the set is full, it evicts the oldest entries of the sender that has the
+// most. The error matches [table.ErrBusy] if their exchanges have not been searched for yet.
+func (s *Set) Add(entries []*Entry) error {
+	var added batch
+	var bytes int64
+	for _, entry := range entries {
+		e := &entryState{Entry: entry}
+		line, err := json.Marshal(e)
+		if err != nil {
+			return table.Invalidf("invalid score: %v", err)
+		}
+		e.bytes = entryBytes(line)
+		e.touch(entry.ReceivedAt)
+		bytes += e.bytes
+		added.entries = append(added.entries, e)
+		added.lines = append(append(added.lines, line...), '\n')
+	}
+	b, err := s.enqueue(added, bytes)
+	if err != nil {
+		return err
+	}
+
+	s.fileMu.Lock()
+	defer s.fileMu.Unlock()
+	if !b.isWritten {
+		s.writeNext()
+	}
+	return b.err
+}
+
+func (s *Set) enqueue(added batch, bytes int64) (*batch, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.bytes >= s.options.MaxBytes {
+		if !s.evict() {
+			return nil, fmt.Errorf("too many scores wait for the search for their exchanges: %w", table.ErrBusy)
+		}
+	}
+	s.bytes += bytes
+	s.next.entries = append(s.next.entries, added.entries...)
+	s.next.lines = append(s.next.lines, added.lines...)
+	return s.next, nil
+}
+
+// writeNext needs fileMu.
+func (s *Set) writeNext() {
+	s.mu.Lock()
+	b := s.next
+	s.next = new(batch)
+	s.mu.Unlock()
+
+	b.isWritten = true
+	b.err = s.file.append(b.lines)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range b.entries {
+		if b.err == nil {
+			s.byID[e.Score.Exchange] = append(s.byID[e.Score.Exchange], e)
+		} else {
+			s.bytes -= e.bytes
+		}
+	}
+}
+
+// evict reports whether it has removed an entry. It needs mu.
+func (s *Set) evict() bool {
+	bytesBySender := make(map[string]int64)
+	var largest string
+	for e := range s.entries {
+		sender := e.sender()
+		bytesBySender[sender] += e.bytes
+		if bytesBySender[sender] > bytesBySender[largest] {
+			largest = sender
+		}
+	}
+	candidates := slices.DeleteFunc(slices.Collect(s.entries), func(e *entryState) bool {
+		return !e.isSearched || e.sender() != largest
+	})
+	slices.SortFunc(candidates, func(a, b *entryState) int { return a.ReceivedAt.Compare(b.ReceivedAt) })
+
+	isEvicted := make(map[*entryState]bool)
+	for freed := int64(0); len(candidates) > 0 && freed <= s.options.MaxBytes/evictionDivisor; {
+		isEvicted[candidates[0]] = true
+		freed += candidates[0].bytes
+		candidates = candidates[1:]
+	}
+	s.stats.Evicted += s.remove(func(e *entryState) bool { return isEvicted[e] })
+	return len(isEvicted) > 0
+}
+
+// entries is an iterator. It needs mu.
+func (s *Set) entries(yield func(*entryState) bool) {
+	for entries := range maps.Values(s.byID) {
+		for _, e := range entries {
+			if !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// remove returns the number of entries for which isRemoved was true. It needs mu.
+func (s *Set) remove(isRemoved func(*entryState) bool) (count uint64) {
+	for id, entries := range s.byID {
+		s.byID[id] = slices.DeleteFunc(entries, func(e *entryState) bool {
+			if !isRemoved(e) {
+				return false
+			}
+			count++
+			s.bytes -= e.bytes
+			return true
+		})
+		if len(s.byID[id]) == 0 {
+			delete(s.byID, id)
+		}
+	}
+	return count
+}
+
+// Notify says that an exchange with these IDs has arrived.
+func (s *Set) Notify(ids []string, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		for _, e := range s.byID[id] {
+			if !e.IsAmbiguous {
+				e.touch(now)
+			}
+		}
+	}
+}
+
+// All returns the entries in no particular order.
+func (s *Set) All() []*Entry {
+	return s.take(func(*entryState) bool { return true })
+}
+
+// TakeNew returns the entries that have arrived since the last call, or for which an exchange has.
+func (s *Set) TakeNew() []*Entry {
+	return s.take(func(e *entryState) bool {
+		wasNew := e.isNew
+		e.isNew = false
+		return wasNew && !e.IsAmbiguous
+	})
+}
+
+// TakeDue returns the entries for which such an arrival is [TwinDelay] ago. With includeIdle, it also returns those that
+// it has returned before.
+func (s *Set) TakeDue(now time.Time, includeIdle bool) []*Entry {
+	return s.take(func(e *entryState) bool {
+		if e.dueAt.After(now) || e.dueAt.IsZero() && !includeIdle {
+			return false
+		}
+		e.dueAt = time.Time{}
+		return !e.IsAmbiguous
+	})
+}
+
+func (s *Set) take(isTaken func(*entryState) bool) []*Entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var taken []*Entry
+	for e := range s.entries {
+		if isTaken(e) {
+			taken = append(taken, e.Entry)
+		}
+	}
+	return taken
+}
+
+// Record stores the results of a lookup, and removes the attached entries. [table.ScoreWaiting] means that the whole
+// table was searched.
+func (s *Set) Record(states map[*Entry]table.ScoreState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stats.Attached += s.remove(func(e *entryState) bool {
+		state, isKnown := states[e.Entry]
+		e.isSearched = e.isSearched || isKnown
+		e.IsAmbiguous = e.IsAmbiguous || state == table.ScoreAmbiguous
+		return state == table.ScoreAttached
+	})
+}
+
+// Expire removes the entries that were received before a time.
+func (s *Set) Expire(before time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stats.Expired += s.remove(func(e *entryState) bool { return e.ReceivedAt.Before(before) })
+}
+
+// Erase removes and counts the matching entries. If the error is nil, the file has neither them nor any that were
+// removed before. isErased must not call the set.
+func (s *Set) Erase(isErased func(*Entry) bool) (int, error) {
+	s.fileMu.Lock()
+	defer s.fileMu.Unlock()
+	s.mu.Lock()
+	count := s.remove(func(e *entryState) bool { return isErased(e.Entry) })
+	var kept []entryState
+	for e := range s.entries {
+		kept = append(kept, entryState{Entry: e.Entry, IsAmbiguous: e.IsAmbiguous})
+	}
+	s.mu.Unlock()
+	return int(count), s.file.rewrite(kept)
+}
+
+// Compact rewrites the file without the removed entries.
+func (s *Set) Compact() error {
+	_, err := s.Erase(func(*Entry) bool { return false })
+	return err
+}
+
+// IsBloated reports whether the removed entries take much of the file.
+func (s *Set) IsBloated() bool {
+	s.fileMu.Lock()
+	defer s.fileMu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.file.size > s.bytes+s.options.MaxBytes/evictionDivisor
+}
+
+// Stats returns the current statistics.
+func (s *Set) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stats := s.stats
+	for e := range s.entries {
+		if e.IsAmbiguous {
+			stats.Ambiguous++
+		} else {
+			stats.Unmatched++
+		}
+	}
+	return stats
+}
