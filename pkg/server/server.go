@@ -125,6 +125,9 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 	if options.Logger == nil {
 		options.Logger = zap.NewNop()
 	}
+	if options.Now == nil {
+		options.Now = time.Now
+	}
 	s := &Server{Metrics: prometheus.NewRegistry(), options: options}
 	s.droppedConns = newDroppedConns(s.Metrics)
 	s.budget = membudget.New(budgetBytes(), s.Metrics)
@@ -164,9 +167,10 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		s.closeExporter()
 		return nil, err
 	}
-	s.Engine = engine
+	s.Engine = redactingEngine{Engine: engine, pipeline: pipeline, now: options.Now}
 	s.Ingest = ingest.NewHandler(ingest.Options{
 		Appender:      engine,
+		Scorer:        s.Engine,
 		Pipeline:      pipeline,
 		Authenticator: options.Authenticator,
 		Routes:        options.Routes,

@@ -29,8 +29,8 @@ const (
 	MaxExplanationBytes = 16 << 10
 	// ScoreWaitTime is how long a score is kept while it matches no exchange, or several.
 	ScoreWaitTime = 14 * 24 * time.Hour
-
-	maxScoreTextBytes = 256
+	// MaxScoreTextBytes bounds the Exchange, the Label and the ID of a [Score].
+	MaxScoreTextBytes = 256
 )
 
 var scoreNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
@@ -77,11 +77,11 @@ func (s Score) Validate() error {
 	case s.Value != nil && (math.IsNaN(*s.Value) || math.Abs(*s.Value) > MaxScoreValue):
 		return Invalidf("invalid value %g: must be between -%d and %[2]d", *s.Value, MaxScoreValue)
 	case !isScoreText(s.Label):
-		return Invalidf("invalid label: must be one line of at most %d bytes; put more in explanation", maxScoreTextBytes)
+		return Invalidf("invalid label: must be one line of at most %d bytes; put more in explanation", MaxScoreTextBytes)
 	case len(s.Explanation) > MaxExplanationBytes || !utf8.ValidString(s.Explanation):
 		return Invalidf("invalid explanation: must be at most %d bytes of UTF-8", MaxExplanationBytes)
 	case s.ID == "" || !isScoreText(s.ID):
-		return Invalidf("invalid id: must be one line of 1 to %d bytes", maxScoreTextBytes)
+		return Invalidf("invalid id: must be one line of 1 to %d bytes", MaxScoreTextBytes)
 	}
 	switch s.Source {
 	case "", ScoreSourceHuman, ScoreSourceCode, ScoreSourceLLM:
@@ -91,8 +91,16 @@ func (s Score) Validate() error {
 	}
 }
 
+// CheckTime refuses a score from the future, which no correction could replace. The error matches [ErrInvalid].
+func (s Score) CheckTime(now time.Time) error {
+	if s.Time.After(now.Add(MaxClockSkew)) {
+		return Invalidf("invalid time %s: it is in the future; correct it, or leave it out", s.Time.Format(time.RFC3339))
+	}
+	return nil
+}
+
 func isScoreText(text string) bool {
-	return len(text) <= maxScoreTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+	return len(text) <= MaxScoreTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
 // FormatScoreValue writes a value as the field of its score has it: with up to six decimals, and without an exponent.

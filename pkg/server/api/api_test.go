@@ -225,7 +225,7 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 			Exchange: "c-1", Name: "helpful", Value: new(0.0), Label: "no", Explanation: "<Zürich>\nis not Bern",
 			Source: table.ScoreSourceHuman, ID: "b", Time: noon,
 		}}
-		return s.(table.Scorer).AddScores(ctx, table.ScoreRequest{Scores: scores, Where: sampleFilter.Where, Await: true})
+		return s.AddScores(ctx, table.ScoreRequest{Scores: scores, Where: sampleFilter.Where, Await: true})
 	},
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {

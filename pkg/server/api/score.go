@@ -50,7 +50,7 @@ func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parame
 		return table.Invalidf("the body must have 1 to %d scores, each on one line", table.MaxScoresPerRequest)
 	}
 
-	states, err := s.store.(table.Scorer).AddScores(r.Context(), request)
+	states, err := s.store.AddScores(r.Context(), request)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,8 @@ SPDX-License-Identifier: Apache-2.0
 //	append                            the table.Appender makes the event durable, and then the sender gets 200
 //
 // An event is half of an exchange. What needs both halves is left to [Pipeline.FinalizeRow], which the head calls on
-// each row: the last step of redaction, and the conversation_id (conversation.go).
+// each row: the last step of redaction, and the conversation_id (conversation.go). A score (score.go) is no part of an
+// exchange, and goes to a table.Scorer once it is admitted.
 package ingest
 
 import (
@@ -42,6 +43,8 @@ import (
 type Options struct {
 	// Appender stores the events. It is required.
 	Appender table.Appender
+	// Scorer redacts and stores the scores. If it is nil, they are ignored.
+	Scorer table.Scorer
 	// Pipeline is required, and must be the one whose FinalizeRow the Appender calls.
 	Pipeline *Pipeline
 	// Authenticator, or else Routes, restricts who may send the events of which namespaces over HTTP. If both are nil,
@@ -112,7 +115,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	err = h.store(r.Context(), sender, event)
-	if _, isRefused := errors.AsType[*refusalError](err); isRefused {
+	if _, isRefused := errors.AsType[*refusalError](err); isRefused || errors.Is(err, table.ErrInvalid) {
 		h.refuse(w, r, err)
 	} else if errors.Is(err, table.ErrBusy) {
 		retryLater(w, table.ErrBusy)
@@ -147,6 +150,9 @@ func (h *Handler) Ingest(ctx context.Context, event *cloudevents.Event) error {
 
 // store takes ownership of the data of a valid event.
 func (h *Handler) store(ctx context.Context, sender grant, cloudEvent *cloudevents.Event) error {
+	if cloudEvent.Type() == table.ScoreEventType && h.options.Scorer != nil {
+		return h.storeScore(ctx, sender, cloudEvent)
+	}
 	kind, isKnown := parseKind(cloudEvent.Type())
 	if !isKnown {
 		h.metrics.ignored.Inc()

@@ -40,7 +40,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 
 		accepted: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_accepted_total",
-			Help: "Total number of events that were acknowledged as stored, including reports and duplicates.",
+			Help: "Total number of events that were acknowledged as stored, including reports, scores and duplicates.",
 		}),
 		truncated: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_truncated_total",

@@ -68,6 +68,11 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	p.conversations.assign(x)
 }
 
+// RedactScore is [redact.Redactor.RedactScore].
+func (p *Pipeline) RedactScore(score table.Score) table.Score {
+	return p.redactor.RedactScore(score)
+}
+
 // PrepareReplayResult sanitizes, redacts and decodes the result of a replay. It keeps ConversationID, which was copied
 // from the recorded exchange.
 func (p *Pipeline) PrepareReplayResult(x *table.Exchange) {

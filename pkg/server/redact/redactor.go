@@ -12,6 +12,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rewrite"
 	"github.com/sidenote-dev/sidenote/pkg/server/redact/internal/values"
@@ -78,6 +79,21 @@ func (r *Redactor) RedactJoined(x *table.Exchange) bool {
 	}
 	omitResponse(x)
 	return true
+}
+
+// RedactScore returns a valid score with its label and its explanation redacted. A placeholder can be longer than its
+// value, so either may be truncated to stay valid.
+func (r *Redactor) RedactScore(score table.Score) table.Score {
+	redact := func(text string, maxBytes int) string {
+		text = string(redactCredentials(payload.Body{Data: []byte(text)}).Data)
+		if r.isEnabled {
+			text = redactText(r.rules, text)
+		}
+		return strutil.Clip(text, maxBytes)
+	}
+	score.Label = redact(score.Label, table.MaxScoreTextBytes)
+	score.Explanation = redact(score.Explanation, table.MaxExplanationBytes)
+	return score
 }
 
 // IsSensitiveHeader reports whether a header has a sensitive name, or has something to redact in its value.

@@ -1,0 +1,71 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// storeScore passes the score in an event to the Scorer. The error matches [table.ErrInvalid] if the score is malformed.
+func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudevents.Event) error {
+	request, err := scoreScope(sender, newAttributes(event), h.options.Pipeline.teamBy)
+	if err != nil {
+		return err
+	}
+	score, err := table.ParseScore(event.Data())
+	if err != nil {
+		return err
+	}
+	score.ID = cmp.Or(score.ID, event.ID())
+	if score.Time.IsZero() {
+		score.Time, _ = plausibleTimes(event.Time(), h.options.Now(), h.options.LatestTime())
+	}
+	if err := score.Validate(); err != nil {
+		return err
+	}
+
+	request.Scores = []table.Score{score}
+	_, err = h.options.Scorer.AddScores(ctx, request)
+	if errors.Is(err, table.ErrInvalid) {
+		return err
+	}
+	if err != nil {
+		h.metrics.recordRejected(h.options.Now())
+		return fmt.Errorf("add score: %w", err)
+	}
+	h.metrics.recordAccepted(h.options.Now())
+	return nil
+}
+
+// scoreScope returns a request, without scores, for the exchanges that a sender may score and that the attributes of
+// its event select. Unlike an exchange, a score need not name one of the sender's several namespaces.
+func scoreScope(sender grant, attributes attributes, teamBy string) (table.ScoreRequest, error) {
+	where := map[string]string{
+		"namespace": attributes.text("namespace"),
+		"service":   attributes.text("inferenceservicename"),
+		"component": attributes.text("component"),
+	}
+	if teamBy != "" {
+		where[table.MetadataField(teamBy)] = attributes.metadata()[teamBy]
+	}
+	maps.DeleteFunc(where, func(_, value string) bool { return value == "" })
+
+	if claimed, isClaimed := where["namespace"]; isClaimed {
+		if _, refusal := sender.admit(claimed); refusal != nil {
+			return table.ScoreRequest{}, refusal
+		}
+	}
+	// The namespaces are nil if the grant allows any.
+	return table.ScoreRequest{Where: where, Namespaces: sender.namespaces}, nil
+}
