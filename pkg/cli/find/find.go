@@ -106,7 +106,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	}
 	defer source.Close()
 
-	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies}
+	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies, WithScores: true}
 	printHit := printer.NewText(command.OutOrStdout(), sort)
 	if o.output.IsJSON() {
 		query.Projection = table.AllColumns

@@ -135,6 +135,7 @@ func (l *exchangeLookup) firstTwo(
 	ctx context.Context, query table.Query, isWanted func(*table.Exchange) bool,
 ) ([]*table.Exchange, error) {
 	query.Projection = table.AllColumns
+	query.WithScores = true
 	l.unreadable = nil
 	var matches []*table.Exchange
 	for x, err := range table.SkipUnreadable(l.source.Select(ctx, query), &l.unreadable) {
@@ -166,6 +167,9 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 	for _, name := range slices.Sorted(maps.Keys(x.Metadata)) {
 		addValue(table.MetadataField(name), x.Metadata[name])
 	}
+	for _, score := range x.Scores {
+		addValue(table.ScorePrefix+score.Name, formatScore(score))
+	}
 
 	for _, section := range []struct{ name, content string }{
 		{"warning", table.ExplainUnsplit(x.Unsplit)},
@@ -181,6 +185,23 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 		}
 	}
 	return printer.PrintWithHeading(out, x, printer.FormatHeading(x)+"\n"+text.String())
+}
+
+// formatScore returns a line such as: 0 wrong (human, id ui): The address is outdated.
+func formatScore(score table.Score) string {
+	text := score.Label
+	if score.Value != nil {
+		text = strings.TrimSpace(table.FormatScoreValue(*score.Value) + " " + score.Label)
+	}
+	origin := "id " + score.ID
+	if score.Source != "" {
+		origin = string(score.Source) + ", " + origin
+	}
+	text += " (" + origin + ")"
+	if score.Explanation != "" {
+		text += ": " + score.Explanation
+	}
+	return text
 }
 
 // formatBody formats a body. text is its text column, which is empty for binary data.

@@ -55,7 +55,7 @@ func PrintWithHeading(out io.Writer, x *table.Exchange, text string) error {
 	return terminal.WriteSection(out, style, heading, details)
 }
 
-// FormatHit returns a heading, and a line each for the input, the snippets and the output.
+// FormatHit returns a heading, and a line each for the input, the snippets, the output and the scores.
 func FormatHit(hit table.Hit, sort table.Sort) string {
 	x := hit.Exchange
 	heading := FormatHeading(x)
@@ -84,10 +84,23 @@ func FormatHit(hit table.Hit, sort table.Sort) string {
 	if output := table.Excerpt(x.Output); output != "" && outputs == nil {
 		outputs = []string{formatField("output", strutil.Preview(output))}
 	}
+	if len(x.Scores) > 0 {
+		outputs = append(outputs, formatField("scores", formatScores(x.Scores)))
+	}
 	if x.Unsplit != "" {
 		outputs = append(outputs, formatField("warning", table.ExplainUnsplit(x.Unsplit)))
 	}
 	return heading + "\n" + strings.Join(slices.Concat(inputs, others, outputs), "")
+}
+
+// formatScores returns the values by which a filter selects, such as: helpful=0.5  topic=billing.
+func formatScores(scores []table.Score) string {
+	var pairs []string
+	for name, value := range table.ScoreValues(scores) {
+		pairs = append(pairs, name+"="+value)
+	}
+	slices.Sort(pairs)
+	return strings.Join(pairs, "  ")
 }
 
 func formatField(name, text string) string {
