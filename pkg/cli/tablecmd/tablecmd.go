@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/cli/replay"
+	"github.com/sidenote-dev/sidenote/pkg/cli/score"
 	"github.com/sidenote-dev/sidenote/pkg/cli/show"
 	"github.com/sidenote-dev/sidenote/pkg/cli/table"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tail"
@@ -57,6 +58,7 @@ func newCommands(backends Backends) []*cobra.Command {
 		find.NewCommand(backends),
 		show.NewCommand(backends),
 		tail.NewCommand(backends),
+		score.NewCommand(backends),
 		usage.NewCommand(backends),
 		export.NewCommand(backends),
 		drift.NewCommand(backends),

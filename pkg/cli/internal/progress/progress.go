@@ -86,6 +86,12 @@ func newBar(total int, description string) *progressbar.ProgressBar {
 	)
 }
 
+// StartCounter shows a progress bar for a known number of steps, if stderr is a terminal.
+func StartCounter(total int, description string) (advance func(steps int), stop func()) {
+	bar := newBar(total, description)
+	return func(steps int) { _ = bar.Add(steps) }, func() { _ = bar.Finish() }
+}
+
 // StartSpinner shows that work of unknown length is going on, if stderr is a terminal.
 func StartSpinner(description string) (stop func()) {
 	bar := newBar(unknownTotal, description)

@@ -1,0 +1,207 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package score implements "sidenote score", which says how good exchanges were.
+package score
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+type scoreOptions struct {
+	from  tableclient.Flags
+	file  string
+	where []string
+	// defaults has the fields that the flags set.
+	defaults table.Score
+}
+
+// NewCommand returns the command "score".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options scoreOptions
+	command := &cobra.Command{
+		Use:   "score {ID NAME=VALUE... | --file FILE}",
+		Short: "Say how good exchanges were",
+		Long: `Store scores in a running table server. VALUE is a number, or else a label. ID is
+the first word that find prints for an exchange, or its correlation, response or
+request ID. A score replaces an earlier one with the same exchange, name and --id.
+
+A file is CSV with a header, or JSON lines. Its fields are exchange, name, value or
+label, and optionally explanation, source, id and time. exchange is a correlation,
+response or request ID. Nothing is sent unless the whole file is valid.
+
+The exit status is 1 if a score matches no exchange, or several. It then waits for
+up to 14 days, and no query sees it.`,
+		Example: `  # Mark an answer as bad:
+  sidenote score chatcmpl-17 helpful=0 --source human --explanation "Wrong address"
+
+  # Load a file with the columns exchange, name and value:
+  sidenote score --file reviews.csv
+
+  # Find the bad answers:
+  sidenote find --where 'score.helpful<0.5'`,
+		RunE: func(command *cobra.Command, args []string) error {
+			return options.run(command, args, backends)
+		},
+	}
+	options.from.AddTo(command, backends.Cluster)
+	flags := command.Flags()
+	flags.Lookup("from").Usage = "`URL` of the table's web UI. For one of another user or machine, " +
+		"use the URL with the token that it printed at startup"
+	flags.StringVarP(&options.file, "file", "f", "", "CSV or JSON lines `file` with scores, or - for standard input")
+	flags.StringArrayVar(&options.where, "where", nil,
+		"score only an exchange with this `NAME=VALUE`, such as component=predictor, if several have the ID. "+
+			"Can be repeated")
+	flags.StringVar(&options.defaults.ID, "id", "cli",
+		"`ID` of the scores that have none. Give each reviewer their own, so that all count")
+	flags.StringVar((*string)(&options.defaults.Source), "source", "",
+		"`kind` of author of the scores that have none: human, code or llm")
+	flags.StringVar(&options.defaults.Explanation, "explanation", "", "`text` that explains the scores that have none")
+	return command
+}
+
+func (o *scoreOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
+	if !o.from.Location.IsServer() {
+		return errors.New("invalid --from: score requires a running table server, so give the URL of its web UI")
+	}
+	where, err := parseWhere(o.where)
+	if err != nil {
+		return err
+	}
+	list := scoreList{defaults: o.defaults}
+	switch {
+	case o.file != "" && len(args) == 0:
+		err = list.addFile(o.file, command.InOrStdin())
+	case o.file == "" && len(args) >= 2:
+		err = list.addArguments(strings.TrimSpace(args[0]), args[1:])
+	default:
+		err = errors.New("give either an ID and NAME=VALUE, such as chatcmpl-17 helpful=1, or --file")
+	}
+	if err != nil {
+		return err
+	}
+
+	ctx := command.Context()
+	target, err := o.from.Open(ctx, backends, command.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	if o.file == "" {
+		if err := expandShortID(ctx, target, list.scores); err != nil {
+			return err
+		}
+	}
+
+	states, err := send(ctx, target, list.scores, where)
+	if err != nil {
+		return err
+	}
+	return report(command.OutOrStdout(), list.scores, states)
+}
+
+func parseWhere(conditions []string) (map[string]string, error) {
+	where := make(map[string]string)
+	for _, condition := range conditions {
+		comparison, err := table.ParseComparison(condition)
+		if err != nil || comparison.Operator != table.Equal || where[comparison.Field] != "" {
+			return nil, fmt.Errorf("invalid --where %s: must be NAME=VALUE, once for each NAME", condition)
+		}
+		where[comparison.Field] = comparison.Value
+	}
+	return where, nil
+}
+
+// expandShortID gives the scores of one exchange its correlation ID, if they name it as find does. No server knows that
+// form.
+func expandShortID(ctx context.Context, querier table.Querier, scores []table.Score) error {
+	id := scores[0].Exchange
+	timestamp, isShortID := printer.ShortIDTime(id)
+	if !isShortID {
+		return nil
+	}
+	filter := table.Filter{Since: timestamp.Time(), Until: (timestamp + 1).Time()}
+	for x, err := range querier.Select(ctx, table.Query{Filter: filter, Projection: table.WithoutBodies}) {
+		if err != nil {
+			return fmt.Errorf("look up %s: %w", id, err)
+		}
+		if printer.ShortID(x) != id {
+			continue
+		}
+		if isTaken := scores[0].Exchange != id && scores[0].Exchange != x.CorrelationID; isTaken {
+			return fmt.Errorf("several exchanges have the ID %q: use the correlation ID", id)
+		}
+		for i := range scores {
+			scores[i].Exchange = x.CorrelationID
+		}
+	}
+	return nil
+}
+
+func send(
+	ctx context.Context, scorer table.Scorer, scores []table.Score, where map[string]string,
+) ([]table.ScoreState, error) {
+	advance, stop := progress.StartCounter(len(scores), "Storing scores")
+	defer stop()
+
+	var states []table.ScoreState
+	for batch := range slices.Chunk(scores, table.MaxScoresPerRequest) {
+		added, err := scorer.AddScores(ctx, table.ScoreRequest{Scores: batch, Where: where, Await: true})
+		if err != nil && len(states) > 0 {
+			err = fmt.Errorf("stopped after %d of %d scores; it is safe to send all again: %w", len(states), len(scores), err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		states = append(states, added...)
+		advance(len(batch))
+	}
+	return states, nil
+}
+
+// report returns a finding unless all scores are attached.
+func report(out io.Writer, scores []table.Score, states []table.ScoreState) error {
+	const maxListed = 10
+
+	exchanges := make(map[table.ScoreState][]string)
+	for i, state := range states {
+		exchanges[state] = append(exchanges[state], scores[i].Exchange)
+	}
+	fmt.Fprintf(out, "Attached %d of %s\n", len(exchanges[table.ScoreAttached]), strutil.Count(len(scores), "score"))
+
+	var findings []error
+	for _, problem := range []struct {
+		state       table.ScoreState
+		explanation string
+	}{
+		{table.ScoreWaiting, "will wait for up to 14 days. Check these IDs, unless their exchanges are still to come"},
+		{table.ScoreAmbiguous, "matched several exchanges. Add --where, or use correlation IDs instead of these"},
+	} {
+		ids := exchanges[problem.state]
+		if len(ids) == 0 {
+			continue
+		}
+		count := strutil.Count(len(ids), "score")
+		if ids = slices.Compact(ids); len(ids) > maxListed {
+			ids = append(ids[:maxListed], "and more")
+		}
+		findings = append(findings, fmt.Errorf("%s %s:\n  %s", count, problem.explanation, strings.Join(ids, "\n  ")))
+	}
+	return exitstatus.Found(errors.Join(findings...))
+}
