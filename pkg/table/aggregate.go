@@ -41,7 +41,7 @@ type AggregateQuery struct {
 	// TimeZone is the IANA name of the zone in which steps begin, such as Europe/Berlin. Empty means UTC.
 	TimeZone string
 	// Sums has up to 16 names of integer or boolean columns, or [MissingTokens]. Histograms has up to 4. In both, true is
-	// 1, and a negative value is 0.
+	// 1, and a negative value is 0. Sums can also have score.NAME, whose total is signed and in units of [ScoreScale].
 	Sums, Histograms []string
 	// IsWeighted counts each exchange as often as its sampled_rate says, and at least once.
 	IsWeighted bool
@@ -102,8 +102,11 @@ func (s *Sum) Add(other Sum) {
 	s.Count = addSaturating(s.Count, other.Count)
 }
 
-// addSaturating adds two numbers that are not negative. A sender can forge any count.
+// addSaturating stops at the bounds of int64. A sender can forge any count.
 func addSaturating(a, b int64) int64 {
+	if a < 0 {
+		return a + max(b, math.MinInt64-a)
+	}
 	return a + min(b, math.MaxInt64-a)
 }
 

@@ -51,7 +51,12 @@ func NewAggregator(query AggregateQuery) (*Aggregator, error) {
 			return nil, err
 		}
 	}
-	for _, name := range slices.Concat(query.Sums, query.Histograms) {
+	for _, name := range slices.Concat(query.GroupBy, query.Sums) {
+		if err := checkScoreName(name); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range slices.Concat(slices.DeleteFunc(slices.Clone(query.Sums), IsScore), query.Histograms) {
 		if !slices.Contains(measureNames, name) {
 			return nil, Invalidf("cannot aggregate %.100q: use %s", name, suggestName(name, measureNames, measureNames))
 		}
@@ -203,7 +208,7 @@ func (s *aggregateScan) splitByField(ctx context.Context, field Field) error {
 
 	column := field.Columns[0]
 	err := ScanIndexed(ctx, s.set, column, s.rows, func(i int, value Value) {
-		// A foreign file can have a key twice in one map.
+		// A score can have a label after its number, and a foreign file can have a key twice in one map.
 		if value.Key != field.MetadataKey || i < next {
 			return
 		}
@@ -283,21 +288,34 @@ func (s *aggregateScan) weight(i int) int64 {
 
 // sum computes the nth sum of each group.
 func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
+	if IsScore(name) {
+		return ScanIndexed(ctx, s.set, ScoresColumn, s.rows, func(i int, entry Value) {
+			if isScoreNumber(entry, name) {
+				s.groups[i].totals.Sums[n].Add(weigh(entry.Int, s.weight(i)))
+			}
+		})
+	}
 	if err := s.readMeasure(ctx, name); err != nil {
 		return err
 	}
 	for i, number := range s.numbers {
-		if number == nullNumber {
-			continue
+		if number != nullNumber {
+			s.groups[i].totals.Sums[n].Add(weigh(number, s.weight(i)))
 		}
-		weight := s.weight(i)
-		overflow, product := bits.Mul64(uint64(number), uint64(weight))
-		if overflow > 0 || product > math.MaxInt64 {
-			product = math.MaxInt64
-		}
-		s.groups[i].totals.Sums[n].Add(Sum{Total: int64(product), Count: weight})
 	}
 	return nil
+}
+
+// weigh returns the sum of a number that occurs weight times.
+func weigh(number, weight int64) Sum {
+	overflow, product := bits.Mul64(uint64(max(number, -number)), uint64(weight))
+	if overflow > 0 || product > math.MaxInt64 {
+		product = math.MaxInt64
+	}
+	if number < 0 {
+		product = -product
+	}
+	return Sum{Total: int64(product), Count: weight}
 }
 
 // observe computes the nth histogram of each group. It links the rows of each group, so that it can build one histogram

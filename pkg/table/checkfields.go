@@ -19,13 +19,18 @@ import (
 )
 
 // CheckFields tells a misspelled field from a filter that selects nothing. It returns an [UnknownFieldError] if the
-// filter uses a metadata attribute that no exchange in its scope has.
+// filter uses a metadata attribute or a score that no exchange in its scope has.
 func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
-	names := slices.Sorted(maps.Keys(filter.Where))
-	for _, comparison := range filter.Comparisons {
-		names = append(names, comparison.Field)
+	var names []string
+	for _, condition := range filter.conditions() {
+		if condition.field().IsMetadata() {
+			names = append(names, condition.Field)
+		} else if IsScore(condition.Field) {
+			if err := checkScore(ctx, querier, filter.Scope, condition.Field); err != nil {
+				return err
+			}
+		}
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !Comparison{Field: name}.field().IsMetadata() })
 	if len(names) == 0 {
 		return nil
 	}
@@ -36,6 +41,22 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 		return err
 	}
 	return checkAttributes(ctx, querier, Filter{Scope: filter.Scope}, names)
+}
+
+func checkScore(ctx context.Context, querier Querier, scope *Scope, field string) error {
+	filter := Filter{Scope: scope, Where: map[string]string{field: AnyValue}}
+	for _, err := range SkipUnreadable(querier.Select(ctx, Query{Filter: filter, Projection: ShortColumns, Limit: 1}), nil) {
+		return err
+	}
+	names, err := ScoreNames(ctx, querier, Filter{Scope: scope})
+	if err != nil {
+		return err
+	}
+	unknown := &UnknownFieldError{Name: field}
+	for _, name := range names[:min(len(names), maxListedNames)] {
+		unknown.listed = append(unknown.listed, ScorePrefix+name)
+	}
+	return unknown
 }
 
 // checkLatestDay looks for attributes in the last exchange up to the end of a filter's period, and in its day.
@@ -74,7 +95,11 @@ func findUnknown(names, attributes []string) error {
 // maxNameBytes bounds the names that are compared. Senders and callers choose them, and it takes quadratic time.
 const maxNameBytes = 100
 
-// UnknownFieldError names a field that is neither a column nor the attribute of an exchange. It matches [ErrInvalid].
+// maxListedNames bounds the attributes or scores that an error lists.
+const maxListedNames = 100
+
+// UnknownFieldError names a field that is neither a column nor the attribute or score of an exchange. It matches
+// [ErrInvalid].
 type UnknownFieldError struct {
 	Name string
 	// Similar is the field that was probably meant, or empty.
@@ -83,6 +108,12 @@ type UnknownFieldError struct {
 }
 
 func (e *UnknownFieldError) Error() string {
+	switch {
+	case len(e.listed) == 0:
+		return fmt.Sprintf("unknown score %.100q: no exchange has a score yet", e.Name)
+	case IsScore(e.listed[0]):
+		return fmt.Sprintf("unknown score %.100q: use %s", e.Name, listChoices(e.listed))
+	}
 	return fmt.Sprintf("unknown column or attribute %.100q: use %s", e.Name, cmp.Or(e.Similar, listChoices(e.listed)))
 }
 
@@ -91,15 +122,13 @@ func (e *UnknownFieldError) Unwrap() error {
 }
 
 func newUnknownFieldError(wrong string, attributes []string) error {
-	const maxListedAttributes = 100
-
 	var names []string
 	for _, attribute := range attributes {
 		if len(attribute) <= maxNameBytes {
 			names = append(names, MetadataField(attribute))
 		}
 	}
-	listed := slices.Concat(names[:min(len(names), maxListedAttributes)], ColumnFields())
+	listed := slices.Concat(names[:min(len(names), maxListedNames)], ColumnFields())
 	return &UnknownFieldError{Name: wrong, Similar: similarName(wrong, append(names, ColumnFields()...)), listed: listed}
 }
 

@@ -129,6 +129,9 @@ func (c *Column) Format(value Value) string {
 	case TypeBool:
 		return strconv.FormatBool(value.Int != 0)
 	default:
+		if c == ScoresColumn && value.Text == "" {
+			return FormatScoreValue(float64(value.Int) / ScoreScale)
+		}
 		return value.Text
 	}
 }
@@ -166,6 +169,10 @@ func (c *Column) Get(x *Exchange) (Value, bool) {
 // Values calls visit with the column's value in x, unless it is NULL. For a map column it calls visit with each entry,
 // in no particular order.
 func (c *Column) Values(x *Exchange, visit func(Value)) {
+	if c == ScoresColumn {
+		VisitScores(x.Scores, visit)
+		return
+	}
 	if c.Type == TypeMap {
 		for key, text := range *c.field(x).(*map[string]string) {
 			visit(Value{Key: key, Text: text})

@@ -27,7 +27,8 @@ const (
 	GreaterOrEqual Operator = ">="
 )
 
-// AnyValue stands for all values after [NotEqual]. So team!=(any) selects the exchanges without a team.
+// AnyValue stands for all values after [NotEqual]. So team!=(any) selects the exchanges without a team. For a score, it
+// does so after [Equal] too.
 const AnyValue = "(any)"
 
 // operators has <= before <, and >= before >, so that the longest match is found first.
@@ -164,7 +165,12 @@ func (c Comparison) compile() (condition, error) {
 	predicate := func(v Value) bool {
 		return v.Key == field.MetadataKey && c.Operator.holds(strings.Compare(v.Text, c.Value))
 	}
-	if c.Operator == NotEqual && c.Value == AnyValue {
+	if IsScore(c.Field) {
+		var err error
+		if predicate, err = c.scorePredicate(); err != nil {
+			return condition{}, err
+		}
+	} else if c.Operator == NotEqual && c.Value == AnyValue {
 		predicate = func(v Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
 	} else if column := field.Columns[0]; column.isNumeric() {
 		low, high, err := parseIntRange(column, c.Value)

@@ -20,9 +20,11 @@ func newEngine(data storetest.Dataset) table.Querier {
 	complete, pending := data.Rows()
 	partitions := []query.Partition{querytest.NewPartition("rows", complete), querytest.NewPartition("pending", pending)}
 	partitions[1].IsPending = true
-	return query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+	engine := query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
 		return query.Snapshot{Partitions: partitions}, nil
 	}))
+	engine.Scores = querytest.RowsSource(data.ScoreRows())
+	return engine
 }
 
 func TestScopedConformance(t *testing.T) {

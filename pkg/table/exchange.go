@@ -258,5 +258,8 @@ func (x *Exchange) SizeBytes() int64 {
 	for name, value := range x.Metadata {
 		size += len(name) + len(value)
 	}
+	for _, score := range x.Scores {
+		size += baseBytes + len(score.Explanation)
+	}
 	return int64(size)
 }

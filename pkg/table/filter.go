@@ -135,6 +135,15 @@ func (f Filter) Values() url.Values {
 	return values
 }
 
+// conditions returns Where as comparisons in the order of their names, followed by Comparisons.
+func (f Filter) conditions() []Comparison {
+	var conditions []Comparison
+	for _, name := range slices.Sorted(maps.Keys(f.Where)) {
+		conditions = append(conditions, Comparison{Field: name, Operator: Equal, Value: f.Where[name]})
+	}
+	return append(conditions, f.Comparisons...)
+}
+
 // HasWords reports whether the filter has a Text or a Search, and so reads the bodies.
 func (f Filter) HasWords() bool {
 	return f.Text != "" || f.Search != ""
@@ -179,12 +188,12 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 		"today, yesterday, or a time such as 2026-12-21 or 2026-12-21T14:00", text, parameter)
 }
 
-// Field is something to filter or group by: a short column, a metadata attribute, or "id", which stands for any of the
-// four ID columns. Its name is the same in URLs, in the web UI and in --where.
+// Field is something to filter or group by: a short column, a metadata attribute, a score (see [ScoresColumn]), or "id",
+// which stands for any of the four ID columns. Its name is the same in URLs, in the web UI and in --where.
 type Field struct {
 	// Columns hold the field's value. A filter needs a match in only one of them.
 	Columns []*Column
-	// MetadataKey is the name of the attribute if Columns is the metadata column.
+	// MetadataKey is the name of the attribute or the score, if Columns is a map column.
 	MetadataKey string
 }
 
@@ -199,8 +208,12 @@ var IDColumns = []*Column{
 	CorrelationIDColumn, MustColumn("request_id"), MustColumn("response_id"), MustColumn("trace_id"),
 }
 
-// ParseField returns the field with the given name. Any name that is not one of [ColumnFields] is a metadata attribute.
+// ParseField returns the field with the given name. Any name that is neither one of [ColumnFields] nor score.NAME is a
+// metadata attribute.
 func ParseField(name string) Field {
+	if score, isScore := strings.CutPrefix(name, ScorePrefix); isScore {
+		return Field{Columns: []*Column{ScoresColumn}, MetadataKey: score}
+	}
 	if name == anyIDField {
 		return Field{Columns: IDColumns}
 	}
@@ -230,7 +243,7 @@ func ColumnFields() []string {
 // MetadataField returns the name of the field for a metadata attribute.
 func MetadataField(attribute string) string {
 	_, isColumn := LookupColumn(attribute)
-	isTaken := isColumn || attribute == anyIDField || !isFieldParameter(attribute)
+	isTaken := isColumn || attribute == anyIDField || !isFieldParameter(attribute) || IsScore(attribute)
 	// The web UI and the API begin their own URL parameters with an underscore.
 	hasReservedPrefix := strings.HasPrefix(attribute, metadataPrefix) || strings.HasPrefix(attribute, "_")
 	if isTaken || hasReservedPrefix {

@@ -101,9 +101,9 @@ func (p Projection) Includes(column *Column) bool {
 	}
 }
 
-// Apply returns a copy of an exchange with only the columns of the projection.
+// Apply returns a copy of an exchange with only the columns of the projection, and with its scores.
 func (p Projection) Apply(x *Exchange) *Exchange {
-	projected := new(Exchange)
+	projected := &Exchange{Scores: x.Scores}
 	for _, column := range Columns {
 		if p.Includes(column) {
 			column.Values(x, func(value Value) { column.Set(projected, value) })

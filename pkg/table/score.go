@@ -109,37 +109,6 @@ func FormatScoreValue(value float64) string {
 	return strconv.FormatFloat(float64(millionths)/ScoreScale, 'f', -1, 64)
 }
 
-// ScoreValues returns the value of the field score.NAME for each name among the current scores of one exchange. It is
-// the mean of the values, or the newest label if no score of that name has a value.
-func ScoreValues(scores []Score) map[string]string {
-	type summary struct {
-		total, count float64
-		newest       Score
-	}
-	summaries := make(map[string]summary)
-	for _, score := range scores {
-		s := summaries[score.Name]
-		if score.Value != nil {
-			s.total += math.Round(*score.Value * ScoreScale)
-			s.count++
-		}
-		isNewer := score.Time.After(s.newest.Time) || score.Time.Equal(s.newest.Time) && score.ID > s.newest.ID
-		if isNewer {
-			s.newest = score
-		}
-		summaries[score.Name] = s
-	}
-
-	values := make(map[string]string, len(summaries))
-	for name, s := range summaries {
-		values[name] = s.newest.Label
-		if s.count > 0 {
-			values[name] = FormatScoreValue(s.total / s.count / ScoreScale)
-		}
-	}
-	return values
-}
-
 // ScoreRequest is the argument of [Scorer.AddScores].
 type ScoreRequest struct {
 	// Scores has 1 to [MaxScoresPerRequest] valid scores. A zero Time stands for now.

@@ -22,7 +22,7 @@ var tokenColumns = []*Column{MustColumn("input_tokens"), MustColumn("output_toke
 
 // Sort is the order of a [Query]. NULL comes last in both directions. The zero value orders by [Key] alone.
 type Sort struct {
-	// By is one of [SortNames].
+	// By is one of [SortNames], or score.NAME.
 	By           string
 	IsDescending bool
 }
@@ -50,8 +50,8 @@ func (s Sort) String() string {
 
 // Validate returns an error that matches [ErrInvalid], and suggests a name, if exchanges cannot be sorted like this.
 func (s Sort) Validate() error {
-	if s == (Sort{}) {
-		return nil
+	if s == (Sort{}) || IsScore(s.By) {
+		return checkScoreName(s.By)
 	}
 	if names := SortNames(); !slices.Contains(names, s.By) {
 		return Invalidf("cannot sort by %.100q: use %s. A minus sign puts the largest first, as in -duration_ms",
@@ -79,10 +79,13 @@ func scalarColumnNames() []string {
 	return names
 }
 
-// Columns returns the columns whose values [Position.Add] needs. The result must not be modified.
+// Columns returns the columns whose values [Sort.Add] needs. The result must not be modified.
 func (s Sort) Columns() []*Column {
 	if s.By == TotalTokens {
 		return tokenColumns
+	}
+	if IsScore(s.By) {
+		return []*Column{ScoresColumn}
 	}
 	if column, exists := LookupColumn(s.By); exists {
 		return []*Column{column}
@@ -99,17 +102,20 @@ type Position struct {
 	Key      Key
 }
 
-// Position returns the position of an exchange, which needs only its short columns. The sort must be valid.
+// Position returns the position of an exchange, which needs only its short columns and scores. The sort must be valid.
 func (s Sort) Position(x *Exchange) Position {
 	position := Position{Key: x.Key()}
 	for _, column := range s.Columns() {
-		column.Values(x, position.Add)
+		column.Values(x, func(value Value) { s.Add(&position, value) })
 	}
 	return position
 }
 
-// Add takes in the value of one of [Sort.Columns], and copies its text.
-func (p *Position) Add(value Value) {
+// Add takes the value of one of [Sort.Columns] into a position, and copies its text.
+func (s Sort) Add(p *Position, value Value) {
+	if IsScore(s.By) && !isScoreNumber(value, s.By) {
+		return
+	}
 	if p.HasValue {
 		// A sender can forge token counts, so the sum ignores a negative one, and saturates.
 		sum := max(p.Int, 0)
@@ -144,7 +150,8 @@ func (s Sort) Describe(x *Exchange) string {
 	return s.By + " " + s.Columns()[0].Format(Value{Int: position.Int, Text: position.Text})
 }
 
-// FormatPosition returns a position as VALUE:KEY. VALUE is percent-encoded, and empty for NULL. A boolean is 0 or 1.
+// FormatPosition returns a position as VALUE:KEY. VALUE is percent-encoded, and empty for NULL. A boolean is 0 or 1,
+// and a score is in units of [ScoreScale].
 func (s Sort) FormatPosition(position Position) string {
 	value := url.QueryEscape(position.Text)
 	if position.HasValue && s.isNumeric() {
@@ -173,5 +180,5 @@ func (s Sort) ParsePosition(text string) (Position, error) {
 }
 
 func (s Sort) isNumeric() bool {
-	return slices.ContainsFunc(s.Columns(), (*Column).isNumeric)
+	return IsScore(s.By) || slices.ContainsFunc(s.Columns(), (*Column).isNumeric)
 }

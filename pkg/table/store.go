@@ -60,7 +60,7 @@ type Query struct {
 	// Sample omits the exchanges outside a sample, without reading their bodies.
 	Sample     Sample
 	Projection Projection
-	// WithScores fills in Exchange.Scores. A filter or a sort by a score does not need it.
+	// WithScores fills in Exchange.Scores. A filter does not need it, and a sort by a score implies it.
 	WithScores bool
 	// Limit is the maximum number of exchanges. Zero means no limit.
 	Limit int
@@ -69,6 +69,7 @@ type Query struct {
 // Canonical returns the same query with a sort by time written as an order of the keys, in the direction of that sort.
 // For example, the sort "time" becomes OldestFirst, so exchanges at one time are in ascending order of correlation IDs.
 func (q Query) Canonical() Query {
+	q.WithScores = q.WithScores || IsScore(q.Sort.By)
 	if q.Sort.By == TimeColumn.Name {
 		q.OldestFirst = !q.Sort.IsDescending
 		q.Sort = Sort{}
@@ -123,6 +124,8 @@ type ConversationQuery struct {
 	// AsOf is the AsOf of the previous page, or nil for the first page. Later exchanges are ignored. Without it, a
 	// conversation that gets a new turn moves to a page that the caller has already seen.
 	AsOf *Key
+	// WithScores fills in the scores of Conversation.Latest.
+	WithScores bool
 	// Limit is the size of the page, from 1 to MaxConversationsPerPage. A page is longer if it would otherwise end
 	// between two exchanges that have the same key.
 	Limit int

@@ -25,6 +25,9 @@ const unionBatchBytes = 1 << 20
 //
 // Each server folds the resent turns that it has. Search is exact if one server has all turns of a conversation, and
 // the others only its first turns. Until then, it can show a turn that only resends the words, or count too few.
+//
+// A shared exchange gets the scores of all servers that return it. But each server filters and sorts by the scores that
+// it has, so until a score is flushed, its exchange can also match or be listed as it was without it.
 func Union(servers ...Querier) Querier {
 	if len(servers) == 1 {
 		return servers[0]
@@ -63,7 +66,8 @@ func (u union) Aggregate(ctx context.Context, query AggregateQuery) (Aggregation
 	}
 
 	var unreadable UnreadableFiles
-	for x, err := range SkipUnreadable(u.Select(ctx, Query{Filter: query.Filter, Projection: ShortColumns}), &unreadable) {
+	rows := u.Select(ctx, Query{Filter: query.Filter, Projection: ShortColumns, WithScores: query.HasScores()})
+	for x, err := range SkipUnreadable(rows, &unreadable) {
 		if err == nil && batchBytes >= unionBatchBytes {
 			err = mergeBatch()
 		}
@@ -157,7 +161,7 @@ func (m *unionMerge) yieldPosition(position Position) (continues bool) {
 			if seen[key] > yielded[key] {
 				yielded[key]++
 				m.returned++
-				if !m.yield(m.withAllResent(stream), nil) || m.returned == m.query.Limit {
+				if !m.yield(m.mergeCopies(stream), nil) || m.returned == m.query.Limit {
 					return false
 				}
 			}
@@ -169,14 +173,19 @@ func (m *unionMerge) yieldPosition(position Position) (continues bool) {
 	return true
 }
 
-// withAllResent returns the next hit of a stream, with the highest count of resent turns that any server has for it.
-// The turns that are not flushed yet are known to one server only.
-func (m *unionMerge) withAllResent(stream *unionStream) Hit {
+// mergeCopies returns the next hit of a stream, with the highest count of resent turns that any server has for it, and
+// with the scores of all. The turns and scores that are not flushed yet are known to one server only.
+func (m *unionMerge) mergeCopies(stream *unionStream) Hit {
 	hit := stream.front
 	for _, other := range m.streams {
 		x := other.front.Exchange
 		if x != nil && x.Key() == hit.Exchange.Key() && newOrigin(x) == newOrigin(hit.Exchange) {
 			hit.Resent = max(hit.Resent, other.front.Resent)
+			// A caller resumes from the position of an exchange, so the score that it is sorted by must stay.
+			isSameRow := x.Salt == hit.Exchange.Salt && m.compare(other.position, stream.position) == 0
+			if other != stream && isSameRow && len(x.Scores) > 0 {
+				hit.Exchange.Scores = CurrentScores(slices.Concat(hit.Exchange.Scores, x.Scores))
+			}
 		}
 	}
 	return hit

@@ -103,6 +103,9 @@ func (c *Client) Conversations(ctx context.Context, query table.ConversationQuer
 	if query.AsOf != nil {
 		options.Set(asOfParameter, query.AsOf.String())
 	}
+	if query.WithScores {
+		options.Set(scoresParameter, "true")
+	}
 	return callJSON[table.ConversationPage](ctx, c, request{path: "/conversations", filter: query.Filter, options: options})
 }
 

@@ -30,6 +30,7 @@ paths:
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
         - $ref: '#/components/parameters/Sample'
+        - $ref: '#/components/parameters/Scores'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
@@ -77,6 +78,7 @@ paths:
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
         - $ref: '#/components/parameters/Sample'
+        - $ref: '#/components/parameters/Scores'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
@@ -117,11 +119,13 @@ paths:
           schema: {type: string, default: UTC}
         - name: _sums
           in: query
-          description: Up to 16 integer or boolean columns, or `missing_tokens`, separated by commas.
+          description: >-
+            Up to 16 integer or boolean columns, `missing_tokens` or `score.NAME`, separated by commas. The total of a
+            score is in millionths, and can be negative.
           schema: {type: string}
         - name: _histograms
           in: query
-          description: Up to 4 names, as in `_sums`.
+          description: Up to 4 names, as in `_sums`, but no scores.
           schema: {type: string}
         - name: _weighted
           in: query
@@ -181,6 +185,7 @@ paths:
           in: query
           description: The value of `next` on the previous page.
           schema: {type: string}
+        - $ref: '#/components/parameters/Scores'
         - name: _as_of
           in: query
           description: The value of `as_of` on the previous page. It keeps new turns from reordering the list.
@@ -404,12 +409,12 @@ components:
       explode: true
       description: |
         Conditions that must all hold, each as a parameter of its own, such as `?team=risk&status=5xx&since=24h`. Any
-        name other than the four below is a column, `id` for any of the ID columns, or a metadata attribute. Write
-        `metadata.NAME` for an attribute that has the name of a column.
+        name other than the four below is a column, `id` for any of the ID columns, `score.NAME`, or a metadata
+        attribute. Write `metadata.NAME` for an attribute that has the name of a column.
 
         A condition can also compare, as in `?duration_ms>2000&duration_ms<=5000&status!=5xx&time<2026-12-21`. `!=`
         selects all that `=` does not, including NULL, and is an error for an attribute that no exchange has. `<`, `<=`,
-        `>` and `>=` need a scalar column, and never match NULL.
+        `>` and `>=` need a scalar column or a score, and never match NULL.
       schema:
         type: object
         properties:
@@ -427,8 +432,8 @@ components:
       name: _sort
       in: query
       description: >-
-        A scalar column, or `total_tokens` for the sum of input and output tokens. The order is ascending, or descending
-        after a minus sign, as in `-duration_ms`. NULL comes last in both.
+        A scalar column, `score.NAME`, or `total_tokens` for the sum of input and output tokens. The order is ascending,
+        or descending after a minus sign, as in `-duration_ms`. NULL comes last in both.
       schema: {type: string}
     After:
       name: _after
@@ -456,6 +461,11 @@ components:
         from 0 to below 1, which must be at least `FROM` and below `TO`. So `0,0.01` is the same 1 % each time, and
         `0.01,0.02` is another. A search for words cannot be sampled.
       schema: {type: string}
+    Scores:
+      name: _scores
+      in: query
+      description: Add `scores` to each exchange. A sort by a score implies it.
+      schema: {type: boolean, default: false}
     SkipPending:
       name: _skip_pending
       in: query
@@ -495,6 +505,10 @@ components:
         metadata:
           type: object
           additionalProperties: {type: string}
+        scores:
+          description: The newest version of each score, ordered by name and ID. Only with `_scores`.
+          type: array
+          items: {$ref: '#/components/schemas/Score'}
       additionalProperties:
         type: [string, integer, boolean]
     Record:

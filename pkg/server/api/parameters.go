@@ -61,6 +61,9 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 	if filter.Scope != nil {
 		return nil, table.Invalidf("a filter with a scope cannot be sent to a table server")
 	}
+	if filter.IDs != nil {
+		return nil, table.Invalidf("a filter with a list of IDs cannot be sent to a table server")
+	}
 	conditions := slices.Clone(filter.Comparisons)
 	for name, value := range filter.Where {
 		conditions = append(conditions, table.Comparison{Field: name, Operator: table.Equal, Value: value})
@@ -83,7 +86,7 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 // queryOptions are the options of a table.Query.
 var queryOptions = []string{
 	afterParameter, limitParameter, oldestFirstParameter, projectionParameter, sampleParameter, skipPendingParameter,
-	sortParameter,
+	sortParameter, scoresParameter,
 }
 
 func encodeQueryOptions(query table.Query) url.Values {
@@ -91,6 +94,9 @@ func encodeQueryOptions(query table.Query) url.Values {
 	values.Set(limitParameter, strconv.Itoa(query.Limit))
 	values.Set(oldestFirstParameter, strconv.FormatBool(query.OldestFirst))
 	values.Set(skipPendingParameter, strconv.FormatBool(query.SkipPending))
+	if query.WithScores {
+		values.Set(scoresParameter, "true")
+	}
 	if query.Projection != table.AllColumns {
 		values.Set(projectionParameter, string(query.Projection))
 	}
@@ -122,6 +128,9 @@ func (p parameters) query() (table.Query, error) {
 		return table.Query{}, err
 	}
 	if query.SkipPending, err = p.flag(skipPendingParameter); err != nil {
+		return table.Query{}, err
+	}
+	if query.WithScores, err = p.flag(scoresParameter); err != nil {
 		return table.Query{}, err
 	}
 	if query.Sort, err = table.ParseSort(p.options.Get(sortParameter)); err != nil {
@@ -202,6 +211,9 @@ func (p parameters) conversationQuery() (table.ConversationQuery, error) {
 		return table.ConversationQuery{}, err
 	}
 	query := table.ConversationQuery{Filter: p.filter, Limit: limit}
+	if query.WithScores, err = p.flag(scoresParameter); err != nil {
+		return table.ConversationQuery{}, err
+	}
 	if query.Before, err = p.key(beforeParameter); err != nil {
 		return table.ConversationQuery{}, err
 	}

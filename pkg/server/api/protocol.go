@@ -33,6 +33,7 @@ const (
 	projectionParameter    = "_projection"
 	reasonParameter        = "_reason"
 	sampleParameter        = "_sample"
+	scoresParameter        = "_scores"
 	skipPendingParameter   = "_skip_pending"
 	sortParameter          = "_sort"
 	stepParameter          = "_step"

@@ -113,7 +113,7 @@ func (s *Server) admit(handle handlerFunc) handlerFunc {
 }
 
 func (s *Server) routes() []route {
-	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter}
+	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter, scoresParameter}
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.

@@ -60,9 +60,12 @@ type recordEncoder interface {
 	Encode(record any) error
 }
 
+// cborEncoding keeps the fractions of a second that order the versions of a score.
+var cborEncoding, _ = cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode()
+
 func newRecordEncoder(w io.Writer, mediaType string) recordEncoder {
 	if mediaType == cborMediaType {
-		return cbor.NewEncoder(w)
+		return cborEncoding.NewEncoder(w)
 	}
 	return jsonEncoder{w: w}
 }

@@ -55,6 +55,10 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	if err != nil {
 		return err
 	}
+	if conditions := query.Filter.ScoreConditions(); len(conditions) > 0 {
+		return table.Invalidf("cannot follow exchanges by %.100s, because they complete before they are scored: "+
+			"search for them instead", conditions[0].Field)
+	}
 	search, err := table.NewSearch(query.Filter)
 	if err != nil {
 		return err

@@ -214,6 +214,12 @@ func (n Name) Partition() string {
 	return prefix
 }
 
+// Tenant returns the slugs of the namespace, the team attribute and the team. They are empty unless
+// [Name.IsPartitioned], and the last two also if the table had no --team-by.
+func (n Name) Tenant() (namespace, teamBy, team string) {
+	return n.namespace, n.teamBy, n.team
+}
+
 // Directory returns the first element of the name, such as "day=2026-12-21/".
 func (n Name) Directory() string {
 	return strings.SplitAfterN(n.text, "/", 2)[0]

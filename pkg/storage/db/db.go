@@ -170,6 +170,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	if err := db.registerMetrics(); err != nil || db.options.isForScores() {
 		return err
 	}
+	db.engine.Scores = db.scores.source
 	return db.scores.resume()
 }
 

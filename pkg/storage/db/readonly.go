@@ -62,7 +62,9 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 		return nil, err
 	}
 
-	r.Querier = query.NewEngine(r.source())
+	engine := query.NewEngine(r.source())
+	engine.Scores = r.scores.source()
+	r.Querier = engine
 	r.models = &modelRegistry{state: saved}
 	return r, nil
 }

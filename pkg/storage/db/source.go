@@ -133,8 +133,10 @@ func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (
 
 // blockPartition describes a listed block. conversationID is empty unless the query is for one conversation.
 func (s *source) blockPartition(f file, listed fileList, conversationID string) query.Partition {
+	namespace, teamBy, team := f.name.Tenant()
 	return query.Partition{
 		Name:     f.object.Name,
+		Tenant:   query.Tenant{Namespace: namespace, TeamBy: teamBy, Team: team},
 		Times:    f.name.TimeRange(),
 		CacheKey: f.object.Name + "@" + f.object.Version,
 		Open: func(ctx context.Context) (table.RowSet, func(), error) {

@@ -49,6 +49,8 @@ type aggregation[T partial[T]] struct {
 	empty   func() T
 	// estimateBytes returns the memory of the result for a number of rows.
 	estimateBytes func(rows int) int
+	// scansScores is true if compute reads table.ScoresColumn.
+	scansScores bool
 }
 
 // run merges the results of all partitions, and returns those that it had to skip.
@@ -59,6 +61,7 @@ func (a aggregation[T]) run(
 	if err != nil {
 		return total, nil, err
 	}
+	planner.scansScores = a.scansScores
 	windows, err := planner.windows(ctx, planner.period, oldestFirst, maxWindowDays)
 	if err != nil {
 		return total, nil, err
@@ -106,8 +109,7 @@ func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan, maxBy
 			return sum.add(ctx, cached.(T))
 		}
 		return a.withResult(ctx, partition, matcher, unmerged, func(result T) error {
-			// A lookup of IDs is not repeated, and they would make a long key.
-			if partition.CacheKey != "" && matcher.Filter().IDs == nil {
+			if partition.CacheKey != "" && p.isCacheable() {
 				e.cache.add(p.purged, key, result, result.SizeBytes())
 			}
 			return sum.add(ctx, result)
@@ -185,7 +187,7 @@ func filterKey(matcher *table.Matcher) string {
 	filter := matcher.Filter()
 	key := fmt.Sprintf("%q %q %q %q %d", filter.Where, filter.Comparisons, filter.Text, filter.Search, matcher.TimeRange())
 	if filter.IDs != nil {
-		key += " IDs"
+		key += " IDs" // No result is cached under this key, because a lookup is not repeated.
 	}
 	if filter.Scope != nil {
 		key += fmt.Sprintf(" %q", *filter.Scope)
@@ -204,6 +206,7 @@ func (e *Engine) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 		compute:       aggregator.Aggregate,
 		empty:         aggregator.NewPartial,
 		estimateBytes: aggregator.EstimateBytes,
+		scansScores:   query.HasScores(),
 	}.run(ctx, e, query.Filter)
 	if err != nil {
 		return table.Aggregation{}, err

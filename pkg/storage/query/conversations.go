@@ -37,6 +37,7 @@ func (e *Engine) Conversations(ctx context.Context, query table.ConversationQuer
 	if err != nil {
 		return table.ConversationPage{}, err
 	}
+	planner.fillsScores = query.WithScores
 	lister := &conversationLister{query: query, planner: planner, isSeen: make(map[string]bool)}
 	if err := lister.findLatestTurns(ctx); err != nil {
 		return table.ConversationPage{}, err

@@ -19,6 +19,9 @@ SPDX-License-Identifier: Apache-2.0
 // Aggregations (aggregate.go) compute a partial result for each partition and merge them. The partial
 // results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
 //
+// Scores are rows of a second source. A query that needs them pairs each partition with those that can have its scores
+// (scores.go), and reads it with one more column (scoredrows.go). The rest of the engine does not know about the join.
+//
 // A partition can fail in three ways. If it is unreadable, it is skipped and named once in the result. If it was
 // replaced, deleted or moved during the query, it is opened again, or the query goes on from a new snapshot, and ends
 // with [table.ErrConflict] only if the same one keeps failing. Any other error ends the query.
@@ -35,8 +38,8 @@ type Engine struct {
 	// MaxAggregationBytes bounds the memory for merging the results of one aggregation. It is 160 MiB unless it is set
 	// before the first query. Beyond it, the error matches [table.ErrInvalid].
 	MaxAggregationBytes int
-	// Scores has the rows of [table.ScoreRow]. It may be nil. Set it before the first query. Only queries that name a
-	// score or ask for scores read it. Call Purge after an erasure in it too.
+	// Scores has the rows of [table.ScoreRow]. Only queries that name a score or ask for scores read it. Set it before
+	// the first query, and call Purge after an erasure in it too. If it is nil, nothing is joined.
 	Scores Source
 
 	source Source

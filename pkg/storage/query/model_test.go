@@ -8,6 +8,7 @@ package query_test
 import (
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -24,6 +25,13 @@ func TestConformance(t *testing.T) {
 			random.Shuffle(len(rows), reflect.Swapper(rows))
 			s.add(rows...)
 		}
+		// The versions of a score are in different files, of which the last is like the head.
+		scores, _ := newStorage(t)
+		engine.Scores = scores
+		for rows := range slices.Chunk(data.ScoreRows(), 7) {
+			scores.add(rows...)
+		}
+		scores.files[len(scores.files)-1].isPending = true
 		_, pending := data.Rows()
 		s.add(pending...)
 		s.files[len(s.files)-1].isPending = true

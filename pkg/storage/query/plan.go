@@ -37,16 +37,42 @@ type plan struct {
 	sample table.Sample
 	// partitions are the snapshot's partitions that overlap the window.
 	partitions []Partition
-	release    func()
+	releases   []func()
+	// scores is nil unless the query needs them.
+	scores *scoreJoin
 	// purged is canceled by the first purge after the snapshot was begun.
 	purged     context.Context
 	unreadable *unreadableFiles
 }
 
 func (p *plan) close() {
-	if p.release != nil {
-		p.release()
+	for _, release := range p.releases {
+		release()
 	}
+}
+
+// takeSnapshot returns the partitions of a source, which the plan releases.
+func (p *plan) takeSnapshot(ctx context.Context, source Source, hint table.Filter) ([]Partition, error) {
+	matcher, err := table.Compile(hint)
+	if err != nil {
+		return nil, err
+	}
+	snapshot, err := source.Snapshot(ctx, matcher)
+	if err != nil {
+		return nil, fmt.Errorf("list partitions: %w", err)
+	}
+	if snapshot.Release != nil {
+		p.releases = append(p.releases, snapshot.Release)
+	}
+	for _, file := range snapshot.Unreadable {
+		p.unreadable.add(file)
+	}
+	return snapshot.Partitions, nil
+}
+
+// isCacheable reports whether the results so far depend only on the cache keys of their partitions and on filterKey.
+func (p *plan) isCacheable() bool {
+	return p.matcher.Filter().IDs == nil && (p.scores == nil || !p.scores.isIncomplete.Load())
 }
 
 // matcherFor returns the cheapest matcher that gives the right result for a partition.

@@ -34,7 +34,10 @@ type planner struct {
 	// untimedMatcher has the rest of the filter.
 	untimedMatcher *table.Matcher
 	skipsPending   bool
-	unreadable     unreadableFiles
+	// scansScores is for a query that reads table.ScoresColumn apart from its filter, and fillsScores for one that returns
+	// Exchange.Scores.
+	scansScores, fillsScores bool
+	unreadable               unreadableFiles
 
 	days    []table.TimeRange
 	hasDays bool
@@ -116,25 +119,41 @@ func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, e
 		return nil, err
 	}
 
-	purged := p.engine.cache.nextPurge()
-	snapshot, err := p.engine.source.Snapshot(ctx, matcher)
-	if err != nil {
-		return nil, fmt.Errorf("list partitions: %w", err)
-	}
-	for _, file := range snapshot.Unreadable {
-		p.unreadable.add(file)
-	}
-	isSkipped := func(partition Partition) bool {
-		return !window.Overlaps(partition.Times) || p.skipsPending && partition.IsPending
-	}
-	return &plan{
+	result := &plan{
 		matcher:        matcher,
 		untimedMatcher: p.untimedMatcher,
-		partitions:     slices.DeleteFunc(slices.Clone(snapshot.Partitions), isSkipped),
-		release:        snapshot.Release,
-		purged:         purged,
+		purged:         p.engine.cache.nextPurge(),
 		unreadable:     &p.unreadable,
-	}, nil
+	}
+	if err := p.listPartitions(ctx, result); err != nil {
+		result.close()
+		return nil, err
+	}
+	return result, nil
+}
+
+// listPartitions sets the partitions of a plan, and joins them with their scores if the query needs those.
+func (p *planner) listPartitions(ctx context.Context, result *plan) error {
+	filter := result.matcher.Filter()
+	conditions := filter.ScoreConditions()
+	requiresScore := slices.ContainsFunc(conditions, func(c table.Comparison) bool { return c.Operator != table.NotEqual })
+	if needsScores := len(conditions) > 0 || p.scansScores || p.fillsScores; needsScores && p.engine.Scores != nil {
+		scores, err := result.takeSnapshot(ctx, p.engine.Scores, table.Filter{Since: filter.Since, Until: filter.Until})
+		if err != nil || requiresScore && len(scores) == 0 {
+			return err
+		}
+		result.scores = newScoreJoin(p.engine.cache, result, scores, p.fillsScores)
+	}
+
+	partitions, err := result.takeSnapshot(ctx, p.engine.source, filter.WithoutScores())
+	window := result.matcher.TimeRange()
+	result.partitions = slices.DeleteFunc(slices.Clone(partitions), func(partition Partition) bool {
+		return !window.Overlaps(partition.Times) || p.skipsPending && partition.IsPending
+	})
+	if err != nil || result.scores == nil {
+		return err
+	}
+	return result.scores.addScores(ctx, requiresScore)
 }
 
 // readWindow calls read with a plan, and after a conflict with a new one.
@@ -143,11 +162,10 @@ func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, 
 	for {
 		var result T
 		plan, err := p.newPlan(ctx, window)
-		if err != nil {
-			return result, err
+		if err == nil {
+			result, err = read(plan)
+			plan.close()
 		}
-		result, err = read(plan)
-		plan.close()
 		if !conflicts.allowsRetry(err) {
 			return result, err
 		}

@@ -134,7 +134,9 @@ func (r *ranker) scanValues(
 		rows[i] = rankedRow{partition: partition, row: row, numRows: set.NumRows()}
 	}
 	for _, column := range r.sort.Columns() {
-		err := table.ScanIndexed(ctx, set, column, selection, func(i int, value table.Value) { rows[i].Add(value) })
+		err := table.ScanIndexed(ctx, set, column, selection, func(i int, value table.Value) {
+			r.sort.Add(&rows[i].Position, value)
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -39,6 +39,7 @@ func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 				return
 			}
 			planner.skipsPending = query.SkipPending
+			planner.fillsScores = query.Canonical().WithScores
 			s := &searcher{planner: planner, query: query, search: search, yield: yield}
 			if err := s.run(ctx); !s.isDone && s.yieldUnreadable() && err != nil {
 				yield(table.Hit{}, err)
@@ -62,7 +63,7 @@ type searcher struct {
 
 func (s *searcher) run(ctx context.Context) error {
 	selection := s.query.Query
-	selection.Limit, selection.Projection = 0, table.ShortColumns
+	selection.Limit, selection.Projection, selection.WithScores = 0, table.ShortColumns, false
 	batchRows := minBatchRows
 	if s.query.Limit > 0 {
 		batchRows = min(batchRows, s.query.Limit)

@@ -53,6 +53,7 @@ func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 			return
 		}
 		planner.skipsPending = query.SkipPending
+		planner.fillsScores = query.Canonical().WithScores
 
 		s := &selector{planner: planner, query: query.Canonical(), yield: yield, last: query.After}
 		if err := s.run(ctx); err != nil && s.yieldUnreadable() {

@@ -36,6 +36,20 @@ type Snapshot struct {
 	Release func()
 }
 
+// Tenant names a namespace and a team, in any form that is the same for exchanges and scores. TeamBy and Team are empty
+// if the rows were not divided by a team attribute.
+type Tenant struct {
+	Namespace, TeamBy, Team string
+}
+
+// excludes reports whether no row can be of both tenants.
+func (t Tenant) excludes(other Tenant) bool {
+	if t.Namespace == "" || other.Namespace == "" {
+		return false
+	}
+	return t.Team != other.Team && t.TeamBy == other.TeamBy || t.Namespace != other.Namespace
+}
+
 // Partition is a set of rows that a query can read or skip as a whole: a block, or a part of the head. Its functions
 // may be called concurrently and more than once.
 type Partition struct {
@@ -43,6 +57,8 @@ type Partition struct {
 	Name string
 	// Times includes the time of every row. It may be wider, but a narrow range saves work.
 	Times table.TimeRange
+	// Tenant is that of every row, or the zero value if that is unknown. It saves work when scores are joined.
+	Tenant Tenant
 	// IsPending is true if the rows are events that still wait for the other event of their exchange.
 	IsPending bool
 	// CacheKey identifies the content of an immutable partition, for example by its name and version. Results are not

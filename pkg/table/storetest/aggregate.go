@@ -26,7 +26,7 @@ func (s *suite) checkAggregate() error {
 	invalid := []table.AggregateQuery{
 		{GroupBy: []string{""}}, {GroupBy: []string{"id"}}, {GroupBy: []string{"time"}},
 		{GroupBy: []string{"input"}}, {GroupBy: []string{"metadata"}}, {GroupBy: []string{"service", " model"}},
-		{Sums: []string{"model"}}, {Histograms: []string{TeamAttribute}},
+		{Sums: []string{"model"}}, {Histograms: []string{TeamAttribute}}, {Histograms: scoreFields},
 		{Limit: -1}, {Limit: table.MaxGroups + 1},
 		{Step: table.Day, Filter: table.Filter{Since: firstNoon}}, {Step: table.Day, Filter: table.Filter{Until: Now}},
 		{Filter: period, Step: "week"}, {Filter: period, Step: "0s"}, {Filter: period, Step: "1s"},
@@ -81,10 +81,12 @@ func (s *suite) aggregateChanges(query *table.AggregateQuery) []func() {
 	}
 	return []func(){
 		func() { query.Filter = s.randomFilter() },
-		func() { query.GroupBy = some(slices.Concat(orderedFields, attributeFields), 0, 1, 1, 2, 3) },
+		func() {
+			query.GroupBy = some(slices.Concat(orderedFields, attributeFields, scoreFields), 0, 1, 1, 2, 3)
+		},
 		func() { query.Step = pick(s.random, "", "", "7m", "6h", table.Day, table.Day, table.Month) },
 		func() { query.TimeZone = pick(s.random, timeZones...) },
-		func() { query.Sums = some(measures, 0, 2, 4) },
+		func() { query.Sums = some(slices.Concat(measures, scoreFields), 0, 2, 4) },
 		func() { query.Histograms = some(measures, 0, 1, 2) },
 		func() { query.IsWeighted = oneIn(s.random, 2) },
 		func() { query.Limit = pick(s.random, 0, 0, 1, 3, 8) },
@@ -139,6 +141,7 @@ func (m model) aggregate(query table.AggregateQuery) table.Aggregation {
 func (r *row) groupValues(query table.AggregateQuery) []string {
 	values := make([]string, len(query.GroupBy))
 	for i, field := range query.GroupBy {
+		values[i] = r.labels[field]
 		if value := r.value(field); value != nil {
 			values[i] = format(value)
 		}
@@ -227,5 +230,8 @@ func (r *row) measureValue(name string) (value int64, isSet bool) {
 		return 1, true
 	}
 	number, _ := r.value(name).(float64)
+	if slices.Contains(scoreFields, name) {
+		return millionths(number), r.value(name) != nil
+	}
 	return int64(number), r.value(name) != nil
 }

@@ -50,14 +50,20 @@ type Record struct {
 	Exchange  *table.Exchange
 	IsPending bool
 
+	// scores has every version of the exchange's scores, in the order of their arrival.
+	scores []table.Score
 	// events are the events of the exchange that have arrived. The last record of an agent can have its final report too.
 	events []table.Event
 	// newMessages is the part of a chat request after the model's last message. It is empty without a history.
 	newMessages string
 }
 
-// AppendTo sends the events of the records to a table.
-func (d Dataset) AppendTo(t *testing.T, appender table.Appender) {
+// AppendTo sends the events of the records to a table, and then their scores.
+func (d Dataset) AppendTo(t *testing.T, appender interface {
+	table.Appender
+	table.Scorer
+},
+) {
 	t.Helper()
 	for _, record := range d {
 		for _, event := range record.events {
@@ -65,6 +71,15 @@ func (d Dataset) AppendTo(t *testing.T, appender table.Appender) {
 			if err := appender.Append(t.Context(), &event); err != nil {
 				t.Fatalf("append %s of %s: %v", event.Kind, record.Exchange.CorrelationID, err)
 			}
+		}
+	}
+	request := table.ScoreRequest{Await: true}
+	for _, record := range d {
+		request.Scores = append(request.Scores, record.scores...)
+	}
+	if len(request.Scores) > 0 {
+		if _, err := appender.AddScores(t.Context(), request); err != nil {
+			t.Fatalf("add scores: %v", err)
 		}
 	}
 }
@@ -112,6 +127,7 @@ func newDataset(seed uint64) Dataset {
 	}
 	slices.SortStableFunc(g.data, func(a, b Record) int { return compareKeys(a.Exchange.Key(), b.Exchange.Key()) })
 	g.addFinalReports()
+	g.addScores()
 	return g.data
 }
 

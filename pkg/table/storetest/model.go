@@ -30,6 +30,9 @@ type row struct {
 	columns map[string]any
 	// texts are the strings that a search reads, and newTexts the ones outside a resent history. Both are in lower case.
 	texts, newTexts []string
+	// scores are the current ones. The number of each score's field is among the columns, and its label in labels.
+	scores []table.Score
+	labels map[string]string
 }
 
 func newModel(data Dataset) model {
@@ -41,6 +44,7 @@ func newModel(data Dataset) model {
 		}
 		r.columns["time"] = float64(r.Time)
 		r.collectTexts(record.newMessages)
+		r.setScores(record.scores)
 		m = append(m, r)
 	}
 	return m
@@ -127,6 +131,10 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		return !r.satisfies(field, table.Equal, operand)
 	case field == "id":
 		return slices.Contains([]string{r.CorrelationID, r.RequestID, r.ResponseID, r.TraceID}, operand)
+	case operand == table.AnyValue:
+		return value != nil || r.labels[field] != ""
+	case operand == "polite" || operand == "rude":
+		return r.labels[field] == operand
 	case value == nil:
 		return false
 	}
@@ -205,6 +213,9 @@ func (r *row) position(sort table.Sort) table.Position {
 		position.Text = value
 	case float64:
 		position.Int = int64(value)
+		if slices.Contains(scoreFields, sort.By) {
+			position.Int = millionths(value)
+		}
 	case bool:
 		if value {
 			position.Int = 1
@@ -279,8 +290,11 @@ func midnight(t table.Timestamp) time.Time {
 	return t.Time().Truncate(24 * time.Hour)
 }
 
-func (r *row) project(projection table.Projection) *table.Exchange {
+func (r *row) project(projection table.Projection, withScores bool) *table.Exchange {
 	x := *r.Exchange
+	if withScores {
+		x.Scores = r.scores
+	}
 	if projection == table.WithoutBodies || projection == table.ShortColumns {
 		x.SearchText, x.Request, x.RequestBinary, x.Response = "", "", nil, ""
 	}
@@ -325,8 +339,8 @@ func (m model) firstWithInput() *row {
 }
 
 // summarize sums up the turns of one conversation.
-func (m model) summarize() table.Conversation {
-	c := table.Conversation{Latest: m.last().project(table.WithoutBodies), Start: m[0].Time, Turns: len(m)}
+func (m model) summarize(withScores bool) table.Conversation {
+	c := table.Conversation{Latest: m.last().project(table.WithoutBodies, withScores), Start: m[0].Time, Turns: len(m)}
 	c.Latest.Input, c.Latest.Output = excerpt(c.Latest.Input), excerpt(c.Latest.Output)
 	if first := m.firstWithInput(); first != nil {
 		c.FirstInput = excerpt(first.Input)

@@ -108,6 +108,9 @@ func (s *suite) comparePages(
 	nulls := len(matches.keep(isNull))
 	s.cover("a sort by a column with some NULLs", nulls > 0 && nulls < len(matches))
 
+	hasScores := slices.ContainsFunc(matches, func(r *row) bool { return len(r.scores) > 1 })
+	s.cover("several scores of an exchange", hasScores && returnsScores(query))
+
 	for page := 1; page <= maxPages; page++ {
 		got, err := readPage(query)
 		if err != nil {
@@ -120,7 +123,7 @@ func (s *suite) comparePages(
 		}
 		var want []table.Hit
 		for _, r := range rows {
-			want = append(want, table.Hit{Exchange: r.project(query.Projection), Resent: resent[r]})
+			want = append(want, table.Hit{Exchange: r.project(query.Projection, returnsScores(query)), Resent: resent[r]})
 		}
 		if err := compareHits(got, want); err != nil {
 			return fmt.Errorf("page %d: %w", page, err)
@@ -292,7 +295,7 @@ func nextPage(query table.ConversationQuery, remaining []model) (table.Conversat
 	for _, turns := range remaining {
 		turns = turns.matching(table.Filter{Since: page.Since})
 		summed = append(summed, turns)
-		page.Conversations = append(page.Conversations, turns.summarize())
+		page.Conversations = append(page.Conversations, turns.summarize(query.WithScores))
 	}
 	return page, summed
 }

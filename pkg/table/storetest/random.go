@@ -27,6 +27,9 @@ var (
 		{Comparisons: []table.Comparison{{Field: TeamAttribute, Operator: table.Less, Value: "a"}}},
 		// A misspelled name would select everything.
 		{Comparisons: []table.Comparison{{Field: "staus", Operator: table.NotEqual, Value: "200"}}},
+		{Comparisons: []table.Comparison{{Field: "score.helpfull", Operator: table.NotEqual, Value: "1"}}},
+		{Comparisons: []table.Comparison{{Field: "score.helpful", Operator: table.Less, Value: "good"}}},
+		{Where: map[string]string{"score.": "1"}},
 		{Text: strings.Repeat("a", 1001)},
 	}
 )
@@ -37,11 +40,14 @@ func (s *suite) randomFilter() table.Filter {
 	anchor := pick(s.random, pick(s.random, s.model, s.model, s.model, s.all)...)
 	filter := table.Filter{Where: make(map[string]string)}
 	for range pick(s.random, 0, 1, 1, 1, 1, 2, 2, 2, 3) {
-		addCondition := pick(s.random, s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords)
+		addCondition := pick(s.random,
+			s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords, s.addScoreCondition)
 		addCondition(&filter, anchor)
 	}
-	// A negation is invalid if no exchange in the scope has the attribute.
-	isOfAttribute := func(c table.Comparison) bool { return slices.Contains(attributeFields, c.Field) }
+	// A negation is invalid if no exchange in the scope has the attribute or the score.
+	isOfAttribute := func(c table.Comparison) bool {
+		return slices.Contains(attributeFields, c.Field) || slices.Contains(scoreFields, c.Field)
+	}
 	if s.backend.supports(FilterScope) && !slices.ContainsFunc(filter.Comparisons, isOfAttribute) && oneIn(s.random, 6) {
 		filter.Scope = s.randomScope()
 	}
@@ -142,10 +148,12 @@ func (s *suite) randomQuery() table.Query {
 		OldestFirst: oneIn(s.random, 2),
 		SkipPending: oneIn(s.random, 4),
 		Projection:  pick(s.random, table.AllColumns, table.WithoutBodies, table.WithoutTexts, table.ShortColumns),
+		WithScores:  oneIn(s.random, 2),
 		Limit:       pick(s.random, 0, 1, 3, 10, 70),
 	}
 	if oneIn(s.random, 2) {
-		query.Sort.By = pick(s.random, pick(s.random, orderedFields, orderedFields, []string{"time", "total_tokens"})...)
+		names := pick(s.random, orderedFields, orderedFields, scoreFields, []string{"time", "total_tokens"})
+		query.Sort.By = pick(s.random, names...)
 		query.Sort.IsDescending = oneIn(s.random, 2)
 	}
 	if oneIn(s.random, 4) {
@@ -171,6 +179,7 @@ func (s *suite) randomSearch() table.SearchQuery {
 
 func (s *suite) randomConversationQuery() table.ConversationQuery {
 	query := table.ConversationQuery{Filter: s.randomFilter(), Limit: pick(s.random, 1, 4, 15, 1000)}
+	query.WithScores = oneIn(s.random, 2)
 	if oneIn(s.random, 3) {
 		// As if the later exchanges had arrived while the caller was paging.
 		query.AsOf = new(pick(s.random, s.all...).Key())
@@ -184,6 +193,7 @@ func (s *suite) randomErasure() table.Filter {
 		filter := s.randomFilter()
 		isNegation := func(c table.Comparison) bool { return c.Operator == table.NotEqual }
 		isAccepted := filter.Search == "" && filter.Scope == nil && !slices.ContainsFunc(filter.Comparisons, isNegation)
+		isAccepted = isAccepted && len(filter.ScoreConditions()) == 0
 		if count := len(s.model.matching(filter)); isAccepted && count > 0 && count <= len(s.model)/3 {
 			return filter
 		}

@@ -115,7 +115,7 @@ func (s *suite) tryErase(filter table.Filter) error {
 			return fmt.Errorf("got %s, want %d exchanges and no remains", toJSON(got), want)
 		}
 	}
-	if err := errors.Join(s.tryCount(filter), s.trySelect(table.Query{})); err != nil {
+	if err := errors.Join(s.tryCount(filter), s.trySelect(table.Query{WithScores: true})); err != nil {
 		return fmt.Errorf("afterwards: %w", err)
 	}
 	return nil

@@ -62,6 +62,7 @@ var (
 		{"Conversations", (*suite).checkConversations},
 		{"MetadataKeys", (*suite).checkMetadataKeys},
 		{FilterScope, (*suite).checkScope},
+		{"ScoreNames", (*suite).checkScoreNames},
 	}
 	// Erase changes the data, so it comes last.
 	storeChecks = []check{

@@ -1,0 +1,226 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+// severalDays is the key of scoreJoin.byDay for the partitions that are not within one day.
+const severalDays = table.Timestamp(math.MinInt64)
+
+// scoreJoin is the snapshot of the scores for one plan. A score row has the time of its exchange, so the join finds the
+// scores of some exchanges by their times, and then compares the rest of the key.
+type scoreJoin struct {
+	cache *resultCache
+	plan  *plan
+	// fillsScores sets Exchange.Scores in the rows that are read.
+	fillsScores bool
+
+	all   []*scorePartition
+	byDay map[table.Timestamp][]*scorePartition
+	// isIncomplete is set once a partition was unreadable. From then on, no result may be cached.
+	isIncomplete atomic.Bool
+}
+
+// scorePartition is a partition of score rows.
+type scorePartition struct {
+	*Partition
+
+	// mu lets one reader build the index while the others wait.
+	mu sync.Mutex
+	// headIndex is the index of a partition without a cache key. The other indexes are in the cache.
+	headIndex []timedRow
+}
+
+func newScoreJoin(cache *resultCache, p *plan, scores []Partition, fillsScores bool) *scoreJoin {
+	j := &scoreJoin{cache: cache, plan: p, fillsScores: fillsScores, byDay: make(map[table.Timestamp][]*scorePartition)}
+	for i := range scores {
+		s := &scorePartition{Partition: &scores[i]}
+		j.all = append(j.all, s)
+		j.byDay[dayKey(s.Times)] = append(j.byDay[dayKey(s.Times)], s)
+	}
+	return j
+}
+
+func dayKey(times table.TimeRange) table.Timestamp {
+	if times.Min/day != times.Max/day {
+		return severalDays
+	}
+	return times.Min / day
+}
+
+// addScores gives the partitions of the plan the column [table.ScoresColumn]. If the filter requires a score, it drops
+// the partitions that have none.
+func (j *scoreJoin) addScores(ctx context.Context, requiresScore bool) error {
+	var joined []Partition
+	for _, partition := range j.plan.partitions {
+		sources, err := j.findSources(ctx, partition)
+		if err != nil {
+			return err
+		}
+		if len(sources) > 0 || !requiresScore {
+			joined = append(joined, j.join(partition, sources))
+		}
+	}
+	j.plan.partitions = joined
+	return nil
+}
+
+// findSources returns the partitions that can have scores for a partition of exchanges.
+func (j *scoreJoin) findSources(ctx context.Context, exchanges Partition) ([]*scorePartition, error) {
+	lists := [][]*scorePartition{j.all}
+	if key := dayKey(exchanges.Times); key != severalDays {
+		lists = [][]*scorePartition{j.byDay[key], j.byDay[severalDays]}
+	}
+	var sources []*scorePartition
+	for _, list := range lists {
+		for _, s := range list {
+			isSource := s.Times.Overlaps(exchanges.Times) && !s.Tenant.excludes(exchanges.Tenant)
+			if isSource && s.CacheKey == "" {
+				// One late score makes the head span weeks, whose results could otherwise not be cached.
+				index, err := j.index(ctx, s)
+				if err := j.plan.handleFailure(s.Partition, j.skipUnreadable(err)); err != nil {
+					return nil, err
+				}
+				isSource = len(within(index, exchanges.Times)) > 0
+			}
+			if isSource {
+				sources = append(sources, s)
+			}
+		}
+	}
+	return sources, nil
+}
+
+// join returns a partition with its scores. Its cache key stands for both.
+func (j *scoreJoin) join(exchanges Partition, sources []*scorePartition) Partition {
+	joined := exchanges
+	for _, s := range sources {
+		if s.CacheKey == "" || exchanges.CacheKey == "" {
+			joined.CacheKey = ""
+			break
+		}
+		joined.CacheKey += "\n" + s.CacheKey
+	}
+	joined.Open = func(ctx context.Context) (table.RowSet, func(), error) {
+		set, release, err := exchanges.open(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		rows := &scoredRows{RowSet: set, join: j, sources: sources, cacheKey: joined.CacheKey}
+		rows.memory = membudget.NewScope(ctx)
+		return rows, func() { release(); rows.memory.Release() }, nil
+	}
+	return joined
+}
+
+// skipUnreadable lets the query go on without the scores of an unreadable file, instead of without their exchanges.
+func (j *scoreJoin) skipUnreadable(err error) error {
+	file, isUnreadable := table.AsUnreadable(err)
+	if !isUnreadable {
+		return err
+	}
+	j.isIncomplete.Store(true)
+	j.plan.unreadable.add(file)
+	return nil
+}
+
+// index returns all rows of a partition in the order of their times.
+func (j *scoreJoin) index(ctx context.Context, s *scorePartition) ([]timedRow, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.headIndex != nil {
+		return s.headIndex, nil
+	}
+	key := cacheKey{partition: s.CacheKey, aggregation: "times of scores"}
+	if cached, exists := j.cache.get(key); exists {
+		return cached.([]timedRow), nil
+	}
+
+	set, release, err := s.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	index, err := sortByTime(ctx, set, table.AllRows(set))
+	switch {
+	case err != nil:
+		return nil, err
+	case s.CacheKey == "":
+		s.headIndex = index
+	default:
+		j.cache.add(j.plan.purged, key, index, len(index)*int(unsafe.Sizeof(timedRow{})))
+	}
+	return index, nil
+}
+
+func sortByTime(ctx context.Context, set table.RowSet, rows table.Selection) ([]timedRow, error) {
+	times := make([]int64, len(rows))
+	err := table.ReadNumbers(ctx, set, table.TimeColumn, rows, times)
+	index := make([]timedRow, len(rows))
+	for i, row := range rows {
+		index[i] = timedRow{time: table.Timestamp(times[i]), row: row}
+	}
+	slices.SortFunc(index, func(a, b timedRow) int { return cmp.Compare(a.time, b.time) })
+	return index, err
+}
+
+// within returns the part of an index that is in a period.
+func within(index []timedRow, period table.TimeRange) []timedRow {
+	first := sort.Search(len(index), func(i int) bool { return index[i].time >= period.Min })
+	end := sort.Search(len(index), func(i int) bool { return index[i].time > period.Max })
+	return index[first:end]
+}
+
+// read returns the scores in a partition that have the time of one of some exchanges, and the rows of those exchanges.
+func (j *scoreJoin) read(
+	ctx context.Context, s *scorePartition, exchanges []timedRow, withExplanations bool,
+) (scores []table.StoredScore, candidates table.Selection, err error) {
+	period := table.TimeRange{Min: exchanges[0].time, Max: exchanges[len(exchanges)-1].time}
+	if !s.Times.Overlaps(period) {
+		return nil, nil, nil
+	}
+	index, err := j.index(ctx, s)
+	if err != nil {
+		return nil, nil, err
+	}
+	var rows table.Selection
+	for remaining := within(index, period); len(remaining) > 0; {
+		instant := table.TimeRange{Min: remaining[0].time, Max: remaining[0].time}
+		ties, owners := within(remaining, instant), within(exchanges, instant)
+		if len(owners) > 0 {
+			rows, candidates = appendRows(rows, ties), appendRows(candidates, owners)
+		}
+		remaining = remaining[len(ties):]
+	}
+	if len(rows) == 0 {
+		return nil, nil, nil
+	}
+	slices.Sort(rows)
+	err = reopenedRows{s.Partition, len(index)}.use(ctx, func(set table.RowSet) error {
+		scores, err = table.ScanScoreRows(ctx, set, rows, withExplanations, membudget.Reserve)
+		return err
+	})
+	return scores, candidates, err
+}
+
+func appendRows(rows table.Selection, index []timedRow) table.Selection {
+	for _, entry := range index {
+		rows = append(rows, entry.row)
+	}
+	return rows
+}

@@ -1,0 +1,166 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// ScoresColumn holds the fields score.NAME. It is a map column that is not stored, and not among [Columns]: a query
+// engine joins it to the rows, and [Rows] derives it from Exchange.Scores. For each name, an exchange has up to two
+// entries, in this order:
+//
+//   - the number: the mean of the current scores' values in Value.Int, rounded to a unit of [ScoreScale]
+//   - the label: that of the newest current score with a label, in Value.Text
+//
+// Equal matches either. The other operators, sorts and sums see only the number. A group has the number, or else the
+// label.
+var ScoresColumn = &Column{Name: "scores", Type: TypeMap, Class: ClassLabel}
+
+// scoreNamesKey makes the field score.*, whose value is the sorted names of an exchange's scores, separated by commas.
+const scoreNamesKey = "*"
+
+// IsScore reports whether the name of a field, a sort or a sum has the form score.NAME.
+func IsScore(name string) bool {
+	return strings.HasPrefix(name, ScorePrefix)
+}
+
+// checkScoreName accepts every name that is not of the form score.NAME.
+func checkScoreName(field string) error {
+	name, isScore := strings.CutPrefix(field, ScorePrefix)
+	if isScore && name != scoreNamesKey && !scoreNamePattern.MatchString(name) {
+		return Invalidf("invalid score %.100q: write its name after the dot, as in score.helpful", field)
+	}
+	return nil
+}
+
+// ScoreNames returns the sorted names of the scores of the matching exchanges, without [ScorePrefix].
+func ScoreNames(ctx context.Context, querier Querier, filter Filter) ([]string, error) {
+	const field = ScorePrefix + scoreNamesKey
+
+	// With this condition, the engine reads only the partitions that have scores.
+	where := map[string]string{field: AnyValue}
+	maps.Copy(where, filter.Where)
+	filter.Where = where
+	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter, GroupBy: []string{field}})
+	if err != nil {
+		return nil, fmt.Errorf("list the names of scores: %w", err)
+	}
+	var names []string
+	for _, group := range result.Groups {
+		names = append(names, strings.Split(group.Values[0], ",")...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// CurrentScores returns the newest version of each score of one exchange, ordered by name and ID. It reuses the slice.
+// Of two versions with the same time, the one with the greater value, and then label, counts.
+func CurrentScores(versions []Score) []Score {
+	value := func(s Score) float64 { return *cmp.Or(s.Value, new(math.Inf(-1))) }
+	slices.SortFunc(versions, func(a, b Score) int {
+		return cmp.Or(
+			cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID), b.Time.Compare(a.Time),
+			cmp.Compare(value(b), value(a)), cmp.Compare(b.Label, a.Label), cmp.Compare(b.Explanation, a.Explanation),
+		)
+	})
+	return slices.CompactFunc(versions, func(a, b Score) bool { return a.Name == b.Name && a.ID == b.ID })
+}
+
+// ScoreValues returns the value of the field score.NAME for each name among the scores of one exchange. It is the mean
+// of the values, or the newest label if no score of that name has a value.
+func ScoreValues(scores []Score) map[string]string {
+	values := make(map[string]string)
+	VisitScores(CurrentScores(slices.Clone(scores)), func(entry Value) {
+		values[entry.Key] = cmp.Or(values[entry.Key], ScoresColumn.Format(entry))
+	})
+	delete(values, scoreNamesKey)
+	return values
+}
+
+// VisitScores calls visit with the entries of [ScoresColumn] for a result of [CurrentScores].
+func VisitScores(scores []Score, visit func(Value)) {
+	var names []string
+	for len(scores) > 0 {
+		name := scores[0].Name
+		names = append(names, name)
+		var total, count float64
+		var labeled Score
+		for ; len(scores) > 0 && scores[0].Name == name; scores = scores[1:] {
+			score := scores[0]
+			if score.Value != nil {
+				total += math.Round(*score.Value * ScoreScale)
+				count++
+			}
+			if score.Label != "" && !score.Time.Before(labeled.Time) {
+				labeled = score
+			}
+		}
+		if count > 0 {
+			visit(Value{Key: name, Int: int64(math.Round(total / count))})
+		}
+		if labeled.Label != "" {
+			visit(Value{Key: name, Text: labeled.Label})
+		}
+	}
+	if len(names) > 0 {
+		visit(Value{Key: scoreNamesKey, Text: strings.Join(names, ",")})
+	}
+}
+
+// isScoreNumber reports whether an entry of [ScoresColumn] is the number of the field score.NAME.
+func isScoreNumber(entry Value, field string) bool {
+	return entry.Text == "" && entry.Key == field[len(ScorePrefix):]
+}
+
+// scorePredicate compiles a comparison of a score. Like a stored value, its number is rounded to six decimals.
+func (c Comparison) scorePredicate() (func(Value) bool, error) {
+	name := c.field().MetadataKey
+	number, err := strconv.ParseFloat(c.Value, 64)
+	isNumber := err == nil && !math.IsNaN(number)
+	hasOrder := c.Operator != Equal && c.Operator != NotEqual
+	if hasOrder && !isNumber {
+		return nil, Invalidf("invalid value %.100q for %s: %s needs a number, as in 0.5", c.Value, c.Field, c.Operator)
+	}
+	number = math.Round(number * ScoreScale)
+	return func(v Value) bool {
+		switch {
+		case v.Key != name:
+			return false
+		case c.Value == AnyValue:
+			return true
+		case v.Text != "":
+			return !hasOrder && v.Text == c.Value
+		default:
+			return isNumber && c.Operator.holds(cmp.Compare(float64(v.Int), number))
+		}
+	}, checkScoreName(c.Field)
+}
+
+// ScoreConditions returns the conditions on scores, with Where written as comparisons.
+func (f Filter) ScoreConditions() []Comparison {
+	return slices.DeleteFunc(f.conditions(), func(c Comparison) bool { return !IsScore(c.Field) })
+}
+
+// WithoutScores returns the filter without its conditions on scores.
+func (f Filter) WithoutScores() Filter {
+	f.Where = maps.Clone(f.Where)
+	maps.DeleteFunc(f.Where, func(name, _ string) bool { return IsScore(name) })
+	f.Comparisons = slices.DeleteFunc(slices.Clone(f.Comparisons), func(c Comparison) bool { return IsScore(c.Field) })
+	return f
+}
+
+// HasScores reports whether the query groups by a score or sums one up.
+func (q AggregateQuery) HasScores() bool {
+	return slices.ContainsFunc(q.GroupBy, IsScore) || slices.ContainsFunc(q.Sums, IsScore)
+}
