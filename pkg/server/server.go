@@ -27,6 +27,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
@@ -92,7 +93,7 @@ type Options struct {
 	// DriftLag is how long it can take until the engine's queries see a row.
 	DriftLag time.Duration
 	// DriftSink receives an event for each feature that starts to drift.
-	DriftSink monitor.Sink
+	DriftSink sink.Sink
 	Now       func() time.Time
 	Logger    *zap.Logger
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
@@ -148,7 +149,7 @@ func (ns *testNamespace) postBrokenTraffic(route string) error {
 		return err
 	}
 	defer stop()
-	sink, err := monitor.NewHTTPSink("http://" + address + route)
+	httpSink, err := sink.NewHTTP("http://" + address + route)
 	if err != nil {
 		return err
 	}
@@ -163,7 +164,7 @@ func (ns *testNamespace) postBrokenTraffic(route string) error {
 		Metadata:    func(int, int) map[string]string { return map[string]string{"team": "risk"} },
 	}
 	for _, event := range traffic.Events(time.Now().UTC().Truncate(24 * time.Hour)) {
-		if err := sink.Send(ctx, event); err != nil {
+		if err := httpSink.Send(ctx, event); err != nil {
 			return fmt.Errorf("post an event: %w", err)
 		}
 	}

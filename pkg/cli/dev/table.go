@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
-	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
@@ -33,7 +33,7 @@ type localTable struct {
 }
 
 // openTable opens the table in the directory of --save, or in a temporary directory.
-func openTable(options Options, driftSink monitor.Sink) (*localTable, error) {
+func openTable(options Options, driftSink sink.Sink) (*localTable, error) {
 	t := &localTable{dir: options.SaveDir, temporary: options.SaveDir == ""}
 	var err error
 	if t.temporary {

@@ -25,7 +25,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/keyflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
@@ -209,7 +209,7 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 		return err
 	}
 	if o.sinkURL != "" {
-		if o.server.DriftSink, err = monitor.NewHTTPSink(o.sinkURL); err != nil {
+		if o.server.DriftSink, err = sink.NewHTTP(o.sinkURL); err != nil {
 			return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
 		}
 	}

@@ -13,17 +13,13 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const (
-	sourceAttribute    = "source"
-	namespaceAttribute = "namespace"
-
-	// maxHistoricValues lets the owner of a model change an annotation once in the days of the history.
-	maxHistoricValues = 2
-)
+// maxHistoricValues lets the owner of a model change an annotation once in the days of the history.
+const maxHistoricValues = 2
 
 // personalAttributes describe a caller even if there is only one.
 var personalAttributes = []string{"userid", metadata.SessionID, metadata.ThreadID, metadata.ParentThreadID}
@@ -58,21 +54,7 @@ func (m *Monitor) modelAttributes(
 		}
 	}
 
-	identity := map[string]string{
-		sourceAttribute:    latest.Source,
-		namespaceAttribute: latest.Namespace,
-		"component":        latest.Component,
-		"revision":         latest.Revision,
-	}
-	// A plain Knative Service has no InferenceService, and the table names it by its source.
-	if latest.Service != latest.Source || latest.Component != "" {
-		identity["inferenceservicename"] = latest.Service
-	}
-	for name, value := range identity {
-		if value != "" && metadata.ValidateValue(value) == nil {
-			attributes[name] = value
-		}
-	}
+	maps.Copy(attributes, sink.ModelAttributes(latest))
 	return attributes, nil
 }
 

@@ -12,23 +12,18 @@ import (
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // EventType is the type of the event that says that a feature has started to drift.
 const EventType = "io.kubeflow.serving.inference.drift"
 
-const (
-	// fallbackSource stands in for a source that cannot be sent again.
-	fallbackSource = "sidenote-table"
-	// maxNameBytes bounds the names in EventData, which clients choose.
-	maxNameBytes = 256
-)
+// maxNameBytes bounds the names in EventData, which clients choose.
+const maxNameBytes = 256
 
 // EventData is the data of a drift event. It must never get a field that holds values of a feature, as the sentence,
 // the condition and the histogram of a finding do.
@@ -72,33 +67,9 @@ func newEvent(
 		return nil, fmt.Errorf("encode the data of an event: %w", err)
 	}
 
-	event := cloudevents.New()
+	event := sink.NewEvent(attributes, data)
 	event.SetID(eventID(result, finding.Column))
 	event.SetType(EventType)
 	event.SetTime(now.UTC())
-	event.SetDataContentType(cloudevents.ApplicationJSON)
-	// As from the agent, the data is in data_base64 in structured mode.
-	event.DataEncoded = data
-	event.DataBase64 = true
-
-	source := attributes[sourceAttribute]
-	if types.ParseURIRef(source) == nil || !metadata.IsHeaderSafe(source) {
-		source = fallbackSource
-	}
-	event.SetSource(source)
-
-	unsafeValues := make(map[string]string)
-	for name, value := range attributes {
-		if name == sourceAttribute {
-			continue
-		}
-		event.SetExtension(name, value)
-		if !metadata.IsHeaderSafe(value) {
-			unsafeValues[name] = value
-		}
-	}
-	if len(unsafeValues) > 0 {
-		event.SetExtension(metadata.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
-	}
-	return &event, nil
+	return event, nil
 }

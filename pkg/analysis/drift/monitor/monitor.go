@@ -11,7 +11,6 @@ SPDX-License-Identifier: Apache-2.0
 //	attributes.go   which attributes belong to the model
 //	event.go        the event, as docs/reference/events.md specifies it
 //	outbox.go       repeats, retries and limits
-//	sink.go         HTTP
 package monitor
 
 import (
@@ -26,6 +25,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -59,7 +59,7 @@ type Options struct {
 	// Lag is how long it takes until Querier has all rows. Younger ones are left to a later round.
 	Lag time.Duration
 	// Sink receives the events. If it is nil, there are only metrics.
-	Sink Sink
+	Sink sink.Sink
 
 	Now        func() time.Time
 	Logger     *zap.Logger

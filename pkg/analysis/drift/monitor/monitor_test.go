@@ -26,6 +26,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
@@ -58,12 +59,12 @@ func newFixture(t *testing.T, teamBy string) *fixture {
 	f := &fixture{t: t, now: noon}
 	broker := httptest.NewServer(http.HandlerFunc(f.receive))
 	t.Cleanup(broker.Close)
-	sink, err := monitor.NewHTTPSink(broker.URL + "/{namespace}/default")
+	httpSink, err := sink.NewHTTP(broker.URL + "/{namespace}/default")
 	if err != nil {
 		t.Fatal(err)
 	}
 	storage := db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, TeamBy: teamBy, Now: func() time.Time { return noon }}
-	f.table, err = embedded.Open(embedded.Options{Options: server.Options{DriftSink: sink}, DB: storage})
+	f.table, err = embedded.Open(embedded.Options{Options: server.Options{DriftSink: httpSink}, DB: storage})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +73,7 @@ func newFixture(t *testing.T, teamBy string) *fixture {
 	f.options = monitor.Options{
 		Querier: f.table.DB,
 		TeamBy:  teamBy,
-		Sink:    sink,
+		Sink:    httpSink,
 		Now:     func() time.Time { return f.now },
 	}
 	f.restart()
@@ -419,7 +420,7 @@ func TestSinkFollowsNoRedirectAndHidesItsURL(t *testing.T) {
 		}
 	}))
 	defer redirecting.Close()
-	sink, err := monitor.NewHTTPSink(redirecting.URL + "/secret")
+	httpSink, err := sink.NewHTTP(redirecting.URL + "/secret")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -428,7 +429,7 @@ func TestSinkFollowsNoRedirectAndHidesItsURL(t *testing.T) {
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, ctx := range []context.Context{t.Context(), canceled} {
-		if err := sink.Send(ctx, event); err == nil || strings.Contains(err.Error(), "secret") {
+		if err := httpSink.Send(ctx, event); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("got the error %v, want one without the URL", err)
 		}
 	}

@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package monitor
+// Package sink builds and sends the CloudEvents of the table server, which describe a model as its agent would.
+package sink
 
 import (
 	"context"
@@ -28,22 +29,22 @@ const namespacePlaceholder = "{namespace}"
 // namespacePattern is Kubernetes' rule. A sender chooses the namespace, which must not steer the URL in other ways.
 var namespacePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// Sink receives drift events.
+// Sink receives the events of the table server.
 type Sink interface {
 	// Send returns nil once the event is accepted, and returns early when ctx is done. It must not modify the event. Its
 	// error is logged, and so must not quote the event.
 	Send(ctx context.Context, event *cloudevents.Event) error
 }
 
-// HTTPSink posts events to a URL, in the content mode that the agent would choose.
-type HTTPSink struct {
+// HTTP posts events to a URL, in the content mode that the agent would choose.
+type HTTP struct {
 	urlTemplate string
 	client      *http.Client
 }
 
-// NewHTTPSink returns a sink for an http or https URL, in which {namespace} stands for the namespace of the model. The
+// NewHTTP returns a sink for an http or https URL, in which {namespace} stands for the namespace of the model. The
 // error does not quote the URL.
-func NewHTTPSink(urlTemplate string) (*HTTPSink, error) {
+func NewHTTP(urlTemplate string) (*HTTP, error) {
 	example := strings.ReplaceAll(urlTemplate, namespacePlaceholder, "default")
 	parsed, err := url.Parse(example)
 	isHTTP := err == nil && (parsed.Scheme == "http" || parsed.Scheme == "https")
@@ -51,7 +52,7 @@ func NewHTTPSink(urlTemplate string) (*HTTPSink, error) {
 		return nil, errors.New("must be an http or https URL without credentials, " +
 			"such as http://broker-ingress.knative-eventing.svc/{namespace}/default")
 	}
-	return &HTTPSink{
+	return &HTTP{
 		urlTemplate: urlTemplate,
 		client: &http.Client{
 			// Events are rare, so an idle connection would not be used again.
@@ -62,7 +63,7 @@ func NewHTTPSink(urlTemplate string) (*HTTPSink, error) {
 }
 
 // Send implements [Sink]. Any status but 2xx is an error.
-func (s *HTTPSink) Send(ctx context.Context, event *cloudevents.Event) error {
+func (s *HTTP) Send(ctx context.Context, event *cloudevents.Event) error {
 	namespace, _ := event.Extensions()[namespaceAttribute].(string)
 	if strings.Contains(s.urlTemplate, namespacePlaceholder) && !namespacePattern.MatchString(namespace) {
 		return errors.New("the model has no valid namespace to put in the URL of the sink")
