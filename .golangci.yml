@@ -189,9 +189,9 @@ linters:
             - {pkg: github.com/yuin/goldmark, desc: only package web writes HTML}
         owner-wire-formats:
           list-mode: lax
-          files: ["**/pkg/{server,storage,table}/**", "!**/pkg/server/{ingest,otlp}/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/{server,storage,table}/**", "!**/pkg/server/{exchangeevent,ingest,otlp}/**", "!$test", "!**/pkg/**/*test/*.go"]
           deny:
-            - {pkg: github.com/cloudevents/, desc: only package ingest knows CloudEvents}
+            - {pkg: github.com/cloudevents/, desc: only packages ingest and exchangeevent know CloudEvents}
             - {pkg: go.opentelemetry.io/, desc: only package otlp knows OpenTelemetry}
         production:
           list-mode: lax

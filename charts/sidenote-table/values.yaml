@@ -65,12 +65,18 @@ delivery:
 #     - {model: llama, input: 0.20, output: 0.60}
 prices: {}
 
+# The URL that receives the table server's own CloudEvents: one when a feature starts to drift, and
+# those of exchangeEvents. {namespace} stands for the namespace of the model, so that no team gets
+# another's events, as in "http://broker-ingress.knative-eventing.svc/{namespace}/default". By
+# default, no event is sent.
+sink: ""
+
+# Send each exchange to the sink as one event, with its request and response, for a judge
+# (docs/guides/judge.md). Requires sink, or a SinkBinding.
+exchangeEvents: false
+
 # The table server checks the features of predictive models for drift, and counts them in a metric.
 drift:
-  # The URL that receives a CloudEvent when a feature starts to drift. {namespace} stands for the
-  # namespace of the model, so that no team gets another's alarms, as in
-  # "http://broker-ingress.knative-eventing.svc/{namespace}/default". By default, no event is sent.
-  sink: ""
   # How often to check, such as 15m, or 0s for never. Defaults to 1h. With several table servers,
   # the first one checks all models.
   interval: ""

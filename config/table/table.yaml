@@ -35,7 +35,7 @@ spec:
         app.kubernetes.io/name: sidenote
         app.kubernetes.io/component: table
     spec:
-      # A shutdown takes up to 10 s to drain requests, 20 s to flush the head, and 5 s to export spans.
+      # A shutdown takes up to 10 s to drain requests, 20 s to flush the head, and 10 s to send spans and events.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       securityContext:

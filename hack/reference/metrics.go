@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/server/modelmetrics"
@@ -90,10 +91,10 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	}
 	defer os.RemoveAll(directory)
 
-	// No event arrives, so the endpoint is not used.
+	// No event arrives, so the endpoint and the sink are not used.
 	tableServer, err := embedded.Open(embedded.Options{
 		DB:      db.Options{Dir: directory},
-		Options: server.Options{OTLPEndpoint: "http://localhost:4318"},
+		Options: server.Options{OTLPEndpoint: "http://localhost:4318", ExchangeSink: new(sink.HTTP)},
 	})
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 // Package server is the table server, for "sidenote table" and "sidenote dev". It works with any [Engine], and package
 // embedded assembles it with the default one:
 //
-//	event port -> ingest -> engine -> modelmetrics, otlp
+//	event port -> ingest -> engine -> modelmetrics, otlp, exchangeevent
 //	                        ^
 //	UI port -> access -> api, web
 //
@@ -31,6 +31,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/server/exchangeevent"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
@@ -94,8 +95,10 @@ type Options struct {
 	DriftLag time.Duration
 	// DriftSink receives an event for each feature that starts to drift.
 	DriftSink sink.Sink
-	Now       func() time.Time
-	Logger    *zap.Logger
+	// ExchangeSink receives an event for each new row.
+	ExchangeSink sink.Sink
+	Now          func() time.Time
+	Logger       *zap.Logger
 }
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
@@ -117,6 +120,8 @@ type Server struct {
 	erasures atomic.Uint64
 	// exporter is nil without an OTLP endpoint.
 	exporter *otlp.Exporter
+	// publisher is nil without an ExchangeSink.
+	publisher *exchangeevent.Publisher
 	// droppedConns has the label port.
 	droppedConns *prometheus.CounterVec
 }
@@ -156,6 +161,15 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 			return nil, err
 		}
 	}
+	if options.ExchangeSink != nil {
+		s.publisher = exchangeevent.New(exchangeevent.Options{
+			Sink:       options.ExchangeSink,
+			TeamBy:     options.TeamBy,
+			Erasures:   s.erasures.Load,
+			Logger:     options.Logger,
+			Registerer: s.Metrics,
+		})
+	}
 
 	engine, err := openEngine(EngineOptions{
 		FinalizeRow: pipeline.FinalizeRow,
@@ -165,7 +179,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		Registerer:  s.Metrics,
 	})
 	if err != nil {
-		s.closeExporter()
+		s.closeSenders()
 		return nil, err
 	}
 	s.Engine = redactingEngine{Engine: engine, pipeline: pipeline, now: options.Now}
@@ -211,10 +225,13 @@ func (s *Server) publishRow(x *table.Exchange) {
 	if s.exporter != nil {
 		s.exporter.Export(x)
 	}
+	if s.publisher != nil {
+		s.publisher.Publish(x)
+	}
 	s.feed.Publish(x)
 }
 
-// dropDerivedData drops the replays and the undelivered drift events, which can quote erased rows.
+// dropDerivedData drops the replays and the undelivered events, which can quote erased rows.
 func (s *Server) dropDerivedData() {
 	s.replays.Clear()
 	s.erasures.Add(1)
@@ -222,14 +239,25 @@ func (s *Server) dropDerivedData() {
 
 // Close closes the engine. No handler may be in use any more.
 func (s *Server) Close() error {
-	defer s.closeExporter()
+	defer s.closeSenders()
 	return s.Engine.Close()
 }
 
-func (s *Server) closeExporter() {
+func (s *Server) closeSenders() {
 	if s.exporter != nil {
 		s.exporter.Close()
 	}
+	if s.publisher != nil {
+		s.publisher.Close()
+	}
+}
+
+// ExchangeEventStats counts the exchange events so far. It is zero without an ExchangeSink.
+func (s *Server) ExchangeEventStats() exchangeevent.Stats {
+	if s.publisher == nil {
+		return exchangeevent.Stats{}
+	}
+	return s.publisher.Stats()
 }
 
 // SpanStats counts the spans so far. It is zero without an OTLP endpoint.

@@ -166,13 +166,13 @@ func TestTableSharding(t *testing.T) {
 	}
 }
 
-func TestTableDriftValues(t *testing.T) {
+func TestTableSinkValues(t *testing.T) {
 	const sink = "http://broker-ingress.knative-eventing.svc/{namespace}/default"
-	objects := renderTable(t, fmt.Sprintf("drift: {sink: %q, interval: 15m}", sink))
+	objects := renderTable(t, fmt.Sprintf("{sink: %q, exchangeEvents: true, drift: {interval: 15m}}", sink))
 
 	pod := nestedField(objects["Deployment /sidenote-table"], "spec", "template", "spec")
 	args := nestedField(nestedField(pod, "containers").([]any)[0], "args").([]any)
-	for _, want := range []any{"--sink=" + sink, "--drift-interval=15m"} {
+	for _, want := range []any{"--sink=" + sink, "--exchange-events", "--drift-interval=15m"} {
 		if !slices.Contains(args, want) {
 			t.Errorf("got args %v, want %s", args, want)
 		}
@@ -187,18 +187,18 @@ func TestTableDriftValues(t *testing.T) {
 
 func TestTableChartRejectsInvalidValues(t *testing.T) {
 	tests := map[string]string{
-		"shards without a catalog":    "tables: 2",
-		"shards without a Broker":     "{tables: 2, catalog: 'https://catalog.example.com', broker: ''}",
-		"too many shards":             "tables: 17",
-		"short route key":             "routes: {key: guessable}",
-		"route without a namespace":   "routes: {namespaces: {central: []}}",
-		"route with a pattern":        "routes: {namespaces: {central: ['team-*']}}",
-		"route with a line break":     `routes: {namespaces: {"a\nb": [team-a]}}`,
-		"no routes":                   "routes: null",
-		"drift sink without a scheme": "drift: {sink: broker}",
-		"drift interval in days":      "drift: {interval: 1d}",
-		"unknown key":                 "table: 1",
-		"both bucket and catalog":     "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
+		"shards without a catalog":  "tables: 2",
+		"shards without a Broker":   "{tables: 2, catalog: 'https://catalog.example.com', broker: ''}",
+		"too many shards":           "tables: 17",
+		"short route key":           "routes: {key: guessable}",
+		"route without a namespace": "routes: {namespaces: {central: []}}",
+		"route with a pattern":      "routes: {namespaces: {central: ['team-*']}}",
+		"route with a line break":   `routes: {namespaces: {"a\nb": [team-a]}}`,
+		"no routes":                 "routes: null",
+		"sink without a scheme":     "sink: broker",
+		"drift interval in days":    "drift: {interval: 1d}",
+		"unknown key":               "table: 1",
+		"both bucket and catalog":   "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
 	}
 	for name, values := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -28,7 +28,8 @@ var exampleEventPattern = regexp.MustCompile(`(?m)^{"specversion.*}$`)
 
 func TestStepsCoverContract(t *testing.T) {
 	// checkReportEvent covers the "report" row, and TestDriftEventMatchesExample the "drift" row.
-	got := []string{"report", "drift"}
+	// The tests of package exchangeevent cover the "exchange" row.
+	got := []string{"report", "drift", "exchange"}
 	for _, step := range Steps {
 		got = append(got, step.Row)
 	}

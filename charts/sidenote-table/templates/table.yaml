@@ -25,9 +25,10 @@ and renders one copy per table server.
 {{- $hexDigits := splitList "" "0123456789abcdef" }}
 {{- $args := .Values.args }}
 {{- $drift := .Values.drift | default dict }}
-{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention "sink" $drift.sink "drift-interval" $drift.interval }}
+{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention "sink" .Values.sink "drift-interval" $drift.interval }}
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
+{{- if .Values.exchangeEvents }}{{ $args = append $args "--exchange-events" }}{{ end }}
 {{- if gt (int .Values.tables) 1 }}{{ $args = append $args (printf "--tables=%d" (int .Values.tables)) }}{{ end }}
 {{- $routesSecret := "sidenote-table-routes" }}
 {{- $routePaths := dict }}

@@ -8,12 +8,16 @@ package sink
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/cloudevents/sdk-go/v2/binding"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
@@ -23,8 +27,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
-// namespacePlaceholder in the URL of a sink stands for the namespace of the model.
-const namespacePlaceholder = "{namespace}"
+const (
+	// namespacePlaceholder in the URL of a sink stands for the namespace of the model.
+	namespacePlaceholder = "{namespace}"
+
+	maxIdleConns = 64
+	// idleTimeout is shorter than the timeouts of common servers, so that none closes a connection under an event.
+	idleTimeout = time.Second
+)
 
 // namespacePattern is Kubernetes' rule. A sender chooses the namespace, which must not steer the URL in other ways.
 var namespacePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
@@ -39,7 +49,10 @@ type Sink interface {
 // HTTP posts events to a URL, in the content mode that the agent would choose.
 type HTTP struct {
 	urlTemplate string
+	transport   *http.Transport
 	client      *http.Client
+	// tokenFile is optional.
+	tokenFile string
 }
 
 // NewHTTP returns a sink for an http or https URL, in which {namespace} stands for the namespace of the model. The
@@ -52,14 +65,35 @@ func NewHTTP(urlTemplate string) (*HTTP, error) {
 		return nil, errors.New("must be an http or https URL without credentials, " +
 			"such as http://broker-ingress.knative-eventing.svc/{namespace}/default")
 	}
+	transport := &http.Transport{
+		DialContext:         egress.Dial,
+		MaxIdleConns:        maxIdleConns,
+		MaxIdleConnsPerHost: maxIdleConns,
+		IdleConnTimeout:     idleTimeout,
+	}
 	return &HTTP{
+		transport:   transport,
 		urlTemplate: urlTemplate,
 		client: &http.Client{
-			// Events are rare, so an idle connection would not be used again.
-			Transport:     &http.Transport{DialContext: egress.Dial, DisableKeepAlives: true},
+			Transport:     transport,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}, nil
+}
+
+// UseCredentials trusts the certificate authorities in PEM instead of the system's, unless caCerts is empty. It also
+// sends the bearer token in tokenFile, which is read for each event, unless that is empty. Call it before Send.
+func (s *HTTP) UseCredentials(caCerts, tokenFile string) error {
+	s.tokenFile = tokenFile
+	if caCerts == "" {
+		return nil
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM([]byte(caCerts)) {
+		return errors.New("must have a certificate in PEM")
+	}
+	s.transport.TLSClientConfig = &tls.Config{RootCAs: roots}
+	return nil
 }
 
 // Send implements [Sink]. Any status but 2xx is an error.
@@ -74,6 +108,13 @@ func (s *HTTP) Send(ctx context.Context, event *cloudevents.Event) error {
 		return fmt.Errorf("create the request: %w", withoutURL(err))
 	}
 
+	if s.tokenFile != "" {
+		token, err := os.ReadFile(s.tokenFile)
+		if err != nil {
+			return fmt.Errorf("read the token for the sink: %w", err)
+		}
+		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	}
 	if _, hasUnsafeValues := event.Extensions()[metadata.EncodedAttributes]; hasUnsafeValues {
 		ctx = binding.WithForceStructured(ctx)
 	}

@@ -46,8 +46,10 @@ const (
 	maxRetentionDays = 100 * 365
 	// minDriftInterval keeps a mistake from reading four weeks of files without a pause.
 	minDriftInterval = time.Second
-	// sinkVariable is set by a SinkBinding of Knative.
-	sinkVariable = "K_SINK"
+	// A SinkBinding of Knative sets these variables, and mounts the token if its sink requires OIDC.
+	sinkVariable   = "K_SINK"
+	sinkCAVariable = "K_CA_CERTS"
+	sinkTokenFile  = "/oidc/token"
 	// ballastBytes makes the garbage collector run less often while the heap is small, as it is during ingest. A higher
 	// GOGC would also multiply the peaks. The ballast is never accessed, so it uses no physical memory itself.
 	ballastBytes = 32 << 20
@@ -60,7 +62,11 @@ type tableOptions struct {
 	catalogURL   string
 	retention    string
 	previousKeys []string
-	sinkURL      string
+
+	sinkURL string
+	// hasSinkFlag is false if sinkURL is from a SinkBinding.
+	hasSinkFlag    bool
+	exchangeEvents bool
 
 	eventAddress string
 	routesPath   string
@@ -98,7 +104,8 @@ The port that receives events also serves /metrics and /healthz.`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			options.hasRoutes = command.Flags().Changed("routes")
-			if !command.Flags().Changed("sink") {
+			options.hasSinkFlag = command.Flags().Changed("sink")
+			if !options.hasSinkFlag {
 				options.sinkURL = os.Getenv(sinkVariable)
 			}
 			return options.run(command.Context(), backends, command.OutOrStdout())
@@ -106,7 +113,7 @@ The port that receives events also serves /metrics and /healthz.`,
 	}
 	options.addStorageFlags(command, backends)
 	options.addEventFlags(command)
-	options.addDriftFlags(command)
+	options.addSinkFlags(command)
 	options.addUIFlags(command)
 	return command
 }
@@ -166,14 +173,17 @@ func (o *tableOptions) addEventFlags(command *cobra.Command) {
 	flags.BoolVar(&o.server.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
 }
 
-func (o *tableOptions) addDriftFlags(command *cobra.Command) {
+func (o *tableOptions) addSinkFlags(command *cobra.Command) {
 	flags := command.Flags()
 	flags.DurationVar(&o.server.DriftInterval, "drift-interval", time.Hour,
 		"how often the features of predictive models are checked for drift, for the metrics and for --sink. "+
 			"With 0, they are not")
 	flags.StringVar(&o.sinkURL, "sink", "",
-		"`URL` that receives a CloudEvent when a feature starts to drift, such as a Broker. "+
+		"`URL` that receives drift events and exchange events, such as a Broker. "+
 			"{namespace} in it stands for the namespace of the model. Defaults to $"+sinkVariable)
+	flags.BoolVar(&o.exchangeEvents, "exchange-events", false,
+		"send each exchange to --sink as one CloudEvent, with its request and response, for a judge. "+
+			"Unless the URL has {namespace}, the sink gets the payloads of all namespaces")
 }
 
 func (o *tableOptions) addUIFlags(command *cobra.Command) {
@@ -208,10 +218,8 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	if o.server.PreviousKeys, err = keyflag.Parse("--previous-key", o.previousKeys); err != nil {
 		return err
 	}
-	if o.sinkURL != "" {
-		if o.server.DriftSink, err = sink.NewHTTP(o.sinkURL); err != nil {
-			return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
-		}
+	if err := o.configureSink(); err != nil {
+		return err
 	}
 	if o.server.Logger, err = newLogger(os.Stderr, terminal.IsTerminal(os.Stderr)); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
@@ -248,6 +256,32 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	return errors.Join(serveErr, tableServer.Close())
 }
 
+func (o *tableOptions) configureSink() error {
+	if o.sinkURL == "" {
+		return nil
+	}
+	httpSink, err := sink.NewHTTP(o.sinkURL)
+	if err != nil {
+		return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
+	}
+	// The credentials of a SinkBinding are meant for its own sink alone.
+	if !o.hasSinkFlag {
+		var tokenFile string
+		if _, err := os.Stat(sinkTokenFile); err == nil {
+			tokenFile = sinkTokenFile
+		}
+		if err := httpSink.UseCredentials(os.Getenv(sinkCAVariable), tokenFile); err != nil {
+			return fmt.Errorf("invalid $%s: %w", sinkCAVariable, err)
+		}
+	}
+
+	o.server.DriftSink = httpSink
+	if o.exchangeEvents {
+		o.server.ExchangeSink = httpSink
+	}
+	return nil
+}
+
 // memoryLimit returns GOMEMLIMIT, or else 80% of the container's memory limit, or else the server's default.
 func memoryLimit() int64 {
 	if os.Getenv("GOMEMLIMIT") != "" {
@@ -272,8 +306,11 @@ func (o *tableOptions) validate() error {
 	case o.server.DriftInterval != 0 && o.server.DriftInterval < minDriftInterval:
 		return fmt.Errorf("invalid --drift-interval %v: must be 0, or at least %v, such as 1h",
 			o.server.DriftInterval, minDriftInterval)
-	case o.server.DriftInterval == 0 && o.sinkURL != "":
-		return fmt.Errorf("--sink or $%s would receive nothing with --drift-interval=0: remove one of them", sinkVariable)
+	case o.server.DriftInterval == 0 && o.sinkURL != "" && !o.exchangeEvents:
+		return fmt.Errorf("--sink or $%s would receive nothing with --drift-interval=0: "+
+			"remove one of them, or add --exchange-events", sinkVariable)
+	case o.exchangeEvents && o.sinkURL == "":
+		return fmt.Errorf("--exchange-events requires --sink or $%s", sinkVariable)
 	case storage.Servers < 1:
 		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)
 	case storage.Shard < 0 || storage.Shard >= storage.Servers:

@@ -35,6 +35,7 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		"--ui-address=" + busy.Addr().String(): "cannot use --ui-address",
 		"--drift-interval=-1h":                 "invalid --drift-interval",
 		"--drift-interval=0 --sink=http://a":   "would receive nothing",
+		"--exchange-events":                    "requires --sink",
 		"--sink=broker":                        "invalid --sink",
 		"--sink=http://a:b@broker":             "without credentials",
 		"--sink=http://broker/{team}":          "invalid --sink",

@@ -1,0 +1,122 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchangeevent
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Type is the type of the event whose data is a [table.Exchange].
+const Type = "io.kubeflow.serving.inference.exchange"
+
+const (
+	// maxDataBytes is the agent's default for a body. It fits Kafka's limit of 1 MiB, also in base64.
+	maxDataBytes = 700 << 10
+	omittedSize  = "size"
+)
+
+// row is a copy of an exchange on its way into an event. It shares the strings, bodies and metadata of the original.
+type row struct {
+	table.Exchange
+	// hasOmissions is true once a body or a text has been omitted.
+	hasOmissions bool
+}
+
+// newRow drops what cannot fit into an event, so that a queue does not hold it.
+func newRow(x *table.Exchange) *row {
+	r := &row{Exchange: *x}
+	// The salt must vanish with an erasure, or the seal would confirm a subscriber's copy of the row.
+	r.Salt = ""
+	r.SearchText = ""
+	for r.SizeBytes() > maxDataBytes {
+		if !r.omitLargest() {
+			break
+		}
+	}
+	return r
+}
+
+// omitLargest omits the largest body or text, and returns false if none is left. A body goes before a text of its size.
+func (r *row) omitLargest() bool {
+	requestBytes := len(r.Request) + len(r.RequestBinary)
+	responseBytes := len(r.Response) + len(r.ResponseBinary)
+	switch max(requestBytes, responseBytes, len(r.Reasoning), len(r.Input), len(r.Output)) {
+	case 0:
+		return false
+	case requestBytes:
+		r.SetRequestBody(nil)
+		r.RequestOmitted = omittedSize
+	case responseBytes:
+		r.SetResponseBody(nil)
+		r.ResponseOmitted = omittedSize
+	case len(r.Reasoning):
+		r.Reasoning = ""
+	case len(r.Input):
+		r.Input = ""
+	default:
+		r.Output = ""
+	}
+	r.hasOmissions = true
+	return true
+}
+
+// encode returns the row as JSON. Escapes and base64 can make a row too large that newRow has let pass.
+func (r *row) encode() ([]byte, error) {
+	for {
+		var data bytes.Buffer
+		encoder := json.NewEncoder(&data)
+		encoder.SetEscapeHTML(false)
+		if err := encoder.Encode(&r.Exchange); err != nil {
+			return nil, fmt.Errorf("encode the data of an event: %w", err)
+		}
+		if data.Len() <= maxDataBytes || !r.omitLargest() {
+			return data.Bytes(), nil
+		}
+	}
+}
+
+// newEvent returns the event as docs/reference/events.md specifies it.
+func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
+	data, err := r.encode()
+	if err != nil {
+		return nil, err
+	}
+
+	// The team is added first, so that it fits. The data has the metadata that cannot be an attribute.
+	attributes := make(metadata.Set)
+	for _, name := range append([]string{teamBy}, slices.Sorted(maps.Keys(r.Metadata))...) {
+		_ = attributes.Add(name, r.Metadata[name])
+	}
+	maps.Copy(attributes, sink.ModelAttributes(&r.Exchange))
+	attributes["correlationid"] = r.CorrelationID
+	// The chart's Triggers shard by it, so a reply that keeps it reaches the server that has the row.
+	attributes["agentinstance"] = r.Agent
+	if r.Status != 0 {
+		attributes["statuscode"] = strconv.FormatInt(r.Status, 10)
+	}
+	if r.hasOmissions {
+		attributes["omitted"] = omittedSize
+	}
+
+	event := sink.NewEvent(attributes, data)
+	// A client of KServe's logger can give many exchanges the same correlation ID.
+	id := table.NewDigest(r.Namespace, r.Team(teamBy), r.CorrelationID, strconv.FormatInt(r.Time.Time().UnixMicro(), 10))
+	event.SetID(fmt.Sprintf("%x-exchange", id))
+	event.SetType(Type)
+	event.SetTime(r.Time.Time().UTC())
+	return event, nil
+}
