@@ -21,6 +21,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/server/exchangeevent"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // maxDetailedModels is the number of models up to which the line of a Trigger that does not match has each model's
@@ -133,7 +135,7 @@ type eventSet struct {
 	triggerfilter.Events
 }
 
-// eventSets returns the events that a model causes with its settings: for exchanges, and for reports and drift.
+// eventSets returns the events that a model causes with its settings: the agent's for exchanges, and all others.
 func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	settings := m.Settings
 	// An agent can have attributes that no readable object tells of, such as from a settings file.
@@ -168,7 +170,21 @@ func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
 	drift := triggerfilter.Events{Fixed: maps.Clone(report.Fixed), Varying: []string{"id", "time", "revision"}}
 	maps.Copy(drift.Fixed, settings.Metadata)
 	drift.Fixed["type"] = monitor.EventType
-	return exchanges, append(others, eventSet{"drift", drift})
+	others = append(others, eventSet{"drift", drift})
+
+	// An exchange event has most attributes of a response event, and a judge's reply keeps them.
+	for _, other := range []struct{ kind, eventType string }{
+		{"exchange", exchangeevent.Type},
+		{"score", table.ScoreEventType},
+	} {
+		events := triggerfilter.Events{Fixed: maps.Clone(drift.Fixed), Varying: slices.Concat(drift.Varying, unknown)}
+		for _, set := range exchanges {
+			events.Varying = append(events.Varying, set.Varying...)
+		}
+		events.Fixed["type"] = other.eventType
+		others = append(others, eventSet{other.kind, events})
+	}
+	return exchanges, others
 }
 
 // omits reports whether the running agents say that they do not send an attribute. The logger can list more than they
@@ -197,7 +213,7 @@ type triggerMatch struct {
 	kinds   []string
 	// sets are the events of exchanges.
 	sets []filteredSet
-	// otherKinds has "report" and "drift" if the Trigger receives such events, and excludes exchanges by their type.
+	// otherKinds has kinds such as "report" if the Trigger receives them, and excludes the agent's exchanges by type.
 	otherKinds []string
 }
 
