@@ -97,6 +97,8 @@ func NewCommand() *cobra.Command {
 		"`directory` in which to save the exchanges as Parquet files. By default they are deleted on exit")
 	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
+	flags.BoolVar(&options.ExchangeEvents, "exchange-events", false,
+		"also send each exchange to the Broker as one event, with its request and response, for a judge")
 	options.Redact.AddFlags(flags)
 	pricesflag.AddTo(cmd, &options.Prices, pricesflag.ServerHelp)
 	flags.BoolVar(&options.Full, "full", false,

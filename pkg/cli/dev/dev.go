@@ -35,6 +35,8 @@ type Options struct {
 	OTLP string
 	// OTLPContent adds inputs and outputs to the spans.
 	OTLPContent bool
+	// ExchangeEvents sends each row of the table to the Broker of its model.
+	ExchangeEvents bool
 	// Redact says what is redacted in the inference table.
 	Redact redact.Options
 	// Prices can be nil.

@@ -7,39 +7,19 @@ package dev
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
-	"fmt"
 	"strings"
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
-	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // driftInterval is shorter than a table server's, because someone is watching.
 const driftInterval = time.Minute
-
-// driftSink sends each drift event to the Broker of its model.
-type driftSink struct{ *pipeline }
-
-// Send implements [sink.Sink].
-func (s driftSink) Send(ctx context.Context, event *cloudevents.Event) error {
-	m := s.topology.findModel(extension(event, "namespace"), event.Source())
-	if m == nil {
-		// The table of --save has it from an earlier run, so it has no Broker.
-		return s.printer.add(event)
-	}
-	httpSink, err := sink.NewHTTP(s.brokerURL + m.brokerPath)
-	if err != nil {
-		return fmt.Errorf("invalid URL of the Broker: %w", err)
-	}
-	return httpSink.Send(ctx, event)
-}
 
 // printDrift prints a summary such as:
 //

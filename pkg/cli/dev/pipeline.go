@@ -18,6 +18,7 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -45,12 +46,10 @@ type pipeline struct {
 	options  Options
 	topology *topology
 
-	agents []*localAgent
-	broker *broker.Broker
-	// brokerURL is set at startup. A Broker's path follows it.
-	brokerURL string
-	printer   *eventPrinter
-	table     *localTable
+	agents  []*localAgent
+	broker  *broker.Broker
+	printer *eventPrinter
+	table   *localTable
 	// deliveries are recorded only if Options.Once is set.
 	deliveries deliveryLog
 
@@ -75,7 +74,7 @@ func newPipeline(ctx context.Context, topology *topology, options Options) (*pip
 		shuttingDown: make(chan struct{}),
 	}
 	var err error
-	if p.table, err = openTable(options, driftSink{p}); err != nil {
+	if p.table, err = openTable(options, brokerSink{p}); err != nil {
 		return nil, err
 	}
 	p.abortCtx, p.abort = context.WithCancel(context.WithoutCancel(ctx))
@@ -154,9 +153,14 @@ func (p *pipeline) run(ctx context.Context) error {
 
 // startAgents starts an agent for every model, and a sample model server for every model without a target.
 func (p *pipeline) startAgents() error {
-	var err error
-	if p.brokerURL, err = p.startServer(p.broker); err != nil {
+	brokerURL, err := p.startServer(p.broker)
+	if err != nil {
 		return err
+	}
+	for _, m := range p.topology.models {
+		if m.brokerSink, err = sink.NewHTTP(brokerURL + m.brokerPath); err != nil {
+			return fmt.Errorf("invalid URL of the Broker: %w", err)
+		}
 	}
 	for _, m := range p.topology.models {
 		if m.isSample {
@@ -168,7 +172,7 @@ func (p *pipeline) startAgents() error {
 				return err
 			}
 		}
-		agent, err := startAgent(p.abortCtx, m, p.brokerURL, p.options)
+		agent, err := startAgent(p.abortCtx, m, brokerURL, p.options)
 		if err != nil {
 			return err
 		}
@@ -194,6 +198,10 @@ func (p *pipeline) shutdown() error {
 
 	// Deliver the Broker's backlog, including the replies that this causes.
 	p.broker.Drain()
+	// Exchanges that have only one event become rows now, and each row can cause another event.
+	expireErr := p.table.DB.ExpirePending()
+	waitWhileProgressing(p.abortCtx, func() uint64 { return p.table.ExchangeEventStats().Pending })
+	p.broker.Drain()
 	p.stopWorkers()
 	p.workers.Wait()
 
@@ -204,14 +212,17 @@ func (p *pipeline) shutdown() error {
 	}
 	tableErr := p.table.close(p.abortCtx)
 
-	return errors.Join(p.lossError(), tableErr)
+	return errors.Join(p.lossError(), expireErr, tableErr)
 }
 
-// lossError describes the events that the agents and the Broker have lost, or returns nil.
+// lossError describes the events that the agents, the table and the Broker have lost, or returns nil.
 func (p *pipeline) lossError() error {
 	var errs []error
 	for _, agent := range p.agents {
 		errs = append(errs, agent.lossError())
+	}
+	if lost := p.table.ExchangeEventStats().Lost; lost > 0 {
+		errs = append(errs, fmt.Errorf("failed to send %s to the Broker", strutil.Count(lost, "exchange event")))
 	}
 	lost := p.broker.Lost()
 	for _, name := range slices.Sorted(maps.Keys(lost)) {
@@ -246,7 +257,7 @@ func (p *pipeline) startProgressReports() (stop func()) {
 func (p *pipeline) describeProgress() string {
 	const hint = "Press Ctrl-C to discard them."
 
-	events := uint64(p.broker.Backlog())
+	events := uint64(p.broker.Backlog()) + p.table.ExchangeEventStats().Pending
 	for _, agent := range p.agents {
 		events += agent.Status().Events.Pending
 	}

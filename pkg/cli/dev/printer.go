@@ -40,6 +40,8 @@ const (
 	kindFailure  = "failure"
 	kindReport   = "report"
 	kindDrift    = "drift"
+	kindExchange = "exchange"
+	kindScore    = "score"
 )
 
 // eventPrinter prints the events that arrive at the Brokers: either each event as a line of JSON, or a summary of each
@@ -99,6 +101,8 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 	case p.options.Once:
 	case eventKind(event) == kindDrift:
 		p.printDrift(event)
+	case eventKind(event) == kindScore:
+		p.printScore(event)
 	default:
 		p.joinLocked(event)
 	}
@@ -139,7 +143,7 @@ func (p *eventPrinter) joinLocked(event *cloudevents.Event) {
 	case kindResponse, kindFailure:
 		x.response = event
 	default:
-		return // A report, or a subscriber's reply.
+		return // A report, an exchange event, or a subscriber's reply.
 	}
 	p.incomplete[correlationID] = x
 
@@ -208,6 +212,26 @@ func (p *eventPrinter) printExchange(x exchange) {
 		style = terminal.Yellow
 	}
 	p.printSummary(style, p.formatHeading(x), summary.String())
+}
+
+// printScore prints a summary such as:
+//
+//	14:03:09  score of 705a7249-8ef1-45f3-a18d-04a924ad62a6
+//	  score     correct=0
+//	  because   The capital is Paris.
+func (p *eventPrinter) printScore(event *cloudevents.Event) {
+	var score table.Score
+	_ = json.Unmarshal(event.Data(), &score) // The table reports a malformed score.
+
+	value := score.Label
+	if score.Value != nil {
+		value = table.FormatScoreValue(*score.Value)
+	}
+	var summary strings.Builder
+	writeRow(&summary, "score", strutil.Preview(score.Name+"="+value))
+	writeRow(&summary, "because", strutil.Preview(score.Explanation))
+	heading := time.Now().Format(time.TimeOnly) + "  score of " + strutil.Preview(score.Exchange)
+	p.printSummary(terminal.Bold, heading, summary.String())
 }
 
 func (p *eventPrinter) printSummary(style terminal.Style, heading, rows string) {

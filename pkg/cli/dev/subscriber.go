@@ -13,6 +13,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -73,7 +74,9 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 			Name:       name,
 			BrokerPath: m.brokerPath,
 			// On a cluster, only the agent sends to this sink.
-			Filter:  func(event *cloudevents.Event) bool { return eventKind(event) != kindDrift },
+			Filter: func(event *cloudevents.Event) bool {
+				return !slices.Contains([]string{kindDrift, kindExchange, kindScore}, eventKind(event))
+			},
 			Deliver: subscriber.deliver,
 		})
 	}

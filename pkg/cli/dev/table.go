@@ -13,6 +13,8 @@ import (
 	"os"
 	"time"
 
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -32,8 +34,21 @@ type localTable struct {
 	temporary bool
 }
 
+// brokerSink sends each event of the table to the Broker of its model.
+type brokerSink struct{ *pipeline }
+
+// Send implements [sink.Sink].
+func (s brokerSink) Send(ctx context.Context, event *cloudevents.Event) error {
+	m := s.topology.findModel(extension(event, "namespace"), event.Source())
+	if m == nil {
+		// The table of --save has it from an earlier run, so it has no Broker.
+		return s.printer.add(event)
+	}
+	return m.brokerSink.Send(ctx, event)
+}
+
 // openTable opens the table in the directory of --save, or in a temporary directory.
-func openTable(options Options, driftSink sink.Sink) (*localTable, error) {
+func openTable(options Options, eventSink sink.Sink) (*localTable, error) {
 	t := &localTable{dir: options.SaveDir, temporary: options.SaveDir == ""}
 	var err error
 	if t.temporary {
@@ -43,6 +58,10 @@ func openTable(options Options, driftSink sink.Sink) (*localTable, error) {
 		}
 	}
 
+	var exchangeSink sink.Sink
+	if options.ExchangeEvents {
+		exchangeSink = eventSink
+	}
 	t.Server, err = embedded.Open(embedded.Options{
 		// The Broker delivers one event at a time, so an fsync for each would limit the throughput.
 		DB: db.Options{Dir: t.dir, Syncer: fsync.None{}},
@@ -52,7 +71,8 @@ func openTable(options Options, driftSink sink.Sink) (*localTable, error) {
 			OTLPEndpoint:  options.OTLP,
 			OTLPContent:   options.OTLPContent,
 			DriftInterval: driftInterval,
-			DriftSink:     driftSink,
+			DriftSink:     eventSink,
+			ExchangeSink:  exchangeSink,
 			Logger:        newErrorLogger(options.Stderr),
 		},
 	})
@@ -68,11 +88,9 @@ func openTable(options Options, driftSink sink.Sink) (*localTable, error) {
 // close flushes and closes the table. Canceling ctx ends the wait for the OTLP endpoint, but does not
 // interrupt the flush.
 func (t *localTable) close(ctx context.Context) error {
-	// This also creates the spans of exchanges that have only one event.
-	errs := []error{t.DB.ExpirePending()}
 	waitWhileProgressing(ctx, func() uint64 { return t.SpanStats().Pending() })
 
-	errs = append(errs, t.Close())
+	errs := []error{t.Close()}
 	if spans := t.SpanStats(); spans.Exported < spans.Total {
 		lost := strutil.Count(spans.Total-spans.Exported, "span")
 		errs = append(errs, fmt.Errorf("failed to export %s to the OTLP endpoint", lost))

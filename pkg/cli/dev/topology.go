@@ -16,6 +16,7 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
@@ -44,6 +45,8 @@ type model struct {
 	agentURL string
 	// brokerPath selects the Broker that receives the events.
 	brokerPath string
+	// brokerSink posts to that Broker. It is set at startup.
+	brokerSink sink.Sink
 	// nonBrokerSink is the logger's sink, or nil if the sink is a Broker. The agent always sends to the in-memory
 	// Broker, so this sink is made the only subscriber at a brokerPath that is generated for the model.
 	nonBrokerSink *loggerspec.Destination
