@@ -24,6 +24,7 @@ builds:
 - {id: inferenceservice-controller, main: ./cmd/inferenceservice-controller}
 - {id: queue-proxy, main: ./cmd/queue-proxy}
 - {id: webhook, main: ./cmd/webhook}
+- {id: judge, main: ./samples/judge}
 - {id: event-display, main: ./test/test_images/event-display}
 - {id: model, main: ./test/test_images/model}
 - {id: storage-initializer, main: ./test/test_images/storage-initializer}
