@@ -30,6 +30,8 @@ type chatLine struct {
 	ToolChoice     string `json:"tool_choice"`
 	// Settings is a JSON object in a string, with the rest of [payload.TaskSettings].
 	Settings string `json:"settings"`
+	// Scores is a JSON list in a string, with the scores of the last exchange.
+	Scores string `json:"scores"`
 	chatSource
 }
 
@@ -112,7 +114,10 @@ func newChatLine(d *dialogue) (line chatLine, err error) {
 	if line.Settings, err = encodeJSON(settings); err != nil {
 		return line, err
 	}
-	line.Tools, err = formatTools(d.tools)
+	if line.Scores, err = encodeJSON(append([]table.Score{}, d.scores...)); err != nil {
+		return line, err
+	}
+	line.Tools, err = encodeJSON(newLineTools(d.tools))
 	return line, err
 }
 
@@ -212,7 +217,7 @@ func newLineCall(part llm.Part) lineCall {
 	return call
 }
 
-func formatTools(tools []llm.Tool) (string, error) {
+func newLineTools(tools []llm.Tool) []lineTool {
 	var converted []lineTool
 	for _, tool := range tools {
 		next := lineTool{Type: "function"}
@@ -221,7 +226,7 @@ func formatTools(tools []llm.Tool) (string, error) {
 		next.Function.Namespace, next.Function.NamespaceDescription = tool.Namespace, tool.NamespaceDescription
 		converted = append(converted, next)
 	}
-	return encodeJSON(converted)
+	return converted
 }
 
 func encodeJSON(value any) (string, error) {

@@ -49,7 +49,7 @@ const (
 // conversations.
 func (e *Exporter) WriteChats(ctx context.Context, out io.WriterAt) (*Summary, error) {
 	w := newChatWriter(out)
-	exchanges := e.read(ctx, table.Query{Filter: e.Filter}, w.summary)
+	exchanges := e.read(ctx, table.Query{Filter: e.Filter, WithScores: true}, w.summary)
 	for x, err := range history.NewResolver(ctx, e.Querier).ResolveNewestFirst(ctx, exchanges) {
 		if err != nil {
 			return nil, err
@@ -84,6 +84,7 @@ type dialogue struct {
 	scope  table.Digest
 	chat
 	answers []answer
+	scores  []table.Score
 }
 
 func newChatWriter(out io.WriterAt) *chatWriter {
@@ -92,7 +93,7 @@ func newChatWriter(out io.WriterAt) *chatWriter {
 }
 
 func (w *chatWriter) add(x *table.Exchange) error {
-	d, reason := readDialogue(x)
+	d, reason := readDialogue(x, checkOperation, checkResponse)
 	if reason != "" {
 		w.summary.skip(reason, 1)
 		return nil
@@ -100,24 +101,49 @@ func (w *chatWriter) add(x *table.Exchange) error {
 	return w.write(d)
 }
 
-// readDialogue returns a dialogue with at least one answer, or a reason to skip the exchange.
-func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
-	d = &dialogue{source: newChatSource(x), scope: table.NewDigest(x.Namespace, x.ConversationID)}
-	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
-	isUnknown := x.Path == "" && len(request.Data) == 0
+// checkOperation returns a reason to skip an exchange that is not one turn of a chat, or "".
+func checkOperation(x *table.Exchange) (reason string) {
+	isUnknown := x.Path == "" && len(x.RequestBody().Data) == 0
 	switch {
 	case x.Unsplit != "":
-		return d, table.UnsplitSummary
-	case !isUnknown && decoder.Operation() != payload.OperationChat:
-		return d, reasonNoChat
-	case x.HasFailed():
-		return d, reasonChatFailed
-	case x.RequestOmitted == table.OmittedRedaction || x.ResponseOmitted == table.OmittedRedaction:
-		return d, reasonChatRedacted
-	case len(request.Data) == 0 || len(response.Data) == 0:
-		return d, reasonChatNotStored
+		return table.UnsplitSummary
+	case !isUnknown && x.Decoder().Operation() != payload.OperationChat:
+		return reasonNoChat
 	}
+	return ""
+}
 
+// checkResponse returns the reason why an exchange has no answer to read, or "".
+func checkResponse(x *table.Exchange) (reason string) {
+	if x.HasFailed() {
+		return reasonChatFailed
+	}
+	return checkBody(x.ResponseBody(), x.ResponseOmitted)
+}
+
+func checkBody(body payload.Body, omitted string) (reason string) {
+	switch {
+	case omitted == table.OmittedRedaction:
+		return reasonChatRedacted
+	case len(body.Data) == 0:
+		return reasonChatNotStored
+	}
+	return ""
+}
+
+// readDialogue returns a dialogue with at least one answer, which may be unusable, or a reason to skip the exchange.
+// The checks can give such a reason before anything is decoded.
+func readDialogue(x *table.Exchange, checks ...func(*table.Exchange) string) (d *dialogue, reason string) {
+	for _, check := range checks {
+		if reason = check(x); reason != "" {
+			return nil, reason
+		}
+	}
+	d = &dialogue{source: newChatSource(x), scope: table.NewDigest(x.Namespace, x.ConversationID), scores: x.Scores}
+	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
+	if reason = checkBody(request, x.RequestOmitted); reason != "" {
+		return d, reason
+	}
 	if d.chat, reason = newChat(decoder.DecodeChat(request)); reason != "" {
 		return d, reason
 	}

@@ -42,7 +42,11 @@ func (q chatQuerier) Select(_ context.Context, query table.Query) iter.Seq2[*tab
 			return
 		}
 		for _, x := range exchanges {
-			if matcher.Matches(x) && !yield(x, nil) {
+			row := *x
+			if !query.WithScores {
+				row.Scores = nil
+			}
+			if matcher.Matches(x) && !yield(&row, nil) {
 				return
 			}
 		}
@@ -79,6 +83,12 @@ func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
 			x.Failed = new(true)
 		case name == "omitted":
 			x.Response, x.ResponseOmitted = "", value
+		case name == "score":
+			var score table.Score
+			if err := json.Unmarshal([]byte(value), &score); err != nil {
+				t.Fatal(err)
+			}
+			x.Scores = append(x.Scores, score)
 		case name == "redacted":
 			x.Redacted = true
 		default:

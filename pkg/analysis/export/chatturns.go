@@ -32,7 +32,7 @@ type chat struct {
 	settings     map[string]json.RawMessage
 }
 
-// answer is a choice of a response. It has a message, or a reason to skip it.
+// answer is a choice of a response. If there is a reason to skip it, the message has what could be read.
 type answer struct {
 	message    lineMessage
 	skipReason string
@@ -82,18 +82,22 @@ func newAnswer(choice llm.Answer) answer {
 	for _, message := range choice.Messages {
 		b.add(message)
 	}
-	switch turns := b.finish(); {
-	case !choice.IsFinished:
-		return answer{skipReason: reasonChatUnfinished}
-	case b.skipReason != "":
-		return answer{skipReason: b.skipReason}
-	case len(turns) > 1 || len(turns) == 1 && turns[0].Role != llm.RoleAssistant:
-		return answer{skipReason: reasonsByInexactness[llm.Unsupported]}
-	case len(turns) == 0 || strings.TrimSpace(turns[0].Content) == "" && len(turns[0].ToolCalls) == 0:
-		return answer{skipReason: reasonChatEmpty}
-	default:
-		return answer{message: turns[0]}
+	var a answer
+	turns := b.finish()
+	if len(turns) > 0 {
+		a.message = turns[0]
 	}
+	switch {
+	case !choice.IsFinished:
+		a.skipReason = reasonChatUnfinished
+	case b.skipReason != "":
+		a.skipReason = b.skipReason
+	case len(turns) > 1 || len(turns) == 1 && a.message.Role != llm.RoleAssistant:
+		a.skipReason = reasonsByInexactness[llm.Unsupported]
+	case strings.TrimSpace(a.message.Content) == "" && len(a.message.ToolCalls) == 0:
+		a.skipReason = reasonChatEmpty
+	}
+	return a
 }
 
 // turnBuilder joins the parts of each message into the one text that a line has for it. It also joins consecutive

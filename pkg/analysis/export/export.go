@@ -23,7 +23,7 @@ type Exporter struct {
 
 // Summary says what an export has written, and what it has left out.
 type Summary struct {
-	// Records is the number of rows or conversations in the output.
+	// Records is the number of rows, conversations or test cases in the output.
 	Records int
 	// Exchanges is the number of exchanges that they come from.
 	Exchanges int

@@ -30,8 +30,8 @@ type RowOptions struct {
 }
 
 // WriteRows writes a flat Parquet file with one row per instance, oldest first. Its columns are time, correlation_id,
-// request_id, row, revision and sampled_rate, and then the features, the outputs and the labels. It writes nothing if
-// there are no rows, and fails if the exchanges went to several models with different features.
+// request_id, row, revision and sampled_rate, and then the features, the outputs, the scores and the labels. It writes
+// nothing if there are no rows, and fails if the exchanges went to several models with different features.
 func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOptions) (*Summary, error) {
 	spill, err := createSpillFile(options.TempDir)
 	if err != nil {
@@ -47,7 +47,7 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 		namesProblems:  make(map[rows.Problem]int),
 		omissions:      make(map[rows.Omission]int),
 	}
-	query := table.Query{Filter: e.Filter, OldestFirst: true, Projection: table.WithoutTexts}
+	query := table.Query{Filter: e.Filter, OldestFirst: true, Projection: table.WithoutTexts, WithScores: true}
 	for x, err := range e.read(ctx, query, &r.summary) {
 		if err != nil {
 			return nil, err
@@ -113,6 +113,10 @@ func (r *rowExport) add(x *table.Exchange) error {
 	if ids, err = r.schema.addFrame(ids, outputRole, &read.Outputs, read.Count); err != nil {
 		return err
 	}
+	scores := newScoreFrame(x.Scores, read.Count)
+	if ids, err = r.schema.addFrame(ids, scoreRole, &scores, read.Count); err != nil {
+		return err
+	}
 
 	r.batch = batch{
 		time:          x.Time,
@@ -128,6 +132,7 @@ func (r *rowExport) add(x *table.Exchange) error {
 	for row := range read.Count {
 		r.batch.cells = append(r.batch.cells, read.Features.Row(row)...)
 		r.batch.cells = append(r.batch.cells, read.Outputs.Row(row)...)
+		r.batch.cells = append(r.batch.cells, scores.Row(row)...)
 	}
 	if err := r.spill.write(&r.batch); err != nil {
 		return fmt.Errorf("write a temporary file: %w", err)
@@ -137,6 +142,18 @@ func (r *rowExport) add(x *table.Exchange) error {
 	return nil
 }
 
+// newScoreFrame returns the columns score.NAME of an exchange. A score judges all rows of a batch.
+func newScoreFrame(scores []table.Score, rowCount int) rows.Frame {
+	var frame rows.Frame
+	values := table.ScoreValues(scores)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		frame.Names = append(frame.Names, table.ScorePrefix+name)
+		frame.Cells = append(frame.Cells, rows.ParseCell(values[name]))
+	}
+	frame.Cells = slices.Repeat(frame.Cells, rowCount)
+	return frame
+}
+
 // layOut settles the columns of the file, and the notes about them.
 func (r *rowExport) layOut(labels *Labels) error {
 	originNotes, err := r.schema.checkOrigins()
@@ -144,7 +161,7 @@ func (r *rowExport) layOut(labels *Labels) error {
 		return err
 	}
 	features := r.schema.withRole(featureRole)
-	columns := slices.Concat(features, r.schema.withRole(outputRole))
+	columns := slices.Concat(features, r.schema.withRole(outputRole), r.schema.withRole(scoreRole))
 	r.schema.place(columns)
 	if labels != nil {
 		if r.join, err = newLabelJoin(labels, features); err != nil {

@@ -41,8 +41,48 @@ func TestRedactedValuesDoNotChangeTypes(t *testing.T) {
 		t.Errorf("notes (-want +got):\n%s", diff)
 	}
 
+	number, text := rows.NumberCell, rows.ParseCell
+	want := map[string][]rows.Cell{
+		"age":        {number(41), number(52)},
+		"zip":        {number(10115), {}},
+		"mail":       {text("none"), text("<EMAIL_ADDRESS>")},
+		"stars":      {text("***"), text("*")},
+		"ssn":        {{}, text("***")},
+		"prediction": {number(1), {}},
+	}
+	if diff := cmp.Diff(want, readColumns(t, out.Bytes())); diff != "" {
+		t.Errorf("columns (-want +got):\n%s", diff)
+	}
+}
+
+func TestScoresAreColumns(t *testing.T) {
+	exporter := Exporter{Querier: chatQuerier{exchanges: []*table.Exchange{
+		{Request: `{"instances":[{"age":1}]}`},
+		{Request: `{"instances":[{"age":2},{"age":3}]}`, Scores: []table.Score{
+			{Name: "fair", Value: new(1.0), ID: "a"},
+			{Name: "fair", Value: new(0.0), ID: "b"},
+			{Name: "review", Label: "late", ID: "a"},
+		}},
+	}}}
+	var out bytes.Buffer
+	if _, err := exporter.WriteRows(t.Context(), &out, RowOptions{TempDir: t.TempDir()}); err != nil {
+		t.Fatal(err)
+	}
+	number, text := rows.NumberCell, rows.ParseCell
+	want := map[string][]rows.Cell{
+		"age":          {number(1), number(2), number(3)},
+		"score.fair":   {{}, number(0.5), number(0.5)},
+		"score.review": {{}, text("late"), text("late")},
+	}
+	if diff := cmp.Diff(want, readColumns(t, out.Bytes())); diff != "" {
+		t.Errorf("columns (-want +got):\n%s", diff)
+	}
+}
+
+// readColumns returns the columns of a file that follow fixedFields.
+func readColumns(t *testing.T, file []byte) map[string][]rows.Cell {
 	path := filepath.Join(t.TempDir(), "rows.parquet")
-	if err := os.WriteFile(path, out.Bytes(), 0o600); err != nil {
+	if err := os.WriteFile(path, file, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	reader, err := flatparquet.Open(path)
@@ -59,16 +99,5 @@ func TestRedactedValuesDoNotChangeTypes(t *testing.T) {
 			got[column.Name] = append(got[column.Name], value)
 		}
 	}
-	number, text := rows.NumberCell, rows.ParseCell
-	want := map[string][]rows.Cell{
-		"age":        {number(41), number(52)},
-		"zip":        {number(10115), {}},
-		"mail":       {text("none"), text("<EMAIL_ADDRESS>")},
-		"stars":      {text("***"), text("*")},
-		"ssn":        {{}, text("***")},
-		"prediction": {number(1), {}},
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("columns (-want +got):\n%s", diff)
-	}
+	return got
 }

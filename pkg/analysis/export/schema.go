@@ -49,6 +49,7 @@ type role string
 const (
 	featureRole role = "feature"
 	outputRole  role = "output"
+	scoreRole   role = "score"
 	labelRole   role = "label"
 )
 
@@ -57,7 +58,7 @@ type columnKey struct {
 	name string
 }
 
-// column is a feature, an output or a label.
+// column is a feature, an output, a score or a label.
 type column struct {
 	columnKey
 	// rows counts the rows that have the column, even with a missing value.

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package export implements "sidenote export", which writes exchanges as rows or chats.
+// Package export implements "sidenote export", which writes exchanges as rows, chats or test cases.
 package export
 
 import (
@@ -30,7 +30,7 @@ import (
 )
 
 // recordNouns says for each value of --format what the summary calls one record.
-var recordNouns = map[string]string{"chats": "chat", "rows": "row"}
+var recordNouns = map[string]string{"chats": "chat", "evals": "test case", "rows": "row"}
 
 // formatsByExtension says which format a reader expects of a file. It includes some that cannot be written.
 var formatsByExtension = map[string]string{
@@ -59,8 +59,10 @@ It is a copy that sidenote erase does not reach.
 
 --format rows is for a predictive model: flat Parquet with one row per instance.
 Its columns are time, correlation_id, request_id, row, revision and sampled_rate,
-and then the features, the outputs and the labels. --format chats is for an LLM:
-JSON lines with one chat each, which TRL and datasets load as they are.
+and then the features, the outputs, the scores and the labels. --format chats is for
+training an LLM: JSON lines with one chat each, which TRL and datasets load as they
+are. --format evals is for evaluating one: JSON lines with one test case for each
+exchange, which Inspect AI and promptfoo load as they are.
 
 The exit status is 1 if files of the table were unreadable or no label matched,
 and 2 if no file was written.`,
@@ -71,7 +73,10 @@ and 2 if no file was written.`,
   sidenote export --where service=my-model --labels labels.csv --output rows.parquet
 
   # Write the conversations with an LLM as a training set:
-  sidenote export --where model=llama --output chats.jsonl`,
+  sidenote export --where model=llama --output chats.jsonl
+
+  # Write the answers that got a thumbs-down as test cases:
+  sidenote export --where 'score.helpful<0.5' --format evals --output bad.jsonl`,
 		RunE: func(command *cobra.Command, args []string) error {
 			return tableclient.WithRemedy(options.run(command, args, backends))
 		},
@@ -79,7 +84,7 @@ and 2 if no file was written.`,
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
 	command.Flags().StringVar(&options.format, "format", "",
-		"`format` of the file: rows or chats. The default is chats for a name such as NAME.jsonl, and otherwise rows")
+		"`format` of the file: rows, chats or evals. The default is chats for a name such as NAME.jsonl, and otherwise rows")
 	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
 	command.Flags().StringVar(&options.labelsPath, "labels", "",
 		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id, "+
@@ -92,8 +97,11 @@ and 2 if no file was written.`,
 
 // write writes the file in the format of --format.
 func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out *os.File) (*export.Summary, error) {
-	if o.format == "chats" {
+	switch o.format {
+	case "chats":
 		return exporter.WriteChats(ctx, out)
+	case "evals":
+		return exporter.WriteEvals(ctx, out)
 	}
 
 	// The system's temporary directory is often small, or in memory.
@@ -130,7 +138,11 @@ func (o *exportOptions) validate(command *cobra.Command) error {
 	if isSameFile(o.labelsPath, o.output) {
 		return errors.New("invalid --output: it would replace the file of --labels. Choose another name")
 	}
-	if expected, isKnown := formatsByExtension[o.extension()]; isKnown && expected != o.format {
+	if o.format == "evals" {
+		if o.extension() != ".jsonl" {
+			return fmt.Errorf("invalid --output %s: evaluators need a name such as NAME.jsonl", o.output)
+		}
+	} else if expected, isKnown := formatsByExtension[o.extension()]; isKnown && expected != o.format {
 		return fmt.Errorf("invalid --output %s: rows are written as Parquet (NAME.parquet), "+
 			"and chats as JSON lines (NAME.jsonl). Choose the name that fits --format", o.output)
 	}
@@ -151,7 +163,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 	o.format = cmp.Or(o.format, formatsByExtension[o.extension()], "rows")
 	noun, isKnown := recordNouns[o.format]
 	if !isKnown {
-		return fmt.Errorf("invalid --format %q: must be chats or rows", o.format)
+		return fmt.Errorf("invalid --format %q: must be chats, evals or rows", o.format)
 	}
 	if err := o.validate(command); err != nil {
 		return err
@@ -205,8 +217,8 @@ func (o *exportOptions) explainEmpty(
 	ctx context.Context, source *tableclient.Table, filter table.Filter, summary *export.Summary,
 ) error {
 	if len(summary.Skipped) > 0 {
-		advice := "For an LLM, use --format chats"
-		if o.format == "chats" {
+		advice := "For an LLM, use --format chats or evals"
+		if o.format != "rows" {
 			advice = "For a predictive model, use --format rows"
 		}
 		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s. %s",

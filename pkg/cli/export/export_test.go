@@ -148,7 +148,7 @@ func TestExportRows(t *testing.T) {
 		wantStatus: 2,
 		wantStderr: `Skipped 1 exchange: empty batch
 			Error: rows.parquet was not written: no matching exchange can be exported with --format rows. ` +
-			"For an LLM, use --format chats",
+			"For an LLM, use --format chats or evals",
 	}, {
 		name:      "labels by request ID and row, from pandas through Excel",
 		exchanges: orders,
@@ -278,7 +278,9 @@ func TestExportLeavesTheOldFileAfterAnError(t *testing.T) {
 	}
 
 	for _, tc := range []struct{ flags, labels, want string }{
-		{"--format csv", "", "must be chats or rows"},
+		{"--format csv", "", "must be chats, evals or rows"},
+		{"--format evals --output evals.json", "", "such as NAME.jsonl"},
+		{"--format evals --output evals.jsonl", "", "with --format evals. For a predictive model, use --format rows"},
 		{"--output rows.csv", "", "rows are written as Parquet"},
 		{"--output rows.jsonl --format rows", "", "rows are written as Parquet"},
 		{"--format chats", "", "chats as JSON lines"},

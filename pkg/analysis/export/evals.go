@@ -1,0 +1,256 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Python's parsers fail on deep nesting and on very long numbers, which a client can put into a schema.
+const (
+	maxEvalDepth       = 64
+	maxEvalNumberBytes = 400
+)
+
+// evalCase is both a sample of Inspect AI and a test case of promptfoo. Each ignores the fields of the other, and both
+// read the metadata. It has no ID, because Inspect AI refuses a file in which two are equal, and senders choose ours.
+type evalCase struct {
+	// Input and Target are for Inspect AI.
+	Input  []inspectMessage `json:"input"`
+	Target string           `json:"target"`
+	// Vars and Options are for promptfoo.
+	Vars    promptfooVars `json:"vars"`
+	Options struct {
+		// Passthrough is added to the request. Unlike the option "tools", it is not rendered as a template.
+		Passthrough map[string]any `json:"passthrough"`
+	} `json:"options"`
+	Metadata evalMetadata `json:"metadata"`
+}
+
+type inspectMessage struct {
+	Role       string        `json:"role"`
+	Content    string        `json:"content"`
+	ToolCalls  []inspectCall `json:"tool_calls,omitempty"`
+	ToolCallID string        `json:"tool_call_id,omitempty"`
+	Function   string        `json:"function,omitempty"`
+}
+
+type inspectCall struct {
+	ID        string          `json:"id"`
+	Function  string          `json:"function"`
+	Arguments json.RawMessage `json:"arguments"`
+}
+
+// promptfooVars has no recorded text at the top level, where promptfoo would render it as a template.
+type promptfooVars struct {
+	// Prompt is JSON in a string: the messages in OpenAI's form, without template syntax.
+	Prompt   string `json:"prompt"`
+	Recorded struct {
+		Answer string `json:"answer"`
+	} `json:"recorded"`
+}
+
+type evalMetadata struct {
+	Tools    []lineTool                 `json:"tools"`
+	Settings map[string]json.RawMessage `json:"settings"`
+	// ToolCalls are the calls in the recorded answer.
+	ToolCalls []inspectCall `json:"tool_calls"`
+	// Problem says why the recorded answer is incomplete or missing. It is usually empty.
+	Problem string        `json:"problem"`
+	Scores  []table.Score `json:"scores"`
+	chatSource
+}
+
+// WriteEvals writes a line of JSON for each exchange, newest first: the request with its history as the input, and the
+// first choice as the target. Unlike in [Exporter.WriteChats], an answer that failed or was cut off is not skipped,
+// because it is the kind of answer that a test case is made for.
+func (e *Exporter) WriteEvals(ctx context.Context, out io.Writer) (*Summary, error) {
+	summary := &Summary{}
+	var changedCases int
+	exchanges := e.read(ctx, table.Query{Filter: e.Filter, WithScores: true}, summary)
+	for x, err := range history.NewResolver(ctx, e.Querier).ResolveNewestFirst(ctx, exchanges) {
+		if err != nil {
+			return nil, err
+		}
+		d, reason := readDialogue(x, checkOperation)
+		if reason != "" {
+			summary.skip(reason, 1)
+			continue
+		}
+		line, err := encodeEvalCase(x, d)
+		if err != nil {
+			return nil, fmt.Errorf("encode test case: %w", err)
+		}
+		safeLine, isLoadable := disarmReferences(line)
+		if !isLoadable {
+			summary.skip(reasonsByInexactness[llm.Unreadable], 1)
+			continue
+		}
+		if safeLine != line {
+			changedCases++
+		}
+		if _, err := io.WriteString(out, safeLine+"\n"); err != nil {
+			return nil, fmt.Errorf("write test case: %w", err)
+		}
+		summary.Records++
+		summary.Exchanges++
+	}
+	if changedCases > 0 {
+		const note = "In %s, a space was put before file:// or $ref, so that promptfoo does not load what it names"
+		summary.Notes = append(summary.Notes, fmt.Sprintf(note, strutil.Count(changedCases, "test case")))
+	}
+	return summary, nil
+}
+
+func encodeEvalCase(x *table.Exchange, d *dialogue) (string, error) {
+	recorded := d.answers[0]
+	if reason := checkResponse(x); reason != "" {
+		recorded.skipReason = reason
+	}
+	c := evalCase{
+		Target: recorded.message.Content,
+		Metadata: evalMetadata{
+			Tools:      append([]lineTool{}, newLineTools(d.tools)...),
+			Settings:   d.settings,
+			ToolCalls:  newInspectCalls(recorded.message.ToolCalls),
+			Problem:    recorded.skipReason,
+			Scores:     append([]table.Score{}, d.scores...),
+			chatSource: d.source,
+		},
+	}
+	c.Vars.Recorded.Answer = c.Target
+
+	// Settings have the form of the request's API, and promptfoo sends a chat completion.
+	c.Options.Passthrough = make(map[string]any)
+	if x.Decoder().Protocol() == payload.ProtocolOpenAIChat {
+		for name, value := range d.settings {
+			c.Options.Passthrough[name] = value
+		}
+	}
+	if len(d.tools) > 0 {
+		c.Options.Passthrough["tools"] = c.Metadata.Tools
+	}
+
+	messages := d.evalMessages()
+	for _, message := range messages {
+		c.Input = append(c.Input, newInspectMessage(message))
+	}
+	var err error
+	if c.Vars.Prompt, err = encodePrompt(messages); err != nil {
+		return "", err
+	}
+	return encodeJSON(c)
+}
+
+// evalMessages returns the system prompt and the history. Each call has an ID, which both evaluators need to send it.
+func (d *dialogue) evalMessages() []lineMessage {
+	var messages []lineMessage
+	instructions, turns := d.splitInstructions()
+	if instructions != "" || len(turns) == 0 {
+		messages = append(messages, lineMessage{Role: llm.RoleSystem, Content: instructions})
+	}
+	messages = append(messages, turns...)
+	pairResults(messages)
+
+	// pairResults leaves a single call without an ID as it is.
+	var defaultID string
+	for i := range messages {
+		message := &messages[i]
+		for j, call := range message.ToolCalls {
+			if call.ID == "" {
+				defaultID = fmt.Sprintf("call_%d_%d", i, j)
+				message.ToolCalls[j].ID = defaultID
+			}
+		}
+		if message.Role == llm.RoleTool {
+			message.ToolCallID = cmp.Or(message.ToolCallID, defaultID)
+		}
+	}
+	return messages
+}
+
+func newInspectMessage(message lineMessage) inspectMessage {
+	converted := inspectMessage{Role: message.Role, Content: message.Content, ToolCalls: newInspectCalls(message.ToolCalls)}
+	if message.Role == llm.RoleTool {
+		converted.ToolCallID, converted.Function = message.ToolCallID, message.Name
+	}
+	return converted
+}
+
+func newInspectCalls(calls []lineCall) []inspectCall {
+	converted := make([]inspectCall, len(calls))
+	for i, call := range calls {
+		converted[i] = inspectCall{ID: call.ID, Function: call.Function.Name, Arguments: call.Function.Arguments}
+	}
+	return converted
+}
+
+// templateEscaper rewrites compact JSON so that it has the same value, and no delimiter that Nunjucks acts on. These
+// pairs can only occur within a string.
+var templateEscaper = strings.NewReplacer(`{{`, `{\u007b`, `{%`, `{\u0025`, `{#`, `{\u0023`, `#}`, `\u0023}`)
+
+// encodePrompt returns the messages as a chat completion has them.
+func encodePrompt(messages []lineMessage) (string, error) {
+	converted := make([]lineMessage, len(messages))
+	for i, message := range messages {
+		converted[i] = lineMessage{Role: message.Role, Content: message.Content, ToolCallID: message.ToolCallID}
+		for _, call := range message.ToolCalls {
+			arguments, err := encodeJSON(string(call.Function.Arguments))
+			if err != nil {
+				return "", err
+			}
+			call.Function.Arguments = json.RawMessage(arguments)
+			converted[i].ToolCalls = append(converted[i].ToolCalls, call)
+		}
+	}
+	text, err := encodeJSON(converted)
+	return templateEscaper.Replace(text), err
+}
+
+// disarmReferences puts a space before the strings that promptfoo follows wherever they are in a test case, and has no
+// way to quote: a value such as "file://a", and a key "$ref" whose value names another document. isLoadable is false
+// for a line that would keep an evaluator from loading the file.
+func disarmReferences(line string) (disarmed string, isLoadable bool) {
+	var out strings.Builder
+	copied := 0
+	insertSpace := func(text gjson.Result) {
+		out.WriteString(line[copied:text.Index] + `" `)
+		copied = text.Index + len(`"`)
+	}
+	var visit func(value gjson.Result, depth int) bool
+	visit = func(value gjson.Result, depth int) bool {
+		if strings.HasPrefix(value.Str, "file://") {
+			insertSpace(value)
+		}
+		if value.Type != gjson.JSON {
+			return value.Type != gjson.Number || len(value.Raw) <= maxEvalNumberBytes
+		}
+		for key, element := range value.ForEach {
+			if key.Str == "$ref" && element.Type == gjson.String && !strings.HasPrefix(element.Str, "#") {
+				insertSpace(key)
+			}
+			if depth == maxEvalDepth || !visit(element, depth+1) {
+				return false
+			}
+		}
+		return true
+	}
+	isLoadable = visit(gjson.Parse(line), 0)
+	return out.String() + line[copied:], isLoadable
+}
