@@ -175,7 +175,7 @@ fi
 # Drift reports. Evidently 0.7.23 fails to import with pandas 3.1.1.
 install_venv evidently evidently==0.7.23 pandas==3.0.6 pyarrow==27.0.0 duckdb==2.0.1
 
-# Agent frameworks and coding agents.
+# Agent frameworks, coding agents and evaluators.
 install_venv agents 'pydantic-ai-slim[openai]==2.82.0' langgraph==1.3.6 langchain-openai==1.8.11 openai==3.76.1
 install_venv openai openai==3.76.1 openai-agents==0.28.0 websockets==17.4 uvicorn==0.58.0 starlette==1.11.2
 install_venv smolagents 'smolagents[openai]==1.26.0'
@@ -183,7 +183,8 @@ install_venv crewai crewai==1.15.44
 install_venv strands 'strands-agents[openai]==1.70.0'
 install_venv adk google-adk==2.17.1 litellm==1.115.1
 install_node_packages ai@7.1.5 @ai-sdk/openai@4.0.133 @openai/codex@0.177.3 @google/gemini-cli@0.72.0 \
-  @qwen-code/qwen-code@0.24.4 opencode-ai@1.19.5 || discard node
+  @qwen-code/qwen-code@0.24.4 opencode-ai@1.19.5 promptfoo@0.126.0 || discard node
+install_venv inspect inspect-ai==0.3.298 openai==3.76.1
 
 # Fine-tuning.
 if [[ ! -x ${install_dir}/trl/bin/trl ]]; then
