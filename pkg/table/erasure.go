@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -33,6 +35,8 @@ type EraseStage string
 
 // Values of EraseStage, in their order. An erasure searches again if someone else has changed a file.
 const (
+	// StageScores erases scores. It counts exchanges instead of files.
+	StageScores EraseStage = "scores"
 	// StageWaiting lasts until other erasures, retention and merges have made way, and the head is flushed.
 	StageWaiting   EraseStage = "waiting"
 	StageSearching EraseStage = "searching"
@@ -66,6 +70,14 @@ func (r EraseRequest) Validate() error {
 		return Invalidf("refusing to erase by %.100q, which also matches exchanges that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
+	fields := slices.Collect(maps.Keys(r.Filter.Where))
+	for _, comparison := range r.Filter.Comparisons {
+		fields = append(fields, comparison.Field)
+	}
+	// The scores go first, so a repeated erasure would not find their exchanges.
+	if slices.ContainsFunc(fields, func(field string) bool { return strings.HasPrefix(field, ScorePrefix) }) {
+		return Invalidf("refusing to erase by a score: list the exchanges with find, and erase them by id")
+	}
 	isOneLine := utf8.ValidString(r.Reason) && !strings.ContainsFunc(r.Reason, unicode.IsControl)
 	if !isOneLine || len(r.Reason) > maxReasonBytes {
 		return Invalidf("invalid reason: must be one line of at most %d bytes of UTF-8", maxReasonBytes)
@@ -75,9 +87,11 @@ func (r EraseRequest) Validate() error {
 
 // Erasure is the result of [Store.Erase].
 type Erasure struct {
-	// Exchanges is the number of deleted exchanges, and Files the number of files that were rewritten or deleted.
+	// Exchanges is the number of deleted exchanges, and Files the number of their files that were rewritten or deleted.
 	Exchanges int `json:"exchanges"`
 	Files     int `json:"files"`
+	// Scores is the number of deleted scores. Each version counts, and so do those that were waiting.
+	Scores int `json:"scores,omitempty"`
 	// Remains describes the places where copies may still exist, such as locked object versions.
 	Remains []string `json:"remains,omitempty"`
 	// Unreadable lists the files that could not be checked.
@@ -90,6 +104,27 @@ type Erasure struct {
 	// KnowsAttributes is true if the filter has metadata attributes, and this or earlier erasures have deleted exchanges
 	// by each. Their names are then not misspelled, even if no exchange has them any more.
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
+}
+
+// AddScores adds the result of an erasure of scores. It names each place and file once.
+func (e *Erasure) AddScores(part Erasure) {
+	e.Scores += part.Scores
+	for _, place := range part.Remains {
+		if !slices.Contains(e.Remains, place) {
+			e.Remains = append(e.Remains, place)
+		}
+	}
+	e.AddUnreadable(part.Unreadable...)
+}
+
+// AddUnreadable keeps the list sorted, and names each file once.
+func (e *Erasure) AddUnreadable(files ...*UnreadableError) {
+	byName := func(a, b *UnreadableError) int { return strings.Compare(a.File, b.File) }
+	for _, file := range files {
+		if index, isListed := slices.BinarySearchFunc(e.Unreadable, file, byName); !isListed {
+			e.Unreadable = slices.Insert(e.Unreadable, index, file)
+		}
+	}
 }
 
 // ServerInfo identifies a table server among those that share a catalog.

@@ -57,6 +57,28 @@ func TestErasureFindsVersionsThatOthersLeft(t *testing.T) {
 	}
 }
 
+// The second erasure cannot find the score by its exchange, and still has to delete the old version of its file.
+func TestErasureOfScoresUnderObjectLock(t *testing.T) {
+	server := s3test.Start(t)
+	server.EnableVersioning()
+	database := openTable(t, t.TempDir(), openBucket(t, server.URL()))
+	addRows(t, database, "one")
+	score := table.Score{Exchange: "one", Name: "helpful", Label: "no", ID: "judge"}
+	_, err := database.AddScores(t.Context(), table.ScoreRequest{Scores: []table.Score{score}, Await: true})
+	must(t, err)
+	must(t, database.Flush(t.Context()))
+
+	for _, isLocked := range []bool{true, true, false} {
+		server.Locked.Store(isLocked)
+		erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
+		must(t, err)
+		isReported := strings.Contains(strings.Join(erasure.Remains, ""), "scores/")
+		if versions := server.CountVersions("scores/"); isReported != isLocked || versions > 0 != isLocked {
+			t.Errorf("locked = %t: got %+v and %d versions", isLocked, erasure, versions)
+		}
+	}
+}
+
 func TestErasureAbortsInterruptedUploads(t *testing.T) {
 	server := s3test.Start(t)
 	bucket := openBucket(t, server.URL()).(*cloudbucket.Bucket)

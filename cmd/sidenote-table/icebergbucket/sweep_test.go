@@ -305,6 +305,34 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 	}
 }
 
+func TestErasureLeavesNoBytesOfScores(t *testing.T) {
+	for name, text := range map[string]string{"by the exchange": "parcel", "by the explanation": secret} {
+		t.Run(name, func(t *testing.T) {
+			w := newWarehouse(t)
+			scorer := w.startServer(t.TempDir(), 1)
+			scorer.add("risk", "parcel", "letter")
+			_, err := scorer.AddScores(t.Context(), table.ScoreRequest{Await: true, Scores: []table.Score{
+				{Exchange: "risk/parcel", Name: "helpful", Label: secret, ID: "judge", Explanation: secret},
+				{Exchange: "risk/letter", Name: "helpful", Label: "yes", ID: "judge", Explanation: "Unrelated"},
+			}})
+			must(t, err)
+			scorer.flush()
+			if len(w.findSecret()) == 0 {
+				t.Fatal("the search does not find the score before the erasure")
+			}
+
+			// This server has no scores on its volume.
+			got, err := w.startServer(t.TempDir(), 1).tryErase(text)
+			if got.Scores != 1 || len(got.Remains) > 0 || err != nil {
+				t.Errorf("got %+v, %v, want one score", got, err)
+			}
+			if keys := w.findSecret(); len(keys) > 0 || len(w.findText("Unrelated")) == 0 {
+				t.Errorf("want only the other score, got the erased one in %q", keys)
+			}
+		})
+	}
+}
+
 func TestErasureKeepsUnrelatedHistory(t *testing.T) {
 	w := newWarehouse(t)
 	s := w.startServer(t.TempDir(), 1)

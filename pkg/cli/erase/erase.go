@@ -20,7 +20,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -57,6 +56,9 @@ table.
 Unlike find, it takes all arguments as one phrase, and it also deletes the later
 turns that resend the phrase in their history. It shows where the phrase occurs
 and the number of all matches, and then asks for confirmation.
+
+The scores of the exchanges are deleted too, and so are the scores that have TEXT
+in their explanation, label or ID.
 
 An erasure by user_id or session_id, without TEXT or a comparison, also drops the
 matching events from before it that arrive within 14 days. A filter with != is
@@ -134,7 +136,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	for _, target := range targets {
 		fmt.Fprintln(out, target.summary())
 	}
-	if !o.isConfirmed && !confirm(ctx, command.InOrStdin(), out, erasureQuestion(targets[0].cluster, count)) {
+	if !o.isConfirmed && !confirm(ctx, command.InOrStdin(), out, erasureQuestion(targets, count)) {
 		return errors.Join(errors.New("nothing was erased: answer y, or add --yes"), fieldErr)
 	}
 	report := erasureReport{hasUnknownField: fieldErr != nil}
@@ -156,6 +158,10 @@ func (o *eraseOptions) countMatches(ctx context.Context, out io.Writer, targets 
 		}
 		target.matches = count.Exchanges
 		total += target.matches
+		target.scores, target.scoresWithText, err = table.CountScores(ctx, querier, target.scoreErasers(), target.filter)
+		if err != nil {
+			return 0, err
+		}
 
 		// The output of a script often ends up in a log, where nobody would erase the snippets.
 		if !o.isConfirmed && target.matches > 0 && target.filter.HasWords() {
@@ -167,13 +173,14 @@ func (o *eraseOptions) countMatches(ctx context.Context, out io.Writer, targets 
 	return total, nil
 }
 
-// erasureQuestion returns what the user has to confirm. cluster is nil outside one.
-func erasureQuestion(cluster *tableclient.ClusterTable, count int) string {
+// erasureQuestion returns what the user has to confirm.
+func erasureQuestion(targets []*eraseTarget, count int) string {
 	object := "them"
-	if count == 1 {
+	hasScores := slices.ContainsFunc(targets, func(t *eraseTarget) bool { return t.scores+t.scoresWithText > 0 })
+	if count == 1 && !hasScores {
 		object = "it"
 	}
-	if cluster != nil {
+	if cluster := targets[0].cluster; cluster != nil {
 		object += " in " + cluster.String()
 	}
 	return fmt.Sprintf("Erase %s, including from previous file versions?", object)
@@ -210,27 +217,15 @@ func printPreview(ctx context.Context, out io.Writer, querier table.Querier, fil
 	return nil
 }
 
-// eraseAll takes one server at a time, so that they do not rewrite the same files. One that fails stops no other.
+// eraseAll goes on after a table has failed.
 func (o *eraseOptions) eraseAll(
 	ctx context.Context, out io.Writer, targets []*eraseTarget, request table.EraseRequest, report *erasureReport,
 ) error {
 	var errs []error
 	for _, target := range targets {
-		request.Filter = target.filter
-		for _, server := range target.servers {
-			var stopProgress func()
-			request.Progress, stopProgress = progress.StartErasure()
-			erasure, err := server.Erase(ctx, request)
-			stopProgress()
-			if err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", server.Name, err))
-				continue
-			}
-			report.add(server.Name, erasure)
-		}
+		errs = append(errs, target.erase(ctx, request, report))
 	}
-
-	if len(errs) < len(collectServers(targets)) {
+	if report.hasResults {
 		report.print(out)
 	}
 	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
@@ -238,9 +233,10 @@ func (o *eraseOptions) eraseAll(
 
 // erasureReport sums up the erasures of several servers.
 type erasureReport struct {
-	exchanges, files int
-	remains          []string
-	unreadable       []*table.UnreadableError
+	hasResults               bool
+	exchanges, files, scores int
+	remains                  []string
+	unreadable               []*table.UnreadableError
 	// opaque has a line for each server with opaque bodies. A sum would count those in a shared catalog several times.
 	opaque          []string
 	keepsLateEvents bool
@@ -252,7 +248,7 @@ type erasureReport struct {
 func (r *erasureReport) add(server string, erasure table.Erasure) {
 	r.exchanges += erasure.Exchanges
 	r.files += erasure.Files
-	r.keepsLateEvents = r.keepsLateEvents || !erasure.CoversLateEvents
+	r.scores += erasure.Scores
 	r.knowsAttributes = r.knowsAttributes || erasure.KnowsAttributes
 	for _, place := range erasure.Remains {
 		r.remains = append(r.remains, server+": "+place)
@@ -272,6 +268,9 @@ func (r *erasureReport) print(out io.Writer) {
 	isMisspelled := r.hasUnknownField && !r.knowsAttributes && r.exchanges == 0
 	if !isMisspelled {
 		fmt.Fprintf(out, "Erased %s from %s.\n", strutil.Count(r.exchanges, "exchange"), strutil.Count(r.files, "file"))
+	}
+	if r.scores > 0 {
+		fmt.Fprintf(out, "Erased %s, counting each version.\n", strutil.Count(r.scores, "score"))
 	}
 	if len(r.remains) > 0 {
 		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))

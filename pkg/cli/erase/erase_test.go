@@ -80,6 +80,7 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 			wantOutput: "invalid --where user_id>="},
 		{name: "negation", args: []string{"--yes", "--where=status!=500"}, wantOutput: "refusing to erase by"},
 		{name: "misspelled negation", args: []string{"--yes", "--where=staus!=200"}, wantOutput: "refusing to erase by"},
+		{name: "score", args: []string{"--yes", "--where=score.helpful=0"}, wantOutput: "refusing to erase by a score"},
 		{name: "limit", args: []string{"--yes", "--where=team=risk", "--limit=1"}, wantOutput: "unknown flag: --limit"},
 		{name: "invalid status", args: []string{"--yes", "--where=status=high"}, wantOutput: `invalid status "high"`},
 		{name: "reason", args: []string{"--yes", "--where=team=risk", "--reason=Ticket 7"}, wantErased: true},

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
@@ -24,7 +25,8 @@ type eraseTarget struct {
 	filter table.Filter
 	// cluster is nil unless the table is in one.
 	cluster *tableclient.ClusterTable
-	matches int
+	// The counts are for the preview.
+	matches, scores, scoresWithText int
 }
 
 func collectServers(targets []*eraseTarget) []*tableclient.Server {
@@ -41,6 +43,9 @@ func (t *eraseTarget) summary() string {
 		subject, verb = fmt.Sprintf("The %d table servers", len(t.servers)), "have"
 	}
 	matches := strutil.Count(t.matches, "matching exchange")
+	if t.scores > 0 {
+		matches += " with " + strutil.Count(t.scores, "score")
+	}
 
 	switch {
 	case t.cluster != nil && t.cluster.IsShared():
@@ -51,7 +56,57 @@ func (t *eraseTarget) summary() string {
 	case len(t.servers) == 1:
 		subject += " at " + t.servers[0].Name
 	}
+	if t.scoresWithText > 0 {
+		matches += ". The text is in " + strutil.Count(t.scoresWithText, "score")
+	}
 	return fmt.Sprintf("%s %s %s.", subject, verb, matches)
+}
+
+func (t *eraseTarget) scoreErasers() []table.ScoreEraser {
+	var erasers []table.ScoreEraser
+	for _, server := range t.servers {
+		erasers = append(erasers, server)
+	}
+	return erasers
+}
+
+// erase takes one server at a time, so that they do not rewrite the same files. Once the scores are gone, a server that
+// fails stops no other.
+func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, report *erasureReport) error {
+	request.Filter = t.filter
+	var stopProgress func()
+	// Each server erases the scores of the exchanges that it sees, but another's head can have either of the two.
+	if len(t.servers) > 1 {
+		for _, server := range t.servers {
+			release, err := server.HoldScores(ctx)
+			if err != nil {
+				return fmt.Errorf("%s: %w", server.Name, err)
+			}
+			defer release()
+		}
+		request.Progress, stopProgress = progress.StartErasure()
+		erasure, err := table.EraseScores(ctx, tableclient.Merge(t.servers), t.scoreErasers(), request)
+		stopProgress()
+		if err != nil {
+			return fmt.Errorf("no exchange was erased: %w", err)
+		}
+		report.add("scores", erasure)
+	}
+
+	var errs []error
+	for _, server := range t.servers {
+		request.Progress, stopProgress = progress.StartErasure()
+		erasure, err := server.Erase(ctx, request)
+		stopProgress()
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", server.Name, err))
+			continue
+		}
+		report.add(server.Name, erasure)
+		report.hasResults = true
+		report.keepsLateEvents = report.keepsLateEvents || !erasure.CoversLateEvents
+	}
+	return errors.Join(errs...)
 }
 
 // connect returns at least one target. Unlike the commands that read, it never falls back to the current context.

@@ -79,6 +79,18 @@ func (f *fakeStore) record(arguments ...any) error {
 	return f.err
 }
 
+func (f *fakeStore) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
+	return f.Select(ctx, table.Query{Filter: filter})
+}
+
+func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, x []*table.Exchange) (table.Erasure, error) {
+	return table.Erasure{Scores: 3}, f.record(filter, x)
+}
+
+func (f *fakeStore) HoldScores(context.Context) (func(), error) {
+	return func() {}, f.err
+}
+
 func (f *fakeStore) Select(_ context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		if err := f.record(query); err != nil {
@@ -226,6 +238,10 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 			Source: table.ScoreSourceHuman, ID: "b", Time: noon,
 		}}
 		return s.AddScores(ctx, table.ScoreRequest{Scores: scores, Where: sampleFilter.Where, Await: true})
+	},
+	"FindScores": func(ctx context.Context, s fullStore) (any, error) { return collect(s.FindScores(ctx, sampleFilter)) },
+	"EraseScores": func(ctx context.Context, s fullStore) (any, error) {
+		return s.EraseScores(ctx, sampleFilter, []*table.Exchange{sampleExchange})
 	},
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {

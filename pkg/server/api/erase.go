@@ -6,9 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -22,7 +25,9 @@ import (
 // progressInterval also keeps proxies from closing the connection of an erasure, which would cancel it.
 const progressInterval = time.Second
 
-// erase answers with a stream. As in writeStream, an error has a status of its own only before the first record.
+// maxTargetsBodyBytes leaves room for the IDs of the targets, which Exchange.SizeBytes only estimates.
+const maxTargetsBodyBytes = 4 * table.MaxScoreTargetBytes
+
 func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters) error {
 	if len(params.filter.Values()) == 0 {
 		return table.Invalidf("a filter is required, such as user_id=42")
@@ -31,28 +36,86 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 	if err != nil {
 		return err
 	}
+	return s.streamErasure(w, r, func(ctx context.Context, progress func(table.EraseProgress)) (table.Erasure, error) {
+		request.Progress = progress
+		return s.store.Erase(ctx, request)
+	})
+}
+
+func (s *Server) findScores(w http.ResponseWriter, r *http.Request, params parameters) error {
+	return s.writeStream(w, r, table.Hits(s.store.FindScores(r.Context(), params.filter)))
+}
+
+func (s *Server) eraseScores(w http.ResponseWriter, r *http.Request, params parameters) error {
+	if r.Header.Get("Content-Type") != cborMediaType {
+		return table.Invalidf("the Content-Type must be %s", cborMediaType)
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
+	var targets []*table.Exchange
+	var size int64
+	for x, err := range newStreamReader(http.MaxBytesReader(w, r.Body, maxTargetsBodyBytes)).exchanges() {
+		if err != nil {
+			return err
+		}
+		if size >= table.MaxScoreTargetBytes {
+			return table.Invalidf("too many exchanges: send at most %d bytes at a time", table.MaxScoreTargetBytes)
+		}
+		size += x.SizeBytes()
+		targets = append(targets, x)
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+	return s.streamErasure(w, r, func(ctx context.Context, _ func(table.EraseProgress)) (table.Erasure, error) {
+		return s.store.EraseScores(ctx, params.filter, targets)
+	})
+}
+
+// holdScores sends heartbeats from when the scores are held until the client leaves.
+func (s *Server) holdScores(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	release, err := s.store.HoldScores(r.Context())
+	if err != nil {
+		return err
+	}
+	defer release()
+	for send := startFlushedStream(w, r); ; {
+		send(record{Heartbeat: true})
+		select {
+		case <-time.After(progressInterval):
+		case <-r.Context().Done():
+			return nil
+		}
+	}
+}
+
+// startFlushedStream returns a function that sends a record at once. A failed write cancels the request's context.
+func startFlushedStream(w http.ResponseWriter, r *http.Request) (send func(record)) {
+	connection := http.NewResponseController(w)
+	encoder := startStream(w, r)
+	return func(next record) {
+		_ = connection.SetWriteDeadline(time.Now().Add(writeTimeout))
+		_ = encoder.Encode(next)
+		_ = connection.Flush()
+	}
+}
+
+// streamErasure runs an erasure. As in writeStream, an error has a status of its own only before the first record.
+func (s *Server) streamErasure(
+	w http.ResponseWriter, r *http.Request, erase func(context.Context, func(table.EraseProgress)) (table.Erasure, error),
+) error {
 	var latest atomic.Pointer[table.EraseProgress]
 	latest.Store(&table.EraseProgress{Stage: table.StageWaiting})
-	request.Progress = func(progress table.EraseProgress) { latest.Store(&progress) }
+	report := func(progress table.EraseProgress) { latest.Store(&progress) }
 
 	var erasure table.Erasure
 	ended := make(chan error)
 	go func() {
 		var err error
-		if erasure, err = s.store.Erase(s.budget.Background(r.Context()), request); err != nil {
+		if erasure, err = erase(s.budget.Background(r.Context()), report); err != nil {
 			err = fmt.Errorf("the erasure is incomplete: %w", err)
 		}
 		ended <- err
 	}()
 
-	connection := http.NewResponseController(w)
-	encoder := startStream(w, r)
-	// A failed write cancels the request's context, and with it the erasure.
-	send := func(next record) {
-		_ = connection.SetWriteDeadline(time.Now().Add(writeTimeout))
-		_ = encoder.Encode(next)
-		_ = connection.Flush()
-	}
+	send := startFlushedStream(w, r)
 	ticker := time.NewTicker(progressInterval)
 	defer ticker.Stop()
 	for hasStarted := false; ; hasStarted = true {
@@ -83,6 +146,47 @@ func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Era
 		options.Set(reasonParameter, erase.Reason)
 	}
 	req := request{method: http.MethodDelete, path: "/exchanges", filter: erase.Filter, options: options}
+	return c.awaitErasure(ctx, req, erase.Progress)
+}
+
+// FindScores implements [table.ScoreEraser].
+func (c *Client) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
+	return table.Exchanges(c.getStream(ctx, request{path: "/scores/search", filter: filter}))
+}
+
+// EraseScores implements [table.ScoreEraser].
+func (c *Client) EraseScores(
+	ctx context.Context, filter table.Filter, targets []*table.Exchange,
+) (table.Erasure, error) {
+	var body bytes.Buffer
+	encoder := newRecordEncoder(&body, cborMediaType)
+	for _, x := range targets {
+		_ = encoder.Encode(record{Exchange: x}) // A record always encodes.
+	}
+	_ = encoder.Encode(record{End: true})
+	req := request{method: http.MethodPost, path: "/scores/erase", filter: filter, body: &body, bodyType: cborMediaType}
+	return c.awaitErasure(ctx, req, nil)
+}
+
+// HoldScores implements [table.ScoreEraser]. The hold also ends with ctx, or with the connection.
+func (c *Client) HoldScores(ctx context.Context) (release func(), err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	body, err := c.call(ctx, request{method: http.MethodPost, path: "/scores/hold"}, cborMediaType)
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	go func() {
+		defer body.Close()
+		_, _ = io.Copy(io.Discard, body)
+	}()
+	return cancel, nil
+}
+
+// awaitErasure reads the stream of an erasure. progress may be nil.
+func (c *Client) awaitErasure(
+	ctx context.Context, req request, progress func(table.EraseProgress),
+) (table.Erasure, error) {
 	body, err := c.call(ctx, req, cborMediaType)
 	if err != nil {
 		return table.Erasure{}, err
@@ -100,8 +204,8 @@ func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Era
 			return table.Erasure{}, next.Error
 		case next.Erasure != nil:
 			return *next.Erasure, nil
-		case next.Progress != nil && erase.Progress != nil:
-			erase.Progress(*next.Progress)
+		case next.Progress != nil && progress != nil:
+			progress(*next.Progress)
 		}
 	}
 }

@@ -57,6 +57,45 @@ paths:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
 
+  /scores/search:
+    get:
+      operationId: findScores
+      summary: Stream the rows of the scores that have the filter's `text`, without their explanations.
+      description: >-
+        This and the next two operations serve `sidenote erase` with several servers. The status is 404 if the server
+        has never had a score.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /scores/erase:
+    post:
+      operationId: eraseScores
+      summary: Permanently delete all scores of some exchanges, and all versions of some scores.
+      description: >-
+        The body is a stream of up to 16 MiB of exchanges, and of rows from `/scores/search`. If it has none, the scores
+        that have the filter's `text` are deleted. The response is that of an erasure.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+      requestBody:
+        required: true
+        content:
+          application/cbor-seq:
+            schema: {$ref: '#/components/schemas/Record'}
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /scores/hold:
+    post:
+      operationId: holdScores
+      summary: Attach no score from the first heartbeat until the connection is closed.
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
   /search:
     get:
       operationId: searchExchanges
@@ -536,7 +575,7 @@ components:
           additionalProperties: false
           required: [stage, done, total]
           properties:
-            stage: {enum: [waiting, searching, rewriting, purging]}
+            stage: {enum: [scores, waiting, searching, rewriting, purging]}
             done: {type: integer}
             total: {type: integer}
         erasure: {$ref: '#/components/schemas/Erasure'}
@@ -673,6 +712,7 @@ components:
       properties:
         exchanges: {type: integer}
         files: {type: integer, description: The files that were rewritten or deleted.}
+        scores: {type: integer, description: The deleted scores. Each version counts.}
         remains: {type: array, items: {type: string}, description: The places where copies may still exist.}
         covers_late_events:
           type: boolean

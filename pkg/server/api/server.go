@@ -119,6 +119,9 @@ func (s *Server) routes() []route {
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
 		// An erasure is background work, which is never refused memory.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
+		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
+		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
+		{http.MethodPost, "/scores/hold", nil, s.holdScores},
 		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
 		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
 		{http.MethodGet, "/aggregate", aggregateOptions, s.admit(s.aggregate)},

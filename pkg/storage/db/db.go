@@ -252,14 +252,17 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return table.Erasure{}, err
 	}
 
-	e := &eraser{
-		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, eraseFromHead: db.eraseFromHead,
-		matcher: matcher, progress: request.Progress,
+	release, err := db.HoldScores(ctx)
+	if err != nil {
+		return table.Erasure{}, err
 	}
-	if e.progress == nil {
-		e.progress = func(table.EraseProgress) {}
+	defer release()
+	scores, err := table.EraseScores(ctx, db, []table.ScoreEraser{db}, request)
+	if err != nil {
+		return scores, err
 	}
-	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
+
+	e := db.newEraser(matcher, request)
 	err = db.rewriteBucket(ctx, func() error {
 		defer db.options.OnErase()
 		defer db.engine.Purge()
@@ -273,6 +276,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		e.result.Remains = append(e.result.Remains, remains...)
 		return err
 	})
+	e.result.AddScores(scores)
 	if e.result.Exchanges > 0 {
 		db.rememberAttributes(matcher.Filter())
 	}

@@ -11,8 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -21,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -50,8 +49,10 @@ type eraser struct {
 	// eraseFromHead is [DB.eraseFromHead].
 	eraseFromHead func(context.Context, *table.Matcher) (int, error)
 
-	matcher  *table.Matcher
-	progress func(table.EraseProgress)
+	// matcher rules out files, and selectRows picks the rows in the others.
+	matcher    *table.Matcher
+	selectRows func(context.Context, table.RowSet, table.Selection) (table.Selection, error)
+	progress   func(table.EraseProgress)
 
 	// unmatched has the files in which an earlier attempt has found no match, with their numbers of opaque bodies.
 	unmatched map[objstore.Object]int
@@ -59,6 +60,18 @@ type eraser struct {
 	isStale bool
 	// result counts what is done, also after an error.
 	result table.Erasure
+}
+
+func (db *DB) newEraser(matcher *table.Matcher, request table.EraseRequest) *eraser {
+	e := &eraser{
+		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, eraseFromHead: db.eraseFromHead,
+		matcher: matcher, selectRows: matcher.Select, progress: request.Progress,
+	}
+	if e.progress == nil {
+		e.progress = func(table.EraseProgress) {}
+	}
+	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
+	return e
 }
 
 // rowSelector returns the rows of a file that have to go.
@@ -198,7 +211,7 @@ func (e *eraser) searchFile(ctx context.Context, f file, memory *semaphore.Weigh
 	defer memory.Release(bytes)
 
 	all := table.AllRows(opened)
-	rows, err := e.matcher.Select(ctx, opened, all)
+	rows, err := e.selectRows(ctx, opened, all)
 	if err != nil {
 		return finding{err: err}
 	}
@@ -245,7 +258,7 @@ func concernsOneFile(err error) bool {
 // skipFile notes an error that concerns one file.
 func (e *eraser) skipFile(err error) {
 	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-		e.reportUnreadable(unreadable)
+		e.result.AddUnreadable(unreadable)
 	} else {
 		e.isStale = true
 	}
@@ -262,7 +275,7 @@ func (e *eraser) countOpaqueInHead(ctx context.Context) (total int, err error) {
 	for _, set := range append([]*head.RowSet{snapshot.Pending}, snapshot.Segments...) {
 		bodies, err := e.matcher.CountOpaqueBodies(ctx, set, table.AllRows(set))
 		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			e.reportUnreadable(unreadable)
+			e.result.AddUnreadable(unreadable)
 		} else if err != nil {
 			return 0, err
 		}
@@ -278,18 +291,8 @@ func (e *eraser) reportQuarantine() error {
 		return err
 	}
 	defer snapshot.Release()
-	e.reportUnreadable(snapshot.Unreadable...)
+	e.result.AddUnreadable(snapshot.Unreadable...)
 	return nil
-}
-
-// reportUnreadable keeps the list sorted, and names each file once.
-func (e *eraser) reportUnreadable(files ...*table.UnreadableError) {
-	byName := func(a, b *table.UnreadableError) int { return strings.Compare(a.File, b.File) }
-	for _, unreadable := range files {
-		if index, isListed := slices.BinarySearchFunc(e.result.Unreadable, unreadable, byName); !isListed {
-			e.result.Unreadable = slices.Insert(e.result.Unreadable, index, unreadable)
-		}
-	}
 }
 
 // selectInFile bypasses the cache, so that it reads what is in the bucket now.

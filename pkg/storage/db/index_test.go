@@ -61,7 +61,8 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 
 			matcher, err := table.Compile(filter)
 			check(t, err)
-			isSwept, err := search{matcher: matcher}.Matches(t.Context(), "forged", bytesReader{bytes.NewReader(forged)})
+			sweep := search{eraser: db.newEraser(matcher, table.EraseRequest{})}
+			isSwept, err := sweep.Matches(t.Context(), "forged", bytesReader{bytes.NewReader(forged)})
 			if err != nil || !isSwept {
 				t.Errorf("a sweep misses the row, with the error %v", err)
 			}

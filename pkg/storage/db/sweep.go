@@ -27,7 +27,7 @@ func (e *eraser) sweep(ctx context.Context) error {
 	}
 	defer e.flusher.closeView(v)
 
-	wanted := search{matcher: e.matcher, scheduled: e.purger.scheduled(), flusher: e.flusher, view: v}
+	wanted := search{eraser: e, scheduled: e.purger.scheduled(), view: v}
 	for _, err := range sweeper.Sweep(ctx, wanted) {
 		if !slices.Contains(e.result.Remains, err.Error()) {
 			e.result.Remains = append(e.result.Remains, err.Error())
@@ -38,12 +38,11 @@ func (e *eraser) sweep(ctx context.Context) error {
 
 // search implements [objstore.Search].
 type search struct {
-	matcher *table.Matcher
+	*eraser
 	// scheduled is sorted.
 	scheduled []string
 	// view stays open, so that it hides each file that a flush is uploading at any time during the sweep.
-	flusher *flusher
-	view    *view
+	view *view
 }
 
 func (s search) MayMatch(text string) bool {
@@ -58,6 +57,6 @@ func (s search) Matches(ctx context.Context, name string, file objstore.Reader) 
 		return false, err
 	}
 	defer opened.Close()
-	rows, err := s.matcher.Select(ctx, opened, table.AllRows(opened))
+	rows, err := s.selectRows(ctx, opened, table.AllRows(opened))
 	return len(rows) > 0, err
 }

@@ -1,0 +1,94 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// HoldScores implements [table.ScoreEraser].
+func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
+	return db.scores.excludeAttachers(ctx)
+}
+
+// FindScores implements [table.ScoreEraser].
+func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		matcher, err := table.NewScoreMatcher(filter, nil)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		store, err := db.scores.openExisting(ctx)
+		if err == nil && store == nil {
+			err = fmt.Errorf("scores %w", table.ErrNotFound)
+		}
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		// The scores and their exchanges may be in a flush of another server that this one has not noticed yet.
+		invalidate(db.options.Bucket)
+		invalidate(store.table.options.Bucket)
+		if filter.Text == "" {
+			return
+		}
+
+		for _, entry := range store.waiting.All() {
+			score := entry.Score
+			score.Explanation = ""
+			isMatch := matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
+			if isMatch && !yield(table.ScoreRow(&table.Exchange{CorrelationID: score.Exchange}, score, ""), nil) {
+				return
+			}
+		}
+		candidates := table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
+		for row, err := range store.table.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies}) {
+			if err == nil {
+				if score, _ := table.ParseScoreRow(row); !matcher.HasText(score) {
+					continue
+				}
+				row.Output = ""
+			}
+			if !yield(row, err) {
+				return
+			}
+		}
+	}
+}
+
+// EraseScores implements [table.ScoreEraser].
+func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (table.Erasure, error) {
+	matcher, err := table.NewScoreMatcher(filter, targets)
+	if err != nil {
+		return table.Erasure{}, err
+	}
+	store, err := db.scores.openExisting(ctx)
+	if err != nil || store == nil {
+		return table.Erasure{}, err
+	}
+	waited, err := store.waiting.Erase(func(entry *waiting.Entry) bool {
+		return matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
+	})
+	if err != nil {
+		return table.Erasure{}, err
+	}
+
+	e := store.table.newEraser(matcher.Files(), table.EraseRequest{})
+	e.selectRows = matcher.Select
+	err = store.table.rewriteBucket(ctx, func() error {
+		defer db.engine.Purge()
+		defer store.table.engine.Purge()
+		return e.run(ctx)
+	})
+	scores := waited + e.result.Exchanges
+	return table.Erasure{Scores: scores, Remains: e.result.Remains, Unreadable: e.result.Unreadable}, err
+}
