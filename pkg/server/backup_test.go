@@ -82,6 +82,9 @@ func TestDocumentedBackupVerifies(t *testing.T) {
 			root := t.TempDir()
 			original, sender := openIdleServer(t, db.Options{Dir: filepath.Join(root, "my-table")})
 			sendExchange(sender, "before")
+			score := table.Score{Exchange: "before", Name: "helpful", Label: "yes", ID: "alice"}
+			_, err := original.DB.AddScores(t.Context(), table.ScoreRequest{Scores: []table.Score{score}, Await: true})
+			mustSucceed(t, err)
 			mustSucceed(t, original.DB.Flush(t.Context()))
 			if example[1] == "stopped" {
 				mustSucceed(t, original.Close())
@@ -90,6 +93,12 @@ func TestDocumentedBackupVerifies(t *testing.T) {
 			command.Dir = root
 			if output, err := command.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, output)
+			}
+			restored, _ := openIdleServer(t, db.Options{Dir: filepath.Join(root, "restored")})
+			scored, err := table.Count(t.Context(), restored.DB, table.Filter{Where: map[string]string{"score.helpful": "yes"}})
+			mustSucceed(t, errors.Join(err, restored.Close()))
+			if scored.Exchanges != 1 {
+				t.Error("the restored table has lost the score")
 			}
 			assertRestartVerifies(t, filepath.Join(root, "restored"), 1)
 		})

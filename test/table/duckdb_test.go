@@ -32,6 +32,18 @@ var sqlCodeBlock = regexp.MustCompile("(?s)```sql\n(.*?)```")
 func TestDocumentedQueries(t *testing.T) {
 	server := newTestServer(t)
 	server.addEvents(sampleEvents(time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC))...)
+	for i, score := range []table.Score{
+		{ID: "alice", Value: new(1.0), Explanation: "Replaced"},
+		{ID: "alice", Value: new(0.0), Explanation: "Curt"},
+		{ID: "bob", Value: new(0.5)},
+	} {
+		score.Exchange, score.Name = "00000000-0000-4000-8000-000000000001", "helpful"
+		score.Time = time.Date(2026, 12, 22, 0, 0, i, 0, time.UTC)
+		request := table.ScoreRequest{Scores: []table.Score{score}, Await: true}
+		if _, err := server.table.AddScores(t.Context(), request); err != nil {
+			t.Fatal(err)
+		}
+	}
 	server.flush()
 	replayDir := writeReplayResults(t, server.table)
 
@@ -50,6 +62,7 @@ func TestDocumentedQueries(t *testing.T) {
 			`2026-12-21 14:06:00 iris <nil> ["request"]`,
 		},
 		{"2026-12-21 14:00:00 my-model 1"},
+		{"Hello helpful 0 Curt", "Hello helpful 0.5 <nil>"},
 		{"What came? An invoice Hi", `<nil> {"label":"cat"} Hi`},
 	}
 
