@@ -27,6 +27,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"export":  {"--from " + unreachable},
 		"find":    {"--from " + unreachable, "--from no-such-directory", "--since=never"},
 		"replay":  {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
+		"score":   {"my-id a=1 --from " + unreachable, "my-id a=1 --from no-such-directory", "--file=no-such-file", ""},
 		"show":    {"my-id --from " + unreachable, "my-id --from no-such-directory", ""},
 		"table":   {"--dir=/dev/null/table", "surplus"},
 		"tail":    {"--from " + unreachable, "--from no-such-directory", "--since=1h", "--output=yaml"},

@@ -153,7 +153,8 @@ func parseRecord(header, record []string) (table.Score, error) {
 		column = strings.TrimSpace(column)
 		field, isUnused := fields[column]
 		if !isUnused {
-			return score, fmt.Errorf("unknown or repeated column %.100q: the header can have %s", column, table.ScoreFields)
+			return score, fmt.Errorf("unknown or repeated column %.100q: the header can have %s",
+				column, table.ScoreFields)
 		}
 		*field = strings.TrimSpace(record[i])
 		delete(fields, column)
@@ -167,7 +168,8 @@ func parseRecord(header, record []string) (table.Score, error) {
 		score.Value = &number
 	}
 	if timestamp != "" && score.Time.UnmarshalText([]byte(timestamp)) != nil {
-		return score, fmt.Errorf("invalid time %.100q: must be an RFC 3339 timestamp, such as 2026-12-21T14:00:00Z", timestamp)
+		return score, fmt.Errorf("invalid time %.100q: must be an RFC 3339 timestamp, such as 2026-12-21T14:00:00Z",
+			timestamp)
 	}
 	return score, nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -47,7 +48,8 @@ label, and optionally explanation, source, id and time. exchange is a correlatio
 response or request ID. Nothing is sent unless the whole file is valid.
 
 The exit status is 1 if a score matches no exchange, or several. It then waits for
-up to 14 days, and no query sees it.`,
+up to 14 days, and no query sees it. With several table servers, a score by a response
+or request ID also waits until its exchange is older than the flush interval.`,
 		Example: `  # Mark an answer as bad:
   sidenote score chatcmpl-17 helpful=0 --source human --explanation "Wrong address"
 
@@ -57,7 +59,11 @@ up to 14 days, and no query sees it.`,
   # Find the bad answers:
   sidenote find --where 'score.helpful<0.5'`,
 		RunE: func(command *cobra.Command, args []string) error {
-			return options.run(command, args, backends)
+			err := options.run(command, args, backends)
+			if errors.Is(err, api.ErrUnreachable) {
+				return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI", err)
+			}
+			return err
 		},
 	}
 	options.from.AddTo(command, backends.Cluster)
@@ -164,7 +170,8 @@ func send(
 	for batch := range slices.Chunk(scores, table.MaxScoresPerRequest) {
 		added, err := scorer.AddScores(ctx, table.ScoreRequest{Scores: batch, Where: where, Await: true})
 		if err != nil && len(states) > 0 {
-			err = fmt.Errorf("stopped after %d of %d scores; it is safe to send all again: %w", len(states), len(scores), err)
+			err = fmt.Errorf("stopped after %d of %d scores; it is safe to send all again: %w",
+				len(states), len(scores), err)
 		}
 		if err != nil {
 			return nil, err
