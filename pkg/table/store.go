@@ -172,8 +172,14 @@ const MaxConversationModels = 4
 // Get returns the exchange with the given key, or an error that matches [ErrNotFound]. If a file that may contain it
 // cannot be read, the error is that file's [UnreadableError] instead.
 func Get(ctx context.Context, querier Querier, key Key) (*Exchange, error) {
+	return First(ctx, querier, Query{Filter: key.Filter()})
+}
+
+// First returns the first result of a query, with the errors of [Get].
+func First(ctx context.Context, querier Querier, query Query) (*Exchange, error) {
 	missing := fmt.Errorf("exchange %w", ErrNotFound)
-	for x, err := range querier.Select(ctx, Query{Filter: key.Filter(), Limit: 1}) {
+	query.Limit = 1
+	for x, err := range querier.Select(ctx, query) {
 		if _, isUnreadable := AsUnreadable(err); isUnreadable {
 			missing = err
 			continue
