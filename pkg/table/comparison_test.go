@@ -156,6 +156,7 @@ func TestSplitSearch(t *testing.T) {
 		{`"status=200" "a status=200 b`, ``, `"status=200" "a status=200 b`},
 		{`<div> a<b x = 5 a->b abc==`, ``, `<div> a<b x = 5 a->b abc==`},
 		{`KEY=1 http://a/?b=c status=`, ``, `KEY=1 http://a/?b=c status=`},
+		{`score.helpful < .5 score.Tone-v2>-1`, `score.helpful<.5|score.Tone-v2>-1`, ``},
 		{`duraton_ms>5 since=1h search=a`, `duraton_ms>5|since=1h`, `search=a`},
 		{"team=\"\\u00a0a\" \xff\u00a0", "team=\u00a0a", "\xff"},
 	}

@@ -16,7 +16,8 @@ import (
 
 // conditionPattern matches a name, an operator with the spaces around it, and a value that may be in quotes.
 var conditionPattern = regexp.MustCompile(
-	`^([a-z][a-z0-9_.]*)(\s*(?:!=|<=|>=|=|<|>)\s*)(?:("(?:[^"\\]|\\.)*")|["“„]([^"”“]*)["”“]|([^\s\pZ]*))`)
+	`^(score\.[\w.-]+|[a-z][a-z0-9_.]*)(\s*(?:!=|<=|>=|=|<|>)\s*)` +
+		`(?:("(?:[^"\\]|\\.)*")|["“„]([^"”“]*)["”“]|([^\s\pZ]*))`)
 
 // SplitSearch separates what a user typed into a search box into conditions, such as status!=200 or outcome="failed
 // before", and the rest, which is a [Filter.Search]. Nothing inside a quoted phrase is a condition.
