@@ -205,6 +205,7 @@ func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs in
 		}
 		pair.Measures = append(pair.Measures, measure)
 	}
+	pair.Measures = append(pair.Measures, scoreMeasures(baseline.totals, candidate.totals)...)
 
 	subject := fmt.Sprintf("%s %q", c.Field, candidate.value)
 	if pair.Scope != "" {
@@ -228,6 +229,9 @@ func (c *Comparison) Notes() []string {
 	}
 	notes := []string{"The verdicts treat the turns of one conversation as independent, " +
 		"so a few long conversations can cause a false one."}
+	if len(c.Report.Total.Scores) > 0 {
+		notes = append(notes, "The verdicts ignore scores: compare their means yourself.")
+	}
 	if c.unpaired > 0 && !c.isNamed {
 		notes = append(notes, fmt.Sprintf("Not compared, because they have only one %s: %d of the groups by %s.",
 			c.Field, c.unpaired, strings.Join(c.Report.By[:len(c.Report.By)-1], ", ")))

@@ -50,6 +50,7 @@ const (
 	Ratio        Unit = "ratio"
 	Milliseconds Unit = "ms"
 	Currency     Unit = "currency"
+	Score        Unit = "score"
 )
 
 // Format writes a value for a user, such as "1.20 %", "135 ms", or "unknown" for nil.
@@ -63,6 +64,8 @@ func (u Unit) Format(value *float64) string {
 		return fmt.Sprintf("%.0f ms", *value)
 	case u == Currency:
 		return usage.FormatCost(decimal.NewFromFloat(*value))
+	case u == Score:
+		return usage.FormatScore(*value)
 	default:
 		return strconv.FormatFloat(math.Round(10**value)/10, 'f', -1, 64)
 	}
@@ -163,6 +166,27 @@ var measures = []struct {
 		name: "cost_per_success", label: "Cost per successful request", unit: Currency,
 		value: meanCost,
 	},
+}
+
+// scoreMeasures returns the mean and the count of each score that one side has. They get no verdict, because only the
+// sender knows whether a higher value is better.
+func scoreMeasures(baseline, candidate usage.Totals) []Measure {
+	var both usage.Totals
+	both.Add(baseline)
+	both.Add(candidate)
+	var result []Measure
+	for _, name := range both.ScoreNames() {
+		before, after := baseline.Scores[name], candidate.Scores[name]
+		result = append(result, Measure{
+			Name: table.ScorePrefix + name + "_mean", Label: "Score " + name + ", mean", Unit: Score,
+			Baseline:  divide(float64(before.Total)/table.ScoreScale, float64(before.Count)),
+			Candidate: divide(float64(after.Total)/table.ScoreScale, float64(after.Count)),
+		}, Measure{
+			Name: table.ScorePrefix + name + "_count", Label: "Score " + name + ", requests", Unit: Number,
+			Baseline: new(float64(before.Count)), Candidate: new(float64(after.Count)),
+		})
+	}
+	return result
 }
 
 // judgeFailures does not know whether an unanswered request will fail. So a candidate passes only if it does both

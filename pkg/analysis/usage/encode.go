@@ -25,7 +25,8 @@ const NullLabel = "(none)"
 // measure is a column of the CSV, and a field of the JSON. Its value is a JSON number or boolean, or empty if unknown.
 type measure struct{ name, value string }
 
-func (t Totals) measures() []measure {
+// measures ends with the mean and the count of the scores with the given names.
+func (t Totals) measures(scores []string) []measure {
 	number := func(n int64, isKnown bool) string {
 		if !isKnown {
 			return ""
@@ -38,7 +39,7 @@ func (t Totals) measures() []measure {
 	if t.Cost.Valid {
 		cost = t.Cost.Decimal.String()
 	}
-	return []measure{
+	measures := []measure{
 		{"requests", number(t.Requests, true)},
 		{"failures", number(t.Failures, t.Answered() > 0)},
 		{"input_tokens", sum(t.InputTokens)},
@@ -55,6 +56,16 @@ func (t Totals) measures() []measure {
 		{"without_price", number(t.WithoutPrice, true)},
 		{"estimated", strconv.FormatBool(t.IsEstimate())},
 	}
+	for _, name := range scores {
+		var mean string
+		if value, isKnown := t.MeanScore(name); isKnown {
+			mean = table.FormatScoreValue(value)
+		}
+		field := table.ScorePrefix + name
+		count := number(t.Scores[name].Count, true)
+		measures = append(measures, measure{field + "_mean", mean}, measure{field + "_count", count})
+	}
+	return measures
 }
 
 // FormatStart returns the step of a row in the report's time zone: 2026-12, 2026-12-21, or a time in RFC 3339.
@@ -76,6 +87,11 @@ func FormatCost(amount decimal.Decimal) string {
 		return amount.StringFixed(2)
 	}
 	return amount.StringFixed(leadingZeros + 3)
+}
+
+// FormatScore rounds the mean of a score for display: to two decimals, or like a cost if it is less than 0.1.
+func FormatScore(mean float64) string {
+	return FormatCost(decimal.NewFromFloat(mean))
 }
 
 // Currency returns the currency of the costs, which can be empty.
@@ -104,13 +120,14 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		_ = writer.Write(append(record, EscapeFormula(currency)))
 	}
 
-	header := Totals{}.measures()
+	scores := r.Total.ScoreNames()
+	header := Totals{}.measures(scores)
 	for i := range header {
 		header[i].value = header[i].name
 	}
 	write("start", r.By, header, "currency")
 	for _, row := range r.Rows {
-		write(r.FormatStart(row), row.Values, row.measures(), r.Currency())
+		write(r.FormatStart(row), row.Values, row.measures(scores), r.Currency())
 	}
 	writer.Flush()
 	return writer.Error()
@@ -127,6 +144,7 @@ func EscapeFormula(value string) string {
 
 // WriteJSON writes the report as one object. Rows have the fields of the CSV, and an unknown value is null.
 func (r *Report) WriteJSON(w io.Writer) error {
+	scores := r.Total.ScoreNames()
 	rows := make([]map[string]any, len(r.Rows))
 	for i, row := range r.Rows {
 		group := map[string]*string{}
@@ -136,7 +154,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 				group[name] = &row.Values[n]
 			}
 		}
-		rows[i] = row.jsonFields()
+		rows[i] = row.jsonFields(scores)
 		rows[i]["group"] = group
 		if r.Step != "" {
 			rows[i]["start"] = row.Start
@@ -155,7 +173,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		Until:    r.Filter.Until,
 		Currency: r.Currency(),
 		Rows:     rows,
-		Total:    r.Total.jsonFields(),
+		Total:    r.Total.jsonFields(scores),
 		Warnings: append([]string{}, r.Warnings()...),
 	}
 	if count, isKnown := r.LostEvents(); isKnown {
@@ -164,9 +182,9 @@ func (r *Report) WriteJSON(w io.Writer) error {
 	return json.NewEncoder(w).Encode(report)
 }
 
-func (t Totals) jsonFields() map[string]any {
+func (t Totals) jsonFields(scores []string) map[string]any {
 	fields := map[string]any{}
-	for _, m := range t.measures() {
+	for _, m := range t.measures(scores) {
 		fields[m.name] = json.RawMessage(cmp.Or(m.value, "null"))
 	}
 	return fields

@@ -23,6 +23,9 @@ import (
 // only failures or none.
 var detailFields = []string{"service", "component", "model", "request_model", "failed"}
 
+// maxScores is how many sums an aggregation has left for scores.
+const maxScores = 11
+
 // Query is the argument of [NewReport].
 type Query struct {
 	Filter table.Filter
@@ -47,6 +50,10 @@ type Report struct {
 	Completeness *table.Completeness
 	// Unreadable lists the files whose rows the report lacks.
 	Unreadable table.UnreadableFiles
+
+	// scores has the names of the scores that are summed up, and omittedScores the other names.
+	scores        []string
+	omittedScores map[string]bool
 
 	zone *time.Location
 	// steps has the start of each step, and the end of the last.
@@ -80,6 +87,7 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	}
 	r := &Report{
 		Query:          query,
+		omittedScores:  map[string]bool{},
 		unpricedModels: map[string]bool{},
 		components:     map[string]bool{},
 		services:       map[string]map[string]bool{},
@@ -90,6 +98,15 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	}
 	if r.steps, err = query.aggregation(query.Filter).Steps(); err != nil {
 		return nil, err
+	}
+	if r.scores, err = table.ScoreNames(ctx, querier, query.Filter); err != nil {
+		return nil, fmt.Errorf("list scores: %w", err)
+	}
+	if len(r.scores) > maxScores {
+		for _, name := range r.scores[maxScores:] {
+			r.omittedScores[name] = true
+		}
+		r.scores = r.scores[:maxScores]
 	}
 
 	rowIndexes := map[rowKey]int{}
@@ -124,7 +141,7 @@ func (q Query) aggregation(period table.Filter) table.AggregateQuery {
 		Filter:     period,
 		GroupBy:    slices.Clone(q.By),
 		Step:       q.Step,
-		Sums:       sums,
+		Sums:       slices.Clone(sums),
 		Histograms: histograms,
 		IsWeighted: true,
 		Limit:      table.MaxGroups,
@@ -154,6 +171,9 @@ func (r *Report) addPeriod(
 	ctx context.Context, querier table.Querier, period table.Filter, indexes map[rowKey]int,
 ) error {
 	query := r.aggregation(period)
+	for _, name := range r.scores {
+		query.Sums = append(query.Sums, table.ScorePrefix+name)
+	}
 	result, err := querier.Aggregate(ctx, query)
 	if err != nil {
 		return err
@@ -200,7 +220,7 @@ func (r *Report) addPeriod(
 // priceGroup returns the totals of a group with their cost, and records what the warnings need to know about it.
 func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
-	totals := newTotals(group, value("failed"))
+	totals := newTotals(group, value("failed"), r.scores)
 	price, hasPrice := r.Prices.lookup(value("model"), value("request_model"), query.Filter.Since)
 	if totals.hasTokens() || price.Request.Valid {
 		r.recordLogger(value("model"), value("service"), value("component"))

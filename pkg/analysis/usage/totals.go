@@ -6,7 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package usage
 
 import (
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/shopspring/decimal"
 
@@ -32,6 +34,8 @@ type Totals struct {
 	Cost decimal.NullDecimal
 	// Duration and FirstToken are in milliseconds. They omit failures, which are often fast.
 	Duration, FirstToken table.Histogram
+	// Scores has a sum in units of [table.ScoreScale] for each name of which a request has a numeric score.
+	Scores map[string]table.Sum
 }
 
 // The measures of a report's aggregation, in the order in which newTotals reads them.
@@ -40,13 +44,17 @@ var (
 	histograms = []string{"duration_ms", "first_token_ms"}
 )
 
-// newTotals converts a group whose requests agree in the column failed. It does not price them.
-func newTotals(group table.Group, failed string) Totals {
+// newTotals converts a group whose requests agree in the column failed. It does not price them. The group's last
+// sums are for the scores with the given names.
+func newTotals(group table.Group, failed string, scores []string) Totals {
 	t := Totals{Logged: group.Exchanges, Requests: group.Weight, WithoutTokens: group.Sums[4].Total}
 	// Some servers report 0 for tokens that they have not counted.
 	if group.Sums[0].Total > 0 || group.Sums[3].Total > 0 {
 		t.InputTokens, t.CachedTokens = group.Sums[0], group.Sums[1]
 		t.CacheWriteTokens, t.OutputTokens = group.Sums[2], group.Sums[3]
+	}
+	for i, name := range scores {
+		t.addScore(name, group.Sums[len(sums)+i])
 	}
 	switch failed {
 	case "true":
@@ -67,6 +75,28 @@ func (t Totals) IsEstimate() bool {
 // Answered returns the number of requests that are known to have failed or succeeded. If it is 0, Failures is unknown.
 func (t Totals) Answered() int64 {
 	return t.Requests - t.WithoutResponse
+}
+
+// MeanScore returns the mean over the requests that have a numeric score with a name. Without any, it is unknown.
+func (t Totals) MeanScore(name string) (mean float64, isKnown bool) {
+	sum, isKnown := t.Scores[name]
+	return float64(sum.Total) / float64(max(sum.Count, 1)) / table.ScoreScale, isKnown
+}
+
+// ScoreNames returns the sorted keys of Scores.
+func (t Totals) ScoreNames() []string {
+	return slices.Sorted(maps.Keys(t.Scores))
+}
+
+func (t *Totals) addScore(name string, sum table.Sum) {
+	if sum.Count == 0 {
+		return
+	}
+	if t.Scores == nil {
+		t.Scores = map[string]table.Sum{}
+	}
+	sum.Add(t.Scores[name])
+	t.Scores[name] = sum
 }
 
 func (t Totals) hasTokens() bool {
@@ -93,4 +123,7 @@ func (t *Totals) Add(other Totals) {
 	}
 	t.Duration.Merge(other.Duration)
 	t.FirstToken.Merge(other.FirstToken)
+	for name, sum := range other.Scores {
+		t.addScore(name, sum)
+	}
 }

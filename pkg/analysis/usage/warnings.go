@@ -41,6 +41,9 @@ func (r *Report) Warnings() []string {
 		warn("The cost omits %s without a price, for the model %s.",
 			strutil.Count(count, "request"), listNames(r.unpricedModels))
 	}
+	if len(r.omittedScores) > 0 {
+		warn("A report has at most %d scores, and omits %s. Add a filter.", maxScores, listNames(r.omittedScores))
+	}
 	if field, values := r.findOverlap(); len(values) > 1 {
 		warn("Usage may be counted twice, because several %ss log it: %s. If one passes requests to another, "+
 			"keep only one, with a filter such as %s!=%s.",

@@ -33,10 +33,15 @@ func writeText(out io.Writer, report *usage.Report) error {
 	for _, name := range report.By {
 		names = append(names, strings.ToUpper(name))
 	}
-	printLine(names, []string{
+	scores := report.Total.ScoreNames()
+	headings := []string{
 		"REQUESTS", "FAILED", "INPUT", "CACHED", "OUTPUT", "P50", "P95",
 		strings.TrimSpace("COST " + report.Currency()), "NO TOKENS", "NO PRICE",
-	})
+	}
+	for _, name := range scores {
+		headings = append(headings, strings.ToUpper(name), "SCORED")
+	}
+	printLine(names, headings)
 	for _, row := range report.Rows {
 		var labels []string
 		if report.Step != "" {
@@ -45,12 +50,12 @@ func writeText(out io.Writer, report *usage.Report) error {
 		for _, value := range row.Values {
 			labels = append(labels, cmp.Or(strutil.Preview(value), usage.NullLabel))
 		}
-		printLine(labels, formatTotals(row.Totals))
+		printLine(labels, formatTotals(row.Totals, scores))
 	}
 	if len(report.Rows) > 1 {
 		labels := make([]string, len(names))
 		labels[0] = "TOTAL"
-		printLine(labels, formatTotals(report.Total))
+		printLine(labels, formatTotals(report.Total, scores))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -64,7 +69,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 	return err
 }
 
-func formatTotals(t usage.Totals) []string {
+func formatTotals(t usage.Totals, scores []string) []string {
 	var mark string
 	if t.IsEstimate() {
 		mark = "~"
@@ -90,8 +95,16 @@ func formatTotals(t usage.Totals) []string {
 	if t.Answered() > 0 {
 		failures = count(t.Failures)
 	}
-	return []string{
+	cells := []string{
 		mark + count(t.Requests), failures, sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),
 		latency(0.5), latency(0.95), cost, count(t.WithoutTokens + t.WithoutResponse), count(t.WithoutPrice),
 	}
+	for _, name := range scores {
+		if mean, isKnown := t.MeanScore(name); isKnown {
+			cells = append(cells, usage.FormatScore(mean), mark+count(t.Scores[name].Count))
+		} else {
+			cells = append(cells, unknown, "0")
+		}
+	}
+	return cells
 }

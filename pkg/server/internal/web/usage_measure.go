@@ -84,6 +84,11 @@ var (
 	})
 )
 
+func newScoreMeasure(name string) usageMeasure {
+	value := func(t usage.Totals) (float64, bool) { return t.MeanScore(name) }
+	return usageMeasure{label: "Mean " + name, value: value, format: usage.FormatScore}
+}
+
 func (s *Server) costMeasure() usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return t.Cost.Decimal.InexactFloat64(), t.Cost.Valid }
 	tick := func(amount float64) string { return strings.TrimSpace(formatTick(amount) + " " + s.prices.Currency) }
@@ -111,6 +116,10 @@ func (s *Server) usageColumns(total usage.Totals) []usageMeasure {
 		medianLatency,
 		firstTokenLatency,
 		s.costMeasure(),
+	}
+	for _, name := range total.ScoreNames() {
+		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.Scores[name].Count, Count: 1} }
+		columns = append(columns, newScoreMeasure(name), newCountMeasure("", "Scored", count))
 	}
 	if total.WithoutTokens+total.WithoutResponse > 0 {
 		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.WithoutTokens + t.WithoutResponse, Count: 1} }
