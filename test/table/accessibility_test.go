@@ -87,9 +87,18 @@ func TestAccessibility(t *testing.T) {
 
 	usageServer := newTestServer(t)
 	usageServer.addEvents(usageEvents(time.Now())...)
+	usageServer.addScoredConversation()
 	b.navigate(usageServer.loginURL())
 	b.navigate(usageServer.url + "/usage?_by=revision")
 	assertNoAxeViolations(b, axeSource, "usage")
+
+	b.navigate(usageServer.url + "/?score.Relevance-v2=0.25")
+	assertNoAxeViolations(b, axeSource, "list with scores")
+	b.navigateToLink(rowLinkSelector)
+	for _, thumb := range []string{".up", ".down"} {
+		b.run(chromedp.Click(chromedp.CSS(thumb)), chromedp.WaitVisible(chromedp.CSS(thumb+"[aria-pressed=true]")))
+		assertNoAxeViolations(b, axeSource, "scores with the thumb "+thumb)
+	}
 }
 
 // saveReplay replays the successful exchanges to a model, and returns the name of the replay.

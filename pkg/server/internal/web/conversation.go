@@ -161,6 +161,7 @@ type position struct {
 // eachTurn passes the turns from a position on to visit, until that returns false.
 func (c *conversationReader) eachTurn(ctx context.Context, from position, visit func(*transcript.Turn) bool) error {
 	query := c.query(table.AllColumns)
+	query.WithScores = true
 	if from.skipped > 0 {
 		query.Filter.Since = from.time
 	}
@@ -292,6 +293,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	}
 
 	formatter := newTurnFormatter(r.filter, pageLimits, marker)
+	formatter.hasThumbs = s.isOperator()
 	view, err := c.readView(r.Context(), formatter, (page-1)*turnsPerPage+1, s.prices)
 	if err != nil {
 		return err

@@ -49,6 +49,7 @@ type exchangeView struct {
 	Formats  []link
 	ListURL  string
 	Context  contextView
+	Scores   scoresView
 	// ResendURL is empty for teams, and if there is a SkipReason.
 	ResendURL, SkipReason string
 
@@ -84,12 +85,13 @@ type metadataEntry struct {
 }
 
 func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
-	x, err := r.exchange()
+	x, err := r.selectExchange(table.Query{WithScores: true})
 	if err != nil {
 		return err
 	}
 
 	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
+	view.Scores = newScoresView(x, exchangeScoreLimits, s.isOperator())
 	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
 	view.Context = s.readContext(r, x, matchesResult)
 	if s.isOperator() {
@@ -108,11 +110,17 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 
 // exchange reads the exchange whose key is in the path.
 func (r *request) exchange() (*table.Exchange, error) {
+	return r.selectExchange(table.Query{})
+}
+
+// selectExchange is exchange with the projection and the other options of a query.
+func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
 	key, err := table.ParseKey(r.PathValue("key"))
 	if err != nil {
 		return nil, fmt.Errorf("exchange %w", table.ErrNotFound)
 	}
-	return table.Get(r.Context(), r.querier, key)
+	query.Filter = key.Filter()
+	return table.First(r.Context(), r.querier, query)
 }
 
 func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exchangeView {

@@ -216,14 +216,15 @@ var listPresets = []timePreset{
 	{"last 30 days", "30d", ""},
 }
 
-// newFilterForm has menus for the common fields, for the fields in the filter, and for the given metadata attributes.
-func newFilterForm(filter urlFilter, attributes []string, presets []timePreset) filterForm {
+// newFilterForm has menus for the common fields, for the fields in the filter, and for the given metadata attributes
+// and other fields.
+func newFilterForm(filter urlFilter, attributes []string, presets []timePreset, fields ...string) filterForm {
 	form := filterForm{Text: filter.searchBox(hasMenu), Time: newTimeMenu(filter, presets), Options: filter.options}
 	if !filter.isEmpty() {
 		form.ClearURL = urlFilter{options: filter.options}.url(filter.page)
 	}
 
-	others := slices.Collect(maps.Keys(filter.Where))
+	others := append(slices.Collect(maps.Keys(filter.Where)), fields...)
 	for _, attribute := range attributes {
 		others = append(others, attributeField(attribute))
 	}

@@ -40,6 +40,8 @@ func fixedClock() time.Time { return now }
 // memoryStore is a table in memory, with the real query engine.
 type memoryStore struct {
 	*query.Engine
+	// Scorer is nil: test/table gives thumbs to the real table.
+	table.Scorer
 	rows       table.Rows
 	unreadable []*table.UnreadableError
 	// err fails every query.

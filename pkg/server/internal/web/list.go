@@ -89,7 +89,9 @@ type listRow struct {
 	Duration string
 	Tokens   string
 	Tags     []link
-	Match    rowMatch
+	// Scores are the scores of Latest.
+	Scores []link
+	Match  rowMatch
 }
 
 func (s *Server) handleList(w http.ResponseWriter, r *request) error {
@@ -143,7 +145,9 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 func parseListQuery(r *request) (table.ConversationQuery, error) {
 	before, beforeErr := r.keyParameter(beforeParameter)
 	asOf, asOfErr := r.keyParameter(asOfParameter)
-	query := table.ConversationQuery{Filter: r.filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage}
+	query := table.ConversationQuery{
+		Filter: r.filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage, WithScores: true,
+	}
 	return query, errors.Join(beforeErr, asOfErr)
 }
 
@@ -162,7 +166,7 @@ func queryList(r *request, query table.ConversationQuery, hits listHits) (table.
 		// The smallest key that is greater than AsOf.
 		cursor = &table.Key{Time: query.AsOf.Time, CorrelationID: query.AsOf.CorrelationID + "\x00"}
 	}
-	selection := table.Query{Filter: query.Filter, Projection: table.WithoutBodies}
+	selection := table.Query{Filter: query.Filter, Projection: table.WithoutBodies, WithScores: true}
 	if cursor != nil {
 		selection.After = &table.Position{Key: *cursor}
 	}
@@ -232,8 +236,12 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 		return conversation.Latest.Service != page.Conversations[0].Latest.Service
 	})
 	rowCounts := make(map[string]int)
+	var scoreFields []string
 	for _, conversation := range page.Conversations {
-		view.Rows = append(view.Rows, newListRow(filter, conversation, hasSeveralServices))
+		row := newListRow(filter, conversation, hasSeveralServices)
+		tags, fields := newScoreTags(filter, conversation.Latest)
+		row.Scores, scoreFields = tags, append(scoreFields, fields...)
+		view.Rows = append(view.Rows, row)
 		for _, attribute := range listedAttributes(conversation.Latest.Metadata) {
 			rowCounts[attribute]++
 		}
@@ -243,7 +251,9 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	})
 	attributes = attributes[:min(len(attributes), maxAttributeMenus)]
 	slices.Sort(attributes)
-	view.Form = newFilterForm(filter, attributes, listPresets)
+	slices.Sort(scoreFields)
+	scoreFields = slices.Compact(scoreFields)
+	view.Form = newFilterForm(filter, attributes, listPresets, scoreFields[:min(len(scoreFields), maxRowScores)]...)
 	view.Form.Sort = new(newSortMenu(filter))
 	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(attributes))
 	return view

@@ -151,7 +151,7 @@ func TestResendIsRefused(t *testing.T) {
 	for _, suffix := range []string{"", "/resend"} {
 		p := getExchange(t, refused, suffix)
 		p.assertContains("Cannot be replayed: refused with 401")
-		p.assertLacks("/resend", "<form")
+		p.assertLacks("/resend", `<form class="resend"`)
 	}
 }
 

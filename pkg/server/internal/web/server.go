@@ -99,6 +99,7 @@ func New(options Options) *Server {
 	s.verifier = options.Verifier
 	s.allowLoopback = options.AllowLoopback
 
+	s.registerScoreRoutes()
 	s.registerResendRoutes()
 	s.registerCompareRoutes()
 	s.registerReplayRoutes()
@@ -220,6 +221,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"size":        formatSize,
 		"tokens":      formatExchangeTokens,
 		"cost":        s.formatCost,
+		"score":       table.FormatScoreValue,
 		"requestsURL": requestsURL,
 		"count":       strutil.Count[int],
 		"status":      newStatusBadge,

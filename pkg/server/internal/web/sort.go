@@ -62,6 +62,7 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 		Filter:     r.filter.Filter,
 		Sort:       sort,
 		Projection: table.WithoutBodies,
+		WithScores: true,
 		Limit:      rowsPerPage + maxPageOverflow + 1,
 	}
 	if text := r.URL.Query().Get(beforeParameter); text != "" {

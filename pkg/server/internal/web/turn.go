@@ -54,6 +54,7 @@ type turnView struct {
 	Missing     string
 	ToolsMS     *int64
 	IsTruncated bool
+	Scores      scoresView
 	// Related has the other requests of the same traces that began before the next turn.
 	Related []relatedView
 	// SubAgents has the conversations that this turn began.
@@ -94,6 +95,8 @@ type turnFormatter struct {
 	limits   turnLimits
 	marker   *marker
 	markdown markdownBudget
+	// hasThumbs lets the user rate each turn.
+	hasThumbs bool
 
 	turns, bytes int
 	// textBytes bounds each text of the current turn.
@@ -132,7 +135,9 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 		TraceURL: traceURL(x.TraceID),
 		Notes:    describeRequest(turn),
 		ToolsMS:  turn.ToolsMS,
+		Scores:   newScoresView(x, turnScoreLimits, f.hasThumbs),
 	}
+	x.Scores = nil // The view would keep the whole explanations in memory.
 	budget := min(max(f.limits.totalBytes-f.bytes, minTurnBytes), f.limits.turnBytes)
 	maxParts := budget / partBytes
 	f.isTruncated = turn.IsTruncated

@@ -204,6 +204,20 @@ function setUpSending(form) {
   addEventListener("pageshow", () => setSending(false));
 }
 
+// A thumb that was not saved keeps its form and its note, and says why.
+function setUpThumbs() {
+  const report = (element, text) => element.closest?.(".thumbs")?.querySelector("output").replaceChildren(text);
+  document.addEventListener("input", ({ target }) => report(target, ""));
+  document.addEventListener("htmx:before:request", ({ target }) => report(target, "Saving…"));
+  document.addEventListener("htmx:error", ({ target }) => report(target, "Not saved: the server does not respond"));
+  document.addEventListener("htmx:after:request", (event) => {
+    const { response, text } = event.detail.ctx;
+    if (response.raw.ok || !event.target.matches?.(".thumbs")) return;
+    event.preventDefault();
+    report(event.target, `Not saved: ${text}`);
+  });
+}
+
 // The command below a form sends to the same model as the form. The API key never becomes part of it.
 function setUpCommand(form, targetArguments) {
   const quote = (text) => (/^\w[\w./:=@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
@@ -220,6 +234,7 @@ function main() {
   setUpCopyButtons();
   setUpLocalTimes();
   setUpRowClicks();
+  setUpThumbs();
 
   const filterForm = document.querySelector("form.filter");
   if (filterForm) {

@@ -1,0 +1,147 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (s *Server) registerScoreRoutes() {
+	s.handle("POST /exchange/{key}/thumb", s.handleThumb)
+}
+
+// A thumb is the score with this name and ID. The UI does not know its users, so they share one thumb per exchange.
+const thumbName, thumbID = "helpful", "ui"
+
+// maxRowScores bounds the scores in a row of the list.
+const maxRowScores = 5
+
+// scoreLimits bound what a page shows of the scores of one exchange.
+type scoreLimits struct {
+	scores, explanationBytes int
+}
+
+var (
+	turnScoreLimits     = scoreLimits{scores: 5, explanationBytes: 500}
+	exchangeScoreLimits = scoreLimits{scores: 100, explanationBytes: table.MaxExplanationBytes}
+)
+
+type scoresView struct {
+	Scores []table.Score
+	// Omitted is the number of further scores.
+	Omitted int
+	// Thumbs is nil unless the user can give one. Scores then lacks the score that it shows.
+	Thumbs *thumbsView
+}
+
+type thumbsView struct {
+	Key table.Key
+	URL string
+	// Value is 1 for up, 0 for down, and empty if there is no thumb yet.
+	Value, Note string
+	// Status is the outcome of a click.
+	Status string
+}
+
+func newScoresView(x *table.Exchange, limits scoreLimits, isEditable bool) scoresView {
+	var view scoresView
+	if hasResponse := x.Failed != nil; isEditable && hasResponse {
+		view.Thumbs = newThumbsView(x)
+	}
+	for _, score := range x.Scores {
+		switch {
+		case view.Thumbs != nil && isThumb(score):
+		case len(view.Scores) < limits.scores:
+			score.Explanation = strutil.Truncate(score.Explanation, limits.explanationBytes)
+			view.Scores = append(view.Scores, score)
+		default:
+			view.Omitted++
+		}
+	}
+	return view
+}
+
+func newThumbsView(x *table.Exchange) *thumbsView {
+	view := &thumbsView{Key: x.Key(), URL: exchangePath(x.Key()) + "/thumb"}
+	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
+		view.Value, view.Note = table.FormatScoreValue(*x.Scores[i].Value), x.Scores[i].Explanation
+	}
+	return view
+}
+
+func isThumb(score table.Score) bool {
+	isBinary := score.Value != nil && (*score.Value == 0 || *score.Value == 1)
+	return score.Name == thumbName && score.ID == thumbID && isBinary
+}
+
+// handleThumb responds with the form, or with an error as plain text, which app.js shows in the form.
+func (s *Server) handleThumb(w http.ResponseWriter, r *request) error {
+	view, err := s.saveThumb(r)
+	if err != nil {
+		http.Error(w, s.fragmentError(err), statusCode(err))
+		return nil
+	}
+	s.render(w, http.StatusOK, "thumbs", view)
+	return nil
+}
+
+// saveThumb reads the thumb back, because its note may have been redacted.
+func (s *Server) saveThumb(r *request) (*thumbsView, error) {
+	value, isValid := map[string]float64{"0": 0, "1": 1}[r.PostFormValue("value")]
+	if !isValid {
+		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, or 0 for a thumb down")
+	}
+	query := table.Query{Projection: table.ShortColumns, WithScores: true}
+	x, err := r.selectExchange(query)
+	if err != nil {
+		return nil, err
+	}
+	score := table.Score{
+		Exchange: x.CorrelationID, Name: thumbName, ID: thumbID, Source: table.ScoreSourceHuman,
+		Value: &value, Explanation: strings.TrimSpace(r.PostFormValue("note")),
+	}
+	// KServe's logger gives a transformer and its predictor the same correlation ID.
+	where := map[string]string{
+		table.CorrelationIDColumn.Name: x.CorrelationID, "namespace": x.Namespace, "service": x.Service,
+		"component": x.Component, table.MetadataField(s.teamBy): x.Metadata[s.teamBy],
+	}
+	maps.DeleteFunc(where, func(_, value string) bool { return value == "" })
+	scores := table.ScoreRequest{Scores: []table.Score{score}, Where: where, Await: true}
+	states, err := s.store.AddScores(r.Context(), scores)
+	if err != nil {
+		return nil, err
+	}
+	if states[0] == table.ScoreAmbiguous {
+		return nil, table.Invalidf("several requests to this service have the same correlation ID")
+	}
+
+	if x, err = r.selectExchange(query); err != nil {
+		return nil, err
+	}
+	view := newThumbsView(x)
+	view.Status = "Saved"
+	if states[0] == table.ScoreWaiting {
+		view.Status = "Saved, but not attached to the request yet. Reload later."
+	}
+	return view, nil
+}
+
+// newScoreTags returns links that narrow the filter to the scores of an exchange, and the fields of those scores.
+func newScoreTags(filter urlFilter, x *table.Exchange) (tags []link, fields []string) {
+	values := table.ScoreValues(x.Scores)
+	names := slices.Sorted(maps.Keys(values))
+	for _, name := range names[:min(len(names), maxRowScores)] {
+		fields = append(fields, table.ScorePrefix+name)
+		tags = append(tags, filter.link(name+" "+values[name], table.ScorePrefix+name, values[name]))
+	}
+	return tags, fields
+}
