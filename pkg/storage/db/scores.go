@@ -83,9 +83,9 @@ func (k *scoreKeeper) dir() string {
 	return filepath.Join(k.db.options.Dir, objstore.ScoresName)
 }
 
-// resume opens the store if the volume has one.
+// resume opens the store if the volume has ever had a score, each of which has waited first.
 func (k *scoreKeeper) resume() error {
-	_, err := os.Stat(filepath.Join(k.dir(), stateName))
+	_, err := os.Stat(filepath.Join(k.dir(), waitingName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

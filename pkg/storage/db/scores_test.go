@@ -7,14 +7,23 @@ package db
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -69,4 +78,105 @@ func describeScores(t testing.TB, scores query.Source) []string {
 	}
 	slices.Sort(lines)
 	return lines
+}
+
+func scoreRequest(id string) table.ScoreRequest {
+	return table.ScoreRequest{Scores: []table.Score{{Exchange: id, Name: "helpful", Value: new(1.0), ID: "1"}}}
+}
+
+func TestScoresSurviveACrashAtEachSync(t *testing.T) {
+	options := Options{Now: atNoon}
+	for crashAt, isCrashed := 1, true; isCrashed; crashAt++ {
+		m := newMachine(t)
+		check(t, m.start(options))
+		check(t, numberedExchange(1).appendTo(t.Context(), m.db))
+		m.syncer.CrashAt(crashAt, rand.New(rand.NewPCG(uint64(crashAt), 0)))
+
+		var acknowledged []string
+		for _, id := range []string{"x000001", "x000002"} {
+			if _, err := m.db.AddScores(t.Context(), scoreRequest(id)); err == nil {
+				acknowledged = append(acknowledged, "models/"+id+" helpful=1")
+			}
+		}
+		// These fail from the crash on.
+		_ = errors.Join(m.db.Tick(t.Context(), 0), m.db.Flush(t.Context()))
+		isCrashed = m.syncer.Crashed()
+		m.cutPower(nil)
+
+		check(t, m.start(options))
+		check(t, numberedExchange(2).appendTo(t.Context(), m.db))
+		check(t, errors.Join(m.db.Tick(t.Context(), 0), m.db.Flush(t.Context())))
+		got := describeScores(t, m.db.scores.source)
+		// The score whose sender got an error can be there too.
+		if len(got) > 2 || !slices.Equal(got[:min(len(got), len(acknowledged))], acknowledged) {
+			t.Fatalf("crash at sync %d: got %q, want %q", crashAt, got, acknowledged)
+		}
+		if !isCrashed && len(acknowledged) != 2 {
+			t.Fatalf("got %q without a crash, want both scores", acknowledged)
+		}
+		check(t, m.shutDown())
+	}
+}
+
+func TestJudgeReadsNoOldFiles(t *testing.T) {
+	const seconds, perSecond = 3, 1000
+	withSimulatedTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		start := time.Now()
+		bucket := objstoretest.NewFaultyBucket(objstore.NewDirectory(dir, fsync.None{}))
+		now := func() time.Time { return noon.Add(time.Since(start)) }
+		db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: now})
+		old := numberedExchange(1)
+		old.time = noon.AddDate(0, 0, -1)
+		check(t, errors.Join(old.appendTo(t.Context(), db), db.Flush(t.Context()), db.Compact(t.Context())))
+		bucket.Before(func(op objstoretest.Op, name string) error {
+			if op == objstoretest.OpOpen && strings.HasPrefix(name, "day=2026-12-20") {
+				t.Errorf("opened %s", name)
+			}
+			return nil
+		})
+
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { db.Run(ctx) })
+		for n := range seconds * perSecond {
+			spec := numberedExchange(n + 2)
+			spec.time = now()
+			running.Go(func() {
+				err := spec.appendTo(t.Context(), db)
+				if _, addErr := db.AddScores(t.Context(), scoreRequest(spec.id)); err != nil || addErr != nil {
+					t.Error(err, addErr)
+				}
+			})
+			time.Sleep(time.Second / perSecond)
+		}
+		time.Sleep(10 * time.Second)
+		cancel()
+		running.Wait()
+
+		got := describeScores(t, db.scores.source)
+		if want := seconds * perSecond; len(got) != want || len(slices.Compact(got)) != want {
+			t.Errorf("got %d scores, want each of %d once", len(got), want)
+		}
+	})
+}
+
+func TestExclusionHoldsBackNewScores(t *testing.T) {
+	db := openTable(t, Options{Now: atNoon})
+	check(t, numberedExchange(1).appendTo(t.Context(), db))
+	release, err := db.scores.excludeAttachers(t.Context())
+	check(t, err)
+	request := scoreRequest("x000001")
+	request.Await = true
+	states, err := db.AddScores(t.Context(), request)
+	check(t, errors.Join(err, db.Tick(t.Context(), 0)))
+	if got := describeScores(t, db.scores.source); len(got) > 0 || fmt.Sprint(states) != "[waiting]" {
+		t.Errorf("got %q and %v during the exclusion, want a waiting score", got, states)
+	}
+
+	release()
+	check(t, db.Tick(t.Context(), 0))
+	if got := describeScores(t, db.scores.source); len(got) != 1 {
+		t.Errorf("got %q afterwards, want the score", got)
+	}
 }

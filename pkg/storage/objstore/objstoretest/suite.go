@@ -64,6 +64,7 @@ func (s Suite) Run(t *testing.T) {
 		{"PurgeVersionsKeepsCurrentVersion", testPurgeVersionsKeepsCurrentVersion},
 		{"InvalidNames", testInvalidNames},
 		{"AcquireOwnership", testAcquireOwnership},
+		{"ScoresAreApart", testScoresAreApart},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -260,6 +261,20 @@ func testAcquireOwnership(f *fixture) {
 		}
 	}
 	f.wantNames("")
+}
+
+func testScoresAreApart(f *fixture) {
+	scores := &fixture{T: f.T, suite: f.suite, bucket: f.bucket.Scores()}
+	exchanges := f.create(firstName, "old")
+	scores.wantNames("")
+	scores.wantContent(scores.create(firstName, "new"), "new")
+	scores.create(secondName, "new")
+	f.wantNames("day=", firstName)
+
+	scores.wantError("Delete", scores.bucket.Delete(f.Context(), scores.current(firstName)), nil)
+	scores.purge(firstName)
+	scores.wantNames("", secondName)
+	f.wantContent(exchanges, "old")
 }
 
 // fixture is one test with its bucket.
