@@ -184,7 +184,7 @@ func (c Comparison) compile() (condition, error) {
 	}
 	compiled := condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == NotEqual}
 	if c.Operator == Equal && slices.Contains(IDColumns, field.Columns[0]) {
-		compiled.lookup = &Lookup{IDs: []string{c.Value}}
+		compiled.lookup = new(NewIDLookup(c.Value))
 	}
 	return compiled, nil
 }

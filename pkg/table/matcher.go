@@ -228,7 +228,7 @@ func idsCondition(ids []string) condition {
 	return condition{
 		columns:   []*Column{CorrelationIDColumn, MustColumn("request_id"), MustColumn("response_id")},
 		predicate: func(v Value) bool { return isWanted[v.Text] },
-		lookup:    &Lookup{IDs: ids},
+		lookup:    new(NewIDLookup(ids...)),
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -56,8 +58,22 @@ func ReadNumbers(ctx context.Context, set RowSet, column *Column, rows Selection
 type Lookup struct {
 	// Terms must each occur in one of [SearchedColumns].
 	Terms search.Terms
-	// One of IDs must be the value of one of [IDColumns].
-	IDs []string
+	// IDHashes must have the [HashID] of the value of one of [IDColumns].
+	IDHashes map[uint32]bool
+}
+
+// NewIDLookup returns the lookup for any of some IDs. It hashes them once, however many indexes are asked.
+func NewIDLookup(ids ...string) Lookup {
+	hashes := make(map[uint32]bool, len(ids))
+	for _, id := range ids {
+		hashes[HashID(id)] = true
+	}
+	return Lookup{IDHashes: hashes}
+}
+
+// HashID returns what an index stores of an ID, so a change needs a new index version.
+func HashID(id string) uint32 {
+	return uint32(xxhash.Sum64String(id))
 }
 
 // Selection is a list of row numbers in ascending order. Functions never modify a Selection that they are given.

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -50,7 +49,7 @@ type granule struct {
 // appendIDHash adds an entry to a list of IDs. A search of the list ignores where entries begin, and even so finds an
 // absent ID only once in a billion entries.
 func appendIDHash(list []byte, id string) []byte {
-	return binary.LittleEndian.AppendUint32(list, uint32(xxhash.Sum64String(id)))
+	return binary.LittleEndian.AppendUint32(list, table.HashID(id))
 }
 
 // Indexed is [Block.Live] with the file's index. It is for queries alone: whoever can write a file can forge its index,
@@ -112,8 +111,6 @@ type indexReader struct {
 	offset int64
 	// hasFailed is set by the first span that cannot be read. From then on, nothing is ruled out.
 	hasFailed bool
-	// isWanted has the hashes of the lookup's IDs, once they are needed.
-	isWanted map[[idHashBytes]byte]bool
 	// These are buffers.
 	raw, list, hexWords []byte
 }
@@ -137,9 +134,9 @@ func (r *indexReader) readGranules() []granule {
 func (r *indexReader) rulesOut(g granule, lookup table.Lookup) bool {
 	mayMatch := true
 	switch {
-	case len(lookup.IDs) > 0 && g.IDs.Length > 0:
+	case len(lookup.IDHashes) > 0 && g.IDs.Length > 0:
 		r.list = r.readList(g.IDs, r.list)
-		mayMatch = r.listHasAny(lookup.IDs)
+		mayMatch = listHasAny(r.list, lookup.IDHashes)
 	case len(lookup.Terms) > 0 && g.Words.Length > 0:
 		r.list = r.readList(g.Words, r.list)
 		mayMatch = lookup.Terms.MayOccurIn(r.list, sync.OnceValue(func() []byte {
@@ -150,19 +147,15 @@ func (r *indexReader) rulesOut(g granule, lookup table.Lookup) bool {
 	return !mayMatch && !r.hasFailed
 }
 
-// listHasAny reports whether the list has the hash of one of some IDs.
-func (r *indexReader) listHasAny(ids []string) bool {
-	if len(ids) == 1 {
-		return bytes.Contains(r.list, appendIDHash(nil, ids[0]))
-	}
-	if r.isWanted == nil {
-		r.isWanted = make(map[[idHashBytes]byte]bool, len(ids))
-		for _, id := range ids {
-			r.isWanted[[idHashBytes]byte(appendIDHash(nil, id))] = true
+// listHasAny reports whether a list of IDs has one of some hashes.
+func listHasAny(list []byte, hashes map[uint32]bool) bool {
+	if len(hashes) == 1 {
+		for hash := range hashes {
+			return bytes.Contains(list, binary.LittleEndian.AppendUint32(nil, hash))
 		}
 	}
-	for list := r.list; len(list) >= idHashBytes; list = list[idHashBytes:] {
-		if r.isWanted[[idHashBytes]byte(list)] {
+	for ; len(list) >= idHashBytes; list = list[idHashBytes:] {
+		if hashes[binary.LittleEndian.Uint32(list)] {
 			return true
 		}
 	}

@@ -60,10 +60,10 @@ func TestIndexRulesOutOtherGranules(t *testing.T) {
 		"next row":          {textLookup(t, "ticket4096x"), second},
 		"last row":          {textLookup(t, "ticket8201x"), third},
 		"part of an ID":     {textLookup(t, "00001abc"), second},
-		"ID":                {table.Lookup{IDs: []string{rows[4095].CorrelationID}}, first},
-		"ID in a later row": {table.Lookup{IDs: []string{rows[8192].CorrelationID}}, third},
-		"several IDs":       {table.Lookup{IDs: []string{"other", rows[8192].CorrelationID}}, third},
-		"absent ID":         {table.Lookup{IDs: []string{"other"}}, nil},
+		"ID":                {table.NewIDLookup(rows[4095].CorrelationID), first},
+		"ID in a later row": {table.NewIDLookup(rows[8192].CorrelationID), third},
+		"several IDs":       {table.NewIDLookup("other", rows[8192].CorrelationID), third},
+		"absent ID":         {table.NewIDLookup("other"), nil},
 	}
 	for name, test := range tests {
 		if got := findCandidates(t, b, test.lookup); !slices.Equal(got, test.want) {
@@ -140,7 +140,7 @@ func TestRowsAfterAFullIndexAreScanned(t *testing.T) {
 	check(t, writer.Close())
 
 	b, _ := openBytes(t, file.Bytes())
-	for _, lookup := range []table.Lookup{textLookup(t, "zebrafish"), {IDs: []string{"other"}}} {
+	for _, lookup := range []table.Lookup{textLookup(t, "zebrafish"), table.NewIDLookup("other")} {
 		if got := findCandidates(t, b, lookup); !slices.Equal(got, table.Selection{2, 3}) {
 			t.Errorf("got the candidates %v, want the last two rows", got)
 		}
@@ -185,7 +185,8 @@ func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
 	}
 	index := b.tail[reader.offset:openParquet(t, b.tail).Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
 
-	lookups := []table.Lookup{textLookup(t, "ticket1x"), textLookup(t, rows[1].CorrelationID), {IDs: []string{rows[1].CorrelationID}}}
+	id := rows[1].CorrelationID
+	lookups := []table.Lookup{textLookup(t, "ticket1x"), textLookup(t, id), table.NewIDLookup(id)}
 	for i := range index {
 		index[i] ^= 1
 		for _, lookup := range lookups {
@@ -201,7 +202,7 @@ func TestIndexReportsAnUnavailableBucket(t *testing.T) {
 	b, reader := openBytes(t, writeRows(t, numberedRows(maxGranuleRows)))
 	b.tail = nil
 	reader.err = table.ErrUnavailable
-	_, err := b.Indexed().Candidates(t.Context(), table.AllRows(b), table.Lookup{IDs: []string{"other"}})
+	_, err := b.Indexed().Candidates(t.Context(), table.AllRows(b), table.NewIDLookup("other"))
 	if !errors.Is(err, table.ErrUnavailable) {
 		t.Errorf("got %v, want the bucket's error", err)
 	}
