@@ -15,7 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
@@ -24,10 +23,12 @@ import (
 
 const (
 	// recentPeriod is how far back the exchange of a new score is looked for at once.
-	recentPeriod = 10 * time.Minute
-	// A loop of lookups pauses for minLookupPause, or for lookupPauseFactor times as long as its last round took.
-	minLookupPause    = time.Second
-	lookupPauseFactor = 4
+	recentPeriod   = 10 * time.Minute
+	lookupInterval = time.Second
+	// A search of the whole table is followed by a pause of searchPauseFactor times its duration, unless so many scores
+	// need the next one that the set could fill up.
+	searchPauseFactor   = 4
+	maxUnsearchedScores = 10_000
 	// catalogDelay is how long a flush of another server can go unnoticed.
 	catalogDelay = time.Minute
 	// maxParallelAppends is how many scores can share an fsync.
@@ -114,28 +115,24 @@ func (db *DB) runScores(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
+	store := db.scores.current()
 	var loops sync.WaitGroup
-	loops.Go(func() { db.scores.current().table.Run(ctx) })
-	loops.Go(func() { db.runLookups(ctx, db.attachNew) })
-	loops.Go(func() { db.runLookups(ctx, db.attachDue) })
-	loops.Wait()
-}
-
-func (db *DB) runLookups(ctx context.Context, round func(context.Context) error) {
-	for pause := minLookupPause; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
+	loops.Go(func() { store.table.Run(ctx) })
+	loops.Go(func() { db.repeat(ctx, lookupInterval, "failed to attach new scores", db.attachNew) })
+	var pausedUntil time.Time
+	db.repeat(ctx, lookupInterval, "failed to attach waiting scores", func(ctx context.Context) error {
 		start := time.Now()
-		err := round(ctx)
-		pause = max(minLookupPause, lookupPauseFactor*time.Since(start))
-		if err != nil && ctx.Err() == nil {
-			db.options.Logger.Error("failed to attach scores; will retry", zap.Error(err))
-			pause = max(pause, waiting.TwinDelay)
+		if start.Before(pausedUntil) && store.waiting.Stats().Unsearched < maxUnsearchedScores {
+			return nil
 		}
-	}
+		err := db.attachDue(ctx)
+		pausedUntil = time.Now().Add(searchPauseFactor * time.Since(start))
+		if err != nil {
+			pausedUntil = pausedUntil.Add(waiting.TwinDelay)
+		}
+		return err
+	})
+	loops.Wait()
 }
 
 // attachNew looks among the recent exchanges. What it leaves, also after an error, is for attachDue.
@@ -266,6 +263,24 @@ func (l *lookup) observe(x *table.Exchange) (isDecided bool) {
 	return l.isExact || l.matches > 1
 }
 
+// lookupScope returns the namespaces in which the entries can have their exchanges, so that no other files are read.
+func lookupScope(entries []*waiting.Entry) *table.Scope {
+	namespaces := make(map[string]bool)
+	for _, entry := range entries {
+		allowed := entry.Namespaces
+		if named := entry.Where["namespace"]; named != "" && named != table.AnyValue {
+			allowed = []string{named}
+		}
+		if allowed == nil {
+			return nil
+		}
+		for _, namespace := range allowed {
+			namespaces[namespace] = true
+		}
+	}
+	return &table.Scope{Teams: slices.Collect(maps.Keys(namespaces))}
+}
+
 // lookUp reads the table once for all entries, the newest exchanges first, and only until all are decided. Like any
 // query, it does not see the rows of an unreadable file.
 func (db *DB) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
@@ -277,7 +292,7 @@ func (db *DB) lookUp(ctx context.Context, entries []*waiting.Entry, since time.T
 		undecided[entry.Score.Exchange] = append(undecided[entry.Score.Exchange], l)
 	}
 
-	filter := table.Filter{IDs: slices.Collect(maps.Keys(undecided)), Since: since}
+	filter := table.Filter{IDs: slices.Collect(maps.Keys(undecided)), Since: since, Scope: lookupScope(entries)}
 	exchanges := db.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
 	for x, err := range table.SkipUnreadable(exchanges, new(table.UnreadableFiles)) {
 		if err != nil {

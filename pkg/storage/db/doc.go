@@ -19,6 +19,8 @@ SPDX-License-Identifier: Apache-2.0
 //	DIR/sidenote.pub  the public keys: the current one, and those before it
 //	BUCKET/seals/     the seals: see package seal
 //	BUCKET/day=…/     the blocks: see package block
+//	DIR/scores/, BUCKET/scores/
+//	                  the same for the scores, without keys and seals, and with waiting.jsonl: see package waiting
 //
 // By default the bucket is DIR itself.
 //
@@ -52,6 +54,11 @@ SPDX-License-Identifier: Apache-2.0
 //
 // A flush, an erasure and retention each write a seal before they change a file (sealrows.go). The state lists the
 // seals whose work may be unfinished (sealer.go), which is completed after a crash (sealupkeep.go).
+//
+// # Scores
+//
+// A score waits until one exchange has its ID (attacher.go). It then becomes a row of a second DB, which is opened with
+// the first score (scores.go).
 //
 // # Concurrency
 //

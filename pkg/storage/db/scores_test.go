@@ -180,3 +180,28 @@ func TestExclusionHoldsBackNewScores(t *testing.T) {
 		t.Errorf("got %q afterwards, want the score", got)
 	}
 }
+
+func TestLookupReadsOnlyTheSendersNamespaces(t *testing.T) {
+	m := newMachine(t)
+	check(t, m.start(Options{Now: atNoon}))
+	for i, namespace := range []string{"mine", "other"} {
+		spec := numberedExchange(i + 1)
+		spec.namespace = namespace
+		spec.requestID = "shared"
+		check(t, spec.appendTo(t.Context(), m.db))
+	}
+	check(t, m.db.Flush(t.Context()))
+	m.bucket.Before(func(op objstoretest.Op, name string) error {
+		if op == objstoretest.OpOpen && strings.Contains(name, "other") {
+			t.Errorf("opened %s", name)
+		}
+		return nil
+	})
+
+	request := scoreRequest("shared")
+	request.Namespaces = []string{"mine"}
+	request.Await = true
+	if states, err := m.db.AddScores(t.Context(), request); fmt.Sprint(states) != "[attached]" {
+		t.Errorf("got %v, %v, want an attached score", states, err)
+	}
+}

@@ -69,7 +69,9 @@ func (e *entryState) sender() string {
 
 // Stats describes a set. The counters count since [Open].
 type Stats struct {
-	Unmatched, Ambiguous       int
+	Unmatched, Ambiguous int
+	// Unsearched is the part of Unmatched for which the whole table has not been searched yet.
+	Unsearched                 int
 	Attached, Expired, Evicted uint64
 }
 
@@ -364,6 +366,9 @@ func (s *Set) Stats() Stats {
 			stats.Ambiguous++
 		} else {
 			stats.Unmatched++
+		}
+		if !e.isSearched {
+			stats.Unsearched++
 		}
 	}
 	return stats
