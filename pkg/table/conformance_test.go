@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -65,4 +67,29 @@ func TestUnionConformance(t *testing.T) {
 		return table.Union(queriers...)
 	}
 	storetest.Run(t, storetest.Backend{Open: open, Unsupported: []storetest.Feature{"Conversations"}})
+}
+
+func TestUnionHasTheScoresOfAllServers(t *testing.T) {
+	x := &table.Exchange{CorrelationID: "shared", Time: 1}
+	old := table.Score{Exchange: "shared", Name: "tone", ID: "a", Label: "rude", Time: x.Time.Time()}
+	newer, other := old, old
+	newer.Label, newer.Time = "polite", (x.Time + 1).Time()
+	other.ID = "b"
+	var servers []table.Querier
+	for _, score := range []table.Score{old, newer, other} {
+		engine := query.NewEngine(querytest.RowsSource(table.Rows{x}))
+		engine.Scores = querytest.RowsSource(table.Rows{table.ScoreRow(x, score, "")})
+		servers = append(servers, engine)
+	}
+
+	var got []table.Score
+	for x, err := range table.Union(servers...).Select(t.Context(), table.Query{WithScores: true}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, x.Scores...)
+	}
+	if diff := cmp.Diff([]table.Score{newer, other}, got); diff != "" {
+		t.Errorf("wrong scores (-want +got):\n%s", diff)
+	}
 }

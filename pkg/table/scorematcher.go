@@ -127,7 +127,7 @@ func (m *ScoreMatcher) isTargeted(score Score, isOwner func(*Exchange) bool) boo
 // hasSameTenant goes by the team attribute that a score's row has, because the server's may have changed since.
 func hasSameTenant(row, x *Exchange) bool {
 	for name, value := range row.Metadata {
-		if isTeam := !new(Score).setAttribute(name, value); isTeam && x.Metadata[name] != value {
+		if isTeam := !new(Score).SetAttribute(name, value); isTeam && x.Metadata[name] != value {
 			return false
 		}
 	}

@@ -20,7 +20,7 @@ SPDX-License-Identifier: Apache-2.0
 // results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
 //
 // Scores are rows of a second source. A query that needs them pairs each partition with those that can have its scores
-// (scores.go), and reads it with one more column (scoredrows.go). The rest of the engine does not know about the join.
+// (scores.go), and reads it with one more column (scoredrows.go), which it builds in batches (scorebatch.go).
 //
 // A partition can fail in three ways. If it is unreadable, it is skipped and named once in the result. If it was
 // replaced, deleted or moved during the query, it is opened again, or the query goes on from a new snapshot, and ends

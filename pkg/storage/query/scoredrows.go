@@ -25,6 +25,8 @@ type scoredRows struct {
 	join     *scoreJoin
 	sources  []*scorePartition
 	cacheKey string
+	// hasOneTenant is true if all exchanges and all rows of the sources are known to be of the same tenant.
+	hasOneTenant bool
 	// memory holds the column until the partition is released.
 	memory *membudget.Scope
 
@@ -37,13 +39,14 @@ type scoredRows struct {
 type scoreColumn struct {
 	numRows int
 	// entries is in the order of the rows.
-	entries   []scoreEntry
+	entries []scoreEntry
+	// values has each distinct value once, so that the scores of a month fit into the cache.
+	values    []table.Value
 	sizeBytes int
 }
 
 type scoreEntry struct {
-	row   int
-	value table.Value
+	row, value int32
 }
 
 func (r *scoredRows) Candidates(ctx context.Context, rows table.Selection, l table.Lookup) (table.Selection, error) {
@@ -79,8 +82,8 @@ func (r *scoredRows) Scan(
 		return err
 	}
 	for _, entry := range r.column.entries {
-		if _, isSelected := slices.BinarySearch(rows, entry.row); isSelected {
-			visit(entry.row, entry.value)
+		if _, isSelected := slices.BinarySearch(rows, int(entry.row)); isSelected {
+			visit(int(entry.row), r.column.values[entry.value])
 		}
 	}
 	return nil
@@ -113,9 +116,12 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 	}
 
 	column := &scoreColumn{numRows: r.NumRows()}
+	indexes := make(map[table.Value]int32)
 	for rows := range slices.Chunk(table.AllRows(r), maxJoinedRows) {
 		ctx, memory := membudget.WithScope(ctx, math.MaxInt64)
-		err := r.visitScores(ctx, r.RowSet, rows, false, column.add)
+		err := r.visitScores(ctx, r.RowSet, rows, false, func(row int, scores []table.Score) {
+			column.add(row, scores, indexes)
+		})
 		memory.Release()
 		if err != nil {
 			return err
@@ -131,10 +137,18 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 	return nil
 }
 
-func (c *scoreColumn) add(row int, scores []table.Score) {
+// add appends the entries of a row. indexes has the index of each of the column's values.
+func (c *scoreColumn) add(row int, scores []table.Score, indexes map[table.Value]int32) {
 	table.VisitScores(scores, func(value table.Value) {
-		c.entries = append(c.entries, scoreEntry{row: row, value: value})
-		c.sizeBytes += int(unsafe.Sizeof(scoreEntry{})) + len(value.Key) + len(value.Text)
+		index, exists := indexes[value]
+		if !exists {
+			index = int32(len(c.values))
+			indexes[value] = index
+			c.values = append(c.values, value)
+			c.sizeBytes += int(unsafe.Sizeof(value)) + len(value.Key) + len(value.Text)
+		}
+		c.entries = append(c.entries, scoreEntry{row: int32(row), value: index})
+		c.sizeBytes += int(unsafe.Sizeof(scoreEntry{}))
 	})
 }
 
@@ -146,15 +160,18 @@ func (r *scoredRows) visitScores(
 	if err != nil {
 		return err
 	}
-	var scores []table.StoredScore
-	var candidates table.Selection
+	batch := &scoreBatch{exchanges: exchanges, withExplanations: withExplanations, checksTenants: !r.hasOneTenant}
 	for _, source := range r.sources {
-		found, owners, err := r.join.read(ctx, source, exchanges, withExplanations)
+		if !source.Times.Overlaps(batch.period()) {
+			continue
+		}
+		index, err := r.join.index(ctx, source)
+		if err == nil {
+			err = batch.read(ctx, source.Partition, index)
+		}
 		if err := r.join.skipUnreadable(err); err != nil {
 			return err
 		}
-		scores, candidates = append(scores, found...), append(candidates, owners...)
 	}
-	slices.Sort(candidates)
-	return table.JoinScores(ctx, set, slices.Compact(candidates), scores, visit)
+	return batch.match(ctx, set, visit)
 }

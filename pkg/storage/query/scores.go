@@ -116,12 +116,14 @@ func (j *scoreJoin) join(exchanges Partition, sources []*scorePartition) Partiti
 		}
 		joined.CacheKey += "\n" + s.CacheKey
 	}
+	isOfOtherTenant := func(s *scorePartition) bool { return s.Tenant != exchanges.Tenant }
+	hasOneTenant := exchanges.Tenant != Tenant{} && !slices.ContainsFunc(sources, isOfOtherTenant)
 	joined.Open = func(ctx context.Context) (table.RowSet, func(), error) {
 		set, release, err := exchanges.open(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
-		rows := &scoredRows{RowSet: set, join: j, sources: sources, cacheKey: joined.CacheKey}
+		rows := &scoredRows{RowSet: set, join: j, sources: sources, cacheKey: joined.CacheKey, hasOneTenant: hasOneTenant}
 		rows.memory = membudget.NewScope(ctx)
 		return rows, func() { release(); rows.memory.Release() }, nil
 	}
@@ -184,43 +186,4 @@ func within(index []timedRow, period table.TimeRange) []timedRow {
 	first := sort.Search(len(index), func(i int) bool { return index[i].time >= period.Min })
 	end := sort.Search(len(index), func(i int) bool { return index[i].time > period.Max })
 	return index[first:end]
-}
-
-// read returns the scores in a partition that have the time of one of some exchanges, and the rows of those exchanges.
-func (j *scoreJoin) read(
-	ctx context.Context, s *scorePartition, exchanges []timedRow, withExplanations bool,
-) (scores []table.StoredScore, candidates table.Selection, err error) {
-	period := table.TimeRange{Min: exchanges[0].time, Max: exchanges[len(exchanges)-1].time}
-	if !s.Times.Overlaps(period) {
-		return nil, nil, nil
-	}
-	index, err := j.index(ctx, s)
-	if err != nil {
-		return nil, nil, err
-	}
-	var rows table.Selection
-	for remaining := within(index, period); len(remaining) > 0; {
-		instant := table.TimeRange{Min: remaining[0].time, Max: remaining[0].time}
-		ties, owners := within(remaining, instant), within(exchanges, instant)
-		if len(owners) > 0 {
-			rows, candidates = appendRows(rows, ties), appendRows(candidates, owners)
-		}
-		remaining = remaining[len(ties):]
-	}
-	if len(rows) == 0 {
-		return nil, nil, nil
-	}
-	slices.Sort(rows)
-	err = reopenedRows{s.Partition, len(index)}.use(ctx, func(set table.RowSet) error {
-		scores, err = table.ScanScoreRows(ctx, set, rows, withExplanations, membudget.Reserve)
-		return err
-	})
-	return scores, candidates, err
-}
-
-func appendRows(rows table.Selection, index []timedRow) table.Selection {
-	for _, entry := range index {
-		rows = append(rows, entry.row)
-	}
-	return rows
 }

@@ -1,0 +1,180 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+// storedScoreBytes estimates the memory for joining one score, including strings of up to shortTextBytes.
+const storedScoreBytes, shortTextBytes = 768, 64
+
+var outputColumn = table.MustColumn("output")
+
+// scoreBatch joins some exchanges with their scores, one column at a time. A score belongs to the exchange with the same
+// time, correlation ID, namespace and team: see [table.ScoreRow].
+type scoreBatch struct {
+	// exchanges is in the order of their times, and not empty.
+	exchanges        []timedRow
+	withExplanations bool
+	// checksTenants is false if the namespaces and teams are known to be the same.
+	checksTenants bool
+
+	// candidates has the exchanges that have the time of one of the scores, in any order and with repetitions.
+	candidates []timedRow
+	scores     map[table.Key][]*storedScore
+}
+
+// storedScore is a version of a score, with the tenant of its exchange.
+type storedScore struct {
+	table.Score
+	namespace, teamBy, team string
+}
+
+func (b *scoreBatch) period() table.TimeRange {
+	return table.TimeRange{Min: b.exchanges[0].time, Max: b.exchanges[len(b.exchanges)-1].time}
+}
+
+// read adds the scores in a partition that have the time of one of the exchanges.
+func (b *scoreBatch) read(ctx context.Context, partition *Partition, index []timedRow) error {
+	var found []timedRow
+	for remaining := within(index, b.period()); len(remaining) > 0; {
+		instant := table.TimeRange{Min: remaining[0].time, Max: remaining[0].time}
+		ties := within(remaining, instant)
+		if owners := within(b.exchanges, instant); len(owners) > 0 {
+			found = append(found, ties...)
+			b.candidates = append(b.candidates, owners...)
+		}
+		remaining = remaining[len(ties):]
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	if err := membudget.Reserve(ctx, int64(len(found))*storedScoreBytes); err != nil {
+		return err
+	}
+
+	found, rows := sortByRow(found)
+	scores := make([]storedScore, len(rows))
+	scan := func(set table.RowSet) error { return b.scan(ctx, set, rows, scores) }
+	if err := (reopenedRows{partition, len(index)}).use(ctx, scan); err != nil {
+		return err
+	}
+	if b.scores == nil {
+		b.scores = make(map[table.Key][]*storedScore, len(scores))
+	}
+	for i := range scores {
+		if key := (table.Key{Time: found[i].time, CorrelationID: scores[i].Exchange}); scores[i].IsComplete() {
+			b.scores[key] = append(b.scores[key], &scores[i])
+		}
+	}
+	return nil
+}
+
+// sortByRow reorders a list and removes its repetitions. It also returns the numbers of its rows.
+func sortByRow(list []timedRow) ([]timedRow, table.Selection) {
+	slices.SortFunc(list, func(a, b timedRow) int { return cmp.Compare(a.row, b.row) })
+	list = slices.Compact(list)
+	rows := make(table.Selection, len(list))
+	for i, entry := range list {
+		rows[i] = entry.row
+	}
+	return list, rows
+}
+
+// scan sets a score for each of the rows.
+func (b *scoreBatch) scan(ctx context.Context, set table.RowSet, rows table.Selection, scores []storedScore) error {
+	var reserveErr error
+	keep := func(text string) string {
+		if len(text) > shortTextBytes && reserveErr == nil {
+			reserveErr = membudget.Reserve(ctx, int64(len(text)))
+		}
+		if reserveErr != nil {
+			return ""
+		}
+		return strings.Clone(strutil.ValidUTF8(text))
+	}
+	visitors := map[*table.Column]func(int, table.Value){
+		table.CorrelationIDColumn: func(i int, v table.Value) { scores[i].Exchange = keep(v.Text) },
+		table.MetadataColumn: func(i int, v table.Value) {
+			if text := keep(v.Text); !scores[i].SetAttribute(v.Key, text) && b.checksTenants {
+				scores[i].teamBy, scores[i].team = keep(v.Key), text
+			}
+		},
+	}
+	if b.checksTenants {
+		visitors[table.NamespaceColumn] = func(i int, v table.Value) { scores[i].namespace = keep(v.Text) }
+	}
+	if b.withExplanations {
+		visitors[outputColumn] = func(i int, v table.Value) { scores[i].Explanation = keep(v.Text) }
+	}
+	for column, visit := range visitors {
+		if err := table.ScanIndexed(ctx, set, column, rows, visit); err != nil {
+			return err
+		}
+	}
+	return reserveErr
+}
+
+// match calls visit with the current scores of each exchange that has any, in the order of the rows.
+func (b *scoreBatch) match(ctx context.Context, set table.RowSet, visit func(row int, scores []table.Score)) error {
+	candidates, rows := sortByRow(b.candidates)
+	matches := make([][]*storedScore, len(rows))
+	err := table.ScanIndexed(ctx, set, table.CorrelationIDColumn, rows, func(i int, v table.Value) {
+		matches[i] = b.scores[table.Key{Time: candidates[i].time, CorrelationID: v.Text}]
+	})
+	if err == nil && b.checksTenants {
+		err = dropOtherTenants(ctx, set, rows, matches)
+	}
+	if err != nil {
+		return err
+	}
+	for i, row := range rows {
+		var versions []table.Score
+		for _, stored := range matches[i] {
+			versions = append(versions, stored.Score)
+		}
+		if len(versions) > 0 {
+			visit(row, table.CurrentScores(versions))
+		}
+	}
+	return nil
+}
+
+// dropOtherTenants narrows the matches of each of the rows to the scores with its namespace and team.
+func dropOtherTenants(ctx context.Context, set table.RowSet, rows table.Selection, matches [][]*storedScore) error {
+	owners := make([]struct {
+		namespace string
+		teams     map[string]string
+	}, len(rows))
+	err := table.ScanIndexed(ctx, set, table.NamespaceColumn, rows, func(i int, v table.Value) {
+		owners[i].namespace = strings.Clone(v.Text)
+	})
+	if err != nil {
+		return err
+	}
+	err = table.ScanIndexed(ctx, set, table.MetadataColumn, rows, func(i int, v table.Value) {
+		if slices.ContainsFunc(matches[i], func(s *storedScore) bool { return s.teamBy == v.Key }) {
+			if owners[i].teams == nil {
+				owners[i].teams = make(map[string]string)
+			}
+			owners[i].teams[strings.Clone(v.Key)] = strings.Clone(v.Text)
+		}
+	})
+	for i, owner := range owners {
+		matches[i] = slices.DeleteFunc(slices.Clone(matches[i]), func(s *storedScore) bool {
+			return s.namespace != owner.namespace || s.team != owner.teams[s.teamBy]
+		})
+	}
+	return err
+}
