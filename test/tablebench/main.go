@@ -59,6 +59,7 @@ var workloads = map[string]func(*bench, context.Context) (figures, error){
 	"sessions":    (*bench).measureSessions,
 	"year":        (*bench).measureYear,
 	"usage":       (*bench).measureUsage,
+	"scores":      (*bench).measureScores,
 	"curve":       (*bench).measureCurve,
 }
 
@@ -81,7 +82,7 @@ func main() {
 	flag.StringVar(&opts.builds, "builds", baseline+","+current, "comma-separated `names`")
 	flag.StringVar(&opts.workloads, "workloads", "month,three-teams,day,ingest,sessions,year",
 		"comma-separated `names`. There is also curve, which grows the current build's table to ten busy days, "+
-			"and usage, which needs DuckDB in python3")
+			"scores, and usage, which needs DuckDB in python3")
 	flag.BoolVar(&opts.reuseTables, "reuse-tables", false, "keep the current build's tables from the last run, "+
 		"if only queries have changed")
 	flag.Parse()

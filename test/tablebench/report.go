@@ -8,6 +8,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 )
@@ -112,6 +113,12 @@ func (r reportRow) limit(baseline float64) float64 {
 // printReport prints the figures that were measured. A missed target is no error, because times depend on the machine.
 func printReport(w io.Writer, baseline, current figures, hasTargets bool) error {
 	rows := reportRows
+	for _, query := range slices.Concat(scoreQueries...) {
+		rows = append(rows,
+			reportRow{name: scoreFigure(query.name, "s")},
+			reportRow{name: scoreFigure(query.name, "relative to a column"), maxValue: 2},
+		)
+	}
 	for _, name := range []string{dayChart, daySearch, dayLookup, dayMemory} {
 		for _, days := range curveDays {
 			rows = append(rows, reportRow{name: name + curveSuffix(days)})

@@ -37,7 +37,7 @@ func (b *bench) measureUsage(ctx context.Context) (figures, error) {
 	if b.name == baseline {
 		return figures{}, nil // It has no report.
 	}
-	dir, err := b.ensureUsageTable(ctx)
+	dir, err := b.ensureMonth(ctx, "usage", nil)
 	if err != nil {
 		return nil, err
 	}
@@ -108,9 +108,12 @@ func checkUsage(report string, want [][]string) error {
 	return nil
 }
 
-// ensureUsageTable returns the directory of a month with the rows of one busy day.
-func (b *bench) ensureUsageTable(ctx context.Context) (string, error) {
-	dir := filepath.Join(b.dir, "usage")
+// ensureMonth returns the directory of a month with the rows of one busy day. Unless it is nil, prepare is called with
+// the rows of each day before they are written.
+func (b *bench) ensureMonth(
+	ctx context.Context, name string, prepare func(ctx context.Context, dir string, rows table.Rows) error,
+) (string, error) {
+	dir := filepath.Join(b.dir, name)
 	if exists(dir) {
 		return dir, nil
 	}
@@ -133,6 +136,11 @@ func (b *bench) ensureUsageTable(ctx context.Context) (string, error) {
 			x.CachedTokens = new(*x.InputTokens / 2)
 			x.FirstTokenMS = new(*x.DurationMS / 4)
 			rows = append(rows, x)
+		}
+		if prepare != nil {
+			if err := prepare(ctx, unfinished, rows); err != nil {
+				return "", err
+			}
 		}
 		if err := writeDay(ctx, unfinished, rows); err != nil {
 			return "", err
