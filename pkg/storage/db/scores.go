@@ -135,7 +135,7 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 		RetentionDays: options.RetentionDays,
 		Servers:       options.Servers,
 		Shard:         options.Shard,
-		OnErase:       func() { k.db.engine.Purge() },
+		OnErase:       k.purge,
 		Now:           options.Now,
 		Logger:        logger,
 		parent:        k.db,
@@ -147,6 +147,12 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 	k.store.Store(store)
 	close(k.opened)
 	return store, nil
+}
+
+// purge drops what queries have kept of erased scores. An open file would keep their bytes on the disk.
+func (k *scoreKeeper) purge() {
+	k.files.cache.closeBlocks()
+	k.db.engine.Purge()
 }
 
 // current returns nil unless the volume has scores. A table of scores has no keeper, and so never has any.
