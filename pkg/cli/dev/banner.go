@@ -90,6 +90,7 @@ func printClientInstructions(ctx context.Context, w io.Writer, m *model) {
 	for _, variable := range server.clientEnv {
 		fmt.Fprintf(&instructions, "  %s\n", exportCommand(variable.name, m.agentURL+variable.path))
 	}
+	fmt.Fprintf(&instructions, "  Send scores to its Broker: %s\n", m.brokerURL)
 	_, _ = io.WriteString(w, instructions.String())
 }
 

@@ -158,7 +158,8 @@ func (p *pipeline) startAgents() error {
 		return err
 	}
 	for _, m := range p.topology.models {
-		if m.brokerSink, err = sink.NewHTTP(brokerURL + m.brokerPath); err != nil {
+		m.brokerURL = brokerURL + m.brokerPath
+		if m.brokerSink, err = sink.NewHTTP(m.brokerURL); err != nil {
 			return fmt.Errorf("invalid URL of the Broker: %w", err)
 		}
 	}

@@ -45,7 +45,8 @@ type model struct {
 	agentURL string
 	// brokerPath selects the Broker that receives the events.
 	brokerPath string
-	// brokerSink posts to that Broker. It is set at startup.
+	// brokerURL is the address of that Broker, and brokerSink posts to it. Both are set at startup.
+	brokerURL  string
 	brokerSink sink.Sink
 	// nonBrokerSink is the logger's sink, or nil if the sink is a Broker. The agent always sends to the in-memory
 	// Broker, so this sink is made the only subscriber at a brokerPath that is generated for the model.
