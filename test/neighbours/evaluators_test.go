@@ -49,7 +49,7 @@ const schemaChat = `{"messages":[{"role":"user","content":"Ship it."}],"tool_cho
 func TestEvaluators(t *testing.T) {
 	e := newEvaluation(t)
 	dev := recordChats(t)
-	recorded := 19
+	recorded := 19 // See TestTRL.
 	send := func(body string) {
 		recorded++
 		sendRequest(t, dev.agentURL, fmt.Sprint("case-", recorded), modelRequest{path: chatPath, body: body})
@@ -69,14 +69,58 @@ func TestEvaluators(t *testing.T) {
 	// promptfoo follows more references in a file that is an item of a list.
 	export("Wrote 21 test cases")
 	e.write(t, "list.yaml", `{tests: ["file://cases.jsonl"], prompts: ["{{prompt}}"], providers: [openai:chat:new-model]}`)
-	e.assertSends(t, "promptfoo eval --config list.yaml", "cases.jsonl", literalChats)
+	e.assertSends(t, "promptfoo eval --config list.yaml", literalChats)
 
 	send(schemaChat)
 	export("Wrote 22 test cases")
-	e.assertSends(t, guideExample(t, chatsGuide, "promptfoo eval"), "cases.jsonl", append(literalChats, schemaChat))
+	e.assertSends(t, guideExample(t, chatsGuide, "promptfoo eval"), append(literalChats, schemaChat))
 	e.write(t, "cases.py", guideExample(t, chatsGuide, "from inspect_ai"))
 	spaced := strings.NewReplacer(`"file://`, `" file://`, `"$ref\"`, `" $ref\"`).Replace(literalChats[1])
-	e.assertSends(t, guideExample(t, chatsGuide, "inspect eval"), "cases.jsonl", []string{literalChats[0], spaced})
+	e.assertSends(t, guideExample(t, chatsGuide, "inspect eval"), []string{literalChats[0], spaced})
+}
+
+// TestScoresGuide runs the commands of the guide, and then the evaluators on its file.
+func TestScoresGuide(t *testing.T) {
+	const guide = "../../docs/guides/scores.md"
+	e := newEvaluation(t)
+	model := agenttest.Serve(t, &scriptedModel{steps: []step{
+		{text: "Order 1042 is on its way."},
+		{after: `"qwen3"`, text: "Your toaster arrives today."},
+	}})
+	modelURL := "http://127.0.0.1:" + model.Port()
+	dev := startDev(t, buildBinary(t, "sidenote"), modelURL)
+	e.env = append(e.env, "BROKER_URL="+dev.brokerURL)
+	follow := func(command string) string {
+		script := strings.NewReplacer("http://localhost:9081", dev.agentURL, "http://localhost:11434", modelURL).
+			Replace(guideExample(t, guide, command))
+		sidenote := fmt.Sprintf(`sidenote() { %s "$@" --from '%s' || echo "exit status $?"; }`, dev.sidenoteBinary, dev.uiURL)
+		return e.run(t, sidenote+"\n"+script)
+	}
+	assertOutput := func(command string, wantFailure bool, wantTexts ...string) {
+		output := follow(command)
+		for _, want := range wantTexts {
+			if !strings.Contains(output, want) || strings.Contains(output, "exit status") != wantFailure {
+				t.Fatalf("%s: got %s, want %q", command, output, want)
+			}
+		}
+	}
+
+	sendRequest(t, dev.agentURL, "unrated", modelRequest{path: chatPath, body: schemaChat})
+	assertOutput("X-Request-Id", false, "Order 1042")
+	follow("Ce-Type")
+	dev.waitForRows(t, 2)
+	assertOutput("sidenote score", false, "1 score")
+	agenttest.Eventually(t, "the thumbs-down", func() bool { return strings.Contains(follow("sidenote find"), "1057") })
+	assertOutput("sidenote export", false, "Wrote 1 test case from 1 exchange")
+	assertOutput("sidenote replay", true, "1 changed", "Your toaster arrives today.", "exit status 1")
+
+	question := []string{`{"messages":[{"role":"user","content":"Where is my order 1057?"}]}`}
+	e.assertSends(t, guideExample(t, chatsGuide, "promptfoo eval")+"promptfoo export eval latest >results.json", question)
+	e.write(t, "cases.py", guideExample(t, chatsGuide, "from inspect_ai"))
+	e.assertSends(t, guideExample(t, chatsGuide, "inspect eval")+"inspect log dump logs/* >log.json", question)
+	for _, results := range []string{"results.json", "log.json"} {
+		e.run(t, "grep -q 'Order 1042 is on its way' "+results+"; grep -q 'Wrong order' "+results)
+	}
 }
 
 // guideExample returns the first code block of a guide that has a text.
@@ -144,9 +188,9 @@ func (e *evaluation) run(t *testing.T, script string) string {
 	return string(output)
 }
 
-// assertSends runs an evaluator. The model must get one request for each line of the file, with its number of messages
-// and tools, and among them the wanted chats.
-func (e *evaluation) assertSends(t *testing.T, script, file string, wantChats []string) {
+// assertSends runs an evaluator. The model must get one request for each line of cases.jsonl, with its number of
+// messages and tools, and among them the wanted chats.
+func (e *evaluation) assertSends(t *testing.T, script string, wantChats []string) {
 	t.Helper()
 	output := e.run(t, script)
 	e.mutex.Lock()
@@ -160,7 +204,7 @@ func (e *evaluation) assertSends(t *testing.T, script, file string, wantChats []
 	}
 	e.received = nil
 
-	for line := range strings.Lines(e.run(t, "cat "+file)) {
+	for line := range strings.Lines(e.run(t, "cat cases.jsonl")) {
 		var sample struct {
 			Input    []any
 			Metadata struct{ Tools []any }

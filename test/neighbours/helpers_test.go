@@ -136,6 +136,8 @@ type devSession struct {
 	uiURL string
 	// agentURL is the URL of the agent that proxies the model.
 	agentURL string
+	// brokerURL takes the scores for the model.
+	brokerURL string
 }
 
 // startDev runs "sidenote dev" in front of a model server.
@@ -146,6 +148,7 @@ func startDev(t *testing.T, sidenoteBinary, modelURL string, extraArgs ...string
 		sidenoteBinary: sidenoteBinary,
 		uiURL:          dev.waitForOutput(t, `Web UI: (\S+)`),
 		agentURL:       dev.waitForOutput(t, `instead: (\S+)`),
+		brokerURL:      dev.waitForOutput(t, `its Broker: (\S+)`),
 	}
 }
 
