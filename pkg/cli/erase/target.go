@@ -90,7 +90,7 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 		if err != nil {
 			return fmt.Errorf("no exchange was erased: %w", err)
 		}
-		report.add("scores", erasure)
+		report.add("the table", erasure)
 	}
 
 	var errs []error

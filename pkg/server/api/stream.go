@@ -36,7 +36,7 @@ type record struct {
 	Error      *wireError             `json:"error,omitempty"`
 	End        bool                   `json:"end,omitempty"`
 	Report     string                 `json:"report,omitempty"`
-	// Heartbeat keeps a stream without an end alive. Dropped occurs only in GET /tail, where it can accompany any other field.
+	// Heartbeat keeps a stream without an end alive. Dropped occurs only in GET /tail, beside any other field.
 	Heartbeat bool  `json:"heartbeat,omitempty"`
 	Dropped   int64 `json:"dropped,omitempty"`
 	// Progress and Erasure occur only in the stream of an erasure.

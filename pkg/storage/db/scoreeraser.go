@@ -9,8 +9,11 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -52,7 +55,9 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 		}
 		candidates := table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
 		for row, err := range store.table.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies}) {
-			if err == nil {
+			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+				err = withScoresPrefix(file)
+			} else if err == nil {
 				if score, _ := table.ParseScoreRow(row); !matcher.HasText(score) {
 					continue
 				}
@@ -89,6 +94,21 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 		defer store.table.engine.Purge()
 		return e.run(ctx)
 	})
-	scores := waited + e.result.Exchanges
-	return table.Erasure{Scores: scores, Remains: e.result.Remains, Unreadable: e.result.Unreadable}, err
+
+	result := table.Erasure{Scores: waited + e.result.Exchanges}
+	for _, place := range e.result.Remains {
+		result.Remains = append(result.Remains, "in "+objstore.ScoresName+"/: "+place)
+	}
+	for _, file := range e.result.Unreadable {
+		result.AddUnreadable(withScoresPrefix(file))
+	}
+	return result, err
+}
+
+// withScoresPrefix names a file of scores as its user finds it. Otherwise it would look like a file of exchanges.
+func withScoresPrefix(file *table.UnreadableError) *table.UnreadableError {
+	if isInBucket := strings.HasPrefix(file.File, block.DayPrefix); !isInBucket {
+		return file
+	}
+	return &table.UnreadableError{File: objstore.ScoresName + "/" + file.File, Reason: file.Reason}
 }
