@@ -43,16 +43,7 @@ func TestInferenceTable(t *testing.T) {
 		predictor:   "logger: {metadataAnnotations: [team]}",
 	})
 
-	// These are the steps of docs/install/inference-table.md, with the same result as the chart.
-	route := "/" + rand.Text()
-	ns.kubectl("create", "secret", "generic", "sidenote-table-routes", "--from-literal=routes=own "+route+" "+ns.name)
-	ns.installTable(fmt.Sprintf("{uri: %s}", route), `[
-		{"op": "add", "path": "/spec/template/spec/volumes/-",
-			"value": {"name": "routes", "secret": {"secretName": "sidenote-table-routes"}}},
-		{"op": "add", "path": "/spec/template/spec/containers/0/volumeMounts/-",
-			"value": {"name": "routes", "mountPath": "/etc/sidenote/routes"}},
-		{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--routes=/etc/sidenote/routes/routes"}
-	]`)
+	route := ns.installTableWithRoute()
 
 	// A new Trigger drops events at first. After the first exchange has arrived, no later exchange may be lost.
 	model.predictUntilStored()
@@ -193,6 +184,26 @@ func (ns *testNamespace) installTable(subscriberPatch, deploymentPatch string) {
 	ns.applyTable()
 	ns.kubectl("patch", "trigger/sidenote-table", "--type=merge", "--patch", "spec: {subscriber: "+subscriberPatch+"}")
 	ns.patchTable(deploymentPatch)
+}
+
+// installTableWithRoute takes the steps of docs/install/inference-table.md, with the same result as the chart. It adds
+// arguments to the table server, and returns the path of the route.
+func (ns *testNamespace) installTableWithRoute(args ...string) (route string) {
+	ns.t.Helper()
+	route = "/" + rand.Text()
+	ns.kubectl("create", "secret", "generic", "sidenote-table-routes", "--from-literal=routes=own "+route+" "+ns.name)
+	operations := []string{
+		`{"op": "add", "path": "/spec/template/spec/volumes/-",
+			"value": {"name": "routes", "secret": {"secretName": "sidenote-table-routes"}}}`,
+		`{"op": "add", "path": "/spec/template/spec/containers/0/volumeMounts/-",
+			"value": {"name": "routes", "mountPath": "/etc/sidenote/routes"}}`,
+	}
+	for _, arg := range append(args, "--routes=/etc/sidenote/routes/routes") {
+		operations = append(operations,
+			fmt.Sprintf(`{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": %q}`, arg))
+	}
+	ns.installTable(fmt.Sprintf("{uri: %s}", route), "["+strings.Join(operations, ",")+"]")
+	return route
 }
 
 // patchTable applies a JSON patch to the table server's Deployment, and waits for the new pod.

@@ -4,8 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Model is the fake model server used by the samples, the conformance tests and the end-to-end tests. On a single port
-// it serves KServe's V1 and V2 REST protocols for any model name, and a gRPC service that echoes the messages of any
-// method.
+// it serves KServe's V1 and V2 REST protocols for any model name, a fixed chat completion, and a gRPC service that
+// echoes the messages of any method.
 //
 // Environment variables control startup:
 //

@@ -38,6 +38,9 @@ const (
 const (
 	livenessPath   = "/v2/health/live"
 	loadingMessage = "the model is loading"
+	// chatCompletion is the answer to every chat. The sample judge takes it for a verdict.
+	chatCompletion = `{"object": "chat.completion", "choices": [{"index": 0, "finish_reason": "stop",
+		"message": {"role": "assistant", "content": "NO. That is not helpful."}}]}`
 )
 
 // model serves REST and gRPC. It reports itself as unavailable until markLoaded is called.
@@ -49,7 +52,12 @@ type model struct {
 }
 
 func newModel() *model {
-	m := &model{restHandler: samplemodel.New(), healthServer: health.NewServer()}
+	mux := samplemodel.New()
+	mux.HandleFunc("POST /v1/chat/completions", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, chatCompletion)
+	})
+	m := &model{restHandler: mux, healthServer: health.NewServer()}
 	m.healthServer.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
 	m.grpcServer = grpc.NewServer(grpc.UnknownServiceHandler(m.echoGRPC))
 	healthpb.RegisterHealthServer(m.grpcServer, m.healthServer)
