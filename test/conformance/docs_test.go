@@ -28,8 +28,8 @@ var exampleEventPattern = regexp.MustCompile(`(?m)^{"specversion.*}$`)
 
 func TestStepsCoverContract(t *testing.T) {
 	// checkReportEvent covers the "report" row, and TestDriftEventMatchesExample the "drift" row.
-	// The tests of package exchangeevent cover the "exchange" row.
-	got := []string{"report", "drift", "exchange"}
+	// The tests of the packages exchangeevent and ingest cover the rows "exchange" and "score".
+	got := []string{"report", "drift", "exchange", "score"}
 	for _, step := range Steps {
 		got = append(got, step.Row)
 	}
