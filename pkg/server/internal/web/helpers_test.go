@@ -40,8 +40,9 @@ func fixedClock() time.Time { return now }
 // memoryStore is a table in memory, with the real query engine.
 type memoryStore struct {
 	*query.Engine
-	// Scorer is nil: test/table gives thumbs to the real table.
+	// These are nil: test/table gives thumbs to the real table, and the web UI must not erase.
 	table.Scorer
+	table.ScoreEraser
 	rows       table.Rows
 	unreadable []*table.UnreadableError
 	// err fails every query.
