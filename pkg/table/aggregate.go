@@ -48,6 +48,8 @@ type AggregateQuery struct {
 	// Limit bounds the number of groups: see [Aggregation.Others]. Zero means [DefaultGroups]. A group counts once more
 	// for each full 256 bytes in its values, where each value takes 2 bytes more than its length.
 	Limit int
+	// IsDryRun asks only for [Aggregation.Engine].
+	IsDryRun bool
 }
 
 // Aggregation is the result of [Querier.Aggregate]. It depends only on the rows, and not on how they are stored.
@@ -59,6 +61,11 @@ type Aggregation struct {
 	// group is complete, and so are the totals of both lists.
 	Others     []Group            `json:"others,omitempty"`
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+	// Engine has answered. It is never [EngineAuto].
+	Engine Engine `json:"engine"`
+	// CompleteUntil is set for [EngineTrino]. All servers had flushed the exchanges before this time that they had
+	// received. Later exchanges can be missing, and so can recent scores.
+	CompleteUntil Timestamp `json:"complete_until,omitzero"`
 }
 
 // Group aggregates the exchanges that have the same values and step. A total that would overflow is [math.MaxInt64].

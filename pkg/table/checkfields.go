@@ -21,12 +21,13 @@ import (
 // CheckFields tells a misspelled field from a filter that selects nothing. It returns an [UnknownFieldError] if the
 // filter uses a metadata attribute or a score that no exchange in its scope has.
 func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
+	wholeTable := Filter{Scope: filter.Scope, Engine: filter.Engine}
 	var names []string
 	for _, condition := range filter.conditions() {
 		if condition.field().IsMetadata() {
 			names = append(names, condition.Field)
 		} else if IsScore(condition.Field) {
-			if err := checkScore(ctx, querier, filter.Scope, condition.Field); err != nil {
+			if err := checkScore(ctx, querier, wholeTable, condition.Field); err != nil {
 				return err
 			}
 		}
@@ -40,15 +41,15 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	if _, isUnknown := errors.AsType[*UnknownFieldError](err); !isUnknown {
 		return err
 	}
-	return checkAttributes(ctx, querier, Filter{Scope: filter.Scope}, names)
+	return checkAttributes(ctx, querier, wholeTable, names)
 }
 
-func checkScore(ctx context.Context, querier Querier, scope *Scope, field string) error {
-	filter := Filter{Scope: scope, Where: map[string]string{field: AnyValue}}
+func checkScore(ctx context.Context, querier Querier, wholeTable Filter, field string) error {
+	filter := Filter{Scope: wholeTable.Scope, Where: map[string]string{field: AnyValue}}
 	for _, err := range SkipUnreadable(querier.Select(ctx, Query{Filter: filter, Projection: ShortColumns, Limit: 1}), nil) {
 		return err
 	}
-	names, err := ScoreNames(ctx, querier, Filter{Scope: scope})
+	names, err := ScoreNames(ctx, querier, wholeTable)
 	if err != nil {
 		return err
 	}
@@ -61,7 +62,8 @@ func checkScore(ctx context.Context, querier Querier, scope *Scope, field string
 
 // checkLatestDay looks for attributes in the last exchange up to the end of a filter's period, and in its day.
 func checkLatestDay(ctx context.Context, querier Querier, filter Filter, names []string) error {
-	query := Query{Filter: Filter{Scope: filter.Scope, Until: filter.Until}, Projection: ShortColumns, Limit: 1}
+	filter = Filter{Scope: filter.Scope, Until: filter.Until, Engine: filter.Engine}
+	query := Query{Filter: filter, Projection: ShortColumns, Limit: 1}
 	for x, err := range SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
 			return fmt.Errorf("list metadata attributes: %w", err)

@@ -35,6 +35,8 @@ type Filter struct {
 	// IDs limits the result to the exchanges that have one of them as their correlation ID, response ID or request ID.
 	// Nil means all exchanges, and an empty list none. It is set by the server, and is never part of a URL.
 	IDs []string
+	// Engine applies only to aggregations and to the names of attributes. [Filter.Values] omits it.
+	Engine Engine
 }
 
 // Scope is the set of teams whose exchanges a user may read. It is set by the server, and is never part of a URL.

@@ -48,8 +48,11 @@ func (u union) Search(ctx context.Context, query SearchQuery) iter.Seq2[Hit, err
 }
 
 func (u union) Aggregate(ctx context.Context, query AggregateQuery) (Aggregation, error) {
+	if query.Filter.Engine == EngineTrino {
+		return Aggregation{}, ErrNoTrino
+	}
 	aggregator, err := NewAggregator(query)
-	if err != nil {
+	if err != nil || query.IsDryRun {
 		return Aggregation{}, err
 	}
 	total := aggregator.NewPartial()

@@ -198,7 +198,7 @@ func filterKey(matcher *table.Matcher) string {
 // Aggregate implements [table.Querier].
 func (e *Engine) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	aggregator, err := table.NewAggregator(query)
-	if err != nil {
+	if err != nil || query.IsDryRun {
 		return table.Aggregation{}, err
 	}
 	total, unreadable, err := aggregation[*table.Partial]{

@@ -1,0 +1,58 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"slices"
+)
+
+// Engine says what answers [Querier.Aggregate] and [Querier.MetadataKeys]. Its text is embedded, auto or trino.
+type Engine int
+
+const (
+	// EngineEmbedded reads the files and the head on the table server.
+	EngineEmbedded Engine = iota
+	// EngineAuto is EngineTrino if the server has one, the filter has no words, and the files that it concerns are large.
+	// Otherwise it is EngineEmbedded. It can take seconds, so nothing that polls may use it.
+	EngineAuto
+	// EngineTrino reads the flushed rows of all servers that share a catalog.
+	EngineTrino
+)
+
+// ErrNoTrino is the error for [EngineTrino] where there is none. It matches [ErrInvalid].
+var ErrNoTrino = Invalidf("cannot use the engine trino: it needs a table server with --trino")
+
+var engineNames = []string{EngineEmbedded: "embedded", EngineAuto: "auto", EngineTrino: "trino"}
+
+func (e Engine) String() string {
+	return engineNames[e]
+}
+
+// MarshalText implements [encoding.TextMarshaler].
+func (e Engine) MarshalText() ([]byte, error) {
+	return []byte(e.String()), nil
+}
+
+// UnmarshalText implements [encoding.TextUnmarshaler]. The error matches [ErrInvalid].
+func (e *Engine) UnmarshalText(text []byte) error {
+	index := slices.Index(engineNames, string(text))
+	if index < 0 {
+		return Invalidf("invalid engine %.100q: use %s", text, listChoices(engineNames))
+	}
+	*e = Engine(index)
+	return nil
+}
+
+// ChooseEngine returns the engine that answers for a filter, which is never [EngineAuto]. It reads no rows. A result
+// that is made of several aggregations asks once, and uses that engine for all of them.
+func ChooseEngine(ctx context.Context, querier Querier, filter Filter) (Engine, error) {
+	if filter.Engine != EngineAuto {
+		return filter.Engine, nil
+	}
+	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter, IsDryRun: true})
+	return result.Engine, err
+}
