@@ -74,10 +74,15 @@ type Bucket struct {
 	diverted atomic.Uint64
 	// purgedMetadata has, by table name, the metadata location at which the table's history was last purged.
 	purgedMetadata sync.Map
+
+	statusMu sync.Mutex
+	// statuses has the last status that was read for each shard.
+	statuses map[int]string
 }
 
 var (
 	_ objstore.Bucket      = (*Bucket)(nil)
+	_ objstore.Catalog     = (*Bucket)(nil)
 	_ objstore.Committer   = (*Bucket)(nil)
 	_ objstore.Sweeper     = (*Bucket)(nil)
 	_ objstore.Diverter    = (*Bucket)(nil)
@@ -127,6 +132,7 @@ func New(options Options) *Bucket {
 		schema:   newSchema(table.Columns),
 		logger:   cmp.Or(options.Logger, zap.NewNop()),
 		now:      options.Now,
+		statuses: map[int]string{},
 		scores:   sync.OnceValue(func() *Bucket { return New(options.forScores()) }),
 	}
 }
@@ -161,7 +167,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 
 	var objects []objstore.Object
 	for _, file := range files {
-		objects = append(objects, objstore.Object{Name: file.name, Version: file.version()})
+		objects = append(objects, objstore.Object{Name: file.name, Version: file.version(), Size: file.size})
 	}
 	for tableName, fault := range faults {
 		for _, day := range prefixDays(prefix).split() {

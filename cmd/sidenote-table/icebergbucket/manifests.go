@@ -47,6 +47,7 @@ type manifestContent struct {
 type dataFile struct {
 	name, location string
 	days           dayRange
+	size           int64
 	sequenceNumber int64
 	// deletes are the delete files that may apply to it.
 	deletes []iceberg.DataFile
@@ -215,6 +216,7 @@ func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestCon
 				name:           name.String(),
 				location:       location,
 				days:           nameDays(name),
+				size:           entry.DataFile().FileSizeBytes(),
 				sequenceNumber: entry.SequenceNum(),
 			})
 		}

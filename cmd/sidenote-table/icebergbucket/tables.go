@@ -297,7 +297,7 @@ func (c *tableCache) loadOnce(ctx context.Context, name string) (*teamTable, err
 
 	loaded, err := c.catalog.LoadTable(ctx, c.identifier(name))
 	switch {
-	case errors.Is(err, catalog.ErrNoSuchTable), errors.Is(err, catalog.ErrNoSuchNamespace):
+	case isMissing(err):
 		c.store(name, entry)
 		return nil, nil
 	case err == nil && loaded.Properties()[managedProperty] == "":

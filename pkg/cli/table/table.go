@@ -60,6 +60,7 @@ type tableOptions struct {
 
 	bucketURL    string
 	catalogURL   string
+	trinoURL     string
 	retention    string
 	previousKeys []string
 
@@ -131,6 +132,14 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 		flags.StringVar(&o.catalogURL, "catalog", "",
 			"`URL` of an Apache Iceberg REST catalog, in which one table per team is created. "+
 				"Set ICEBERG_CREDENTIAL to ID:SECRET, or ICEBERG_TOKEN, to authenticate")
+	}
+	if backends.OpenTrino != nil {
+		flags.StringVar(&o.trinoURL, "trino", "",
+			"`URL` of a Trino that answers charts and reports over many rows: https://[USER@]HOST:PORT/CATALOG, "+
+				"where CATALOG is Trino's name for --catalog. Set TRINO_PASSWORD or TRINO_TOKEN to authenticate, "+
+				"and TRINO_CA_FILE for a private CA")
+		flags.Int64Var(&o.server.DB.TrinoMinBytes, "trino-min-bytes", db.DefaultTrinoMinBytes, "for tests with few rows")
+		flags.Lookup("trino-min-bytes").Hidden = true
 	}
 	flags.IntVar(&o.server.DB.Servers, "tables", 1,
 		"`number` of table servers that share the catalog. An erasure has to reach all of them")
@@ -227,6 +236,11 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	if o.server.DB.Bucket, err = o.openBucket(ctx, backends); err != nil {
 		return err
 	}
+	if o.trinoURL != "" {
+		if o.server.DB.Trino, err = backends.OpenTrino(o.trinoURL); err != nil {
+			return fmt.Errorf("invalid --trino: %w", err)
+		}
+	}
 	if err := o.restrictSenders(ctx); err != nil {
 		return err
 	}
@@ -315,6 +329,8 @@ func (o *tableOptions) validate() error {
 		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)
 	case storage.Shard < 0 || storage.Shard >= storage.Servers:
 		return fmt.Errorf("invalid --shard %d: must be from 0 to %d, or set --tables", storage.Shard, storage.Servers-1)
+	case o.trinoURL != "" && o.catalogURL == "":
+		return errors.New("--trino requires --catalog")
 	case o.server.OTLPContent && o.server.OTLPEndpoint == "":
 		return errors.New("--otlp-content requires --otlp")
 	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0):

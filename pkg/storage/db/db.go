@@ -39,6 +39,7 @@ type DB struct {
 
 	options Options
 	engine  *query.Engine
+	router  *router
 	files   *fileStore
 	models  *modelRegistry
 	clock   *clockGuard
@@ -71,6 +72,8 @@ type DB struct {
 	cleanedDay time.Time
 	// clockSavedAt is the reading that expireDue has saved last.
 	clockSavedAt time.Time
+	// publishedStatus is what publishStatus has written last.
+	publishedStatus string
 	// retentionDelay is the time.Duration by which retention stays behind the clock.
 	retentionDelay atomic.Int64
 	flushFailures  atomic.Uint64
@@ -166,7 +169,8 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	db.compactor = newCompactor(db)
 	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
 	db.engine.OnUnreadable = db.options.OnUnreadable
-	db.Querier = db.engine
+	db.router = &router{Querier: db.engine, db: db}
+	db.Querier = db.router
 	if err := db.registerMetrics(); err != nil || db.options.isForScores() {
 		return err
 	}

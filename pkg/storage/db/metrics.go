@@ -19,14 +19,15 @@ import (
 // sample is what the metrics are computed from.
 type sample struct {
 	head.Stats
-	oldestUnflushedSeconds     float64
-	flushIntervalSeconds       float64
-	lastSealSeconds            float64
-	retentionDelaySeconds      float64
-	flushes, flushFailures     uint64
-	merges, compactionFailures uint64
-	divertedBlocks             uint64
-	scores                     waiting.Stats
+	oldestUnflushedSeconds      float64
+	flushIntervalSeconds        float64
+	lastSealSeconds             float64
+	retentionDelaySeconds       float64
+	flushes, flushFailures      uint64
+	merges, compactionFailures  uint64
+	divertedBlocks              uint64
+	trinoQueries, trinoFailures uint64
+	scores                      waiting.Stats
 }
 
 type metric struct {
@@ -85,6 +86,12 @@ var metrics = []metric{
 	counter("sidenote_table_diverted_blocks_total",
 		"Total number of Parquet files that were stored outside the catalog, because their Iceberg table kept failing.",
 		func(s *sample) uint64 { return s.divertedBlocks }),
+	counter("sidenote_table_trino_queries_total",
+		"Total number of queries that were meant for Trino.",
+		func(s *sample) uint64 { return s.trinoQueries }),
+	counter("sidenote_table_trino_query_failures_total",
+		"Total number of queries for Trino that failed, other than because their client left.",
+		func(s *sample) uint64 { return s.trinoFailures }),
 	counter("sidenote_table_duplicate_events_total",
 		"Total number of accepted events that had been stored before.",
 		func(s *sample) uint64 { return s.Duplicates }),
@@ -151,6 +158,8 @@ func (db *DB) takeSample() *sample {
 		flushIntervalSeconds:  db.options.FlushInterval.Seconds(),
 		retentionDelaySeconds: time.Duration(db.retentionDelay.Load()).Seconds(),
 		flushes:               db.flusher.flushes.Load(),
+		trinoQueries:          db.router.queries.Load(),
+		trinoFailures:         db.router.failures.Load(),
 		flushFailures:         db.flushFailures.Load(),
 		merges:                db.compactor.merges.Load(),
 		compactionFailures:    db.compactor.failures.Load(),

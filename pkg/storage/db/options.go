@@ -54,6 +54,10 @@ type Options struct {
 	Shard int
 	// SigningKeyFile has the private key that signs the seals. By default a key is created in Dir.
 	SigningKeyFile string
+	// Trino answers for [table.EngineTrino]. It may be nil. Otherwise Bucket must be an [objstore.Catalog].
+	Trino Trino
+	// TrinoMinBytes is the size of the files of a query from which [table.EngineAuto] chooses Trino.
+	TrinoMinBytes int64
 
 	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill.
 	FinalizeRow func(*table.Exchange)
@@ -80,6 +84,7 @@ func (o *Options) isForScores() bool {
 }
 
 func (o *Options) validate() error {
+	_, isCatalog := o.Bucket.(objstore.Catalog)
 	switch {
 	case o.Dir == "":
 		return table.Invalidf("the directory of the table must be set")
@@ -96,6 +101,8 @@ func (o *Options) validate() error {
 		return table.Invalidf("invalid number of table servers %d: must be positive", o.Servers)
 	case o.Shard < 0 || o.Shard >= max(o.Servers, 1):
 		return table.Invalidf("invalid shard %d: must be from 0 to %d", o.Shard, max(o.Servers, 1)-1)
+	case o.Trino != nil && !isCatalog:
+		return table.Invalidf("cannot use Trino without a catalog")
 	default:
 		return nil
 	}
@@ -105,6 +112,7 @@ func (o *Options) applyDefaults() {
 	o.FlushInterval = cmp.Or(o.FlushInterval, DefaultFlushInterval)
 	o.JoinWindow = cmp.Or(o.JoinWindow, DefaultJoinWindow)
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, DefaultSegmentBytes)
+	o.TrinoMinBytes = cmp.Or(o.TrinoMinBytes, DefaultTrinoMinBytes)
 	o.Servers = cmp.Or(o.Servers, 1)
 	if o.Syncer == nil {
 		o.Syncer = fsync.Disk{}

@@ -39,6 +39,10 @@ func (db *DB) Run(ctx context.Context) {
 		loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to keep the seals up to date", db.sealDue) })
 		loops.Go(func() { db.runScores(ctx) })
 	}
+	if db.options.Trino != nil {
+		interval := min(backgroundInterval, db.options.FlushInterval)
+		loops.Go(func() { db.repeat(ctx, interval, "failed to tell the catalog what is flushed", db.publishStatus) })
+	}
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to close files", db.closeBlocks) })
 	loops.Go(func() {
 		interval := min(maxCompactionInterval, db.options.FlushInterval)

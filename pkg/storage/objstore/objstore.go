@@ -114,6 +114,21 @@ type Diverter interface {
 	Diverted() uint64
 }
 
+// Catalog is a [Bucket] that has its blocks in tables which other engines can read, and which servers can share. The
+// bucket of its scores is a Catalog too.
+type Catalog interface {
+	// Identifier returns the levels of the namespace and the name of the table that has a listed block. It returns nil
+	// for a block that is stored outside the tables.
+	Identifier(object Object) []string
+	// ListOutside returns the blocks that this process has stored outside the tables. Other processes cannot see them.
+	ListOutside(ctx context.Context) ([]Object, error)
+	// WriteStatus replaces the short text that a server shares with the others.
+	WriteStatus(ctx context.Context, shard int, status string) error
+	// ReadStatus returns the text of a server, which is empty if it has written none. A List that follows shows all that
+	// the server had committed before it wrote the text.
+	ReadStatus(ctx context.Context, shard int) (string, error)
+}
+
 // Invalidator is a [Bucket] that caches its listing.
 type Invalidator interface {
 	// Invalidate makes the next List show what other processes have changed.
@@ -125,6 +140,8 @@ type Object struct {
 	Name string
 	// Version is opaque, and changes whenever the object is replaced.
 	Version string
+	// Size is the length in bytes of a block in a table of a [Catalog], and otherwise 0.
+	Size int64
 }
 
 // Reader reads one version of an object. It is safe for concurrent use. If the object is replaced or deleted, ReadAt

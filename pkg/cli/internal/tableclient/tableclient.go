@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
@@ -24,6 +25,8 @@ type Backends struct {
 	OpenCatalog func(
 		ctx context.Context, catalogURL string, fallback objstore.Bucket, logger *zap.Logger,
 	) (objstore.Bucket, error)
+	// OpenTrino returns a client for a URL such as https://trino.example.com/CATALOG. It does no I/O.
+	OpenTrino func(trinoURL string) (db.Trino, error)
 	// Cluster reaches the table servers in Kubernetes.
 	Cluster Cluster
 }

@@ -1,0 +1,159 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes].
+const DefaultTrinoMinBytes = 128 << 20
+
+// Trino answers queries over tables of an [objstore.Catalog], as [table.Querier] does over their rows. exchanges and
+// scores have the identifiers of those tables.
+type Trino interface {
+	Aggregate(ctx context.Context, query table.AggregateQuery, exchanges, scores [][]string) (table.Aggregation, error)
+	MetadataKeys(ctx context.Context, filter table.Filter, exchanges, scores [][]string) ([]string, error)
+}
+
+// router sends each query to the engine that its filter names. It never tries the other one after an error.
+type router struct {
+	// Querier is the embedded engine.
+	table.Querier
+	db *DB
+
+	queries, failures atomic.Uint64
+}
+
+// Aggregate implements [table.Querier].
+func (r *router) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	engine, err := r.chooseEngine(ctx, query.Filter)
+	switch {
+	case err != nil || query.IsDryRun:
+		return table.Aggregation{Engine: engine}, err
+	case engine == table.EngineEmbedded:
+		return r.Querier.Aggregate(ctx, query)
+	}
+	if _, err := table.NewAggregator(query); err != nil {
+		return table.Aggregation{}, err
+	}
+	var result table.Aggregation
+	completeUntil, err := r.askTrino(ctx, query.Filter, query.HasScores(), func(exchanges, scores [][]string) (err error) {
+		result, err = r.db.options.Trino.Aggregate(ctx, query, exchanges, scores)
+		return err
+	})
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	result.Engine, result.CompleteUntil = engine, completeUntil
+	return result, nil
+}
+
+// MetadataKeys implements [table.Querier].
+func (r *router) MetadataKeys(ctx context.Context, filter table.Filter) (keys []string, err error) {
+	engine, err := r.chooseEngine(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	if engine == table.EngineEmbedded {
+		return r.Querier.MetadataKeys(ctx, filter)
+	}
+	_, err = r.askTrino(ctx, filter, false, func(exchanges, scores [][]string) (err error) {
+		keys, err = r.db.options.Trino.MetadataKeys(ctx, filter, exchanges, scores)
+		return err
+	})
+	return keys, err
+}
+
+// chooseEngine is the rule of [table.EngineAuto].
+func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
+	hasTrino := r.db.options.Trino != nil
+	switch {
+	case filter.Engine == table.EngineTrino && !hasTrino:
+		return 0, table.ErrNoTrino
+	case filter.Engine != table.EngineAuto:
+		return filter.Engine, nil
+	case !hasTrino || filter.HasWords():
+		return table.EngineEmbedded, nil
+	}
+	_, bytes, err := r.findTables(ctx, r.db.files, filter)
+	if bytes < r.db.options.TrinoMinBytes {
+		return table.EngineEmbedded, err
+	}
+	return table.EngineTrino, err
+}
+
+// askTrino calls ask with the tables that a filter concerns, and returns up to which time they were complete.
+func (r *router) askTrino(
+	ctx context.Context, filter table.Filter, readsScores bool, ask func(exchanges, scores [][]string) error,
+) (completeUntil table.Timestamp, err error) {
+	matcher, err := table.Compile(filter)
+	if err != nil {
+		return 0, err
+	}
+	filter.Engine = table.EngineAuto
+	if err := table.CheckNegations(ctx, r, filter); err != nil {
+		return 0, err
+	}
+
+	r.queries.Add(1)
+	defer func() {
+		if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
+			r.failures.Add(1)
+		}
+	}()
+	// The statuses come first, so that the listings have all that they promise.
+	if completeUntil, err = r.db.checkStatuses(ctx, matcher.TimeRange()); err != nil {
+		return 0, err
+	}
+	var scores [][]string
+	if conditions := filter.ScoreConditions(); readsScores || len(conditions) > 0 {
+		scores, _, err = r.findTables(ctx, r.db.scores.files, filter)
+		needsScore := func(c table.Comparison) bool { return c.Operator != table.NotEqual }
+		if err != nil || len(scores) == 0 && slices.ContainsFunc(conditions, needsScore) {
+			return completeUntil, err
+		}
+	}
+	exchanges, _, err := r.findTables(ctx, r.db.files, filter)
+	if err != nil {
+		return 0, err
+	}
+	return completeUntil, ask(exchanges, scores)
+}
+
+// findTables returns the identifiers of the tables that have files for a filter, and the size of those files.
+func (r *router) findTables(
+	ctx context.Context, files *fileStore, filter table.Filter,
+) (identifiers [][]string, bytes int64, err error) {
+	matcher, err := table.Compile(filter.WithoutScores())
+	if err != nil {
+		return nil, 0, err
+	}
+	blocks, err := files.listBlocks(ctx, matcher.TimeRange())
+	if err != nil {
+		return nil, 0, fmt.Errorf("find the tables of the query: %w", err)
+	}
+	byName := make(map[string][]string)
+	for _, f := range blocks {
+		if !f.name.MayMatch(matcher) || f.name.IsOfOtherTeam(filter, r.db.options.TeamBy) {
+			continue
+		}
+		if identifier := files.bucket.(objstore.Catalog).Identifier(f.object); identifier != nil {
+			byName[strings.Join(identifier, ".")] = identifier
+			bytes += f.object.Size
+		}
+	}
+	return slices.SortedFunc(maps.Values(byName), slices.Compare), bytes, nil
+}
