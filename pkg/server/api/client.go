@@ -111,7 +111,8 @@ func (c *Client) Conversations(ctx context.Context, query table.ConversationQuer
 
 // MetadataKeys implements [table.Querier].
 func (c *Client) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
-	response, err := callJSON[metadataKeysResponse](ctx, c, request{path: "/metadata-keys", filter: filter})
+	req := request{path: "/metadata-keys", filter: filter, options: url.Values{engineParameter: {filter.Engine.String()}}}
+	response, err := callJSON[metadataKeysResponse](ctx, c, req)
 	return response.Keys, err
 }
 

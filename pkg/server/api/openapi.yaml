@@ -142,6 +142,11 @@ paths:
       summary: Group the matching exchanges by values and by time, with counts, sums and histograms.
       parameters:
         - $ref: '#/components/parameters/Filter'
+        - $ref: '#/components/parameters/Engine'
+        - name: _dry_run
+          in: query
+          description: Read no rows, and only say which `engine` would answer.
+          schema: {type: boolean, default: false}
         - name: _group_by
           in: query
           description: Up to 8 columns or attributes, named as in a filter and separated by commas. Not `id`.
@@ -182,7 +187,7 @@ paths:
               schema:
                 type: object
                 additionalProperties: false
-                required: [groups]
+                required: [groups, engine]
                 properties:
                   groups:
                     type: array
@@ -192,6 +197,11 @@ paths:
                     description: The exchanges with values beyond the limit, in one group for each step.
                     items: {$ref: '#/components/schemas/Group'}
                   unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
+                  engine: {type: string, enum: [embedded, trino]}
+                  complete_until:
+                    type: string
+                    format: date-time
+                    description: Only from Trino, which sees flushed rows. Later exchanges can be missing.
         default: {$ref: '#/components/responses/Error'}
 
   /count:
@@ -261,6 +271,7 @@ paths:
       summary: List the names of the metadata attributes of the matching exchanges.
       parameters:
         - $ref: '#/components/parameters/Filter'
+        - $ref: '#/components/parameters/Engine'
       responses:
         '200':
           description: The sorted names.
@@ -441,6 +452,13 @@ components:
       description: The token in the URL that the table server prints at startup. Not needed with `--ui-token=false`.
 
   parameters:
+    Engine:
+      name: _engine
+      in: query
+      description: >-
+        `auto` is `trino` if the server has `--trino`, the filter has no words, and its files have at least 128 MiB.
+        Use `embedded` to poll.
+      schema: {type: string, enum: [auto, embedded, trino], default: auto}
     Filter:
       name: filter
       in: query

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"slices"
@@ -154,12 +155,14 @@ var searchOptions = append([]string{includeResentParameter}, queryOptions...)
 
 // aggregateOptions are the options of a table.AggregateQuery.
 var aggregateOptions = []string{
-	groupByParameter, histogramsParameter, limitParameter, stepParameter, sumsParameter, timeZoneParameter,
-	weightedParameter,
+	dryRunParameter, engineParameter, groupByParameter, histogramsParameter, limitParameter, stepParameter,
+	sumsParameter, timeZoneParameter, weightedParameter,
 }
 
 func encodeAggregateOptions(query table.AggregateQuery) url.Values {
 	values := url.Values{
+		dryRunParameter:     {strconv.FormatBool(query.IsDryRun)},
+		engineParameter:     {query.Filter.Engine.String()},
 		groupByParameter:    {strings.Join(query.GroupBy, ",")},
 		stepParameter:       {string(query.Step)},
 		timeZoneParameter:   {query.TimeZone},
@@ -182,6 +185,12 @@ func (p parameters) aggregateQuery() (table.AggregateQuery, error) {
 		Histograms: p.list(histogramsParameter),
 	}
 	var err error
+	if query.Filter.Engine, err = p.engine(); err != nil {
+		return table.AggregateQuery{}, err
+	}
+	if query.IsDryRun, err = p.flag(dryRunParameter); err != nil {
+		return table.AggregateQuery{}, err
+	}
 	if query.IsWeighted, err = p.flag(weightedParameter); err != nil {
 		return table.AggregateQuery{}, err
 	}
@@ -189,6 +198,11 @@ func (p parameters) aggregateQuery() (table.AggregateQuery, error) {
 		return table.AggregateQuery{}, err
 	}
 	return query, nil
+}
+
+func (p parameters) engine() (engine table.Engine, err error) {
+	err = engine.UnmarshalText([]byte(cmp.Or(p.options.Get(engineParameter), table.EngineAuto.String())))
+	return engine, err
 }
 
 // eraseOptions are the options of a table.EraseRequest.

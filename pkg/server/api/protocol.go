@@ -25,6 +25,8 @@ const (
 	allServersParameter    = "_all_servers"
 	asOfParameter          = "_as_of"
 	beforeParameter        = "_before"
+	dryRunParameter        = "_dry_run"
+	engineParameter        = "_engine"
 	groupByParameter       = "_group_by"
 	histogramsParameter    = "_histograms"
 	includeResentParameter = "_include_resent"

@@ -127,7 +127,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/aggregate", aggregateOptions, s.admit(s.aggregate)},
 		{http.MethodGet, "/count", nil, s.admit(s.count)},
 		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
-		{http.MethodGet, "/metadata-keys", nil, s.admit(s.metadataKeys)},
+		{http.MethodGet, "/metadata-keys", []string{engineParameter}, s.admit(s.metadataKeys)},
 		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
 		{http.MethodPost, "/scores", nil, s.admit(s.addScores)},
 		{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
@@ -215,7 +215,10 @@ func (s *Server) conversations(w http.ResponseWriter, r *http.Request, params pa
 	return writeJSON(w, http.StatusOK, page)
 }
 
-func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params parameters) error {
+func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params parameters) (err error) {
+	if params.filter.Engine, err = params.engine(); err != nil {
+		return err
+	}
 	keys, err := s.store.MetadataKeys(r.Context(), params.filter)
 	if err != nil {
 		return err

@@ -34,6 +34,9 @@ type Server struct {
 	Name string
 	// URL is the URL of the web UI, with its token. It is nil for a server in a cluster.
 	URL *url.URL
+
+	// groupSize is the number of servers that share its catalog, once identifyAll has asked.
+	groupSize int
 }
 
 // ConnectAll is [identifyAll] for the values of --from.
@@ -71,6 +74,7 @@ func identifyAll(ctx context.Context, given []*Server, remedy string) ([]*Server
 	var infos []table.ServerInfo
 	for i, info := range givenInfos {
 		if !slices.Contains(infos, info) {
+			given[i].groupSize = info.Servers
 			servers = append(servers, given[i])
 			infos = append(infos, info)
 		}
@@ -136,5 +140,39 @@ func Merge(servers []*Server) table.Querier {
 	for _, server := range servers {
 		queriers = append(queriers, server)
 	}
-	return table.Union(queriers...)
+	union := table.Union(queriers...)
+	if len(servers) > 1 && servers[0].groupSize == len(servers) {
+		return serverGroup{Querier: union, first: servers[0]}
+	}
+	return union
+}
+
+// serverGroup is the union of all servers of one catalog. Trino reads the rows of all through any one of them.
+type serverGroup struct {
+	table.Querier
+	first table.Querier
+}
+
+func (g serverGroup) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	querier, err := g.choose(ctx, &query.Filter)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	return querier.Aggregate(ctx, query)
+}
+
+func (g serverGroup) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
+	querier, err := g.choose(ctx, &filter)
+	if err != nil {
+		return nil, err
+	}
+	return querier.MetadataKeys(ctx, filter)
+}
+
+// choose sets the engine of a filter, and returns the querier that has it.
+func (g serverGroup) choose(ctx context.Context, filter *table.Filter) (_ table.Querier, err error) {
+	if filter.Engine, err = table.ChooseEngine(ctx, g.first, *filter); filter.Engine == table.EngineTrino {
+		return g.first, err
+	}
+	return g.Querier, err
 }
