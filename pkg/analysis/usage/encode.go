@@ -161,20 +161,24 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		}
 	}
 	report := struct {
-		Since      time.Time        `json:"since,omitzero"`
-		Until      time.Time        `json:"until,omitzero"`
-		Currency   string           `json:"currency,omitempty"`
-		Rows       []map[string]any `json:"rows"`
-		Total      map[string]any   `json:"total"`
-		LostEvents *uint64          `json:"lost_events"`
-		Warnings   []string         `json:"warnings"`
+		Since         time.Time        `json:"since,omitzero"`
+		Until         time.Time        `json:"until,omitzero"`
+		Engine        table.Engine     `json:"engine"`
+		CompleteUntil time.Time        `json:"complete_until,omitzero"`
+		Currency      string           `json:"currency,omitempty"`
+		Rows          []map[string]any `json:"rows"`
+		Total         map[string]any   `json:"total"`
+		LostEvents    *uint64          `json:"lost_events"`
+		Warnings      []string         `json:"warnings"`
 	}{
-		Since:    r.Filter.Since,
-		Until:    r.Filter.Until,
-		Currency: r.Currency(),
-		Rows:     rows,
-		Total:    r.Total.jsonFields(scores),
-		Warnings: append([]string{}, r.Warnings()...),
+		Since:         r.Filter.Since,
+		Until:         r.Filter.Until,
+		Engine:        r.Filter.Engine,
+		CompleteUntil: r.CompleteUntil,
+		Currency:      r.Currency(),
+		Rows:          rows,
+		Total:         r.Total.jsonFields(scores),
+		Warnings:      append([]string{}, r.Warnings()...),
 	}
 	if count, isKnown := r.LostEvents(); isKnown {
 		report.LostEvents = &count

@@ -50,6 +50,8 @@ type Report struct {
 	Completeness *table.Completeness
 	// Unreadable lists the files whose rows the report lacks.
 	Unreadable table.UnreadableFiles
+	// CompleteUntil is zero unless Trino has answered: see [table.Aggregation]. Filter.Engine says which engine has.
+	CompleteUntil time.Time
 
 	// scores has the names of the scores that are summed up, and omittedScores the other names.
 	scores        []string
@@ -99,7 +101,10 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	if r.steps, err = query.aggregation(query.Filter).Steps(); err != nil {
 		return nil, err
 	}
-	if r.scores, err = table.ScoreNames(ctx, querier, query.Filter); err != nil {
+	if r.Filter.Engine, err = table.ChooseEngine(ctx, querier, query.Filter); err != nil {
+		return nil, err
+	}
+	if r.scores, err = table.ScoreNames(ctx, querier, r.Filter); err != nil {
 		return nil, fmt.Errorf("list scores: %w", err)
 	}
 	if len(r.scores) > maxScores {
@@ -110,7 +115,7 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	}
 
 	rowIndexes := map[rowKey]int{}
-	for _, period := range query.Prices.splitPeriod(query.Filter) {
+	for _, period := range query.Prices.splitPeriod(r.Filter) {
 		if err := r.addPeriod(ctx, querier, period, rowIndexes); err != nil {
 			return nil, err
 		}
@@ -123,8 +128,17 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 }
 
 // FindFirstRequest returns the time of the oldest readable exchange that matches a filter, or else the zero time. A
-// query with steps can begin there.
+// query with steps can begin there. The filter must have Until.
 func FindFirstRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
+	engine, err := table.ChooseEngine(ctx, querier, filter)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if filter.Engine = engine; engine == table.EngineTrino {
+		if filter.Since, err = findFirstDay(ctx, querier, filter); err != nil || filter.Since.IsZero() {
+			return time.Time{}, err
+		}
+	}
 	query := table.Query{Filter: filter, OldestFirst: true, Limit: 1, Projection: table.ShortColumns}
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
@@ -133,6 +147,21 @@ func FindFirstRequest(ctx context.Context, querier table.Querier, filter table.F
 		return x.Time.Time(), nil
 	}
 	return time.Time{}, nil
+}
+
+// findFirstDay returns from when on a filter has matches, to the day, or else the zero time. It spares the table server
+// the search of the days before.
+func findFirstDay(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
+	oldest, err := FindFirstRequest(ctx, querier, table.Filter{Since: filter.Since, Until: filter.Until})
+	if err != nil || oldest.IsZero() {
+		return time.Time{}, err
+	}
+	filter.Since = oldest
+	days, err := querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, Step: table.Day})
+	if err != nil || len(days.Groups) == 0 {
+		return time.Time{}, err
+	}
+	return max(days.Groups[0].Start, table.NewTimestamp(oldest)).Time(), nil
 }
 
 // aggregation returns the query for a part of the period.
@@ -195,6 +224,10 @@ func (r *Report) addPeriod(
 	}
 
 	r.Unreadable.Add(result.Unreadable...)
+	if result.Engine == table.EngineTrino {
+		// The first aggregation has seen the least.
+		r.CompleteUntil = cmp.Or(r.CompleteUntil, result.CompleteUntil.Time())
+	}
 	for _, group := range result.Groups {
 		values := group.Values[:len(r.By)]
 		// Values are valid UTF-8, which never has this byte.

@@ -26,6 +26,10 @@ func (r *Report) Warnings() []string {
 	if len(r.Unreadable) > 0 {
 		warn("The report lacks the rows of %s.", strutil.Count(len(r.Unreadable), "unreadable file"))
 	}
+	if r.MayLackUnflushed() {
+		warn("Requests since %s may be missing, because Trino has answered, which sees only flushed rows.",
+			r.CompleteUntil.In(r.zone).Format(time.RFC3339))
+	}
 	if r.Total.IsEstimate() {
 		warn("Totals are estimates: sampling logged %d of about %d requests.", r.Total.Logged, r.Total.Requests)
 	}
@@ -62,6 +66,19 @@ func (r *Report) Warnings() []string {
 		warn("Whether events were lost is unknown: %s.", c.Limit)
 	}
 	return warnings
+}
+
+// MayLackUnflushed reports whether Trino has answered for a period that ends after CompleteUntil.
+func (r *Report) MayLackUnflushed() bool {
+	return r.Filter.Engine == table.EngineTrino && (r.Filter.Until.IsZero() || r.Filter.Until.After(r.CompleteUntil))
+}
+
+// EngineNote returns a sentence if Trino has answered, unless a warning says so.
+func (r *Report) EngineNote() string {
+	if r.Filter.Engine != table.EngineTrino || r.MayLackUnflushed() {
+		return ""
+	}
+	return fmt.Sprintf("Trino has answered. Its rows are complete until %s.", r.CompleteUntil.In(r.zone).Format(time.RFC3339))
 }
 
 // LostEvents returns the number of events that are known to be lost. isKnown is false if no loss could be seen.

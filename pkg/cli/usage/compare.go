@@ -68,9 +68,7 @@ func (o *usageOptions) runComparison(command *cobra.Command, querier table.Queri
 	if err := comparisonWriters[o.output](command.OutOrStdout(), comparison); err != nil {
 		return fmt.Errorf("print comparison: %w", err)
 	}
-	for _, warning := range comparison.Report.Warnings() {
-		fmt.Fprintln(command.ErrOrStderr(), "Warning:", warning)
-	}
+	printWarnings(command.ErrOrStderr(), comparison.Report)
 	if len(comparison.Pairs) > 0 {
 		fmt.Fprintln(command.ErrOrStderr(), strings.Join(comparison.Notes(), "\n"))
 	}
@@ -127,9 +125,14 @@ func writeComparisonCSV(out io.Writer, comparison *compare.Comparison) error {
 }
 
 func writeComparisonJSON(out io.Writer, comparison *compare.Comparison) error {
-	return json.NewEncoder(out).Encode(map[string]any{
+	fields := map[string]any{
+		"engine":   comparison.Report.Filter.Engine,
 		"field":    comparison.Field,
 		"pairs":    append([]compare.Pair{}, comparison.Pairs...),
 		"warnings": append(comparison.Report.Warnings(), comparison.Notes()...),
-	})
+	}
+	if until := comparison.Report.CompleteUntil; !until.IsZero() {
+		fields["complete_until"] = until
+	}
+	return json.NewEncoder(out).Encode(fields)
 }

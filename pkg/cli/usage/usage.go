@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -89,6 +90,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	if o.query.Filter, err = o.filter.ParseSearch(args); err != nil {
 		return err
 	}
+	o.query.Filter.Engine = table.EngineAuto
 
 	ctx, stdout, stderr := command.Context(), command.OutOrStdout(), command.ErrOrStderr()
 	source, err := o.from.Open(ctx, backends, stderr)
@@ -129,10 +131,17 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	} else if report.Prices == nil {
 		fmt.Fprintln(stderr, "To see costs, set --prices here or on the table server.")
 	}
+	printWarnings(stderr, report)
+	return tableclient.UnreadableFilesError(report.Unreadable)
+}
+
+func printWarnings(stderr io.Writer, report *usage.Report) {
+	if note := report.EngineNote(); note != "" {
+		fmt.Fprintln(stderr, note)
+	}
 	for _, warning := range report.Warnings() {
 		fmt.Fprintln(stderr, "Warning:", warning)
 	}
-	return tableclient.UnreadableFilesError(report.Unreadable)
 }
 
 // completeQuery adds the server's prices, and the bounds that steps need, unless the flags have given them.
@@ -157,10 +166,13 @@ func (o *usageOptions) completeQuery(ctx context.Context, source *tableclient.Ta
 
 // checkNames fails for a misspelled attribute, which would give no rows, or a column without values.
 func checkNames(ctx context.Context, querier table.Querier, report *usage.Report) error {
+	// The check can concern the whole table, however short the report's period is.
 	if len(report.Rows) == 0 {
-		return table.CheckFields(ctx, querier, report.Filter)
+		filter := report.Filter
+		filter.Engine = table.EngineAuto
+		return table.CheckFields(ctx, querier, filter)
 	}
-	suspects := table.Filter{Where: map[string]string{}}
+	suspects := table.Filter{Where: map[string]string{}, Engine: table.EngineAuto}
 	for i, name := range report.By {
 		if !slices.ContainsFunc(report.Rows, func(row usage.Row) bool { return row.Values[i] != "" }) {
 			suspects.Where[name] = ""

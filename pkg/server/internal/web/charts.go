@@ -7,7 +7,6 @@ package web
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -56,6 +55,10 @@ type chartsView struct {
 	// Sampled counts the requests that stand for several.
 	Sampled int
 
+	// UsesTrino makes app.js stop refreshing the charts. CompleteUntil is zero unless Trino has also answered.
+	UsesTrino     bool
+	CompleteUntil time.Time
+
 	Unreadable unreadableView
 	Error      string
 }
@@ -92,12 +95,14 @@ type chartStep struct {
 }
 
 func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
-	ctx, cancel := context.WithTimeout(r.Context(), aggregationTimeout)
-	defer cancel()
-
 	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
 	filter := r.filter.bounded(s.now())
-	series, err := querySeries(ctx, r.querier, filter, r.now.Location(), tokensBy)
+	ctx, cancel, err := r.chooseEngine(&filter, aggregationTimeout)
+	defer cancel()
+	var series timeSeries
+	if err == nil {
+		series, err = querySeries(ctx, r.querier, filter, r.now.Location(), tokensBy)
+	}
 
 	// Zoom in on a young table, which would otherwise have a single bar.
 	zooms := 0
@@ -112,6 +117,7 @@ func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
 
 	view := newChartsView(r.filter, series, tokensBy)
 	view.IsZoomed = zooms > 0
+	view.UsesTrino, view.CompleteUntil = filter.Engine == table.EngineTrino, series.CompleteUntil
 	if err != nil {
 		view.Error = s.fragmentError(err)
 	}

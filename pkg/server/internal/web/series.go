@@ -40,6 +40,8 @@ type timeSeries struct {
 	// Latency covers all steps. It is nil if no exchange has a duration.
 	Latency    *latencyQuantiles
 	Unreadable []*table.UnreadableError
+	// CompleteUntil is zero unless Trino has answered.
+	CompleteUntil time.Time
 }
 
 // seriesStep aggregates the exchanges from Start up to, but not including, End. Nothing is weighted.
@@ -85,7 +87,7 @@ func querySeries(
 	for _, group := range slices.Concat(result.Groups, result.Others) {
 		groupsByStart[group.Start] = append(groupsByStart[group.Start], group)
 	}
-	series := timeSeries{StepLength: length, Unreadable: result.Unreadable}
+	series := timeSeries{StepLength: length, Unreadable: result.Unreadable, CompleteUntil: completeUntil(result)}
 	series.Axis = newTimeAxis(bounds, zone, maxSmallChartTicks)
 	var all table.Group
 	for i, start := range bounds[:len(bounds)-1] {

@@ -7,7 +7,6 @@ package web
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"net/url"
 	"slices"
@@ -68,8 +67,11 @@ func (s *Server) handleUsageRoute(path string, handler func(http.ResponseWriter,
 		if r.filter.Since.IsZero() {
 			r.filter.Since = r.filter.Until.In(r.now.Location()).AddDate(0, 0, -usageDays)
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), usageTimeout)
+		ctx, cancel, err := r.chooseEngine(&r.filter.Filter, usageTimeout)
 		defer cancel()
+		if err != nil {
+			return err
+		}
 		r.Request = r.WithContext(ctx)
 		return handler(w, r)
 	})
@@ -91,8 +93,12 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	if len(report.Unreadable) > 0 {
 		return report.Unreadable[0]
 	}
+	name := "usage"
+	if report.MayLackUnflushed() {
+		name += "-complete-until-" + report.CompleteUntil.UTC().Format("20060102T150405Z")
+	}
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	w.Header().Set("Content-Disposition", `attachment; filename="usage.csv"`)
+	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`.csv"`)
 	if err := report.WriteCSV(w); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
 	}
@@ -108,9 +114,10 @@ type usageView struct {
 	// Error replaces all that follows. The filter and the groupings stay, because they are the remedy.
 	Error string
 
-	Measures []measureTab
-	Chart    usageChart
-	Warnings []string
+	Measures   []measureTab
+	Chart      usageChart
+	Warnings   []string
+	EngineNote string
 	// Columns heads the cells of Rows and Total. OmittedRows counts the further rows.
 	Columns     []string
 	Rows        []usageRow
@@ -214,7 +221,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	if err != nil {
 		return err
 	}
-	view.Warnings = report.Warnings()
+	view.Warnings, view.EngineNote = report.Warnings(), report.EngineNote()
 	if len(report.Rows) == 0 {
 		return nil
 	}

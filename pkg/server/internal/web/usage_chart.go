@@ -241,7 +241,8 @@ func (c *usageChart) markRevisions(r *request, bounds []table.Timestamp) error {
 	if err != nil || len(revisions) == 0 {
 		return err
 	}
-	earlier, err := list(table.Filter{Since: r.filter.Since.AddDate(0, 0, -newRevisionDays), Until: r.filter.Since})
+	since := r.filter.Since.AddDate(0, 0, -newRevisionDays)
+	earlier, err := list(table.Filter{Since: since, Until: r.filter.Since, Engine: table.EngineAuto})
 	if err != nil {
 		return err
 	}
@@ -257,7 +258,8 @@ func (c *usageChart) markRevisions(r *request, bounds []table.Timestamp) error {
 	}
 
 	for _, revision := range revisions {
-		filter := table.Filter{Since: r.filter.Since, Until: r.filter.Until, Where: map[string]string{}}
+		filter := table.Filter{Since: r.filter.Since, Until: r.filter.Until, Engine: table.EngineAuto}
+		filter.Where = map[string]string{}
 		for i, value := range revision.Values {
 			if value != "" {
 				filter.Where[fields[i]] = value

@@ -6,9 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"context"
 	"maps"
 	"net/http"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -29,6 +29,8 @@ type valuesView struct {
 	HasDefaultPeriod bool
 	Unreadable       unreadableView
 	Error            string
+	// CompleteUntil is zero unless Trino has answered.
+	CompleteUntil time.Time
 }
 
 type valueOption struct {
@@ -38,9 +40,6 @@ type valueOption struct {
 
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
 func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
-	ctx, cancel := context.WithTimeout(r.Context(), aggregationTimeout)
-	defer cancel()
-
 	field := r.PathValue("field")
 	filter := r.filter.bounded(s.now())
 	filter.Where = maps.Clone(filter.Where)
@@ -49,7 +48,12 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	if columns := table.ParseField(field).Columns; len(columns) > 1 {
 		groupBy = columns[0].Name
 	}
-	counts, err := table.CountBy(ctx, r.querier, filter, groupBy)
+	ctx, cancel, err := r.chooseEngine(&filter, aggregationTimeout)
+	defer cancel()
+	var counts table.Aggregation
+	if err == nil {
+		counts, err = table.CountBy(ctx, r.querier, filter, groupBy)
+	}
 
 	shown := counts.Groups[:min(len(counts.Groups), maxMenuValues)]
 	view := valuesView{
@@ -57,6 +61,7 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 		Omitted:          len(counts.Groups) - len(shown),
 		IsTruncated:      len(counts.Others) > 0,
 		HasDefaultPeriod: r.filter.Since.IsZero(),
+		CompleteUntil:    completeUntil(counts),
 		Unreadable:       newUnreadableView(counts.Unreadable),
 	}
 	for _, count := range shown {

@@ -153,6 +153,10 @@ function setUpPolling(indicator) {
   document.addEventListener("htmx:after:swap", () => {
     if (list().querySelector(".row-input")) document.getElementById("charts").dispatchEvent(new Event("wake"));
   });
+  // Trino takes seconds for each query, so its charts are not refreshed.
+  document.addEventListener("htmx:before:request", (event) => {
+    if (event.target.id === "charts" && event.target.querySelector(".by-trino")) event.preventDefault();
+  });
   // What the user has expanded stays open when the charts are refreshed.
   document.addEventListener("htmx:before:morph:attr", (event) => {
     if (event.detail.attrName === "open") event.preventDefault();

@@ -1,0 +1,38 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// trinoTimeout replaces the timeout of a page if Trino answers, which takes seconds for each aggregation.
+const trinoTimeout = 5 * time.Minute
+
+// chooseEngine sets the engine of a filter, and returns the context for all queries of a page. Call cancel also after an
+// error.
+func (r *request) chooseEngine(
+	filter *table.Filter, timeout time.Duration,
+) (ctx context.Context, cancel context.CancelFunc, err error) {
+	ctx, cancel = context.WithTimeout(r.Context(), timeout)
+	filter.Engine = table.EngineAuto
+	if filter.Engine, err = table.ChooseEngine(ctx, r.querier, *filter); filter.Engine == table.EngineTrino {
+		cancel()
+		ctx, cancel = context.WithTimeout(r.Context(), trinoTimeout)
+	}
+	return ctx, cancel, err
+}
+
+// completeUntil returns the zero time unless Trino has answered.
+func completeUntil(result table.Aggregation) time.Time {
+	if result.Engine != table.EngineTrino {
+		return time.Time{}
+	}
+	return result.CompleteUntil.Time()
+}
