@@ -33,6 +33,8 @@ const (
 	entryOverheadBytes = 400
 	// evictionDivisor is the part of the set that is evicted at a time, because each eviction looks at all entries.
 	evictionDivisor = 16
+	// reserveDivisor is the part of the set that a sender can fill with new entries although another has filled it all.
+	reserveDivisor = 16
 )
 
 // Entry is a score, with the exchanges that its sender may mean: see [table.ScoreRequest]. It must not be modified.
@@ -67,6 +69,11 @@ func (e *entryState) sender() string {
 	return strings.Join(e.Namespaces, ",")
 }
 
+// share is the bytes of one sender's entries.
+type share struct {
+	bytes, unsearchedBytes int64
+}
+
 // Stats describes a set. The counters count since [Open].
 type Stats struct {
 	Unmatched, Ambiguous int
@@ -79,7 +86,8 @@ type Stats struct {
 type Options struct {
 	Path   string
 	Syncer fsync.Syncer
-	// MaxBytes bounds the memory. One call of [Set.Add] can exceed it.
+	// MaxBytes bounds the memory. The reserves of all senders together can double it, and one call of [Set.Add] can
+	// exceed it.
 	MaxBytes int64
 	Logger   *zap.Logger
 }
@@ -95,8 +103,9 @@ type Set struct {
 	mu sync.Mutex
 	// byID has the durable entries by Score.Exchange.
 	byID map[string][]*entryState
-	// bytes includes the entries that are being written.
-	bytes int64
+	// bytes and shares include the entries that are being written.
+	bytes  int64
+	shares map[string]share
 	// next collects the entries for the next write. Concurrent calls of Add share its fsync.
 	next  *batch
 	stats Stats
@@ -112,7 +121,7 @@ type batch struct {
 
 // Open reads the set from its file, which need not exist. All entries count as having arrived now.
 func Open(options Options, now time.Time) (*Set, error) {
-	s := &Set{options: options, byID: make(map[string][]*entryState), next: new(batch)}
+	s := &Set{options: options, byID: make(map[string][]*entryState), shares: make(map[string]share), next: new(batch)}
 	s.file = logFile{path: options.Path, syncer: options.Syncer}
 	err := s.file.read(func(line []byte) {
 		e := &entryState{Entry: new(Entry), bytes: entryBytes(line)}
@@ -123,7 +132,7 @@ func Open(options Options, now time.Time) (*Set, error) {
 		e.touch(now)
 		e.isSearched = e.IsAmbiguous
 		s.byID[e.Score.Exchange] = append(s.byID[e.Score.Exchange], e)
-		s.bytes += e.bytes
+		s.account(e, e.bytes)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the waiting scores: %w", err)
@@ -135,11 +144,22 @@ func entryBytes(line []byte) int64 {
 	return int64(len(line)) + entryOverheadBytes
 }
 
-// Add returns once the entries are durable. If the set is full, it evicts the oldest entries of the sender that has the
-// most. The error matches [table.ErrBusy] if their exchanges have not been searched for yet.
+// account adds bytes, which are negative for a removal, to the totals that an entry is part of. It needs mu.
+func (s *Set) account(e *entryState, bytes int64) {
+	s.bytes += bytes
+	share := s.shares[e.sender()]
+	share.bytes += bytes
+	if !e.isSearched {
+		share.unsearchedBytes += bytes
+	}
+	s.shares[e.sender()] = share
+}
+
+// Add takes one or more entries of one sender, and returns once they are durable. If the set is full, it evicts the
+// oldest entries of the sender that has the most, but only those whose exchanges have been searched for. If there are
+// none, and the caller has used up its reserve, the error matches [table.ErrBusy].
 func (s *Set) Add(entries []*Entry) error {
 	var added batch
-	var bytes int64
 	for _, entry := range entries {
 		e := &entryState{Entry: entry}
 		line, err := json.Marshal(e)
@@ -148,11 +168,10 @@ func (s *Set) Add(entries []*Entry) error {
 		}
 		e.bytes = entryBytes(line)
 		e.touch(entry.ReceivedAt)
-		bytes += e.bytes
 		added.entries = append(added.entries, e)
 		added.lines = append(append(added.lines, line...), '\n')
 	}
-	b, err := s.enqueue(added, bytes)
+	b, err := s.enqueue(added)
 	if err != nil {
 		return err
 	}
@@ -165,15 +184,15 @@ func (s *Set) Add(entries []*Entry) error {
 	return b.err
 }
 
-func (s *Set) enqueue(added batch, bytes int64) (*batch, error) {
+func (s *Set) enqueue(added batch) (*batch, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.bytes >= s.options.MaxBytes {
-		if !s.evict() {
-			return nil, fmt.Errorf("too many scores wait for the search for their exchanges: %w", table.ErrBusy)
-		}
+	if !s.makeRoom(added.entries[0].sender()) {
+		return nil, fmt.Errorf("too many scores wait for the search for their exchanges: %w", table.ErrBusy)
 	}
-	s.bytes += bytes
+	for _, e := range added.entries {
+		s.account(e, e.bytes)
+	}
 	s.next.entries = append(s.next.entries, added.entries...)
 	s.next.lines = append(s.next.lines, added.lines...)
 	return s.next, nil
@@ -195,21 +214,33 @@ func (s *Set) writeNext() {
 		if b.err == nil {
 			s.byID[e.Score.Exchange] = append(s.byID[e.Score.Exchange], e)
 		} else {
-			s.bytes -= e.bytes
+			s.account(e, -e.bytes)
 		}
 	}
 }
 
+// makeRoom reports whether a sender may add entries. It needs mu.
+func (s *Set) makeRoom(sender string) bool {
+	for s.bytes >= s.options.MaxBytes {
+		if !s.evict() {
+			hasReserve := s.shares[sender].unsearchedBytes < s.options.MaxBytes/reserveDivisor
+			return hasReserve && s.bytes < 2*s.options.MaxBytes
+		}
+	}
+	return true
+}
+
 // evict reports whether it has removed an entry. It needs mu.
 func (s *Set) evict() bool {
-	bytesBySender := make(map[string]int64)
 	var largest string
-	for e := range s.entries {
-		sender := e.sender()
-		bytesBySender[sender] += e.bytes
-		if bytesBySender[sender] > bytesBySender[largest] {
+	for sender, share := range s.shares {
+		if share.bytes > s.shares[largest].bytes {
 			largest = sender
 		}
+	}
+	// A refusal must not look at all entries, because each new exchange waits for mu in Notify.
+	if share := s.shares[largest]; share.unsearchedBytes == share.bytes {
+		return false
 	}
 	candidates := slices.DeleteFunc(slices.Collect(s.entries), func(e *entryState) bool {
 		return !e.isSearched || e.sender() != largest
@@ -245,7 +276,7 @@ func (s *Set) remove(isRemoved func(*entryState) bool) (count uint64) {
 				return false
 			}
 			count++
-			s.bytes -= e.bytes
+			s.account(e, -e.bytes)
 			return true
 		})
 		if len(s.byID[id]) == 0 {
@@ -313,7 +344,11 @@ func (s *Set) Record(states map[*Entry]table.ScoreState) {
 	defer s.mu.Unlock()
 	s.stats.Attached += s.remove(func(e *entryState) bool {
 		state, isKnown := states[e.Entry]
-		e.isSearched = e.isSearched || isKnown
+		if isKnown {
+			s.account(e, -e.bytes)
+			e.isSearched = true
+			s.account(e, e.bytes)
+		}
 		e.IsAmbiguous = e.IsAmbiguous || state == table.ScoreAmbiguous
 		return state == table.ScoreAttached
 	})

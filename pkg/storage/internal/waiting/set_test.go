@@ -98,6 +98,30 @@ func TestFullSetKeepsScoresThatWereNotSearchedFor(t *testing.T) {
 	}
 }
 
+func TestFloodRefusesOnlyItsSender(t *testing.T) {
+	set := open(t, t.TempDir(), fsync.None{})
+	flood := func(namespace string) (accepted int) {
+		for accepted < 500 && set.Add(newEntries("x", 0, namespace)) == nil {
+			accepted++
+		}
+		return accepted
+	}
+	full := flood("first")
+	flood("second")
+
+	for range 20 {
+		entries := newEntries("y", 0, "quiet")
+		check(t, set.Add(entries))
+		set.Record(map[*waiting.Entry]table.ScoreState{entries[0]: table.ScoreWaiting})
+	}
+	for n := range 100 {
+		flood(fmt.Sprint("third", n))
+	}
+	if got := len(set.All()); got > 2*full || set.Stats().Evicted > 0 {
+		t.Errorf("got %d scores and %+v, want at most twice %d, and no evictions", got, set.Stats(), full)
+	}
+}
+
 func TestDamagedLinesLoseNoOthers(t *testing.T) {
 	dir := t.TempDir()
 	set := open(t, dir, fsync.None{})
