@@ -23,7 +23,7 @@ import (
 func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	wholeTable := Filter{Scope: filter.Scope, Engine: filter.Engine}
 	var names []string
-	for _, condition := range filter.conditions() {
+	for _, condition := range filter.Conditions() {
 		if condition.field().IsMetadata() {
 			names = append(names, condition.Field)
 		} else if IsScore(condition.Field) {

@@ -133,6 +133,12 @@ func (c Comparison) field() Field {
 	return ParseField(c.Field)
 }
 
+// Range returns the least and the greatest [Value.Int] that the value stands for, such as 500 and 599 for status>=5xx.
+// The field must be the time, or an integer or boolean column. The error matches [ErrInvalid].
+func (c Comparison) Range() (low, high int64, err error) {
+	return parseIntRange(c.field().Columns[0], c.Value)
+}
+
 func (c Comparison) validate() error {
 	hasOrder := c.Operator != Equal && c.Operator != NotEqual
 	switch {
@@ -172,8 +178,8 @@ func (c Comparison) compile() (condition, error) {
 		}
 	} else if c.Operator == NotEqual && c.Value == AnyValue {
 		predicate = func(v Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
-	} else if column := field.Columns[0]; column.isNumeric() {
-		low, high, err := parseIntRange(column, c.Value)
+	} else if field.Columns[0].isNumeric() {
+		low, high, err := c.Range()
 		if err != nil {
 			return condition{}, err
 		}

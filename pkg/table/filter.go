@@ -137,8 +137,8 @@ func (f Filter) Values() url.Values {
 	return values
 }
 
-// conditions returns Where as comparisons in the order of their names, followed by Comparisons.
-func (f Filter) conditions() []Comparison {
+// Conditions returns Where as comparisons in the order of their names, followed by Comparisons.
+func (f Filter) Conditions() []Comparison {
 	var conditions []Comparison
 	for _, name := range slices.Sorted(maps.Keys(f.Where)) {
 		conditions = append(conditions, Comparison{Field: name, Operator: Equal, Value: f.Where[name]})

@@ -75,6 +75,27 @@ func (k groupKey) size() int {
 	return 1 + len(k.values)/valueBytesPerGroup
 }
 
+// Size returns what the group counts against [AggregateQuery.Limit].
+func (g *Group) Size() int {
+	var values []byte
+	for _, value := range g.Values {
+		values = appendValue(values, value)
+	}
+	return groupKey{values: string(values)}.size()
+}
+
+// SizeBytes estimates the memory of the group.
+func (g *Group) SizeBytes() int {
+	size := groupBytes + sumBytes*len(g.Sums)
+	for _, value := range g.Values {
+		size += len(value)
+	}
+	for _, histogram := range g.Histograms {
+		size += bucketBytes * cap(histogram)
+	}
+	return size
+}
+
 // lookup returns the group for a key, which it adds if necessary.
 func (p *Partial) lookup(key groupKey) *partialGroup {
 	if group := p.groups[key]; group != nil {
@@ -156,10 +177,7 @@ func (p *Partial) Merge(other *Partial) {
 func (p *Partial) SizeBytes() int {
 	size := 0
 	for _, group := range slices.AppendSeq(slices.Collect(maps.Values(p.groups)), maps.Values(p.others)) {
-		size += groupBytes + len(group.values) + sumBytes*len(group.totals.Sums)
-		for _, histogram := range group.totals.Histograms {
-			size += bucketBytes * cap(histogram)
-		}
+		size += len(group.values) + group.totals.SizeBytes()
 	}
 	return size
 }

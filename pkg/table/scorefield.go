@@ -149,7 +149,7 @@ func (c Comparison) scorePredicate() (func(Value) bool, error) {
 
 // ScoreConditions returns the conditions on scores, with Where written as comparisons.
 func (f Filter) ScoreConditions() []Comparison {
-	return slices.DeleteFunc(f.conditions(), func(c Comparison) bool { return !IsScore(c.Field) })
+	return slices.DeleteFunc(f.Conditions(), func(c Comparison) bool { return !IsScore(c.Field) })
 }
 
 // WithoutScores returns the filter without its conditions on scores.
