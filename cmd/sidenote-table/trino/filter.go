@@ -1,0 +1,141 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package trino
+
+import (
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// filterCondition returns the condition that selects the same rows as a [table.Matcher].
+func filterCondition(filter table.Filter) (fragment, error) {
+	matcher, err := table.Compile(filter)
+	if err != nil {
+		return fragment{}, err
+	}
+	if filter.HasWords() {
+		return fragment{}, table.Invalidf("cannot search for words through Trino: remove them from the filter")
+	}
+
+	conditions := []fragment{periodCondition(matcher.TimeRange())}
+	if scope := filter.Scope; scope != nil {
+		team := column(table.NamespaceColumn)
+		if scope.TeamBy != "" {
+			team = attribute(scope.TeamBy)
+		}
+		conditions = append(conditions, isAmong(team, scope.Teams))
+	}
+	if ids := filter.IDs; ids != nil {
+		conditions = append(conditions, build("(? OR ? OR ?)",
+			isAmong(named("correlation_id"), ids), isAmong(named("request_id"), ids), isAmong(named("response_id"), ids)))
+	}
+	for _, comparison := range filter.Conditions() {
+		condition, err := compare(comparison)
+		if err != nil {
+			return fragment{}, err
+		}
+		if comparison.Operator == table.NotEqual {
+			condition = build("NOT coalesce(?, false)", condition)
+		}
+		conditions = append(conditions, condition)
+	}
+	return join(" AND ", conditions), nil
+}
+
+// operators takes NotEqual for Equal, because that condition is negated as a whole.
+var operators = map[table.Operator]template{
+	table.Equal:          "? = ?",
+	table.NotEqual:       "? = ?",
+	table.Less:           "? < ?",
+	table.LessOrEqual:    "? <= ?",
+	table.Greater:        "? > ?",
+	table.GreaterOrEqual: "? >= ?",
+}
+
+// compare translates a valid comparison, without the negation of NotEqual.
+func compare(c table.Comparison) (fragment, error) {
+	if table.IsScore(c.Field) {
+		return compareScore(c), nil
+	}
+	field := table.ParseField(c.Field)
+	if c.Field == table.TimeColumn.Name {
+		field = table.Field{Columns: []*table.Column{table.TimeColumn}}
+	}
+
+	var alternatives []fragment
+	for _, stored := range field.Columns {
+		value := column(stored)
+		if field.IsMetadata() {
+			value = attribute(field.MetadataKey)
+		}
+		switch {
+		case c.Operator == table.NotEqual && c.Value == table.AnyValue:
+			alternatives = append(alternatives, build("? IS NOT NULL", value))
+		case stored.Type == table.TypeString || field.IsMetadata():
+			alternatives = append(alternatives, build(operators[c.Operator], value, c.Value))
+		default:
+			return compareRange(c, stored)
+		}
+	}
+	return build("(?)", join(" OR ", alternatives)), nil
+}
+
+// compareRange is compare for a column whose operand can be a range, such as 5xx.
+func compareRange(c table.Comparison, stored *table.Column) (fragment, error) {
+	low, high, err := c.Range()
+	if err != nil {
+		return fragment{}, err
+	}
+	operand := func(number int64) any {
+		switch stored.Type {
+		case table.TypeTimestamp:
+			return instant(table.Timestamp(number))
+		case table.TypeBool:
+			return number != 0
+		default:
+			return number
+		}
+	}
+	switch c.Operator {
+	case table.Less, table.GreaterOrEqual:
+		return build(operators[c.Operator], column(stored), operand(low)), nil
+	case table.Greater, table.LessOrEqual:
+		return build(operators[c.Operator], column(stored), operand(high)), nil
+	default:
+		return build("? BETWEEN ? AND ?", column(stored), operand(low), operand(high)), nil
+	}
+}
+
+func periodCondition(period table.TimeRange) fragment {
+	return build("? BETWEEN ? AND ?", column(table.TimeColumn), instant(period.Min), instant(period.Max))
+}
+
+// instant returns a parameter that compares with all exchanges as t does, and has a year that Trino can parse. It has
+// whole microseconds: with a finer time, Trino would read all files.
+func instant(t table.Timestamp) time.Time {
+	return min(max(t, -1), table.MaxTimestamp+1).Time()
+}
+
+func isAmong(value fragment, choices []string) fragment {
+	if len(choices) == 0 {
+		return build("false")
+	}
+	var parameters []fragment
+	for _, choice := range choices {
+		parameters = append(parameters, build("?", choice))
+	}
+	return build("? IN (?)", value, join(", ", parameters))
+}
+
+// attribute returns the value of a metadata attribute, which is NULL if it is empty.
+func attribute(name string) fragment {
+	return build("nullif(element_at(?, ?), '')", column(table.MetadataColumn), name)
+}
+
+func named(name string) fragment {
+	return column(table.MustColumn(name))
+}

@@ -1,0 +1,95 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package trino
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// namePattern matches the names that a statement may quote.
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
+
+// template is SQL from this package. A constant converts to it, and a string variable does not.
+type template string
+
+// fragment is a part of a statement. Only templates and checked names become its text.
+type fragment struct {
+	text string
+	// parameters has a value for each question mark in the text.
+	parameters []any
+	// columns has the columns of the exchanges that the text reads.
+	columns []string
+}
+
+// build fills each question mark of a template. A fragment is inserted, and any other argument becomes a parameter.
+func build(text template, arguments ...any) fragment {
+	pieces := strings.Split(string(text), "?")
+	if len(pieces) != len(arguments)+1 {
+		panic("trino: wrong number of arguments for " + text)
+	}
+	parts := []fragment{{text: pieces[0]}}
+	for i, argument := range arguments {
+		part, isFragment := argument.(fragment)
+		if !isFragment {
+			part = fragment{text: "?", parameters: []any{argument}}
+		}
+		parts = append(parts, part, fragment{text: pieces[i+1]})
+	}
+	return join("", parts)
+}
+
+func join(separator template, parts []fragment) fragment {
+	var joined fragment
+	var texts []string
+	for _, part := range parts {
+		texts = append(texts, part.text)
+		joined.parameters = append(joined.parameters, part.parameters...)
+		joined.columns = append(joined.columns, part.columns...)
+	}
+	joined.text = strings.Join(texts, string(separator))
+	return joined
+}
+
+func column(c *table.Column) fragment {
+	quoted := `"` + c.Name + `"`
+	return fragment{text: quoted, columns: []string{quoted}}
+}
+
+// union returns a relation with the columns that some fragments read, and the rows of one or more tables.
+func union(tables [][]string, readers ...fragment) (fragment, error) {
+	columns := slices.Compact(slices.Sorted(slices.Values(join("", readers).columns)))
+	var branches []string
+	for _, identifier := range tables {
+		last := len(identifier) - 1
+		// This is how Trino names a nested namespace.
+		schema, name := strings.Join(identifier[:last], "."), identifier[last]
+		if !namePattern.MatchString(schema) || !namePattern.MatchString(name) {
+			return fragment{}, fmt.Errorf("cannot query the table %q through Trino: "+
+				"use only letters, digits, _ and - in the catalog's namespace", identifier)
+		}
+		branches = append(branches, fmt.Sprintf(`SELECT %s FROM "%s"."%s"`, strings.Join(columns, ", "), schema, name))
+	}
+	slices.Sort(branches)
+	return fragment{text: "(" + strings.Join(slices.Compact(branches), "\nUNION ALL ") + ")"}, nil
+}
+
+// defineKeys returns a clause that adds expressions to a relation, and their names: the prefix and a number.
+//
+// Every key of a GROUP BY or a JOIN over a union must be defined like this. The optimizer cannot see through UNNEST, so
+// it scans all tables in one stage. Otherwise each table gets a stage, and Trino refuses more than 150.
+func defineKeys(prefix template, expressions ...fragment) (clause fragment, names []fragment) {
+	var arrays []fragment
+	for i, expression := range expressions {
+		arrays = append(arrays, build("ARRAY[?]", expression))
+		names = append(names, fragment{text: fmt.Sprint(prefix, i)})
+	}
+	return build("CROSS JOIN UNNEST(?) AS ?(?)", join(", ", arrays), build(prefix), join(", ", names)), names
+}

@@ -1,0 +1,120 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package trino
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// scoreNamesField is the field by which [table.ScoreNames] groups.
+const scoreNamesField = table.ScorePrefix + "*"
+
+// scoreVersion is [table.ParseScoreRow]. The order of its fields is the order of the versions of a score. No field is
+// NULL, because Trino cannot order such rows.
+const scoreVersion = `CAST(ROW(
+	coalesce(?, ''), coalesce(?, ''), coalesce(round(try_cast(? AS DOUBLE) * ?), -infinity()), coalesce(?, ''), ?,
+	coalesce(?, ROW('', ''))
+) AS ROW(
+	at VARCHAR, id VARCHAR, number DOUBLE, label VARCHAR, name VARCHAR,
+	team ROW(attribute VARCHAR, name VARCHAR)
+))`
+
+// currentScores is [table.CurrentScores] for the versions that have the team of their exchange.
+const currentScores = `map_values(transform_values(
+	multimap_from_entries(transform(
+		filter(versions, v -> v.team.name = coalesce(element_at(?, v.team.attribute), '')),
+		v -> ROW(ROW(v.name, v.id), v))),
+	(id, same) -> array_max(same)))`
+
+// scoreFields is [table.VisitScores]. It maps each name to the mean of the numbers and the newest label.
+const scoreFields = `transform_values(
+	multimap_from_entries(transform(?, s -> ROW(s.name, s))),
+	(name, same) -> CAST(ROW(
+		round(reduce(filter(same, s -> is_finite(s.number)), 0e0, (total, s) -> total + s.number, total -> total)
+			/ nullif(cardinality(filter(same, s -> is_finite(s.number))), 0)),
+		array_max(filter(same, s -> s.label <> '')).label
+	) AS ROW(number BIGINT, label VARCHAR)))`
+
+// scoredExchanges is the [union] of the exchanges with the column scores, which is NULL or a result of scoreFields.
+func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment) (fragment, error) {
+	if len(tables.scores) == 0 {
+		rows, err := union(tables.exchanges, readers...)
+		return build("(SELECT *, CAST(NULL AS MAP(VARCHAR, ROW(number BIGINT, label VARCHAR))) AS scores FROM ?)", rows), err
+	}
+
+	// The team is no key, because each score row says which attribute it is. With one list of versions for each key, the
+	// join never repeats an exchange.
+	keys, keyNames := defineKeys("owner",
+		column(table.TimeColumn), column(table.CorrelationIDColumn), build("coalesce(?, '')", column(table.NamespaceColumn)))
+	versions, err := listVersions(tables.scores, period, keys, join(", ", keyNames))
+	if err != nil {
+		return fragment{}, err
+	}
+	fields := build(scoreFields, build(currentScores, column(table.MetadataColumn)))
+	rows, err := union(tables.exchanges, slices.Concat(readers, []fragment{keys, fields})...)
+	return build("(SELECT *, ? AS scores\nFROM ?\n?\nLEFT JOIN (?) USING (?))",
+		fields, rows, keys, versions, join(", ", keyNames)), err
+}
+
+// listVersions returns a query for the column versions, which has all score rows with the same keys.
+func listVersions(tables [][]string, period table.TimeRange, keys, keyNames fragment) (fragment, error) {
+	name := attribute(table.ScoreNameAttribute)
+	value := attribute(table.ScoreValueAttribute)
+	label := attribute(table.ScoreLabelAttribute)
+	isScoreAttribute := isAmong(build("attribute"), []string{
+		table.ScoreNameAttribute, table.ScoreValueAttribute, table.ScoreLabelAttribute,
+		table.ScoreIDAttribute, table.ScoreSourceAttribute, table.ScoreTimeAttribute,
+	})
+	team := build("element_at(map_entries(map_filter(?, (attribute, text) -> NOT ?)), 1)",
+		column(table.MetadataColumn), isScoreAttribute)
+	version := build(scoreVersion,
+		attribute(table.ScoreTimeAttribute), attribute(table.ScoreIDAttribute), value, table.ScoreScale, label, name, team)
+
+	rows, err := union(tables, keys, version)
+	return build(`SELECT ?, array_agg(?) AS versions
+FROM ?
+?
+WHERE ? AND ? IS NOT NULL AND coalesce(?, ?) IS NOT NULL
+GROUP BY ?`, keyNames, version, rows, keys, periodCondition(period), name, value, label, keyNames), err
+}
+
+// scoreNumber returns the number of a field score.NAME, in units of [table.ScoreScale].
+func scoreNumber(field string) fragment {
+	return build("element_at(scores, ?).number", table.ParseField(field).MetadataKey)
+}
+
+func scoreLabel(field string) fragment {
+	if field == scoreNamesField {
+		return build("nullif(array_join(array_sort(map_keys(scores)), ','), '')")
+	}
+	return build("element_at(scores, ?).label", table.ParseField(field).MetadataKey)
+}
+
+// scoreText returns the number as [table.FormatScoreValue] writes it, or else the label.
+func scoreText(field string) fragment {
+	return build("coalesce(rtrim(rtrim(CAST(? * DECIMAL '0.000001' AS VARCHAR), '0'), '.'), ?)",
+		scoreNumber(field), scoreLabel(field))
+}
+
+// compareScore is [compare] for a field score.NAME.
+func compareScore(c table.Comparison) fragment {
+	if c.Value == table.AnyValue {
+		return build("? IS NOT NULL", scoreText(c.Field))
+	}
+	var alternatives []fragment
+	if c.Operator == table.Equal || c.Operator == table.NotEqual {
+		alternatives = append(alternatives, build("? = ?", scoreLabel(c.Field), c.Value))
+	}
+	if number, err := strconv.ParseFloat(c.Value, 64); err == nil {
+		operand := math.Round(number * table.ScoreScale)
+		alternatives = append(alternatives, build(operators[c.Operator], scoreNumber(c.Field), operand))
+	}
+	return build("(?)", join(" OR ", alternatives))
+}

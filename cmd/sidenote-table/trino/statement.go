@@ -1,0 +1,160 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package trino
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+var maxBigint = fragment{text: fmt.Sprint(int64(math.MaxInt64))}
+
+// tables has the Iceberg identifiers of all tables that a statement may name.
+type tables struct {
+	exchanges, scores [][]string
+}
+
+// from returns the relation of the exchanges, with all that some fragments read.
+func (t tables) from(query table.AggregateQuery, readers ...fragment) (fragment, error) {
+	if !query.HasScores() && len(query.Filter.ScoreConditions()) == 0 {
+		return union(t.exchanges, readers...)
+	}
+	matcher, err := table.Compile(query.Filter)
+	if err != nil {
+		return fragment{}, err
+	}
+	return scoredExchanges(t, matcher.TimeRange(), readers...)
+}
+
+// metadataKeysStatement selects the sorted names of the attributes of the matching exchanges.
+func metadataKeysStatement(filter table.Filter, tables tables) (fragment, error) {
+	condition, err := filterCondition(filter)
+	if err != nil {
+		return fragment{}, err
+	}
+	names := build("map_keys(?)", column(table.MetadataColumn))
+	rows, err := tables.from(table.AggregateQuery{Filter: filter}, condition, names)
+	return build("SELECT DISTINCT name\nFROM ?\nCROSS JOIN UNNEST(?) AS attributes(name)\nWHERE ?\nORDER BY name LIMIT ?",
+		rows, names, condition, table.MaxGroups), err
+}
+
+// aggregateStatement selects the first groups of a valid query, one more than its Limit, with the columns that
+// [scanGroup] reads. If cutoff is set, it selects [table.Aggregation.Others] for the groups from those values on.
+func aggregateStatement(query table.AggregateQuery, tables tables, cutoff []string) (fragment, error) {
+	condition, err := filterCondition(query.Filter)
+	if err != nil {
+		return fragment{}, err
+	}
+	steps, err := query.Steps()
+	if err != nil {
+		return fragment{}, err
+	}
+	var values []fragment
+	for _, field := range query.GroupBy {
+		values = append(values, build("coalesce(?, '')", fieldText(field)))
+	}
+	limit := query.Limit + 1
+	if cutoff != nil {
+		condition = build("? AND ARRAY[?] >= ?", condition, join(", ", values), cutoff)
+		values = nil
+		limit = len(steps) + 1
+	}
+
+	keys, keyNames := defineKeys("group_key", append(values, stepStart(steps))...)
+	groupBy := join(", ", keyNames)
+	totals := join(",\n", aggregates(query))
+	rows, err := tables.from(query, condition, keys, totals)
+	return build("SELECT ?,\n?\nFROM ?\n?\nWHERE ?\nGROUP BY ? ORDER BY ? LIMIT ?",
+		groupBy, totals, rows, keys, condition, groupBy, groupBy, limit), err
+}
+
+// fieldText returns the value of a field as it is written in a filter, or NULL.
+func fieldText(name string) fragment {
+	switch field := table.ParseField(name); {
+	case table.IsScore(name):
+		return scoreText(name)
+	case field.IsMetadata():
+		return attribute(field.MetadataKey)
+	default:
+		return build("CAST(? AS VARCHAR)", column(field.Columns[0]))
+	}
+}
+
+// stepStart returns [table.Group.Start] for the result of [table.AggregateQuery.Steps]. So Trino needs no time zone.
+func stepStart(steps []table.Timestamp) fragment {
+	if len(steps) == 0 {
+		return build("0")
+	}
+	var seconds []int64
+	for _, step := range steps {
+		seconds = append(seconds, step.Time().Unix())
+	}
+	bounds := build("CAST(? AS ARRAY(BIGINT))", seconds)
+	return build("?[width_bucket(to_unixtime(?), CAST(? AS ARRAY(DOUBLE)))] * 1000000",
+		bounds, column(table.TimeColumn), seconds)
+}
+
+// aggregates returns the count, the weight, the total and the count of each sum, and each histogram.
+func aggregates(query table.AggregateQuery) []fragment {
+	weight := build("1")
+	if query.IsWeighted {
+		weight = build("greatest(coalesce(?, 1), 1)", named("sampled_rate"))
+	}
+	list := []fragment{build("count(*)"), sum(weight)}
+	for _, name := range query.Sums {
+		value := measure(name)
+		list = append(list, sum(multiply(value, weight)), sum(build("if(? IS NOT NULL, ?)", value, weight)))
+	}
+	for _, name := range query.Histograms {
+		list = append(list, histogram(measure(name), weight))
+	}
+	return list
+}
+
+// measure returns the integer for a name in Sums or Histograms, or NULL.
+func measure(name string) fragment {
+	switch {
+	case table.IsScore(name):
+		return scoreNumber(name)
+	case name == table.MissingTokens:
+		return build(`if(? BETWEEN 200 AND 299 AND NOT coalesce(? > 0 OR ? > 0, false)
+	AND (? IS NOT NULL OR ? IS NOT NULL AND ? IS NOT NULL), BIGINT '1')`,
+			named("status"), named("input_tokens"), named("output_tokens"),
+			named("request_model"), named("model"), named("finish_reason"))
+	default:
+		return build("greatest(CAST(? AS BIGINT), 0)", named(name))
+	}
+}
+
+// histogram returns a [table.Histogram] as the text "MIN COUNT MIN COUNT …", which is cheaper to decode than an array.
+func histogram(value, weight fragment) fragment {
+	// The values in a bucket have their first six binary digits in common.
+	shift := build("CAST(greatest(length(to_base(?, 2)) - 6, 0) AS INTEGER)", value)
+	bucket := build("bitwise_left_shift(bitwise_right_shift(?, ?), ?)", value, shift, shift)
+	// Trino's histogram has no weights, so it counts the pairs of a bucket and a weight.
+	pairs := build("map_entries(histogram(ROW(?, ?)) FILTER (WHERE ? IS NOT NULL))", bucket, weight, value)
+	counts := build("multimap_from_entries(transform(?, pair -> ROW(pair[1][1], ?)))",
+		pairs, multiply(build("pair[1][2]"), build("pair[2]")))
+	buckets := build(`map_values(transform_values(?,
+	(bucket, counts) -> ARRAY[bucket, reduce(counts, BIGINT '0', (a, b) -> a + least(b, ? - a), a -> a)]))`,
+		counts, maxBigint)
+	return build("coalesce(array_join(flatten(array_sort(?)), ' '), '')", buckets)
+}
+
+func sum(value fragment) fragment {
+	return saturate(build("coalesce(sum(CAST(? AS DECIMAL(19))), 0)", value))
+}
+
+func multiply(a, b fragment) fragment {
+	return saturate(build("CAST(? AS DECIMAL(19)) * ?", a, b))
+}
+
+// saturate returns the nearest BIGINT. A sender can forge any count, and an overflow would fail everybody's report.
+func saturate(decimal fragment) fragment {
+	return build("CAST(greatest(least(?, ?), -?) AS BIGINT)", decimal, maxBigint, maxBigint)
+}
