@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -60,7 +59,7 @@ func (r EraseRequest) Validate() error {
 			TextParameter, SearchParameter)
 	}
 	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
-	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0 || r.Filter.IDs != nil
+	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0
 	if !hasField && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
 		return Invalidf("refusing to erase every exchange: give a text, a field or a period")
 	}
@@ -70,12 +69,8 @@ func (r EraseRequest) Validate() error {
 		return Invalidf("refusing to erase by %.100q, which also matches exchanges that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
-	fields := slices.Collect(maps.Keys(r.Filter.Where))
-	for _, comparison := range r.Filter.Comparisons {
-		fields = append(fields, comparison.Field)
-	}
 	// The scores go first, so a repeated erasure would not find their exchanges.
-	if slices.ContainsFunc(fields, func(field string) bool { return strings.HasPrefix(field, ScorePrefix) }) {
+	if len(r.Filter.ScoreConditions()) > 0 {
 		return Invalidf("refusing to erase by a score: list the exchanges with find, and erase them by id")
 	}
 	isOneLine := utf8.ValidString(r.Reason) && !strings.ContainsFunc(r.Reason, unicode.IsControl)

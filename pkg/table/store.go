@@ -169,13 +169,8 @@ type Conversation struct {
 // MaxConversationModels bounds [Conversation.Models].
 const MaxConversationModels = 4
 
-// Get returns the exchange with the given key, or an error that matches [ErrNotFound]. If a file that may contain it
+// First returns the first result of a query, or an error that matches [ErrNotFound]. If a file that may contain a result
 // cannot be read, the error is that file's [UnreadableError] instead.
-func Get(ctx context.Context, querier Querier, key Key) (*Exchange, error) {
-	return First(ctx, querier, Query{Filter: key.Filter()})
-}
-
-// First returns the first result of a query, with the errors of [Get].
 func First(ctx context.Context, querier Querier, query Query) (*Exchange, error) {
 	missing := fmt.Errorf("exchange %w", ErrNotFound)
 	query.Limit = 1
