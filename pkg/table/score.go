@@ -9,6 +9,7 @@ import (
 	"context"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -107,6 +108,21 @@ func isScoreText(text string) bool {
 func FormatScoreValue(value float64) string {
 	millionths := int64(math.Round(value * ScoreScale))
 	return strconv.FormatFloat(float64(millionths)/ScoreScale, 'f', -1, 64)
+}
+
+// FormatResult returns the value, the label or both, as in "0 wrong".
+func (s Score) FormatResult() string {
+	if s.Value == nil {
+		return s.Label
+	}
+	return strings.TrimSpace(FormatScoreValue(*s.Value) + " " + s.Label)
+}
+
+// ScorableIDs returns the IDs by which a score can name the exchange, each once.
+func (x *Exchange) ScorableIDs() []string {
+	ids := []string{x.CorrelationID, x.ResponseID, x.RequestID}
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id == "" })
 }
 
 // ScoreRequest is the argument of [Scorer.AddScores].

@@ -34,10 +34,8 @@ func NewScoreMatcher(filter Filter, targets []*Exchange) (*ScoreMatcher, error) 
 		m.files, _ = Compile(Filter{Since: first.Time(), Until: (last + 1).Time()}) // Any period is valid.
 	}
 	for _, x := range targets {
-		for _, id := range []string{x.CorrelationID, x.RequestID, x.ResponseID} {
-			if id != "" {
-				m.targets[id] = append(m.targets[id], x)
-			}
+		for _, id := range x.ScorableIDs() {
+			m.targets[id] = append(m.targets[id], x)
 		}
 	}
 	return m, nil

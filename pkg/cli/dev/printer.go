@@ -223,12 +223,8 @@ func (p *eventPrinter) printScore(event *cloudevents.Event) {
 	var score table.Score
 	_ = json.Unmarshal(event.Data(), &score) // The table reports a malformed score.
 
-	value := score.Label
-	if score.Value != nil {
-		value = table.FormatScoreValue(*score.Value)
-	}
 	var summary strings.Builder
-	writeRow(&summary, "score", strutil.Preview(score.Name+"="+value))
+	writeRow(&summary, "score", strutil.Preview(score.Name+"="+score.FormatResult()))
 	writeRow(&summary, "because", strutil.Preview(score.Explanation))
 	heading := time.Now().Format(time.TimeOnly) + "  score of " + strutil.Preview(score.Exchange)
 	p.printSummary(terminal.Bold, heading, summary.String())

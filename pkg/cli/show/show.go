@@ -189,15 +189,11 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 
 // formatScore returns a line such as: 0 wrong (human, id ui): The address is outdated.
 func formatScore(score table.Score) string {
-	text := score.Label
-	if score.Value != nil {
-		text = strings.TrimSpace(table.FormatScoreValue(*score.Value) + " " + score.Label)
-	}
 	origin := "id " + score.ID
 	if score.Source != "" {
 		origin = string(score.Source) + ", " + origin
 	}
-	text += " (" + origin + ")"
+	text := score.FormatResult() + " (" + origin + ")"
 	if score.Explanation != "" {
 		text += ": " + score.Explanation
 	}

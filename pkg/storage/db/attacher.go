@@ -90,17 +90,10 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 	return entries, nil
 }
 
-// scorableIDs returns the IDs by which a score can name an exchange, each once.
-func scorableIDs(x *table.Exchange) []string {
-	ids := []string{x.CorrelationID, x.ResponseID, x.RequestID}
-	slices.Sort(ids)
-	return slices.Compact(ids)
-}
-
 // onCommit is head.Options.OnCommit.
 func (db *DB) onCommit(x *table.Exchange) {
 	if store := db.scores.current(); store != nil {
-		store.waiting.Notify(scorableIDs(x), db.options.Now())
+		store.waiting.Notify(x.ScorableIDs(), db.options.Now())
 	}
 	if db.options.OnCommit != nil {
 		db.options.OnCommit(x)
@@ -298,7 +291,7 @@ func (db *DB) lookUp(ctx context.Context, entries []*waiting.Entry, since time.T
 		if err != nil {
 			return nil, err
 		}
-		for _, id := range scorableIDs(x) {
+		for _, id := range x.ScorableIDs() {
 			undecided[id] = slices.DeleteFunc(undecided[id], func(l *lookup) bool { return l.observe(x) })
 			if len(undecided[id]) == 0 {
 				delete(undecided, id)
