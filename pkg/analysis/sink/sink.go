@@ -8,13 +8,10 @@ package sink
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -49,10 +46,7 @@ type Sink interface {
 // HTTP posts events to a URL, in the content mode that the agent would choose.
 type HTTP struct {
 	urlTemplate string
-	transport   *http.Transport
 	client      *http.Client
-	// tokenFile is optional.
-	tokenFile string
 }
 
 // NewHTTP returns a sink for an http or https URL, in which {namespace} stands for the namespace of the model. The
@@ -72,28 +66,12 @@ func NewHTTP(urlTemplate string) (*HTTP, error) {
 		IdleConnTimeout:     idleTimeout,
 	}
 	return &HTTP{
-		transport:   transport,
 		urlTemplate: urlTemplate,
 		client: &http.Client{
 			Transport:     transport,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}, nil
-}
-
-// UseCredentials trusts the certificate authorities in PEM instead of the system's, unless caCerts is empty. It also
-// sends the bearer token in tokenFile, which is read for each event, unless that is empty. Call it before Send.
-func (s *HTTP) UseCredentials(caCerts, tokenFile string) error {
-	s.tokenFile = tokenFile
-	if caCerts == "" {
-		return nil
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM([]byte(caCerts)) {
-		return errors.New("must have a certificate in PEM")
-	}
-	s.transport.TLSClientConfig = &tls.Config{RootCAs: roots}
-	return nil
 }
 
 // Send implements [Sink]. Any status but 2xx is an error.
@@ -108,13 +86,6 @@ func (s *HTTP) Send(ctx context.Context, event *cloudevents.Event) error {
 		return fmt.Errorf("create the request: %w", withoutURL(err))
 	}
 
-	if s.tokenFile != "" {
-		token, err := os.ReadFile(s.tokenFile)
-		if err != nil {
-			return fmt.Errorf("read the token for the sink: %w", err)
-		}
-		request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	}
 	if _, hasUnsafeValues := event.Extensions()[metadata.EncodedAttributes]; hasUnsafeValues {
 		ctx = binding.WithForceStructured(ctx)
 	}

@@ -46,10 +46,8 @@ const (
 	maxRetentionDays = 100 * 365
 	// minDriftInterval keeps a mistake from reading four weeks of files without a pause.
 	minDriftInterval = time.Second
-	// A SinkBinding of Knative sets these variables, and mounts the token if its sink requires OIDC.
-	sinkVariable   = "K_SINK"
-	sinkCAVariable = "K_CA_CERTS"
-	sinkTokenFile  = "/oidc/token"
+	// sinkVariable is set by a SinkBinding of Knative.
+	sinkVariable = "K_SINK"
 	// ballastBytes makes the garbage collector run less often while the heap is small, as it is during ingest. A higher
 	// GOGC would also multiply the peaks. The ballast is never accessed, so it uses no physical memory itself.
 	ballastBytes = 32 << 20
@@ -64,9 +62,7 @@ type tableOptions struct {
 	retention    string
 	previousKeys []string
 
-	sinkURL string
-	// hasSinkFlag is false if sinkURL is from a SinkBinding.
-	hasSinkFlag    bool
+	sinkURL        string
 	exchangeEvents bool
 
 	eventAddress string
@@ -105,8 +101,7 @@ The port that receives events also serves /metrics and /healthz.`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			options.hasRoutes = command.Flags().Changed("routes")
-			options.hasSinkFlag = command.Flags().Changed("sink")
-			if !options.hasSinkFlag {
+			if !command.Flags().Changed("sink") {
 				options.sinkURL = os.Getenv(sinkVariable)
 			}
 			return options.run(command.Context(), backends, command.OutOrStdout())
@@ -278,17 +273,6 @@ func (o *tableOptions) configureSink() error {
 	if err != nil {
 		return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
 	}
-	// The credentials of a SinkBinding are meant for its own sink alone.
-	if !o.hasSinkFlag {
-		var tokenFile string
-		if _, err := os.Stat(sinkTokenFile); err == nil {
-			tokenFile = sinkTokenFile
-		}
-		if err := httpSink.UseCredentials(os.Getenv(sinkCAVariable), tokenFile); err != nil {
-			return fmt.Errorf("invalid $%s: %w", sinkCAVariable, err)
-		}
-	}
-
 	o.server.DriftSink = httpSink
 	if o.exchangeEvents {
 		o.server.ExchangeSink = httpSink
