@@ -94,7 +94,7 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	// No event arrives, so the endpoint and the sink are not used.
 	tableServer, err := embedded.Open(embedded.Options{
 		DB:      db.Options{Dir: directory},
-		Options: server.Options{OTLPEndpoint: "http://localhost:4318", ExchangeSink: new(sink.HTTP)},
+		Options: server.Options{OTLPEndpoint: "http://localhost:4318", Sink: new(sink.HTTP), ExchangeEvents: true},
 	})
 	if err != nil {
 		return nil, err

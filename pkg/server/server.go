@@ -93,12 +93,12 @@ type Options struct {
 	DriftInterval time.Duration
 	// DriftLag is how long it can take until the engine's queries see a row.
 	DriftLag time.Duration
-	// DriftSink receives an event for each feature that starts to drift.
-	DriftSink sink.Sink
-	// ExchangeSink receives an event for each new row.
-	ExchangeSink sink.Sink
-	Now          func() time.Time
-	Logger       *zap.Logger
+	// Sink receives an event for each feature that starts to drift.
+	Sink sink.Sink
+	// ExchangeEvents also sends an event for each new row. It requires a Sink.
+	ExchangeEvents bool
+	Now            func() time.Time
+	Logger         *zap.Logger
 }
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
@@ -120,7 +120,7 @@ type Server struct {
 	erasures atomic.Uint64
 	// exporter is nil without an OTLP endpoint.
 	exporter *otlp.Exporter
-	// publisher is nil without an ExchangeSink.
+	// publisher is nil without ExchangeEvents.
 	publisher *exchangeevent.Publisher
 	// droppedConns has the label port.
 	droppedConns *prometheus.CounterVec
@@ -161,9 +161,9 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 			return nil, err
 		}
 	}
-	if options.ExchangeSink != nil {
+	if options.ExchangeEvents {
 		s.publisher = exchangeevent.New(exchangeevent.Options{
-			Sink:       options.ExchangeSink,
+			Sink:       options.Sink,
 			TeamBy:     options.TeamBy,
 			Erasures:   s.erasures.Load,
 			Logger:     options.Logger,
@@ -202,7 +202,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		TeamBy:     options.TeamBy,
 		Interval:   options.DriftInterval,
 		Lag:        options.DriftLag,
-		Sink:       options.DriftSink,
+		Sink:       options.Sink,
 		Now:        options.Now,
 		Logger:     options.Logger,
 		Registerer: s.Metrics,
@@ -252,7 +252,7 @@ func (s *Server) closeSenders() {
 	}
 }
 
-// ExchangeEventStats counts the exchange events so far. It is zero without an ExchangeSink.
+// ExchangeEventStats counts the exchange events so far. It is zero without ExchangeEvents.
 func (s *Server) ExchangeEventStats() exchangeevent.Stats {
 	if s.publisher == nil {
 		return exchangeevent.Stats{}

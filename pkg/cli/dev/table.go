@@ -58,22 +58,18 @@ func openTable(options Options, eventSink sink.Sink) (*localTable, error) {
 		}
 	}
 
-	var exchangeSink sink.Sink
-	if options.ExchangeEvents {
-		exchangeSink = eventSink
-	}
 	t.Server, err = embedded.Open(embedded.Options{
 		// The Broker delivers one event at a time, so an fsync for each would limit the throughput.
 		DB: db.Options{Dir: t.dir, Syncer: fsync.None{}},
 		Options: server.Options{
-			Redact:        options.Redact,
-			Prices:        options.Prices,
-			OTLPEndpoint:  options.OTLP,
-			OTLPContent:   options.OTLPContent,
-			DriftInterval: driftInterval,
-			DriftSink:     eventSink,
-			ExchangeSink:  exchangeSink,
-			Logger:        newErrorLogger(options.Stderr),
+			Redact:         options.Redact,
+			Prices:         options.Prices,
+			OTLPEndpoint:   options.OTLP,
+			OTLPContent:    options.OTLPContent,
+			DriftInterval:  driftInterval,
+			Sink:           eventSink,
+			ExchangeEvents: options.ExchangeEvents,
+			Logger:         newErrorLogger(options.Stderr),
 		},
 	})
 	if err != nil {

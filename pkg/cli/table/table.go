@@ -61,9 +61,7 @@ type tableOptions struct {
 	trinoURL     string
 	retention    string
 	previousKeys []string
-
-	sinkURL        string
-	exchangeEvents bool
+	sinkURL      string
 
 	eventAddress string
 	routesPath   string
@@ -185,7 +183,7 @@ func (o *tableOptions) addSinkFlags(command *cobra.Command) {
 	flags.StringVar(&o.sinkURL, "sink", "",
 		"`URL` that receives drift events and exchange events, such as a Broker. "+
 			"{namespace} in it stands for the namespace of the model. Defaults to $"+sinkVariable)
-	flags.BoolVar(&o.exchangeEvents, "exchange-events", false,
+	flags.BoolVar(&o.server.ExchangeEvents, "exchange-events", false,
 		"send each exchange to --sink as one CloudEvent, with its request and response, for a judge. "+
 			"Unless the URL has {namespace}, the sink gets the payloads of all namespaces")
 }
@@ -222,8 +220,10 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	if o.server.PreviousKeys, err = keyflag.Parse("--previous-key", o.previousKeys); err != nil {
 		return err
 	}
-	if err := o.configureSink(); err != nil {
-		return err
+	if o.sinkURL != "" {
+		if o.server.Sink, err = sink.NewHTTP(o.sinkURL); err != nil {
+			return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
+		}
 	}
 	if o.server.Logger, err = newLogger(os.Stderr, terminal.IsTerminal(os.Stderr)); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
@@ -265,21 +265,6 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	return errors.Join(serveErr, tableServer.Close())
 }
 
-func (o *tableOptions) configureSink() error {
-	if o.sinkURL == "" {
-		return nil
-	}
-	httpSink, err := sink.NewHTTP(o.sinkURL)
-	if err != nil {
-		return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
-	}
-	o.server.DriftSink = httpSink
-	if o.exchangeEvents {
-		o.server.ExchangeSink = httpSink
-	}
-	return nil
-}
-
 // memoryLimit returns GOMEMLIMIT, or else 80% of the container's memory limit, or else the server's default.
 func memoryLimit() int64 {
 	if os.Getenv("GOMEMLIMIT") != "" {
@@ -304,10 +289,10 @@ func (o *tableOptions) validate() error {
 	case o.server.DriftInterval != 0 && o.server.DriftInterval < minDriftInterval:
 		return fmt.Errorf("invalid --drift-interval %v: must be 0, or at least %v, such as 1h",
 			o.server.DriftInterval, minDriftInterval)
-	case o.server.DriftInterval == 0 && o.sinkURL != "" && !o.exchangeEvents:
+	case o.server.DriftInterval == 0 && o.sinkURL != "" && !o.server.ExchangeEvents:
 		return fmt.Errorf("--sink or $%s would receive nothing with --drift-interval=0: "+
 			"remove one of them, or add --exchange-events", sinkVariable)
-	case o.exchangeEvents && o.sinkURL == "":
+	case o.server.ExchangeEvents && o.sinkURL == "":
 		return fmt.Errorf("--exchange-events requires --sink or $%s", sinkVariable)
 	case storage.Servers < 1:
 		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)

@@ -64,7 +64,7 @@ func newFixture(t *testing.T, teamBy string) *fixture {
 		t.Fatal(err)
 	}
 	storage := db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, TeamBy: teamBy, Now: func() time.Time { return noon }}
-	f.table, err = embedded.Open(embedded.Options{Options: server.Options{DriftSink: httpSink}, DB: storage})
+	f.table, err = embedded.Open(embedded.Options{Options: server.Options{Sink: httpSink}, DB: storage})
 	if err != nil {
 		t.Fatal(err)
 	}
