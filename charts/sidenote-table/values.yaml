@@ -65,10 +65,9 @@ delivery:
 #     - {model: llama, input: 0.20, output: 0.60}
 prices: {}
 
-# The URL that receives the table server's own CloudEvents: one when a feature starts to drift, and
-# those of exchangeEvents. {namespace} stands for the namespace of the model, so that no team gets
-# another's events, as in "http://broker-ingress.knative-eventing.svc/{namespace}/default". By
-# default, no event is sent.
+# The URL that receives the table server's drift events and exchange events. {namespace} stands for
+# the namespace of the model, so that no team gets another's events, as in
+# "http://broker-ingress.knative-eventing.svc/{namespace}/default". By default, no event is sent.
 sink: ""
 
 # Send each exchange to the sink as one event, with its request and response, for a judge

@@ -21,7 +21,7 @@ import (
 // entries, in this order:
 //
 //   - the number: the mean of the current scores' values in Value.Int, rounded to a unit of [ScoreScale]
-//   - the label: that of the newest current score with a label, in Value.Text
+//   - the label: the newest label among the current scores, in Value.Text
 //
 // Equal matches either. The other operators, sorts and sums see only the number. A group has the number, or else the
 // label.

@@ -76,7 +76,7 @@ paths:
       summary: Permanently delete all scores of some exchanges, and all versions of some scores.
       description: >-
         The body is a stream of up to 16 MiB of exchanges, and of rows from `/scores/search`. If it has none, the scores
-        that have the filter's `text` are deleted. The response is that of an erasure.
+        that have the filter's `text` are deleted. It responds like an erasure.
       parameters:
         - $ref: '#/components/parameters/Filter'
       requestBody:

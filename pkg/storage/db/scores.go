@@ -28,7 +28,7 @@ const (
 	waitingName = "waiting.jsonl"
 	// maxWaitingBytes is enough for about 50,000 scores without an explanation.
 	maxWaitingBytes = 32 << 20
-	// scoreSegmentDivisor makes the segments smaller than those of exchanges, because they have many more rows.
+	// scoreSegmentDivisor makes the segments of scores smaller, because many more of their rows fit into a MiB.
 	scoreSegmentDivisor = 4
 	allAttachers        = math.MaxInt64
 )

@@ -57,7 +57,7 @@ type Partition struct {
 	Name string
 	// Times includes the time of every row. It may be wider, but a narrow range saves work.
 	Times table.TimeRange
-	// Tenant is that of every row, or the zero value if that is unknown. It saves work when scores are joined.
+	// Tenant is the tenant of every row, or the zero value if unknown. It saves work when scores are joined.
 	Tenant Tenant
 	// IsPending is true if the rows are events that still wait for the other event of their exchange.
 	IsPending bool
