@@ -39,7 +39,7 @@ func TestDriftEventMatchesExample(t *testing.T) {
 	sink := new(recordingSink)
 	tableServer, err := embedded.Open(embedded.Options{
 		DB:      db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, Now: want.Time},
-		Options: server.Options{DriftSink: sink},
+		Options: server.Options{Sink: sink},
 	})
 	if err != nil {
 		t.Fatal(err)
