@@ -140,7 +140,7 @@ func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
 	}
 }
 
-// rowQuerier aggregates rows in memory, and ignores filters.
+// rowQuerier aggregates rows in memory.
 type rowQuerier struct {
 	table.Querier
 	rows       table.Rows
@@ -152,7 +152,12 @@ func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (
 	if err != nil {
 		return table.Aggregation{}, err
 	}
-	partial, err := aggregator.Aggregate(ctx, q.rows, table.AllRows(q.rows))
+	matcher, err := table.Compile(query.Filter)
+	if err != nil {
+		return table.Aggregation{}, err
+	}
+	matches := slices.DeleteFunc(slices.Clone(q.rows), func(x *table.Exchange) bool { return !matcher.Matches(x) })
+	partial, err := aggregator.Aggregate(ctx, matches, table.AllRows(matches))
 	if err != nil {
 		return table.Aggregation{}, err
 	}
