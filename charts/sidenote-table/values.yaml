@@ -6,8 +6,12 @@ bucket: ""
 # https://catalog.example.com/api?warehouse=company. Mutually exclusive with bucket.
 catalog: ""
 
-# The name of a Secret with environment variables for the table server, such as ICEBERG_CREDENTIAL
-# or AWS_ACCESS_KEY_ID.
+# The URL of a Trino that answers charts and reports over many rows, such as
+# https://sidenote@trino.example.com:8443/company. The path is Trino's name for the catalog.
+trino: ""
+
+# The name of a Secret with environment variables for the table server, such as ICEBERG_CREDENTIAL,
+# AWS_ACCESS_KEY_ID, TRINO_PASSWORD or TRINO_TOKEN, and TRINO_CA_CERTS.
 secret: ""
 
 # The event attribute that identifies the team, such as "team". By default, each namespace is a

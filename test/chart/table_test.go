@@ -166,6 +166,19 @@ func TestTableSharding(t *testing.T) {
 	}
 }
 
+func TestEveryTableServerGetsTrino(t *testing.T) {
+	const trino = "https://sidenote@trino.example.com:8443/company"
+	objects := renderTable(t, fmt.Sprintf("{trino: %q, catalog: 'https://catalog', tables: 2, secret: login}", trino))
+
+	for _, name := range []string{"sidenote-table", "sidenote-table-1"} {
+		container := nestedField(objects["Deployment /"+name], "spec", "template", "spec", "containers").([]any)[0]
+		hasFlag := slices.Contains(nestedField(container, "args").([]any), any("--trino="+trino))
+		if !hasFlag || !strings.Contains(fmt.Sprint(nestedField(container, "envFrom")), "login") {
+			t.Errorf("%s: got %v, want --trino and the Secret", name, container)
+		}
+	}
+}
+
 func TestTableSinkValues(t *testing.T) {
 	const sink = "http://broker-ingress.knative-eventing.svc/{namespace}/default"
 	objects := renderTable(t, fmt.Sprintf("{sink: %q, exchangeEvents: true, drift: {interval: 15m}}", sink))

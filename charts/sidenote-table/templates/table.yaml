@@ -5,6 +5,9 @@ and renders one copy per table server.
 {{- if and (gt (int .Values.tables) 1) (not .Values.catalog) }}
 {{- fail "tables greater than 1 requires a catalog: set catalog, or set tables=1" }}
 {{- end }}
+{{- if and .Values.trino (not .Values.catalog) }}
+{{- fail "trino requires a catalog: set catalog, or remove trino" }}
+{{- end }}
 {{- if and .Values.catalog .Values.bucket }}
 {{- fail "bucket and catalog are mutually exclusive: remove bucket, because a catalog has its own storage" }}
 {{- end }}
@@ -25,7 +28,7 @@ and renders one copy per table server.
 {{- $hexDigits := splitList "" "0123456789abcdef" }}
 {{- $args := .Values.args }}
 {{- $drift := .Values.drift | default dict }}
-{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention "sink" .Values.sink "drift-interval" $drift.interval }}
+{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "trino" .Values.trino "team-by" .Values.teamBy "retention" .Values.retention "sink" .Values.sink "drift-interval" $drift.interval }}
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
 {{- if .Values.exchangeEvents }}{{ $args = append $args "--exchange-events" }}{{ end }}
