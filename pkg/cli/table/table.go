@@ -130,7 +130,7 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 		flags.StringVar(&o.trinoURL, "trino", "",
 			"`URL` of a Trino that answers charts and reports over many rows: https://[USER@]HOST:PORT/CATALOG, "+
 				"where CATALOG is Trino's name for --catalog. Set TRINO_PASSWORD or TRINO_TOKEN to authenticate, "+
-				"and TRINO_CA_FILE for a private CA")
+				"and TRINO_CA_CERTS to the PEM of a private CA")
 		flags.Int64Var(&o.server.DB.TrinoMinBytes, "trino-min-bytes", db.DefaultTrinoMinBytes, "for tests with few rows")
 		flags.Lookup("trino-min-bytes").Hidden = true
 	}

@@ -35,6 +35,9 @@ type serverStatus struct {
 
 // publishStatus writes the status to the catalog if it has changed. Calls must not be concurrent.
 func (db *DB) publishStatus(ctx context.Context) error {
+	if db.options.Trino == nil {
+		return nil
+	}
 	// The head comes first. A row that has left it is then in the catalog, or in the listing that follows.
 	flushedUntil := db.options.Now()
 	snapshot, err := db.head.Snapshot()
