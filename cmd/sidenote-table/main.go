@@ -20,8 +20,10 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/trino"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 )
 
 // version is set with -ldflags in release builds.
@@ -39,7 +41,11 @@ func main() {
 		_ = os.Setenv(checksumValidationEnv, "when_required")
 	}
 
-	backends := tablecmd.Backends{OpenBucket: cloudbucket.Open, OpenCatalog: icebergbucket.Open}
+	backends := tablecmd.Backends{
+		OpenBucket:  cloudbucket.Open,
+		OpenCatalog: icebergbucket.Open,
+		OpenTrino:   func(trinoURL string) (db.Trino, error) { return trino.Open(trinoURL) },
+	}
 	root := tablecmd.NewRootCommand(version, backends, os.Stdout, os.Stderr)
 	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(exitstatus.Of(err))
