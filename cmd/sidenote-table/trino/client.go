@@ -49,7 +49,7 @@ type Client struct {
 
 // Open returns the client for a URL such as https://sidenote@trino.example.com:8443/iceberg, without connecting. The
 // path is Trino's name for the Iceberg catalog, and the user defaults to sidenote. With https, the environment can have
-// TRINO_PASSWORD or TRINO_TOKEN, and in TRINO_CA_FILE the path of the PEM certificates to trust.
+// TRINO_PASSWORD or TRINO_TOKEN, and in TRINO_CA_CERTS the PEM certificates to trust.
 func Open(address string) (*Client, error) {
 	config, err := newConfig(address)
 	if err != nil {
@@ -58,7 +58,7 @@ func Open(address string) (*Client, error) {
 	server, _ := url.Parse(address) // newConfig has parsed it.
 	transport := &http.Transport{IdleConnTimeout: time.Minute}
 	if transport.TLSClientConfig, err = config.TLSConfig(); err != nil {
-		return nil, fmt.Errorf("invalid TRINO_CA_FILE: %w", err)
+		return nil, fmt.Errorf("invalid TRINO_CA_CERTS: %w", err)
 	}
 	transport.Proxy = func(request *http.Request) (*url.URL, error) {
 		// The driver sends the credentials to whichever URL Trino names for the next page.
@@ -67,7 +67,7 @@ func Open(address string) (*Client, error) {
 		}
 		return http.ProxyFromEnvironment(request)
 	}
-	config.SSLCertPath = ""
+	config.SSLCert = ""
 	config.HTTPClient = &http.Client{Transport: transport}
 
 	connector, err := driver.NewConnector(config)
@@ -88,14 +88,14 @@ func newConfig(address string) (*driver.Config, error) {
 	catalog := strings.Trim(server.Path, "/")
 	isHTTP := server.Scheme == "http" || server.Scheme == "https"
 	_, hasPassword := server.User.Password()
-	password, token, caFile := os.Getenv("TRINO_PASSWORD"), os.Getenv("TRINO_TOKEN"), os.Getenv("TRINO_CA_FILE")
+	password, token, caCerts := os.Getenv("TRINO_PASSWORD"), os.Getenv("TRINO_TOKEN"), os.Getenv("TRINO_CA_CERTS")
 	switch {
 	case !isHTTP || server.Host == "" || server.RawQuery != "" || !namePattern.MatchString(catalog):
 		return nil, errSyntax
 	case hasPassword:
 		return nil, errors.New("invalid Trino URL: move the password to the environment variable TRINO_PASSWORD")
-	case server.Scheme != "https" && cmp.Or(password, token, caFile) != "":
-		return nil, errors.New("invalid Trino URL: use https with TRINO_PASSWORD, TRINO_TOKEN or TRINO_CA_FILE")
+	case server.Scheme != "https" && cmp.Or(password, token, caCerts) != "":
+		return nil, errors.New("invalid Trino URL: use https with TRINO_PASSWORD, TRINO_TOKEN or TRINO_CA_CERTS")
 	case password != "" && token != "":
 		return nil, errors.New("set either TRINO_PASSWORD or TRINO_TOKEN")
 	}
@@ -109,7 +109,7 @@ func newConfig(address string) (*driver.Config, error) {
 		Catalog:     catalog,
 		Source:      "sidenote",
 		AccessToken: token,
-		SSLCertPath: caFile,
+		SSLCert:     caCerts,
 		// Trino refuses some names of the local zone.
 		TimeZone: "UTC",
 		// A prepared statement would travel in a header, which is too long for a proxy.

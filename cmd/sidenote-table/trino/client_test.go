@@ -13,8 +13,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -60,9 +58,7 @@ func serveTLS(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
 	server := httptest.NewTLSServer(handler)
 	t.Cleanup(server.Close)
-	path := filepath.Join(t.TempDir(), "ca.pem")
-	check(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
-	t.Setenv("TRINO_CA_FILE", path)
+	t.Setenv("TRINO_CA_CERTS", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	return server.URL
 }
 
@@ -195,7 +191,7 @@ func TestFailureAfterFirstGroup(t *testing.T) {
 
 func TestUnknownCertificate(t *testing.T) {
 	address := serveTLS(t, func(http.ResponseWriter, *http.Request) { t.Error("Trino was asked") })
-	t.Setenv("TRINO_CA_FILE", "")
+	t.Setenv("TRINO_CA_CERTS", "")
 	_, err := open(t, address+"/iceberg").Aggregate(t.Context(), privateQuery, someTables, nil)
 	expectUnavailable(t, err, "certificate")
 }
