@@ -13,6 +13,7 @@ package trino
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -58,7 +59,7 @@ func Open(address string) (*Client, error) {
 	server, _ := url.Parse(address) // newConfig has parsed it.
 	transport := &http.Transport{IdleConnTimeout: time.Minute}
 	if transport.TLSClientConfig, err = config.TLSConfig(); err != nil {
-		return nil, fmt.Errorf("invalid TRINO_CA_CERTS: %w", err)
+		return nil, fmt.Errorf("configure TLS for Trino: %w", err)
 	}
 	transport.Proxy = func(request *http.Request) (*url.URL, error) {
 		// The driver sends the credentials to whichever URL Trino names for the next page.
@@ -98,6 +99,8 @@ func newConfig(address string) (*driver.Config, error) {
 		return nil, errors.New("invalid Trino URL: use https with TRINO_PASSWORD, TRINO_TOKEN or TRINO_CA_CERTS")
 	case password != "" && token != "":
 		return nil, errors.New("set either TRINO_PASSWORD or TRINO_TOKEN")
+	case caCerts != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(caCerts)):
+		return nil, errors.New("invalid TRINO_CA_CERTS: must be the PEM certificates themselves, and not a path")
 	}
 
 	user := url.User(cmp.Or(server.User.Username(), "sidenote"))

@@ -58,7 +58,8 @@ func serveTLS(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
 	server := httptest.NewTLSServer(handler)
 	t.Cleanup(server.Close)
-	t.Setenv("TRINO_CA_CERTS", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	t.Setenv("TRINO_CA_CERTS", string(certificate))
 	return server.URL
 }
 
@@ -86,7 +87,8 @@ func respond(status int, body string) http.HandlerFunc {
 
 func expectUnavailable(t *testing.T, err error, want string) {
 	t.Helper()
-	if !errors.Is(err, table.ErrUnavailable) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret) {
+	message := fmt.Sprint(err)
+	if !errors.Is(err, table.ErrUnavailable) || !strings.Contains(message, want) || strings.Contains(message, secret) {
 		t.Errorf("got %v, want ErrUnavailable with %q and without %q", err, want, secret)
 	}
 }
@@ -102,6 +104,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"http://trino/iceberg", "TRINO_PASSWORD", "use https"},
 		{"http://trino/iceberg", "TRINO_TOKEN", "use https"},
 		{"https://trino/iceberg", "TRINO_PASSWORD TRINO_TOKEN", "either"},
+		{"https://trino/iceberg", "TRINO_CA_CERTS", "PEM"},
 	}
 	for _, test := range tests {
 		t.Run(test.address+" "+test.variables, func(t *testing.T) {
@@ -194,6 +197,13 @@ func TestUnknownCertificate(t *testing.T) {
 	t.Setenv("TRINO_CA_CERTS", "")
 	_, err := open(t, address+"/iceberg").Aggregate(t.Context(), privateQuery, someTables, nil)
 	expectUnavailable(t, err, "certificate")
+}
+
+func TestTrinoIsDown(t *testing.T) {
+	server := httptest.NewServer(nil)
+	server.Close()
+	_, err := open(t, server.URL+"/iceberg").Aggregate(t.Context(), privateQuery, someTables, nil)
+	expectUnavailable(t, err, "connection refused")
 }
 
 func TestFifthStatementWaits(t *testing.T) {
