@@ -71,7 +71,9 @@ func (c *Client) Aggregate(
 }
 
 // MetadataKeys is [table.Querier.MetadataKeys] with the arguments of Aggregate. It returns up to 50,000 names.
-func (c *Client) MetadataKeys(ctx context.Context, filter table.Filter, exchanges, scores [][]string) ([]string, error) {
+func (c *Client) MetadataKeys(
+	ctx context.Context, filter table.Filter, exchanges, scores [][]string,
+) ([]string, error) {
 	const stringBytes = 32
 
 	statement, err := metadataKeysStatement(filter, tables{exchanges, scores})

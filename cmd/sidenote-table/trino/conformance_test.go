@@ -141,7 +141,7 @@ func TestConformance(t *testing.T) {
 	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
 		complete, pending := data.Rows()
 		f := newFixture(t, slices.Concat(complete, pending), data.ScoreRows())
-		partitions := []query.Partition{querytest.NewPartition("rows", complete), querytest.NewPartition("pending", pending)}
+		partitions := []query.Partition{querytest.NewPartition("a", complete), querytest.NewPartition("b", pending)}
 		partitions[1].IsPending = true
 		f.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
 			return query.Snapshot{Partitions: partitions}, nil
@@ -197,8 +197,8 @@ func TestManyTeamsAcrossClockChange(t *testing.T) {
 
 func TestValuesAreNotSQL(t *testing.T) {
 	values := []string{
-		"'", "''", `"`, `\`, `\'`, "?", "' OR '1'='1", "') OR true --", "/*", "a;b", "a\x00", "a\x00b", "a", "a ", "a\nb", "%",
-		"\ufffd", "\uffff", "😀", "\u2019", "X-Trino-User", strings.Repeat("'", table.MaxShortBytes),
+		"'", "''", `"`, `\`, `\'`, "?", "' OR '1'='1", "') OR true --", "/*", "a;b", "a\x00", "a\x00b", "a", "a ",
+		"a\nb", "%", "\ufffd", "\uffff", "😀", "\u2019", "X-Trino-User", strings.Repeat("'", table.MaxShortBytes),
 	}
 	attribute := func(value string) string { return fmt.Sprintf("a%.20sz", value) }
 	var exchanges table.Rows
@@ -246,6 +246,7 @@ func TestExtremes(t *testing.T) {
 	f := newFixture(t, exchanges, scores)
 
 	tokens := []string{"input_tokens"}
+	period := func(since, until time.Time) table.Filter { return table.Filter{Since: since, Until: until} }
 	compare := func(field string, operator table.Operator, value string) table.Filter {
 		return table.Filter{Comparisons: []table.Comparison{{Field: field, Operator: operator, Value: value}}}
 	}
@@ -259,10 +260,10 @@ func TestExtremes(t *testing.T) {
 		"no value":         {Filter: compare("tier", table.NotEqual, table.AnyValue)},
 		"no IDs":           {Filter: table.Filter{IDs: []string{}}},
 		"empty team":       {Filter: table.Filter{Scope: &table.Scope{TeamBy: "tier", Teams: []string{""}}}},
-		"distant years":    {Filter: table.Filter{Since: clockChange.AddDate(-5000, 0, 0), Until: clockChange.AddDate(2e4, 0, 0)}},
-		"nanoseconds":      {Filter: table.Filter{Since: clockChange.Add(1), Until: clockChange.Add(1001)}},
-		"empty period":     {Filter: table.Filter{Since: clockChange, Until: clockChange}, Step: table.Day},
-		"most steps":       {Filter: table.Filter{Since: clockChange, Until: clockChange.Add(1e4 * time.Second)}, Step: "1s"},
+		"distant years":    {Filter: period(clockChange.AddDate(-5000, 0, 0), clockChange.AddDate(2e4, 0, 0))},
+		"nanoseconds":      {Filter: period(clockChange.Add(1), clockChange.Add(1001))},
+		"empty period":     {Filter: period(clockChange, clockChange), Step: table.Day},
+		"most steps":       {Filter: period(clockChange, clockChange.Add(1e4*time.Second)), Step: "1s"},
 		"teams in a scope": {Filter: table.Filter{Scope: &table.Scope{Teams: slices.Repeat([]string{"shop"}, 1000)}}},
 		"most names": {
 			GroupBy: slices.Repeat([]string{"score.helpful"}, table.MaxGroupFields), IsWeighted: true,

@@ -46,13 +46,14 @@ const scoreFields = `transform_values(
 func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment) (fragment, error) {
 	if len(tables.scores) == 0 {
 		rows, err := union(tables.exchanges, readers...)
-		return build("(SELECT *, CAST(NULL AS MAP(VARCHAR, ROW(number BIGINT, label VARCHAR))) AS scores FROM ?)", rows), err
+		const noScores = "CAST(NULL AS MAP(VARCHAR, ROW(number BIGINT, label VARCHAR)))"
+		return build("(SELECT *, "+noScores+" AS scores FROM ?)", rows), err
 	}
 
 	// The team is no key, because each score row says which attribute it is. With one list of versions for each key, the
 	// join never repeats an exchange.
-	keys, keyNames := defineKeys("owner",
-		column(table.TimeColumn), column(table.CorrelationIDColumn), build("coalesce(?, '')", column(table.NamespaceColumn)))
+	namespace := build("coalesce(?, '')", column(table.NamespaceColumn))
+	keys, keyNames := defineKeys("owner", column(table.TimeColumn), column(table.CorrelationIDColumn), namespace)
 	versions, err := listVersions(tables.scores, period, keys, join(", ", keyNames))
 	if err != nil {
 		return fragment{}, err

@@ -131,7 +131,7 @@ func measure(name string) fragment {
 	}
 }
 
-// histogram returns a [table.Histogram] as the text "MIN COUNT MIN COUNT …", which is cheaper to decode than an array.
+// histogram returns a [table.Histogram] as the text "MIN COUNT MIN COUNT …", which is cheap to decode.
 func histogram(value, weight fragment) fragment {
 	// The values in a bucket have their first six binary digits in common.
 	shift := build("CAST(greatest(length(to_base(?, 2)) - 6, 0) AS INTEGER)", value)
