@@ -97,8 +97,22 @@ func (r *scoredRows) Read(
 		return exchanges, err
 	}
 	set := table.Rows(exchanges)
-	err = r.visitScores(ctx, set, table.AllRows(set), true, func(i int, scores []table.Score) { set[i].Scores = scores })
+	err = r.visitScores(ctx, set, table.AllRows(set), true, func(i int, scores []table.Score) {
+		clipExplanations(scores)
+		set[i].Scores = scores
+	})
 	return exchanges, err
+}
+
+// clipExplanations replaces the explanations of one exchange beyond 1 MiB. Otherwise a sender could make the exchange
+// too large for a client to read, and so to erase.
+func clipExplanations(scores []table.Score) {
+	remaining := 1 << 20
+	for i, score := range scores {
+		if remaining -= len(score.Explanation); remaining < 0 && score.Explanation != "" {
+			scores[i].Explanation = "(omitted)"
+		}
+	}
 }
 
 // loadColumn sets r.column. It is cached, so that another query about scores does not have to join them again.

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -50,6 +51,25 @@ func expectUnhelpful(t *testing.T, engine *query.Engine, unreadable int, want ..
 	slices.Sort(got)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("wrong exchanges (-want +got):\n%s", diff)
+	}
+}
+
+func TestExplanationsOfOneExchangeAreBounded(t *testing.T) {
+	x := row("a", 0)
+	_, scores, engine := newScoredStorage(t, table.Rows{x})
+	var versions table.Rows
+	explanation := strings.Repeat("x", table.MaxExplanationBytes)
+	for n := range 65 {
+		score := table.Score{Name: "helpful", ID: fmt.Sprintf("%02d", n), Value: new(0.0), Explanation: explanation}
+		versions = append(versions, table.ScoreRow(x, score, ""))
+	}
+	scores.add(versions...)
+	got, err := table.First(t.Context(), engine, table.Query{WithScores: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(got.Scores) != 65 || got.Scores[63].Explanation != explanation || got.Scores[64].Explanation != "(omitted)" {
+		t.Errorf("got %d scores, want 65, with only the last explanation omitted", len(got.Scores))
 	}
 }
 
