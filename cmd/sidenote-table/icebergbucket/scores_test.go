@@ -72,7 +72,7 @@ func TestServersShareScores(t *testing.T) {
 		t.Errorf("got %s rows in %s, want 2", rows, scoreTable)
 	}
 
-	// A server that has never received a score applies retention to those of the others.
+	// A server that has never received a score applies retention to the scores of the other servers.
 	for range 3 {
 		must(t, second.Tick(t.Context(), now.Sub(rowTime)))
 		now = now.Add(24 * time.Hour)

@@ -35,7 +35,7 @@ func addScore(t *testing.T, server *clitest.Table, n int, id, explanation string
 	}
 }
 
-// checkBytes checks that of all words, exactly the kept ones are in a file. Both lists are separated by spaces.
+// checkBytes checks that the files have the words in kept, and no other word in all. Spaces separate the words.
 func checkBytes(t *testing.T, dirs []string, all, kept string) {
 	t.Helper()
 	for word := range strings.FieldsSeq(all) {

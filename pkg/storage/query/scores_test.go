@@ -163,7 +163,7 @@ func TestOnlyQueriesAboutScoresPayForThem(t *testing.T) {
 	}
 }
 
-// The flag --team-by can be set between the flush of an exchange and that of its score.
+// The flag --team-by can be set between the flush of an exchange and the flush of its score.
 func TestScoresOfPartitionsWithTenants(t *testing.T) {
 	a, b := row("same", 0), row("same", 0)
 	a.Metadata, b.Metadata = map[string]string{"team": "/a"}, map[string]string{"team": "/b"}
