@@ -90,7 +90,7 @@ func (l *scoreList) addFile(path string, stdin io.Reader) error {
 		err = l.addCSV(data)
 	}
 	if err == nil && len(l.scores) == 0 {
-		err = errors.New("it has no scores")
+		err = errors.New("it has no scores: add one score in each line, in CSV below a header")
 	}
 	if err != nil {
 		return fmt.Errorf("invalid --file %s: %w", path, err)

@@ -121,7 +121,8 @@ func (s *Server) saveThumb(r *request) (*thumbsView, error) {
 		return nil, err
 	}
 	if states[0] == table.ScoreAmbiguous {
-		return nil, table.Invalidf("several requests to this service have the same correlation ID")
+		return nil, table.Invalidf("several requests to this service have the same correlation ID: " +
+			"use sidenote score with the response ID instead")
 	}
 
 	if x, err = r.selectExchange(query); err != nil {
