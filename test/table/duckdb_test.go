@@ -83,7 +83,8 @@ func TestDocumentedQueries(t *testing.T) {
 	for i, codeBlock := range codeBlocks {
 		query := codeBlock[1]
 		got := queryRows(t, db, placeholders.Replace(query))
-		if !strings.Contains(query, "ORDER BY") {
+		// An ORDER BY in a window or a subquery does not order the result.
+		if lines := strings.Split(strings.TrimSpace(query), "\n"); !strings.Contains(lines[len(lines)-1], "ORDER BY") {
 			slices.Sort(got)
 			slices.Sort(wantRows[i])
 		}
