@@ -19,15 +19,23 @@ import (
 // expireSnapshots stages the removal of the snapshots that were not current within maxAge, and have no tag or branch.
 // It leaves their files to deleteExpired, because iceberg-go would read all manifests of the table to find them.
 func expireSnapshots(team *teamTable, transaction *icebergtable.Transaction, maxAge time.Duration) error {
-	// The newest of the older snapshots was still current at the cutoff.
-	retained := 1
-	for _, snapshot := range team.Metadata().Snapshots() {
-		if time.Since(time.UnixMilli(snapshot.TimestampMs)) < maxAge {
-			retained++
-		}
-	}
+	retained := len(team.recentSnapshots(maxAge))
 	return transaction.ExpireSnapshots(
 		icebergtable.WithOlderThan(maxAge), icebergtable.WithRetainLast(retained), icebergtable.WithPostCommit(false))
+}
+
+// recentSnapshots returns the IDs of the current snapshot, and of its ancestors that were current within maxAge.
+func (t *teamTable) recentSnapshots(maxAge time.Duration) []int64 {
+	ids := []int64{t.snapshotID()}
+	for snapshot := t.CurrentSnapshot(); snapshot != nil && snapshot.ParentSnapshotID != nil; {
+		// The clock of another server can be ahead.
+		if age := max(time.Since(time.UnixMilli(snapshot.TimestampMs)), 0); age >= maxAge {
+			break
+		}
+		ids = append(ids, *snapshot.ParentSnapshotID)
+		snapshot = t.SnapshotByID(*snapshot.ParentSnapshotID)
+	}
+	return ids
 }
 
 // addExpiry makes a commit expire old snapshots too.

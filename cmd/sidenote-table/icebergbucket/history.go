@@ -13,6 +13,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/apache/iceberg-go"
 	icebergtable "github.com/apache/iceberg-go/table"
@@ -23,9 +24,12 @@ import (
 // minReservedFieldID is the lowest field ID that Iceberg reserves, as for the columns of a position delete file.
 const minReservedFieldID = 2147483447
 
-// dropHistory removes from the current snapshot what describes rows that are gone, and then expires all other snapshots
-// that have no tag or branch. It returns the new state, and the ID of the snapshot that was current at the expiry.
-func (b *Bucket) dropHistory(ctx context.Context, team *teamTable) (_ *teamTable, keptID int64, err error) {
+// dropHistory removes from the current snapshot what describes rows that are gone, and then expires the snapshots that
+// have no tag or branch, and were not current within a grace period. It returns the new state, and the ID of the
+// snapshot that was current when that period began.
+func (b *Bucket) dropHistory(
+	ctx context.Context, team *teamTable, grace time.Duration,
+) (_ *teamTable, keptID int64, err error) {
 	// Dropping a delete file leaves an entry for it, so the entries go last.
 	for _, stage := range []stageFunc{stageDanglingDeletes, stageDeletedEntries} {
 		if team, err = b.commitStaged(ctx, team, stage); err != nil {
@@ -33,8 +37,9 @@ func (b *Bucket) dropHistory(ctx context.Context, team *teamTable) (_ *teamTable
 		}
 	}
 	stageExpiry := func(_ context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
-		keptID = team.snapshotID()
-		return expireSnapshots(team, transaction, 0)
+		kept := team.recentSnapshots(grace)
+		keptID = kept[len(kept)-1]
+		return expireSnapshots(team, transaction, grace)
 	}
 	if team, err = b.commitStaged(ctx, team, stageExpiry); err != nil {
 		return nil, 0, fmt.Errorf("cannot expire the old snapshots of its Iceberg table: %w", err)

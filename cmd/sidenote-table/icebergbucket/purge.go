@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	icebergtable "github.com/apache/iceberg-go/table"
 
@@ -22,13 +23,18 @@ import (
 // PurgeVersions implements objstore.Bucket. It expires all old snapshots of the name's table, so a query of another
 // engine that is already running may fail.
 func (b *Bucket) PurgeVersions(ctx context.Context, objectName string) error {
+	return b.PurgeVersionsAfter(ctx, objectName, 0)
+}
+
+// PurgeVersionsAfter implements objstore.Catalog.
+func (b *Bucket) PurgeVersionsAfter(ctx context.Context, objectName string, grace time.Duration) error {
 	fallbackErr := b.fallback.PurgeVersions(ctx, objectName)
 	name, isBlock := parseBlockName(objectName)
 	if !isBlock {
 		return fallbackErr
 	}
 	// A failure takes precedence over errors.ErrUnsupported, after which the caller does not try again.
-	err := b.purgeTable(ctx, name)
+	err := b.purgeTable(ctx, name, grace)
 	switch {
 	case err != nil && !errors.Is(err, errors.ErrUnsupported):
 		return fmt.Errorf("%s: %w", name, err)
@@ -39,7 +45,7 @@ func (b *Bucket) PurgeVersions(ctx context.Context, objectName string) error {
 	}
 }
 
-func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
+func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
 	defer cancel()
 	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
@@ -52,9 +58,11 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
 	purged, _ := b.purgedMetadata.Load(team.name)
 	isPurged := purged == team.MetadataLocation()
 	if !isPurged {
-		if team, keptID, err = b.dropHistory(ctx, team); err != nil {
+		before := team.MetadataLocation()
+		if team, keptID, err = b.dropHistory(ctx, team, grace); err != nil {
 			return err
 		}
+		isPurged = grace > 0 && team.MetadataLocation() == before
 	}
 
 	var current dataFile
@@ -79,7 +87,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
 }
 
 // checkOldSnapshots fails if a snapshot has survived an expiry, and has a data file of some days that the current one
-// lacks. It ignores the snapshot that was current at the expiry, and what other servers have committed on top of it.
+// lacks. It ignores the snapshot keptID, and what has been committed on top of it.
 func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days dayRange) error {
 	old := slices.Clone(t.Metadata().Snapshots())
 	for recent := t.CurrentSnapshot(); recent != nil; recent = t.SnapshotByID(*recent.ParentSnapshotID) {

@@ -89,3 +89,21 @@ func TestReplacedFileStaysForRunningQueries(t *testing.T) {
 	must(t, bucket.Replace(t.Context(), create(t, bucket, 1, "one", "two"), writeBlock(t, "two")))
 	w.wantDataFiles("risk", 2)
 }
+
+func TestPurgeKeepsSnapshotsOfGracePeriod(t *testing.T) {
+	w := newWarehouse(t)
+	bucket := w.newBucket()
+	must(t, bucket.Delete(t.Context(), create(t, bucket, 1, "one")))
+	create(t, bucket, 2, "two")
+	running := w.load([]string{"sidenote", "risk"}).Scan()
+	create(t, bucket, 3, "three")
+
+	must(t, bucket.PurgeVersionsAfter(t.Context(), blockName(2), time.Hour))
+	if _, err := running.PlanFiles(t.Context()); err != nil {
+		t.Errorf("a query that began before the last flush has failed: %v", err)
+	}
+	w.wantDataFiles("risk", 3)
+
+	must(t, bucket.PurgeVersionsAfter(t.Context(), blockName(1), time.Nanosecond))
+	w.wantDataFiles("risk", 2)
+}

@@ -84,7 +84,7 @@ func (s *tableSweep) run(ctx context.Context) error {
 	}
 
 	if len(suspects) > 0 || len(s.revealing) > 0 {
-		if _, _, err := s.bucket.dropHistory(ctx, s.team); err != nil {
+		if _, _, err := s.bucket.dropHistory(ctx, s.team, 0); err != nil {
 			s.remains = append(s.remains, fmt.Errorf("%s: %w", s.team.Location(), err))
 		}
 		if err := s.reload(ctx); err != nil {

@@ -24,8 +24,7 @@ import (
 )
 
 const (
-	// maxCompactionInterval is the time between two rounds, unless flushes are more frequent. The inputs of a round are
-	// purged by the next, so it is also how long a query of another engine can go on reading them in a catalog.
+	// maxCompactionInterval is the time between two rounds, unless flushes are more frequent.
 	maxCompactionInterval = 5 * time.Minute
 	// quietFlushes is how many flush intervals without a flush to a past day make it settled.
 	quietFlushes = 2
@@ -49,8 +48,9 @@ type compactor struct {
 	retries map[block.Name]retry
 	// round counts the rounds.
 	round int
-	// unpurged has the names of the deleted inputs. The state has them too, for the purges of erasures and of each day.
-	unpurged []string
+	// unpurged has the names that merges have changed, with the time of the last change. The state has the names too,
+	// for the purges of erasures and of each day.
+	unpurged map[string]time.Time
 	// interruptedDay is the day that was being compacted when a round was canceled, if any.
 	interruptedDay string
 
@@ -65,10 +65,11 @@ type retry struct {
 
 func newCompactor(db *DB) *compactor {
 	return &compactor{
-		db:      db,
-		sizes:   make(map[string]map[objstore.Object]block.Size),
-		refused: make(map[objstore.Object]bool),
-		retries: make(map[block.Name]retry),
+		db:       db,
+		sizes:    make(map[string]map[objstore.Object]block.Size),
+		refused:  make(map[objstore.Object]bool),
+		retries:  make(map[block.Name]retry),
+		unpurged: make(map[string]time.Time),
 	}
 }
 
@@ -78,7 +79,7 @@ func newCompactor(db *DB) *compactor {
 func (db *DB) Compact(ctx context.Context) error {
 	clear(db.compactor.retries)
 	compactScores := func(store *scoreStore) error { return store.table.Compact(ctx) }
-	return errors.Join(db.compactor.runRound(ctx, time.Now()), db.compactor.purge(ctx), db.scores.ifOpen(compactScores))
+	return errors.Join(db.compactor.runRound(ctx, time.Now()), db.compactor.purge(ctx, 0), db.scores.ifOpen(compactScores))
 }
 
 func (db *DB) compactDue(ctx context.Context) error {
@@ -89,7 +90,11 @@ func (db *DB) compactDue(ctx context.Context) error {
 // is a time of the monotonic clock.
 func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	c.round++
-	errs := []error{c.purge(ctx)}
+	var grace time.Duration
+	if _, isCatalog := c.db.options.Bucket.(objstore.Catalog); isCatalog {
+		grace = objstore.MaxQueryDuration
+	}
+	errs := []error{c.purge(ctx, grace)}
 	days := c.db.flusher.days
 	for _, day := range days.list() {
 		isOver := block.DirectoryTimes(day).Max < table.NewTimestamp(c.db.options.Now())
@@ -261,7 +266,7 @@ func (c *compactor) refuseIfUnreadable(inputs []file, err error) error {
 // from an input meanwhile, and the commit then fails.
 func (c *compactor) merge(ctx context.Context, inputs []file) error {
 	if len(c.unpurged) >= maxUnpurged {
-		if err := c.purge(ctx); err != nil {
+		if err := c.purge(ctx, 0); err != nil {
 			return err
 		}
 	}
@@ -293,7 +298,7 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	if err := c.db.purger.schedule(copies); err != nil {
 		return err
 	}
-	c.purgeLater(copies)
+	defer c.purgeLater(copies)
 	write := c.db.sealer.sealing(ctx, merge.Name(), func(w io.Writer) error { return merge.Write(ctx, w) })
 	if err := c.db.files.swap(ctx, inputs, merge.Name(), write); err != nil {
 		return err
@@ -319,20 +324,24 @@ func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks)
 
 func (c *compactor) purgeLater(inputs []file) {
 	for _, input := range inputs {
-		c.unpurged = append(c.unpurged, input.object.Name)
+		c.unpurged[input.object.Name] = c.db.options.Now()
 	}
 }
 
-// purge purges the old versions of the deleted inputs, which are copies of personal data. Those that remain, as under
-// Object Lock, are left to the daily purge.
-func (c *compactor) purge(ctx context.Context) error {
-	if len(c.unpurged) == 0 {
+// purge purges the old versions of the inputs that were deleted before a grace period, which are copies of personal
+// data. Those that remain, as under Object Lock, are left to the daily purge.
+func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.unpurged)), func(name string) bool {
+		return grace > 0 && c.db.options.Now().Sub(c.unpurged[name]) < grace
+	})
+	if len(names) == 0 {
 		return nil
 	}
 	return c.db.rewriteBucket(ctx, func() error {
-		names := sortedUnion(c.unpurged, nil)
-		c.unpurged = nil
-		remains, err := c.db.purger.purgeNames(ctx, names)
+		for _, name := range names {
+			delete(c.unpurged, name)
+		}
+		remains, err := c.db.purger.purgeNames(ctx, names, grace)
 		scheduled := c.db.purger.scheduled()
 		others := sortedDifference(scheduled, names)
 		if err != nil || len(others) == len(scheduled) {

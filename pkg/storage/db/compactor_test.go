@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
@@ -338,5 +339,42 @@ func TestShutdownCompletesAMerge(t *testing.T) {
 	check(t, db.Close())
 	if got := rowsPerFile(t, dir); got != "[2]" {
 		t.Errorf("got files with %s rows, want only the merged one", got)
+	}
+}
+
+// purgeRecorder is a catalog that records the grace period of each purge.
+type purgeRecorder struct {
+	objstore.Bucket
+	objstore.Catalog
+	graces []time.Duration
+}
+
+func (r *purgeRecorder) PurgeVersionsAfter(_ context.Context, _ string, grace time.Duration) error {
+	r.graces = append(r.graces, grace)
+	return nil
+}
+
+func TestMergeInCatalogLetsRunningQueriesFinish(t *testing.T) {
+	now := noon
+	catalog := &purgeRecorder{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})}
+	db := openTable(t, Options{Bucket: catalog, Now: func() time.Time { return now }})
+	for i := range tierWidth {
+		check(t, numberedExchange(i+1).appendTo(t.Context(), db))
+		check(t, db.Flush(t.Context()))
+	}
+	for _, step := range []struct {
+		elapsed    time.Duration
+		wantPurges int
+	}{
+		{0, 0},
+		{objstore.MaxQueryDuration - time.Second, 0},
+		{objstore.MaxQueryDuration, tierWidth + 1},
+	} {
+		now = noon.Add(step.elapsed)
+		check(t, db.compactDue(t.Context()))
+		want := slices.Repeat([]time.Duration{objstore.MaxQueryDuration}, step.wantPurges)
+		if !slices.Equal(catalog.graces, want) {
+			t.Errorf("%s after the merge: got purges with the grace periods %v, want %v", step.elapsed, catalog.graces, want)
+		}
 	}
 }

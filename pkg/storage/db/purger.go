@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
@@ -67,7 +68,7 @@ func (p *purger) purge(ctx context.Context, matcher *table.Matcher) (remains []s
 	return p.purgeNames(ctx, slices.DeleteFunc(slices.Clone(p.scheduled()), func(text string) bool {
 		name, err := block.ParseName(text)
 		return err == nil && !name.MayMatch(matcher)
-	}))
+	}), 0)
 }
 
 // purgeNames purges scheduled files, and describes what remains. Those files stay scheduled. If the bucket cannot purge
@@ -75,7 +76,9 @@ func (p *purger) purge(ctx context.Context, matcher *table.Matcher) (remains []s
 //
 // A file that is purged between its scheduling and its change would be forgotten. So the caller must hold the rewrite
 // lock unless the files are gone, and the files of a segment in the head are left for a later call.
-func (p *purger) purgeNames(ctx context.Context, names []string) (remains []string, err error) {
+//
+// grace is zero, or the argument of [objstore.Catalog.PurgeVersionsAfter].
+func (p *purger) purgeNames(ctx context.Context, names []string, grace time.Duration) (remains []string, err error) {
 	unflushed := p.head.ClosedSegments()
 	var finished, unsupported []string
 	for _, text := range sortedUnion(names, p.state.get().UnsupportedPurges) {
@@ -84,7 +87,7 @@ func (p *purger) purgeNames(ctx context.Context, names []string) (remains []stri
 			continue
 		}
 
-		err := p.bucket.PurgeVersions(ctx, text)
+		err := p.purgeName(ctx, text, grace)
 		isUnsupported := errors.Is(err, errors.ErrUnsupported)
 		if err == nil || isUnsupported {
 			finished = append(finished, text)
@@ -104,6 +107,13 @@ func (p *purger) purgeNames(ctx context.Context, names []string) (remains []stri
 		})
 	}
 	return remains, errors.Join(err, ctx.Err())
+}
+
+func (p *purger) purgeName(ctx context.Context, name string, grace time.Duration) error {
+	if catalog, isCatalog := p.bucket.(objstore.Catalog); isCatalog {
+		return catalog.PurgeVersionsAfter(ctx, name, grace)
+	}
+	return p.bucket.PurgeVersions(ctx, name)
 }
 
 // sortedDifference returns a new slice with the strings of a that are not in b, which must be sorted.

@@ -263,7 +263,7 @@ func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 
 // purgeAll purges the old versions of all scheduled files. It needs the rewrite lock.
 func (db *DB) purgeAll(ctx context.Context) error {
-	remains, err := db.purger.purgeNames(ctx, db.purger.scheduled())
+	remains, err := db.purger.purgeNames(ctx, db.purger.scheduled(), 0)
 	if len(remains) > 0 {
 		db.options.Logger.Warn("old versions of deleted files remain in the bucket",
 			zap.Int("files", len(remains)), zap.String("first", remains[0]))

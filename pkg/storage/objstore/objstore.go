@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 const (
@@ -26,6 +27,9 @@ const (
 	// ScoresName is the directory of [Bucket.Scores].
 	ScoresName = "scores"
 )
+
+// MaxQueryDuration is how long compaction lets a query of another engine read a snapshot of a [Catalog].
+const MaxQueryDuration = 5 * time.Minute
 
 // Bucket stores Parquet files and seals under names that use slashes as separators. It is safe for concurrent use, and
 // every implementation passes the test suite in objstoretest.
@@ -122,6 +126,9 @@ type Catalog interface {
 	Identifier(object Object) []string
 	// ListOutside returns the blocks that this process has stored outside the tables. Other processes cannot see them.
 	ListOutside(ctx context.Context) ([]Object, error)
+	// PurgeVersionsAfter is [Bucket.PurgeVersions] for a name that has not changed for a grace period. It keeps the
+	// snapshots that were current within that period, so the queries that other engines have begun since can finish.
+	PurgeVersionsAfter(ctx context.Context, name string, grace time.Duration) error
 	// WriteStatus replaces the short text that a server shares with the others.
 	WriteStatus(ctx context.Context, shard int, status string) error
 	// ReadStatus returns the text of a server, which is empty if it has written none. A List that follows shows all that
