@@ -26,14 +26,16 @@ import (
 
 	driver "github.com/trinodb/trino-go-client/trino"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const (
 	maxConcurrentStatements = 4
+	maxAttempts             = 3
 	// statementTimeout includes the wait for the other statements. Trino takes a minute to notice a dead worker.
-	statementTimeout = 5 * time.Minute
+	statementTimeout = objstore.MaxQueryDuration
 	// retryTimeout is how long a request is repeated while the coordinator cannot be reached.
 	retryTimeout = 3 * time.Second
 	// pageBytes estimates the memory of the pages of a result that the driver has decoded and not yet returned.
@@ -149,7 +151,7 @@ func (c *Client) run(ctx context.Context, statement fragment, scan func(*sql.Row
 		return err
 	}
 
-	rows, err := connection.QueryContext(bounded, statement.text, statement.parameters...)
+	rows, err := start(bounded, connection, statement)
 	if err != nil {
 		return c.explain(ctx, err)
 	}
@@ -160,6 +162,19 @@ func (c *Client) run(ctx context.Context, statement fragment, scan func(*sql.Row
 		}
 	}
 	return c.explain(ctx, rows.Err())
+}
+
+// start returns when a statement has its first rows. Every statement sorts, so it has read all files by then. It starts
+// over if it cannot read one, because an erasure, retention or a server's start deletes old snapshots at once.
+func start(ctx context.Context, connection *sql.Conn, statement fragment) (*sql.Rows, error) {
+	for attempt := 1; ; attempt++ {
+		rows, err := connection.QueryContext(ctx, statement.text, statement.parameters...)
+		failure, isFromTrino := errors.AsType[*driver.ErrTrino](err)
+		isFromConnector := isFromTrino && strings.HasPrefix(failure.ErrorName, "ICEBERG_")
+		if !isFromConnector || attempt == maxAttempts {
+			return rows, err
+		}
+	}
 }
 
 // explain replaces an error of the driver. Trino's messages and a proxy's pages can quote the statement.

@@ -38,7 +38,7 @@ const firstPage = `{"id": "1", "nextUri": %q, "data": [[0, 1, 1]], "columns": [
 	{"name": "b", "type": "bigint", "typeSignature": {"rawType": "bigint"}},
 	{"name": "c", "type": "bigint", "typeSignature": {"rawType": "bigint"}}]}`
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -90,6 +90,24 @@ func expectUnavailable(t *testing.T, err error, want string) {
 	message := fmt.Sprint(err)
 	if !errors.Is(err, table.ErrUnavailable) || !strings.Contains(message, want) || strings.Contains(message, secret) {
 		t.Errorf("got %v, want ErrUnavailable with %q and without %q", err, want, secret)
+	}
+}
+
+func TestStatementStartsOverWithoutItsSnapshot(t *testing.T) {
+	for name, want := range map[string]int64{"ICEBERG_INVALID_METADATA": 3, "PERMISSION_DENIED": 1} {
+		var attempts atomic.Int64
+		client := open(t, serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost {
+				fmt.Fprintf(w, `{"id": "%d", "nextUri": "https://%s/first"}`, attempts.Add(1), r.Host)
+				return
+			}
+			fmt.Fprintf(w, `{"id": "1", "error": {"errorName": %q}}`, name)
+		})+"/iceberg")
+		_, err := client.Aggregate(t.Context(), privateQuery, someTables, nil)
+		expectUnavailable(t, err, name)
+		if got := attempts.Load(); got != want {
+			t.Errorf("%s: got %d attempts, want %d", name, got, want)
+		}
 	}
 }
 
