@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"encoding/json"
 	"math/bits"
 	"slices"
 )
@@ -28,11 +27,6 @@ type Bucket struct {
 	// Min is the least value that belongs to the bucket.
 	Min   int64 `json:"min"`
 	Count int64 `json:"count"`
-}
-
-// MarshalJSON writes an empty histogram as [], and not as null.
-func (h Histogram) MarshalJSON() ([]byte, error) {
-	return json.Marshal(append([]Bucket{}, h...))
 }
 
 // bucketWidth returns the width of the bucket of a value that is not negative.

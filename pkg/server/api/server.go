@@ -16,6 +16,7 @@ import (
 	"io"
 	"iter"
 	"net/http"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -184,14 +185,25 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 	writeBody(w, http.StatusOK, jsonMediaType, envelope[:split])
 	separator := ""
 	for _, group := range groups {
-		encoded, _ := json.Marshal(group) // A group always encodes.
-		if _, err := fmt.Fprintf(w, "%s%s", separator, encoded); err != nil {
+		if _, err := fmt.Fprintf(w, "%s%s", separator, encodeGroup(group)); err != nil {
 			return nil // The client has left.
 		}
 		separator = ","
 	}
 	_, _ = fmt.Fprintf(w, "%s\n", envelope[split:])
 	return nil
+}
+
+// encodeGroup writes an empty histogram as [], and not as null. A MarshalJSON method would double the cost of this.
+func encodeGroup(group table.Group) []byte {
+	group.Histograms = slices.Clone(group.Histograms)
+	for i, histogram := range group.Histograms {
+		if histogram == nil {
+			group.Histograms[i] = table.Histogram{}
+		}
+	}
+	encoded, _ := json.Marshal(group) // A group always encodes.
+	return encoded
 }
 
 func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {
