@@ -10,10 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,7 +21,6 @@ import (
 )
 
 const (
-	eventTypePrefix = "io.kubeflow.serving.inference."
 
 	// These are the numbers of events in flight. Those that arrive together share an fsync.
 	chatSenders    = 64
@@ -159,44 +156,10 @@ func send(ctx context.Context, url string, exchanges iter.Seq[*table.Exchange], 
 	return count, errors.Join(group.Wait(), ctx.Err())
 }
 
-// postEvent sends one event of an exchange in binary content mode, as the agent does.
 func postEvent(ctx context.Context, url string, x *table.Exchange, kind table.EventKind) error {
-	attributes := map[string]any{
-		"specversion":          "1.0",
-		"id":                   x.CorrelationID + "-" + string(kind),
-		"type":                 eventTypePrefix + string(kind),
-		"source":               x.Source,
-		"subject":              x.Path,
-		"correlationid":        x.CorrelationID,
-		"namespace":            x.Namespace,
-		"inferenceservicename": x.Service,
-		"agentinstance":        x.Agent,
-		traffic.TeamBy:         x.Metadata[traffic.TeamBy],
-	}
-	body, sentAt, sequence := x.Request, x.Time.Time(), x.RequestSequence
-	if kind == table.KindRequest {
-		attributes["httpmethod"] = x.Method
-		attributes["genairequestmodel"] = x.RequestModel
-	} else {
-		body, sequence = x.Response, x.ResponseSequence
-		sentAt = sentAt.Add(time.Duration(*x.DurationMS) * time.Millisecond)
-		attributes["statuscode"] = x.Status
-		attributes["durationms"] = *x.DurationMS
-		attributes["genairesponsemodel"] = x.Model
-		attributes["genaiinputtokens"] = *x.InputTokens
-		attributes["genaioutputtokens"] = *x.OutputTokens
-		attributes["genaifinishreasons"] = x.FinishReason
-	}
-	attributes["time"] = sentAt.Format(time.RFC3339Nano)
-	attributes["agentsequence"] = fmt.Sprintf("%012d", sequence)
-
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
+	request, err := traffic.NewEventRequest(ctx, url, x, kind)
 	if err != nil {
 		return err
-	}
-	request.Header.Set("Content-Type", x.RequestType)
-	for name, value := range attributes {
-		request.Header.Set("Ce-"+name, fmt.Sprint(value))
 	}
 	_, err = do(request)
 	return err
