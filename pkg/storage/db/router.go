@@ -18,8 +18,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes].
-const DefaultTrinoMinBytes = 128 << 20
+// DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about eight million short chats, for which a
+// report takes the embedded engine over ten seconds of CPU time. Trino needs many times that: see make bench-trino.
+const DefaultTrinoMinBytes = 4 << 30
 
 // Trino answers queries over tables of an [objstore.Catalog], as [table.Querier] does over their rows. exchanges and
 // scores have the identifiers of those tables.
