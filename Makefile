@@ -96,6 +96,14 @@ neighbours: ## Test with real model servers, query engines and trace backends. I
 	@./test/neighbours/install.sh bin/neighbours
 	$(call go-test,test/neighbours) -tags=neighbours -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
+trino-flags = -tags=trino -v -count=1 -timeout=1h . -installed=$(CURDIR)/bin/trino
+install-trino = ./hack/install-trino.sh bin/trino && go -C cmd/sidenote-table build -o $(CURDIR)/bin/trino .
+
+.PHONY: trino
+trino: ## Test with Trino, two workers, a catalog and two table servers. Needs Linux, Maven and micromamba.
+	$(install-trino)
+	$(call go-test,cmd/sidenote-table/trino) $(trino-flags)
+
 .PHONY: llminferenceservice
 llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
 	$(call go-test,test/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
@@ -200,6 +208,11 @@ bench-usage: ## Measure the CPU time of a month's usage report against DuckDB's,
 	python3 -m venv bin/duckdb
 	bin/duckdb/bin/pip install --quiet duckdb==2.0.1
 	PATH="$(CURDIR)/bin/duckdb/bin:$$PATH" go run ./test/tablebench -builds current -workloads usage -reuse-tables
+
+.PHONY: bench-trino
+bench-trino: ## Measure a month's usage report on Trino against the embedded engine. Needs what trino needs, and 16 GB.
+	$(install-trino)
+	go -C cmd/sidenote-table/trino test -run='^$$' -bench=Month -benchtime=1x $(trino-flags)
 
 .PHONY: bench-tail
 bench-tail: ## Measure the time from a response to its line in sidenote tail, through sidenote dev.

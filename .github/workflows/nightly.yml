@@ -16,7 +16,7 @@ jobs:
       matrix:
         # GitHub ends a job after six hours, so the suites are divided. test/ci checks that none is missing.
         suites:
-        - cross vulncheck kafka scale
+        - cross vulncheck kafka trino scale
         - fuzz soak
         - neighbours llminferenceservice
         - quickstart-cluster manifests e2e bench-check

@@ -38,6 +38,7 @@ var notInCI = map[string]string{
 	"bench-phoenix":  "only measures",
 	"bench-table":    "only measures",
 	"bench-tail":     "only measures",
+	"bench-trino":    "only measures",
 	"bench-usage":    "only measures",
 	"bench-vllm":     "only measures",
 	"compare-kserve": "only measures",

@@ -9,7 +9,6 @@ package trino_test
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,26 +17,23 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	_ "github.com/apache/iceberg-go/io/gocloud"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/google/uuid"
 
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/trino"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // clockChange is when the clocks of Berlin go back from 03:00 to 02:00.
@@ -50,24 +46,13 @@ type fixture struct {
 	exchanges, scores [][]string
 }
 
-func mustGetenv(t *testing.T, name string) string {
-	t.Helper()
-	value := os.Getenv(name)
-	if value == "" {
-		t.Fatalf("%s is not set: run make trino", name)
-	}
-	return value
-}
-
 func newFixture(t *testing.T, exchanges, scores table.Rows) *fixture {
 	t.Helper()
-	namespace := "test_" + strings.ToLower(rand.Text())
-	address := mustGetenv(t, "SIDENOTE_TEST_CATALOG") + "&namespace=" + namespace
-	bucket, err := icebergbucket.Open(t.Context(), address, objstore.NewDirectory(t.TempDir(), fsync.None{}), nil)
-	check(t, err)
+	namespace := newNamespace()
+	bucket := openBucket(t, namespace)
 	f := &fixture{
 		Engine:    query.NewEngine(querytest.RowsSource(exchanges)),
-		client:    open(t, mustGetenv(t, "SIDENOTE_TEST_TRINO")),
+		client:    open(t, lab.trinoURL()),
 		exchanges: flush(t, bucket, namespace, exchanges),
 		scores:    flush(t, bucket.Scores(), namespace+"_scores", scores),
 	}
@@ -76,7 +61,7 @@ func newFixture(t *testing.T, exchanges, scores table.Rows) *fixture {
 }
 
 // flush returns the table of each file that it writes.
-func flush(t *testing.T, bucket objstore.Bucket, namespace string, rows table.Rows) (tables [][]string) {
+func flush(t testing.TB, bucket objstore.Bucket, namespace string, rows table.Rows) (tables [][]string) {
 	t.Helper()
 	plans, err := block.PlanFlush(t.Context(), rows, storetest.TeamAttribute, uuid.Must(uuid.NewV7()))
 	check(t, err)
@@ -280,7 +265,7 @@ func TestExtremes(t *testing.T) {
 }
 
 func TestFailureHidesValues(t *testing.T) {
-	client := open(t, mustGetenv(t, "SIDENOTE_TEST_TRINO"))
+	client := open(t, lab.trinoURL())
 	_, err := client.Aggregate(t.Context(), privateQuery, someTables, nil)
 	expectUnavailable(t, err, "SCHEMA_NOT_FOUND")
 }
@@ -288,7 +273,7 @@ func TestFailureHidesValues(t *testing.T) {
 // newProxy returns a handler that forwards to Trino, as a gateway that ends TLS does.
 func newProxy(t *testing.T) (proxy *httputil.ReverseProxy, catalogPath string) {
 	t.Helper()
-	server, err := url.Parse(mustGetenv(t, "SIDENOTE_TEST_TRINO"))
+	server, err := url.Parse(lab.trinoURL())
 	check(t, err)
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
@@ -349,21 +334,16 @@ func TestCallerCancelsStatement(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v, want the error of the context", err)
 	}
-	server := strings.TrimSuffix(mustGetenv(t, "SIDENOTE_TEST_TRINO"), catalogPath)
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server+"/v1/query/"+<-ids, nil)
-	check(t, err)
-	request.Header.Set("X-Trino-User", "sidenote")
+	id := <-ids
 	// Trino ends a query a moment after the request to do so.
 	var info struct {
 		State     string
 		ErrorCode struct{ Name string }
 	}
-	for info.State != "FAILED" && info.State != "FINISHED" {
-		time.Sleep(100 * time.Millisecond)
-		response, err := http.DefaultClient.Do(request)
-		check(t, err)
-		check(t, errors.Join(json.NewDecoder(response.Body).Decode(&info), response.Body.Close()))
-	}
+	agenttest.Eventually(t, "the end of the query", func() bool {
+		check(t, lab.get("/v1/query/"+id, &info))
+		return info.State == "FAILED" || info.State == "FINISHED"
+	})
 	if info.ErrorCode.Name != "USER_CANCELED" {
 		t.Errorf("Trino says %+v, want USER_CANCELED", info)
 	}
