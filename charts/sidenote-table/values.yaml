@@ -8,7 +8,6 @@ catalog: ""
 
 # The URL of a Trino that answers charts and reports over many rows, such as
 # https://sidenote@trino.example.com:8443/company. The path is Trino's name for the catalog.
-# Experimental: a report can fail while files are merged.
 trino: ""
 
 # The name of a Secret with environment variables for the table server, such as ICEBERG_CREDENTIAL,

@@ -43,7 +43,7 @@ func renderCLI(out *bytes.Buffer) error {
 		"| 2 | It could not run or finish, for example because of an invalid flag or an unreachable server |\n\n" +
 		"The table server's image contains `sidenote-table`, which has the same commands except " +
 		"`check`, `dev` and `ui`, and none of kubectl's flags. " +
-		"It adds `--bucket` and `--catalog` to `table`, and accepts a bucket URL in `--from`: " +
+		"It adds `--bucket`, `--catalog` and `--trino` to `table`, and accepts a bucket URL in `--from`: " +
 		"see [buckets](../install/inference-table.md#store-the-files-in-a-bucket) " +
 		"and [Iceberg catalogs](../guides/iceberg-catalog.md).\n\n")
 

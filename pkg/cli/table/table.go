@@ -128,8 +128,7 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 	}
 	if backends.OpenTrino != nil {
 		flags.StringVar(&o.trinoURL, "trino", "",
-			"`URL` of a Trino that answers charts and reports over many rows (experimental: a report can fail "+
-				"while files are merged): https://[USER@]HOST:PORT/CATALOG, "+
+			"`URL` of a Trino that answers charts and reports over many rows: https://[USER@]HOST:PORT/CATALOG, "+
 				"where CATALOG is Trino's name for --catalog. Set TRINO_PASSWORD or TRINO_TOKEN to authenticate, "+
 				"and TRINO_CA_CERTS to the PEM of a private CA")
 		flags.Int64Var(&o.server.DB.TrinoMinBytes, "trino-min-bytes", db.DefaultTrinoMinBytes, "for tests with few rows")
