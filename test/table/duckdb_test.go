@@ -24,11 +24,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const inferenceTableGuide = "../../docs/guides/inference-table.md"
+const inferenceTableGuide = "../../docs/guides/sql.md"
 
 var sqlCodeBlock = regexp.MustCompile("(?s)```sql\n(.*?)```")
 
-// TestDocumentedQueries runs every SQL code block of the inference table guide in DuckDB.
+// TestDocumentedQueries runs every SQL code block of the SQL guide in DuckDB.
 func TestDocumentedQueries(t *testing.T) {
 	server := newTestServer(t)
 	server.addEvents(sampleEvents(time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC))...)
