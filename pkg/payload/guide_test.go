@@ -21,7 +21,10 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-const guidePath = "../../docs/guides/language-models.md"
+const (
+	guidePath     = "../../docs/guides/language-models.md"
+	referencePath = "../../docs/reference/llm-apis.md"
+)
 
 // serverFileHeader matches the comments at the start of each file in testdata/servers. They name the server, what a
 // client must send to get the usage of a stream, a note for the guide, and the source of the format.
@@ -47,7 +50,7 @@ func serverResponses(t *testing.T) map[string]payload.Metadata {
 	return responses
 }
 
-// TestGuideServerTable verifies that the guide's table of servers matches the test data.
+// TestGuideServerTable verifies that the documented table of servers matches the test data.
 func TestGuideServerTable(t *testing.T) {
 	reportedCounts := make(map[string][4]bool) // by file, in the order of tokenCounts
 	for position, metadata := range serverResponses(t) {
@@ -74,8 +77,8 @@ func TestGuideServerTable(t *testing.T) {
 		}
 		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", header[1], header[2], strings.Join(counts, ", "), header[3])
 	}
-	if !strings.Contains(readFile(t, guidePath), "\n"+table.String()+"\n") {
-		t.Errorf("%s lacks this table:\n%s", guidePath, &table)
+	if !strings.Contains(readFile(t, referencePath), "\n"+table.String()+"\n") {
+		t.Errorf("%s lacks this table:\n%s", referencePath, &table)
 	}
 }
 
