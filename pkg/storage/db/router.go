@@ -18,8 +18,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about eight million short chats, for which a
-// report takes the embedded engine over ten seconds of CPU time. Trino needs many times that: see make bench-trino.
+// DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about eight million short chats. For three
+// million, make bench-trino measured 8 s of CPU time in the embedded engine, and 132 s in Trino's workers.
 const DefaultTrinoMinBytes = 4 << 30
 
 // Trino answers queries over tables of an [objstore.Catalog], as [table.Querier] does over their rows. exchanges and
