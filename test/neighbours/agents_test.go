@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/shopmodel"
 )
 
 var recordingPath = flag.String("record-agents", "", "`file` to which TestAgentFrameworks writes the agents' requests")

@@ -20,8 +20,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/shopmodel"
 )
 
 const chatsGuide = "../../docs/guides/export.md"

@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/shopmodel"
 )
 
 var screenshotDir = flag.String("screenshots", "", "`directory` in which TestScreenshots saves the images of the docs")

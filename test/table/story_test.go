@@ -25,8 +25,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/shopmodel"
 )
 
 // The refund for a kettle in the recording, and what it should have been. A tool returned the price in cents.
