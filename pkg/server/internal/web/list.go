@@ -269,6 +269,7 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		Tokens:   formatExchangeTokens(latest),
 		Tags:     newRowTags(filter, latest, hasSeveralServices),
 	}
+	latest.Input = listInput(latest)
 	latest.Output = listOutput(latest)
 	latest.Path = table.Excerpt(latest.Path)
 	if conversation.Turns == 1 {

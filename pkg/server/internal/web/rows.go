@@ -103,17 +103,33 @@ func cellViews(cells []rows.Cell, limit int) []cellView {
 	return views
 }
 
+// inputsAsOutputs renames the fields of a predictive request, whose values have the same form as a response's.
+var inputsAsOutputs = strings.NewReplacer(`"instances"`, `"predictions"`, `"inputs"`, `"outputs"`)
+
+// listInput returns the first values of a predictive request, because the JSON around them is alike in every row.
+func listInput(x *table.Exchange) string {
+	if !isLLMExchange(x) {
+		if values := payload.Prediction(inputsAsOutputs.Replace(x.Input)); values != "" {
+			return table.Excerpt(values)
+		}
+	}
+	return x.Input
+}
+
 // listOutput returns the text for the output of an exchange in the list. Of a predictive model that is the prediction,
 // which the rest of the response would push out of sight. An LLM's answer stays as it is, even if it looks like one.
 func listOutput(x *table.Exchange) string {
-	family := payload.ForPath(x.Path).Family()
-	isLLM := family == payload.FamilyLLM || family == payload.FamilyAgent || x.FinishReason != ""
-	if !isLLM && !x.HasFailed() {
+	if !isLLMExchange(x) && !x.HasFailed() {
 		if prediction := payload.Prediction(x.Output); prediction != "" {
 			return table.Excerpt(prediction)
 		}
 	}
 	return withoutBold(x.Output)
+}
+
+func isLLMExchange(x *table.Exchange) bool {
+	family := payload.ForPath(x.Path).Family()
+	return family == payload.FamilyLLM || family == payload.FamilyAgent || x.FinishReason != ""
 }
 
 // listedAttributes returns the sorted names of the metadata attributes that are worth filtering and grouping by.

@@ -80,6 +80,7 @@ func TestListShowsPrediction(t *testing.T) {
 	assertEqual(t, "outputs", p.findAll(`<p class="row-output">([^<]*)`), []string{
 		`{"predictions":[1]}`, "p: " + strings.Repeat("0.1235, ", 8) + "…", "[0.8, 0.2]",
 	})
+	assertEqual(t, "inputs", p.findAll(`class="row-input"[^>]*>([^<]*)`), []string{"Answer as JSON", "{}", "[1, 2]"})
 	p.assertContains("team=loans")
 	p.assertLacks("featurenames", "income")
 }
