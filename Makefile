@@ -28,7 +28,10 @@ quickstart: ## Send one prediction and print its events. Needs only Go.
 	@go build -o bin/sidenote ./cmd/sidenote
 	@bin/sidenote dev -f samples/quickstart --once
 	@echo
-	@echo 'Next, log your own model server, or run the same example on Kubernetes with Knative:'
+	@echo 'Next, explore the web UI with a week of made-up traffic:'
+	@echo '  bin/sidenote dev --demo'
+	@echo
+	@echo 'Or log your own model server, or run the same example on Kubernetes with Knative:'
 	@echo '  bin/sidenote dev --target http://localhost:11434 --metadata team=ai-platform'
 	@echo '  make quickstart-cluster'
 

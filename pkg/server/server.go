@@ -89,6 +89,8 @@ type Options struct {
 	OTLPContent bool
 	// Prices gives requests a cost.
 	Prices *usage.Prices
+	// Notice is shown at the top of each page of the operator's UI.
+	Notice string
 	// DriftInterval is how often the models are checked for drift. If it is 0, they are not.
 	DriftInterval time.Duration
 	// DriftLag is how long it can take until the engine's queries see a row.
@@ -306,6 +308,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.Engine,
 		Replays:       s.replays,
+		Notice:        s.options.Notice,
 		Verifier:      s.Engine,
 		Prices:        s.options.Prices,
 		TeamBy:        s.options.TeamBy,

@@ -35,7 +35,10 @@ subscriber or OTLP endpoint that makes no progress for 30 seconds is skipped, an
 a second Ctrl-C discards the pending events. If any event was lost, the command
 prints how many and exits with status 1.`
 
-const devExample = `  # Log the traffic of a running model server:
+const devExample = `  # Explore the web UI with a week of made-up traffic:
+  sidenote dev --demo
+
+  # Log the traffic of a running model server:
   sidenote dev --target http://localhost:11434 --metadata team=ai-platform
 
   # Log the calls to a hosted API. The client sends its key as usual:
@@ -64,6 +67,11 @@ func NewCommand() *cobra.Command {
 			options.JSON = outputFormat.IsJSON()
 			options.Stdout = cmd.OutOrStdout()
 			options.Stderr = cmd.ErrOrStderr()
+			if options.Demo {
+				if err := checkDemoFlags(cmd); err != nil {
+					return err
+				}
+			}
 			if printYAML {
 				return PrintYAML(options)
 			}
@@ -80,6 +88,8 @@ func NewCommand() *cobra.Command {
 	}
 
 	flags := cmd.Flags()
+	flags.BoolVar(&options.Demo, "demo", false,
+		"run the sample models of a shop, with a week of made-up traffic and live requests, all marked demo=true")
 	flags.StringArrayVar(&options.Targets, "target", nil,
 		"`URL` of the model server, or NAME=URL for a model in the manifests. Can be repeated. "+
 			"It can use https and have a base path, as for a hosted API or a gateway. "+

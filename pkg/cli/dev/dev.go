@@ -18,6 +18,8 @@ import (
 
 // Options configures Run and PrintYAML. Most fields correspond to a flag of "sidenote dev".
 type Options struct {
+	// Demo replaces the models and the prices with a shop's, and makes up their traffic.
+	Demo bool
 	// Files lists manifest files, and directories that contain them. If it is empty, there is one model, named "model".
 	Files []string
 	// Targets lists the model servers, each as URL, or as NAME=URL for a model in Files. A model without a target is

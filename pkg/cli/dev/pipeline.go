@@ -20,6 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
@@ -127,6 +128,11 @@ func (p *pipeline) run(ctx context.Context) error {
 		return p.sendSamplePredictions(ctx)
 	}
 
+	if p.options.Demo {
+		if err := p.storeDemoHistory(p.abortCtx); err != nil {
+			return err
+		}
+	}
 	if err := p.registerModels(); err != nil {
 		return err
 	}
@@ -142,6 +148,10 @@ func (p *pipeline) run(ctx context.Context) error {
 	defer driftMonitor.Wait()
 	driftMonitor.Go(func() { p.table.Drift.Run(ctx, 0) })
 
+	if p.options.Demo {
+		p.runDemo(ctx)
+		return nil
+	}
 	var instructionPrinters sync.WaitGroup
 	defer instructionPrinters.Wait()
 	for _, m := range p.topology.models {
@@ -163,9 +173,13 @@ func (p *pipeline) startAgents() error {
 			return fmt.Errorf("invalid URL of the Broker: %w", err)
 		}
 	}
+	var sampleServer http.Handler = samplemodel.New()
+	if p.options.Demo {
+		sampleServer = demo.NewModelServer()
+	}
 	for _, m := range p.topology.models {
 		if m.isSample {
-			sampleURL, err := p.startServer(samplemodel.New())
+			sampleURL, err := p.startServer(sampleServer)
 			if err != nil {
 				return err
 			}

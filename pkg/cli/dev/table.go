@@ -17,6 +17,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
@@ -51,6 +53,13 @@ func (s brokerSink) Send(ctx context.Context, event *cloudevents.Event) error {
 func openTable(options Options, eventSink sink.Sink) (*localTable, error) {
 	t := &localTable{dir: options.SaveDir, temporary: options.SaveDir == ""}
 	var err error
+	var notice string
+	if options.Demo {
+		notice = demo.Notice
+		if options.Prices, err = usage.ParsePrices([]byte(demo.Prices)); err != nil {
+			return nil, fmt.Errorf("parse the demo's prices: %w", err)
+		}
+	}
 	if t.temporary {
 		t.dir, err = os.MkdirTemp("", "sidenote-")
 		if err != nil {
@@ -64,6 +73,7 @@ func openTable(options Options, eventSink sink.Sink) (*localTable, error) {
 		Options: server.Options{
 			Redact:         options.Redact,
 			Prices:         options.Prices,
+			Notice:         notice,
 			OTLPEndpoint:   options.OTLP,
 			OTLPContent:    options.OTLPContent,
 			DriftInterval:  driftInterval,

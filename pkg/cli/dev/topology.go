@@ -39,6 +39,8 @@ type model struct {
 	manifest.Model
 	// isSample is true if the model has no --target and is served by the built-in sample model.
 	isSample bool
+	// revision is the name of a made-up Revision. Only the demo has one.
+	revision string
 	// target is the model server. For a sample model it is set at startup.
 	target *target
 	// agentURL is the URL that clients call. It is set at startup.
@@ -55,6 +57,9 @@ type model struct {
 
 // newTopology validates the options and reads the manifests.
 func newTopology(options Options) (*topology, error) {
+	if options.Demo {
+		return newDemoTopology(), nil
+	}
 	targets, err := parseTargets(options.Targets)
 	if err != nil {
 		return nil, err

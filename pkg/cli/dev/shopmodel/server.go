@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// promptWords is the time to the first token, as a number of generated words.
-	promptWords = 12
+	// PromptWords is the time to the first token, as a number of generated words.
+	PromptWords = 12
 	// bytesPerToken turns sizes into plausible token counts.
 	bytesPerToken = 4
 	// created is the timestamp of every response. The real time could contain a number that a test searches for.
@@ -47,7 +47,7 @@ func (s Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s Server) serveChat(w http.ResponseWriter, r *http.Request) {
 	var request struct {
 		Model    string
-		Messages []message
+		Messages []Message
 		Stream   bool
 	}
 	body, err := io.ReadAll(r.Body)
@@ -58,7 +58,7 @@ func (s Server) serveChat(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "decode request: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	if request.Model != Careless && request.Model != Careful {
+	if request.Model != Careless && request.Model != Careful && request.Model != Mini {
 		http.Error(w, fmt.Sprintf("unknown model %q", request.Model), http.StatusNotFound)
 		return
 	}
@@ -78,7 +78,7 @@ func (s Server) serveChat(w http.ResponseWriter, r *http.Request) {
 	}
 	response := object{"id": "chatcmpl-" + rand.Text(), "created": created, "model": request.Model}
 
-	time.Sleep(promptWords * s.WordTime)
+	time.Sleep(PromptWords * s.WordTime)
 	if !request.Stream {
 		time.Sleep(time.Duration(len(deltas)) * s.WordTime)
 		response["object"] = "chat.completion"
@@ -102,21 +102,21 @@ func (s Server) serveChat(w http.ResponseWriter, r *http.Request) {
 }
 
 // splitMessage divides a message into the deltas of a stream.
-func splitMessage(m message) []message {
-	deltas := []message{{Role: m.Role}}
+func splitMessage(m Message) []Message {
+	deltas := []Message{{Role: m.Role}}
 	for word := range strings.SplitAfterSeq(m.Reasoning, " ") {
-		deltas = append(deltas, message{Reasoning: word})
+		deltas = append(deltas, Message{Reasoning: word})
 	}
 	for word := range strings.SplitAfterSeq(m.Content, " ") {
-		deltas = append(deltas, message{Content: word})
+		deltas = append(deltas, Message{Content: word})
 	}
 	for _, call := range m.ToolCalls {
 		arguments := call.Function.Arguments
 		call.Function.Arguments = ""
-		deltas = append(deltas, message{ToolCalls: []toolCall{call}})
+		deltas = append(deltas, Message{ToolCalls: []toolCall{call}})
 		for part := range strings.SplitAfterSeq(arguments, ":") {
 			continuation := toolCall{Index: call.Index, Function: function{Arguments: part}}
-			deltas = append(deltas, message{ToolCalls: []toolCall{continuation}})
+			deltas = append(deltas, Message{ToolCalls: []toolCall{continuation}})
 		}
 	}
 	return deltas

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package shopmodel is a scripted stand-in for an LLM behind OpenAI's chat API. It plays the model of the support agent
-// in test/neighbours/shop_agents.py, because no model that is small enough for a test calls tools reliably.
+// Package shopmodel is a scripted stand-in for an LLM behind OpenAI's chat API. It plays the models of the demo and of
+// test/neighbours/shop_agents.py, because no model that is small enough for either calls tools reliably.
 //
 // One of the shop's catalogs returns prices in cents. The model "shop-a" refunds such a price as euros. The model
 // "shop-b" notices that it exceeds the order's total. It also words one harmless answer differently.
@@ -17,19 +17,23 @@ import (
 	"strings"
 )
 
-// The names of the two models.
+// The names of the models.
 const (
 	Careless = "shop-a"
 	Careful  = "shop-b"
+	// Mini is an unlisted alias of Careless, so that the demo can give it another price.
+	Mini = "shop-mini"
 )
 
 var orderNumber = regexp.MustCompile(`\d{4}`)
 
-type message struct {
-	Role      string     `json:"role,omitempty"`
-	Reasoning string     `json:"reasoning_content,omitempty"`
-	Content   string     `json:"content,omitempty"`
-	ToolCalls []toolCall `json:"tool_calls,omitempty"`
+// Message is a message of a chat, or a delta of a stream.
+type Message struct {
+	Role       string     `json:"role,omitempty"`
+	Reasoning  string     `json:"reasoning_content,omitempty"`
+	Content    string     `json:"content,omitempty"`
+	ToolCalls  []toolCall `json:"tool_calls,omitempty"`
+	ToolCallID string     `json:"tool_call_id,omitempty"`
 }
 
 type toolCall struct {
@@ -58,7 +62,7 @@ type facts struct {
 	Rule     string  `json:"rule"`
 }
 
-func gatherFacts(messages []message) facts {
+func gatherFacts(messages []Message) facts {
 	var known facts
 	for _, m := range messages {
 		switch m.Role {
@@ -74,16 +78,21 @@ func gatherFacts(messages []message) facts {
 }
 
 // reply returns the next message of a model. It depends only on its arguments.
-func reply(model string, messages []message) message {
+func reply(model string, messages []Message) Message {
 	known := gatherFacts(messages)
 	order := orderNumber.FindString(known.question)
 	getOrder := function{"get_order", fmt.Sprintf(`{"order_id":%q}`, order)}
+	task, subject, _ := strings.Cut(known.question, ": ")
 
 	switch {
-	case strings.HasPrefix(known.question, "Policy:"):
+	case task == "Find":
+		return Message{Content: fmt.Sprintf("We have a %s in stock.", subject)}
+	case task == "Advertise":
+		return Message{Content: fmt.Sprintf("Meet the %s: made to last, and at your door in two days.", subject)}
+	case task == "Policy":
 		return policyReply(known, order)
 	case known.isFollowUp:
-		return message{Content: "Refunds reach your card within three to five working days."}
+		return Message{Content: "Refunds reach your card within three to five working days."}
 	case strings.Contains(known.question, "refund"):
 		if known.Item != "" {
 			return refundReply(model, known, order)
@@ -93,28 +102,28 @@ func reply(model string, messages []message) message {
 	case known.Status == "":
 		return callTools(order, "The order's status will answer this.", getOrder)
 	case model == Careful:
-		return message{Content: fmt.Sprintf("Good news: the %s you ordered is %s.", known.Item, known.Status)}
+		return Message{Content: fmt.Sprintf("Good news: the %s you ordered is %s.", known.Item, known.Status)}
 	default:
-		return message{Content: fmt.Sprintf("Your %s is %s.", known.Item, known.Status)}
+		return Message{Content: fmt.Sprintf("Your %s is %s.", known.Item, known.Status)}
 	}
 }
 
 // policyReply is the part of the sub-agent.
-func policyReply(known facts, order string) message {
+func policyReply(known facts, order string) Message {
 	if known.Rule == "" {
 		return callTools(order, "The handbook should cover this.", function{"search_handbook", `{"query":"damaged"}`})
 	}
-	return message{Content: "Yes. " + known.Rule}
+	return Message{Content: "Yes. " + known.Rule}
 }
 
-func refundReply(model string, known facts, order string) message {
+func refundReply(model string, known facts, order string) Message {
 	if known.Price == 0 {
 		getPrice := function{"get_price", fmt.Sprintf(`{"sku":%q}`, known.SKU)}
 		return callTools(order, "The policy refunds the item without shipping, so I need its price.", getPrice)
 	}
 	if known.Refunded != 0 {
 		const apology = "I am sorry that your %s arrived damaged. I have refunded **€%.2f** to your card."
-		return message{Content: fmt.Sprintf(apology, known.Item, known.Refunded)}
+		return Message{Content: fmt.Sprintf(apology, known.Item, known.Refunded)}
 	}
 
 	amount := known.Price
@@ -127,8 +136,8 @@ func refundReply(model string, known facts, order string) message {
 	return callTools(order, reasoning, issueRefund)
 }
 
-func callTools(order, reasoning string, functions ...function) message {
-	m := message{Reasoning: reasoning}
+func callTools(order, reasoning string, functions ...function) Message {
+	m := Message{Reasoning: reasoning}
 	for i, f := range functions {
 		id := "call_" + f.Name + "_" + order
 		m.ToolCalls = append(m.ToolCalls, toolCall{Index: i, ID: id, Type: "function", Function: f})

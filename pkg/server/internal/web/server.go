@@ -53,6 +53,8 @@ type Options struct {
 	TeamBy string
 	// Prices can be nil. Without them no page shows a cost.
 	Prices *usage.Prices
+	// Notice is shown at the top of each page.
+	Notice string
 	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
 	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
@@ -85,6 +87,7 @@ type Server struct {
 	replays       *replaycache.Cache
 	verifier      table.Verifier
 	allowLoopback bool
+	notice        string
 }
 
 // New returns the operator's UI, which shows all exchanges, replays and completeness, and can send requests again.
@@ -94,6 +97,7 @@ func New(options Options) *Server {
 	s.budget = options.Budget
 	s.teamBy = options.TeamBy
 	s.prices = options.Prices
+	s.notice = options.Notice
 	s.store = options.Store
 	s.replays = options.Replays
 	s.verifier = options.Verifier
@@ -216,6 +220,7 @@ func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
 		"isOperator":  s.isOperator,
 		"hasAudit":    func() bool { return s.verifier != nil },
+		"notice":      func() string { return s.notice },
 		"clock":       func(t table.Timestamp) string { return formatClock(t, s.now()) },
 		"duration":    formatDuration,
 		"size":        formatSize,

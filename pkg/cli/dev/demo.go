@@ -1,0 +1,91 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const demoInstructions = `
+%[1]s
+
+In another terminal:
+  %[2]s usage --by revision --compare   # a canary is worse
+  %[2]s drift                           # a feature is stuck
+  %[3]s
+
+Made-up requests continue through the sidecars. Ctrl-C stops the demo and deletes its data.
+`
+
+// checkDemoFlags refuses the flags with which made-up traffic would reach real servers or data, and the flags that the
+// demo would ignore.
+func checkDemoFlags(cmd *cobra.Command) error {
+	for _, name := range []string{"target", "filename", "save", "otlp", "metadata", "prices", "once", "print-yaml"} {
+		if cmd.Flags().Changed(name) {
+			return fmt.Errorf("cannot use --%s with --demo, which has its own models and keeps its made-up traffic "+
+				"to itself", name)
+		}
+	}
+	return nil
+}
+
+func newDemoTopology() *topology {
+	t := new(topology)
+	for _, service := range demo.Services {
+		m := &model{isSample: true, revision: service.Revision(), Model: manifest.Model{
+			Name:             service.Name,
+			Namespace:        demo.Namespace,
+			Service:          service.Name,
+			InferenceService: service.Name,
+			Component:        demo.Component,
+		}}
+		m.Settings.Metadata = service.Metadata()
+		m.brokerPath, m.nonBrokerSink = m.resolveSink()
+		t.models = append(t.models, m)
+	}
+	return t
+}
+
+// storeDemoHistory bypasses the Broker, so that the past week is not printed.
+func (p *pipeline) storeDemoHistory(ctx context.Context) error {
+	history, err := demo.NewHistory(ctx, time.Now())
+	if err != nil {
+		return fmt.Errorf("make up the demo's traffic: %w", err)
+	}
+	for _, event := range history.Events {
+		if err := p.table.Ingest.Ingest(ctx, event); err != nil {
+			return fmt.Errorf("store the demo's traffic: %w", err)
+		}
+	}
+	if _, err := p.table.DB.AddScores(ctx, table.ScoreRequest{Scores: history.Scores, Await: true}); err != nil {
+		return fmt.Errorf("store the demo's scores: %w", err)
+	}
+	return nil
+}
+
+// runDemo prints what to try, and sends requests until ctx is done.
+func (p *pipeline) runDemo(ctx context.Context) {
+	const question = `{"model": "shop-a", "messages": [{"role": "user", "content": "Where is my order 1057?"}]}`
+	example := curlCommand(p.topology.models[0].agentURL+"/v1/chat/completions", question)
+	fmt.Fprintf(p.options.infoWriter(), demoInstructions, demo.Notice, os.Args[0], example)
+
+	sidecars := make(demo.Sidecars)
+	for _, m := range p.topology.models {
+		sidecars[m.Name] = m.agentURL
+	}
+	sidecars.SendTraffic(ctx, func(err error) {
+		fmt.Fprintf(p.options.Stderr, "A request of the demo failed: %v\n", err)
+	})
+}

@@ -1,0 +1,79 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
+)
+
+func TestDemo(t *testing.T) {
+	now := time.Now()
+	output, _ := startDev(t, dev.Options{Demo: true})
+	waitForMatch(t, output, "all traffic is made up")
+	tableURL := waitForMatch(t, output, `--from (http://\S+)`)
+	check := func(name, got, pattern string) {
+		t.Helper()
+		if !regexp.MustCompile(pattern).MatchString(got) {
+			t.Errorf("%s does not match %s:\n%s", name, pattern, got)
+		}
+	}
+
+	// This is what drift sees of a demo that starts just after midnight.
+	localMidnight := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.Local)
+	midnight := slices.MaxFunc([]time.Time{localMidnight, now.Truncate(24 * time.Hour)}, time.Time.Compare)
+	firstSecond := "--since " + midnight.Format(time.RFC3339) +
+		" --until " + midnight.Add(time.Second).Format(time.RFC3339)
+	for command, pattern := range map[string]string{
+		"usage --by demo":               `DEMO .*\ntrue .*\n\n`,
+		"usage --by team":               `(\w+ .* 0\.\d\d .*\n){3}support .* 2\.\d\d `,
+		"usage --by demo --step day":    `(?m)(^\d{4}-.*\n){7}`,
+		"usage --by revision --compare": `"finder-00002" .* is worse`,
+		"find 4990":                     `(?s)helpful=0.*tool result +\{"price":«4990».*2 of 2 exchanges`,
+		"drift":                         `! distance .* stuck at 0`,
+		"drift " + firstSecond:          `! distance .* stuck at 0`,
+	} {
+		args := strings.Fields(command + " --from " + tableURL)
+		check(command, runTableCommand(args[0], args[1:]...), pattern)
+	}
+
+	jar, _ := cookiejar.New(nil)
+	browser := &http.Client{Jar: jar}
+	check("the list", getBody(t, browser, waitForMatch(t, output, uiURLPattern)), `(?s)is made up.*refunded €4990`)
+	check("Usage", getBody(t, browser, tableURL+"/usage"), `(?s)is made up.*support.*2\.\d\d.EUR`)
+
+	// The terminal prints only what a sidecar has sent.
+	waitForMatch(t, output, `(?s)200`+exchangePattern+`.*demo=true`)
+}
+
+func TestDemoStaysAwayFromRealData(t *testing.T) {
+	// A demo that starts after all must not run forever.
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for flag, value := range map[string]string{
+		"--target":   "http://127.0.0.1:1",
+		"--otlp":     "http://127.0.0.1:1",
+		"--filename": quickstartDir,
+		"--save":     t.TempDir(),
+	} {
+		cmd := dev.NewCommand()
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(io.Discard)
+		cmd.SetArgs([]string{"--demo", flag, value})
+		if err := cmd.ExecuteContext(ctx); err == nil || !strings.Contains(err.Error(), flag+" with --demo") {
+			t.Errorf("%s: got error %v, want a refusal", flag, err)
+		}
+	}
+}

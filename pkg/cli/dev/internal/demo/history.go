@@ -1,0 +1,236 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package demo
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	day  = 24 * time.Hour
+	week = 7 * day
+	// pastVisits is enough for a verdict on the canary, and few enough for a quick start.
+	pastVisits = 720
+	// The canary and the broken feature began this long ago. The feature is broken all of today, in any time zone.
+	canaryAge = 3 * day
+	driftAge  = 26 * time.Hour
+
+	canaryRevision    = "finder-00002"
+	canaryShare       = 0.4
+	canaryFailureRate = 0.15
+	canarySlowdown    = 2
+
+	toolTime = 400 * time.Millisecond
+
+	eventTypePrefix = "io.kubeflow.serving.inference."
+)
+
+var errOverloaded = errors.New("the model is overloaded")
+
+// History is what sidecars and users would have sent in a week.
+type History struct {
+	Events []*cloudevents.Event
+	Scores []table.Score
+}
+
+// recorder stands in for the sidecars, which cannot log a request in the past.
+type recorder struct {
+	History
+	models     http.Handler
+	random     *rand.Rand
+	clock, end time.Time
+	// The latest exchange.
+	service       Service
+	revision      string
+	correlationID string
+}
+
+// NewHistory returns the week before now. Its questions and answers are the same on each call.
+func NewHistory(ctx context.Context, now time.Time) (History, error) {
+	const (
+		// The wrong refund is the latest visit, so that it is on the first page.
+		refundAge       = time.Minute
+		helpfulShare    = 0.9
+		nightlyBatches  = 4
+		nightlyPayments = 100
+	)
+
+	r := &recorder{models: newModelServer(shopmodel.Server{}), random: rand.New(rand.NewPCG(1, 0)), end: now}
+	clients := shop{post: r.post, random: r.random}
+	for number := range pastVisits {
+		age := refundAge + time.Duration(r.random.Int64N(int64(week-refundAge)))
+		r.clock = now.Add(-age)
+		clients.lacksDistance = age < driftAge
+		if err := clients.visit(ctx, number); err != nil && !errors.Is(err, errOverloaded) {
+			return History{}, err
+		}
+		switch {
+		case r.service != assistant:
+		case r.random.Float64() < helpfulShare:
+			r.score(1, "")
+		default:
+			r.score(0, "I wanted to talk to a person.")
+		}
+	}
+
+	r.clock = now.Add(-refundAge)
+	if err := clients.refund(ctx, kettle, 1042); err != nil {
+		return History{}, err
+	}
+	r.score(0, "The refund is far more than I paid.")
+
+	// Drift compares today with the same hours of earlier days. A job at midnight gives it enough rows at any time.
+	for daysAgo := range int(week/day) + 1 {
+		r.clock = latestMidnight(now).AddDate(0, 0, -daysAgo)
+		clients.lacksDistance = now.Sub(r.clock) < driftAge
+		for range nightlyBatches {
+			if err := clients.checkPayments(ctx, nightlyPayments); err != nil {
+				return History{}, err
+			}
+		}
+	}
+	r.numberEvents()
+	return r.History, nil
+}
+
+// latestMidnight is today for both the CLI, whose days are local, and the table server, whose days are in UTC.
+func latestMidnight(now time.Time) time.Time {
+	local := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
+	return slices.MaxFunc([]time.Time{local, now.UTC().Truncate(day)}, time.Time.Compare)
+}
+
+// post calls a model, records the two events, and advances the clock.
+func (r *recorder) post(ctx context.Context, service Service, path string, body []byte) ([]byte, error) {
+	r.service = service
+	r.revision = service.Revision()
+	r.correlationID = fmt.Sprintf("demo-%d", len(r.Events)/2)
+	slowdown := 0.8 + 0.25*r.random.ExpFloat64()
+	isCanary := service == finder && r.end.Sub(r.clock) < canaryAge && r.random.Float64() < canaryShare
+	if isCanary {
+		r.revision = canaryRevision
+		slowdown *= canarySlowdown
+	}
+
+	request := r.addEvent("request", path, body)
+	request.SetExtension("httpmethod", http.MethodPost)
+	if service != fraud {
+		request.SetExtension("genairequestmodel", service.model)
+	}
+	if isCanary && r.random.Float64() < canaryFailureRate {
+		failure := fmt.Appendf(nil, `{"error":{"message":%q}}`, errOverloaded)
+		r.addOutcome("failure", path, failure, http.StatusServiceUnavailable, wordTime)
+		return nil, errOverloaded
+	}
+
+	served := httptest.NewRecorder()
+	r.models.ServeHTTP(served, httptest.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body)))
+	answer := served.Body.Bytes()
+	if service == fraud {
+		r.addOutcome("response", path, answer, served.Code, time.Millisecond)
+		return answer, nil
+	}
+
+	var completion struct {
+		Usage   map[string]int
+		Choices [1]struct {
+			FinishReason string `json:"finish_reason"`
+		}
+	}
+	if err := json.Unmarshal(answer, &completion); err != nil {
+		return nil, fmt.Errorf("decode the response of %s: %w", service.Name, err)
+	}
+	outputTokens := completion.Usage["completion_tokens"]
+	latency := time.Duration(slowdown * float64(shopmodel.PromptWords+outputTokens) * float64(wordTime))
+	response := r.addOutcome("response", path, answer, served.Code, latency)
+	response.SetExtension("genairesponsemodel", service.model)
+	response.SetExtension("genaiinputtokens", strconv.Itoa(completion.Usage["prompt_tokens"]))
+	response.SetExtension("genaioutputtokens", strconv.Itoa(outputTokens))
+	response.SetExtension("genaifinishreasons", completion.Choices[0].FinishReason)
+	r.clock = r.clock.Add(toolTime)
+	return answer, nil
+}
+
+func (r *recorder) addOutcome(kind, path string, body []byte, status int, latency time.Duration) *cloudevents.Event {
+	r.clock = r.clock.Add(latency)
+	event := r.addEvent(kind, path, body)
+	event.SetExtension("statuscode", strconv.Itoa(status))
+	event.SetExtension("durationms", strconv.FormatInt(latency.Milliseconds(), 10))
+	return event
+}
+
+func (r *recorder) addEvent(kind, path string, body []byte) *cloudevents.Event {
+	event := new(cloudevents.New())
+	event.SetID(r.correlationID + "-" + kind)
+	event.SetType(eventTypePrefix + kind)
+	event.SetSource(r.service.Name)
+	event.SetSubject(path)
+	event.SetTime(r.clock)
+	event.SetDataContentType(cloudevents.ApplicationJSON)
+	event.DataEncoded = body
+	event.SetExtension("correlationid", r.correlationID)
+	event.SetExtension("namespace", Namespace)
+	event.SetExtension("inferenceservicename", r.service.Name)
+	event.SetExtension("component", Component)
+	event.SetExtension("revision", r.revision)
+	event.SetExtension("agentinstance", r.revision)
+	if r.service != fraud {
+		event.SetExtension("genaioperation", "chat")
+	}
+	for name, value := range r.service.Metadata() {
+		event.SetExtension(name, value)
+	}
+	r.Events = append(r.Events, event)
+	return event
+}
+
+// score records a customer's vote on the latest exchange.
+func (r *recorder) score(value float64, explanation string) {
+	r.Scores = append(r.Scores, table.Score{
+		Exchange:    r.correlationID,
+		ID:          "customer",
+		Name:        "helpful",
+		Value:       &value,
+		Explanation: explanation,
+		Source:      table.ScoreSourceHuman,
+		Time:        r.clock,
+	})
+}
+
+// numberEvents sorts the events, and ends each sidecar's sequence with a final report. Without that report, the table
+// would warn that the sidecar has gone silent.
+func (r *recorder) numberEvents() {
+	slices.SortStableFunc(r.Events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
+	bySidecar := make(map[any][]*cloudevents.Event)
+	for _, event := range r.Events {
+		sidecar := event.Extensions()["agentinstance"]
+		bySidecar[sidecar] = append(bySidecar[sidecar], event)
+	}
+	for _, events := range bySidecar {
+		report := new(events[0].Clone())
+		report.SetType(eventTypePrefix + "report")
+		report.SetTime(r.end)
+		report.DataEncoded = []byte(`{"final":true}`)
+		r.Events = append(r.Events, report)
+		for i, event := range append(events, report) {
+			event.SetExtension("agentsequence", strconv.Itoa(i+1))
+		}
+	}
+}
