@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"bytes"
-	"encoding/json"
 	"flag"
 	"os"
 	"path/filepath"
@@ -16,35 +14,17 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
-
-	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 var screenshotDir = flag.String("screenshots", "", "`directory` in which TestScreenshots saves the images of the docs")
 
-// TestScreenshots makes the images for the README and the guides: from the recorded requests of real agent frameworks,
-// and from generated requests to a classifier.
+// TestScreenshots makes the images for the README and the guides: from "sidenote dev --demo", and from generated
+// requests to a classifier.
 func TestScreenshots(t *testing.T) {
 	if *screenshotDir == "" {
 		t.Skip("run make screenshots")
 	}
-	model := agenttest.Serve(t, shopmodel.Server{WordTime: 25 * time.Millisecond})
-	dev := startDev(t, "http://127.0.0.1:"+model.Port())
-	recording, err := os.ReadFile("testdata/agent_requests.jsonl")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range bytes.Lines(recording) {
-		var recorded shopmodel.RecordedRequest
-		if err := json.Unmarshal(line, &recorded); err != nil {
-			t.Fatal(err)
-		}
-		dev.send(recorded)
-		// The recording has no times. This stands for the agent's tools, which the timeline shows.
-		time.Sleep(400 * time.Millisecond)
-	}
-
+	dev := startDev(t, "--demo")
 	b := newBrowser(t)
 	b.navigate(dev.uiURL.String())
 	b.waitForCharts()
@@ -53,7 +33,7 @@ func TestScreenshots(t *testing.T) {
 	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]
 		.find(row => row.innerText.includes("kettle")).querySelector("`+rowLinkSelector+`").href`)
 	b.navigate(runURL + "&search=" + wrongAmount)
-	b.saveScreenshot("agent-run.png", 976, 1078)
+	b.saveScreenshot("agent-run.png", 976, 1150)
 
 	classifier := newTestServer(t)
 	classifier.addEvents(churnEvents(time.Now())...)

@@ -42,7 +42,7 @@ const (
 // model that is small enough for a test calls tools reliably.
 func TestDebugAgentAndShareResult(t *testing.T) {
 	model := agenttest.Serve(t, shopmodel.Server{})
-	dev := startDev(t, "http://127.0.0.1:"+model.Port())
+	dev := startDev(t, "--target=http://127.0.0.1:"+model.Port())
 	dev.sendRecording("testdata/agent_requests.jsonl")
 
 	b := newBrowser(t)
@@ -218,8 +218,8 @@ type devProcess struct {
 	stop func()
 }
 
-// startDev builds the sidenote command, and runs it in front of a model server until the end of the test.
-func startDev(t *testing.T, modelURL string) *devProcess {
+// startDev builds the sidenote command, and runs it with --target=URL or --demo until the end of the test.
+func startDev(t *testing.T, modelFlag string) *devProcess {
 	t.Helper()
 	dev := &devProcess{t: t, binary: filepath.Join(t.TempDir(), "sidenote")}
 	build := exec.CommandContext(t.Context(), "go", "-C", "../..", "build", "-o", dev.binary, "./cmd/sidenote")
@@ -230,7 +230,7 @@ func startDev(t *testing.T, modelURL string) *devProcess {
 	}
 
 	var output agenttest.SyncBuffer
-	cmd := exec.Command(dev.binary, "dev", "--target", modelURL, "--port", "0", "--ui-port", "0")
+	cmd := exec.Command(dev.binary, "dev", modelFlag, "--port", "0", "--ui-port", "0")
 	cmd.Stdout = &output
 	cmd.Stderr = &output
 	if err := cmd.Start(); err != nil {
@@ -244,7 +244,7 @@ func startDev(t *testing.T, modelURL string) *devProcess {
 	})
 	t.Cleanup(dev.stop)
 
-	printedURLs := regexp.MustCompile(`(?s)Web UI: (\S+).*instead: (\S+)\s`)
+	printedURLs := regexp.MustCompile(`(?s)Web UI: (\S+).*?(?:instead:|curl) (http://[\d.:]+)[/\s]`)
 	var match []string
 	agenttest.Eventually(t, "the URLs of sidenote dev", func() bool {
 		match = printedURLs.FindStringSubmatch(output.String())
