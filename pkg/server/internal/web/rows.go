@@ -104,7 +104,7 @@ func cellViews(cells []rows.Cell, limit int) []cellView {
 }
 
 // inputsAsOutputs renames the fields of a predictive request, whose values have the same form as a response's.
-var inputsAsOutputs = strings.NewReplacer(`"instances"`, `"predictions"`, `"inputs"`, `"outputs"`)
+var inputsAsOutputs = strings.NewReplacer(`"instances":`, `"predictions":`, `"inputs":`, `"outputs":`)
 
 // listInput returns the first values of a predictive request, because the JSON around them is alike in every row.
 func listInput(x *table.Exchange) string {
