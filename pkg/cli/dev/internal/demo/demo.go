@@ -19,6 +19,7 @@ import (
 const (
 	// Namespace and Component are the same for all services.
 	Namespace = "demo"
+	// Component is the attribute component of every event.
 	Component = "predictor"
 
 	// Notice tells the user what they are looking at, and where to begin.

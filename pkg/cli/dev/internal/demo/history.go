@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"time"
@@ -117,6 +116,20 @@ func latestMidnight(now time.Time) time.Time {
 	return slices.MaxFunc([]time.Time{local, now.UTC().Truncate(day)}, time.Time.Compare)
 }
 
+// responseBuffer is an [http.ResponseWriter] that discards the header.
+type responseBuffer struct {
+	bytes.Buffer
+	status int
+}
+
+func (*responseBuffer) Header() http.Header {
+	return http.Header{}
+}
+
+func (b *responseBuffer) WriteHeader(status int) {
+	b.status = status
+}
+
 // post calls a model, records the two events, and advances the clock.
 func (r *recorder) post(ctx context.Context, service Service, path string, body []byte) ([]byte, error) {
 	r.service = service
@@ -140,11 +153,15 @@ func (r *recorder) post(ctx context.Context, service Service, path string, body 
 		return nil, errOverloaded
 	}
 
-	served := httptest.NewRecorder()
-	r.models.ServeHTTP(served, httptest.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body)))
-	answer := served.Body.Bytes()
+	call, err := http.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(body))
+	if err != nil {
+		return nil, fmt.Errorf("create a request to %s: %w", service.Name, err)
+	}
+	served := &responseBuffer{status: http.StatusOK}
+	r.models.ServeHTTP(served, call)
+	answer := served.Bytes()
 	if service == fraud {
-		r.addOutcome("response", path, answer, served.Code, time.Millisecond)
+		r.addOutcome("response", path, answer, served.status, time.Millisecond)
 		return answer, nil
 	}
 
@@ -159,7 +176,7 @@ func (r *recorder) post(ctx context.Context, service Service, path string, body 
 	}
 	outputTokens := completion.Usage["completion_tokens"]
 	latency := time.Duration(slowdown * float64(shopmodel.PromptWords+outputTokens) * float64(wordTime))
-	response := r.addOutcome("response", path, answer, served.Code, latency)
+	response := r.addOutcome("response", path, answer, served.status, latency)
 	response.SetExtension("genairesponsemodel", service.model)
 	response.SetExtension("genaiinputtokens", strconv.Itoa(completion.Usage["prompt_tokens"]))
 	response.SetExtension("genaioutputtokens", strconv.Itoa(outputTokens))
