@@ -62,6 +62,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		if team, keptID, err = b.dropHistory(ctx, team, grace); err != nil {
 			return err
 		}
+		// Without an expiry there is no metadata to purge, which saves a listing for each input of a merge.
 		isPurged = grace > 0 && team.MetadataLocation() == before
 	}
 

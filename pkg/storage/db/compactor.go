@@ -28,7 +28,8 @@ const (
 	maxCompactionInterval = 5 * time.Minute
 	// quietFlushes is how many flush intervals without a flush to a past day make it settled.
 	quietFlushes = 2
-	// maxUnpurged bounds the inputs that wait for a purge, because each change of the state writes their names.
+	// maxUnpurged bounds the inputs that wait for a purge, because each change of the state writes their names. At
+	// this bound, as when over 120 teams merge in one round, they are purged without a grace period.
 	maxUnpurged = 2048
 	// maxRetryRounds bounds the rounds between two attempts at a merge that keeps failing.
 	maxRetryRounds = 64
