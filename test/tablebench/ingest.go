@@ -21,7 +21,6 @@ import (
 )
 
 const (
-
 	// These are the numbers of events in flight. Those that arrive together share an fsync.
 	chatSenders    = 64
 	sessionSenders = 5

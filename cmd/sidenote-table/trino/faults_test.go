@@ -123,7 +123,7 @@ func (l *load) totals(matches func(*table.Exchange) bool) map[string]totals {
 	return teams
 }
 
-// expectReport repeats a report until it is complete up to now. Each must succeed, and the last must equal what was sent.
+// expectReport repeats a report until it is complete up to now. Each must succeed, and the last must be exact.
 func (l *load) expectReport(t *testing.T, server *tableServer, erasedUser string) report {
 	t.Helper()
 	until := time.Now().Truncate(time.Second).Add(time.Second)

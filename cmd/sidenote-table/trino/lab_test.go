@@ -127,7 +127,7 @@ func (e *environment) startCatalog() error {
 	return nil
 }
 
-// serializeWrites makes commits atomic, as Iceberg requires. SeaweedFS 4.18, the newest that conda-forge has, can accept
+// serializeWrites makes commits atomic, as Iceberg requires. SeaweedFS 4.18, from conda-forge, can accept
 // two on one base: see findings/seaweedfs-concurrent-commits.sh.
 func serializeWrites(catalog http.Handler) http.HandlerFunc {
 	var mu sync.Mutex
@@ -146,7 +146,8 @@ func serializeWrites(catalog http.Handler) http.HandlerFunc {
 func (e *environment) startTrino() error {
 	port := reservePort()
 	e.coordinatorURL = "http://127.0.0.1:" + port
-	if _, err := e.startNode("coordinator", port, "coordinator=true\nnode-scheduler.include-coordinator=false"); err != nil {
+	const role = "coordinator=true\nnode-scheduler.include-coordinator=false"
+	if _, err := e.startNode("coordinator", port, role); err != nil {
 		return err
 	}
 	for i := range numWorkers {
