@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// Namespace and Component are the same for all services.
+	// Namespace is the namespace of all services.
 	Namespace = "demo"
 	// Component is the attribute component of every event.
 	Component = "predictor"
