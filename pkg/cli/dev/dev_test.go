@@ -603,11 +603,11 @@ func TestSavedExchangesSurviveRestart(t *testing.T) {
 	browser := &http.Client{Jar: cookies}
 
 	// Each run logs one exchange. Its web UI must also show the exchange of the previous run.
-	instances := []string{"[[0, 1]]", "[[1, 1]]"}
+	instances := []string{"[0, 1]", "[1, 1]"}
 	for i, instance := range instances {
 		output, stop := startDev(t, dev.Options{SaveDir: dir})
 		uiURL := waitForMatch(t, output, uiURLPattern)
-		postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/model:predict", `{"instances": `+instance+`}`)
+		postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/model:predict", `{"instances": [`+instance+`]}`)
 		for _, want := range instances[:i+1] {
 			agenttest.Eventually(t, "the web UI shows "+want, func() bool {
 				return strings.Contains(getBody(t, browser, uiURL), want)
