@@ -27,12 +27,21 @@ import (
 // modelPollInterval is the delay between attempts to connect to a model server that is not up yet.
 const modelPollInterval = 500 * time.Millisecond
 
+// fromFlag returns what a command line must end with to reach the web UI: nothing for the default port.
+func fromFlag(uiURL string) string {
+	parsed, err := url.Parse(uiURL)
+	if err != nil || parsed.Port() == strconv.Itoa(access.DefaultPort) {
+		return ""
+	}
+	return " --from http://" + parsed.Host
+}
+
 // printBanner prints the URL of the web UI, and how the manifests were interpreted.
 func printBanner(w io.Writer, topology *topology, uiURL string) {
 	var banner strings.Builder
 	fmt.Fprintf(&banner, "Web UI: %s\n", uiURL)
-	if parsed, err := url.Parse(uiURL); err == nil && parsed.Port() != strconv.Itoa(access.DefaultPort) {
-		fmt.Fprintf(&banner, "To use sidenote find, tail or another command, add --from http://%s\n", parsed.Host)
+	if from := fromFlag(uiURL); from != "" {
+		fmt.Fprintf(&banner, "To use sidenote find, tail or another command, add%s\n", from)
 	}
 
 	for _, trigger := range topology.triggers {

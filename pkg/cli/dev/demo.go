@@ -22,8 +22,8 @@ const demoInstructions = `
 %[1]s
 
 In another terminal:
-  %[2]s usage --by revision --compare   # a canary is worse
-  %[2]s drift                           # a feature is stuck
+  %[2]s usage --by revision --compare%[4]s   # a canary is worse
+  %[2]s drift%[4]s                           # exits with 1: a feature is stuck
   %[3]s
 
 Made-up requests continue through the sidecars. Ctrl-C stops the demo and deletes its data.
@@ -76,10 +76,10 @@ func (p *pipeline) storeDemoHistory(ctx context.Context) error {
 }
 
 // runDemo prints what to try, and sends requests until ctx is done.
-func (p *pipeline) runDemo(ctx context.Context) {
+func (p *pipeline) runDemo(ctx context.Context, uiURL string) {
 	const question = `{"model": "shop-a", "messages": [{"role": "user", "content": "Where is my order 1057?"}]}`
 	example := curlCommand(p.topology.models[0].agentURL+"/v1/chat/completions", question)
-	fmt.Fprintf(p.options.infoWriter(), demoInstructions, demo.Notice, os.Args[0], example)
+	fmt.Fprintf(p.options.infoWriter(), demoInstructions, demo.Notice, os.Args[0], example, fromFlag(uiURL))
 
 	sidecars := make(demo.Sidecars)
 	for _, m := range p.topology.models {

@@ -23,7 +23,7 @@ func TestDemo(t *testing.T) {
 	now := time.Now()
 	output, _ := startDev(t, dev.Options{Demo: true})
 	waitForMatch(t, output, "all traffic is made up")
-	tableURL := waitForMatch(t, output, `--from (http://\S+)`)
+	tableURL := waitForMatch(t, output, `drift --from (http://\S+)`)
 	check := func(name, got, pattern string) {
 		t.Helper()
 		if !regexp.MustCompile(pattern).MatchString(got) {

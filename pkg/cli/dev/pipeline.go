@@ -149,7 +149,7 @@ func (p *pipeline) run(ctx context.Context) error {
 	driftMonitor.Go(func() { p.table.Drift.Run(ctx, 0) })
 
 	if p.options.Demo {
-		p.runDemo(ctx)
+		p.runDemo(ctx, uiURL)
 		return nil
 	}
 	var instructionPrinters sync.WaitGroup
