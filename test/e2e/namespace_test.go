@@ -185,6 +185,8 @@ func (ns *testNamespace) waitFor(description string, check func() error) {
 // waitForReady waits for the Ready condition of an object. The name is in kubectl's format, such as "broker/default".
 func (ns *testNamespace) waitForReady(object string) {
 	ns.t.Helper()
+	// kubectl does not wait for the condition of an object that a controller has yet to create, such as a Revision.
+	ns.kubectl("wait", object, "--for=create", "--timeout=5m")
 	ns.kubectl("wait", object, "--for=condition=Ready", "--timeout=5m")
 }
 
