@@ -227,7 +227,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	}
 
 	measures := s.usageMeasures(report.Total)
-	measure := chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
+	measure := s.chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
 	for _, m := range measures {
 		tab := measureTab{link: r.filter.link(m.label, measureParameter, m.name), Total: m.describe(report.Total)}
 		tab.IsCurrent = m.name == measure.name

@@ -135,13 +135,15 @@ func (s *Server) usageColumns(total usage.Totals) []usageMeasure {
 	})
 }
 
-// chooseMeasure returns the measure with a name, or else the tokens, or the requests of models that have none.
-func chooseMeasure(measures []usageMeasure, name string, total usage.Totals) usageMeasure {
+// chooseMeasure returns the measure with a name, or else the first that is known of cost, tokens and requests.
+func (s *Server) chooseMeasure(measures []usageMeasure, name string, total usage.Totals) usageMeasure {
 	if i := slices.IndexFunc(measures, func(m usageMeasure) bool { return m.name == name }); i >= 0 {
 		return measures[i]
 	}
-	if _, isKnown := tokenCount.value(total); isKnown {
-		return tokenCount
+	for _, measure := range []usageMeasure{s.costMeasure(), tokenCount} {
+		if _, isKnown := measure.value(total); isKnown {
+			return measure
+		}
 	}
 	return requestCount
 }

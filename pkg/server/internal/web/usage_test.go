@@ -168,6 +168,15 @@ func TestTeamSeesOnlyItsOwnCost(t *testing.T) {
 	team.get("/conversation/c").assertContains("Cost: 0.50 EUR")
 }
 
+func TestUsageOpensOnCostIfItIsKnown(t *testing.T) {
+	store := newStore()
+	store.addUsage("risk", time.Minute)
+
+	const chosenMeasure = `aria-current[^>]*>(\w+) <b>`
+	assertEqual(t, "with prices", newPricedClient(t, store).get("/usage").find(chosenMeasure), "Cost")
+	assertEqual(t, "without prices", newClient(t, store).get("/usage").find(chosenMeasure), "Tokens")
+}
+
 func TestConversationShowsItsCost(t *testing.T) {
 	store := newStore()
 	for n := range 3 {
