@@ -162,6 +162,8 @@ type Conversation struct {
 	Failures     int       `json:"failures"`
 	InputTokens  int64     `json:"input_tokens"`
 	OutputTokens int64     `json:"output_tokens"`
+	// TurnsWithTokens counts the turns that have input tokens. If it is below Turns, the sums are lower bounds.
+	TurnsWithTokens int `json:"turns_with_tokens"`
 	// Models has the distinct models of the exchanges in ascending order, up to [MaxConversationModels].
 	Models []string `json:"models,omitempty"`
 }

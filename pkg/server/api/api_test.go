@@ -125,6 +125,7 @@ func (f *fakeStore) Aggregate(_ context.Context, query table.AggregateQuery) (ta
 func (f *fakeStore) Conversations(_ context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
 	conversation := table.Conversation{
 		Latest: sampleExchange, Start: 1, Turns: 2, Failures: 3, InputTokens: 4, OutputTokens: 5,
+		TurnsWithTokens: 1, Models: []string{"llama"},
 	}
 	return table.ConversationPage{
 		Conversations: []table.Conversation{conversation}, Next: new(sampleExchange.Key()), Unreadable: corruptFiles,

@@ -651,7 +651,7 @@ components:
       type: object
       description: The totals of the matching exchanges of one conversation.
       additionalProperties: false
-      required: [latest, start, turns, failures, input_tokens, output_tokens]
+      required: [latest, start, turns, failures, input_tokens, output_tokens, turns_with_tokens]
       properties:
         latest:
           $ref: '#/components/schemas/Exchange'
@@ -664,6 +664,13 @@ components:
         failures: {type: integer}
         input_tokens: {type: integer}
         output_tokens: {type: integer}
+        turns_with_tokens:
+          type: integer
+          description: The turns that have input tokens. If it is below `turns`, the sums are lower bounds.
+        models:
+          type: array
+          description: The distinct models in ascending order, up to four.
+          items: {type: string}
     Group:
       type: object
       additionalProperties: false

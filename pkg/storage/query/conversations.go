@@ -293,6 +293,7 @@ func (t *turnTotals) addValue(column *table.Column, value table.Value) {
 	case failedColumn:
 		t.Failures += int(value.Int)
 	case inputTokensColumn:
+		t.TurnsWithTokens++
 		t.InputTokens = addTokens(t.InputTokens, value.Int)
 	case outputTokensColumn:
 		t.OutputTokens = addTokens(t.OutputTokens, value.Int)
@@ -325,6 +326,7 @@ func (t *turnTotals) add(other turnTotals) {
 	}
 	t.addInput(other.inputTime, other.FirstInput)
 	t.Turns += other.Turns
+	t.TurnsWithTokens += other.TurnsWithTokens
 	t.Failures += other.Failures
 	t.InputTokens = addTokens(t.InputTokens, other.InputTokens)
 	t.OutputTokens = addTokens(t.OutputTokens, other.OutputTokens)

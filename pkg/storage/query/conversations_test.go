@@ -102,7 +102,7 @@ func TestLongConversationIsOneLine(t *testing.T) {
 	latest.Input, latest.Request = strings.Repeat("word ", 60)+"…", ""
 	expectEqual(t, "pages", listPages(t, engine, table.ConversationQuery{Limit: 1}, nil), [][]table.Conversation{{{
 		Latest: &latest, FirstInput: "First", Start: table.NewTimestamp(noon),
-		Turns: 200, Failures: 4, InputTokens: 20000, OutputTokens: 19900,
+		Turns: 200, Failures: 4, InputTokens: 20000, OutputTokens: 19900, TurnsWithTokens: 200,
 	}}})
 }
 

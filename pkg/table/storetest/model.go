@@ -348,6 +348,9 @@ func (m model) summarize(withScores bool) table.Conversation {
 	for _, r := range m {
 		c.InputTokens += orZero(r.InputTokens)
 		c.OutputTokens += orZero(r.OutputTokens)
+		if r.InputTokens != nil {
+			c.TurnsWithTokens++
+		}
 		if r.value("failed") == true {
 			c.Failures++
 		}

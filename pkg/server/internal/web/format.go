@@ -100,7 +100,11 @@ func formatCompactTokens(conversation table.Conversation) string {
 		return ""
 	}
 	input, output := float64(conversation.InputTokens), float64(conversation.OutputTokens)
-	return formatCompact(input) + " in, " + formatCompact(output) + " out"
+	sums := formatCompact(input) + " in, " + formatCompact(output) + " out"
+	if conversation.TurnsWithTokens < conversation.Turns {
+		return "at least " + sums
+	}
+	return sums
 }
 
 func formatTokens(input, output int64) string {

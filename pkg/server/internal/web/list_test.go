@@ -46,6 +46,9 @@ func TestConversationIsOneRow(t *testing.T) {
 
 	filtered := c.get("/?failed=false")
 	assertEqual(t, "filtered summaries", filtered.findAll(summaryPattern), []string{"199 matching requests"})
+
+	store.rows[0].InputTokens, store.rows[0].OutputTokens = nil, nil
+	c.get("/").assertContains(">at least 1990 in, 199 out<")
 }
 
 func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
