@@ -233,8 +233,8 @@ func (c *Comparison) Notes() []string {
 		notes = append(notes, "The verdicts ignore scores: compare their means yourself.")
 	}
 	if c.unpaired > 0 && !c.isNamed {
-		notes = append(notes, fmt.Sprintf("Not compared, because they have only one %s: %d of the groups by %s.",
-			c.Field, c.unpaired, strings.Join(c.Report.By[:len(c.Report.By)-1], ", ")))
+		notes = append(notes, fmt.Sprintf("Each %s that has only one %s is left out: %d in all.",
+			strings.Join(c.Report.By[:len(c.Report.By)-1], "/"), c.Field, c.unpaired))
 	}
 	return notes
 }
