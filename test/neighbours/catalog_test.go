@@ -161,7 +161,7 @@ func startCatalog(t *testing.T, weed string) string {
 		t.Fatal(err)
 	}
 	startProcess(t, "env", "-C", t.TempDir(), weed, "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
-		"-dir="+t.TempDir(), "-s3.config="+filepath.Join(samplesDir, "identities.json"))
+		"-master.telemetry=false", "-dir="+t.TempDir(), "-s3.config="+filepath.Join(samplesDir, "identities.json"))
 	getWithRetry(t, "http://127.0.0.1:8181")
 	runWeedShell(t, weed, "s3tables.bucket -create -name warehouse -account 000000000000")
 	return samplesDir
