@@ -56,7 +56,7 @@ const (
 type reportRow struct {
 	name string
 	// clickHouse is the figure for which the target was set, on the machine of docs/reference/benchmarks.md.
-	// clickhouse.py measures it again. That of the search is for an absent part of a word, with the text index.
+	// clickhouse.py measures it again. The search's figure is for an absent part of a word, with the text index.
 	clickHouse float64
 	// maxRatio is relative to the baseline, and maxClickHouseRatio to clickHouse.
 	maxRatio, maxClickHouseRatio, maxValue float64
