@@ -9,6 +9,7 @@ defaultFlags:
 defaultLdflags:
 - -s
 - -w
+- -X main.version={{or (index .Env "VERSION") "devel"}}
 
 # The table server is its own Go module, which keeps the cloud SDKs out of the other binaries.
 #
@@ -18,7 +19,6 @@ builds:
 - id: sidenote-table
   dir: cmd/sidenote-table
   main: .
-  ldflags: [-s, -w, '-X main.version={{or (index .Env "VERSION") "devel"}}']
 - {id: agent, main: ./cmd/agent}
 - {id: controller, main: ./cmd/controller}
 - {id: inferenceservice-controller, main: ./cmd/inferenceservice-controller}

@@ -19,6 +19,7 @@ import (
 	"os/signal"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -44,7 +45,15 @@ const (
 	fallbackMaxOpenFiles = 1024
 )
 
+// version is set with -ldflags in release builds.
+var version = "devel"
+
 func main() {
+	if slices.Equal(os.Args[1:], []string{"--version"}) {
+		fmt.Println("agent version", version)
+		return
+	}
+
 	// Register for signals first, so that none is missed during startup.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
@@ -111,6 +120,7 @@ func newLogger(level zapcore.Level) *zap.Logger {
 	config.EncoderConfig.EncodeTime = zapcore.ISO8601TimeEncoder
 	config.EncoderConfig.LevelKey = "severity"
 	config.EncoderConfig.MessageKey = "message"
+	config.InitialFields = map[string]any{"version": version}
 	return zap.Must(config.Build())
 }
 
