@@ -68,5 +68,8 @@ YAML
 echo "Generating reference pages"
 go run ./hack/reference
 
+echo "Collecting third-party licenses"
+./hack/licenses.sh >third_party/LICENSES.txt
+
 echo "Updating the checksums of ConfigMap examples"
 go tool hash-gen config/400-config-*.yaml
