@@ -64,11 +64,6 @@ faults: ## Inject faults into the agent's clients, model, sink and disk, and int
 	@# The scenarios mostly wait, so six run at a time.
 	$(call go-test,test/faults) -tags=faults -count=1 -parallel=6 -timeout=20m
 
-.PHONY: cross
-cross: ## Cross-compile the CLI for macOS and Windows.
-	GOOS=darwin GOARCH=arm64 go build -o /dev/null ./cmd/sidenote
-	GOOS=windows GOARCH=amd64 go build -o /dev/null ./cmd/sidenote
-
 .PHONY: chart
 chart: ## Check that the Helm charts render the objects of config.
 	$(call go-test,test/chart) -count=1
@@ -178,6 +173,10 @@ e2e-tls: ## Run the end-to-end tests with strict TLS and OIDC. Restarts Knative 
 e2e-conformance: ## Run Knative Serving's conformance tests with both queue-proxies. Restarts all models.
 	@./hack/e2e-conformance.sh
 
+.PHONY: e2e-release
+e2e-release: ## Build a release. Install, upgrade and uninstall it with its files alone.
+	@./hack/e2e-release.sh
+
 .PHONY: up
 up: ## Build Kubernetes and Knative from source and start them, without Docker. Needs root.
 	@go -C hack/cluster run . up
@@ -252,13 +251,12 @@ scale: ## Measure the controller with 10,000 Knative Services on a real API serv
 ##@ Code generation and releases
 
 .PHONY: codegen
-codegen: ## Regenerate clients, CRDs and reference pages.
+codegen: ## Regenerate clients, CRDs, reference pages and third-party licenses.
 	@./hack/update-codegen.sh
 
 .PHONY: manifests
-manifests release: export VERSION ?= v0.0.0
-manifests: ## Push images to KO_DOCKER_REPO, and write manifests and Helm charts to dist.
-	@./hack/release/manifests.sh
+manifests: ## Push the images of VERSION to KO_DOCKER_REPO, and write manifests and Helm charts to dist.
+	@./hack/release/release.sh manifests
 
 .PHONY: release
 release: ## Build the signed release VERSION: images, manifests, charts and the CLI.

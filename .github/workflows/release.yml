@@ -24,6 +24,11 @@ jobs:
     - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GITHUB_TOKEN" && make release
       env:
         GITHUB_TOKEN: ${{ github.token }}
+        KEYLESS: true
         KO_DOCKER_REPO: ghcr.io/${{ github.repository }}
-        PUBLISH: true
         VERSION: ${{ github.ref_name }}
+    - run: >-
+        gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --prerelease=${{ contains(github.ref_name, '-') }}
+        --notes "See $GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md"
+      env:
+        GH_TOKEN: ${{ github.token }}

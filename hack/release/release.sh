@@ -2,29 +2,108 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Builds the release VERSION in dist: the manifests and charts of manifests.sh, signed
-# images, and the CLI. With PUBLISH=true on the version's tag, it also uploads the
-# release to GitHub.
+# Builds the release VERSION: pushes its images to KO_DOCKER_REPO, and writes its files to dist.
+# docs/install/release.md lists them.
+#
+#   ./hack/release/release.sh             everything, signed
+#   ./hack/release/release.sh manifests   only the images, the manifests and the charts
+#
+# With KEYLESS=true, cosign signs with the identity of the release workflow, and records that in
+# Sigstore's public log. Otherwise it signs with a throwaway key.
 
 set -o errexit -o nounset -o pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-./hack/release/manifests.sh
+source hack/environment.sh
 
-echo 'Building cosign, syft and goreleaser. The first build takes up to 30 minutes.'
-GOBIN=$PWD/bin/release go -C hack/release install tool
+readonly cli_platforms=(linux_amd64 linux_arm64 darwin_amd64 darwin_arm64 windows_amd64)
+readonly licenses=(LICENSE third_party/LICENSES.txt)
+readonly image_dirs=(cmd/* samples/judge test/test_images/model)
+
+[[ ${VERSION:-} =~ ^v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$ ]] ||
+  fail "VERSION is \"${VERSION:-}\": set it to a version such as v0.1.0 or v0.1.0-rc.1"
+[[ -n ${KO_DOCKER_REPO:-} ]] || fail 'set KO_DOCKER_REPO to an image registry, such as your.registry/sidenote'
+[[ ${1:-} == manifests || ! $KO_DOCKER_REPO =~ ^(kind|ko)\.local ]] ||
+  fail "KO_DOCKER_REPO=$KO_DOCKER_REPO cannot hold signatures: name a registry, or use make manifests"
+export KO_DEFAULTPLATFORMS=${KO_DEFAULTPLATFORMS:-linux/amd64,linux/arm64}
 export PATH=$PWD/bin/release:$PATH
 
-# A published release is signed with the workflow's OIDC identity. A dry run uses a throwaway key.
-export COSIGN_FLAGS=
-if [[ ${PUBLISH:-} != true ]]; then
-  COSIGN_PASSWORD= cosign generate-key-pair --output-key-prefix=dist/dry-run
-  export COSIGN_PASSWORD= COSIGN_FLAGS='--key=dist/dry-run.key --use-signing-config=false --tlog-upload=false'
-fi
-sort -u dist/chart/*.images | grep . | xargs cosign sign --yes $COSIGN_FLAGS
+work_dir=$(mktemp -d)
+trap 'rm -rf "$work_dir" "${image_dirs[@]/%//kodata}"' EXIT
 
-if [[ ${PUBLISH:-} == true ]]; then
-  goreleaser release
-else
-  goreleaser release --snapshot
+install_tools() {
+  log_step 'Building tools (the first build takes several minutes)'
+  GOBIN=$PWD/bin/release go -C hack/release install "$@"
+}
+
+# ko copies kodata to /var/run/ko in the image. As of v0.19.1, it refuses a link to a file elsewhere.
+add_licenses_to_images() {
+  local dir
+  for dir in "${image_dirs[@]}"; do
+    mkdir -p "$dir/kodata"
+    cp "${licenses[@]}" "$dir/kodata"
+  done
+}
+
+# package_chart NAME MANIFEST... packages a chart, whose templates apply the values to the manifests.
+package_chart() {
+  local chart=$work_dir/$1
+  cp -r "charts/$1" "$chart"
+  shift
+  mkdir "$chart/manifests"
+  cp "$@" "$chart/manifests"
+  cp LICENSE "$chart"
+  helm package --version="${VERSION#v}" --app-version="$VERSION" --destination=dist "$chart"
+}
+
+# build_cli OS_ARCH writes an archive and its SBOM. ko pushes the SBOM of an image beside it.
+build_cli() {
+  local name=sidenote_${VERSION#v}_$1
+  local dir=$work_dir/$name
+  echo "Building dist/$name.tar.gz"
+  # cyclonedx-gomod 1.10.0 takes the platform from the environment too, and not from the binary.
+  local -x GOOS=${1%_*} GOARCH=${1#*_}
+  go build -ldflags="-s -w -X main.version=$VERSION" -o "$dir/" ./cmd/sidenote
+  run_quietly cyclonedx-gomod bin -json -std -version="$VERSION" -output="dist/$name.cdx.json" "$dir"/sidenote*
+  cp "${licenses[@]}" "$dir"
+  (cd "$dir" && tar -cz -- *) >"dist/$name.tar.gz"
+}
+
+# sign signs the images, and through checksums.txt all files.
+sign() {
+  (cd dist && shasum -a 256 -- *) >"$work_dir/checksums.txt"
+  mv "$work_dir/checksums.txt" dist
+
+  local flags=(--yes)
+  if [[ ${KEYLESS:-} != true ]]; then
+    export COSIGN_PASSWORD=
+    run_quietly cosign generate-key-pair --output-key-prefix="$work_dir/cosign"
+    cp "$work_dir/cosign.pub" dist
+    # Both files name no service, so that cosign contacts only the registry.
+    cosign signing-config create --out="$work_dir/signing.json"
+    cosign trusted-root create --out="$work_dir/root.json"
+    flags+=(--key="$work_dir/cosign.key" --signing-config="$work_dir/signing.json" --trusted-root="$work_dir/root.json")
+  fi
+  run_quietly xargs cosign sign "${flags[@]}" <dist/images.txt
+  run_quietly cosign sign-blob "${flags[@]}" --bundle=dist/checksums.sigstore.json dist/checksums.txt
+  chmod a+r dist/checksums.sigstore.json
+}
+
+install_tools github.com/google/ko helm.sh/helm/v4/cmd/helm
+log_step "Building the images for $KO_DEFAULTPLATFORMS, the manifests and the charts"
+rm -rf dist
+add_licenses_to_images
+./hack/release/manifests.sh dist
+package_chart sidenote dist/{release,inferenceservice}.yaml
+package_chart sidenote-table dist/table*.yaml
+
+if [[ ${1:-} != manifests ]]; then
+  install_tools tool
+  log_step 'Building the CLI'
+  for platform in "${cli_platforms[@]}"; do
+    build_cli "$platform"
+  done
+  log_step 'Signing'
+  sign
 fi
+log_step "The files of $VERSION are in dist. Next, see docs/install/release.md"
