@@ -81,7 +81,9 @@ prepare_cluster() {
 # install_sidenote installs Sidenote from this checkout and waits until it is ready.
 install_sidenote() {
   log_step 'Installing Sidenote (the first image build takes a minute or two)'
-  run_quietly ko apply --sbom=none -f config/ -f config/inferenceservice
+  # The images get the same names as in the manifests that the tests of the installation pages apply.
+  # Otherwise those tests would restart the control plane under the other tests.
+  VERSION=devel run_quietly ko apply --sbom=none --base-import-paths --tags=devel -f config/ -f config/inferenceservice
 
   local deployment
   for deployment in controller inferenceservice-controller webhook; do

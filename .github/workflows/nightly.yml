@@ -16,12 +16,13 @@ jobs:
       matrix:
         # GitHub ends a job after six hours, so the suites are divided. test/ci checks that none is missing.
         suites:
-        - cross vulncheck kafka trino scale
+        - vulncheck kafka trino scale
         - fuzz soak
         - neighbours llminferenceservice
-        - quickstart-cluster manifests e2e bench-check
+        - quickstart-cluster e2e bench-check
         - e2e-kserve e2e-standard e2e-llm
         - e2e-tls e2e-conformance
+        - e2e-release
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:

@@ -2,8 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Lets the pods in the table server's own namespace send events to it, without a Broker. It takes the place of the
-# Trigger:
-#   ko apply -f config/table/table.yaml -f config/table-direct -- -n team-a
+# Trigger.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -2,12 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # A table server for one namespace. It stores requests and responses, and
-# serves a web UI. To store the events of the Broker "default", install it with:
-#   ko apply -f config/table -- -n team-a
-# For models that send to it directly, without Knative Eventing:
-#   ko apply -f config/table/table.yaml -f config/table-direct -- -n team-a
-# It believes the namespace that an event claims. Before tenants share it, give
-# each a route: see docs/install/inference-table.md.
+# serves a web UI. It believes the namespace that an event claims. Before tenants
+# share it, give each a route: see docs/install/inference-table.md.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

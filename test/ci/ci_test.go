@@ -32,7 +32,8 @@ var notInCI = map[string]string{
 	"lint":           "make verify runs it",
 	"codegen":        "writes files, which make verify compares",
 	"screenshots":    "writes files",
-	"release":        "signs with the identity of the release workflow",
+	"release":        "make e2e-release runs it",
+	"manifests":      "make e2e-release runs it",
 	"bench":          "only measures",
 	"bench-drift":    "only measures",
 	"bench-phoenix":  "only measures",
@@ -50,8 +51,6 @@ const standIn = `#!/usr/bin/env bash
 name=${0##*/}
 echo "$name $*" >>"$CALLS"
 case "$name $1" in
-"go -C") echo 'export KO_DOCKER_REPO=local' ;;
-"make manifests") [[ $KO_DOCKER_REPO == local ]] || exit 1 ;;
 "make $LEAK") sleep infinity & ;;
 "make $HANG") echo hanging; sleep infinity ;;
 esac
@@ -221,13 +220,13 @@ func TestNightly(t *testing.T) {
 		wantPackage string
 	}{
 		{
-			name: "each suite has its own cluster", suites: "e2e-kserve fuzz e2e-llm manifests",
-			wantMake:    "up-kserve e2e-kserve down fuzz up-standard e2e-llm down up manifests down",
-			wantSummary: "e2e-kserve passed, fuzz passed, e2e-llm passed, manifests passed",
+			name: "each suite has its own cluster", suites: "e2e-kserve fuzz e2e-llm e2e-tls",
+			wantMake:    "up-kserve e2e-kserve down fuzz up-standard e2e-llm down up e2e-tls down",
+			wantSummary: "e2e-kserve passed, fuzz passed, e2e-llm passed, e2e-tls passed",
 		},
 		{
-			name: "suites fail", env: "FAIL=cross e2e", suites: "cross e2e fuzz", wantStatus: 1,
-			wantMake: "cross up e2e down fuzz", wantSummary: "cross FAILED, e2e FAILED, fuzz passed",
+			name: "suites fail", env: "FAIL=scale e2e", suites: "scale e2e fuzz", wantStatus: 1,
+			wantMake: "scale up e2e down fuzz", wantSummary: "scale FAILED, e2e FAILED, fuzz passed",
 		},
 		{
 			name: "the cluster does not start", env: "FAIL=up", suites: "e2e fuzz", wantStatus: 1,
@@ -246,8 +245,8 @@ func TestNightly(t *testing.T) {
 			wantMake: "fuzz", wantSummary: "fuzz passed",
 		},
 		{
-			name: "a signal arrives", env: "HANG=e2e", suites: "cross e2e fuzz", wantStatus: 143,
-			wantMake: "cross up e2e down", wantSummary: "cross passed",
+			name: "a signal arrives", env: "HANG=e2e", suites: "scale e2e fuzz", wantStatus: 143,
+			wantMake: "scale up e2e down", wantSummary: "scale passed",
 		},
 		{name: "a suite is unknown", suites: "fuzz release", wantStatus: 2},
 	}

@@ -39,10 +39,7 @@ func TestDeploymentSample(t *testing.T) {
 	ns.createKeepAliveClient("my-model")
 
 	ns.kubectl("label", "namespace", ns.name, "pod-security.kubernetes.io/enforce=restricted")
-	_, err := runCommand("", "ko", "apply", "--sbom=none", "-f", "samples/deployment", "--", "--namespace", ns.name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ns.applyManifest("sample-deployment.yaml")
 	ns.kubectl("rollout", "status", sampleDeployment, "--timeout=4m")
 	oldPod := ns.kubectl("get", "pods", "--selector=app=my-model", "--output=jsonpath={.items[0].metadata.name}")
 

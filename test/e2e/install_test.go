@@ -12,13 +12,13 @@ import (
 	"testing"
 )
 
+// The pages do not run in parallel with other tests: their steps get one attempt, which a busy webhook could fail.
+
 func TestLoggerBindingPage(t *testing.T) {
-	t.Parallel()
 	runPage(t, "docs/install/loggerbinding.md")
 }
 
 func TestInferenceServicePage(t *testing.T) {
-	t.Parallel()
 	runPage(t, "docs/install/inferenceservice.md")
 }
 

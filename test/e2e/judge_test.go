@@ -20,7 +20,6 @@ func TestJudge(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
 	ns.createBroker()
-	ns.waitForReady("broker/default")
 	brokerURL := ns.kubectl("get", "broker/default", "--output=jsonpath={.status.address.url}")
 	ns.installTableWithRoute("--exchange-events", "--team-by=team",
 		"--sink="+strings.Replace(strings.TrimSpace(brokerURL), ns.name, "{namespace}", 1))
@@ -33,11 +32,7 @@ func TestJudge(t *testing.T) {
 	mark := rand.Text()
 	ns.kubectl("create", "secret", "generic", "judge", "--from-literal=JUDGE_MODEL=m", "--from-literal=JUDGE_MARK="+mark,
 		fmt.Sprintf("--from-literal=OPENAI_BASE_URL=http://%s.%s/v1", model.serviceName, ns.name))
-	manifests, err := runCommand("", "ko", "resolve", "--sbom=none", "-f", "samples/judge/cluster.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ns.apply(manifests)
+	ns.applyManifest("sample-judge.yaml")
 	ns.waitForReady("trigger/judge")
 
 	// A new Trigger drops events at first.
@@ -62,8 +57,11 @@ func TestJudge(t *testing.T) {
 		}
 		return expectText(output, requestID)
 	})
-	output, err := ns.runCLI("", "find", "--where", "user_id="+mark, "-o", "json")
-	if err != nil || !strings.Contains(output, mark) {
-		t.Errorf("got the output %q and the error %v, want the judge's own requests", output, err)
-	}
+	ns.waitFor("the judge's own requests", func() error {
+		output, err := ns.runCLI("", "find", "--where", "user_id="+mark, "-o", "json")
+		if err != nil {
+			return err
+		}
+		return expectText(output, mark)
+	})
 }

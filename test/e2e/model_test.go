@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -252,24 +253,26 @@ func (m *testModel) assertRevisionCount(want int) {
 }
 
 // startLoad starts concurrent clients that send predictions, pausing for interval before each one, until stop is
-// called. A failed prediction fails the test.
-func (m *testModel) startLoad(clients int, interval time.Duration) (stop func()) {
+// called, which returns their request IDs. A failed prediction fails the test.
+func (m *testModel) startLoad(clients int, interval time.Duration) (stop func() []string) {
+	requestIDs := make([][]string, clients)
 	stopCh := make(chan struct{})
 	var wg sync.WaitGroup
-	for range clients {
+	for client := range clients {
 		wg.Go(func() {
 			for {
 				select {
 				case <-stopCh:
 					return
 				case <-time.After(interval):
-					m.predict()
+					requestIDs[client] = append(requestIDs[client], m.predict())
 				}
 			}
 		})
 	}
-	return sync.OnceFunc(func() {
+	return sync.OnceValue(func() []string {
 		close(stopCh)
 		wg.Wait()
+		return slices.Concat(requestIDs...)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -52,9 +53,17 @@ type testNamespace struct {
 	kubeClient    kubernetes.Interface
 }
 
-// newTestNamespace creates a namespace that has opted in to sidecar injection. The namespace is deleted after the
-// test, unless the test fails.
+// newTestNamespace creates a namespace that has opted in to sidecar injection.
 func newTestNamespace(t *testing.T) *testNamespace {
+	t.Helper()
+	ns := reserveNamespace(t)
+	ns.kubectl("create", "namespace", ns.name)
+	ns.kubectl("label", "namespace", ns.name, "bindings.sidenote.dev/include=true")
+	return ns
+}
+
+// reserveNamespace names a namespace that the caller creates. It is deleted after the test, unless the test fails.
+func reserveNamespace(t *testing.T) *testNamespace {
 	t.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
 	if err != nil {
@@ -68,9 +77,6 @@ func newTestNamespace(t *testing.T) *testNamespace {
 		dynamicClient: dynamic.NewForConfigOrDie(config),
 		kubeClient:    kubernetes.NewForConfigOrDie(config),
 	}
-	ns.kubectl("create", "namespace", ns.name)
-	ns.kubectl("label", "namespace", ns.name, "bindings.sidenote.dev/include=true")
-
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("keeping namespace %s for debugging", ns.name)
@@ -109,6 +115,26 @@ var buildTestImages = sync.OnceValues(func() (map[string]string, error) {
 	}
 	return refs, nil
 })
+
+// buildManifests writes the manifests of this checkout as a release has them, once per process, and returns their
+// directory.
+var buildManifests = sync.OnceValues(func() (string, error) {
+	const dir = "bin/e2e/manifests"
+	if _, err := runCommand("", "env", "VERSION=devel", "hack/release/manifests.sh", dir); err != nil {
+		return "", err
+	}
+	return filepath.Abs(filepath.Join(repoRoot, dir))
+})
+
+// applyManifest applies a file of buildManifests, such as table.yaml. It does not wait for the pods.
+func (ns *testNamespace) applyManifest(name string) {
+	ns.t.Helper()
+	dir, err := buildManifests()
+	if err != nil {
+		ns.t.Fatal(err)
+	}
+	ns.kubectl("apply", "-f", filepath.Join(dir, name))
+}
 
 // imageRef returns the reference of the image that is built from test/test_images/<name>.
 func (ns *testNamespace) imageRef(name string) string {

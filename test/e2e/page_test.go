@@ -21,10 +21,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"k8s.io/apimachinery/pkg/util/rand"
 )
 
-// pageStepTimeout bounds one block of commands, which may build images from empty caches.
+// pageStepTimeout bounds one block of commands, which may wait for a model.
 const pageStepTimeout = 15 * time.Minute
 
 var (
@@ -42,54 +41,68 @@ type pageStep struct {
 	output   string
 }
 
-// runPage follows the numbered steps of an installation page, given by its path from the repository root.
-//
-// It runs each "sh" block that is indented in a list item with bash, in the repository root. Exported variables carry
-// over. A "text" block is the output of the commands before it, and the last one must come from "sidenote check".
-// The first step that shows output and all later ones are repeated until every output matches, so they must be
-// repeatable. Each earlier step must succeed at once.
-//
-// The page creates the namespace team-a, which is replaced by the name that runPage returns. The registry
-// your.registry/sidenote is replaced by KO_DOCKER_REPO. replacements holds further pairs of old and new text.
+// runPage follows an installation page with the manifests and the CLI of this checkout. See pageShell.follow.
 func runPage(t *testing.T, path string, replacements ...string) (namespace string) {
+	t.Helper()
+	manifests, err := buildManifests()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cli, err := buildCLI()
+	if err != nil {
+		t.Fatal(err)
+	}
+	shell := newPageShell(t, manifests)
+	if err := os.Symlink(cli, filepath.Join(shell.dir, "sidenote")); err != nil {
+		t.Fatal(err)
+	}
+	return shell.follow(path, replacements...).name
+}
+
+func readPage(t *testing.T, path string) string {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(repoRoot, path))
 	if err != nil {
 		t.Fatal(err)
 	}
-	ns := &testNamespace{t: t, name: "e2e-" + rand.String(5)}
-	replacements = append(replacements, "team-a", ns.name, "your.registry/sidenote", os.Getenv("KO_DOCKER_REPO"))
-	steps := parsePage(strings.NewReplacer(replacements...).Replace(string(page)))
+	return string(page)
+}
+
+// follow takes the numbered steps of an installation page, given by its path from the repository root.
+//
+// It runs each "sh" block that is indented in a list item. A "text" block is the output of the commands before it, and
+// the last one must come from "sidenote check". The first step that shows output and all later ones are repeated until
+// every output matches, so they must be repeatable. Each earlier step must succeed at once.
+//
+// replacements holds pairs of old and new text. The page creates the namespace team-a, which is then replaced by the
+// namespace that follow returns.
+func (s *pageShell) follow(path string, replacements ...string) *testNamespace {
+	t := s.t
+	t.Helper()
+	ns := reserveNamespace(t)
+	page := strings.NewReplacer(replacements...).Replace(readPage(t, path))
+	steps := parsePage(strings.ReplaceAll(page, "team-a", ns.name))
 
 	firstShown := slices.IndexFunc(steps, func(step pageStep) bool { return step.output != "" })
 	if firstShown < 0 || !steps[len(steps)-1].isCheck() || steps[len(steps)-1].output == "" {
 		t.Fatalf("%s: the steps must end with sidenote check and its output", path)
 	}
 
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("keeping namespace %s for debugging", ns.name)
-			return
-		}
-		ns.kubectl("delete", "namespace", ns.name, "--wait=false")
-	})
-
-	shell := newPageShell(t)
 	for _, step := range steps[:firstShown] {
-		if err := shell.run(step); err != nil {
+		if err := s.run(step); err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
 	}
 	// An ingress and a Trigger report that they are ready a moment before they work.
 	ns.waitFor("the output that "+path+" shows", func() error {
 		for _, step := range steps[firstShown:] {
-			if err := shell.run(step); err != nil {
+			if err := s.run(step); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	return ns.name
+	return ns
 }
 
 func parsePage(page string) []pageStep {
@@ -151,49 +164,62 @@ func outlineCheck(output string) []string {
 	return slices.Compact(steps)
 }
 
-// pageShell runs the steps of one page.
+// pageShell runs commands with bash, for a reader who has the files of a release but neither Go nor ko. Exported
+// variables carry over.
 type pageShell struct {
 	t *testing.T
-	// dir holds the installed CLI, curl's configuration and the exported variables.
+	// dir is the working directory and first in PATH. It holds a copy of the files, and the shell's configuration.
 	dir string
 }
 
-func newPageShell(t *testing.T) *pageShell {
+func newPageShell(t *testing.T, filesDir string) *pageShell {
 	t.Helper()
 	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filesDir)); err != nil {
+		t.Fatal(err)
+	}
+	const missingTool = "#!/bin/sh\necho \"a page must not need $0\" >&2\nexit 127\n"
 	files := map[string]string{
-		"exports": fmt.Sprintf(`export GOBIN=%[1]q CURL_HOME=%[1]q PATH=%[1]q:"$PATH"`, dir),
+		"go":      missingTool,
+		"ko":      missingTool,
+		"exports": fmt.Sprintf(`export CURL_HOME=%[1]q PATH=%[1]q:"$PATH"`, dir),
 	}
 	if ingress, err := url.Parse(os.Getenv("SIDENOTE_INGRESS")); err == nil && ingress.Host != "" {
 		files[".curlrc"] = fmt.Sprintf("noproxy = \"*\"\nconnect-to = \":80:%s\"\n", ingress.Host)
 	}
 	for name, content := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
 	return &pageShell{t: t, dir: dir}
 }
 
-// run runs a step, and compares its standard output with the page. With -v, the test prints that output.
+// run runs a step, and compares its standard output with the page.
 func (s *pageShell) run(step pageStep) error {
+	stdout, err := s.execute(step.commands)
+	if err != nil || step.output == "" {
+		return err
+	}
+	return step.compare(stdout)
+}
+
+// execute returns the standard output of commands. With -v, the test prints that output.
+func (s *pageShell) execute(commands string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), pageStepTimeout)
 	defer cancel()
 
-	script := fmt.Sprintf("source %[1]q\n%[2]s\nexport -p >%[1]q", filepath.Join(s.dir, "exports"), step.commands)
+	script := fmt.Sprintf("source %[1]q\n%[2]s\nexport -p >%[1]q", filepath.Join(s.dir, "exports"), commands)
 	var stderr strings.Builder
 	cmd := exec.CommandContext(ctx, "bash", "-o", "errexit", "-o", "pipefail", "-c", script)
-	cmd.Dir = repoRoot
+	cmd.Dir = s.dir
 	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Minute
 
 	stdout, err := cmd.Output()
 	if err != nil {
-		return fmt.Errorf("%w:\n%s%s%s", err, step.commands, stdout, &stderr)
+		return "", fmt.Errorf("%w:\n%s\n%s%s", err, commands, stdout, &stderr)
 	}
-	if step.output == "" {
-		return nil
-	}
-	s.t.Logf("\n%s%s", step.commands, stdout)
-	return step.compare(string(stdout))
+	s.t.Logf("\n%s\n%s", commands, stdout)
+	return string(stdout), nil
 }

@@ -16,7 +16,6 @@ import (
 	"net/url"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -64,19 +63,7 @@ func TestInferenceTable(t *testing.T) {
 		requestIDs = append(requestIDs, model.predict())
 	}
 
-	ns.waitFor("all exchanges in the table", func() error {
-		rowsByRequestID, err := ns.fetchTableRows()
-		if err != nil {
-			return err
-		}
-		for _, requestID := range requestIDs {
-			rows := rowsByRequestID[requestID]
-			if len(rows) != 1 || rows[0].Request != predictRequest || rows[0].Metadata["team"] != "risk" {
-				return fmt.Errorf("request %s: got rows %+v, want one with its body and team=risk", requestID, rows)
-			}
-		}
-		return nil
-	})
+	ns.waitForPredictions(requestIDs)
 
 	model.checkTailFollows(readTail)
 	ns.checkUIShows(readUI(), "team=risk")
@@ -162,26 +149,11 @@ func (ns *testNamespace) postBrokenTraffic(route string) error {
 	return nil
 }
 
-// resolveTable builds and pushes the table server's image, once per process. It returns the manifests of config/table.
-var resolveTable = sync.OnceValues(func() (string, error) {
-	return runCommand("", "ko", "resolve", "--sbom=none", "-f", "config/table")
-})
-
-// applyTable applies config/table. It does not wait for the table server.
-func (ns *testNamespace) applyTable() {
-	ns.t.Helper()
-	manifests, err := resolveTable()
-	if err != nil {
-		ns.t.Fatal(err)
-	}
-	ns.apply(manifests)
-}
-
 // installTable applies config/table, and then a merge patch to its Trigger's subscriber and a JSON patch to its
 // Deployment.
 func (ns *testNamespace) installTable(subscriberPatch, deploymentPatch string) {
 	ns.t.Helper()
-	ns.applyTable()
+	ns.applyManifest("table.yaml")
 	ns.kubectl("patch", "trigger/sidenote-table", "--type=merge", "--patch", "spec: {subscriber: "+subscriberPatch+"}")
 	ns.patchTable(deploymentPatch)
 }
@@ -211,6 +183,26 @@ func (ns *testNamespace) patchTable(patch string) {
 	ns.t.Helper()
 	ns.kubectl("patch", tableDeployment, "--type=json", "--patch", patch)
 	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
+}
+
+// waitForPredictions waits until the table has exactly one row for each prediction, with both bodies and team=risk.
+func (ns *testNamespace) waitForPredictions(requestIDs []string) {
+	ns.t.Helper()
+	ns.waitFor("all exchanges in the table", func() error {
+		rowsByRequestID, err := ns.fetchTableRows()
+		if err != nil {
+			return err
+		}
+		for _, requestID := range requestIDs {
+			rows := rowsByRequestID[requestID]
+			isComplete := len(rows) == 1 && rows[0].Request == predictRequest &&
+				strings.TrimSpace(rows[0].Response) == predictResponse
+			if !isComplete || rows[0].Metadata["team"] != "risk" {
+				return fmt.Errorf("request %s: got rows %+v, want one with its bodies and team=risk", requestID, rows)
+			}
+		}
+		return nil
+	})
 }
 
 // predictUntilStored sends predictions until the table has an exchange.

@@ -20,7 +20,7 @@ func TestCanaryGate(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
 	ns.createBroker()
-	ns.applyTable()
+	ns.applyManifest("table.yaml")
 	ns.applyLoggerBinding("")
 	ns.waitForReady("loggerbinding/payloads")
 	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
@@ -36,10 +36,11 @@ func TestCanaryGate(t *testing.T) {
 			"value": [{"revisionName": "shop-00001", "percent": 90}, {"latestRevision": true, "percent": 10}]}
 	]`)
 	ns.waitForReady("revision/shop-00002")
+	model.waitUntilServing()
 
 	ns.waitFor("a verdict", func() error {
 		for range 100 {
-			model.predict()
+			model.tryPrediction()
 		}
 		output, err := ns.runCLI("", "usage", "--by", "revision", "--compare", "--fail-if-worse")
 		if err == nil {

@@ -189,7 +189,7 @@ func (m *llmModel) condition(conditionType string) *Condition {
 
 // checkConfig decides whether the model names the config, and whether KServe has merged it.
 func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
-	const applyConfig = "ko apply -f config/llminferenceservice"
+	const applyConfig = "kubectl apply -f llminferenceservice.yaml"
 	isConfig := func(ref loggerspec.ObjectReference) bool { return ref.Name == llmConfigName }
 	isNamed := m.service != nil && slices.ContainsFunc(m.service.Spec.BaseRefs, isConfig)
 	merged := m.condition("PresetsCombined")
@@ -209,7 +209,7 @@ func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 	case m.service.Status.ObservedGeneration < m.service.Generation:
 		result = m.explainUnobserved(s)
 	case isMissing:
-		result = failuref("%s", merged.Message).withRemedy("Apply it from a clone of Sidenote:\n%s", applyConfig)
+		result = failuref("%s", merged.Message).withRemedy("Apply it from the release's files:\n%s", applyConfig)
 	case merged.IsFalse() && merged.Reason != "Stopped":
 		result = failuref("KServe cannot merge the model's configs: %s", merged.Message).
 			withRemedy("Correct spec.baseRefs, or the config that the message names.")

@@ -1,0 +1,153 @@
+//go:build e2e && kserve && release
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// hack/e2e-release.sh writes the files of v0.1.0 and v0.1.1 to these directories.
+const (
+	releaseDir = repoRoot + "/dist"
+	upgradeDir = repoRoot + "/bin/e2e/upgrade"
+)
+
+// TestRelease follows the pages with nothing but the files of a release: one model is logged with the manifests, and
+// one with the charts. It then upgrades and uninstalls both installations under load.
+func TestRelease(t *testing.T) {
+	shell := newPageShell(t, releaseDir)
+	for _, step := range parsePage(readPage(t, "docs/install/release.md")) {
+		shell.expect(step.commands, step.output)
+	}
+	checkReleaseFiles(shell)
+
+	cluster := &testNamespace{t: t}
+	cluster.preserveConfig(kserveNamespace, "inferenceservice-config", "agent")
+	withManifests := shell.follow("docs/install/kserve.md")
+	withCharts := shell.follow("docs/install/loggerbinding.md",
+		"kubectl apply -f release.yaml", findCommand(t, "loggerbinding.md", "helm install sidenote "),
+		"kubectl -n team-a apply -f table.yaml", findCommand(t, "loggerbinding.md", "helm install table "))
+	models := []*testModel{
+		{t: t, ns: withManifests, gvr: knativeServiceGVR, name: "iris-predictor", serviceName: "iris-predictor"},
+		{t: t, ns: withCharts, gvr: knativeServiceGVR, name: "my-model", serviceName: "my-model"},
+	}
+	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.0", "webhook v0.1.0")
+	shell.expect("kubectl logs --tail=-1 -c agent -l component=predictor -n "+withManifests.name, `"version":"v0.1.0"`)
+	agentVersion := "kubectl exec deployment/iris-predictor-00001-deployment -c agent -n " + withManifests.name +
+		" -- /ko-app/agent --version"
+	shell.expect(agentVersion, "v0.1.0")
+
+	const listRevisions = "kubectl get revisions --all-namespaces --output=name"
+	revisions := shell.mustRun(listRevisions)
+
+	sent := underLoad(models, func() {
+		next := newPageShell(t, upgradeDir)
+		next.mustRun(findCommand(t, "control-plane.md", "helm upgrade sidenote "))
+		upgradeTable := findCommand(t, "inference-table.md", "helm upgrade table ")
+		next.mustRun(strings.ReplaceAll(upgradeTable, "team-a", withCharts.name))
+		next.mustRun("kubectl apply -f table.yaml -n " + withManifests.name)
+		for _, step := range parsePage(readPage(t, "docs/install/kserve.md")) {
+			if strings.Contains(step.commands, "inferenceservice-config") {
+				next.mustRun(step.commands)
+			}
+		}
+
+		withManifests.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
+		// This shows that the new controller has judged the service, and has left its Revision alone.
+		withCharts.kubectl("wait", payloadsBinding, "--for=condition=AgentCurrent=false", "--timeout=4m")
+	})
+	for _, model := range models {
+		model.ns.waitForPredictions(sent[model])
+		inServer := "kubectl exec " + tableDeployment + " -n " + model.ns.name + " -- /ko-app/sidenote-table "
+		shell.expect(inServer+"version", "v0.1.1")
+		// The old server flushed its rows when it stopped.
+		report := shell.mustRun(inServer + "verify --from /data --key /data/sidenote.pub")
+		if strings.HasPrefix(report, "0 intact") {
+			t.Errorf("%s: no row of the old version was verified:\n%s", model.name, report)
+		}
+	}
+	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.1", "webhook v0.1.1")
+
+	underLoad(models, func() {
+		shell.mustRun(findCommand(t, "control-plane.md", "kubectl delete loggerbindings"))
+		shell.mustRun("kubectl delete -f table.yaml -n " + withManifests.name)
+		shell.mustRun("helm uninstall table -n " + withCharts.name)
+		shell.mustRun(findCommand(t, "control-plane.md", "helm uninstall sidenote "))
+		withCharts.waitForNoPods(systemNamespace, "")
+	})
+	if got := shell.mustRun(listRevisions); got != revisions {
+		t.Errorf("got the Revisions\n%swant\n%s", got, revisions)
+	}
+	// New pods have to start without the control plane and the table too.
+	for _, model := range models {
+		model.ns.kubectl("delete", "pods", "--selector="+model.serviceSelector(), "--grace-period=1")
+		model.waitUntilServing()
+	}
+	shell.expect(agentVersion, "v0.1.1")
+}
+
+func checkReleaseFiles(shell *pageShell) {
+	shell.t.Helper()
+	for _, chart := range []string{"sidenote", "sidenote-table"} {
+		shell.expect("helm show chart "+chart+"-0.1.0.tgz", "appVersion: v0.1.0", "version: 0.1.0")
+	}
+	for _, platform := range []string{"linux_arm64", "darwin_arm64", "windows_amd64"} {
+		shell.expect("tar -tzf sidenote_0.1.0_"+platform+".tar.gz", "sidenote", "LICENSES.txt")
+		system, architecture, _ := strings.Cut(platform, "_")
+		shell.expect("grep purl.*parquet-go sidenote_0.1.0_"+platform+".cdx.json", "goos="+system, "goarch="+architecture)
+	}
+	for image := range strings.FieldsSeq(shell.mustRun("cat images.txt")) {
+		for _, platform := range []string{"linux/amd64", "linux/arm64"} {
+			arguments := " --platform " + platform + " " + image
+			shell.expect("cosign download sbom"+arguments+" | jq .spdxVersion", "SPDX")
+			shell.expect("crane export"+arguments+" | tar -t", "var/run/ko/LICENSES.txt")
+		}
+	}
+}
+
+// findCommand returns the first command with a prefix in a page of docs/install.
+func findCommand(t *testing.T, page, prefix string) string {
+	t.Helper()
+	_, rest, isFound := strings.Cut(readPage(t, "docs/install/"+page), prefix)
+	if !isFound {
+		t.Fatalf("%s has no command that starts with %q", page, prefix)
+	}
+	return prefix + rest[:strings.IndexAny(rest, "`\n")]
+}
+
+func (s *pageShell) mustRun(commands string) (stdout string) {
+	s.t.Helper()
+	stdout, err := s.execute(commands)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return stdout
+}
+
+func (s *pageShell) expect(commands string, words ...string) {
+	s.t.Helper()
+	if stdout := s.mustRun(commands); !containsAll(stdout, words) {
+		s.t.Errorf("%s: got this output, want %q:\n%s", commands, words, stdout)
+	}
+}
+
+// underLoad makes a change while the models get requests, none of which may fail. It returns their request IDs.
+func underLoad(models []*testModel, change func()) map[*testModel][]string {
+	sent := make(map[*testModel][]string)
+	for _, model := range models {
+		stop := model.startLoad(2, 100*time.Millisecond)
+		defer func() {
+			sent[model] = stop()
+			model.t.Logf("%s got %d requests", model.name, len(sent[model]))
+		}()
+	}
+	change()
+	return sent
+}
