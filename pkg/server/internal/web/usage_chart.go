@@ -25,6 +25,8 @@ const (
 	maxChartCells    = 20_000
 	maxUsageTicks    = 8
 	maxRevisionMarks = 8
+	// maxMarkNumbers fit side by side. Marks that are closer to each other share a number and a position.
+	maxMarkNumbers = 60
 	// newRevisionDays is how long before the period a new Revision had no request.
 	newRevisionDays = 30
 )
@@ -281,8 +283,14 @@ func (c *usageChart) markRevisions(r *request, bounds []table.Timestamp) error {
 		c.Marks = append(c.Marks, revisionMark{link: name, Time: first, X: formatPosition(steps, c.Width)})
 	}
 	slices.SortFunc(c.Marks, func(a, b revisionMark) int { return a.Time.Compare(b.Time) })
-	for i := range c.Marks {
-		c.Marks[i].Number = i + 1
+	minDistance := bounds[len(bounds)-1].Time().Sub(bounds[0].Time()) / maxMarkNumbers
+	var numbered revisionMark
+	for i, mark := range c.Marks {
+		if mark.Time.Sub(numbered.Time) >= minDistance {
+			mark.Number = numbered.Number + 1
+			numbered = mark
+		}
+		c.Marks[i].Number, c.Marks[i].X = numbered.Number, numbered.X
 	}
 	return nil
 }

@@ -157,6 +157,15 @@ func TestUsageMarksNewRevisions(t *testing.T) {
 	team.get("/usage?team=sales").assertContains("No requests in this period")
 }
 
+func TestUsageGivesCloseMarksOneNumber(t *testing.T) {
+	store := newStore()
+	for revision, hours := range map[string]time.Duration{"a": 72, "b": 71, "c": 24} {
+		store.addUsage("risk", hours*time.Hour).Revision = revision
+	}
+	numbers := newClient(t, store).get("/usage?since=7d").findAll(`<span><b>(\d)</b> <a `)
+	assertEqual(t, "numbers", numbers, []string{"1", "1", "2"})
+}
+
 func TestTeamSeesOnlyItsOwnCost(t *testing.T) {
 	store := newStore()
 	for n, team := range []string{"risk", "risk", "sales"} {
