@@ -94,7 +94,7 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	if err := clients.refund(ctx, kettle, 1042); err != nil {
 		return History{}, err
 	}
-	r.score(0, "The refund is far more than I paid.")
+	r.score(0, "I paid 49.90, and got a hundred times as much. Did you take cents for euros?")
 
 	// Drift compares today with the same hours of earlier days. A job at midnight gives it enough rows at any time.
 	for daysAgo := range int(week/day) + 1 {
