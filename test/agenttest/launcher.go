@@ -16,7 +16,7 @@ import (
 )
 
 // The launchers detect startup and draining from these messages in the agent's log.
-var startupLogPattern = regexp.MustCompile(`"agent started","address":"([^"]*)","admin":"[^"]*:([0-9]+)"`)
+var startupLogPattern = regexp.MustCompile(`"agent started",.*"address":"([^"]*)","admin":"[^"]*:([0-9]+)"`)
 
 const agentDrainLogMessage = "draining requests"
 
