@@ -23,6 +23,9 @@ install_dir=$(realpath "$1")
 script_dir=$(dirname "${BASH_SOURCE[0]}")
 warnings=
 
+# promptfoo ships Go files that do not compile. A go.mod keeps them out of "./..." in the repository.
+echo "module neighbours" >"${install_dir}/go.mod"
+
 # Usage: record_failure NAME
 record_failure() {
   warnings+="neighbours: failed to install $1, so its tests are skipped"$'\n'
@@ -159,7 +162,8 @@ install_venv daft daft==0.7.26 pyiceberg==0.12.0
 
 # Model servers and the MCP SDK.
 install_venv kserve kserve==0.21.0 scikit-learn==1.9.1
-install_venv mlserver mlserver==1.7.1 scikit-learn==1.9.1
+# pip 23.2 finds no instrumentation that fits the newest opentelemetry-sdk.
+install_venv mlserver mlserver==1.7.1 scikit-learn==1.9.1 opentelemetry-sdk==1.46.1
 install_venv mlflow mlflow==3.18.0 scikit-learn==1.9.1
 # Triton runs models in the system's Python, regardless of the PATH.
 venv_python=/usr/bin/python3 install_venv triton nvidia-pytriton==0.7.0 tritonclient==2.75.0 scikit-learn==1.9.1
