@@ -75,7 +75,9 @@ func pollAll(agents []*fakeAgent, rounds int) {
 // waitForSettings polls until the settings of every agent contain want.
 func waitForSettings(t *testing.T, agents []*fakeAgent, want string) {
 	t.Helper()
-	for {
+	// The first rounds can pass while the controller fills its caches.
+	const maxRounds = 6
+	for range maxRounds {
 		pollAll(agents, 1)
 
 		staleAgents := 0
@@ -87,8 +89,7 @@ func waitForSettings(t *testing.T, agents []*fakeAgent, want string) {
 		if staleAgents == 0 {
 			return
 		}
-		if t.Context().Err() != nil {
-			t.Fatalf("got %d agents without %q in their settings, want 0", staleAgents, want)
-		}
+		t.Logf("%d agents do not have %q in their settings yet", staleAgents, want)
 	}
+	t.Fatalf("%q did not reach all agents in %d polls", want, maxRounds)
 }

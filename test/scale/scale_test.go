@@ -9,6 +9,7 @@ SPDX-License-Identifier: Apache-2.0
 package scale
 
 import (
+	"context"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -23,6 +24,8 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"knative.dev/pkg/apis"
+	kubeclient "knative.dev/pkg/client/injection/kube/client"
+	"knative.dev/pkg/system"
 	"knative.dev/pkg/tracker"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
@@ -33,12 +36,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	sidenoteclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/test/apiserver"
-
-	_ "knative.dev/pkg/system/testing"
 )
 
 const (
@@ -107,13 +109,14 @@ func TestManyServices(t *testing.T) {
 	t.Logf("payload: None reached all agents after %s", time.Since(start).Round(time.Second))
 }
 
-// testCluster is an API server with the CRDs and ConfigMaps that the controller reads. It runs no webhook.
+// testCluster is an API server with the CRDs and the configuration that the controller reads. It runs no webhook.
 type testCluster struct {
 	t              *testing.T
 	kubeClient     *kubernetes.Clientset
 	servingClient  *servingclientset.Clientset
 	sidenoteClient *sidenoteclientset.Clientset
 	kubeconfig     string
+	rootStore      *settingsroot.Store
 }
 
 func newTestCluster(t *testing.T) *testCluster {
@@ -133,8 +136,11 @@ func newTestCluster(t *testing.T) *testCluster {
 	server.CreateObjects(t, nil,
 		"../../config/300-*.yaml",
 		"../../config/400-config-*.yaml",
+		"../../config/400-settings-root.yaml",
 		filepath.Join(apiserver.ModuleDir(t, "knative.dev/serving"), "config/core/300-resources/service.yaml"),
 	)
+	t.Setenv(system.NamespaceEnvKey, systemNamespace)
+	c.rootStore = settingsroot.NewStore(context.WithValue(t.Context(), kubeclient.Key{}, c.kubeClient), func() {})
 
 	dynamicClient := dynamic.NewForConfigOrDie(server.Config)
 	customResources := []schema.GroupVersionResource{
@@ -228,7 +234,7 @@ func (c *testCluster) createServices(namespace string, count int) {
 
 // createService creates a ready Knative Service with the agent already injected, as the webhook would have done.
 func (c *testCluster) createService(namespace, name string, userTemplate *sidecar.Template) error {
-	ctx := c.t.Context()
+	ctx := c.rootStore.ToContext(c.t.Context())
 	loggedService := sidecar.LoggedService{
 		Namespace:        namespace,
 		Service:          name,
