@@ -131,6 +131,9 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	} else if report.Prices == nil {
 		fmt.Fprintln(stderr, "To see costs, set --prices here or on the table server.")
 	}
+	if len(report.Rows) > 0 && report.Filter.Since.IsZero() && report.Filter.Until.IsZero() {
+		fmt.Fprintln(stderr, "The report covers all stored days. To choose a period, set --since and --until.")
+	}
 	printWarnings(stderr, report)
 	return tableclient.UnreadableFilesError(report.Unreadable)
 }

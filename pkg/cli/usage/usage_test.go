@@ -125,3 +125,14 @@ func TestFlags(t *testing.T) {
 		clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL+" "+test.flags), test.status, test.want)
 	}
 }
+
+func TestReportWithoutPeriodSaysSo(t *testing.T) {
+	tt := clitest.NewTable(t)
+	addResponses(tt, time.Now().Add(-2*time.Hour), chat+"team=risk")
+	for flags, want := range map[string]bool{"--by team": true, "--since 1d": false, "--until 1h": false} {
+		got := cli.Run(t, "usage --from "+tt.URL+" "+flags)
+		if got.Err != nil || strings.Contains(got.Stderr, "all stored days") != want {
+			t.Errorf("%s: want a remark on the period: %t, got %s", flags, want, got)
+		}
+	}
+}
