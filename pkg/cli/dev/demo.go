@@ -22,6 +22,8 @@ const demoInstructions = `
 %[1]s
 
 In another terminal:
+  %[2]s find 4990%[4]s                       # a wrong refund; "show ID" prints it in full
+  %[2]s usage --by team%[4]s                 # which team spent the most
   %[2]s usage --by revision --compare%[4]s   # a canary is worse
   %[2]s drift%[4]s                           # exits with 1: a feature is stuck
   %[3]s
