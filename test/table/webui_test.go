@@ -17,7 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/fetch"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
@@ -243,6 +245,27 @@ func TestChartBarLinksToTimeRange(t *testing.T) {
 	clickAndWaitForLoad(b, chromedp.CSS("#charts .steps a"))
 	if got := b.rowCount(); got != 2 {
 		t.Errorf("after clicking the first bar: got %d rows, want 2", got)
+	}
+}
+
+func TestChartsSayThatTheyAreLoading(t *testing.T) {
+	const hint = `getComputedStyle(document.querySelector("#charts"), "::before").content`
+	server := newTestServer(t)
+	server.addEvents(newEvent("request", 1, time.Now(), `{"prompt":"Hello"}`))
+	b := newBrowser(t)
+
+	// The browser holds the matching requests back until fetch.Disable.
+	sendCommand(b, fetch.Enable, fetch.EnableParams{Patterns: []*fetch.RequestPattern{{URLPattern: "*/charts*"}}})
+	b.navigate(server.loginURL())
+	b.waitUntil(`document.querySelector("#charts.htmx-request") !== null`)
+	if got := evaluate[string](b, hint); !strings.Contains(got, "Loading") {
+		t.Errorf("while the charts load: got the hint %s, want Loading", got)
+	}
+
+	sendCommand(b, fetch.Disable, cdp.Empty{})
+	b.waitForCharts()
+	if got := evaluate[string](b, hint); got != "none" {
+		t.Errorf("after the charts have loaded: got the hint %s, want none", got)
 	}
 }
 
