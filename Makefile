@@ -22,10 +22,11 @@ help:
 
 ##@ Getting started
 
+# GOGC=400 shortens the compilation, and -w, which omits the debug information, the link.
 .PHONY: quickstart
 quickstart: ## Send one prediction and print its events. Needs only Go.
 	@echo 'Building the sidenote CLI. The first build takes a minute or two.'
-	@go build -o bin/sidenote ./cmd/sidenote
+	@GOGC=400 go build -ldflags=-w -o bin/sidenote ./cmd/sidenote
 	@bin/sidenote dev -f samples/quickstart --once
 	@echo
 	@echo 'Next, explore the web UI with a week of made-up traffic:'
