@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package trino_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -15,6 +16,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"net"
 	"net/http"
@@ -132,6 +134,13 @@ func (e *environment) startCatalog() error {
 func serializeWrites(catalog http.Handler) http.HandlerFunc {
 	var mu sync.Mutex
 	return func(w http.ResponseWriter, r *http.Request) {
+		// net/http closes r.Body when the response begins. If the proxy has not read the body's EOF by then, it closes
+		// its connection to the catalog in the middle of that response.
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
 		if r.Method != http.MethodGet {
 			mu.Lock()
 			defer mu.Unlock()
@@ -139,7 +148,9 @@ func serializeWrites(catalog http.Handler) http.HandlerFunc {
 		// The commit of a server that is killed goes on in the catalog, and must keep the lock.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), time.Minute)
 		defer cancel()
-		catalog.ServeHTTP(w, r.WithContext(ctx))
+		r = r.WithContext(ctx)
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		catalog.ServeHTTP(w, r)
 	}
 }
 
