@@ -359,7 +359,7 @@ func (a *Agent) waitForKeyPair(ctx context.Context) bool {
 // waitForModel blocks until the model server accepts a connection or Drain is called. It returns false if ctx is done
 // first. The proxy port stays closed in the meantime, so a probe of that port fails until the model server is up.
 func (a *Agent) waitForModel(ctx context.Context) bool {
-	address := a.modelAddress()
+	address := proxy.DialAddress(a.config.Target)
 	logTimer := time.AfterFunc(modelWaitLogDelay, func() {
 		a.logger.Info("waiting for the model server before opening the proxy port", zap.String("model", address))
 	})
@@ -378,25 +378,12 @@ func (a *Agent) waitForModel(ctx context.Context) bool {
 // dialModel returns an error unless the model server accepts a connection.
 func (a *Agent) dialModel(ctx context.Context) error {
 	dialer := net.Dialer{Timeout: modelDialTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", a.modelAddress())
+	conn, err := dialer.DialContext(ctx, "tcp", proxy.DialAddress(a.config.Target))
 	if err != nil {
 		return err
 	}
 	conn.Close()
 	return nil
-}
-
-// modelAddress returns the host:port of the model server.
-func (a *Agent) modelAddress() string {
-	target := a.config.Target
-	switch {
-	case target.Port() != "":
-		return target.Host
-	case target.Scheme == "https":
-		return net.JoinHostPort(target.Hostname(), "443")
-	default:
-		return net.JoinHostPort(target.Hostname(), "80")
-	}
 }
 
 // waitForQuietPeriod blocks until no request has been in flight for a whole quiet period, or ctx is done.

@@ -514,7 +514,7 @@ func TestFullDuplex(t *testing.T) {
 	}
 }
 
-// The llama.cpp server closes the connection after an event stream without sending "Connection: close".
+// The rule for reusing a connection also holds with TLS, where an HTTP/2 client may meet an HTTP/1 model server.
 func TestUpstreamConnectionIsNotReusedAfterStream(t *testing.T) {
 	const doneFrame = "data: [DONE]\n\n"
 	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -66,6 +67,11 @@ func withQueueProxy(c *harnessConfig) {
 
 func withArgs(args ...string) option {
 	return func(c *harnessConfig) { c.agentOptions = append(c.agentOptions, agenttest.WithArgs(args...)) }
+}
+
+// withModel replaces the verifying model.
+func withModel(model http.Handler) option {
+	return func(c *harnessConfig) { c.agentOptions = append(c.agentOptions, agenttest.WithModel(model)) }
 }
 
 func withSettings(lines ...string) option {

@@ -348,3 +348,22 @@ func assertReplay(
 		t.Errorf("got changed requests %q, want %q\n%s", gotChanged, wantChanged, output)
 	}
 }
+
+// After a model's exception, KServe's Python server answers 500, logs the traceback, and then closes the connection
+// without having announced it. The request that follows must not be sent on that connection.
+func TestKServeRequestAfterException(t *testing.T) {
+	python := requireInstalled(t, "kserve/bin/python")
+	modelURL := startPythonServer(t, python, "kserve_server.py", baselineModel)
+	dev := startDev(t, buildBinary(t, "sidenote"), modelURL)
+
+	for range 30 {
+		invalid := sendRequest(t, dev.agentURL, "invalid", v1Request("iris", `[5.1, "n/a", 1.4, 0.2]`))
+		if !strings.HasPrefix(invalid, "500 ") {
+			t.Fatalf("invalid request: got %s, want status 500", invalid)
+		}
+		valid := sendRequest(t, dev.agentURL, "valid", v1Request("iris", setosaSample))
+		if !strings.HasPrefix(valid, "200 ") {
+			t.Fatalf("valid request: got %s, want status 200", valid)
+		}
+	}
+}

@@ -49,8 +49,7 @@ type Proxy struct {
 	target *url.URL
 	logger *zap.Logger
 
-	// upstream connects to the model server. transport is upstream as wrapped by the caller of New.
-	upstream  *upstreamTransport
+	// transport connects to the model server, through Config.WrapTransport.
 	transport http.RoundTripper
 
 	// requestSlots, probeSlots and connSlots are semaphores for in-flight requests, for probes that found no request
@@ -91,12 +90,10 @@ type Config struct {
 // New returns a proxy that is ready to Serve.
 func New(config Config, logger *zap.Logger) *Proxy {
 	baseCtx, cancelRequests := context.WithCancel(context.Background())
-	upstream := newUpstreamTransport(config, logger)
 	p := &Proxy{
 		target:         config.Target,
 		logger:         logger,
-		upstream:       upstream,
-		transport:      config.WrapTransport(upstream),
+		transport:      config.WrapTransport(newUpstreamTransport(config, logger)),
 		requestSlots:   make(chan struct{}, config.MaxRequests),
 		probeSlots:     make(chan struct{}, maxProbes),
 		connSlots:      make(chan struct{}, config.MaxConns),
@@ -192,7 +189,6 @@ func (p *Proxy) Shutdown(ctx context.Context) {
 		p.server.Close()
 		p.cancelRequests()
 	}
-	p.upstream.closeIdleConns()
 }
 
 // InFlight returns the number of in-flight requests, including open WebSockets.

@@ -132,11 +132,7 @@ func (p *proxiedRequest) prepareResponse(response *http.Response) error {
 	}
 
 	p.writer.emptyBody = response.ContentLength == 0
-	response.Body = &responseBody{
-		ReadCloser:    response.Body,
-		request:       p,
-		isEventStream: strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream"),
-	}
+	response.Body = &responseBody{ReadCloser: response.Body, request: p}
 	return nil
 }
 
@@ -195,18 +191,12 @@ func (b *requestBody) Close() error {
 // responseBody wraps the body of the model server's response.
 type responseBody struct {
 	io.ReadCloser
-	request       *proxiedRequest
-	isEventStream bool
+	request *proxiedRequest
 }
 
 func (b *responseBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.request.upstreamAborted = err != nil && err != io.EOF
-	if err == io.EOF && b.isEventStream {
-		// llama.cpp closes the connection after an event stream without sending "Connection: close". A request that
-		// reused the connection would be lost.
-		b.request.proxy.upstream.closeIdleConns()
-	}
 	return n, err
 }
 

@@ -12,7 +12,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,7 +26,6 @@ const (
 	// dialRetryInterval is the delay between attempts to dial while the process is out of file descriptors.
 	dialRetryInterval = 10 * time.Millisecond
 
-	maxIdleUpstreamConns = 1000
 	// upstreamIdleTimeout is shorter than the keep-alive timeout of common model servers (2s or more), so that a
 	// request is never sent on a connection that the model server is closing.
 	upstreamIdleTimeout = time.Second
@@ -32,9 +33,12 @@ const (
 
 // upstreamTransport is the http.RoundTripper that connects to the model server.
 type upstreamTransport struct {
-	http1  *http.Transport
-	http2  *http.Transport
-	logger *zap.Logger
+	http1 *connPool
+	// http2 needs no rule for reuse, because a server that closes an HTTP/2 connection says which requests it has seen.
+	http2 *http.Transport
+	// lacksHTTP2 is true once a model server with TLS has chosen HTTP/1.
+	lacksHTTP2 atomic.Bool
+	logger     *zap.Logger
 }
 
 func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport {
@@ -49,7 +53,23 @@ func newUpstreamTransport(config Config, logger *zap.Logger) *upstreamTransport 
 	} else {
 		http2.Protocols.SetUnencryptedHTTP2(true)
 	}
-	return &upstreamTransport{http1: http1, http2: http2, logger: logger}
+	return &upstreamTransport{
+		http1:  &connPool{dialer: http1, scheme: config.Target.Scheme, address: DialAddress(config.Target)},
+		http2:  http2,
+		logger: logger,
+	}
+}
+
+// DialAddress returns the host:port of an http or https URL.
+func DialAddress(target *url.URL) string {
+	switch {
+	case target.Port() != "":
+		return target.Host
+	case target.Scheme == "https":
+		return net.JoinHostPort(target.Hostname(), "443")
+	default:
+		return net.JoinHostPort(target.Hostname(), "80")
+	}
 }
 
 // newHTTPTransport returns a transport with no protocol enabled yet. It ignores HTTP_PROXY, because the model server
@@ -62,7 +82,6 @@ func newHTTPTransport(verifyTLS bool) *http.Transport {
 		TLSClientConfig:     &tls.Config{InsecureSkipVerify: !verifyTLS}, //nolint:gosec // See Config.VerifyTLS.
 		TLSHandshakeTimeout: dialTimeout,
 		DisableCompression:  true,
-		MaxIdleConnsPerHost: maxIdleUpstreamConns,
 		IdleConnTimeout:     upstreamIdleTimeout,
 		// With a zero timeout, the transport would read the body immediately instead of waiting for the model server's
 		// response to "Expect: 100-continue".
@@ -73,12 +92,7 @@ func newHTTPTransport(verifyTLS bool) *http.Transport {
 // RoundTrip forwards the request with the HTTP version that the client used, as queue-proxy does. If the model server
 // cannot be dialed, it returns the 502 response that queue-proxy would return without the agent.
 func (t *upstreamTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	transport := t.http1
-	if r.ProtoMajor == 2 {
-		transport = t.http2
-	}
-
-	response, err := transport.RoundTrip(r)
+	response, err := t.send(r)
 	if isConnectError(err) && r.Context().Err() == nil {
 		t.logger.Warn("failed to connect to the model server", zap.Error(err))
 		return newBadGatewayResponse(r, err.Error()), nil
@@ -86,9 +100,15 @@ func (t *upstreamTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-func (t *upstreamTransport) closeIdleConns() {
-	t.http1.CloseIdleConnections()
-	t.http2.CloseIdleConnections()
+func (t *upstreamTransport) send(r *http.Request) (*http.Response, error) {
+	if r.ProtoMajor == 1 || t.lacksHTTP2.Load() {
+		return t.http1.RoundTrip(r)
+	}
+	response, err := t.http2.RoundTrip(r)
+	if err == nil && response.ProtoMajor == 1 {
+		t.lacksHTTP2.Store(true)
+	}
+	return response, err
 }
 
 // isConnectError reports whether the model server cannot be reached, has an untrusted certificate, or lacks TLS.
