@@ -39,9 +39,14 @@ const (
 	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy
 	// might still forward a request.
 	quietPeriod = 500 * time.Millisecond
-	// directQuietPeriod replaces quietPeriod if there is no queue-proxy. Clients then keep sending requests until they
-	// learn that the pod is terminating.
+	// directQuietPeriod replaces quietPeriod if the port is open to other hosts. Clients then keep sending requests
+	// until they learn that the pod is terminating.
 	directQuietPeriod = 5 * time.Second
+	// podQuietPeriod is how long such an agent in a pod waits for a request while the model server is still up. It
+	// outlasts queue-proxy, which forwards until it has had no request for 30s (drainSleepDuration in Knative 1.23).
+	podQuietPeriod = 32 * time.Second
+	// modelCheckInterval is how often a draining agent checks whether the model server has exited.
+	modelCheckInterval = 250 * time.Millisecond
 
 	// preStopPeriod is how long keep-alives stay disabled after a preStop hook. It is limited because the caller might
 	// not be the kubelet.
@@ -78,7 +83,7 @@ type Environment struct {
 	Service string
 	// PollInterval overrides the default interval between polls for dynamic settings.
 	PollInterval time.Duration
-	// DrainTimeout overrides how long a draining agent keeps delivering its remaining events.
+	// DrainTimeout is capture.Environment.DrainTimeout.
 	DrainTimeout time.Duration
 	// Listener and AdminListener, if set, are used instead of opening Config.Port and Config.AdminPort.
 	Listener      net.Listener
@@ -243,7 +248,7 @@ func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) err
 	case <-ctx.Done():
 	case <-a.draining:
 		a.logger.Info("draining requests")
-		a.waitForQuietPeriod(serveCtx)
+		a.serveLastRequests(serveCtx)
 	}
 
 	// Shutdown does not wait for WebSockets, but InFlight includes them.
@@ -386,18 +391,51 @@ func (a *Agent) dialModel(ctx context.Context) error {
 	return nil
 }
 
-// waitForQuietPeriod blocks until no request has been in flight for a whole quiet period, or ctx is done.
-func (a *Agent) waitForQuietPeriod(ctx context.Context) {
-	period := quietPeriod
-	if !a.config.ListensOnLoopback() { // Clients connect directly.
-		if errors.Is(a.dialModel(ctx), syscall.ECONNREFUSED) {
-			// The model server has exited, as it always has when a native sidecar gets SIGTERM. No new request could
-			// succeed, and the events need what is left of the grace period, which may be only two seconds.
-			return
-		}
-		period = directQuietPeriod
+// serveLastRequests blocks for as long as a request may still be forwarded to the agent, or until ctx is done.
+func (a *Agent) serveLastRequests(ctx context.Context) {
+	if a.config.ListensOnLoopback() {
+		// Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
+		a.waitForQuiet(ctx, func(quiet time.Duration) bool { return quiet >= quietPeriod })
+		return
 	}
 
+	// Once the model server has exited, no request could succeed, and the events need what is left of the grace
+	// period. That may be only two seconds for a native sidecar, which gets SIGTERM after the model server's exit.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		a.waitForModelExit(ctx)
+	}()
+
+	// An agent that KServe has added has no preStop hook, while the model server may have one. Serving on costs nothing,
+	// because the model server keeps the pod alive.
+	period := directQuietPeriod
+	if isInPod := a.env.InPod || a.env.Revision != ""; isInPod {
+		period = podQuietPeriod
+	}
+	a.waitForQuiet(ctx, func(quiet time.Duration) bool {
+		if quiet >= directQuietPeriod {
+			// If the model server ignores SIGTERM, the kubelet may kill the pod before the period is over.
+			a.capture.AnnounceEnd()
+		}
+		return quiet >= period
+	})
+}
+
+// waitForModelExit blocks until the model server refuses a connection, or ctx is done.
+func (a *Agent) waitForModelExit(ctx context.Context) {
+	for !errors.Is(a.dialModel(ctx), syscall.ECONNREFUSED) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(modelCheckInterval):
+		}
+	}
+}
+
+// waitForQuiet blocks until isLongEnough accepts the time for which no request has been in flight, or ctx is done.
+func (a *Agent) waitForQuiet(ctx context.Context, isLongEnough func(quiet time.Duration) bool) {
 	lastActivity := time.Now()
 	lastTotal := a.proxy.TotalRequests()
 	capture.PollUntil(ctx, func() bool {
@@ -406,6 +444,6 @@ func (a *Agent) waitForQuietPeriod(ctx context.Context) {
 			lastActivity = time.Now()
 			lastTotal = total
 		}
-		return time.Since(lastActivity) >= period
+		return isLongEnough(time.Since(lastActivity))
 	})
 }

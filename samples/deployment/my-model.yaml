@@ -16,8 +16,8 @@ spec:
       # The agent reads the annotations of its pod, not the Deployment's annotations.
       annotations: {team: risk}
     spec:
-      # The model's preStop sleep, plus the longest request, plus 30 s for the agent to flush its events.
-      terminationGracePeriodSeconds: 160
+      # The model's preStop sleep, plus the longest request, plus 300 s for the agent to wait for a sink that is down.
+      terminationGracePeriodSeconds: 430
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       initContainers:
         - name: sidenote-agent

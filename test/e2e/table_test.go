@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
@@ -85,6 +86,40 @@ func TestInferenceTable(t *testing.T) {
 	ns.kubectl("rollout", "restart", tableDeployment)
 	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
 	model.predictUntilRefused("the route other may not carry the namespace " + ns.name)
+}
+
+// TestPodEndsWhileTableIsDown deletes a model's pod under load, as a node drain does together with the table's pod.
+// Every answered request must be stored. The in-memory Broker keeps no event whose sender has left.
+func TestPodEndsWhileTableIsDown(t *testing.T) {
+	t.Parallel()
+	// This is well beyond the 30 s for which queue-proxy drains, plus the 30 s for which the agent waits for any sink.
+	const outageAfterDeletion = 75 * time.Second
+
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "my-model",
+		annotations: "team: risk",
+		predictor:   "minReplicas: 1, maxReplicas: 1, logger: {metadataAnnotations: [team]}",
+	})
+	ns.installTableWithRoute()
+	model.predictUntilStored()
+
+	ns.kubectl("scale", tableDeployment, "--replicas=0")
+	ns.kubectl("wait", "pods", "--selector=app=sidenote-table", "--for=delete", "--timeout=4m")
+	stopLoad := model.startLoad(2, 200*time.Millisecond)
+	defer stopLoad()
+	model.waitForAgent("50 exchanges to be pending", func(status admin.Status) bool { return status.Events.Pending >= 100 })
+
+	pod := model.podName()
+	ns.kubectl("delete", "pod", pod, "--wait=false")
+	time.Sleep(outageAfterDeletion)
+	requestIDs := stopLoad()
+	ns.kubectl("scale", tableDeployment, "--replicas=1")
+
+	ns.kubectl("wait", "pod/"+pod, "--for=delete", "--timeout=4m")
+	ns.waitForPredictions(requestIDs)
+	t.Logf("all %d answered requests are stored", len(requestIDs))
 }
 
 // checkDriftEvents posts a week of traffic to a route of the table server, and expects an alarm through the Broker.

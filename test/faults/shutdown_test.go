@@ -9,15 +9,20 @@ package faults
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // TestGracefulShutdown sends SIGTERM at a random moment under mixed load. Requests that arrive while the agent drains
@@ -76,6 +81,114 @@ func testGracefulShutdown(t *testing.T, rng *rand.Rand, withBinary option, mode 
 	}
 	if obs.stats.Pending != 0 {
 		t.Errorf("got %d pending events after shutdown, want 0: %+v", obs.stats.Pending, obs.stats)
+	}
+}
+
+// TestShutdownWaits has the shutdowns that take half a minute or more. They run in goroutines for the same reason as
+// the cases of TestGracefulShutdown.
+func TestShutdownWaits(t *testing.T) {
+	t.Parallel()
+	var wg sync.WaitGroup
+	run := func(name string, scenario func(*testing.T)) { wg.Go(func() { t.Run(name, scenario) }) }
+	for binary, withBinary := range binaryOptions {
+		run(binary+"/outage", func(t *testing.T) { testShutdownOutlastsOutage(t, withBinary) })
+		run(binary+"/missing Broker", func(t *testing.T) { testShutdownWithMissingBroker(t, withBinary) })
+	}
+	run("outage with a spool", func(t *testing.T) { testShutdownOutlastsOutage(t, withSpool(t.TempDir())) })
+	run("only a spooled report", testShutdownWithSpooledReport)
+	run("without a preStop hook", testShutdownWithoutPreStopHook)
+	wg.Wait()
+}
+
+const drainWaitLogMessage = "waiting for the sink before exiting"
+
+// waitsPastDrainTimeout reports whether a terminated agent still waits for the sink after 40 s. It logs that it is
+// waiting after one second, and then every ten.
+func (h *harness) waitsPastDrainTimeout() bool {
+	h.t.Helper()
+	agenttest.Eventually(h.t, "the agent has exited, or has waited for 40 s", func() bool {
+		return h.Exited() || strings.Count(h.Logs.String(), drainWaitLogMessage) >= 5
+	})
+	return !h.Exited()
+}
+
+func testShutdownOutlastsOutage(t *testing.T, opt option) {
+	h := newHarness(t, opt)
+	h.verifyDeliveryWorks()
+	h.network.setMode(networkRefuse)
+	h.clients.sendBatch(2, 10, smallUnary())
+
+	h.Terminate()
+	if !h.waitsPastDrainTimeout() {
+		t.Fatal("the agent has exited with pending events")
+	}
+	h.network.setMode(networkHealthy)
+	h.waitForCleanExit()
+
+	checkInvariants(t, h.observeAfterShutdown(), losslessInvariants...)
+	for _, want := range []string{`"pendingEvents":40,`, `"down":true,"reason":"refused"`} {
+		if !strings.Contains(h.Logs.String(), want) {
+			t.Errorf("the log lacks %s", want)
+		}
+	}
+}
+
+func testShutdownWithMissingBroker(t *testing.T, withBinary option) {
+	h := newHarness(t, withBinary)
+	h.sink.setStatus(http.StatusNotFound)
+	h.clients.send(smallUnary())
+
+	h.Terminate()
+	if h.waitsPastDrainTimeout() {
+		t.Fatal("the agent keeps its pod alive for a sink that does not exist")
+	}
+	if lost := h.observeAfterShutdown().stats.Lost["shutdown"]; lost < 3 {
+		t.Errorf("got %d events lost at shutdown, want the request, the response and the final report", lost)
+	}
+}
+
+func testShutdownWithSpooledReport(t *testing.T) {
+	h := newHarness(t, withSpool(t.TempDir()))
+	h.verifyDeliveryWorks()
+	h.WaitIdle()
+	h.sink.setStatus(http.StatusServiceUnavailable)
+
+	h.Terminate()
+	if h.waitsPastDrainTimeout() {
+		t.Fatal("the agent keeps its pod alive for a report")
+	}
+}
+
+// In place of KServe's agent, the agent gets SIGTERM while queue-proxy still forwards requests.
+func testShutdownWithoutPreStopHook(t *testing.T) {
+	h := newHarness(t, withArgs("--listen="))
+	h.URL = "http://127.0.0.1:" + h.URL[strings.LastIndexByte(h.URL, ':')+1:]
+	h.clients.baseURL = h.URL
+	finalReports := func() (count int) {
+		for _, event := range h.sink.receivedEvents() {
+			if event.isFinalReport {
+				count++
+			}
+		}
+		return count
+	}
+
+	h.Terminate()
+	for pause := 1; pause <= 2; pause++ {
+		// The kubelet could kill the pod at any time, so each pause in the traffic has to be accounted for.
+		agenttest.Eventually(t, "the sink has another final report", func() bool { return finalReports() >= pause })
+		h.clients.send(smallUnary())
+	}
+	h.Model.Close()
+	h.waitForCleanExit()
+
+	obs := h.observeAfterShutdown()
+	checkInvariants(t, obs, losslessInvariants...)
+	last := slices.MaxFunc(obs.sinkEvents, func(a, b receivedEvent) int {
+		return cmp.Compare(a.sequenceNumber, b.sequenceNumber)
+	})
+	if !last.isFinalReport {
+		t.Errorf("got last event %+v, want a final report", last)
 	}
 }
 

@@ -36,8 +36,6 @@ const (
 	defaultPollInterval = 10 * time.Second
 	// initialSyncTimeout is how long the first request waits for the dynamic settings.
 	initialSyncTimeout = time.Second
-	// defaultDrainTimeout limits the time spent delivering the remaining events during shutdown.
-	defaultDrainTimeout = 30 * time.Second
 
 	// reportInterval is the interval between report events.
 	reportInterval = time.Minute
@@ -61,7 +59,7 @@ type Environment struct {
 	MaxConnsPerSink int
 	// PollInterval overrides the interval between polls for dynamic settings. The default is 10s.
 	PollInterval time.Duration
-	// DrainTimeout overrides how long Drain keeps delivering the remaining events. The default is 30s.
+	// DrainTimeout overrides the 30s for which Drain waits even for a report, or for a sink that does not exist.
 	DrainTimeout time.Duration
 }
 
@@ -100,8 +98,8 @@ type Capture struct {
 	reportMu sync.Mutex
 	// reportBuilder builds the report events. It is nil while no reports are sent.
 	reportBuilder *event.Builder
-	// hasSentFinalReport is true from the final report until logging is turned on again.
-	hasSentFinalReport bool
+	// end is set by AnnounceEnd, and cleared when logging is turned on again.
+	end announcedEnd
 
 	settingsSynced chan struct{}
 	settingsErrors atomic.Uint64
@@ -113,6 +111,14 @@ type Capture struct {
 	draining  chan struct{}
 	drainOnce sync.Once
 	done      chan struct{}
+}
+
+// announcedEnd is a point after which no more exchanges were expected.
+type announcedEnd struct {
+	// at is zero if no end has been announced.
+	at time.Time
+	// exchangeEvents is how many events of exchanges had been numbered by then.
+	exchangeEvents uint64
 }
 
 // New returns a Capture that is ready to Run. It ignores the fields of config that concern the proxy and its ports.
@@ -185,18 +191,15 @@ func (c *Capture) Run(ctx context.Context) {
 	stopPolling()
 	c.recorder.AbortAll()
 	stopRecorder()
-	c.withRecovery(c.sendFinalReport)
-
-	drainCtx, cancel := context.WithTimeout(ctx, cmp.Or(c.env.DrainTimeout, defaultDrainTimeout))
-	defer cancel()
-	PollUntil(drainCtx, func() bool { return c.sender.Stats().Pending == 0 })
+	c.waitForDelivery(ctx, c.AnnounceEnd())
 	stopSender()
 
 	c.logger.Info("agent stopped", zap.Any("events", c.sender.Stats()))
 }
 
-// Drain aborts the exchanges that are still in flight and blocks until Run has returned, which happens when no event is
-// pending or after the drain timeout.
+// Drain aborts the exchanges that are still in flight, and blocks until Run has returned. That happens when no event is
+// pending, or after five minutes. It happens 30s after AnnounceEnd if only reports are pending, or if the sink has never
+// answered with anything but 404.
 func (c *Capture) Drain() {
 	c.drainOnce.Do(func() { close(c.draining) })
 	<-c.done
@@ -253,7 +256,7 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 		case <-pollTicker.C:
 			if c.isOffAndIdle() {
 				// Without a final report, a subscriber could not distinguish disabled logging from lost events.
-				c.withRecovery(c.sendFinalReport)
+				c.AnnounceEnd()
 				c.setReportBuilder(nil)
 			}
 			c.withRecovery(func() { c.pollSettings(ctx) })
@@ -413,7 +416,7 @@ func (c *Capture) setReportBuilder(builder *event.Builder) {
 	c.reportMu.Lock()
 	defer c.reportMu.Unlock()
 	c.reportBuilder = builder
-	c.hasSentFinalReport = false
+	c.end = announcedEnd{}
 }
 
 // sendPeriodicReport sends the delivery statistics so far. Like any event, the report is lost if memory is exhausted.
@@ -432,19 +435,33 @@ func (c *Capture) sendPeriodicReport() {
 	c.sender.Enqueue(c.newReportLocked(), reservation)
 }
 
-// sendFinalReport tells subscribers that no further sequence numbers follow, unless logging is turned on again. Without
-// this report, subscribers could not detect that the last events were lost.
+// AnnounceEnd sends the final report, which tells subscribers that no further sequence numbers follow. Without this
+// report, subscribers could not detect that the last events were lost. Run calls AnnounceEnd at the latest. A further
+// call sends another report only if there have been events since. It returns the time of the last call that counted.
 //
 // The report is queued even if memory is exhausted, because it is not repeated, and the sink might recover in time to
 // receive it.
-func (c *Capture) sendFinalReport() {
+func (c *Capture) AnnounceEnd() time.Time {
 	c.reportMu.Lock()
 	defer c.reportMu.Unlock()
-	if c.reportBuilder == nil {
-		return
+	if c.hasEndedLocked() {
+		return c.end.at
 	}
-	c.hasSentFinalReport = true
-	c.sender.Enqueue(c.newReportLocked(), c.limiter.Reserve(reportBytes))
+	c.end = announcedEnd{at: time.Now(), exchangeEvents: c.exchangeEventsLocked()}
+	if c.reportBuilder != nil {
+		c.withRecovery(func() { c.sender.Enqueue(c.newReportLocked(), c.limiter.Reserve(reportBytes)) })
+	}
+	return c.end.at
+}
+
+// hasEndedLocked reports whether an end was announced, and no exchange has followed. c.reportMu must be held.
+func (c *Capture) hasEndedLocked() bool {
+	return !c.end.at.IsZero() && c.end.exchangeEvents == c.exchangeEventsLocked()
+}
+
+// exchangeEventsLocked returns how many numbered events are not reports. c.reportMu must be held.
+func (c *Capture) exchangeEventsLocked() uint64 {
+	return c.sender.Stats().Numbered - c.reports.Load()
 }
 
 // sendProbeReport sends an additional report as the small event that the sender asks for. After the final report, it
@@ -460,13 +477,13 @@ func (c *Capture) sendProbeReport() {
 
 // newReportLocked returns a report of the current statistics. c.reportMu must be held.
 func (c *Capture) newReportLocked() *event.Event {
-	c.reports.Add(1)
 	report := reportData{
 		Stats:                  c.sender.Stats(),
 		Unsplit:                c.recorder.UnsplitCounts(),
 		UnsplitSinceLastReport: c.recorder.TakeUnsplit(),
-		Final:                  c.hasSentFinalReport,
+		Final:                  c.hasEndedLocked(),
 	}
+	c.reports.Add(1)
 	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and booleans.
 	return c.reportBuilder.Report(data, uuid.NewString(), time.Now())
 }

@@ -96,8 +96,8 @@ func (e *Extension) extend(defaults *sharedmain.Defaults, annotationsPath string
 	startStatusServer(statusCtx, statusPort, eventCapture.Status, logger)
 }
 
-// Drain delivers the remaining events, for at most 30 seconds. Call it after sharedmain.Main has returned, when no
-// request is in flight.
+// Drain delivers the remaining events, as capture.Capture.Drain does. Call it after sharedmain.Main has returned, when
+// no request is in flight.
 func (e *Extension) Drain() {
 	if e.capture != nil {
 		e.capture.Drain()

@@ -70,16 +70,26 @@ func (r *sendResult) isOverload() bool {
 	}
 }
 
+// provesDestination reports whether the result shows that the destination exists.
+func (r *sendResult) provesDestination() bool {
+	return r.status != statusNoResponse && r.status != http.StatusNotFound
+}
+
 // recordIn adds the result to a destination's history.
 func (r *sendResult) recordIn(history *egress.History, now time.Time) {
-	switch {
-	case r.outcome() == outcomeDelivered:
+	if r.outcome() == outcomeDelivered {
 		history.RecordSuccess(now)
-	case r.status == statusNoResponse:
-		history.RecordFailure(egress.Failure{Time: now, Reason: cmp.Or(r.reason, egress.ReasonOther)})
-	default:
-		history.RecordFailure(egress.Failure{Time: now, Reason: egress.ReasonStatus, Status: r.status})
+	} else {
+		history.RecordFailure(egress.Failure{Time: now, Reason: r.failureReason(), Status: r.status})
 	}
+}
+
+// failureReason classifies a result that is not a delivery.
+func (r *sendResult) failureReason() egress.Reason {
+	if r.status == statusNoResponse {
+		return cmp.Or(r.reason, egress.ReasonOther)
+	}
+	return egress.ReasonStatus
 }
 
 // Error implements protocol.Result.

@@ -41,6 +41,7 @@ type entry struct {
 	event       *event.Event
 	reservation *memory.Reservation
 	sequence    uint64
+	isReport    bool
 	// segment is the spool segment that the event was loaded from, or nil if the event is only in memory.
 	segment *spool.Segment
 
@@ -130,6 +131,8 @@ type scheduler struct {
 	restoredBytes int64
 	// onlyOnDiskCount is the number of spooled events that have not been loaded.
 	onlyOnDiskCount uint64
+	// inMemoryReports and onlyOnDiskReports are the reports among inMemoryCount and onlyOnDiskCount.
+	inMemoryReports, onlyOnDiskReports uint64
 	// pendingAcks has one element per restored event that was released, but is not yet acknowledged to the spool.
 	pendingAcks []*spool.Segment
 
@@ -173,7 +176,7 @@ func (s *scheduler) configure(config Config) {
 // add takes ownership of a new event and assigns its sequence number.
 func (s *scheduler) add(e *entry) {
 	s.stats.Numbered++
-	s.inMemoryCount++
+	s.hold(e)
 	e.sequence = s.stats.Numbered
 	e.queue = &s.sinkQueue
 	s.hasProbe = s.hasProbe || e.isProbe
@@ -392,10 +395,22 @@ func (s *scheduler) markLost(e *entry, reason string) {
 	s.release(e)
 }
 
+// hold adds an entry to the memory accounting.
+func (s *scheduler) hold(e *entry) {
+	s.inMemoryCount++
+	e.isReport = event.IsReport(e.event)
+	if e.isReport {
+		s.inMemoryReports++
+	}
+}
+
 // release removes an entry from the memory accounting, and queues its acknowledgement if it came from the spool.
 func (s *scheduler) release(e *entry) {
 	e.isReleased = true
 	s.inMemoryCount--
+	if e.isReport {
+		s.inMemoryReports--
+	}
 	s.hasProbe = s.hasProbe && !e.isProbe
 	if !e.isOnlyInMemory() {
 		s.restoredCount--
@@ -463,7 +478,7 @@ func (s *scheduler) shouldRestore(maxBytes int64) bool {
 
 // restore takes ownership of an event that was loaded from the spool.
 func (s *scheduler) restore(e *entry) {
-	s.inMemoryCount++
+	s.hold(e)
 	s.restoredCount++
 	s.restoredBytes += e.reservation.Bytes()
 	e.queue = &s.sinkQueue
@@ -472,6 +487,7 @@ func (s *scheduler) restore(e *entry) {
 
 func (s *scheduler) updateSpoolStats(spoolStats spool.Stats) {
 	s.onlyOnDiskCount = spoolStats.Unread
+	s.onlyOnDiskReports = spoolStats.UnreadReports
 	s.stats.Recovered = spoolStats.Recovered
 	s.stats.SpoolBytes = spoolStats.Bytes
 	if spoolStats.Lost > 0 {
@@ -504,6 +520,7 @@ func (s *scheduler) snapshot(now time.Time) Stats {
 	stats.Lost = maps.Clone(s.stats.Lost)
 	stats.Filtered = maps.Clone(s.stats.Filtered)
 	stats.Pending = s.inMemoryCount + s.onlyOnDiskCount
+	stats.PendingReports = s.inMemoryReports + s.onlyOnDiskReports
 	stats.Spooled = s.restoredCount + s.onlyOnDiskCount
 	if breaker := &s.sinkQueue.breaker; breaker.isTripped() {
 		stats.FailingSeconds = now.Sub(breaker.trippedAt).Seconds()

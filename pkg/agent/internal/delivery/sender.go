@@ -341,8 +341,9 @@ func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
 		wasOversized := e.isOversized
 		dataBytes = e.dataBytes()
 		if e.history != nil {
+			e.history.Exists = e.history.Exists || result.provesDestination()
 			result.recordIn(&e.history.History, now)
-			if !event.IsReport(e.event) {
+			if !e.isReport {
 				result.recordIn(&e.history.Exchanges, now)
 			}
 			e.history = nil
@@ -371,12 +372,12 @@ func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
 	})
 
 	// Log outside the lock, because a write to the log can block.
-	if isDown != wasDown {
-		message := "sink has recovered"
-		if isDown {
-			message = "sink is down"
-		}
-		s.logger.Warn(message, zap.Bool("down", isDown), zap.Int("status", result.status))
+	switch {
+	case isDown && !wasDown:
+		s.logger.Warn("sink is down", zap.Bool("down", true),
+			zap.String("reason", string(result.failureReason())), zap.Int("status", result.status))
+	case wasDown && !isDown:
+		s.logger.Warn("sink has recovered", zap.Bool("down", false), zap.Int("status", result.status))
 	}
 	if shouldLogRejection {
 		s.logger.Warn("sink rejected an event", zap.Int("status", result.status))

@@ -14,6 +14,9 @@ type SinkStatus struct {
 	// Exchanges is History without the attempts to deliver reports. A Broker accepts a report that no Trigger matches,
 	// even while it fails for every other event.
 	Exchanges egress.History `json:"exchanges,omitzero"`
+	// Exists is true once the sink has answered with any status but 404, which is how Knative's ingress answers for a
+	// Broker that does not exist.
+	Exists bool `json:"-"`
 	// WaitingSeconds is the age of the oldest attempt in flight, or 0 if there is none. It reveals a sink that hangs
 	// before the attempt times out.
 	WaitingSeconds float64 `json:"waitingSeconds"`
@@ -35,6 +38,8 @@ type Stats struct {
 	Lost map[string]uint64 `json:"lost"`
 	// Pending is the number of events that are queued, spooled or in flight.
 	Pending uint64 `json:"pending"`
+	// PendingReports is how many of those events are reports.
+	PendingReports uint64 `json:"-"`
 	// Spooled is the number of pending events that are on disk, and would survive a restart.
 	Spooled uint64 `json:"spooled"`
 

@@ -12,6 +12,8 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
 // blockBytes is the assumed allocation unit of the file system.
@@ -23,6 +25,8 @@ var errChecksumMismatch = errors.New("corrupt segment: checksum mismatch")
 type Segment struct {
 	id         uint64
 	eventCount uint64
+	// reportCount is how many of the events are reports. It is 0 for a segment of an earlier process.
+	reportCount uint64
 	// checksum is the CRC-32 (IEEE) of the whole file.
 	checksum uint32
 	// size is the length of the file in bytes.
@@ -59,17 +63,21 @@ func writeSegment(path string, id uint64, records []Record) (*Segment, error) {
 	writer := io.NewOffsetWriter(file, 0)
 	checksum := crc32.NewIEEE()
 	encoder := gob.NewEncoder(io.MultiWriter(writer, checksum))
+	segment := &Segment{id: id, eventCount: uint64(len(records))}
 	for _, record := range records {
 		if err := encoder.Encode(record.toStored()); err != nil {
 			return nil, err
 		}
+		if event.IsReport(record.Event) {
+			segment.reportCount++
+		}
 	}
 
-	size, err := writer.Seek(0, io.SeekCurrent)
-	if err != nil {
+	segment.checksum = checksum.Sum32()
+	if segment.size, err = writer.Seek(0, io.SeekCurrent); err != nil {
 		return nil, err
 	}
-	return &Segment{id: id, eventCount: uint64(len(records)), checksum: checksum.Sum32(), size: size}, nil
+	return segment, nil
 }
 
 // readRecords reads all records from the segment's file at path.

@@ -48,6 +48,8 @@ type Stats struct {
 	Recovered uint64
 	// Unread is the number of events on disk that Read has not returned yet.
 	Unread uint64
+	// UnreadReports is how many of those events are known to be reports.
+	UnreadReports uint64
 	// Lost is the number of events that were dropped before they were read.
 	Lost uint64
 	// Bytes is the disk usage of all segments.
@@ -133,6 +135,7 @@ func (s *Spool) Read(segment *Segment) []Record {
 
 	segment.wasRead = true
 	s.stats.Unread -= segment.eventCount
+	s.stats.UnreadReports -= segment.reportCount
 	return records
 }
 
@@ -148,6 +151,7 @@ func (s *Spool) Ack(segment *Segment) {
 func (s *Spool) Drop(segment *Segment) {
 	if !segment.wasRead {
 		s.stats.Unread -= segment.eventCount
+		s.stats.UnreadReports -= segment.reportCount
 		s.stats.Lost += segment.eventCount
 	}
 	s.remove(segment)
@@ -167,6 +171,7 @@ func (s *Spool) add(segment *Segment) {
 	s.segments = append(s.segments, segment)
 	s.nextSegmentID = segment.id + 1
 	s.stats.Unread += segment.eventCount
+	s.stats.UnreadReports += segment.reportCount
 	s.stats.Bytes += segment.diskUsage()
 }
 

@@ -1,0 +1,88 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package capture
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+const (
+	// defaultDrainTimeout is how long after its final report the agent tries to deliver whatever is pending.
+	defaultDrainTimeout = 30 * time.Second
+	// maxDrainDuration is how long it tries for the events of exchanges. It is Knative's default grace period.
+	maxDrainDuration = 5 * time.Minute
+	// finalReportTimeout is the time for the final report once those events have been delivered.
+	finalReportTimeout = 5 * time.Second
+
+	// The pending events are logged after firstDrainLogDelay, and then at drainLogInterval.
+	firstDrainLogDelay = time.Second
+	drainLogInterval   = 10 * time.Second
+)
+
+// backlog is what a shutdown has left to deliver.
+type backlog struct {
+	// exchangeEvents and reports count the pending events.
+	exchangeEvents, reports uint64
+	// sinkExists is delivery.SinkStatus.Exists.
+	sinkExists bool
+}
+
+// drainPolicy decides when a shutdown stops waiting for the sink. A pod may hold a GPU, so the deadline moves only for
+// the events of exchanges, and only for a sink that exists. It does not read the clock.
+type drainPolicy struct {
+	deadline    time.Time
+	maxDeadline time.Time
+}
+
+// isDone reports whether to stop waiting. It must be called repeatedly, at intervals well below finalReportTimeout.
+func (p *drainPolicy) isDone(now time.Time, pending backlog) bool {
+	if pending.exchangeEvents == 0 && pending.reports == 0 {
+		return true
+	}
+	extended := now.Add(finalReportTimeout)
+	if extended.After(p.maxDeadline) {
+		extended = p.maxDeadline
+	}
+	isWorthWaiting := pending.exchangeEvents > 0 && pending.sinkExists
+	if isWorthWaiting && extended.After(p.deadline) {
+		p.deadline = extended
+	}
+	return !now.Before(p.deadline)
+}
+
+// waitForDelivery blocks until drainPolicy or ctx ends the wait. endedAt is when the final report was due. The kubelet
+// may kill the process at any time, so the log says what that would lose.
+func (c *Capture) waitForDelivery(ctx context.Context, endedAt time.Time) {
+	start := time.Now()
+	policy := drainPolicy{
+		deadline:    endedAt.Add(cmp.Or(c.env.DrainTimeout, defaultDrainTimeout)),
+		maxDeadline: start.Add(maxDrainDuration),
+	}
+	nextLogAt := start.Add(firstDrainLogDelay)
+
+	PollUntil(ctx, func() bool {
+		now, stats, sink := time.Now(), c.sender.Stats(), c.sender.SinkStatus()
+		pending := backlog{
+			exchangeEvents: stats.Pending - stats.PendingReports,
+			reports:        stats.PendingReports,
+			sinkExists:     sink.Exists,
+		}
+		if policy.isDone(now, pending) {
+			return true
+		}
+		if now.After(nextLogAt) {
+			nextLogAt = now.Add(drainLogInterval)
+			c.logger.Info("waiting for the sink before exiting",
+				zap.Uint64("pendingEvents", pending.exchangeEvents), zap.Uint64("pendingReports", pending.reports),
+				zap.Any("sink", sink.History))
+		}
+		return false
+	})
+}
