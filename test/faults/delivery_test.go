@@ -8,12 +8,16 @@ SPDX-License-Identifier: Apache-2.0
 package faults
 
 import (
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
 	"golang.org/x/sys/unix"
 
 	"github.com/sidenote-dev/sidenote/test/agenttest"
@@ -203,4 +207,42 @@ func TestRequestWaitsForFileDescriptor(t *testing.T) {
 	time.AfterFunc(time.Second, func() { setFileLimit(hardLimit) })
 	h.clients.send(smallUnary())
 	checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
+}
+
+// TestDeliveryDuration checks that the histogram has each delivered event once, with the time that it spent waiting.
+func TestDeliveryDuration(t *testing.T) {
+	t.Parallel()
+	options := map[string]option{"spool": withSpool(t.TempDir())}
+	maps.Copy(options, binaryOptions)
+	for name, opt := range options {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t, opt)
+			h.network.setMode(networkRefuse)
+			h.clients.send(smallUnary())
+			agenttest.Eventually(t, "both events are pending", func() bool { return h.Status().Events.Pending >= 2 })
+			time.Sleep(3 * time.Second) // Events move to the spool after two seconds.
+			h.network.setMode(networkHealthy)
+			sent := h.WaitIdle().Events.Sent
+
+			parser := expfmt.NewTextParser(model.LegacyValidation)
+			families, err := parser.TextToMetricFamilies(strings.NewReader(h.AdminBody("/metrics")))
+			if err != nil {
+				t.Fatal("failed to parse /metrics:", err)
+			}
+			series := families["sidenote_event_delivery_duration_seconds"].GetMetric()
+			if len(series) != 1 {
+				t.Fatalf("got %d series, want 1", len(series))
+			}
+			histogram := series[0].GetHistogram()
+			counts := make(map[float64]uint64)
+			for _, bucket := range histogram.GetBucket() {
+				counts[bucket.GetUpperBound()] = bucket.GetCumulativeCount()
+			}
+			slow := counts[3600] - counts[2.5]
+			if histogram.GetSampleCount() < sent || slow < 2 || histogram.GetSampleSum() < 6 {
+				t.Errorf("got %v, want %d events, of which two took 3 s or more", histogram, sent)
+			}
+		})
+	}
 }

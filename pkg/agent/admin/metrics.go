@@ -10,24 +10,36 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 )
 
 // Values of Metric.Type, as in the Prometheus text format.
 const (
-	TypeCounter = "counter"
-	TypeGauge   = "gauge"
+	TypeCounter   = "counter"
+	TypeGauge     = "gauge"
+	TypeHistogram = "histogram"
 )
 
 // Metric describes one Prometheus metric family of the agent.
 type Metric struct {
 	Name string
-	// Type is TypeCounter or TypeGauge.
+	// Type is one of the Type* constants.
 	Type string
 	Help string
 	// Label is the name of the metric's only label, or empty if it has none.
 	Label string
 	// Read returns the samples keyed by label value. A metric without a label has one sample with an empty key.
+	// Read is not set for a histogram.
 	Read func(Status) map[string]float64
+}
+
+// DeliveryDuration is the only histogram. Its buckets are delivery.DurationBounds.
+var DeliveryDuration = Metric{
+	Name: "sidenote_event_delivery_duration_seconds",
+	Type: TypeHistogram,
+	Help: "Time from the creation of an event until the sink accepted it, including retries and time in the spool.",
 }
 
 // Metrics lists every metric that the agent exports. The metrics reference in the documentation is generated from it.
@@ -38,6 +50,7 @@ var Metrics = []Metric{
 		Help: "Total number of events delivered to the sink.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.Events.Sent) },
 	},
+	DeliveryDuration,
 	{
 		Name:  "sidenote_events_lost_total",
 		Type:  TypeCounter,
@@ -170,6 +183,10 @@ func writeMetrics(w io.Writer, status Status) {
 		fmt.Fprintf(w, "# HELP %s %s\n", metric.Name, metric.Help)
 		fmt.Fprintf(w, "# TYPE %s %s\n", metric.Name, metric.Type)
 
+		if metric.Type == TypeHistogram {
+			writeHistogram(w, metric.Name, status.Events.DeliveryDurations)
+			continue
+		}
 		samples := metric.Read(status)
 		for _, labelValue := range slices.Sorted(maps.Keys(samples)) {
 			labels := ""
@@ -179,4 +196,18 @@ func writeMetrics(w io.Writer, status Status) {
 			fmt.Fprintf(w, "%s%s %v\n", metric.Name, labels, samples[labelValue])
 		}
 	}
+}
+
+func writeHistogram(w io.Writer, name string, histogram delivery.Histogram) {
+	var count uint64
+	for bucket, bucketCount := range histogram.Counts {
+		count += bucketCount
+		bound := "+Inf"
+		if bucket < len(delivery.DurationBounds) {
+			bound = strconv.FormatFloat(delivery.DurationBounds[bucket], 'g', -1, 64)
+		}
+		fmt.Fprintf(w, "%s_bucket{le=%q} %d\n", name, bound, count)
+	}
+	fmt.Fprintf(w, "%s_sum %v\n", name, histogram.SumSeconds)
+	fmt.Fprintf(w, "%s_count %d\n", name, count)
 }

@@ -61,6 +61,8 @@ type Environment struct {
 	PollInterval time.Duration
 	// DrainTimeout overrides the 30s for which Drain waits even for a report, or for a sink that does not exist.
 	DrainTimeout time.Duration
+	// OnSent, if set, gets each observation of admin.DeliveryDuration. It must not block.
+	OnSent func(time.Duration)
 }
 
 // Capture logs the exchanges of one model server as CloudEvents, and applies dynamic settings while it runs.
@@ -396,6 +398,7 @@ func (c *Capture) deliveryConfig() delivery.Config {
 		Delivery:        settings.Delivery,
 		MaxConnsPerSink: c.env.MaxConnsPerSink,
 		RequestProbe:    c.sendProbeReport,
+		OnSent:          c.env.OnSent,
 		TokenDir:        c.config.TokenDir,
 		SpoolDir:        c.config.SpoolDir,
 		SpoolBytes:      c.config.SpoolBytes,

@@ -9,18 +9,20 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
 )
 
 // sidecarMetrics are skipped in queue-proxy, where Knative limits concurrency and no other pod reaches /status.
 var sidecarMetrics = []string{"sidenote_requests_limit", "sidenote_admin_connections_dropped_total"}
 
-// registerMetrics registers the agent's metrics with an OpenTelemetry meter, so that queue-proxy exports them together
-// with Knative's request metrics.
+// registerMetrics registers the agent's counters and gauges with an OpenTelemetry meter, so that queue-proxy exports
+// them together with Knative's request metrics.
 func registerMetrics(meter metric.Meter, getStatus func() admin.Status) error {
 	type registeredMetric struct {
 		admin.Metric
@@ -29,7 +31,7 @@ func registerMetrics(meter metric.Meter, getStatus func() admin.Status) error {
 	var metrics []registeredMetric
 	var observables []metric.Observable
 	for _, m := range admin.Metrics {
-		if slices.Contains(sidecarMetrics, m.Name) {
+		if m.Type == admin.TypeHistogram || slices.Contains(sidecarMetrics, m.Name) {
 			continue
 		}
 		instrument, err := newInstrument(meter, m)
@@ -57,6 +59,18 @@ func registerMetrics(meter metric.Meter, getStatus func() admin.Status) error {
 		return fmt.Errorf("register callback: %w", err)
 	}
 	return nil
+}
+
+// registerDeliveryDuration returns the function that records an observation of admin.DeliveryDuration. OpenTelemetry
+// has no histogram that is read from a callback.
+func registerDeliveryDuration(meter metric.Meter) (record func(time.Duration), err error) {
+	histogram, err := meter.Float64Histogram(admin.DeliveryDuration.Name,
+		metric.WithDescription(admin.DeliveryDuration.Help),
+		metric.WithExplicitBucketBoundaries(delivery.DurationBounds[:]...))
+	if err != nil {
+		return nil, fmt.Errorf("create instrument %s: %w", admin.DeliveryDuration.Name, err)
+	}
+	return func(duration time.Duration) { histogram.Record(context.Background(), duration.Seconds()) }, nil
 }
 
 func newInstrument(meter metric.Meter, m admin.Metric) (metric.Float64Observable, error) {

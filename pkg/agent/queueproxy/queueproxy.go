@@ -74,13 +74,19 @@ func (e *Extension) extend(defaults *sharedmain.Defaults, annotationsPath string
 		config.BufferBytes = defaultBufferBytes()
 	}
 
+	meter := otel.Meter("sidenote")
+	recordDelivery, err := registerDeliveryDuration(meter)
+	if err != nil {
+		logger.Error("failed to register metrics", zap.Error(err))
+	}
 	eventCapture := capture.New(config, configErrs, capture.Environment{
 		Logger:          logger,
 		Revision:        defaults.Env.ServingRevision,
 		Service:         defaults.Env.ServingNamespace + "/" + defaults.Env.ServingService,
 		MaxConnsPerSink: maxConnsPerSink(),
+		OnSent:          recordDelivery,
 	})
-	if err := registerMetrics(otel.Meter("sidenote"), eventCapture.Status); err != nil {
+	if err := registerMetrics(meter, eventCapture.Status); err != nil {
 		logger.Error("failed to register metrics", zap.Error(err))
 	}
 	go eventCapture.Run(context.Background())

@@ -41,6 +41,7 @@ type entry struct {
 	event       *event.Event
 	reservation *memory.Reservation
 	sequence    uint64
+	createdAt   time.Time
 	isReport    bool
 	// segment is the spool segment that the event was loaded from, or nil if the event is only in memory.
 	segment *spool.Segment
@@ -82,6 +83,11 @@ func (e *entry) outgoingEvent() *event.Event {
 		return e.withoutData
 	}
 	return e.event
+}
+
+// age returns the time since the event was created. After a restart, it depends on a clock that may have been set back.
+func (e *entry) age(now time.Time) time.Duration {
+	return max(now.Sub(e.createdAt), 0)
 }
 
 func (e *entry) dataBytes() int {
@@ -252,7 +258,7 @@ func (s *scheduler) finishAttempt(now time.Time, e *entry, result sendResult) {
 	case result.panicked:
 		s.markLost(e, event.LostPanic)
 	case result.outcome() == outcomeDelivered:
-		s.markDelivered(e)
+		s.markDelivered(now, e)
 	case verdict == sizeSuspected:
 		e.queue.scheduleTrial(now, e, s.random())
 	case verdict == sizeExceeded:
@@ -376,12 +382,13 @@ func (s *scheduler) deadLetterOrLose(now time.Time, e *entry, reason string) {
 	}
 }
 
-func (s *scheduler) markDelivered(e *entry) {
+func (s *scheduler) markDelivered(now time.Time, e *entry) {
 	e.queue.deliveredCount++
 	if s.isDeadLetter(e) {
 		s.stats.DeadLettered++
 	} else {
 		s.stats.Sent++
+		s.stats.DeliveryDurations.observe(e.age(now))
 	}
 	s.release(e)
 }

@@ -57,6 +57,8 @@ type Config struct {
 	// RequestProbe, if set, is called when only large events have been sent and all of them fail. It should pass a small
 	// event to EnqueueProbe, whose result tells oversized events from an outage. It must not block.
 	RequestProbe func()
+	// OnSent, if set, gets each duration that Stats.DeliveryDurations counts. It must not block. Configure ignores it.
+	OnSent func(time.Duration)
 
 	// SpoolDir is the spool's directory. If it is empty, events are kept only in memory. Configure ignores it.
 	SpoolDir string
@@ -76,6 +78,7 @@ func (c Config) maxConnections() int {
 type Sender struct {
 	limiter *memory.Limiter
 	logger  *zap.Logger
+	onSent  func(time.Duration)
 	// spooler is nil if no spool is configured.
 	spooler *spooler
 	// idleWorkers passes an event to a waiting worker. Reusing workers avoids growing a new goroutine's stack for each
@@ -100,6 +103,7 @@ func New(config Config, limiter *memory.Limiter, logger *zap.Logger) *Sender {
 	s := &Sender{
 		limiter:     limiter,
 		logger:      logger,
+		onSent:      config.OnSent,
 		idleWorkers: make(chan *entry),
 		scheduler:   newScheduler(config, limiter, rand.Float64),
 	}
@@ -148,6 +152,7 @@ func (s *Sender) EnqueueProbe(e *event.Event, reservation *memory.Reservation) {
 
 func (s *Sender) enqueue(newEntry *entry) {
 	s.updateEntry(newEntry, func(now time.Time) {
+		newEntry.createdAt = now
 		newEntry.enqueuedAt = now
 		s.scheduler.add(newEntry)
 		s.dispatchLocked(now)
@@ -348,8 +353,12 @@ func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
 			}
 			e.history = nil
 		}
+		sentBefore := s.scheduler.stats.Sent
 		s.scheduler.finishAttempt(now, e, result)
 		isDown = s.isSinkDownLocked()
+		if s.onSent != nil && s.scheduler.stats.Sent > sentBefore {
+			s.onSent(e.age(now))
+		}
 
 		// Once the scheduler is closed, the spooler may be reading the data of events that were in flight.
 		if result.outcome() == outcomeDelivered && !s.scheduler.isClosed {

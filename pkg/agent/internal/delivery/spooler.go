@@ -105,7 +105,7 @@ func (s *spooler) spillSegment() bool {
 
 	records := make([]spool.Record, 0, len(batch))
 	for _, e := range batch {
-		records = append(records, spool.Record{Sequence: e.sequence, Event: e.event})
+		records = append(records, spool.Record{Sequence: e.sequence, CreatedAt: e.createdAt, Event: e.event})
 	}
 	var err error
 	if ok := s.sender.runRecovering(func() { err = s.spool.Write(records) }); !ok {
@@ -156,6 +156,7 @@ func (s *spooler) restoreSegment() bool {
 				event:       record.Event,
 				reservation: reservation.Split(record.Bytes()),
 				sequence:    record.Sequence,
+				createdAt:   record.CreatedAt,
 				segment:     segment,
 				enqueuedAt:  now,
 			})

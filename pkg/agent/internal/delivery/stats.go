@@ -5,7 +5,29 @@ SPDX-License-Identifier: Apache-2.0
 
 package delivery
 
-import "github.com/sidenote-dev/sidenote/pkg/network/egress"
+import (
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
+)
+
+// DurationBounds are the inclusive upper bounds of the buckets of a Histogram, in seconds. They reach from a sink on
+// the same node to an outage that a spool has bridged.
+var DurationBounds = [...]float64{0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10, 60, 300, 3600}
+
+// Histogram counts durations.
+type Histogram struct {
+	// Counts has a bucket for each of DurationBounds, and one for longer durations. It is not cumulative.
+	Counts     [len(DurationBounds) + 1]uint64
+	SumSeconds float64
+}
+
+func (h *Histogram) observe(duration time.Duration) {
+	bucket, _ := slices.BinarySearch(DurationBounds[:], duration.Seconds())
+	h.Counts[bucket]++
+	h.SumSeconds += duration.Seconds()
+}
 
 // SinkStatus describes the latest attempts to deliver to the current sink. Attempts at the dead letter sink, or at a
 // sink with another URL, do not count.
@@ -32,6 +54,8 @@ type Stats struct {
 	Recovered uint64 `json:"recovered"`
 	// Sent counts the events that the sink accepted.
 	Sent uint64 `json:"sent"`
+	// DeliveryDurations has the time from the creation of each of those events to the sink's answer.
+	DeliveryDurations Histogram `json:"-"`
 	// DeadLettered counts the events that the dead letter sink accepted.
 	DeadLettered uint64 `json:"deadLettered"`
 	// Lost counts lost events by event.Lost* reason. Each leaves a gap in agentsequence.

@@ -5,17 +5,22 @@ SPDX-License-Identifier: Apache-2.0
 
 package spool
 
-import "github.com/sidenote-dev/sidenote/pkg/agent/event"
+import (
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+)
 
 // maxExtensions caps the number of extensions that count toward a record's memory size, so that the size of a
 // segment's records can be bounded before it is read. It is more than the agent's own extensions plus
 // metadata.MaxAttributes each for fixed values and for request headers.
 const maxExtensions = 96
 
-// Record is an event with its sequence number.
+// Record is an event with its sequence number and the time of its creation.
 type Record struct {
-	Sequence uint64
-	Event    *event.Event
+	Sequence  uint64
+	CreatedAt time.Time
+	Event     *event.Event
 }
 
 // Bytes returns the memory, in bytes, to reserve for a record that was read from disk. Such a record shares no
@@ -36,13 +41,19 @@ func (r Record) Bytes() int64 {
 // normalizes some attributes when it decodes them.
 type storedRecord struct {
 	Sequence        uint64
+	CreatedAt       time.Time
 	Attributes      []event.Attribute
 	DataContentType string
 	Data            []byte
 }
 
 func (r Record) toStored() storedRecord {
-	stored := storedRecord{Sequence: r.Sequence, DataContentType: r.Event.DataContentType(), Data: r.Event.Data()}
+	stored := storedRecord{
+		Sequence:        r.Sequence,
+		CreatedAt:       r.CreatedAt,
+		DataContentType: r.Event.DataContentType(),
+		Data:            r.Event.Data(),
+	}
 	for name, value := range event.Attributes(r.Event) {
 		stored.Attributes = append(stored.Attributes, event.Attribute{Name: name, Value: value})
 	}
@@ -50,5 +61,5 @@ func (r Record) toStored() storedRecord {
 }
 
 func (s storedRecord) toRecord() Record {
-	return Record{Sequence: s.Sequence, Event: event.New(s.Attributes, s.DataContentType, s.Data)}
+	return Record{Sequence: s.Sequence, CreatedAt: s.CreatedAt, Event: event.New(s.Attributes, s.DataContentType, s.Data)}
 }
