@@ -35,12 +35,12 @@ func TestMemoryLimit(t *testing.T) {
 		t.Errorf("got %d omitted bodies, want 2", got)
 	}
 
-	// With an unresponsive sink, events accumulate until even those without a body no longer fit.
+	// With an unresponsive sink, events accumulate until exchanges are shed.
 	h.Sink.SetResponder(agenttest.Hang)
 	for range 50 {
 		h.Post("/", `{}`)
 	}
-	agenttest.Eventually(t, "events are lost", func() bool { return h.Status().Events.Lost["memory"] > 0 })
+	agenttest.Eventually(t, "events are shed", func() bool { return h.Status().Events.Lost["shed"] > 0 })
 	if got := h.Status().MemoryUsed; got > bufferBytes {
 		t.Errorf("got %d bytes in use, want at most %d", got, bufferBytes)
 	}

@@ -61,7 +61,7 @@ var Steps = []Step{
 	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
 	{Row: "clientrequestid, traceparent, clienttraceparent", Check: checkTraceContext},
 	{Row: "sessionid, threadid, parentthreadid", Check: checkSessionID},
-	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
+	{Row: "sampledrate, shedevents", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
 	{Row: "unsplit", Check: checkUnsplit},
 	{Row: "agenthops", Check: checkAgentHops},
@@ -337,7 +337,7 @@ func checkSessionID(f *Fixture) {
 }
 
 func checkSampledRate(f *Fixture) {
-	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sampledrate": "1", "unpaired": ""})
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sampledrate": "1", "shedevents": "", "unpaired": ""})
 }
 
 func checkUnpaired(f *Fixture) {

@@ -83,7 +83,7 @@ func TestSinkOutage(t *testing.T) {
 	})
 }
 
-// TestFullEventBuffer checks that the agent omits bodies and drops events when its buffer is full, counts both, and
+// TestFullEventBuffer checks that the agent omits bodies and sheds exchanges when its buffer is full, counts both, and
 // recovers.
 func TestFullEventBuffer(t *testing.T) {
 	runForEachBinary(t, func(t *testing.T, rng *rand.Rand, withBinary option) {
@@ -93,8 +93,8 @@ func TestFullEventBuffer(t *testing.T) {
 			smallUnary(), unary(2000, 5000), unary(100, 50_000), sseStream(), grpcStream())
 
 		status := h.fullStatus()
-		if status.Events.Lost["memory"] == 0 {
-			t.Errorf("got no events lost for lack of memory, want some: %+v", status)
+		if status.Events.Lost["shed"] == 0 {
+			t.Errorf("got no shed events, want some: %+v", status)
 		}
 		if status.Omitted["memory"]+status.Omitted["size"] == 0 {
 			t.Errorf("got no omitted bodies, want some: %+v", status)

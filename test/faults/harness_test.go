@@ -292,6 +292,7 @@ func (h *harness) waitForDelivery(exchangeID string) {
 // verifyDeliveryWorks sends one more request and waits for its events.
 func (h *harness) verifyDeliveryWorks() {
 	h.t.Helper()
+	agenttest.Eventually(h.t, "the agent admits every exchange", func() bool { return !h.fullStatus().Shedding })
 	h.waitForDelivery(h.clients.send(smallUnary()))
 }
 

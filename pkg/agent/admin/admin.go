@@ -66,6 +66,8 @@ type Status struct {
 	// Unsplit counts the connections and gRPC calls whose messages were not logged one by one, keyed by the value of
 	// the "unsplit" attribute.
 	Unsplit map[string]uint64 `json:"unsplit"`
+	// Shedding is true while the memory or the spool is so full of undelivered events that exchanges are shed.
+	Shedding bool `json:"shedding,omitempty"`
 	// MemoryUsed is the memory reserved for events, in bytes.
 	MemoryUsed int64 `json:"memoryUsed"`
 	// MemoryLimit is the upper bound of MemoryUsed.

@@ -232,6 +232,7 @@ func (c *Capture) Status() admin.Status {
 		Omitted:           omitted,
 		OmittedAttributes: c.recorder.OmittedAttributes(),
 		Unsplit:           c.recorder.UnsplitCounts(),
+		Shedding:          c.recorder.IsShedding(),
 		MemoryUsed:        memoryUsed,
 		MemoryLimit:       c.limiter.Limit(),
 		OpenRequests:      int64(openRequests),

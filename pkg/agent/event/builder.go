@@ -139,6 +139,7 @@ func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason stri
 		exchange.mcpAttributes = appendPayloadAttributes(nil, call)
 	}
 	attributes = appendNonZero(attributes, "sampledrate", exchange.SampledRate)
+	attributes = appendNonZero(attributes, metadata.ShedEvents, exchange.ShedEvents)
 
 	e = b.build(exchange, kindRequest, exchange.ReceivedAt, &c, attributes)
 	return e, c.omittedReason
@@ -158,8 +159,7 @@ func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, re
 	case isFailure:
 		kind = kindFailure
 		c.usePartialData()
-		// Failures bypass sampling, so each represents only itself.
-		sampledRate = min(sampledRate, 1)
+		sampledRate = exchange.failureRate()
 	case !exchange.Sampled:
 		return nil, FilteredSampling
 	case b.usesKServeProfile() && (c.omittedReason != "" || c.isStream):
@@ -168,6 +168,9 @@ func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, re
 
 	attributes := responseAttributes(exchange, response, &c.decoded)
 	attributes = appendNonZero(attributes, "sampledrate", sampledRate)
+	if b.settings.Mode == agentconfig.ModeResponse {
+		attributes = appendNonZero(attributes, metadata.ShedEvents, exchange.ShedEvents)
+	}
 	if c.decoded.IsStream && !isFailure {
 		b.applyStreamFormat(response, &c)
 	}

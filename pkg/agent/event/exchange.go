@@ -37,8 +37,15 @@ type Exchange struct {
 	ReceivedAt time.Time
 	// Sampled is true if the exchange produces events regardless of its outcome. Otherwise only a failure does.
 	Sampled bool
-	// SampledRate is the number of exchanges that a sampled one represents, or 0 if sampling is disabled.
+	// SampledRate is the number of exchanges that a sampled one represents, because of sampling and shedding. It is 0
+	// without either.
 	SampledRate int
+	// IsShed is true if the exchange has no events, because the agent is overloaded.
+	IsShed bool
+	// ShedExchanges is the number of shed exchanges that this one represents if it fails.
+	ShedExchanges int
+	// ShedEvents is the number of gaps that the shed exchanges which this one represents have left.
+	ShedEvents int
 	// HasNoRequest is true for responses on a connection that belong to no known request.
 	HasNoRequest bool
 	// Hops is the length of the chain of events that caused the exchange.
@@ -127,6 +134,14 @@ func (x *Exchange) DetectByBody(body []byte) {
 	if len(body) > 0 {
 		x.decoder = x.decoder.ForRequest(nil, payload.Body{Data: body})
 	}
+}
+
+// failureRate returns the sampledrate of a failure, or 0 if it has none. Failures bypass sampling, but not shedding.
+func (x *Exchange) failureRate() int {
+	if x.SampledRate == 0 && x.ShedExchanges == 0 {
+		return 0
+	}
+	return 1 + x.ShedExchanges
 }
 
 // Decoder returns the decoder for the protocol of the exchange.
@@ -222,6 +237,9 @@ func filterQuery(rawQuery string) (query string, isPartial bool) {
 func (x *Exchange) EventOverhead(body *Body) int64 {
 	extensions := x.maxExtensions
 	if x.Chain != "" {
+		extensions++
+	}
+	if x.ShedEvents > 0 {
 		extensions++
 	}
 	if body.Unsplit != "" {

@@ -48,7 +48,7 @@ func (b *Builder) priority(name string) attributePriority {
 	case "id", "source", "type", "time", "recordedtime", "correlationid", "agentinstance", HopsAttribute,
 		"inferenceservicename", "namespace", "component", "revision",
 		"statuscode", "durationms", "sampledrate", "omitted", "partial", "inferenceheaderlen", mergedAttribute,
-		"urlquerypartial", ChainAttribute, metadata.Unpaired, metadata.Unsplit:
+		"urlquerypartial", ChainAttribute, metadata.Unpaired, metadata.Unsplit, metadata.ShedEvents:
 		return priorityRequired
 	case "annotations":
 		return priorityKServeAnnotations

@@ -25,8 +25,9 @@ const (
 
 // Reasons why an event was lost. A lost event leaves a gap in agentsequence.
 const (
+	LostShed     = "shed"     // The backlog was nearly full, so the whole exchange was shed. Another one has its weight.
 	LostMemory   = "memory"   // There was no memory for the event, even without its body.
-	LostSpool    = "spool"    // The spool was full, or a segment was corrupt or too large to load.
+	LostSpool    = "spool"    // The spool had shrunk, or a segment was corrupt or too large to load.
 	LostRejected = "rejected" // The sink responded with a permanent failure.
 	LostRetries  = "retries"  // Retries were exhausted, and no dead letter sink accepted the event.
 	LostSize     = "size"     // The event was too large for the sink, and the kserve profile cannot omit its body.

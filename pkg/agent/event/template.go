@@ -21,7 +21,7 @@ var (
 	varyingInExchanges = []string{
 		"subject", "correlationid", "clientrequestid", "traceparent", "sampledrate", "inferenceheaderlen", "omitted",
 		metadata.OmittedAttributes, HopsAttribute, ChainAttribute, "genaioperation", "genaitool", "mcpmethod",
-		metadata.Unsplit, metadata.ClientTraceParent,
+		metadata.Unsplit, metadata.ClientTraceParent, metadata.ShedEvents,
 	}
 	varyingInRequests  = []string{"httpmethod", "urlquery", "urlquerypartial", "genairequestmodel"}
 	varyingInResponses = []string{

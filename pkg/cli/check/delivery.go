@@ -101,6 +101,10 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		// The circuit breaker is open, although an attempt from before it opened has succeeded since.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
 			withRemedy("The agent's log has the status:\n%s", readLog)
+	case status.Shedding:
+		pending := strutil.Count(status.Events.Pending, "event")
+		return new(warningf("the sink does not keep up, so the agent sheds exchanges; %s pending", pending).
+			withRemedy("Make the sink faster, or log less with sampling."))
 	case status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent:
 		pending := strutil.Count(status.Events.Pending, "event")
 		return new(warningf("the agent's buffer is nearly full, with %s pending", pending).

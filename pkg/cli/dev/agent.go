@@ -122,7 +122,7 @@ func (a *localAgent) lossError() error {
 	for _, reason := range slices.Sorted(maps.Keys(status.Events.Lost)) {
 		explanation := "reason: " + reason
 		switch reason {
-		case event.LostMemory:
+		case event.LostShed, event.LostMemory:
 			explanation = bufferFull
 		case event.LostShutdown:
 			explanation = "the shutdown was interrupted"

@@ -17,6 +17,10 @@ const OmittedAttributes = "omittedattributes"
 // Unpaired is the name of the extension that is "true" if the agent sends no other event for the same exchange.
 const Unpaired = "unpaired"
 
+// ShedEvents is the name of the extension that counts the earlier gaps in the sequence numbers for which sampledrate
+// makes up. Only the first event of an exchange has it.
+const ShedEvents = "shedevents"
+
 // Unsplit is the name of the extension that says why the messages of a connection were not logged one by one.
 const Unsplit = "unsplit"
 
@@ -42,7 +46,8 @@ var reservedNames = toSet(
 	"genaifirsttokenms", "genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",
 	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "merged", "namespace",
-	"omitted", OmittedAttributes, "partial", "revision", "statuscode", Unpaired, Unsplit, "urlquery", "urlquerypartial",
+	"omitted", OmittedAttributes, "partial", "revision", ShedEvents, "statuscode", Unpaired, Unsplit,
+	"urlquery", "urlquerypartial",
 	// Attributes that other payload loggers set. Reusing them would confuse a subscriber that receives both.
 	"annotations", "endpoint", "metadata", "modelid", "protocol", "requestid",
 )

@@ -230,16 +230,12 @@ func (s *loadSimulation) run(t *testing.T, d *datadriven.TestData) string {
 	return s.summarize(before)
 }
 
-// addEvent adds an event. Like the Recorder, it omits the data or loses the event if memory is short.
+// addEvent adds an event, or sheds it if its body does not fit. The Recorder starts to shed before that point.
 func (s *loadSimulation) addEvent(dataBytes int, isRestored bool) {
 	reservation := s.limiter.Reserve(0)
 	if !reservation.ResizeWithHeadroom(int64(dataBytes) + event.MinOverhead) {
-		dataBytes = 0
-		if !reservation.Resize(event.MinOverhead) {
-			s.outcomes["lost (memory)"]++
-			return
-		}
-		s.outcomes["body omitted (memory)"]++
+		s.outcomes["lost (shed)"]++
+		return
 	}
 
 	var attributes []event.Attribute

@@ -13,6 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
 const (
@@ -230,10 +231,10 @@ func (s *scheduler) startAttempt(now time.Time) *entry {
 // place, so a full buffer does not keep the concurrency too low to drain it.
 func (s *scheduler) reserveForAttempts(count int) bool {
 	size := int64(max(count-baseConcurrency, 0)) * attemptBytes
-	if size == s.attemptReservation.Bytes() || s.attemptReservation.Resize(size) {
+	if size == s.attemptReservation.Bytes() || s.attemptReservation.ResizeWithHeadroom(size) {
 		return true
 	}
-	freeBytes := s.limiter.Limit() - s.limiter.Used()
+	freeBytes := max(s.limiter.FreeWithHeadroom(), 0)
 	s.attemptReservation.Resize(min(s.attemptReservation.Bytes()+freeBytes, size))
 	return false
 }
@@ -435,10 +436,11 @@ func (s *scheduler) takePendingAcks() []*spool.Segment {
 }
 
 // startSpill removes a batch of events from the sink queue for writing to the spool. The caller must pass it to
-// finishSpill. The batch holds at most maxBytes of memory, unless it is a single event.
+// finishSpill. The batch holds at most maxBytes of memory, unless it is a single event. On disk, it takes at most
+// freeBytes: a full spool would drop older events, whose exchanges may be half delivered and carry weight.
 //
 // Events are spilled if any has waited for spillAge, if memory is low, or at shutdown. Otherwise the batch is empty.
-func (s *scheduler) startSpill(now time.Time, isMemoryLow bool, maxBytes int64) []*entry {
+func (s *scheduler) startSpill(now time.Time, isMemoryLow bool, maxBytes, freeBytes int64) []*entry {
 	// A probe stays in memory. Otherwise an outage would fill the spool with its replacements.
 	canSpill := func(e *entry) bool { return e.isOnlyInMemory() && (!e.isProbe || s.isClosed) }
 	isOverdue := func(e *entry) bool { return canSpill(e) && now.Sub(e.enqueuedAt) >= spillAge }
@@ -450,10 +452,13 @@ func (s *scheduler) startSpill(now time.Time, isMemoryLow bool, maxBytes int64) 
 	var batchBytes int64
 	return s.sinkQueue.removeMatching(maxSpillEvents, func(e *entry) bool {
 		fitsInBatch := batchBytes == 0 || batchBytes+e.reservation.Bytes() <= maxBytes
-		if !canSpill(e) || !fitsInBatch {
+		// In memory, events share their metadata. On disk, each has a copy.
+		maxDiskBytes := e.reservation.Bytes() + metadata.MaxTotalBytes
+		if !canSpill(e) || !fitsInBatch || maxDiskBytes > freeBytes {
 			return false
 		}
 		batchBytes += e.reservation.Bytes()
+		freeBytes -= maxDiskBytes
 		return true
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -194,7 +195,7 @@ func (s *simulation) spoolStats() spool.Stats {
 }
 
 func (s *simulation) spill(isMemoryLow bool) {
-	batch := s.scheduler.startSpill(s.now, isMemoryLow, simulatedSegmentBytes)
+	batch := s.scheduler.startSpill(s.now, isMemoryLow, simulatedSegmentBytes, math.MaxInt64)
 	for _, e := range batch {
 		s.spooledSequences = append(s.spooledSequences, e.sequence)
 		fmt.Fprintf(&s.output, "spilled: %d\n", e.sequence)

@@ -175,6 +175,18 @@ func (s *Sender) RecordFiltered(reason string) {
 	s.scheduler.stats.Filtered[reason]++
 }
 
+// Backlog returns how full the spool or the memory is with undelivered events, whichever is fuller. It is 1 or more if
+// there is no room left. With a spool, the memory fills only if the disk fails or cannot keep up.
+func (s *Sender) Backlog() float64 {
+	backlog := s.limiter.Backlog()
+	if s.spooler == nil {
+		return backlog
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(backlog, float64(s.scheduler.stats.SpoolBytes)/float64(s.spooler.maxBytes))
+}
+
 // Stats returns a snapshot of the counters.
 func (s *Sender) Stats() Stats {
 	s.mu.Lock()

@@ -97,7 +97,7 @@ func (s *spooler) spillSegment() bool {
 	var batch []*entry
 	s.sender.withLock(func(now time.Time) {
 		isMemoryLow := limiter.Used() > limiter.Limit()/lowMemoryDivisor
-		batch = s.sender.scheduler.startSpill(now, isMemoryLow, limiter.Limit()/segmentSizeDivisor)
+		batch = s.sender.scheduler.startSpill(now, isMemoryLow, limiter.Limit()/segmentSizeDivisor, s.spool.FreeBytes())
 	})
 	if len(batch) == 0 {
 		return false

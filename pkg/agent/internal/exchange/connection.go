@@ -267,7 +267,7 @@ func (c *connection) interrupt(x *exchange, isAnswered bool) {
 }
 
 // startExchange starts an exchange with the settings of the current chunk, and with now as its clock. It returns nil
-// if the exchange is filtered.
+// if the exchange is filtered or shed.
 func (c *connection) startExchange(request *http.Request, receivedAt time.Time, now func() time.Time) *exchange {
 	x := c.recorder.startExchange(request, c.current.config, receivedAt)
 	if x != nil {
@@ -287,16 +287,10 @@ func (c *connection) StartExchange(request *multiplex.Message) multiplex.Exchang
 		return ignoredExchange{}
 	}
 
-	// Unlike HTTP requests, the exchanges on a connection are not limited in number.
-	s.reservation = c.recorder.limiter.Reserve(event.MinOverhead)
-	switch {
-	case s.reservation == nil:
-		s.exchange.lose(event.LostMemory)
-		return ignoredExchange{}
-	case request == nil:
+	if request == nil {
 		c.countUnsplit(event.UnsplitPairing)
 		s.exchange.skipRequest()
-	default:
+	} else {
 		s.exchange.onRequestMessage(request.Data, omittedReasons[request.Omission])
 	}
 	return s

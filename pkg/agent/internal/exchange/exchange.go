@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -44,11 +45,14 @@ type exchange struct {
 	mayHaveFrames atomic.Bool
 
 	// mu guards the fields below.
-	mu              sync.Mutex
-	requestBody     bodyBuffer
-	responseBody    bodyBuffer
-	isProtocolFinal bool
-	requestScanner  requestScanner
+	mu           sync.Mutex
+	requestBody  bodyBuffer
+	responseBody bodyBuffer
+	// eventsReservation is the memory for the events that are still to come, without their bodies. With it, an admitted
+	// exchange keeps both events even if memory runs out before its response. It may be nil.
+	eventsReservation *memory.Reservation
+	isProtocolFinal   bool
+	requestScanner    requestScanner
 	// mayBeClientStream is true for a gRPC request, until grpcWatcher has seen its second message.
 	mayBeClientStream bool
 	grpcWatcher       grpcWatcher
@@ -177,6 +181,7 @@ func (x *exchange) finish(trailer http.Header) {
 	defer x.recoverAndUnlock()
 	// Deferred so that the exchange counts as in flight until its events are queued.
 	defer x.recorder.untrack(x)
+	defer x.eventsReservation.Release()
 
 	if !x.requestDone {
 		x.finishRequestLocked()
@@ -215,7 +220,7 @@ func (x *exchange) finishRequestLocked() {
 			builder:     x.config.builder,
 			body:        &body,
 			reservation: x.requestBody.reservation,
-		})
+		}, x.eventsReservation)
 	}
 	x.requestDone = true
 }
@@ -253,7 +258,7 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 			reservation:       x.responseBody.reservation,
 			response:          &response,
 			streamReservation: streamReservation,
-		})
+		}, x.eventsReservation)
 	}
 	x.responseDone = true
 }
@@ -273,14 +278,7 @@ func (x *exchange) recoverAndUnlock() {
 	}
 }
 
-// lose counts the outstanding events as lost, and finishes the exchange.
-func (x *exchange) lose(reason string) {
-	x.mu.Lock()
-	x.loseLocked(reason)
-	x.mu.Unlock()
-	x.finish(nil)
-}
-
+// loseLocked counts the outstanding events as lost.
 func (x *exchange) loseLocked(reason string) {
 	if !x.requestDone {
 		x.requestDone = true

@@ -35,6 +35,8 @@ type Sender interface {
 	RecordLost(reason string)
 	// RecordFiltered counts an event that was intentionally not built.
 	RecordFiltered(reason string)
+	// Backlog returns how much of the room for undelivered events is in use. It is 1 or more if there is none left.
+	Backlog() float64
 }
 
 // Recorder copies the exchanges that pass through its Transport and hands their events to a Sender. A single goroutine
@@ -51,6 +53,7 @@ type Recorder struct {
 	retainedLimiter *memory.Limiter
 
 	omittedAttributes atomic.Uint64
+	shedWeights       shedWeights
 
 	// mu guards the fields below.
 	mu            sync.Mutex
@@ -177,7 +180,7 @@ func (r *Recorder) OmittedAttributes() uint64 {
 	return r.omittedAttributes.Load()
 }
 
-// startExchange starts recording a request. It returns nil if the request is filtered, or after a panic.
+// startExchange starts recording a request. It returns nil if the request is filtered or shed, or after a panic.
 func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, receivedAt time.Time) (x *exchange) {
 	defer func() {
 		if recover() != nil {
@@ -209,13 +212,21 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 	}
 	info.Sampled, info.SampledRate = sample(config.Sampling.Percent)
 
+	eventsReservation := r.limiter.Reserve(config.eventsBytes(info))
+	// A request that may turn out to be a health check has no weight, and would lose the weight of others.
+	if decision == logRequest && !r.admit(info, config.Mode, eventsReservation != nil) {
+		eventsReservation.Release()
+		return nil
+	}
+
 	x = &exchange{
-		recorder:    r,
-		config:      config,
-		now:         r.now,
-		info:        info,
-		skipIfEmpty: decision == logRequestIfNotEmpty,
-		clientCtx:   request.Context(),
+		recorder:          r,
+		config:            config,
+		now:               r.now,
+		info:              info,
+		skipIfEmpty:       decision == logRequestIfNotEmpty,
+		clientCtx:         request.Context(),
+		eventsReservation: eventsReservation,
 		requestBody: bodyBuffer{
 			Body:          event.NewBody(request.Header),
 			reservation:   r.limiter.Reserve(0),
@@ -237,6 +248,16 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 
 func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
 	return c.Mode != agentconfig.ModeResponse && info.Sampled
+}
+
+// eventsBytes returns the memory for the events of an exchange, without their bodies. The share of the response is
+// reserved in every mode, because it also bounds the number of open exchanges on a connection.
+func (c *configSnapshot) eventsBytes(info *event.Exchange) int64 {
+	overhead := info.EventOverhead(&event.Body{})
+	if c.hasRequestEvent(info) {
+		return 2 * overhead
+	}
+	return overhead
 }
 
 // needsBodies reports whether events carry the bodies, or attributes that are derived from them.
@@ -278,9 +299,13 @@ func (r *Recorder) recordExchangeFiltered(reason string) {
 	r.sender.RecordFiltered(reason)
 }
 
-// enqueue queues a job without blocking. If the memory limit is reached or the queue is full, the event is lost.
-func (r *Recorder) enqueue(job *eventJob) {
-	if job.reservation.Resize(job.info.EventOverhead(job.body) + int64(cap(job.body.Data))) {
+// enqueue queues a job without blocking. The memory for the event, apart from its body, comes from eventsReservation as
+// far as possible. If the memory limit is reached or the queue is full, the event is lost.
+func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation) {
+	overhead := job.info.EventOverhead(job.body)
+	job.reservation.Take(eventsReservation, overhead)
+	job.reservation.MarkUndelivered()
+	if job.reservation.Resize(overhead + int64(cap(job.body.Data))) {
 		select {
 		case r.jobs <- job:
 			return
@@ -313,6 +338,11 @@ func (r *Recorder) process(job *eventJob) {
 	if e == nil {
 		job.reservation.Release()
 		r.sender.RecordFiltered(reason)
+		return
+	}
+	if job.info.IsShed {
+		job.reservation.Release()
+		r.recordShedEvent()
 		return
 	}
 	if reason != "" {

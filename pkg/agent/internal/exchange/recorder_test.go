@@ -67,6 +67,8 @@ func (s *fakeSender) RecordLost(reason string) {
 
 func (s *fakeSender) RecordFiltered(string) {}
 
+func (s *fakeSender) Backlog() float64 { return 0 }
+
 type roundTripperFunc func(*http.Request) (*http.Response, error)
 
 func (f roundTripperFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

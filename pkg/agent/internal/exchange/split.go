@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/payload/multiplex"
 )
 
@@ -33,8 +32,6 @@ var (
 type splitExchange struct {
 	connection *connection
 	exchange   *exchange
-	// reservation accounts for the exchange while it is open.
-	reservation *memory.Reservation
 	// activeAt is the exchange's clock: when its last message passed.
 	activeAt   time.Time
 	isAnswered bool
@@ -65,7 +62,6 @@ func (s *splitExchange) startResponse(status int, contentType string) {
 
 func (s *splitExchange) End(outcome multiplex.Outcome) {
 	c, x := s.connection, s.exchange
-	s.reservation.Release() // The response event needs it.
 	// An answer that nothing marked as the last one has ended with its last message, however long ago that was.
 	if outcome == multiplex.Interrupted || !s.isAnswered {
 		s.activeAt = c.current.passedAt
@@ -95,7 +91,7 @@ func (s *splitExchange) End(outcome multiplex.Outcome) {
 	x.finish(trailer)
 }
 
-// ignoredExchange is an exchange that is filtered or lost.
+// ignoredExchange is an exchange that is filtered or shed.
 type ignoredExchange struct{}
 
 func (ignoredExchange) Respond(multiplex.Message) {}

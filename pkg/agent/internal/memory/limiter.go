@@ -8,8 +8,12 @@ package memory
 
 import "sync/atomic"
 
-// headroomDivisor determines the share of the limit (1/16) that bodies cannot use.
-const headroomDivisor = 16
+const (
+	// headroomDivisor determines the share of the limit (1/16) that bodies cannot use.
+	headroomDivisor = 16
+	// minBacklogRoomDivisor determines the smallest share of the limit (1/8) that Backlog counts as room for events.
+	minBacklogRoomDivisor = 8
+)
 
 // Limiter tracks the bytes held by bodies that are being captured, by events that are being built, and by events that
 // are waiting for delivery. It never blocks: a reservation that would exceed the limit fails. It is safe for
@@ -17,6 +21,8 @@ const headroomDivisor = 16
 type Limiter struct {
 	limit int64
 	used  atomic.Int64
+	// undelivered is the part of used that is marked with MarkUndelivered.
+	undelivered atomic.Int64
 }
 
 // NewLimiter returns a Limiter that allows up to limit bytes to be reserved.
@@ -39,6 +45,22 @@ func (l *Limiter) IsUnderPressure() bool {
 	return l.Used() > l.limit/4*3
 }
 
+// FreeWithHeadroom returns by how many bytes ResizeWithHeadroom could grow a reservation. It is negative while the
+// headroom is in use.
+func (l *Limiter) FreeWithHeadroom() int64 {
+	return l.limit - l.limit/headroomDivisor - l.Used()
+}
+
+// Backlog returns how much of their room the undelivered events fill. It is 1 or more when no further body fits.
+//
+// Their room is what open streams, connections and delivery attempts leave. If those take nearly all memory, a few
+// events on their way to a healthy sink are still no backlog.
+func (l *Limiter) Backlog() float64 {
+	undelivered := l.undelivered.Load()
+	room := max(undelivered+l.FreeWithHeadroom(), l.limit/minBacklogRoomDivisor, 1)
+	return float64(undelivered) / float64(room)
+}
+
 // Reserve reserves size bytes. It returns nil if that would exceed the limit.
 func (l *Limiter) Reserve(size int64) *Reservation {
 	reservation := &Reservation{limiter: l}
@@ -51,8 +73,9 @@ func (l *Limiter) Reserve(size int64) *Reservation {
 // Reservation is the share of a Limiter that one body or event holds. Its ownership moves with the data, and the last
 // owner releases it. It is not safe for concurrent use. Release and Bytes can be called on a nil Reservation.
 type Reservation struct {
-	limiter *Limiter
-	size    int64
+	limiter       *Limiter
+	size          int64
+	isUndelivered bool
 }
 
 // Resize changes the reservation to size bytes and reports whether it succeeded. If that would exceed the limit, the
@@ -77,6 +100,9 @@ func (r *Reservation) resize(size, limit int64) bool {
 		}
 		if r.limiter.used.CompareAndSwap(used, used+delta) {
 			r.size = size
+			if r.isUndelivered {
+				r.limiter.undelivered.Add(delta)
+			}
 			return true
 		}
 	}
@@ -85,7 +111,21 @@ func (r *Reservation) resize(size, limit int64) bool {
 // Split moves size bytes, which must not exceed r.Bytes(), into a new reservation that is released separately.
 func (r *Reservation) Split(size int64) *Reservation {
 	r.size -= size
-	return &Reservation{limiter: r.limiter, size: size}
+	return &Reservation{limiter: r.limiter, size: size, isUndelivered: r.isUndelivered}
+}
+
+// Take moves up to size bytes from another reservation, which may be nil, to r. Neither may be marked as undelivered.
+func (r *Reservation) Take(from *Reservation, size int64) {
+	if moved := min(size, from.Bytes()); moved > 0 {
+		from.size -= moved
+		r.size += moved
+	}
+}
+
+// MarkUndelivered makes the reservation count toward Limiter.Backlog from now on. It must be called at most once.
+func (r *Reservation) MarkUndelivered() {
+	r.isUndelivered = true
+	r.limiter.undelivered.Add(r.size)
 }
 
 // Release returns the reserved bytes to the Limiter. It is idempotent.

@@ -157,6 +157,11 @@ func (s *Spool) Drop(segment *Segment) {
 	s.remove(segment)
 }
 
+// FreeBytes returns how large a segment can be without displacing another.
+func (s *Spool) FreeBytes() int64 {
+	return (s.maxBytes - s.stats.Bytes) / blockBytes * blockBytes
+}
+
 // Stats returns the current statistics.
 func (s *Spool) Stats() Stats {
 	return s.stats

@@ -48,7 +48,7 @@ type LoggerSpec struct {
 }
 
 // SpoolSpec configures the spool, the agent's on-disk event buffer. Its emptyDir volume survives a crash of the agent,
-// but is deleted with the pod. When the spool is full, the oldest events are dropped.
+// but is deleted with the pod. When the spool is nearly full, new exchanges are shed.
 type SpoolSpec struct {
 	// SizeLimit is the size of the volume, from 16Mi to 1Ti. The spool uses at most three quarters of it, because the
 	// kubelet evicts a pod that exceeds the limit. Required.

@@ -1,0 +1,116 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"math"
+	"math/rand/v2"
+	"sync"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+)
+
+const (
+	// shedBacklog is the Sender.Backlog above which exchanges are shed.
+	shedBacklog = 0.8
+	// shedExponent makes the admitted share fall fast at first. An overload of ten times the sink's capacity then
+	// leaves half of the remaining room to the responses that are still to come, and an outage keeps a thinning sample
+	// of its whole duration.
+	shedExponent = 4
+)
+
+// admittedShare returns the share of new exchanges to record. It falls from 1 at shedBacklog to 0 at a backlog of 1.
+func admittedShare(backlog float64) float64 {
+	remainingRoom := (1 - backlog) / (1 - shedBacklog)
+	return math.Pow(min(max(remainingRoom, 0), 1), shedExponent)
+}
+
+// shedWeights passes the weight of shed exchanges on to admitted ones, so that sums of sampledrate stay right. It is
+// safe for concurrent use.
+//
+// Failures bypass sampling, so there are two weights. With a sampling rate of 10, suppose that 29 exchanges are shed,
+// of which 3 were sampled. The next admitted exchange represents 30 if it fails. The next one that is also sampled
+// represents 40 if it succeeds.
+type shedWeights struct {
+	mu sync.Mutex
+	// exchanges counts the exchanges that were shed since the last admitted one.
+	exchanges int
+	// sampledRate sums the rates of the sampled exchanges that were shed since the last admitted and sampled one.
+	sampledRate int
+	// events counts the gaps that shedding has left since then.
+	events int
+}
+
+func (w *shedWeights) addExchange(info *event.Exchange) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.exchanges++
+	if info.Sampled {
+		w.sampledRate += max(info.SampledRate, 1)
+	}
+}
+
+func (w *shedWeights) addEvent() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.events++
+}
+
+// passTo moves the weights to an admitted exchange.
+func (w *shedWeights) passTo(info *event.Exchange) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	info.ShedExchanges, w.exchanges = w.exchanges, 0
+	if !info.Sampled {
+		return
+	}
+	if w.sampledRate > 0 {
+		info.SampledRate = max(info.SampledRate, 1) + w.sampledRate
+	}
+	info.ShedEvents = w.events
+	w.sampledRate, w.events = 0, 0
+}
+
+// IsShedding reports whether the backlog is so large that new exchanges may be shed.
+func (r *Recorder) IsShedding() bool {
+	return r.sender.Backlog() > shedBacklog
+}
+
+// admit decides whether an exchange is shed, and reports whether to record it. hasMemory says whether there is memory
+// for its events. An exchange that is shed but not sampled is recorded too, because only a failure leaves a gap.
+func (r *Recorder) admit(info *event.Exchange, mode agentconfig.Mode, hasMemory bool) bool {
+	if hasMemory && rand.Float64() < admittedShare(r.sender.Backlog()) {
+		r.shedWeights.passTo(info)
+		return true
+	}
+
+	info.IsShed = true
+	r.shedWeights.addExchange(info)
+	if hasMemory && !info.Sampled {
+		return true
+	}
+
+	switch {
+	case mode == agentconfig.ModeResponse:
+		r.sender.RecordFiltered(event.FilteredMode)
+	case !info.Sampled:
+		r.sender.RecordFiltered(event.FilteredSampling)
+	default:
+		r.recordShedEvent()
+	}
+	if mode == agentconfig.ModeRequest {
+		r.sender.RecordFiltered(event.FilteredMode)
+	} else {
+		r.recordShedEvent()
+	}
+	return false
+}
+
+func (r *Recorder) recordShedEvent() {
+	r.sender.RecordLost(event.LostShed)
+	r.shedWeights.addEvent()
+}
