@@ -62,6 +62,9 @@ type Completeness struct {
 	Service   string    `json:"service"`
 	// Missing counts the gaps between the sequence numbers that have arrived.
 	Missing uint64 `json:"missing"`
+	// Shed is how many of those events an overloaded agent has shed, and has added to the sampled_rate of an exchange
+	// that has arrived.
+	Shed uint64 `json:"shed,omitempty"`
 	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
 	// lost, or are older than the table. They may belong to an earlier day.
 	MissingAtStart uint64 `json:"missing_at_start"`
@@ -87,6 +90,7 @@ func (c Completeness) Counts() DayCounts {
 	return DayCounts{
 		Day:            c.Day.UTC().Format(time.DateOnly),
 		Missing:        c.Missing,
+		Shed:           c.Shed,
 		MissingAtStart: c.MissingAtStart,
 		Conflicts:      c.Conflicts,
 		Unnumbered:     c.Unnumbered,
@@ -125,6 +129,7 @@ func (c Completeness) String() string {
 // Merge adds the counts and the proof of another verdict to c, for a total over several services or days.
 func (c *Completeness) Merge(other Completeness) {
 	c.Missing = SaturatingAdd(c.Missing, other.Missing)
+	c.Shed = SaturatingAdd(c.Shed, other.Shed)
 	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)
 	c.Conflicts += other.Conflicts
 	c.Unnumbered = c.Unnumbered || other.Unnumbered

@@ -28,6 +28,9 @@ type Event struct {
 	// ReportsUnsplit is true for a report which says that, since the previous one, a connection was open whose messages
 	// were not logged one by one.
 	ReportsUnsplit bool
+	// ShedEvents is how many earlier events the agent has shed under overload, and has added to the weight of this
+	// event's exchange.
+	ShedEvents uint64
 	// IsUnpaired is true if the sender says that the exchange has no other event.
 	IsUnpaired bool
 	// Exchange holds the columns that this event supplies. A report supplies only the identity of its sender.

@@ -167,8 +167,8 @@ type Exchange struct {
 	// SpanID is the ID of the client's span from the same traceparent, in hexadecimal. NULL without a trace ID, and
 	// if the trace is not sampled.
 	SpanID string `json:"span_id,omitempty" column:"49,scalar"`
-	// SampledRate is the number of exchanges that this row represents, to be used as a weight in totals. It is 1 for
-	// failures, which are always logged. NULL without sampling.
+	// SampledRate is the number of exchanges that this row represents, to be used as a weight in totals. It comes from
+	// sampling, which failures bypass, and from shedding under overload. NULL without either.
 	SampledRate *int64 `json:"sampled_rate,omitempty" column:"50,label"`
 	// Agent is the ID of the agent process that logged the exchange. It changes when the agent restarts. NULL for
 	// KServe's logger.

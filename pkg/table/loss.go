@@ -106,6 +106,7 @@ type DayCounts struct {
 	// Day is a date in UTC, such as 2026-12-21.
 	Day            string `json:"day"`
 	Missing        uint64 `json:"missing"`
+	Shed           uint64 `json:"shed,omitempty"`
 	MissingAtStart uint64 `json:"missing_at_start"`
 	Conflicts      uint64 `json:"conflicts"`
 	Unnumbered     bool   `json:"unnumbered,omitempty"`
@@ -116,7 +117,10 @@ type DayCounts struct {
 // Findings returns a phrase such as "494 without a body (memory)" for each thing that is known to be wrong.
 func (c DayCounts) Findings() []string {
 	var findings []string
-	if c.Missing > 0 {
+	switch {
+	case c.Shed > 0:
+		findings = append(findings, fmt.Sprintf("%d missing (%d shed under overload)", c.Missing, c.Shed))
+	case c.Missing > 0:
 		findings = append(findings, fmt.Sprintf("%d missing", c.Missing))
 	}
 	if c.MissingAtStart > 0 {

@@ -183,7 +183,7 @@ func (h *tableHarness) newValidEvent(attributes eventAttributes, data []byte) ta
 var tableAttributeNames = []string{
 	"id", "source", "type", "subject", "time", "datacontenttype",
 	"correlationid", "clientrequestid", "namespace", "inferenceservicename", "component", "revision",
-	"agentinstance", "agentsequence", "statuscode", "durationms", "grpcstatus", "sampledrate",
+	"agentinstance", "agentsequence", "statuscode", "durationms", "grpcstatus", "sampledrate", "shedevents",
 	"traceparent", "omitted", "annotations",
 	"genairequestmodel", "genairesponsemodel", "genaiinputtokens", "genaifirstchunkms", "genaifinishreasons",
 	"genaifirsttokenms", "userid", "team",

@@ -15,11 +15,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Totals sums up requests. All fields but Logged are weighted by the column sampled_rate.
+// Totals sums up requests. All fields but Logged and LoggedFailures are weighted by the column sampled_rate.
 type Totals struct {
-	// Logged is the number of rows in the inference table.
-	Logged             int
-	Requests, Failures int64
+	// Logged is the number of rows in the inference table, and LoggedFailures how many of them have failed.
+	Logged, LoggedFailures int
+	Requests, Failures     int64
 	// A sum is unknown if its Count is 0. InputTokens includes CachedTokens and CacheWriteTokens.
 	InputTokens, CachedTokens, CacheWriteTokens, OutputTokens table.Sum
 	// WithoutResponse counts the requests whose response is pending, lost or not logged. Whether they failed is unknown,
@@ -59,6 +59,7 @@ func newTotals(group table.Group, failed string, scores []string) Totals {
 	switch failed {
 	case "true":
 		t.Failures = group.Weight
+		t.LoggedFailures = group.Exchanges
 	case "":
 		t.WithoutResponse = group.Weight
 	default:
@@ -67,7 +68,7 @@ func newTotals(group table.Group, failed string, scores []string) Totals {
 	return t
 }
 
-// IsEstimate reports whether sampling has left out requests, for which the logged ones stand.
+// IsEstimate reports whether sampling or shedding has left out requests, for which the logged ones stand.
 func (t Totals) IsEstimate() bool {
 	return t.Requests != int64(t.Logged)
 }
@@ -109,6 +110,7 @@ func (t *Totals) Add(other Totals) {
 	add := func(count *int64, more int64) { *count += min(more, math.MaxInt64-*count) }
 
 	t.Logged += other.Logged
+	t.LoggedFailures += other.LoggedFailures
 	add(&t.Requests, other.Requests)
 	add(&t.Failures, other.Failures)
 	add(&t.WithoutResponse, other.WithoutResponse)

@@ -30,7 +30,12 @@ func (r *Report) Warnings() []string {
 		warn("Requests since %s may be missing, because Trino has answered, which sees only flushed rows.",
 			r.CompleteUntil.In(r.zone).Format(time.RFC3339))
 	}
-	if r.Total.IsEstimate() {
+	switch c := r.Completeness; {
+	case c != nil && c.Shed > 0:
+		warn("Totals are estimates: %d of about %d requests were logged. Overloaded agents shed %s on these days, "+
+			"of all teams, which the estimates already include.",
+			r.Total.Logged, r.Total.Requests, strutil.Count(c.Shed, "event"))
+	case r.Total.IsEstimate():
 		warn("Totals are estimates: sampling logged %d of about %d requests.", r.Total.Logged, r.Total.Requests)
 	}
 	if count := r.Total.WithoutResponse; count > 0 {
@@ -54,7 +59,7 @@ func (r *Report) Warnings() []string {
 			field, listNames(values), field, slices.Min(slices.Collect(maps.Keys(values))))
 	}
 
-	switch c := r.Completeness; {
+	switch c := r.unweightedLosses(); {
 	case c == nil && len(r.Rows) > 0:
 		warn("Whether events were lost is unknown.")
 	case c == nil:
@@ -81,9 +86,21 @@ func (r *Report) EngineNote() string {
 	return fmt.Sprintf("Trino has answered. Its rows are complete until %s.", r.CompleteUntil.In(r.zone).Format(time.RFC3339))
 }
 
-// LostEvents returns the number of events that are known to be lost. isKnown is false if no loss could be seen.
+// unweightedLosses returns Completeness without the shed events, which the totals include by their weights.
+func (r *Report) unweightedLosses() *table.Completeness {
+	if r.Completeness == nil {
+		return nil
+	}
+	c := *r.Completeness
+	c.Missing -= c.Shed
+	c.Shed = 0
+	return &c
+}
+
+// LostEvents returns the number of events that are known to be lost, and that the totals therefore lack. Shed events
+// for which logged requests stand do not count. isKnown is false if no loss could be seen.
 func (r *Report) LostEvents() (count uint64, isKnown bool) {
-	c := r.Completeness
+	c := r.unweightedLosses()
 	if c == nil {
 		return 0, false
 	}

@@ -95,6 +95,10 @@ func formatTotals(t usage.Totals, scores []string) []string {
 	if t.Answered() > 0 {
 		failures = count(t.Failures)
 	}
+	// Failures bypass sampling, so only shedding makes their number an estimate.
+	if t.Failures != int64(t.LoggedFailures) {
+		failures = mark + failures
+	}
 	cells := []string{
 		mark + count(t.Requests), failures, sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),
 		latency(0.5), latency(0.95), cost, count(t.WithoutTokens + t.WithoutResponse), count(t.WithoutPrice),

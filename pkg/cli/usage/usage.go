@@ -45,7 +45,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 or attributes. Latency is the median and the 95th percentile of the requests
 that have not failed.
 
-A dash is an unknown value, and ~ marks an estimate from sampled requests.
+A dash is an unknown value, and ~ marks an estimate after sampling or shedding.
 Warnings on stderr say what the report lacks, or may count twice.`,
 		Example: `  # Tokens and cost per team, model and day:
   sidenote usage --by team,model --step day --since 30d

@@ -33,7 +33,11 @@ func addResponses(tt *clitest.Table, at time.Time, lines ...string) {
 		event.SetType("io.kubeflow.serving.inference.response")
 		for attribute := range strings.FieldsSeq("unpaired=true statuscode=200 durationms=40 " + line) {
 			name, value, _ := strings.Cut(attribute, "=")
-			event.SetExtension(name, value)
+			if name == "type" {
+				event.SetType("io.kubeflow.serving.inference." + value)
+			} else {
+				event.SetExtension(name, value)
+			}
 		}
 		if err := tt.Handler.Ingest(tt.T.Context(), &event); err != nil {
 			tt.T.Fatal(err)
@@ -100,6 +104,25 @@ func TestGuide(t *testing.T) {
 	if !strings.HasSuffix(got.Stdout, "currency\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,0,1,false,\n") {
 		t.Errorf("got %s", got)
 	}
+}
+
+// Shed events leave gaps, but the totals include them. A reader must not be led to add them again.
+func TestShedEvents(t *testing.T) {
+	const agent = "agentinstance=a agentsequence="
+	at := time.Now().UTC().Truncate(24 * time.Hour)
+	tt := clitest.NewTable(t)
+	addResponses(tt, at, chat+agent+"1", chat+agent+"6 sampledrate=5 shedevents=4")
+
+	got := cli.Run(t, "usage --from "+tt.URL)
+	clitest.CheckResult(t, got, 0, "~6 ", "2 of about 6 requests", "shed 4 events")
+	if strings.Contains(got.Stderr, "too low") {
+		t.Errorf("got %s, want no warning of a loss", got)
+	}
+
+	// Of the three gaps before this event, only one is shed.
+	addResponses(tt, at.Add(time.Second), agent+"10 sampledrate=2 shedevents=1 type=failure")
+	clitest.CheckResult(t, cli.Run(t, "usage --by service --from "+tt.URL), 0,
+		"~8        ~2 ", "shed 5 events", "too low. Events on these days, of all teams: 2 missing.", "Events known to be lost: 2")
 }
 
 func TestFlags(t *testing.T) {

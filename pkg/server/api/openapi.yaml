@@ -714,6 +714,11 @@ components:
         namespace: {type: string}
         service: {type: string}
         missing: {type: integer, description: The gaps between the sequence numbers that have arrived.}
+        shed:
+          type: integer
+          description: >-
+            How many of the missing events an overloaded agent has shed, and has added to the `sampled_rate` of an
+            exchange that has arrived. Absent if it is 0.
         missing_at_start: {type: integer, description: The sequence numbers below the lowest that has arrived.}
         conflicts: {type: integer, description: The events that have the sequence number of another event.}
         unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}

@@ -53,6 +53,9 @@ func convertEvent(cloudEvent *cloudevents.Event, kind table.EventKind, now, late
 	setCommonColumns(&event.Exchange, cloudEvent, attributes)
 	setEventID(event, cloudEvent, attributes)
 	event.IsUnpaired = attributes.text(metadata.Unpaired) == "true"
+	if count := attributes.integer(metadata.ShedEvents); count != nil {
+		event.ShedEvents = uint64(*count)
+	}
 
 	switch kind {
 	case table.KindRequest:

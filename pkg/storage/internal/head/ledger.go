@@ -77,6 +77,8 @@ type receipt struct {
 	isLateCopy bool
 	// bodyLoss is why the event has lost its body, or empty. A late copy has the loss that it has repaired, if any.
 	bodyLoss table.LossReason
+	// shedEvents is table.Event.ShedEvents.
+	shedEvents uint64
 	// isCorrupt means that the receipt is from a corrupt record. It is not stored.
 	isCorrupt bool
 }
@@ -94,6 +96,7 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		isFinal:    event.IsFinal,
 		isUnsplit:  event.ReportsUnsplit || x.Unsplit != "",
 		bodyLoss:   table.BodyLoss(cmp.Or(x.RequestOmitted, x.ResponseOmitted)),
+		shedEvents: event.ShedEvents,
 	}
 	if event.Sequence == 0 {
 		r.sender = table.NewDigest("service", x.Namespace, x.Service)

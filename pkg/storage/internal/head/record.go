@@ -229,9 +229,14 @@ func (r *record) appendFields(buf []byte) []byte {
 
 	c := r.receipt
 	hasBodyLoss := c.bodyLoss != ""
-	buf = append(buf, packFlags(c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit, hasBodyLoss))
+	hasShedEvents := c.shedEvents > 0
+	buf = append(buf, packFlags(
+		c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit, hasBodyLoss, hasShedEvents))
 	if hasBodyLoss {
 		buf = appendString(buf, string(c.bodyLoss))
+	}
+	if hasShedEvents {
+		buf = binary.AppendUvarint(buf, c.shedEvents)
 	}
 	buf = append(buf, c.eventID[:]...)
 	buf = append(buf, c.sender[:]...)
@@ -363,10 +368,13 @@ func (d *decoder) record() (r record) {
 	}
 
 	c := new(receipt)
-	var hasBodyLoss bool
-	d.flags(&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss)
+	var hasBodyLoss, hasShedEvents bool
+	d.flags(&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss, &hasShedEvents)
 	if hasBodyLoss {
 		c.bodyLoss = table.LossReason(strings.Clone(d.string()))
+	}
+	if hasShedEvents {
+		c.shedEvents = d.uint()
 	}
 	d.fill(c.eventID[:])
 	d.fill(c.sender[:])

@@ -43,6 +43,8 @@ type senderDay struct {
 	Conflicts uint64          `json:"conflicts,omitempty"`
 	// FirstUnsplit is the time of the first event that told of an unsplit connection, or 0 if none did.
 	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
+	// Shed sums the shed events for which this day's events stand.
+	Shed uint64 `json:"shed,omitempty"`
 	// Losses counts the events that have lost their body.
 	Losses table.Losses `json:"losses,omitempty"`
 }
@@ -69,6 +71,9 @@ func (h *senderHistory) add(r *receipt) {
 	day.Last = max(day.Last, r.sentAt)
 	if r.isConflict {
 		day.Conflicts++
+	}
+	if !r.isLateCopy {
+		day.Shed = table.SaturatingAdd(day.Shed, r.shedEvents)
 	}
 	if r.isUnsplit {
 		day.FirstUnsplit = min(cmp.Or(day.FirstUnsplit, r.sentAt), r.sentAt)
@@ -212,7 +217,9 @@ func (v *verdicts) addLosses(s *sender, day senderDay, counted uint64) {
 	verdict.Conflicts += day.Conflicts
 	verdict.Losses = verdict.Losses.Plus(day.Losses)
 	verdict.Unsplit = verdict.Unsplit || day.FirstUnsplit != 0
-	verdict.Missing = table.SaturatingAdd(verdict.Missing, s.countMissing(counted, day.Highest))
+	missing := s.countMissing(counted, day.Highest)
+	verdict.Missing = table.SaturatingAdd(verdict.Missing, missing)
+	verdict.Shed = table.SaturatingAdd(verdict.Shed, min(day.Shed, missing))
 	// The sequence numbers of two days can overlap, because a request is numbered once its body has been read. Gaps in
 	// the overlap were counted on the earlier day.
 	if s.countMissing(day.Lowest, min(counted, day.Highest)) > 0 {
