@@ -197,8 +197,8 @@ down: ## Stop that cluster. Its binaries are kept.
 ##@ Benchmarks (run them on an idle machine)
 
 .PHONY: bench
-bench: ## Measure throughput to a slow sink, long connections, and CPU, latency and memory against KServe's agent.
-	@go run ./test/compare -throughput -connections -cost
+bench: ## Measure throughput, long connections, overload, CPU, latency and memory. BASELINE_AGENT=PATH adds another build.
+	@go run ./test/compare -throughput -connections -overload -cost -baseline-agent='$(BASELINE_AGENT)'
 
 .PHONY: bench-table
 bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 4dd09359. Needs 4 GB.

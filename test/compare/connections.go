@@ -9,14 +9,7 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"os"
-	"os/exec"
-	"strconv"
-	"strings"
-	"text/tabwriter"
 	"time"
-
-	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 // Each connection carries connectionRounds * exchangesPerRound exchanges. The connections take turns, for the reason
@@ -62,7 +55,11 @@ func measureConnections(ctx context.Context, agentBinary string) error {
 	var connections []*connection
 	for _, t := range transports {
 		for _, c := range []*connection{{}, {sink: sink}} {
-			if c.agent, err = startSidenoteAgent(agentBinary, model.address, c.sink); err != nil {
+			var sinkAddress string
+			if c.sink != nil {
+				sinkAddress = c.sink.address
+			}
+			if c.agent, err = sidenoteStarter(agentBinary)(parsePort(model.address), sinkAddress); err != nil {
 				return err
 			}
 			defer c.agent.kill()
@@ -82,19 +79,6 @@ func measureConnections(ctx context.Context, agentBinary string) error {
 		}
 	}
 	return printConnections(connections)
-}
-
-// startSidenoteAgent starts an agent that can run beside others. Without a sink, it logs nothing.
-func startSidenoteAgent(binary, modelAddress string, sink *process) (*process, error) {
-	address, err := freeport.Reserve()
-	if err != nil {
-		return nil, err
-	}
-	args := []string{"--port", strconv.Itoa(parsePort(address)), "--admin-port", "0", "--target", "http://" + modelAddress}
-	if sink != nil {
-		args = append(args, "--sink", sink.url(""))
-	}
-	return startProcess(exec.Command(binary, args...), address)
 }
 
 func (c *connection) open(ctx context.Context, t transport) (err error) {
@@ -142,9 +126,7 @@ func printConnections(connections []*connection) error {
 		"Transport", "CPU without logging", "CPU that logging adds", "Events",
 		fmt.Sprint("Memory after ", earlyRounds*exchangesPerRound), fmt.Sprint("Memory after ", exchanges),
 	}
-	table := tabwriter.NewWriter(os.Stdout, 0, 0, 1, ' ', 0)
-	printMarkdownRow(table, columns...)
-	fmt.Fprintln(table, strings.Repeat("|---\t", len(columns))+"|")
+	table := newMarkdownTable(columns...)
 	for i, t := range transports {
 		proxied, logged := connections[2*i], connections[2*i+1]
 		printMarkdownRow(table,

@@ -61,8 +61,10 @@ func (w workload) String() string {
 // variant is one way to log the traffic of a queue-proxy, with its processes and measurements.
 type variant struct {
 	name string
-	// agentBinary is the sidecar to run between queue-proxy and the model, if any.
-	agentBinary string
+	// startAgent starts the sidecar between queue-proxy and the model, if there is one.
+	startAgent agentStarter
+	// logsNothing is true for the two controls.
+	logsNothing bool
 	// logInQueueProxy enables logging inside queue-proxy.
 	logInQueueProxy bool
 
@@ -74,8 +76,9 @@ type variant struct {
 	startupTimes []time.Duration
 	// p99Latencies has one entry per load sample.
 	p99Latencies []time.Duration
-	// totalCPU and totalRequests are summed over all load samples.
+	// These are summed over all load samples. agentCPU is a part of totalCPU.
 	totalCPU      time.Duration
+	agentCPU      time.Duration
 	totalRequests int64
 }
 
@@ -101,12 +104,10 @@ func compareCost(ctx context.Context, bins binaries) error {
 	defer sink.kill()
 
 	columns := []string{
-		"Load", "Logger", "CPU per request", "CPU overhead", "p99 latency", "Startup time",
+		"Load", "Logger", "CPU per request", "CPU overhead", "Agent CPU", "p99 latency", "Startup time",
 		"queue-proxy memory", "Agent memory",
 	}
-	table := tabwriter.NewWriter(os.Stdout, 0, 0, 1, ' ', 0)
-	printMarkdownRow(table, columns...)
-	fmt.Fprintln(table, strings.Repeat("|---\t", len(columns))+"|")
+	table := newMarkdownTable(columns...)
 
 	benchmark := &costBenchmark{bins: bins, modelPort: parsePort(model.address), sink: sink}
 	for _, load := range workloads {
@@ -120,13 +121,16 @@ func compareCost(ctx context.Context, bins binaries) error {
 
 // runWorkload measures all variants under one workload, and writes a table row for each.
 func (b *costBenchmark) runWorkload(ctx context.Context, load workload, table io.Writer) error {
-	baseline := &variant{name: "none"}
+	baseline := &variant{name: "none", logsNothing: true}
 	variants := []*variant{
 		baseline,
+		{name: "none, bare Go proxy", startAgent: startBareProxy, logsNothing: true},
 		{name: "Sidenote in queue-proxy", logInQueueProxy: true},
-		{name: "Sidenote agent", agentBinary: b.bins.sidenoteAgent},
-		{name: "KServe agent", agentBinary: b.bins.kserveAgent},
 	}
+	for _, build := range b.bins.sidenoteBuilds() {
+		variants = append(variants, &variant{name: build.name, startAgent: sidenoteStarter(build.binary)})
+	}
+	variants = append(variants, &variant{name: "KServe agent", startAgent: kserveStarter(b.bins.kserveAgent)})
 	for _, v := range variants {
 		defer v.stop()
 	}
@@ -154,6 +158,7 @@ func (b *costBenchmark) runWorkload(ctx context.Context, load workload, table io
 			v.name,
 			fmt.Sprintf("%d µs", v.cpuMicrosPerRequest()),
 			fmt.Sprintf("%d µs", v.cpuMicrosPerRequest()-baseline.cpuMicrosPerRequest()),
+			fmt.Sprintf("%d µs", v.agentCPU.Microseconds()/v.totalRequests),
 			fmt.Sprintf("%.2f ms", median(v.p99Latencies).Seconds()*1000),
 			fmt.Sprintf("%.0f ms", median(v.startupTimes).Seconds()*1000),
 			formatPeakMemory(v.queueProxy),
@@ -177,8 +182,8 @@ func (b *costBenchmark) startVariant(ctx context.Context, v *variant) error {
 	}
 
 	start := time.Now()
-	if v.agentBinary != "" {
-		agent, err := startAgent(v.agentBinary, b.modelPort, b.sink.address)
+	if v.startAgent != nil {
+		agent, err := v.startAgent(b.modelPort, b.sink.address)
 		if err != nil {
 			return err
 		}
@@ -214,13 +219,15 @@ func (b *costBenchmark) sampleLoad(ctx context.Context, v *variant, load workloa
 		return err
 	}
 
-	cpuBefore := v.cpuTime()
+	queueProxyBefore, agentBefore := v.cpuTimes()
 	latencies, err := b.runBurst(ctx, client, v, load, sampleDuration)
 	if err != nil {
 		return err
 	}
 
-	v.totalCPU += v.cpuTime() - cpuBefore
+	queueProxyAfter, agentAfter := v.cpuTimes()
+	v.agentCPU += agentAfter - agentBefore
+	v.totalCPU += queueProxyAfter - queueProxyBefore + agentAfter - agentBefore
 	v.totalRequests += int64(len(latencies))
 	v.p99Latencies = append(v.p99Latencies, percentile(latencies, 99))
 	return nil
@@ -238,7 +245,7 @@ func (b *costBenchmark) runBurst(
 	if len(latencies) == 0 {
 		return nil, errors.New("all requests failed")
 	}
-	if !v.emitsEvents() {
+	if v.logsNothing {
 		return latencies, nil
 	}
 
@@ -272,10 +279,6 @@ func sinkEventCount(sink *process) int {
 	return count
 }
 
-func (v *variant) emitsEvents() bool {
-	return v.logInQueueProxy || v.agentBinary != ""
-}
-
 // processes returns the variant's running processes.
 func (v *variant) processes() []*process {
 	return slices.DeleteFunc([]*process{v.queueProxy, v.agent}, func(p *process) bool { return p == nil })
@@ -289,13 +292,12 @@ func (v *variant) stop() {
 	v.agent = nil
 }
 
-// cpuTime returns the CPU time that the running processes have used.
-func (v *variant) cpuTime() time.Duration {
-	var total time.Duration
-	for _, p := range v.processes() {
-		total += p.cpuTime()
+// cpuTimes returns the CPU time that the running processes have used.
+func (v *variant) cpuTimes() (queueProxy, agent time.Duration) {
+	if v.agent != nil {
+		agent = v.agent.cpuTime()
 	}
-	return total
+	return v.queueProxy.cpuTime(), agent
 }
 
 func (v *variant) cpuMicrosPerRequest() int64 {
@@ -378,6 +380,14 @@ func formatPeakMemory(p *process) string {
 		return ""
 	}
 	return fmt.Sprintf("%.1f MiB", float64(p.peakMemoryBytes())/(1<<20))
+}
+
+// newMarkdownTable starts a table on the standard output, which appears when it is flushed.
+func newMarkdownTable(columns ...string) *tabwriter.Writer {
+	table := tabwriter.NewWriter(os.Stdout, 0, 0, 1, ' ', 0)
+	printMarkdownRow(table, columns...)
+	fmt.Fprintln(table, strings.Repeat("|---\t", len(columns))+"|")
+	return table
 }
 
 // printMarkdownRow writes one table row. The tabs are column separators for a tabwriter.

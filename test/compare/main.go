@@ -3,12 +3,17 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Compare benchmarks Sidenote's agent against KServe's, with the same model and the same command-line arguments.
+// Compare benchmarks Sidenote's agent against KServe's, with the same model.
 //
 // By default it stops the sink for ten seconds under load, and reports how many events each agent delivered or lost.
-// With -cost it reports CPU time, latency and memory relative to a queue-proxy without logging. With -throughput it
-// reports the highest rate that Sidenote's agent delivers to a slow sink. With -connections it reports what logging
-// costs on a WebSocket and on a gRPC stream, next to HTTP requests. The three flags can be combined.
+// These flags select other measurements, and can be combined:
+//
+//   - -cost reports CPU time, latency and memory relative to a queue-proxy without logging, and to a bare Go proxy.
+//   - -throughput reports the highest rate that Sidenote's agent delivers to a slow sink.
+//   - -overload reports what arrives if the load exceeds the sink's capacity.
+//   - -connections reports what logging costs on a WebSocket and on a gRPC stream, next to HTTP requests.
+//
+// With -baseline-agent, an earlier build of Sidenote's agent takes turns with the current one in the first three.
 //
 // Run it from the repository root. It reads /proc, so it requires Linux.
 package main
@@ -34,15 +39,32 @@ const kserveAgentPackage = "github.com/kserve/kserve/cmd/agent"
 type binaries struct {
 	sidenoteAgent string
 	kserveAgent   string
+	// baselineAgent is an earlier build of Sidenote's agent, or empty.
+	baselineAgent string
 	// queueProxy is built only for -cost.
 	queueProxy string
+}
+
+// build is one build of Sidenote's agent.
+type build struct {
+	name, binary string
+}
+
+func (b binaries) sidenoteBuilds() []build {
+	builds := []build{{"Sidenote agent", b.sidenoteAgent}}
+	if b.baselineAgent != "" {
+		builds = append(builds, build{"Sidenote agent, baseline", b.baselineAgent})
+	}
+	return builds
 }
 
 // options holds the command-line flags.
 type options struct {
 	sidenoteAgent      string
 	kserveAgent        string
+	baselineAgent      string
 	measureCost        bool
+	measureOverload    bool
 	measureThroughput  bool
 	measureConnections bool
 }
@@ -53,16 +75,23 @@ func main() {
 	flag.StringVar(&opts.sidenoteAgent, "agent", "", "path of Sidenote's agent binary (default: build it from source)")
 	flag.StringVar(&opts.kserveAgent, "kserve-agent", "",
 		"path of KServe's agent binary (default: build it from source)")
+	flag.StringVar(&opts.baselineAgent, "baseline-agent", "", "path of an earlier build of Sidenote's agent")
+	flag.BoolVar(&opts.measureOverload, "overload", false,
+		"measure what arrives at 1.1 to 10 times the sink's capacity; requires an idle machine")
 	flag.BoolVar(&opts.measureCost, "cost", false, "measure CPU time, latency and memory; requires an idle machine")
 	flag.BoolVar(&opts.measureThroughput, "throughput", false,
 		"find the highest rate without loss for a sink with 100 ms of latency; requires an idle machine")
 	flag.BoolVar(&opts.measureConnections, "connections", false,
 		"measure CPU time and memory for many exchanges on one connection; requires an idle machine")
 	sinkAddress := flag.String("sink", "", "internal: run as the sink process, on this host:port")
+	proxyAddress := flag.String("proxy", "", "internal: run as a bare proxy for the URL in the argument, on this host:port")
 	flag.Parse()
 
 	if *sinkAddress != "" {
 		log.Fatal(http.ListenAndServe(*sinkAddress, newEventCounter()))
+	}
+	if *proxyAddress != "" {
+		log.Fatal(serveBareProxy(*proxyAddress, flag.Arg(0)))
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -79,7 +108,7 @@ func run(ctx context.Context, opts options) error {
 	}
 	defer os.RemoveAll(binDir)
 
-	bins := binaries{sidenoteAgent: opts.sidenoteAgent, kserveAgent: opts.kserveAgent}
+	bins := binaries{sidenoteAgent: opts.sidenoteAgent, kserveAgent: opts.kserveAgent, baselineAgent: opts.baselineAgent}
 	if bins.sidenoteAgent == "" {
 		bins.sidenoteAgent = filepath.Join(binDir, "sidenote")
 		if err := goBuild(ctx, ".", "./cmd/agent", bins.sidenoteAgent); err != nil {
@@ -87,7 +116,7 @@ func run(ctx context.Context, opts options) error {
 		}
 	}
 	if opts.measureThroughput {
-		if err := measureThroughput(ctx, bins.sidenoteAgent); err != nil {
+		if err := measureThroughput(ctx, bins.sidenoteBuilds()); err != nil {
 			return err
 		}
 		fmt.Println()
@@ -98,7 +127,8 @@ func run(ctx context.Context, opts options) error {
 		}
 		fmt.Println()
 	}
-	if (opts.measureThroughput || opts.measureConnections) && !opts.measureCost {
+	needsKServe := opts.measureCost || opts.measureOverload
+	if (opts.measureThroughput || opts.measureConnections) && !needsKServe {
 		return nil
 	}
 
@@ -110,8 +140,17 @@ func run(ctx context.Context, opts options) error {
 		}
 	}
 
-	if !opts.measureCost {
+	if !needsKServe {
 		return compareSinkFailures(ctx, bins)
+	}
+	if opts.measureOverload {
+		if err := compareOverload(ctx, bins); err != nil {
+			return err
+		}
+		fmt.Println()
+	}
+	if !opts.measureCost {
+		return nil
 	}
 
 	bins.queueProxy = filepath.Join(binDir, "queue-proxy")

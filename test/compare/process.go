@@ -23,6 +23,9 @@ const (
 	// agentAdminPort is the default admin port of Sidenote's agent.
 	agentAdminPort = "9082"
 
+	// defaultRuntimeLimit is the GOMEMLIMIT of an agent whose container has the default memory limit of 128 MiB.
+	defaultRuntimeLimit = "96MiB"
+
 	// clockTick is the unit of the CPU times in /proc/PID/stat (USER_HZ).
 	clockTick = 10 * time.Millisecond
 )
@@ -41,8 +44,53 @@ func startProcess(cmd *exec.Cmd, address string) (*process, error) {
 	return &process{cmd: cmd, address: address}, nil
 }
 
-// startAgent starts Sidenote's or KServe's agent in front of a model. env has additional NAME=value pairs.
-func startAgent(binary string, modelPort int, sinkAddress string, env ...string) (*process, error) {
+// agentStarter starts a sidecar in front of a model.
+type agentStarter func(modelPort int, sinkAddress string) (*process, error)
+
+// sidenoteStarter starts Sidenote's agent with its own arguments, its own event format and the default memory limit.
+// Without a sink address, the agent logs nothing.
+func sidenoteStarter(binary string, extraArgs ...string) agentStarter {
+	return func(modelPort int, sinkAddress string) (*process, error) {
+		address, err := freeport.Reserve()
+		if err != nil {
+			return nil, err
+		}
+		args := []string{
+			"--port", strconv.Itoa(parsePort(address)),
+			"--admin-port", "0",
+			"--target", fmt.Sprintf("http://127.0.0.1:%d", modelPort),
+			"--metadata", "team=risk",
+			"--metadata", "owner=ml-ops",
+			"--settings", "{service: iris, inferenceService: iris, namespace: default, component: predictor}",
+		}
+		if sinkAddress != "" {
+			args = append(args, "--sink", "http://"+sinkAddress)
+		}
+		cmd := exec.Command(binary, append(args, extraArgs...)...)
+		cmd.Env = append(os.Environ(), "GOMEMLIMIT="+defaultRuntimeLimit)
+		return startProcess(cmd, address)
+	}
+}
+
+func kserveStarter(binary string) agentStarter {
+	return func(modelPort int, sinkAddress string) (*process, error) {
+		return startAgent(binary, modelPort, sinkAddress)
+	}
+}
+
+// startBareProxy runs this program again, as a reverse proxy that logs nothing.
+func startBareProxy(modelPort int, _ string) (*process, error) {
+	address, err := freeport.Reserve()
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.Command(os.Args[0], "-proxy="+address, fmt.Sprintf("http://127.0.0.1:%d", modelPort))
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // As in Sidenote's agent. A second thread costs CPU time.
+	return startProcess(cmd, address)
+}
+
+// startAgent starts Sidenote's or KServe's agent with KServe's arguments.
+func startAgent(binary string, modelPort int, sinkAddress string) (*process, error) {
 	address, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
@@ -51,7 +99,6 @@ func startAgent(binary string, modelPort int, sinkAddress string, env ...string)
 
 	cmd := exec.Command(binary, agentArgs(parsePort(address), modelPort, sinkAddress)...)
 	cmd.Env = append(os.Environ(), "SERVING_READINESS_PROBE="+readinessProbe)
-	cmd.Env = append(cmd.Env, env...)
 	return startProcess(cmd, address)
 }
 

@@ -10,6 +10,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"strconv"
 	"strings"
 	"sync"
@@ -40,6 +42,17 @@ func startServer(address string, handler http.Handler) (*server, error) {
 	}
 	go func() { _ = s.Serve(listener) }()
 	return s, nil
+}
+
+// serveBareProxy serves the standard library's reverse proxy, with enough idle connections never to reconnect.
+func serveBareProxy(address, targetURL string) error {
+	target, err := url.Parse(targetURL)
+	if err != nil {
+		return fmt.Errorf("parse target: %w", err)
+	}
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: maxClientConns}
+	return http.ListenAndServe(address, proxy)
 }
 
 // parsePort returns the port of a host:port address.

@@ -11,19 +11,15 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"os"
+	"slices"
 	"strconv"
-	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 )
 
 const (
 	slowSinkLatency     = 100 * time.Millisecond
 	throughputBodyBytes = 1 << 10
-	// defaultRuntimeLimit is the GOMEMLIMIT of an agent whose container has the default memory limit of 128 MiB.
-	defaultRuntimeLimit = "96MiB"
 
 	trialDuration = 12 * time.Second
 	// In the last steadyDuration of a trial, the sink must accept minSteadyShare of the rate. Otherwise the buffer is
@@ -53,53 +49,72 @@ type trialResult struct {
 	peakMemoryBytes int64
 }
 
-// measureThroughput finds the highest rate of exchanges that an agent delivers to a slow sink without loss and with all
-// bodies, and prints a Markdown table.
-func measureThroughput(ctx context.Context, agentBinary string) error {
+// rateSearch finds the highest rate that one build sustains.
+type rateSearch struct {
+	build
+	best       trialResult
+	failedRate int
+}
+
+// nextRate returns the rate of the next trial, or false if the search is over.
+func (s *rateSearch) nextRate() (rate int, ok bool) {
+	rate = max(min(2*s.best.rate, (s.best.rate+s.failedRate)/2), minTrialRate)
+	return rate, rate <= maxTrialRate && s.failedRate-s.best.rate > s.best.rate/rateResolution
+}
+
+// measureThroughput finds the highest rate of exchanges that each build delivers to a slow sink without loss and with
+// all bodies, and prints a Markdown table. The builds take turns.
+func measureThroughput(ctx context.Context, builds []build) error {
 	model, err := startServer(anyLoopbackPort, http.HandlerFunc(echoModel))
 	if err != nil {
 		return fmt.Errorf("start model: %w", err)
 	}
 	defer model.Close()
 
-	log.Printf("measuring the throughput to a sink with %s of latency; this takes about three minutes", slowSinkLatency)
-	var best trialResult
-	failedRate := 2 * maxTrialRate
-	for rate := minTrialRate; rate <= maxTrialRate && failedRate-best.rate > best.rate/rateResolution; {
-		result, err := runTrial(ctx, agentBinary, parsePort(model.address), rate)
+	log.Printf("measuring the throughput to a sink with %s of latency; a build takes about three minutes", slowSinkLatency)
+	var searches []*rateSearch
+	for _, build := range builds {
+		searches = append(searches, &rateSearch{build: build, failedRate: 2 * maxTrialRate})
+	}
+	for waiting := slices.Clone(searches); len(waiting) > 0; waiting = waiting[1:] {
+		search := waiting[0]
+		rate, ok := search.nextRate()
+		if !ok {
+			continue
+		}
+		result, err := runTrial(ctx, search.binary, parsePort(model.address), rate)
 		if err != nil {
 			return fmt.Errorf("measure %d exchanges/s: %w", rate, err)
 		}
-		log.Printf("%d exchanges/s: %d events lost or without body, steady at %.0f%% of the rate, up to %d in flight",
-			rate, result.missingEvents, 100*result.steadyShare, result.peakConcurrency)
+		log.Printf("%s, %d exchanges/s: %d events lost or without body, steady at %.0f%% of the rate, up to %d in flight",
+			search.name, rate, result.missingEvents, 100*result.steadyShare, result.peakConcurrency)
 
 		switch {
 		case result.missingEvents == 0 && result.steadyShare >= minSteadyShare:
-			best = result
+			search.best = result
 		case rate == minTrialRate:
-			return fmt.Errorf("the agent does not sustain %d exchanges/s", rate)
+			return fmt.Errorf("%s does not sustain %d exchanges/s", search.name, rate)
 		default:
-			failedRate = rate
+			search.failedRate = rate
 		}
-		rate = min(2*best.rate, (best.rate+failedRate)/2)
+		waiting = append(waiting, search)
 	}
-	return printThroughputTable(best)
+	return printThroughputTable(searches)
 }
 
-func printThroughputTable(best trialResult) error {
-	columns := []string{
-		"Sink latency", "Exchanges/s without loss", "Events in flight", "CPU per exchange", "Agent memory",
+func printThroughputTable(searches []*rateSearch) error {
+	columns := []string{"Logger", "Exchanges/s without loss", "Events in flight", "CPU per exchange", "Agent memory"}
+	table := newMarkdownTable(columns...)
+	for _, search := range searches {
+		best := search.best
+		printMarkdownRow(table,
+			search.name,
+			strconv.Itoa(best.rate),
+			strconv.Itoa(best.peakConcurrency),
+			fmt.Sprintf("%d µs", best.cpuTime.Microseconds()/int64(trialExchanges(best.rate))),
+			fmt.Sprintf("%.1f MiB", float64(best.peakMemoryBytes)/(1<<20)),
+		)
 	}
-	table := tabwriter.NewWriter(os.Stdout, 0, 0, 1, ' ', 0)
-	printMarkdownRow(table, columns...)
-	fmt.Fprintln(table, strings.Repeat("|---\t", len(columns))+"|")
-	printMarkdownRow(table,
-		fmt.Sprintf("%d ms", slowSinkLatency.Milliseconds()),
-		strconv.Itoa(best.rate),
-		strconv.Itoa(best.peakConcurrency),
-		fmt.Sprintf("%d µs", best.cpuTime.Microseconds()/int64(trialExchanges(best.rate))),
-		fmt.Sprintf("%.1f MiB", float64(best.peakMemoryBytes)/(1<<20)),
-	)
 	return table.Flush()
 }
 
@@ -116,7 +131,7 @@ func runTrial(ctx context.Context, agentBinary string, modelPort, rate int) (tri
 	}
 	defer sink.Close()
 
-	agent, err := startAgent(agentBinary, modelPort, sink.address, "GOMEMLIMIT="+defaultRuntimeLimit)
+	agent, err := sidenoteStarter(agentBinary)(modelPort, sink.address)
 	if err != nil {
 		return trialResult{}, err
 	}
