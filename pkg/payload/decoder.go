@@ -247,10 +247,25 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 		decodeGeneric(body, p.IsStream || strings.Contains(strings.ToLower(d.path), "stream"), &p)
 	}
 	if p.ResponseID == "" {
-		p.ResponseID = firstID(body.Data)
+		p.ResponseID = topLevelID(body.Data, p.IsStream)
 	}
 	p.ErrorMessage = joinLines(p.ErrorMessage, grpcError)
 	return p
+}
+
+// topLevelID returns the field id of a JSON object, or of the first frame of a stream that has one.
+func topLevelID(data []byte, isStream bool) (id string) {
+	if !isStream {
+		setID(&id, parseView(data), "id")
+		return id
+	}
+	for frame := range jsonFrames(view(data)) {
+		setID(&id, frame, "id")
+		if id != "" {
+			break
+		}
+	}
+	return id
 }
 
 // joinLines joins two texts with a line break, unless one is empty.

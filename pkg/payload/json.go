@@ -100,6 +100,15 @@ func setLabel(target *string, value gjson.Result) {
 	}
 }
 
+// setID is setLabel for a field of an object that may be truncated. It ignores a part of an ID.
+func setID(target *string, object gjson.Result, name string) {
+	id := object.Get(name)
+	isTruncated := strings.HasSuffix(strings.TrimRight(object.Raw, `"`), strings.TrimRight(id.Raw, `"`))
+	if !isTruncated {
+		setLabel(target, id)
+	}
+}
+
 // jsonFrames yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
 // server-sent events. Their Index is their position in text. They are not validated.
 func jsonFrames(text string) iter.Seq[gjson.Result] {
@@ -189,15 +198,4 @@ func readable(text string) string {
 		}
 		return letters
 	})
-}
-
-var idField = regexp.MustCompile(`"id"\s*:\s*"([^"\\]+)"`)
-
-// firstID returns the first ID in the beginning of a body of any format.
-func firstID(data []byte) string {
-	match := idField.FindSubmatch(data[:min(len(data), maxLabelBytes)])
-	if match == nil {
-		return ""
-	}
-	return validUTF8(string(match[1]))
 }

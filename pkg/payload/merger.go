@@ -269,6 +269,8 @@ func (m *merger) mergeString(target *node, name string, value gjson.Result, isFr
 
 	previous := target.fields[name]
 	switch {
+	case name == "id" && previous.is(nodeString) && previous.text() != "":
+		// The first ID counts. Groq's compound models give each frame another one, and the last frame "stub".
 	case !isFragment || previous.isNull():
 		if !previous.is(nodeString) || previous.text() != value.Str {
 			m.set(target, name, nodeString, value.Str)

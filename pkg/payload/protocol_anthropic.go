@@ -162,6 +162,15 @@ func (anthropic) finishMerge(m *merger, _ *summary) {
 	}
 }
 
+func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
+	collectResponse(body, p, func(c *collector, frame gjson.Result) {
+		if p.ResponseID == "" {
+			setID(&p.ResponseID, frame.Get("message"), "id") // The event message_start has it.
+		}
+		collectFrame(c, frame)
+	})
+}
+
 func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	if !isEmpty(request.Get("mcp_servers")) {
 		return ReplayAgentCall

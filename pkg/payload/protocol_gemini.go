@@ -305,7 +305,7 @@ func collectGeminiField(c *collector, at position, name string, value gjson.Resu
 func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
 		c.isStream = true
-		setLabel(&p.ResponseID, frame.Get("responseId"))
+		setID(&p.ResponseID, frame, "responseId")
 		for _, candidate := range elements(frame.Get("candidates")) {
 			collectGeminiParts(c, int(candidate.Get("index").Int()), candidate.Get("content"), llm.RoleAssistant)
 		}

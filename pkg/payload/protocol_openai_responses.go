@@ -208,7 +208,7 @@ func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
 }
 
 func (p *Payload) addStoredIDs(response gjson.Result) {
-	setLabel(&p.ResponseID, response.Get("id"))
+	setID(&p.ResponseID, response, "id")
 	for _, item := range elements(response.Get("output")) {
 		p.addItemID(item)
 	}

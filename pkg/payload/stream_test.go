@@ -69,12 +69,60 @@ func TestMergedFormSaysTheSame(t *testing.T) {
 		mergedCount++
 		want, got := s.decoder().DecodeResponse(s.body), s.decoder().DecodeResponse(payload.Body{Data: merged})
 		want.IsStream = false
-		if !reflect.DeepEqual(got.Metadata, want.Metadata) || got.Output() != want.Output() {
+		isSame := reflect.DeepEqual(got.Metadata, want.Metadata) && got.ResponseID == want.ResponseID &&
+			got.Output() == want.Output() && got.Reasoning() == want.Reasoning()
+		if !isSame {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", s.name, got, want)
 		}
 	}
 	if mergedCount < 30 {
 		t.Errorf("merged %d streams, want at least 30", mergedCount)
+	}
+}
+
+func TestResponseID(t *testing.T) {
+	const call = `{"tool_calls":[{"index":0,"id":"call_1","function":{"name":"f","arguments":"{}"}}]}`
+	longText := strings.Repeat("word ", 1000)
+	chunk := func(id, delta string) string {
+		return `{"choices":[{"delta":` + delta + `,"finish_reason":"stop"}],"id":"` + id + `"}`
+	}
+	tests := []struct{ name, path, body, want string }{
+		{"after a call", chatPath, `{"choices":[{"message":` + call + `}],"id":"r1"}`, "r1"},
+		{"only a call has one", chatPath, `{"choices":[{"message":` + call + `}]}`, ""},
+		{"after a long text", chatPath, `{"choices":[{"message":{"content":"` + longText + `"}}],"id":"r1"}`, "r1"},
+		{"truncated after it", chatPath, `{"id":"r1","choices":[{"message":{"content":"wo`, "r1"},
+		{"truncated within it", chatPath, `{"choices":[],"id":"r`, ""},
+		{"chat stream", chatPath, events(chunk("r1", call)), "r1"},
+		{"empty in the first frame", chatPath, events(`{"id":"","choices":[]}`, chunk("r1", call)), "r1"},
+		{"another in each frame", chatPath, events(chunk("r1", call), chunk("stub", "{}")), "r1"},
+		{"frame truncated within it", chatPath, `data: {"choices":[],"id":"r`, ""},
+		{"messages stream", "/v1/messages", events(
+			`{"type":"message_start","message":{"container":{"id":"c1"},"content":[],"id":"r1"}}`,
+			`{"type":"content_block_start","index":0,"content_block":{"type":"tool_use","id":"t1","name":"f"}}`,
+			`{"type":"message_delta","delta":{"stop_reason":"tool_use"}}`, `{"type":"message_stop"}`), "r1"},
+		{"responses stream", "/v1/responses", events(
+			`{"type":"response.completed","response":{"output":[{"type":"message","id":"m1"}],"id":"r1"}}`), "r1"},
+		{"last event truncated within it", "/v1/responses", events(`{"type":"response.created","response":{"id":"r1"}}`) +
+			`data: {"type":"response.completed","response":{"id":"r`, "r1"},
+		{"gemini stream", "/v1beta/models/m:streamGenerateContent", events(`{"candidates":[{"content":{"parts":[` +
+			`{"functionCall":{"id":"c1","name":"f"}}]},"finishReason":"STOP"}],"responseId":"r1"}`), "r1"},
+		{"prediction", "/v1/models/m:predict", `{"predictions":[{"id":"p1"}],"id":"r1"}`, "r1"},
+		{"list of predictions", "/predict", `[{"id":"p1"},{"id":"p2"}]`, ""},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			decoder, body := payload.ForPath(test.path), textBody(test.body)
+			if got := decoder.DecodeResponse(body).ResponseID; got != test.want {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+			if !strings.HasSuffix(test.body, "\n\n") {
+				return
+			}
+			merged, err := decoder.Merge(body)
+			if got := decoder.DecodeResponse(payload.Body{Data: merged}).ResponseID; got != test.want {
+				t.Errorf("got %q from the merged form (error: %v), want %q", got, err, test.want)
+			}
+		})
 	}
 }
 
@@ -96,6 +144,9 @@ func TestTruncatedResponses(t *testing.T) {
 			isSuccess := part.Completion == payload.Complete && part.ErrorType == "" && whole.ErrorType == ""
 			if isSuccess && len(whole.Messages) > 0 && part.Output() != whole.Output() {
 				t.Fatalf("%s is complete after %q", s.name, body.Data)
+			}
+			if part.ResponseID != "" && part.ResponseID != whole.ResponseID {
+				t.Fatalf("%s has the ID %q after %q", s.name, part.ResponseID, body.Data)
 			}
 			for i, count := range tokenCounts(part.Metadata) {
 				if count > tokenCounts(whole.Metadata)[i] {

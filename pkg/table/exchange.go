@@ -158,8 +158,8 @@ type Exchange struct {
 	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which
 	// a client can choose and so may not be unique. Never NULL.
 	CorrelationID string `json:"correlation_id,omitempty" column:"46,scalar"`
-	// ResponseID is the ID in the response body, such as its first JSON field named id. LLM servers generate this ID, and
-	// the Open Inference Protocol echoes the client's. NULL if there is none.
+	// ResponseID is the ID of the response itself, which is usually the top-level JSON field id. LLM servers generate
+	// this ID, and the Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `json:"response_id,omitempty" column:"47,scalar"`
 	// TraceID is the trace ID from the request's W3C traceparent header, or else from the trace context in an MCP
 	// request, in hexadecimal. NULL if there is none.
