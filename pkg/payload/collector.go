@@ -23,6 +23,8 @@ const (
 	maxFragments = 1000
 	// errorChoice is the pseudo choice that has the texts of an error.
 	errorChoice = math.MaxInt
+	// sourcesItem is the pseudo item that has the sources of a message, so that they follow all its other texts.
+	sourcesItem = math.MaxInt
 )
 
 // position is where a text is. In a stream, a text continues the earlier one at the same position.
@@ -33,6 +35,8 @@ type position struct {
 	isCall             bool
 	// isAside marks what is not the message itself: reasoning, or the result of a tool, which also has isResult.
 	isAside, isResult bool
+	// isSource marks a search result or a cited page.
+	isSource bool
 	// isFreeForm marks JSON whose fields the user has named, such as a schema. All of them are read.
 	isFreeForm bool
 }
@@ -53,9 +57,18 @@ type fragment struct {
 func (f *fragment) isAnswer() bool {
 	switch f.field {
 	case "content", "text", "refusal", "transcript", "response", "message", "explanation":
-		return !f.isAside
+		return !f.isAside && !f.isSource
 	}
 	return f.isCall && !f.isAside
+}
+
+// rank orders the fragments of an item. The reasoning comes first, whatever the order of a message's fields is.
+func (f *fragment) rank() int {
+	isThought := f.isAside && !f.isResult && f.field == "text"
+	if isThought || slices.Contains(reasoningFields, f.field) {
+		return 0
+	}
+	return 1
 }
 
 // collector collects the readable texts of LLM requests and responses. It reads only the fields that it knows: see
@@ -98,6 +111,13 @@ type contentType struct {
 }
 
 var (
+	// reasoningFields are the names that servers have for the reasoning of a message.
+	reasoningFields = []string{"reasoning_content", "reasoning", "thinking"}
+	// sourceFields have the search results and the cited pages of a message. A stream never divides one over frames.
+	sourceFields = []string{"annotations", "citations", "citation", "executed_tools"}
+)
+
+var (
 	textType = contentType{
 		content:     [][]string{{"text", "refusal"}},
 		annotations: []string{"annotations", "citations", "citation", "explanation", "data"},
@@ -106,7 +126,7 @@ var (
 		"image_url", "audio_url", "video_url", "file_url", "document_url", "file", "filename", "source", "title", "context",
 	}}
 	messageType = contentType{
-		content: [][]string{{"content"}, {"refusal"}, {"reasoning_content", "reasoning", "thinking"}},
+		content: [][]string{{"content"}, {"refusal"}, reasoningFields},
 		annotations: []string{
 			"annotations", "audio", "text", "parts", "stop_details",
 			"reasoning_details", "thinking_blocks", "executed_tools", "context", // OpenRouter, LiteLLM, Groq and Azure
@@ -308,9 +328,25 @@ func (c *collector) readField(at position, object *typedObject, name string, val
 		}
 		at.isCall, at.field = false, name
 		at.isFreeForm = at.isFreeForm || name == "variables" || slices.Contains(schemaFields, name)
-		c.readContent(at, object.isContent(name), value, depth)
+		if slices.Contains(sourceFields, name) && !at.isFreeForm {
+			c.readSources(at, value, depth)
+		} else {
+			c.readContent(at, object.isContent(name), value, depth)
+		}
 	}
 	c.inexact = outer
+}
+
+// readSources reads one of sourceFields. None of its texts continues another, and none is the answer.
+func (c *collector) readSources(at position, value gjson.Result, depth int) {
+	at.isSource = true
+	if !at.hasItem {
+		at.item, at.hasItem = sourcesItem, true
+	}
+	wasStream := c.isStream
+	c.isStream = false
+	c.readContent(at, false, value, depth)
+	c.isStream = wasStream
 }
 
 // readContent reads the value of a field. Content is a string or a list of parts, but the result of a tool may be any
@@ -418,7 +454,7 @@ func (c *collector) addArguments(at position, arguments gjson.Result) {
 // send the reasoning in two fields, so an immediate repetition of it is dropped.
 func (c *collector) sortedFragments() []fragment {
 	slices.SortStableFunc(c.fragments, func(a, b fragment) int {
-		return cmp.Or(cmp.Compare(a.choice, b.choice), cmp.Compare(a.item, b.item))
+		return cmp.Or(cmp.Compare(a.choice, b.choice), cmp.Compare(a.item, b.item), cmp.Compare(a.rank(), b.rank()))
 	})
 	var previousReasoning *fragment
 	kept := c.fragments[:0]

@@ -83,7 +83,8 @@ func (n *node) sortedObjects() []*node {
 }
 
 // merger builds the merged form of a stream. Within a delta field, strings are concatenated and arrays are extended.
-// Array items with the same index are merged. Every other value replaces the previous one, unless it is empty.
+// Array items with the same index are merged. Any other array gains the elements that it does not repeat. Every other
+// value replaces the previous one, unless it is empty.
 type merger struct {
 	// protocol is nil outside FamilyLLM, whose streams alone can be merged.
 	protocol llmProtocol
@@ -106,8 +107,10 @@ const (
 	mergeDefault mergeRule = iota
 	// mergeDelta is a delta field: it arrives in fragments, with everything in it.
 	mergeDelta
-	// mergeWhole is a string that is repeated rather than continued, even within a delta field.
+	// mergeWhole is a value that is repeated or updated rather than continued, even within a delta field.
 	mergeWhole
+	// mergeSources is a list of whole objects, such as citations, or one of them. They are collected in a list.
+	mergeSources
 	// mergeChoices is a list of objects, of which one without an index has the index 0.
 	mergeChoices
 )
@@ -238,17 +241,19 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 		return
 	}
 	rule := m.protocol.mergeRule(name)
-	isDelta = isDelta || rule == mergeDelta
+	isDelta = isDelta && rule != mergeWhole || rule == mergeDelta
 
 	switch {
 	case value.Type == gjson.String:
-		m.mergeString(target, name, value, isDelta && rule != mergeWhole, depth)
+		m.mergeString(target, name, value, isDelta, depth)
 	case value.Type != gjson.JSON:
 		if !previous.is(nodeRaw) || previous.text() != value.Raw {
 			m.set(target, name, nodeRaw, value.Raw)
 		}
 	case depth <= 0:
 		m.fail(ErrNotMergeable)
+	case rule == mergeSources:
+		m.extendArray(m.array(target, name), value)
 	case value.IsObject():
 		if !previous.is(nodeObject) {
 			previous = m.set(target, name, nodeObject, "")
@@ -302,13 +307,13 @@ func (m *merger) array(target *node, name string) *node {
 
 func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDelta bool, depth int) {
 	array := m.array(target, name)
-	isChoices := m.protocol.mergeRule(name) == mergeChoices
+	rule := m.protocol.mergeRule(name)
 	for _, element := range elements(value) {
 		if !m.checkLimits() {
 			return
 		}
 		key := parseItemKey(element, isDelta)
-		key.isChoice = isChoices && element.IsObject()
+		key.isChoice = rule == mergeChoices && element.IsObject()
 		item := key.find(array)
 		if item != nil && !key.identifiesItem() && !m.protocol.continuesText(item, element) {
 			item = nil
@@ -320,10 +325,34 @@ func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDel
 			m.mergeObject(m.appendItem(array, nodeObject, "", key.index), element, isDelta, depth)
 		case isDelta:
 			m.appendRaw(array, element.Raw)
+		case rule == mergeWhole:
+			m.extendArray(m.set(target, name, nodeArray, ""), value)
+			return
 		default:
-			m.appendRaw(m.set(target, name, nodeArray, ""), value.Raw[1:len(value.Raw)-1])
+			m.extendArray(array, value)
 			return
 		}
+	}
+}
+
+// extendArray appends an object or the elements of a list, without those that only repeat earlier frames. Gemini sends
+// each search result once, whereas Perplexity sends all that it has so far in each frame.
+func (m *merger) extendArray(array *node, value gjson.Result) {
+	added := view(appendCompact(nil, value.Raw))
+	if value.IsArray() {
+		added = added[1 : len(added)-1]
+	}
+	if count := len(array.items); count > 0 {
+		earlier := array.items[count-1].text()
+		if before, isSuffix := strings.CutSuffix(earlier, added); isSuffix && strings.HasSuffix(before, ",") {
+			return
+		}
+		if after, isPrefix := strings.CutPrefix(added+",", earlier); isPrefix && strings.HasPrefix(after, ",") {
+			added = strings.Trim(after, ",")
+		}
+	}
+	if added != "" {
+		m.appendRaw(array, added)
 	}
 }
 

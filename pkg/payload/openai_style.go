@@ -41,8 +41,10 @@ func (openAIStyle) mergeRule(name string) mergeRule {
 		return mergeChoices
 	case "delta", "message", "content", "text", "tool_calls", "logprobs", "token_ids":
 		return mergeDelta
-	case "id", "type", "role", "name", "format":
+	case "id", "type", "role", "name", "format", "iterations", "executed_tools":
 		return mergeWhole
+	case "annotations", "citations", "citation":
+		return mergeSources
 	}
 	return mergeDefault
 }

@@ -144,7 +144,8 @@ func (gemini) mergeRule(name string) mergeRule {
 		return mergeChoices
 	case "content":
 		return mergeDelta
-	case "role", "thoughtSignature":
+	case "role", "thoughtSignature", "safetyRatings",
+		"promptTokensDetails", "cacheTokensDetails", "candidatesTokensDetails", "toolUsePromptTokensDetails":
 		return mergeWhole
 	}
 	return mergeDefault

@@ -128,7 +128,9 @@ func observeResponseObject(response gjson.Result, s *summary) {
 	}
 }
 
-// merge ignores the deltas, because the events that end an item and the response repeat them.
+func (openAIResponses) mergeRule(string) mergeRule { return mergeWhole }
+
+// merge ignores the other events about an item or the response, because the events that end them repeat all of it.
 func (openAIResponses) merge(frame gjson.Result, m *merger) {
 	switch eventType := frame.Get("type").Str; {
 	case eventType == "response.output_item.done":
@@ -151,6 +153,8 @@ func (openAIResponses) merge(frame gjson.Result, m *merger) {
 		if eventType != "keepalive" && eventType != "ping" {
 			m.fail(ErrNotMergeable)
 		}
+	case !hasAnyField(frame, "item_id", "output_index", "item", "response"):
+		m.fail(ErrNotMergeable)
 	}
 }
 

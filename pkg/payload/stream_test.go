@@ -80,6 +80,141 @@ func TestMergedFormSaysTheSame(t *testing.T) {
 	}
 }
 
+// TestSourcesSurviveMerging has the ways in which servers stream search results and cited pages.
+func TestSourcesSurviveMerging(t *testing.T) {
+	const stop = `{"choices":[{"delta":{"content":"Eels."},"finish_reason":"stop"}]}`
+	delta := func(fields string) string { return `{"choices":[{"delta":{` + fields + `}}]}` }
+	citation := func(page string) string {
+		return `{"type":"url_citation","url_citation":{"url":"/` + page + `","content":"Page ` + page + `"}}`
+	}
+	citationDelta := func(page string) string {
+		return `{"type":"content_block_delta","index":0,"delta":{"type":"citations_delta","citation":` +
+			`{"type":"web_search_result_location","url":"/` + page + `","cited_text":"Page ` + page + `"}}}`
+	}
+	tests := []struct {
+		name, path string
+		frames     []string
+		// wantMerged is a part of the merged form, or empty if the stream must keep its frames.
+		wantMerged, wantReasoning string
+	}{{
+		name: "OpenRouter sends one annotation in each frame",
+		path: chatPath,
+		frames: []string{
+			delta(`"reasoning":"Hm."`), delta(`"annotations":[` + citation("a") + `]`),
+			delta(`"annotations":[` + citation("b") + `]`), stop,
+		},
+		wantMerged:    `"annotations":[` + citation("a") + "," + citation("b") + `]`,
+		wantReasoning: "Hm. / /a / Page a / /b / Page b",
+	}, {
+		name: "the index of an annotation is a position in the text",
+		path: chatPath,
+		frames: []string{
+			delta(`"annotations":[{"index":5,"filename":"a"}]`), delta(`"annotations":[{"index":5,"filename":"b"}]`), stop,
+		},
+		wantMerged:    `"annotations":[{"index":5,"filename":"a"},{"index":5,"filename":"b"}]`,
+		wantReasoning: "a / b",
+	}, {
+		name: "Groq repeats a tool with its results",
+		path: chatPath,
+		frames: []string{
+			delta(`"reasoning":"Hm."`),
+			delta(`"executed_tools":[{"index":0,"arguments":"eels","search_results":{"results":[]}}]`),
+			delta(`"executed_tools":[{"index":0,"arguments":"eels","search_results":{"results":[{"content":"Page a"}]}}]`),
+			stop,
+		},
+		wantMerged:    `[{"arguments":"eels","index":0,"search_results":{"results":[{"content":"Page a"}]}}]`,
+		wantReasoning: "Hm. / eels / Page a",
+	}, {
+		name: "LiteLLM sends each of Anthropic's citations as an object",
+		path: chatPath,
+		frames: []string{
+			delta(`"provider_specific_fields":{"citation":{"url":"/a"}}`),
+			delta(`"provider_specific_fields":{"citation":{"url":"/b"}}`), stop,
+		},
+		wantMerged: `"citation":[{"url":"/a"},{"url":"/b"}]`,
+	}, {
+		name: "Perplexity repeats all results so far",
+		path: chatPath,
+		frames: []string{
+			`{"choices":[],"citations":["/a"],"search_results":[{"url":"/a"}]}`,
+			`{"choices":[],"citations":["/a"],"search_results":[{"url":"/a"}]}`,
+			`{"choices":[],"citations":["/a", "/b"],"search_results":[{"url":"/a"}, {"url":"/b"}]}`, stop,
+		},
+		wantMerged: `"citations":["/a","/b"],"search_results":[{"url":"/a"},{"url":"/b"}]`,
+	}, {
+		name: "a list of an unknown name",
+		path: chatPath,
+		frames: []string{
+			`{"choices":[],"pages":[1]}`, `{"choices":[],"pages":[12]}`, `{"choices":[],"pages":[12]}`,
+			`{"choices":[],"pages":[2]}`, stop,
+		},
+		wantMerged: `"pages":[1,12,2]`,
+	}, {
+		name: "Anthropic sends one citation in each frame",
+		path: "/v1/messages",
+		frames: []string{
+			`{"type":"message_start","message":{"content":[]}}`,
+			`{"type":"content_block_start","index":0,"content_block":{"type":"text","text":"Eels."}}`,
+			citationDelta("a"), citationDelta("b"),
+			`{"type":"message_delta","delta":{"stop_reason":"end_turn"}}`, `{"type":"message_stop"}`,
+		},
+		wantMerged:    `"cited_text":"Page a"},{"type":"web_search_result_location","url":"/b"`,
+		wantReasoning: "/a / Page a / /b / Page b",
+	}, {
+		name: "Gemini sends each result once, and updates its counts",
+		path: "/v1beta/models/m:streamGenerateContent",
+		frames: []string{
+			`{"candidates":[{"groundingMetadata":{"groundingChunks":[{"web":{"uri":"/a"}}]}}],` +
+				`"usageMetadata":{"promptTokensDetails":[{"tokenCount":1}]}}`,
+			`{"candidates":[{"content":{"parts":[{"text":"Eels."}]},"finishReason":"STOP",` +
+				`"groundingMetadata":{"groundingChunks":[{"web":{"uri":"/b"}}]}}],` +
+				`"usageMetadata":{"promptTokensDetails":[{"tokenCount":2}]}}`,
+		},
+		wantMerged: `[{"web":{"uri":"/a"}},{"web":{"uri":"/b"}}]}}],` +
+			`"usageMetadata":{"promptTokensDetails":[{"tokenCount":2}]}`,
+	}, {
+		name: "an event of the Responses API that belongs to no item",
+		path: "/v1/responses",
+		frames: []string{
+			`{"type":"response.search_results","results":[{"url":"/a"}]}`,
+			`{"type":"response.completed","response":{"id":"r1","output":[` +
+				`{"type":"message","content":[{"type":"output_text","text":"Eels."}]}]}}`,
+		},
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			decoder, frames := payload.ForPath(test.path), textBody(events(test.frames...))
+			bodies := []payload.Body{frames}
+			merged, err := decoder.Merge(frames)
+			if err == nil {
+				bodies = append(bodies, payload.Body{Data: merged})
+			}
+			if (err != nil) != (test.wantMerged == "") || !strings.Contains(string(merged), test.wantMerged) {
+				t.Errorf("got %s (error: %v), want it to contain %s", merged, err, test.wantMerged)
+			}
+			for _, body := range bodies {
+				got := decoder.DecodeResponse(body)
+				if got.Output() != "Eels." || oneLine(got.Reasoning()) != test.wantReasoning {
+					t.Errorf("got output %q and reasoning %q from %s", got.Output(), got.Reasoning(), body.Data)
+				}
+			}
+		})
+	}
+}
+
+// The merged form has sorted fields, so its content precedes its reasoning.
+func TestReasoningPrecedesTheAnswer(t *testing.T) {
+	for _, reasoning := range []string{
+		`"reasoning_content":"Hm."`, `"reasoning_details":[{"type":"reasoning.text","text":"Hm."}]`,
+	} {
+		body := textBody(`{"choices":[{"message":{"content":"Eels.",` + reasoning + `}}]}`)
+		messages := payload.ForPath(chatPath).DecodeResponse(body).Messages
+		if len(messages) != 1 || len(messages[0].Parts) != 2 || messages[0].Parts[0].Text != "Hm." {
+			t.Errorf("got %v from %s, want the reasoning and then the answer", messages, body.Data)
+		}
+	}
+}
+
 func TestResponseID(t *testing.T) {
 	const call = `{"tool_calls":[{"index":0,"id":"call_1","function":{"name":"f","arguments":"{}"}}]}`
 	longText := strings.Repeat("word ", 1000)
