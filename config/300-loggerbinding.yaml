@@ -407,10 +407,11 @@ spec:
                         x-kubernetes-int-or-string: true
                     type: object
                   streams:
-                    description: 'Streams controls how a streaming response is logged:
-                      frames keeps the frames as the model sent them, and merged combines
-                      an OpenAI or Anthropic stream into a single response. Default:
-                      frames.'
+                    description: 'Streams controls how an LLM''s streamed response
+                      is logged: merged combines the frames into a single response,
+                      and frames keeps them as the model sent them if they fit maxPayloadBytes.
+                      A stream that fails or cannot be merged keeps its frames. Default:
+                      merged.'
                     enum:
                     - frames
                     - merged

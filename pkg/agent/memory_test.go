@@ -82,7 +82,7 @@ func TestEventReservesOnlyItsActualSize(t *testing.T) {
 		`"finish_reason":"stop"}]}` + "\n\n"
 	h := newHarness(t,
 		agenttest.WithModel(agenttest.Echo("Content-Type", "Content-Encoding")),
-		agenttest.WithSettings("maxPayloadBytes: 16777216", "streams: merged"),
+		agenttest.WithSettings("maxPayloadBytes: 16777216"),
 		agenttest.WithArgs("--buffer-bytes=16777216"),
 	)
 

@@ -338,9 +338,8 @@ func streamCases(t *testing.T) []outcomeCase {
 	)
 	errorStream := readTestdata(t, "error.sse")
 	chatStream := readTestdata(t, "chat.sse")
-	completeChatEvent := fmt.Sprintf(
-		"response statuscode=200 genaiinputtokens=40 genaifinishreasons=stop text/event-stream %d bytes",
-		len(chatStream))
+	const completeChatEvent = "response statuscode=200 genaiinputtokens=40 genaifinishreasons=stop " +
+		"application/json 243 bytes"
 
 	// The frame with the finish reason completes the output. The token usage follows it.
 	finishReason := strings.Index(chatStream, `"finish_reason":"stop"`)

@@ -24,12 +24,13 @@ func checkAttributes(t *testing.T, e agenttest.Event, want map[string]string) {
 	}
 }
 
-// A stream that does not fit is merged if it can be, and keeps its metadata in any case.
+// A stream is merged if it can be, unless its frames are asked for and fit. It keeps its metadata in any case.
 func TestLongStreams(t *testing.T) {
 	const (
 		foreignFrame = "data: ?\n\n"
 		// lowLimit is enough for the merged form of chat, but not for its frames if they are compressed one by one.
 		lowLimit = "maxPayloadBytes: 25000"
+		frames   = "streams: frames\n"
 	)
 	chat, responses := agenttest.ChatStream(4000), agenttest.ResponsesStream(6000)
 	fitting := agenttest.ChatStream(2000)
@@ -50,20 +51,25 @@ func TestLongStreams(t *testing.T) {
 		wantData                              string
 		wantMerged, wantOmitted, wantOutCount string
 	}{
-		{name: "fits", stream: fitting, wantData: "frames", wantOutCount: "2000"},
-		{name: "chat", stream: chat, wantData: "merged", wantMerged: "size", wantOutCount: "4000"},
-		{name: "responses", stream: responses, wantData: "merged", wantMerged: "size", wantOutCount: "6000"},
-		{name: "gzip", stream: chat, encoding: "gzip", wantData: "merged", wantMerged: "size", wantOutCount: "4000"},
-		{name: "zstd", stream: chat, encoding: "zstd", wantData: "merged", wantMerged: "size", wantOutCount: "4000"},
+		{name: "short", stream: agenttest.ChatStream(3), wantData: "merged", wantOutCount: "3"},
+		{name: "fits", stream: fitting, wantData: "merged", wantOutCount: "2000"},
+		{name: "chat", stream: chat, wantData: "merged", wantOutCount: "4000"},
+		{name: "responses", stream: responses, wantData: "merged", wantOutCount: "6000"},
+		{name: "gzip", stream: chat, encoding: "gzip", wantData: "merged", wantOutCount: "4000"},
+		{name: "zstd", stream: chat, encoding: "zstd", wantData: "merged", wantOutCount: "4000"},
+		{name: "frames", stream: fitting, settings: frames, wantData: "frames", wantOutCount: "2000"},
 		{
-			name: "low memory", stream: fitting, args: []string{"--buffer-bytes=300000"},
+			name: "frames above the limit", stream: chat, settings: frames,
+			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+		},
+		{
+			name: "frames and low memory", stream: fitting, settings: frames, args: []string{"--buffer-bytes=300000"},
 			wantData: "merged", wantMerged: "memory", wantOutCount: "2000",
 		},
 		{
-			name: "low memory and above the limit", stream: chat, args: []string{"--buffer-bytes=300000"},
-			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+			name: "frames above the limit and low memory", stream: chat, settings: frames,
+			args: []string{"--buffer-bytes=300000"}, wantData: "merged", wantMerged: "size", wantOutCount: "4000",
 		},
-		{name: "streams merged", stream: chat, settings: "streams: merged", wantData: "merged", wantOutCount: "4000"},
 		{name: "payload None", stream: chat, settings: "payload: None", wantOmitted: "policy", wantOutCount: "4000"},
 		{
 			name: "merged form above the limit", stream: responses, settings: "maxPayloadBytes: 1000",
@@ -75,7 +81,7 @@ func TestLongStreams(t *testing.T) {
 		},
 		{
 			name: "not mergeable but fits", stream: fitting, body: foreignFrame + fitting.Body(),
-			settings: "streams: merged", wantData: "frames", wantOutCount: "2000",
+			wantData: "frames", wantOutCount: "2000",
 		},
 		{name: "unfinished", stream: chat, body: unfinished, wantKind: "failure", wantData: "prefix"},
 		{
@@ -88,18 +94,18 @@ func TestLongStreams(t *testing.T) {
 		},
 		{
 			name: "gzip above the limit", stream: chat, encoding: "gzip", isFlushed: true, settings: lowLimit,
-			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+			wantData: "merged", wantOutCount: "4000",
 		},
 		{
 			name: "br above the limit", stream: chat, encoding: "br", isFlushed: true, settings: lowLimit,
-			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+			wantData: "merged", wantOutCount: "4000",
 		},
 		{
 			name: "zstd above the limit", stream: chat, encoding: "zstd", isFlushed: true, settings: lowLimit,
-			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+			wantData: "merged", wantOutCount: "4000",
 		},
 		{
-			name: "high compression ratio", stream: chat, encoding: "gzip", settings: "maxPayloadBytes: 22000",
+			name: "high compression ratio", stream: chat, encoding: "gzip", settings: frames + "maxPayloadBytes: 22000",
 			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
 		},
 		{

@@ -126,9 +126,9 @@ func TestTurnHasTheEventsOfAnHTTPRequest(t *testing.T) {
 		// want is the start of the description of the second event.
 		want string
 	}{
-		{name: "frames", events: answer, want: "response statuscode=200 genaiinputtokens=7"},
+		{name: "merged", events: answer, want: "response statuscode=200 genaiinputtokens=7"},
 		{name: "another path", path: "/chat", events: answer, want: "response statuscode=200 genaiinputtokens=7"},
-		{name: "merged", settings: "streams: merged", events: answer, want: "response statuscode=200 genaiinputtokens=7"},
+		{name: "frames", settings: "streams: frames", events: answer, want: "response statuscode=200 genaiinputtokens=7"},
 		{name: "long", settings: "maxPayloadBytes: 20000", events: responsesEvents(500), want: "response statuscode=200 g"},
 		{name: "no payloads", settings: "payload: None", events: answer, want: "response statuscode=200 omitted=policy g"},
 		{name: "large request", inputBytes: large, events: answer, want: "response statuscode=200 g"},

@@ -119,7 +119,7 @@ func TestShapeDecidesAttributes(t *testing.T) {
 		h := newHarness(t, agenttest.WithModel(http.HandlerFunc(model)), agenttest.WithSettings("maxPayloadBytes: 8192"))
 		h.Post("/invocations", `{"q":"Hi"}`)
 		e := h.Sink.WaitForKind("response")
-		if e.Attribute("merged") != "size" || !strings.Contains(string(e.Data()), stream.Answer) {
+		if e.DataContentType() != contentTypeJSON || !strings.Contains(string(e.Data()), stream.Answer) {
 			t.Errorf("got %s, want the merged answer", describeEvent(e))
 		}
 	})

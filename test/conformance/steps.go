@@ -49,7 +49,7 @@ var Steps = []Step{
 	{Row: "omitted", Check: checkOmitted},
 	{Row: "omittedattributes", Check: checkOmittedAttributes},
 	{Row: "partial", Check: checkPartial},
-	{Row: "merged", Check: checkMerged},
+	{Row: "merged", Settings: []string{"streams: frames"}, Check: checkMerged},
 	{Row: "genairequestmodel", Check: checkGenAIRequest},
 	{
 		Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaicachewritetokens, genaioutputtokens, " +
@@ -170,6 +170,12 @@ func checkDataContentType(f *Fixture) {
 	exchange := echoExchange("/x", "text")
 	exchange.Header.Set("Content-Type", "text/plain;charset=UTF-8")
 	f.ExpectAll(f.Call(exchange), map[string]string{"datacontenttype": "text/plain; charset=UTF-8", "data": "text"})
+
+	f.Expect(f.Call(echoExchange(chatPath, tokenFrame+tokenFrame+lastFrame))["response"], map[string]string{
+		"merged":          "",
+		"data":            `{"choices":[{"finish_reason":"stop","index":0,"message":{"content":"aa"}}]}`,
+		"datacontenttype": "application/json",
+	})
 }
 
 func checkCorrelationID(f *Fixture) {
@@ -244,13 +250,19 @@ func checkPartial(f *Fixture) {
 	})
 }
 
+// The frames of a streamed chat completion.
+const (
+	tokenFrame = `data: {"choices":[{"index":0,"delta":{"content":"a"},"finish_reason":null}]}` + "\n\n"
+	lastFrame  = `data: {"choices":[{"index":0,"delta":{},"finish_reason":"stop"}]}` + "\n\n"
+)
+
 func checkMerged(f *Fixture) {
-	const (
-		tokens     = 12_000
-		tokenFrame = `data: {"choices":[{"index":0,"delta":{"content":"a"},"finish_reason":null}]}` + "\n\n"
-		lastFrame  = `data: {"choices":[{"index":0,"delta":{},"finish_reason":"stop"}]}` + "\n\n"
-	)
-	f.ExpectAll(f.Call(echoExchange(chatPath, tokenFrame+lastFrame)), map[string]string{"merged": ""})
+	const tokens = 12_000
+	f.Expect(f.Call(echoExchange(chatPath, tokenFrame+lastFrame))["response"], map[string]string{
+		"merged":          "",
+		"data":            tokenFrame + lastFrame,
+		"datacontenttype": "text/event-stream",
+	})
 
 	events := f.Call(echoExchange(chatPath, strings.Repeat(tokenFrame, tokens)+lastFrame))
 	f.Expect(events["response"], map[string]string{

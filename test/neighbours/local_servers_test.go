@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
@@ -373,6 +374,7 @@ func testManagementCalls(t *testing.T, harness *agenttest.Harness, calls []manag
 }
 
 // testGeneration verifies that the response event has the body and the token counts that the client received.
+// A stream must be merged.
 func testGeneration(t *testing.T, harness *agenttest.Harness, api generationAPI, stream bool) {
 	request := api.request(shortTokens, stream)
 	status, body := harness.Post(request.path, request.body)
@@ -385,8 +387,15 @@ func testGeneration(t *testing.T, harness *agenttest.Harness, api generationAPI,
 	}
 
 	event := requireOutcome(t, harness, "response")
-	if string(event.Data()) != body {
-		t.Errorf("got data:\n%s\nwant:\n%s", event.Data(), body)
+	wantData := []byte(body)
+	if stream {
+		var err error
+		if wantData, err = payload.ForPath(request.path).Merge(payload.Body{Data: wantData}); err != nil {
+			t.Fatalf("merge the stream: %v\n%s", err, body)
+		}
+	}
+	if string(event.Data()) != string(wantData) {
+		t.Errorf("got data:\n%s\nwant:\n%s", event.Data(), wantData)
 	}
 	for name, want := range map[string]string{
 		"genaiinputtokens":   strconv.Itoa(input),

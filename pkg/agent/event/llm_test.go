@@ -62,6 +62,7 @@ func TestStreamedLLMResponse(t *testing.T) {
 		wantData        string
 	}{{
 		name:            "complete",
+		streams:         agentconfig.StreamFrames,
 		contentType:     eventStreamType,
 		body:            fullStream,
 		wantKind:        "response",
@@ -69,6 +70,7 @@ func TestStreamedLLMResponse(t *testing.T) {
 		wantContentType: eventStreamType,
 	}, {
 		name:            "labeled as JSON",
+		streams:         agentconfig.StreamFrames,
 		contentType:     jsonType,
 		body:            fullStream,
 		wantKind:        "response",
@@ -76,6 +78,7 @@ func TestStreamedLLMResponse(t *testing.T) {
 		wantContentType: eventStreamType,
 	}, {
 		name:            "no content type",
+		streams:         agentconfig.StreamFrames,
 		body:            fullStream,
 		wantKind:        "response",
 		wantExtensions:  usage,
@@ -85,7 +88,7 @@ func TestStreamedLLMResponse(t *testing.T) {
 		body:            contentFrame + finishFrame,
 		interrupted:     true,
 		wantKind:        "response",
-		wantContentType: eventStreamType,
+		wantContentType: jsonType,
 	}, {
 		name:            "interrupted before finish reason",
 		body:            contentFrame,
@@ -99,15 +102,14 @@ func TestStreamedLLMResponse(t *testing.T) {
 		wantKind:       "failure",
 		wantExtensions: map[string]string{"genaierrortype": "InternalServerError"},
 	}, {
-		name:           "error frame with merging enabled",
+		name:           "error frame with frames",
+		streams:        agentconfig.StreamFrames,
 		body:           contentFrame + errorFrame + doneFrame,
-		streams:        agentconfig.StreamMerged,
 		wantKind:       "failure",
 		wantExtensions: map[string]string{"genaierrortype": "InternalServerError"},
 	}, {
 		name:            "merged",
 		body:            contentFrame + finishFrame + doneFrame,
-		streams:         agentconfig.StreamMerged,
 		wantKind:        "response",
 		wantContentType: jsonType,
 		wantData: `{"choices":[{"finish_reason":"stop","index":0,"message":{"content":"Hi"}}],` +
@@ -115,14 +117,19 @@ func TestStreamedLLMResponse(t *testing.T) {
 	}, {
 		name:            "merged with usage",
 		body:            fullStream,
-		streams:         agentconfig.StreamMerged,
 		wantKind:        "response",
 		wantExtensions:  usage,
 		wantContentType: jsonType,
 	}, {
+		name:        "JSON lines labeled as JSON",
+		contentType: jsonType,
+		body: `{"model":"m","message":{"content":"H"},"done":false}` + "\n" +
+			`{"model":"m","message":{"content":"i"},"done":true}` + "\n",
+		wantKind: "response",
+		wantData: `{"done":true,"message":{"content":"Hi"},"model":"m"}`,
+	}, {
 		name:            "unknown frame prevents merging",
 		body:            contentFrame + "data: ?\n\n" + finishFrame + doneFrame,
-		streams:         agentconfig.StreamMerged,
 		wantKind:        "response",
 		wantContentType: eventStreamType,
 	}, {

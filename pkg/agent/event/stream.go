@@ -33,6 +33,11 @@ func (b *Builder) NewStream(exchange *Exchange, contentType string) *payload.Str
 	return exchange.decoder.NewStream(options)
 }
 
+// mergesStreams reports whether a stream is merged even if its frames fit.
+func (b *Builder) mergesStreams() bool {
+	return b.settings.Streams != agentconfig.StreamFrames
+}
+
 // canMerge reports whether the response event may have a merged stream. An exchange that is not sampled has an event
 // only if it fails, and failures are not merged.
 func (b *Builder) canMerge(exchange *Exchange) bool {
@@ -63,7 +68,7 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 		c.data = nil
 		c.stream = b.NewStream(exchange, c.contentType)
 		isDecodedInFull = b.decompressInto(c.stream, body) && isCapturedInFull
-	case b.settings.Streams == agentconfig.StreamMerged && mayDecode && b.canMerge(exchange) && isCapturedInFull:
+	case b.mergesStreams() && mayDecode && b.canMerge(exchange) && isCapturedInFull && c.mayBeStream():
 		c.stream = b.NewStream(exchange, c.contentType)
 		if !copyToStream(c.stream, c.data, body, c.decompressedBytes(body)) {
 			c.stream = nil
@@ -88,6 +93,12 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 	if body.Complete && !isDecodedInFull && c.stream != nil {
 		c.stream.DiscardMerged()
 	}
+}
+
+// mayBeStream is false for a single JSON object, which would be copied into a merged form for nothing.
+func (c *content) mayBeStream() bool {
+	isObject := bytes.HasPrefix(c.data, []byte("{")) && parseMediaType(c.contentType) == contentTypeJSON
+	return !isObject || bytes.Contains(c.data, []byte("\n{"))
 }
 
 // decompressInto decodes a compressed body without holding its decompressed form. It reports whether it read all that
@@ -128,10 +139,10 @@ func reserveForStream(stream *payload.Stream, body *Body, heldBytes int64) bool 
 	return body.reserve(heldBytes + stream.MemoryBytes())
 }
 
-// applyStreamFormat decides in which form the event carries a stream that succeeded. It is the merged form if the
-// streams setting requests that, or if the frames do not fit. Otherwise it is the frames.
+// applyStreamFormat decides in which form the event carries a stream that succeeded. It is the merged form if there
+// is one, unless the streams setting asks for the frames and they fit.
 func (b *Builder) applyStreamFormat(response *Response, c *content) {
-	isRequested := b.settings.Streams == agentconfig.StreamMerged
+	isRequested := b.mergesStreams()
 	framesDoNotFit := c.omittedReason == OmittedSize || c.omittedReason == OmittedMemory
 	if framesDoNotFit || isRequested && c.omittedReason == "" {
 		if merged, ok := c.merge(response); ok {

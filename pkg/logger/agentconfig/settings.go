@@ -64,7 +64,7 @@ type Settings struct {
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty"`
 	// Sampling logs only a random fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty"`
-	// Streams selects how a streaming response is logged. Defaults to StreamFrames.
+	// Streams selects how a streaming response is logged. Defaults to StreamMerged.
 	Streams Streams `yaml:"streams,omitempty"`
 	// Profile selects the event format. Defaults to ProfileSidenote.
 	Profile Profile `yaml:"profile,omitempty"`
@@ -135,9 +135,9 @@ const (
 type Streams string
 
 const (
-	// StreamFrames logs the frames as the model server sent them.
+	// StreamFrames logs the frames as the model server sent them. If they do not fit, it is like StreamMerged.
 	StreamFrames Streams = "frames"
-	// StreamMerged merges the frames into a single response.
+	// StreamMerged merges the frames into a single response. A stream that fails or cannot be merged keeps its frames.
 	StreamMerged Streams = "merged"
 )
 

@@ -81,9 +81,10 @@ type EventSpec struct {
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=16777216
 	MaxPayloadBytes *int64 `json:"maxPayloadBytes,omitempty"`
-	// Streams controls how a streaming response is logged: frames keeps the frames as
-	// the model sent them, and merged combines an OpenAI or Anthropic stream into a
-	// single response. Default: frames.
+	// Streams controls how an LLM's streamed response is logged: merged combines the
+	// frames into a single response, and frames keeps them as the model sent them if
+	// they fit maxPayloadBytes. A stream that fails or cannot be merged keeps its
+	// frames. Default: merged.
 	// +optional
 	// +kubebuilder:validation:Enum=frames;merged
 	Streams agentconfig.Streams `json:"streams,omitempty"`
