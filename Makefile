@@ -201,7 +201,7 @@ bench: ## Measure throughput, long connections, overload, CPU, latency and memor
 	@go run ./test/compare -throughput -connections -overload -cost -baseline-agent='$(BASELINE_AGENT)'
 
 .PHONY: bench-table
-bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 4dd09359. Needs 4 GB.
+bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 519b0297. Needs 4 GB.
 	go run ./test/tablebench
 	go -C cmd/sidenote-table test -run='^$$' -bench='Erase$$' -benchtime=1x ./cloudbucket
 	go -C cmd/sidenote-table test -run='^$$' -bench='Commit$$' -benchtime=20x ./icebergbucket
@@ -210,7 +210,7 @@ bench-table: ## Measure the table server's disk, CPU, memory and queries against
 bench-usage: ## Measure the CPU time of a month's usage report against DuckDB's, which it installs with pip.
 	python3 -m venv bin/duckdb
 	bin/duckdb/bin/pip install --quiet duckdb==2.0.1
-	PATH="$(CURDIR)/bin/duckdb/bin:$$PATH" go run ./test/tablebench -builds current -workloads usage -reuse-tables
+	PATH="$(CURDIR)/bin/duckdb/bin:$$PATH" go run ./test/tablebench -builds current -workloads usage -rounds 5 -reuse-tables
 
 .PHONY: bench-trino
 bench-trino: ## Measure a month's usage report on Trino against the embedded engine. Needs what trino needs, and 16 GB.

@@ -22,31 +22,25 @@ const (
 	current  = "current"
 )
 
-// baselineCommit is the last commit without compaction and without an index. The targets are relative to it.
-const baselineCommit = "4dd09359"
+// baselineCommit is the commit to which the targets are relative.
+const baselineCommit = "519b0297"
 
-// extractBaseline puts the baseline's tree into the directory $1, and adds the generator. In that tree, the packages of
-// pkg/storage are in pkg/table.
-const extractBaseline = `mkdir -p "$1" && git archive ` + baselineCommit + ` | tar -x -C "$1" &&
-	cp -R test/tablebench/generate test/tablebench/traffic "$1/test/tablebench" &&
-	sed -i 's|/pkg/storage/|/pkg/table/|' "$1"/test/tablebench/generate/*.go`
+// extractBaseline puts the baseline's tree into the directory $1.
+const extractBaseline = `mkdir -p "$1" && git archive ` + baselineCommit + ` | tar -x -C "$1"`
 
-// build is the programs sidenote and generate of one tree.
+// build is the programs sidenote, agent and generate of one tree.
 type build struct {
 	name   string
 	binDir string
 }
 
-// compile builds the programs below dir. Those of the baseline are built only once.
+// compile builds the programs below dir.
 func (b *build) compile(ctx context.Context, dir string) (err error) {
 	if b.binDir, err = filepath.Abs(filepath.Join(dir, "bin", b.name)); err != nil {
 		return err
 	}
 	source := "."
 	if b.name == baseline {
-		if exists(b.program("sidenote")) && exists(b.program("generate")) {
-			return nil
-		}
 		source = filepath.Join(dir, "source")
 		defer os.RemoveAll(source)
 		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source); err != nil {
@@ -54,7 +48,7 @@ func (b *build) compile(ctx context.Context, dir string) (err error) {
 		}
 	}
 	_, _, err = execute(ctx, "env", "CGO_ENABLED=0", "go", "-C", source, "build", "-trimpath", "-buildvcs=false",
-		"-o", b.binDir+"/", "./cmd/sidenote", "./test/tablebench/generate")
+		"-o", b.binDir+"/", "./cmd/sidenote", "./cmd/agent", "./test/tablebench/generate")
 	return err
 }
 

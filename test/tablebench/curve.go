@@ -25,12 +25,9 @@ import (
 // curveDays are the numbers of busy days at which the curve has a point.
 var curveDays = []int{1, 3, 10}
 
-// measureCurve measures a table while it grows. It skips the baseline, whose costs are known to grow with each file.
+// measureCurve measures a table while it grows.
 func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 	result := figures{}
-	if b.name == baseline {
-		return result, nil
-	}
 	dir, err := os.MkdirTemp(b.dir, "curve-")
 	if err != nil {
 		return nil, err

@@ -26,15 +26,9 @@ const (
 	sessionSenders = 5
 )
 
-// measureIngest sends a tenth of a busy day. It adds the compaction of a whole one, which merges many rows twice.
+// measureIngest sends a tenth of a busy day.
 func (b *bench) measureIngest(ctx context.Context) (figures, error) {
 	chats := b.busyDay(0)
-	compactionCPU, err := b.readCompactionCPU(ctx, chats)
-	if err != nil {
-		return nil, err
-	}
-	compaction := float64(compactionCPU.Microseconds()) / float64(chats.Count)
-
 	chats.Count /= 10
 	dir := filepath.Join(b.dir, "ingest")
 	defer os.RemoveAll(dir)
@@ -43,25 +37,9 @@ func (b *bench) measureIngest(ctx context.Context) (figures, error) {
 		return nil, err
 	}
 	return figures{
-		ingestCPU:        float64(used.cpu.Microseconds())/float64(chats.Count) + compaction,
-		ingestCompaction: compaction,
-		ingestMemory:     used.peakMebibytes(),
+		ingestCPU:    float64(used.cpu.Microseconds()) / float64(chats.Count),
+		ingestMemory: used.peakMebibytes(),
 	}, nil
-}
-
-func (b *bench) readCompactionCPU(ctx context.Context, chats traffic.Chats) (time.Duration, error) {
-	if b.name == baseline {
-		return 0, nil
-	}
-	dir, err := b.ensureTable(ctx, "day", chats)
-	if err != nil {
-		return 0, err
-	}
-	saved, err := os.ReadFile(dir + compactionSuffix)
-	if err != nil {
-		return 0, err
-	}
-	return time.ParseDuration(string(saved))
 }
 
 // measureSessions sends about 320 MB of requests twice: as many sessions, of which a segment has few turns, and as a
@@ -91,8 +69,8 @@ func (b *bench) ingestSessions(ctx context.Context, sessions traffic.Sessions) (
 	dir := filepath.Join(b.dir, "sessions")
 	defer os.RemoveAll(dir)
 	used, err := b.ingest(ctx, dir, sessions.Exchanges(b.corpus), sessionSenders)
-	if err != nil || b.name == baseline {
-		return used, tableMegabytes(dir), err
+	if err != nil {
+		return usage{}, 0, err
 	}
 
 	// After a restart, the server compacts the days that are over.

@@ -9,12 +9,13 @@ SPDX-License-Identifier: Apache-2.0
 // new process, whose caches are cold. The kernel's page cache is not. It reports a figure only after checking the
 // answer. The processes inherit the environment, including GOGC and GOMEMLIMIT.
 //
+// The speed of a machine drifts, so the builds take turns at each workload, and a figure is the median of the rounds.
+//
 // Run it from the root of a clone that has the baseline commit. It requires Linux. The data should be on a real disk.
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -42,6 +43,7 @@ const (
 type options struct {
 	dir         string
 	rows        int
+	rounds      int
 	builds      string
 	workloads   string
 	reuseTables bool
@@ -56,6 +58,7 @@ var workloads = map[string]func(*bench, context.Context) (figures, error){
 	"three-teams": (*bench).measureThreeTeams,
 	"day":         (*bench).measureDay,
 	"ingest":      (*bench).measureIngest,
+	"streams":     (*bench).measureStreams,
 	"sessions":    (*bench).measureSessions,
 	"year":        (*bench).measureYear,
 	"usage":       (*bench).measureUsage,
@@ -66,25 +69,27 @@ var workloads = map[string]func(*bench, context.Context) (figures, error){
 // bench measures one build at one size.
 type bench struct {
 	build
-	// dir holds the tables, and the figures of the baseline.
+	// dir holds the tables.
 	dir string
 	// rows is the size of a busy day. The other tables of chats shrink with it.
 	rows   int
 	corpus *traffic.Corpus
+	// samples has the values of each figure, one for each round.
+	samples map[string][]float64
 }
 
 func main() {
 	log.SetFlags(log.Ltime)
 	var opts options
-	flag.StringVar(&opts.dir, "dir", "bin/tablebench", "`directory` for the tables, and for the baseline's figures, "+
-		"which later runs reuse")
+	flag.StringVar(&opts.dir, "dir", "bin/tablebench", "`directory` for the programs and the tables")
 	flag.IntVar(&opts.rows, "rows", targetRows, "`number` of exchanges of a busy day. A month has 3/10 of it")
+	flag.IntVar(&opts.rounds, "rounds", 3, "`number` of turns that each build has at each workload")
 	flag.StringVar(&opts.builds, "builds", baseline+","+current, "comma-separated `names`")
-	flag.StringVar(&opts.workloads, "workloads", "month,three-teams,day,ingest,sessions,year",
-		"comma-separated `names`. There is also curve, which grows the current build's table to ten busy days, "+
+	flag.StringVar(&opts.workloads, "workloads", "month,three-teams,day,ingest,streams,sessions,year",
+		"comma-separated `names`. There is also curve, which grows a table to ten busy days, "+
 			"scores, and usage, which needs DuckDB in python3")
-	flag.BoolVar(&opts.reuseTables, "reuse-tables", false, "keep the current build's tables from the last run, "+
-		"if only queries have changed")
+	flag.BoolVar(&opts.reuseTables, "reuse-tables", false,
+		"keep the tables from the last run, if only queries have changed")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -109,56 +114,74 @@ func run(ctx context.Context, opts options) error {
 		return err
 	}
 
+	var benches []*bench
+	for name := range strings.SplitSeq(opts.builds, ",") {
+		b, err := newBench(ctx, name, opts, corpus)
+		if err != nil {
+			return fmt.Errorf("prepare the %s build: %w", name, err)
+		}
+		benches = append(benches, b)
+	}
+
 	// A workload that fails does not cost the figures of the others.
 	var failures []error
-	results := map[string]figures{baseline: {}, current: {}}
-	for buildName := range strings.SplitSeq(opts.builds, ",") {
-		if results[buildName] == nil {
-			return fmt.Errorf("invalid build %q: must be %s or %s", buildName, baseline, current)
-		}
-		build := build{name: buildName}
-		if err := build.compile(ctx, opts.dir); err != nil {
-			return fmt.Errorf("compile the %s build: %w", build.name, err)
-		}
-		dir := filepath.Join(opts.dir, strconv.Itoa(opts.rows), build.name)
-		if build.name == current && !opts.reuseTables {
-			if err := os.RemoveAll(dir); err != nil {
-				return err
-			}
-		}
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return err
-		}
-		b := &bench{build: build, dir: dir, rows: opts.rows, corpus: corpus}
-		for _, name := range names {
-			measured, err := b.measure(ctx, name)
-			if err != nil {
-				failures = append(failures, fmt.Errorf("%s with the %s build: %w", name, b.name, err))
-			}
-			log.Printf("%s with the %s build: %v, error: %v", name, b.name, measured, err)
-			maps.Copy(results[b.name], measured)
-		}
+	for _, name := range names {
+		failures = append(failures, takeTurns(ctx, benches, name, opts.rounds))
+	}
+	results := map[string]figures{}
+	for _, b := range benches {
+		results[b.name] = b.medians()
 	}
 	err = printReport(os.Stdout, results[baseline], results[current], opts.rows == targetRows)
 	return errors.Join(append(failures, err)...)
 }
 
-// measure runs a workload, unless the baseline's figures are left from an earlier run.
-func (b *bench) measure(ctx context.Context, workload string) (figures, error) {
-	path := filepath.Join(b.dir, workload+".json")
-	if saved, err := os.ReadFile(path); err == nil {
-		var measured figures
-		err := json.Unmarshal(saved, &measured)
-		return measured, err
+func newBench(ctx context.Context, name string, opts options, corpus *traffic.Corpus) (*bench, error) {
+	if name != baseline && name != current {
+		return nil, fmt.Errorf("the name must be %s or %s", baseline, current)
 	}
+	b := &bench{
+		build:   build{name: name},
+		dir:     filepath.Join(opts.dir, strconv.Itoa(opts.rows), name),
+		rows:    opts.rows,
+		corpus:  corpus,
+		samples: map[string][]float64{},
+	}
+	if err := b.compile(ctx, opts.dir); err != nil {
+		return nil, fmt.Errorf("compile: %w", err)
+	}
+	if !opts.reuseTables {
+		if err := os.RemoveAll(b.dir); err != nil {
+			return nil, err
+		}
+	}
+	return b, os.MkdirAll(b.dir, 0o700)
+}
 
-	measured, err := workloads[workload](b, ctx)
-	if err != nil || b.name != baseline {
-		return measured, err
+// takeTurns runs a workload with each build in each round. The build that ends a round begins the next one.
+func takeTurns(ctx context.Context, benches []*bench, workload string, rounds int) error {
+	benches = slices.Clone(benches)
+	for range rounds {
+		for _, b := range benches {
+			measured, err := workloads[workload](b, ctx)
+			log.Printf("%s with the %s build: %v, error: %v", workload, b.name, measured, err)
+			for name, value := range measured {
+				b.samples[name] = append(b.samples[name], value)
+			}
+			if err != nil {
+				return fmt.Errorf("%s with the %s build: %w", workload, b.name, err)
+			}
+		}
+		slices.Reverse(benches)
 	}
-	encoded, err := json.Marshal(measured)
-	if err != nil {
-		return nil, err
+	return nil
+}
+
+func (b *bench) medians() figures {
+	result := figures{}
+	for name, values := range b.samples {
+		slices.Sort(values)
+		result[name] = (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 	}
-	return measured, os.WriteFile(path, encoded, 0o600)
+	return result
 }

@@ -45,11 +45,10 @@ func (b *bench) busyDay(index int) traffic.Chats {
 	return traffic.Chats{Count: b.rows, Start: start, Interval: busyInterval, Teams: traffic.MaxTeams}
 }
 
-// ensureTable returns the directory of a table of chats, which it generates unless an earlier run has.
+// ensureTable returns the directory of a table of chats, which it generates unless an earlier turn has.
 func (b *bench) ensureTable(ctx context.Context, name string, chats traffic.Chats) (string, error) {
 	dir := filepath.Join(b.dir, name)
 	if exists(dir) {
-		log.Printf("reusing %s", dir)
 		return dir, nil
 	}
 	unfinished := dir + ".tmp"
@@ -105,9 +104,6 @@ func (b *bench) measureMonth(ctx context.Context) (figures, error) {
 
 // measureThreeTeams measures the size of the same month with three teams, whose files are larger.
 func (b *bench) measureThreeTeams(ctx context.Context) (figures, error) {
-	if b.name == baseline {
-		return figures{}, nil // No target is relative to it.
-	}
 	chats := b.month()
 	chats.Teams = 3
 	dir, err := b.ensureTable(ctx, "three-teams", chats)
@@ -123,7 +119,16 @@ func (b *bench) measureDay(ctx context.Context) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	saved, err := os.ReadFile(dir + compactionSuffix)
+	if err != nil {
+		return nil, err
+	}
+	compactionCPU, err := time.ParseDuration(string(saved))
+	if err != nil {
+		return nil, fmt.Errorf("read the CPU time of the compaction: %w", err)
+	}
 	result, err := b.measureBusyDays(ctx, dir, 1, "")
+	result[dayCompaction] = float64(compactionCPU.Microseconds()) / float64(b.rows)
 	result[daySize] = tableMegabytes(dir)
 	result[daySeals] = megabytes(filepath.Join(dir, "seals"))
 	return result, err
@@ -181,9 +186,6 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 		return nil, err
 	}
 	result := figures{yearMemory: used.peakMebibytes(), yearFiles: float64(len(parquetFiles(dir)))}
-	if b.name == baseline {
-		return result, nil // Its search would take eight minutes.
-	}
 
 	used, err = b.withServer(ctx, dir, func(s *server) error {
 		output, _, err := execute(ctx, b.program("sidenote"), "find", "zebrafish", "--from", s.uiURL)
@@ -255,31 +257,22 @@ var stepRequests = regexp.MustCompile(`</a></td>\s*<td>(\d+)</td>`)
 
 // loadCharts loads the charts of requests, latency and tokens by team, from firstDay on.
 func loadCharts(ctx context.Context, s *server, until time.Time, wantRequests int) error {
-	// After this time, the UI gives up. What it has cached until then helps the next attempt.
-	const chartsTimeout, maxAttempts = 20 * time.Second, 30
-
 	query := url.Values{
 		"_tokens_by": {traffic.TeamBy},
 		"since":      {firstDay.Format(time.RFC3339)},
 		"until":      {until.Add(time.Second - 1).Format(time.RFC3339)},
 	}
-	for attempt := 1; ; attempt++ {
-		start := time.Now()
-		html, err := get(ctx, s.uiURL+"/charts?"+query.Encode())
-		if err != nil {
-			return err
-		}
-		total := 0
-		for _, match := range stepRequests.FindAllStringSubmatch(html, -1) {
-			requests, _ := strconv.Atoi(match[1])
-			total += requests
-		}
-		if total == wantRequests {
-			return nil
-		}
-		if time.Since(start) < chartsTimeout || attempt == maxAttempts {
-			return fmt.Errorf("the charts show %d requests, want %d", total, wantRequests)
-		}
-		log.Print("the charts timed out; the figure includes the next attempt")
+	html, err := get(ctx, s.uiURL+"/charts?"+query.Encode())
+	if err != nil {
+		return err
 	}
+	total := 0
+	for _, match := range stepRequests.FindAllStringSubmatch(html, -1) {
+		requests, _ := strconv.Atoi(match[1])
+		total += requests
+	}
+	if total != wantRequests {
+		return fmt.Errorf("the charts show %d requests, want %d", total, wantRequests)
+	}
+	return nil
 }

@@ -28,10 +28,14 @@ const (
 	daySize   = "busy day: MB"
 	daySeals  = "busy day: MB of seals"
 	dayMemory = "busy day: peak memory of these queries, MiB"
+	// dayCompaction has a single round, because a table is generated only once.
+	dayCompaction = "busy day: compaction per exchange in a single round, µs"
 
-	ingestCPU        = "ingest: per exchange, µs"
-	ingestCompaction = "ingest: of which compaction, µs"
-	ingestMemory     = "ingest: peak memory, MiB"
+	ingestCPU    = "ingest: per exchange without compaction, µs"
+	ingestMemory = "ingest: peak memory, MiB"
+
+	streamBytes = "stream of 500 frames: bytes of both bodies"
+	streamCPU   = "stream of 500 frames: table server, µs"
 
 	manySessionsSize   = "100 sessions of 10 turns: MB"
 	manySessionsCPU    = "100 sessions of 10 turns: ingest, s"
@@ -65,20 +69,22 @@ type reportRow struct {
 var reportRows = []reportRow{
 	{name: monthFileCount},
 	{name: monthFiles, maxValue: 1},
-	{name: monthFirstPage, maxRatio: 1.0 / 25},
-	{name: monthChart, maxRatio: 1.0 / 15},
+	{name: monthFirstPage},
+	{name: monthChart},
 	{name: monthSize},
 	{name: threeTeamsSize},
-	{name: daySearch, maxRatio: 1.0 / 30, clickHouse: 0.11, maxClickHouseRatio: 2.5},
+	{name: daySearch, clickHouse: 0.11, maxClickHouseRatio: 2.5},
 	{name: dayChart, clickHouse: 0.21, maxClickHouseRatio: 1},
 	{name: dayLookup, clickHouse: 0.19, maxClickHouseRatio: 1},
 	{name: daySize, clickHouse: 591, maxClickHouseRatio: 1},
 	{name: daySeals},
 	{name: dayMemory},
+	{name: dayCompaction},
 	{name: ingestCPU, maxRatio: 1.1},
-	{name: ingestCompaction},
 	{name: ingestMemory},
-	{name: manySessionsSize, maxRatio: 2.0 / 5, maxValue: 18.7},
+	{name: streamBytes, maxRatio: 1.0 / 30},
+	{name: streamCPU, maxRatio: 1.0 / 5},
+	{name: manySessionsSize, maxValue: 18.7},
 	{name: manySessionsCPU},
 	{name: manySessionsMemory},
 	{name: longSessionsSize},
@@ -111,7 +117,7 @@ func (r reportRow) limit(baseline float64) float64 {
 }
 
 // printReport prints the figures that were measured. A missed target is no error, because times depend on the machine.
-func printReport(w io.Writer, baseline, current figures, hasTargets bool) error {
+func printReport(w io.Writer, baseline, current figures, isFullSize bool) error {
 	rows := reportRows
 	for _, query := range slices.Concat(scoreQueries...) {
 		rows = append(rows,
@@ -132,8 +138,8 @@ func printReport(w io.Writer, baseline, current figures, hasTargets bool) error 
 		if before == 0 && after == 0 {
 			continue
 		}
-		if !hasTargets {
-			row = reportRow{name: row.name}
+		if !isFullSize {
+			row = reportRow{name: row.name, maxRatio: row.maxRatio}
 		}
 		ratio, limit, verdict := 0.0, row.limit(before), ""
 		if before > 0 {

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,52 +40,44 @@ func scoreFigure(query, measure string) string {
 	return "scores: " + query + ", " + measure
 }
 
-// measureScores compares queries about a score with the same ones about a column. The figures are medians.
+// measureScores compares queries about a score with the same ones about a column.
 func (b *bench) measureScores(ctx context.Context) (figures, error) {
-	const rounds = 5
-
-	if b.name == baseline {
-		return figures{}, nil // It has no scores.
-	}
 	dir, err := b.ensureMonth(ctx, "scores", writeScores)
 	if err != nil {
 		return nil, err
 	}
-	seconds := make(map[string][]float64)
+	seconds := make(map[string]float64)
 	answers := make(map[string]string)
-	for range rounds {
-		for _, queries := range scoreQueries {
-			for _, field := range []string{columnField, scoreField} {
-				_, err := b.withServer(ctx, dir, func(s *server) error {
-					if err := s.waitUntilIdle(ctx); err != nil {
+	for _, queries := range scoreQueries {
+		for _, field := range []string{columnField, scoreField} {
+			_, err := b.withServer(ctx, dir, func(s *server) error {
+				if err := s.waitUntilIdle(ctx); err != nil {
+					return err
+				}
+				for _, query := range queries {
+					before := s.cpuTime()
+					answer, err := get(ctx, s.uiURL+"/api/v1"+strings.ReplaceAll(query.request, "FIELD", field))
+					if err != nil {
 						return err
 					}
-					for _, query := range queries {
-						before := s.cpuTime()
-						answer, err := get(ctx, s.uiURL+"/api/v1"+strings.ReplaceAll(query.request, "FIELD", field))
-						if err != nil {
-							return err
-						}
-						seconds[query.name+field] = append(seconds[query.name+field], (s.cpuTime() - before).Seconds())
-						if field == scoreField && answer != answers[query.name] {
-							return fmt.Errorf("%s: got %.200q, and %.200q for the column", query.name, answer, answers[query.name])
-						}
-						answers[query.name] = answer
+					seconds[query.name+field] = (s.cpuTime() - before).Seconds()
+					if field == scoreField && answer != answers[query.name] {
+						return fmt.Errorf("%s: got %.200q, and %.200q for the column", query.name, answer, answers[query.name])
 					}
-					return nil
-				})
-				if err != nil {
-					return nil, err
+					answers[query.name] = answer
 				}
+				return nil
+			})
+			if err != nil {
+				return nil, err
 			}
 		}
 	}
 
 	result := figures{}
 	for name := range answers {
-		median := func(field string) float64 { return slices.Sorted(slices.Values(seconds[name+field]))[rounds/2] }
-		result[scoreFigure(name, "s")] = median(scoreField)
-		result[scoreFigure(name, "relative to a column")] = median(scoreField) / median(columnField)
+		result[scoreFigure(name, "s")] = seconds[name+scoreField]
+		result[scoreFigure(name, "relative to a column")] = seconds[name+scoreField] / seconds[name+columnField]
 	}
 	return result, nil
 }

@@ -13,7 +13,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,13 +29,8 @@ type duckDBReport struct {
 	Rows    [][]string
 }
 
-// measureUsage measures a month's usage report side by side with DuckDB. The figures are medians.
+// measureUsage measures a month's usage report side by side with DuckDB.
 func (b *bench) measureUsage(ctx context.Context) (figures, error) {
-	const rounds = 5
-
-	if b.name == baseline {
-		return figures{}, nil // It has no report.
-	}
 	dir, err := b.ensureMonth(ctx, "usage", nil)
 	if err != nil {
 		return nil, err
@@ -52,32 +46,26 @@ func (b *bench) measureUsage(ctx context.Context) (figures, error) {
 		return cpu, checkUsage(output, want.Rows)
 	}
 
-	var ours, theirs []float64
-	for range rounds {
-		output, _, err := execute(ctx, "python3", "test/tablebench/duckdb_usage.py", dir)
-		if err != nil {
-			return nil, err
-		}
-		if err := json.Unmarshal([]byte(output), &want); err != nil {
-			return nil, fmt.Errorf("decode DuckDB's report: %w", err)
-		}
-		cpu, err := report(dir)
-		if err != nil {
-			return nil, err
-		}
-		ours, theirs = append(ours, cpu.Seconds()), append(theirs, want.Seconds)
+	output, _, err := execute(ctx, "python3", "test/tablebench/duckdb_usage.py", dir)
+	if err != nil {
+		return nil, err
 	}
-	slices.Sort(ours)
-	slices.Sort(theirs)
+	if err := json.Unmarshal([]byte(output), &want); err != nil {
+		return nil, fmt.Errorf("decode DuckDB's report: %w", err)
+	}
+	cpu, err := report(dir)
+	if err != nil {
+		return nil, err
+	}
 
 	used, err := b.measureQuery(ctx, dir, func(s *server) error {
 		_, err := report(s.uiURL)
 		return err
 	})
 	return figures{
-		usageCommand: ours[rounds/2],
-		usageDuckDB:  theirs[rounds/2],
-		usageRatio:   ours[rounds/2] / theirs[rounds/2],
+		usageCommand: cpu.Seconds(),
+		usageDuckDB:  want.Seconds,
+		usageRatio:   cpu.Seconds() / want.Seconds,
 		usageServer:  used.cpu.Seconds(),
 		usageMemory:  used.peakMebibytes(),
 	}, err

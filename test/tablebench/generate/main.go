@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 // Generate adds chats to a table, through the head, the flush and the compaction of the tree in which it is built.
 // Sending them to a server would take several times as long, and a month of flushes would take a month. It prints
 // the CPU time of the compaction.
-//
-// Tablebench also builds it in the baseline's tree, so it can use only what both trees have.
 package main
 
 import (
@@ -70,12 +68,8 @@ func generate(ctx context.Context, dir string, chats traffic.Chats) (err error) 
 		if err := database.Flush(ctx); err != nil {
 			return fmt.Errorf("flush: %w", err)
 		}
-		compactor, canCompact := any(database).(interface{ Compact(context.Context) error })
-		if !canCompact {
-			return nil
-		}
 		before := cpuTime()
-		err := compactor.Compact(ctx)
+		err := database.Compact(ctx)
 		compactionCPU += cpuTime() - before
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -121,6 +122,24 @@ func setChatBodies(x *table.Exchange, messages string) {
 		`"usage":{"prompt_tokens":%d,"completion_tokens":%d,"total_tokens":%d}}`,
 		x.ResponseID, x.Time.Time().Unix(), x.Model, x.Output, input, output, input+output)
 	x.RequestBytes, x.ResponseBytes = new(int64(len(x.Request))), new(int64(len(x.Response)))
+}
+
+// ChatStream returns a request, and an answer with one word in each of its frames, which are as large as OpenAI's.
+// Each seed gives other texts.
+func (c *Corpus) ChatStream(seed uint64, frames int) (request, response string) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	request = `{"model":"` + models[0] + `","stream":true,"messages":[{"role":"user","content":"` +
+		c.sentence(random, questionBytes) + `"}]}`
+
+	start := `data: {"id":"chatcmpl-` + randomID(random) + `","object":"chat.completion.chunk","created":1790000000,` +
+		`"model":"` + models[0] + `","choices":[{"index":0,"delta":`
+	var stream strings.Builder
+	for range frames {
+		word := c.words[random.IntN(len(c.words))]
+		fmt.Fprintf(&stream, `%s{"content":" %s"},"logprobs":null,"finish_reason":null}]}`+"\n\n", start, word)
+	}
+	fmt.Fprintf(&stream, `%s{},"finish_reason":"stop"}]}`+"\n\ndata: [DONE]\n\n", start)
+	return request, stream.String()
 }
 
 // sentence returns a text of meanBytes on average, which needs no escaping in JSON. One in four has a number that
