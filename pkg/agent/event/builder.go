@@ -301,6 +301,12 @@ func IsReport(e *Event) bool {
 	return e.Type() == typePrefix+kindReport
 }
 
+// CorrelationID returns the ID that both events of an exchange share. It is empty for a report.
+func CorrelationID(e *Event) string {
+	id, _ := e.Extensions()["correlationid"].(string)
+	return id
+}
+
 // appendAttribute appends an attribute, unless its value is empty.
 func appendAttribute(attributes []Attribute, name, value string) []Attribute {
 	if value == "" {

@@ -8,10 +8,16 @@ package delivery
 import (
 	"slices"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
-// backlogAge is the wait of the oldest new event beyond which a queue has a backlog.
-const backlogAge = time.Second
+const (
+	// backlogAge is the wait of the oldest new event beyond which a queue has a backlog.
+	backlogAge = time.Second
+	// partnerDistance is how many of the newest events are searched for the other event of an exchange.
+	partnerDistance = 64
+)
 
 // queue holds the events that are waiting for one destination, and selects the next one to send.
 type queue struct {
@@ -25,6 +31,9 @@ type queue struct {
 	retryEntries []*entry
 	// preferNew alternates with each pop, so that recent events do not have to wait behind a backlog.
 	preferNew bool
+	// overtakingExchange is the correlation ID of the last event that has overtaken a backlog, or empty once the other
+	// event of its exchange has followed.
+	overtakingExchange string
 
 	// deliveredCount is the number of events that the destination has accepted.
 	deliveredCount uint64
@@ -48,32 +57,56 @@ func (q *queue) requeue(e *entry) {
 // due or the breaker allows no attempt.
 //
 // Retries and new events alternate. New events are sent oldest first, but with a backlog every second pop returns the
-// newest one.
+// newest one. The other event of its exchange follows, or a subscriber would wait the whole backlog for it.
 func (q *queue) pop(now time.Time, hasMemory bool) *entry {
 	hasDueRetry := len(q.retryEntries) > 0 && !q.retryEntries[0].notBefore.After(now)
-	hasNew := len(q.newEntries) > 0
-	if !hasDueRetry && !hasNew {
+	if !hasDueRetry && len(q.newEntries) == 0 {
 		return nil
 	}
 	if !q.breaker.allowsAttempt(now, hasMemory) {
 		return nil
 	}
 
-	q.preferNew = !q.preferNew
-	e := q.popControl(now)
-	switch {
-	case e != nil:
-	case !hasNew, hasDueRetry && !q.preferNew:
-		e = popFront(&q.retryEntries)
-	case q.preferNew && now.Sub(q.newEntries[0].enqueuedAt) > backlogAge:
-		e = popBack(&q.newEntries)
-	default:
-		e = popFront(&q.newEntries)
+	e := q.popPartner()
+	if e == nil {
+		e = q.popInTurn(now, hasDueRetry)
 	}
-
 	e.attemptedAt = now
 	e.breakerGeneration = q.breaker.recordAttempt(now)
 	return e
+}
+
+// popInTurn removes the event whose turn it is. There must be a new event or a retry that is due.
+func (q *queue) popInTurn(now time.Time, hasDueRetry bool) *entry {
+	q.preferNew = !q.preferNew
+	if control := q.popControl(now); control != nil {
+		return control
+	}
+	switch {
+	case len(q.newEntries) == 0, hasDueRetry && !q.preferNew:
+		return popFront(&q.retryEntries)
+	case q.preferNew && now.Sub(q.newEntries[0].enqueuedAt) > backlogAge:
+		e := popBack(&q.newEntries)
+		q.overtakingExchange = event.CorrelationID(e.event)
+		return e
+	default:
+		return popFront(&q.newEntries)
+	}
+}
+
+// popPartner removes the other event of overtakingExchange, if it is among the newest. It returns nil otherwise.
+func (q *queue) popPartner() *entry {
+	if q.overtakingExchange == "" {
+		return nil
+	}
+	for i := max(len(q.newEntries)-partnerDistance, 0); i < len(q.newEntries); i++ {
+		if e := q.newEntries[i]; event.CorrelationID(e.event) == q.overtakingExchange {
+			q.newEntries = slices.Delete(q.newEntries, i, i+1)
+			q.overtakingExchange = ""
+			return e
+		}
+	}
+	return nil
 }
 
 // popControl removes a small event that is due, if the destination seems down but has last failed on a large one.

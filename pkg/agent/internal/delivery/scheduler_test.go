@@ -30,8 +30,8 @@ import (
 //
 //	init [retry=2] [policy=linear] [delay=1s] [dead-letter-sink]
 //	    Create the scheduler with these delivery settings.
-//	enqueue count=3
-//	    Add new events.
+//	enqueue count=3 [exchange=a]
+//	    Add new events, optionally with a correlation ID.
 //	respond status=503 events=(1,2) [retry-after=5s]
 //	    Finish the attempts for these events.
 //	auto-respond status=202 [failing-event=3]
@@ -105,8 +105,10 @@ func (s *simulation) runCommand(t *testing.T, d *datadriven.TestData) {
 	case "enqueue":
 		var count int
 		d.ScanArgs(t, "count", &count)
+		var exchange string
+		d.MaybeScanArgs(t, "exchange", &exchange)
 		for range count {
-			s.enqueue()
+			s.enqueue().event.SetExtension("correlationid", exchange)
 		}
 	case "respond":
 		s.respond(t, d)
@@ -136,10 +138,11 @@ func (s *simulation) newEntry() *entry {
 	return &entry{event: event.New(nil, "", nil), reservation: memory.NewLimiter(1).Reserve(1), enqueuedAt: s.now}
 }
 
-func (s *simulation) enqueue() {
+func (s *simulation) enqueue() *entry {
 	e := s.newEntry()
 	s.scheduler.add(e)
 	s.entries[e.sequence] = e
+	return e
 }
 
 func (s *simulation) respond(t *testing.T, d *datadriven.TestData) {
