@@ -37,10 +37,6 @@ const (
 	// it to 1, and then does the same work in 20% less CPU time (see "make bench").
 	smallContainerProcs = 2
 
-	// defaultGCPercent is the agent's GOGC. Apart from bodies, which contain no pointers, the heap is small, so
-	// frequent collections are cheap. With Go's default of 100, the runtime would let 4 MiB of garbage accumulate.
-	defaultGCPercent = 40
-
 	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.
 	fallbackMaxOpenFiles = 1024
 )
@@ -95,8 +91,8 @@ func main() {
 	}
 }
 
-// tuneRuntime sets GOMEMLIMIT, GOMAXPROCS and GOGC for a small sidecar container. The environment variables take
-// precedence.
+// tuneRuntime sets GOMEMLIMIT, GOMAXPROCS and the timer slack for a small sidecar container. The environment variables
+// take precedence.
 func tuneRuntime() {
 	// FromCgroup fails if there is no cgroup, in which case there is no limit to apply.
 	if containerLimit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
@@ -105,9 +101,7 @@ func tuneRuntime() {
 	if _, isSet := os.LookupEnv("GOMAXPROCS"); !isSet && runtime.GOMAXPROCS(0) == smallContainerProcs {
 		runtime.GOMAXPROCS(1)
 	}
-	if _, isSet := os.LookupEnv("GOGC"); !isSet {
-		debug.SetGCPercent(defaultGCPercent)
-	}
+	raiseTimerSlack()
 }
 
 // newLogger returns a JSON logger with the same field names as Knative's containers in the pod.

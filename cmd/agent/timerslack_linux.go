@@ -1,0 +1,21 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"syscall"
+	"time"
+)
+
+// timerSlack is how late the kernel may end a sleep. It does not delay network events. See PR_SET_TIMERSLACK(2const).
+const timerSlack = 2 * time.Millisecond
+
+// raiseTimerSlack quiets the runtime's monitor thread, which wakes every 20 µs after each pause between requests. With
+// small requests, those wake-ups take a sixth of the agent's CPU time (see "make bench").
+func raiseTimerSlack() {
+	// The call fails in a build with cgo, which only costs that time.
+	_, _, _ = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
+}

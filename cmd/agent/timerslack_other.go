@@ -1,0 +1,10 @@
+//go:build !linux
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+func raiseTimerSlack() {}
