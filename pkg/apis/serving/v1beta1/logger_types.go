@@ -35,8 +35,7 @@ type LoggerSpec struct {
 	Delivery *eventingduckv1.DeliverySpec `json:"delivery,omitempty"`
 
 	// Spool adds a volume where the agent buffers events while the sink is slow or unavailable. By default, events are
-	// buffered only in memory. When that memory is full, bodies are omitted first, and then events are dropped and
-	// counted as lost.
+	// buffered only in memory. When that memory is nearly full, new exchanges are shed and counted as lost.
 	// +optional
 	Spool *SpoolSpec `json:"spool,omitempty"`
 
