@@ -89,6 +89,9 @@ func (r *overloadRun) finish() (weights, counts map[string]int, shedEvents int) 
 		return slices.ContainsFunc(r.Sink.Events()[before:], func(e agenttest.Event) bool { return e.Kind() == "request" })
 	})
 	status := r.WaitIdle()
+	agenttest.Eventually(r.t, "the log tells of the overload", func() bool {
+		return strings.Contains(r.Logs.String(), "shedding exchanges")
+	})
 
 	weights, counts = make(map[string]int), make(map[string]int)
 	unfinished := make(map[string]bool)

@@ -230,10 +230,11 @@ func (s *loadSimulation) run(t *testing.T, d *datadriven.TestData) string {
 	return s.summarize(before)
 }
 
-// addEvent adds an event, or sheds it if its body does not fit. The Recorder starts to shed before that point.
+// addEvent adds an event, or sheds it. The threshold is the backlog at which the Recorder sheds two in three.
 func (s *loadSimulation) addEvent(dataBytes int, isRestored bool) {
 	reservation := s.limiter.Reserve(0)
-	if !reservation.ResizeWithHeadroom(int64(dataBytes) + event.MinOverhead) {
+	reservation.MarkUndelivered()
+	if s.limiter.Backlog() > 0.85 || !reservation.ResizeWithHeadroom(int64(dataBytes)+event.MinOverhead) {
 		s.outcomes["lost (shed)"]++
 		return
 	}

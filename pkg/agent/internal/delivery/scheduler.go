@@ -35,6 +35,8 @@ const (
 	attemptBytes = 32 << 10
 	// attemptMemoryDivisor limits the attempts to one destination to half of the memory.
 	attemptMemoryDivisor = 2
+	// responseMemoryDivisor makes attempts leave 1/32 of the memory to the bodies of exchanges that have been admitted.
+	responseMemoryDivisor = 32
 )
 
 // entry is an event in memory with its delivery state.
@@ -227,16 +229,13 @@ func (s *scheduler) startAttempt(now time.Time) *entry {
 }
 
 // reserveForAttempts resizes the reservation to what count attempts need, and reports whether it succeeded. If not, it
-// takes the memory that is free. Delivered events then pay for more concurrency before new events can fill their
+// takes what can be spared. Delivered events then pay for more concurrency before new events can fill their
 // place, so a full buffer does not keep the concurrency too low to drain it.
 func (s *scheduler) reserveForAttempts(count int) bool {
 	size := int64(max(count-baseConcurrency, 0)) * attemptBytes
-	if size == s.attemptReservation.Bytes() || s.attemptReservation.ResizeWithHeadroom(size) {
-		return true
-	}
-	freeBytes := max(s.limiter.FreeWithHeadroom(), 0)
-	s.attemptReservation.Resize(min(s.attemptReservation.Bytes()+freeBytes, size))
-	return false
+	spareBytes := max(s.limiter.FreeWithHeadroom()-s.limiter.Limit()/responseMemoryDivisor, 0)
+	s.attemptReservation.Resize(min(size, s.attemptReservation.Bytes()+spareBytes))
+	return s.attemptReservation.Bytes() == size
 }
 
 // finishAttempt records the result of an attempt, and releases, requeues or dead-letters the event.

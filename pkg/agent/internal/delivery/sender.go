@@ -37,8 +37,8 @@ const (
 
 	// outageLogThreshold is the number of consecutive circuit breaker trips at which the sink is logged as down.
 	outageLogThreshold = 3
-	// rejectionLogInterval is the minimum time between two log lines about rejected, or about oversized, events.
-	rejectionLogInterval = time.Minute
+	// lossLogInterval is the minimum time between two log lines about rejected, oversized or shed events.
+	lossLogInterval = time.Minute
 
 	defaultSpoolBytes = 1 << 30
 )
@@ -94,6 +94,9 @@ type Sender struct {
 	requestProbe       func()
 	lastRejectionLogAt time.Time
 	lastOversizedLogAt time.Time
+	lastShedLogAt      time.Time
+	// loggedShed is the number of shed events at lastShedLogAt.
+	loggedShed uint64
 	// sinkHistory is replaced when sinkURL changes, so that a late result is not attributed to the new sink.
 	sinkHistory *SinkStatus
 }
@@ -255,7 +258,13 @@ func (s *Sender) runTimers(ctx context.Context) {
 
 func (s *Sender) tick() {
 	var requestProbe func()
+	var unloggedShed uint64
 	s.withLock(func(now time.Time) {
+		shed := s.scheduler.stats.Lost[event.LostShed]
+		if shed > s.loggedShed && now.Sub(s.lastShedLogAt) > lossLogInterval {
+			unloggedShed = shed - s.loggedShed
+			s.loggedShed, s.lastShedLogAt = shed, now
+		}
 		s.scheduler.expire(now)
 		s.dispatchLocked(now)
 		if s.scheduler.needsProbe(now) {
@@ -264,6 +273,9 @@ func (s *Sender) tick() {
 	})
 	if requestProbe != nil {
 		requestProbe()
+	}
+	if unloggedShed > 0 {
+		s.logger.Warn("shedding exchanges because the sink is down or too slow", zap.Uint64("events", unloggedShed))
 	}
 }
 
@@ -378,12 +390,12 @@ func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
 		}
 
 		isOversized := e.isOversized && !wasOversized
-		if isOversized && now.Sub(s.lastOversizedLogAt) > rejectionLogInterval {
+		if isOversized && now.Sub(s.lastOversizedLogAt) > lossLogInterval {
 			shouldLogOversized = true
 			s.lastOversizedLogAt = now
 		}
 		isRejected := result.outcome() == outcomePermanentFailure && !isOversized
-		if isRejected && now.Sub(s.lastRejectionLogAt) > rejectionLogInterval {
+		if isRejected && now.Sub(s.lastRejectionLogAt) > lossLogInterval {
 			shouldLogRejection = true
 			s.lastRejectionLogAt = now
 		}
