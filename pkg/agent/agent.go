@@ -39,12 +39,14 @@ const (
 	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy
 	// might still forward a request.
 	quietPeriod = 500 * time.Millisecond
-	// directQuietPeriod replaces quietPeriod if the port is open to other hosts. Clients then keep sending requests
-	// until they learn that the pod is terminating.
+	// directQuietPeriod replaces quietPeriod if the port is open to other hosts, but not in a pod.
 	directQuietPeriod = 5 * time.Second
-	// podQuietPeriod is how long such an agent in a pod waits for a request while the model server is still up. It
-	// outlasts queue-proxy, which forwards until it has had no request for 30s (drainSleepDuration in Knative 1.23).
-	podQuietPeriod = 32 * time.Second
+	// podQuietPeriod replaces it in a pod, whose clients keep sending requests until they learn that it is terminating.
+	// It is shorter than the default grace period, or a model server that ignores SIGTERM would cost the final report.
+	podQuietPeriod = 25 * time.Second
+	// queueProxyQuietPeriod replaces it on Knative. queue-proxy forwards until it has had no request for 30s
+	// (drainSleepDuration in Knative 1.23).
+	queueProxyQuietPeriod = 32 * time.Second
 	// modelCheckInterval is how often a draining agent checks whether the model server has exited.
 	modelCheckInterval = 250 * time.Millisecond
 
@@ -222,20 +224,23 @@ func (a *Agent) Run(ctx context.Context) error {
 		zap.Stringer("admin", adminListener.Addr()),
 		zap.String("agentinstance", a.capture.InstanceID()))
 
-	if err := a.waitAndStopProxy(ctx, serveErr); err != nil {
+	idleFor, err := a.waitAndStopProxy(ctx, serveErr)
+	if err != nil {
 		return err
 	}
 
 	// Deliver the remaining events, unless ctx is canceled.
 	unregister := context.AfterFunc(ctx, stopCapture)
 	defer unregister()
-	a.capture.Drain()
+	// Waiting long for a last request must not add to the time for which a sink that does not exist holds the pod.
+	a.capture.DrainSince(time.Now().Add(-max(idleFor-directQuietPeriod, 0)))
 	return nil
 }
 
 // waitAndStopProxy blocks until a shutdown is requested, and then until the in-flight requests have finished or were
-// aborted. It returns an error if the proxy fails before the shutdown is requested.
-func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) error {
+// aborted. idleFor is how long it has waited in vain for a further request. It returns an error if the proxy fails
+// before the shutdown is requested.
+func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) (idleFor time.Duration, err error) {
 	// StopServing cancels only the wait for requests, not the event delivery.
 	serveCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -244,17 +249,17 @@ func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) err
 
 	select {
 	case err := <-serveErr:
-		return fmt.Errorf("serve proxy port: %w", err)
+		return 0, fmt.Errorf("serve proxy port: %w", err)
 	case <-ctx.Done():
 	case <-a.draining:
 		a.logger.Info("draining requests")
-		a.serveLastRequests(serveCtx)
+		idleFor = time.Since(a.serveLastRequests(serveCtx))
 	}
 
 	// Shutdown does not wait for WebSockets, but InFlight includes them.
 	a.proxy.Shutdown(serveCtx)
 	capture.PollUntil(serveCtx, func() bool { return a.proxy.InFlight() == 0 })
-	return nil
+	return idleFor, nil
 }
 
 // preStop announces that the pod is terminating, and returns immediately.
@@ -391,12 +396,12 @@ func (a *Agent) dialModel(ctx context.Context) error {
 	return nil
 }
 
-// serveLastRequests blocks for as long as a request may still be forwarded to the agent, or until ctx is done.
-func (a *Agent) serveLastRequests(ctx context.Context) {
+// serveLastRequests blocks for as long as a request may still be forwarded to the agent, or until ctx is done. It
+// returns when the last request ended, or when it was called if none has since.
+func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 	if a.config.ListensOnLoopback() {
 		// Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
-		a.waitForQuiet(ctx, func(quiet time.Duration) bool { return quiet >= quietPeriod })
-		return
+		return a.waitForQuietPeriod(ctx, quietPeriod)
 	}
 
 	// Once the model server has exited, no request could succeed, and the events need what is left of the grace
@@ -410,17 +415,14 @@ func (a *Agent) serveLastRequests(ctx context.Context) {
 
 	// An agent that KServe has added has no preStop hook, while the model server may have one. Serving on costs nothing,
 	// because the model server keeps the pod alive.
-	period := directQuietPeriod
-	if isInPod := a.env.InPod || a.env.Revision != ""; isInPod {
-		period = podQuietPeriod
+	switch {
+	case a.env.Revision != "":
+		return a.waitForQuietPeriod(ctx, queueProxyQuietPeriod)
+	case a.env.InPod:
+		return a.waitForQuietPeriod(ctx, podQuietPeriod)
+	default:
+		return a.waitForQuietPeriod(ctx, directQuietPeriod)
 	}
-	a.waitForQuiet(ctx, func(quiet time.Duration) bool {
-		if quiet >= directQuietPeriod {
-			// If the model server ignores SIGTERM, the kubelet may kill the pod before the period is over.
-			a.capture.AnnounceEnd()
-		}
-		return quiet >= period
-	})
 }
 
 // waitForModelExit blocks until the model server refuses a connection, or ctx is done.
@@ -434,16 +436,18 @@ func (a *Agent) waitForModelExit(ctx context.Context) {
 	}
 }
 
-// waitForQuiet blocks until isLongEnough accepts the time for which no request has been in flight, or ctx is done.
-func (a *Agent) waitForQuiet(ctx context.Context, isLongEnough func(quiet time.Duration) bool) {
-	lastActivity := time.Now()
+// waitForQuietPeriod blocks until no request has been in flight for a whole period, or ctx is done. It returns since
+// when none has.
+func (a *Agent) waitForQuietPeriod(ctx context.Context, period time.Duration) (idleSince time.Time) {
+	idleSince = time.Now()
 	lastTotal := a.proxy.TotalRequests()
 	capture.PollUntil(ctx, func() bool {
 		total := a.proxy.TotalRequests()
 		if a.proxy.InFlight() > 0 || total != lastTotal {
-			lastActivity = time.Now()
+			idleSince = time.Now()
 			lastTotal = total
 		}
-		return isLongEnough(time.Since(lastActivity))
+		return time.Since(idleSince) >= period
 	})
+	return idleSince
 }

@@ -9,13 +9,11 @@ package faults
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -164,32 +162,15 @@ func testShutdownWithoutPreStopHook(t *testing.T) {
 	h := newHarness(t, withArgs("--listen="))
 	h.URL = "http://127.0.0.1:" + h.URL[strings.LastIndexByte(h.URL, ':')+1:]
 	h.clients.baseURL = h.URL
-	finalReports := func() (count int) {
-		for _, event := range h.sink.receivedEvents() {
-			if event.isFinalReport {
-				count++
-			}
-		}
-		return count
-	}
 
 	h.Terminate()
-	for pause := 1; pause <= 2; pause++ {
-		// The kubelet could kill the pod at any time, so each pause in the traffic has to be accounted for.
-		agenttest.Eventually(t, "the sink has another final report", func() bool { return finalReports() >= pause })
-		h.clients.send(smallUnary())
-	}
+	// Outlast the quiet period of an agent that no queue-proxy forwards to.
+	time.Sleep(8 * time.Second)
+	h.clients.send(smallUnary())
 	h.Model.Close()
 	h.waitForCleanExit()
 
-	obs := h.observeAfterShutdown()
-	checkInvariants(t, obs, losslessInvariants...)
-	last := slices.MaxFunc(obs.sinkEvents, func(a, b receivedEvent) int {
-		return cmp.Compare(a.sequenceNumber, b.sequenceNumber)
-	})
-	if !last.isFinalReport {
-		t.Errorf("got last event %+v, want a final report", last)
-	}
+	checkInvariants(t, h.observeAfterShutdown(), losslessInvariants...)
 }
 
 // TestSecondSignalForcesShutdown checks that a second SIGTERM closes open streams and WebSockets, and stops delivery.

@@ -34,7 +34,6 @@ type receivedEvent struct {
 	exchangeID     string
 	agentInstance  string
 	sequenceNumber uint64
-	isFinalReport  bool
 	// validData is the result of hasValidData.
 	validData bool
 }
@@ -99,7 +98,6 @@ func (s *verifyingSink) recordEvent(event agenttest.Event) {
 		exchangeID:     event.Attribute("clientrequestid"),
 		agentInstance:  event.Attribute("agentinstance"),
 		sequenceNumber: sequenceNumber,
-		isFinalReport:  event.Kind() == "report" && strings.Contains(string(event.Data()), `"final":true`),
 	}
 	plan, _ := parseExchangeID(summary.exchangeID)
 	summary.validData = hasValidData(event, plan, summary.direction())

@@ -100,8 +100,8 @@ type Capture struct {
 	reportMu sync.Mutex
 	// reportBuilder builds the report events. It is nil while no reports are sent.
 	reportBuilder *event.Builder
-	// end is set by AnnounceEnd, and cleared when logging is turned on again.
-	end announcedEnd
+	// hasSentFinalReport is true from the final report until logging is turned on again.
+	hasSentFinalReport bool
 
 	settingsSynced chan struct{}
 	settingsErrors atomic.Uint64
@@ -109,18 +109,9 @@ type Capture struct {
 	reports        atomic.Uint64
 	settingsStatus settingsTracker
 
-	// draining is closed by Drain, and done is closed when Run returns.
-	draining  chan struct{}
-	drainOnce sync.Once
-	done      chan struct{}
-}
-
-// announcedEnd is a point after which no more exchanges were expected.
-type announcedEnd struct {
-	// at is zero if no end has been announced.
-	at time.Time
-	// exchangeEvents is how many events of exchanges had been numbered by then.
-	exchangeEvents uint64
+	// draining receives the argument of DrainSince, and done is closed when Run returns.
+	draining chan time.Time
+	done     chan struct{}
 }
 
 // New returns a Capture that is ready to Run. It ignores the fields of config that concern the proxy and its ports.
@@ -144,7 +135,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Captur
 		settingsStore:  settingsStore,
 		settingsSource: admin.SourceArguments,
 		settingsSynced: make(chan struct{}),
-		draining:       make(chan struct{}),
+		draining:       make(chan time.Time),
 		done:           make(chan struct{}),
 	}
 	if settingsURL := settingsStore.URL(); settingsURL != "" {
@@ -184,27 +175,37 @@ func (c *Capture) Run(ctx context.Context) {
 	stopRecorder := runInBackground(c.recorder.Run)
 	stopPolling := runInBackground(c.pollAndReport)
 
+	var timeoutStart time.Time
 	select {
 	case <-ctx.Done():
-	case <-c.draining:
+	case timeoutStart = <-c.draining:
 	}
 
 	// Stop the stages in pipeline order, so that each one can still hand its remaining work to the next.
 	stopPolling()
 	c.recorder.AbortAll()
 	stopRecorder()
-	c.waitForDelivery(ctx, c.AnnounceEnd())
+	c.withRecovery(c.sendFinalReport)
+	c.waitForDelivery(ctx, timeoutStart)
 	stopSender()
 
 	c.logger.Info("agent stopped", zap.Any("events", c.sender.Stats()))
 }
 
 // Drain aborts the exchanges that are still in flight, and blocks until Run has returned. That happens when no event is
-// pending, or after five minutes. It happens 30s after AnnounceEnd if only reports are pending, or if the sink has never
-// answered with anything but 404.
+// pending, or after five minutes. It happens after the drain timeout if only reports are pending, or if the sink has
+// never answered with anything but 404.
 func (c *Capture) Drain() {
-	c.drainOnce.Do(func() { close(c.draining) })
-	<-c.done
+	c.DrainSince(time.Now())
+}
+
+// DrainSince is like Drain, but the drain timeout has been running since start.
+func (c *Capture) DrainSince(start time.Time) {
+	select {
+	case c.draining <- start:
+		<-c.done
+	case <-c.done:
+	}
 }
 
 // Status returns a snapshot of the event statistics and the memory usage. The fields that describe the proxy (Ready,
@@ -259,7 +260,7 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 		case <-pollTicker.C:
 			if c.isOffAndIdle() {
 				// Without a final report, a subscriber could not distinguish disabled logging from lost events.
-				c.AnnounceEnd()
+				c.withRecovery(c.sendFinalReport)
 				c.setReportBuilder(nil)
 			}
 			c.withRecovery(func() { c.pollSettings(ctx) })
@@ -420,7 +421,7 @@ func (c *Capture) setReportBuilder(builder *event.Builder) {
 	c.reportMu.Lock()
 	defer c.reportMu.Unlock()
 	c.reportBuilder = builder
-	c.end = announcedEnd{}
+	c.hasSentFinalReport = false
 }
 
 // sendPeriodicReport sends the delivery statistics so far. Like any event, the report is lost if memory is exhausted.
@@ -439,33 +440,19 @@ func (c *Capture) sendPeriodicReport() {
 	c.sender.Enqueue(c.newReportLocked(), reservation)
 }
 
-// AnnounceEnd sends the final report, which tells subscribers that no further sequence numbers follow. Without this
-// report, subscribers could not detect that the last events were lost. Run calls AnnounceEnd at the latest. A further
-// call sends another report only if there have been events since. It returns the time of the last call that counted.
+// sendFinalReport tells subscribers that no further sequence numbers follow, unless logging is turned on again. Without
+// this report, subscribers could not detect that the last events were lost.
 //
 // The report is queued even if memory is exhausted, because it is not repeated, and the sink might recover in time to
 // receive it.
-func (c *Capture) AnnounceEnd() time.Time {
+func (c *Capture) sendFinalReport() {
 	c.reportMu.Lock()
 	defer c.reportMu.Unlock()
-	if c.hasEndedLocked() {
-		return c.end.at
+	if c.reportBuilder == nil {
+		return
 	}
-	c.end = announcedEnd{at: time.Now(), exchangeEvents: c.exchangeEventsLocked()}
-	if c.reportBuilder != nil {
-		c.withRecovery(func() { c.sender.Enqueue(c.newReportLocked(), c.limiter.Reserve(reportBytes)) })
-	}
-	return c.end.at
-}
-
-// hasEndedLocked reports whether an end was announced, and no exchange has followed. c.reportMu must be held.
-func (c *Capture) hasEndedLocked() bool {
-	return !c.end.at.IsZero() && c.end.exchangeEvents == c.exchangeEventsLocked()
-}
-
-// exchangeEventsLocked returns how many numbered events are not reports. c.reportMu must be held.
-func (c *Capture) exchangeEventsLocked() uint64 {
-	return c.sender.Stats().Numbered - c.reports.Load()
+	c.hasSentFinalReport = true
+	c.sender.Enqueue(c.newReportLocked(), c.limiter.Reserve(reportBytes))
 }
 
 // sendProbeReport sends an additional report as the small event that the sender asks for. After the final report, it
@@ -481,13 +468,13 @@ func (c *Capture) sendProbeReport() {
 
 // newReportLocked returns a report of the current statistics. c.reportMu must be held.
 func (c *Capture) newReportLocked() *event.Event {
+	c.reports.Add(1)
 	report := reportData{
 		Stats:                  c.sender.Stats(),
 		Unsplit:                c.recorder.UnsplitCounts(),
 		UnsplitSinceLastReport: c.recorder.TakeUnsplit(),
-		Final:                  c.hasEndedLocked(),
+		Final:                  c.hasSentFinalReport,
 	}
-	c.reports.Add(1)
 	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and booleans.
 	return c.reportBuilder.Report(data, uuid.NewString(), time.Now())
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// defaultDrainTimeout is how long after its final report the agent tries to deliver whatever is pending.
+	// defaultDrainTimeout is how long the agent tries to deliver whatever is pending.
 	defaultDrainTimeout = 30 * time.Second
 	// maxDrainDuration is how long it tries for the events of exchanges. It is Knative's default grace period.
 	maxDrainDuration = 5 * time.Minute
@@ -26,8 +26,8 @@ const (
 	drainLogInterval   = 10 * time.Second
 )
 
-// backlog is what a shutdown has left to deliver.
-type backlog struct {
+// pendingEvents is what a shutdown has left to deliver.
+type pendingEvents struct {
 	// exchangeEvents and reports count the pending events.
 	exchangeEvents, reports uint64
 	// sinkExists is delivery.SinkStatus.Exists.
@@ -42,7 +42,7 @@ type drainPolicy struct {
 }
 
 // isDone reports whether to stop waiting. It must be called repeatedly, at intervals well below finalReportTimeout.
-func (p *drainPolicy) isDone(now time.Time, pending backlog) bool {
+func (p *drainPolicy) isDone(now time.Time, pending pendingEvents) bool {
 	if pending.exchangeEvents == 0 && pending.reports == 0 {
 		return true
 	}
@@ -57,19 +57,19 @@ func (p *drainPolicy) isDone(now time.Time, pending backlog) bool {
 	return !now.Before(p.deadline)
 }
 
-// waitForDelivery blocks until drainPolicy or ctx ends the wait. endedAt is when the final report was due. The kubelet
-// may kill the process at any time, so the log says what that would lose.
-func (c *Capture) waitForDelivery(ctx context.Context, endedAt time.Time) {
+// waitForDelivery blocks until drainPolicy or ctx ends the wait. The kubelet may kill the process at any time, so the
+// log says what that would lose.
+func (c *Capture) waitForDelivery(ctx context.Context, timeoutStart time.Time) {
 	start := time.Now()
 	policy := drainPolicy{
-		deadline:    endedAt.Add(cmp.Or(c.env.DrainTimeout, defaultDrainTimeout)),
+		deadline:    timeoutStart.Add(cmp.Or(c.env.DrainTimeout, defaultDrainTimeout)),
 		maxDeadline: start.Add(maxDrainDuration),
 	}
 	nextLogAt := start.Add(firstDrainLogDelay)
 
 	PollUntil(ctx, func() bool {
 		now, stats, sink := time.Now(), c.sender.Stats(), c.sender.SinkStatus()
-		pending := backlog{
+		pending := pendingEvents{
 			exchangeEvents: stats.Pending - stats.PendingReports,
 			reports:        stats.PendingReports,
 			sinkExists:     sink.Exists,

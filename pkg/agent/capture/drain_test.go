@@ -12,31 +12,31 @@ import (
 
 func TestDrainPolicy(t *testing.T) {
 	var (
-		nothing       = backlog{sinkExists: true}
-		onlyReport    = backlog{reports: 1, sinkExists: true}
-		exchanges     = backlog{exchangeEvents: 2, reports: 1, sinkExists: true}
-		noSinkAtFirst = backlog{exchangeEvents: 2, reports: 1}
+		nothing       = pendingEvents{sinkExists: true}
+		onlyReport    = pendingEvents{reports: 1, sinkExists: true}
+		exchanges     = pendingEvents{exchangeEvents: 2, reports: 1, sinkExists: true}
+		noSinkAtFirst = pendingEvents{exchangeEvents: 2, reports: 1}
 	)
 	tests := []struct {
 		name string
-		// changes has the backlog from each of these seconds on.
-		changes     map[int]backlog
+		// changes has what is pending from each of these seconds on.
+		changes     map[int]pendingEvents
 		wantSeconds int
 	}{
-		{"nothing is pending", map[int]backlog{0: nothing}, 0},
-		{"only a report is pending", map[int]backlog{0: onlyReport}, 30},
-		{"the sink does not exist", map[int]backlog{0: noSinkAtFirst}, 30},
-		{"the sink stays down", map[int]backlog{0: exchanges}, 300},
-		{"the sink recovers", map[int]backlog{0: exchanges, 70: onlyReport, 71: nothing}, 71},
-		{"the sink recovers, but takes no report", map[int]backlog{0: exchanges, 70: onlyReport}, 74},
-		{"the sink takes only exchanges", map[int]backlog{0: exchanges, 3: onlyReport}, 30},
-		{"the sink appears", map[int]backlog{0: noSinkAtFirst, 29: exchanges, 100: nothing}, 100},
+		{"nothing is pending", map[int]pendingEvents{0: nothing}, 0},
+		{"only a report is pending", map[int]pendingEvents{0: onlyReport}, 30},
+		{"the sink does not exist", map[int]pendingEvents{0: noSinkAtFirst}, 30},
+		{"the sink stays down", map[int]pendingEvents{0: exchanges}, 300},
+		{"the sink recovers", map[int]pendingEvents{0: exchanges, 70: onlyReport, 71: nothing}, 71},
+		{"the sink recovers, but takes no report", map[int]pendingEvents{0: exchanges, 70: onlyReport}, 74},
+		{"the sink takes only exchanges", map[int]pendingEvents{0: exchanges, 3: onlyReport}, 30},
+		{"the sink appears", map[int]pendingEvents{0: noSinkAtFirst, 29: exchanges, 100: nothing}, 100},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			start := time.Unix(0, 0)
 			policy := drainPolicy{deadline: start.Add(defaultDrainTimeout), maxDeadline: start.Add(maxDrainDuration)}
-			var pending backlog
+			var pending pendingEvents
 			for second := 0; second <= test.wantSeconds; second++ {
 				if changed, ok := test.changes[second]; ok {
 					pending = changed
