@@ -27,7 +27,7 @@ const (
 const (
 	LostShed     = "shed"     // The backlog was nearly full, so the whole exchange was shed. Another one has its weight.
 	LostMemory   = "memory"   // There was no memory for the event, even without its body.
-	LostSpool    = "spool"    // The spool had shrunk, or a segment was corrupt or too large to load.
+	LostSpool    = "spool"    // A segment of the spool was corrupt or too large to load.
 	LostRejected = "rejected" // The sink responded with a permanent failure.
 	LostRetries  = "retries"  // Retries were exhausted, and no dead letter sink accepted the event.
 	LostSize     = "size"     // The event was too large for the sink, and the kserve profile cannot omit its body.

@@ -436,7 +436,7 @@ func (s *scheduler) takePendingAcks() []*spool.Segment {
 
 // startSpill removes a batch of events from the sink queue for writing to the spool. The caller must pass it to
 // finishSpill. The batch holds at most maxBytes of memory, unless it is a single event. On disk, it takes at most
-// freeBytes: a full spool would drop older events, whose exchanges may be half delivered and carry weight.
+// freeBytes. What a full spool cannot take stays in memory.
 //
 // Events are spilled if any has waited for spillAge, if memory is low, or at shutdown. Otherwise the batch is empty.
 func (s *scheduler) startSpill(now time.Time, isMemoryLow bool, maxBytes, freeBytes int64) []*entry {

@@ -29,8 +29,7 @@ const tempFileName = "unfinished"
 //	0000000000000002-17-5b9e44d1.events   newest segment
 //	unfinished                            temporary file
 //
-// The newest segment is read first, so that recent events do not wait behind the backlog of a long outage. When the
-// spool reaches its size limit, the oldest segments are dropped.
+// The newest segment is read first, so that recent events do not wait behind the backlog of a long outage.
 //
 // Methods block on disk I/O without a timeout. A Spool is not safe for concurrent use.
 type Spool struct {
@@ -85,9 +84,8 @@ func Open(directory string, maxBytes int64) (*Spool, error) {
 	return s, nil
 }
 
-// Write stores records in a new segment, and drops the oldest segments to make space for it. After it returns nil, the
-// records survive a crash of the process. The exception is a segment that is larger than the whole spool: its records
-// are counted as lost.
+// Write stores records in a new segment. After it returns nil, the records survive a crash of the process. It fails if
+// the segment is larger than FreeBytes.
 func (s *Spool) Write(records []Record) error {
 	tempPath := filepath.Join(s.directory, tempFileName)
 	segment, err := writeSegment(tempPath, s.nextSegmentID, records)
@@ -97,13 +95,9 @@ func (s *Spool) Write(records []Record) error {
 		return fmt.Errorf("write spool segment: %w", err)
 	}
 
-	if segment.diskUsage() > s.maxBytes {
-		s.stats.Lost += segment.eventCount
+	if segment.size > s.FreeBytes() {
 		_ = os.Remove(tempPath)
-		return nil
-	}
-	for s.stats.Bytes+segment.diskUsage() > s.maxBytes {
-		s.Drop(s.segments[0])
+		return fmt.Errorf("write spool segment of %d bytes: the spool is full", segment.size)
 	}
 
 	if err := os.Rename(tempPath, s.path(segment)); err != nil {
@@ -147,17 +141,15 @@ func (s *Spool) Ack(segment *Segment) {
 	}
 }
 
-// Drop removes a segment. Its events are counted as lost, unless they have been read.
+// Drop removes an unread segment, and counts its events as lost.
 func (s *Spool) Drop(segment *Segment) {
-	if !segment.wasRead {
-		s.stats.Unread -= segment.eventCount
-		s.stats.UnreadReports -= segment.reportCount
-		s.stats.Lost += segment.eventCount
-	}
+	s.stats.Unread -= segment.eventCount
+	s.stats.UnreadReports -= segment.reportCount
+	s.stats.Lost += segment.eventCount
 	s.remove(segment)
 }
 
-// FreeBytes returns how large a segment can be without displacing another.
+// FreeBytes returns how large the next segment can be. It may be negative if the limit has been lowered.
 func (s *Spool) FreeBytes() int64 {
 	return (s.maxBytes - s.stats.Bytes) / blockBytes * blockBytes
 }
@@ -182,11 +174,6 @@ func (s *Spool) add(segment *Segment) {
 
 func (s *Spool) remove(segment *Segment) {
 	index := slices.Index(s.segments, segment)
-	if index < 0 {
-		// Write has already dropped the segment to free space.
-		return
-	}
-
 	s.segments = slices.Delete(s.segments, index, index+1)
 	s.stats.Bytes -= segment.diskUsage()
 	_ = os.Remove(s.path(segment))

@@ -142,39 +142,18 @@ func TestOpenRecoversUnacknowledgedSegments(t *testing.T) {
 	}
 }
 
-func TestFullSpoolDropsOldestSegments(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for the race detector")
-	}
-	const maxBytes = 3 << 20
-	const eventCount = 4000
-
+func TestFullSpoolKeepsWhatItHas(t *testing.T) {
+	const maxBytes = 100_000
 	s := openSpool(t, t.TempDir(), maxBytes)
-	for first := uint64(0); first < eventCount; first += 4 {
-		writeSegment(t, s, first, first+1, first+2, first+3)
+	written := 0
+	for ; s.Write(newRecords(10_000, uint64(written))) == nil; written++ {
 		if got := s.Stats().Bytes; got > maxBytes {
 			t.Fatalf("got %d bytes on disk, want at most %d", got, maxBytes)
 		}
 	}
-	// An event that is larger than the spool is lost, and does not displace the others.
-	if err := s.Write(newRecords(maxBytes, 1)); err != nil {
-		t.Fatal(err)
-	}
 
-	stats := s.Stats()
-	if stats.Lost <= 1 {
-		t.Errorf("got %d lost events, want the oldest ones in addition to the oversized one", stats.Lost)
-	}
-	if got, want := stats.Lost+stats.Unread, uint64(eventCount+1); got != want {
-		t.Errorf("got %d lost or unread events, want %d", got, want)
-	}
-
-	sequences := readAllRecords(t, s)
-	if len(sequences) == 0 || len(sequences) != int(stats.Unread) {
-		t.Fatalf("got %d events, want %d and at least one", len(sequences), stats.Unread)
-	}
-	if got, want := slices.Min(sequences), eventCount-stats.Unread; got != want {
-		t.Errorf("got oldest sequence number %d, want %d", got, want)
+	if got := len(readAllRecords(t, s)); got == 0 || got != written || s.Stats().Lost != 0 {
+		t.Errorf("got %d events and %+v, want all %d that were written", got, s.Stats(), written)
 	}
 }
 
