@@ -308,18 +308,21 @@ func TestStreamedResponseBecomesAnExchange(t *testing.T) {
 
 func TestConnectionReuse(t *testing.T) {
 	for name, test := range map[string]struct {
+		status    int
 		header    http.Header
 		pause     time.Duration
 		wantDials int
 	}{
-		"back to back":          {nil, 0, 1},
-		"after a pause":         {nil, 2 * time.Second, 3},
-		"after an event stream": {http.Header{"Content-Type": {"text/event-stream; charset=utf-8"}}, 0, 3},
-		"closed by the server":  {http.Header{"Connection": {"close"}}, 0, 3},
+		"back to back":          {200, nil, 0, 1},
+		"after a pause":         {200, nil, 2 * time.Second, 3},
+		"after an event stream": {200, http.Header{"Content-Type": {"text/event-stream; charset=utf-8"}}, 0, 3},
+		"after an exception":    {500, nil, 0, 3},
+		"closed by the server":  {200, http.Header{"Connection": {"close"}}, 0, 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			replayer := newInMemoryReplayer(t, Options{}, func(w http.ResponseWriter, r *http.Request) {
 				maps.Copy(w.Header(), test.header)
+				w.WriteHeader(test.status)
 				echoRequest(w, r)
 			})
 			dials := 0
@@ -330,7 +333,8 @@ func TestConnectionReuse(t *testing.T) {
 				return dial(ctx, network, address)
 			}
 			for range 3 {
-				if failure := replayer.Send(t.Context(), newExchange("/", "1", "1")).Failure; failure != nil {
+				failure := replayer.Send(t.Context(), newExchange("/", "1", "1")).Failure
+				if failure != nil && test.status == http.StatusOK {
 					t.Errorf("%s: %v", name, failure)
 				}
 				time.Sleep(test.pause)

@@ -126,10 +126,11 @@ func (p *connectionPool) closeIdle() {
 	p.idle = nil
 }
 
-// allowsReuse is false after an event stream, because llama.cpp then closes the connection without announcing it.
+// allowsReuse is false after an event stream or an error, because llama.cpp and uvicorn then close the connection
+// without announcing it.
 func (r *response) allowsReuse() bool {
 	isEventStream := strings.HasPrefix(r.header.Get("Content-Type"), "text/event-stream")
-	return !isEventStream && r.status != http.StatusSwitchingProtocols
+	return !isEventStream && r.status/100 == 2
 }
 
 func exchangeOn(conn *http.ClientConn, request *http.Request, maxBytes int64) (*response, error) {
