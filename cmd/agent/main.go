@@ -91,8 +91,8 @@ func main() {
 	}
 }
 
-// tuneRuntime sets GOMEMLIMIT, GOMAXPROCS and the timer slack for a small sidecar container. The environment variables
-// take precedence.
+// tuneRuntime sets GOMEMLIMIT, GOMAXPROCS and the timer slack for a small sidecar container. For the first two, the
+// environment variables take precedence.
 func tuneRuntime() {
 	// FromCgroup fails if there is no cgroup, in which case there is no limit to apply.
 	if containerLimit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {

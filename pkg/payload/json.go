@@ -103,6 +103,7 @@ func setLabel(target *string, value gjson.Result) {
 // setID is setLabel for a field of an object that may be truncated. It ignores a part of an ID.
 func setID(target *string, object gjson.Result, name string) {
 	id := object.Get(name)
+	// In a whole object, at least a brace follows the ID.
 	isTruncated := strings.HasSuffix(strings.TrimRight(object.Raw, `"`), strings.TrimRight(id.Raw, `"`))
 	if !isTruncated {
 		setLabel(target, id)

@@ -241,7 +241,8 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 		return
 	}
 	rule := m.protocol.mergeRule(name)
-	isDelta = isDelta && rule != mergeWhole || rule == mergeDelta
+	continuesDelta := isDelta && rule != mergeWhole
+	isDelta = continuesDelta || rule == mergeDelta
 
 	switch {
 	case value.Type == gjson.String:
@@ -344,10 +345,14 @@ func (m *merger) extendArray(array *node, value gjson.Result) {
 	}
 	if count := len(array.items); count > 0 {
 		earlier := array.items[count-1].text()
-		if before, isSuffix := strings.CutSuffix(earlier, added); isSuffix && strings.HasSuffix(before, ",") {
+		before, isSuffix := strings.CutSuffix(earlier, added)
+		repeatsEarlier := isSuffix && strings.HasSuffix(before, ",")
+		after, isPrefix := strings.CutPrefix(added+",", earlier)
+		extendsEarlier := isPrefix && strings.HasPrefix(after, ",")
+		if repeatsEarlier {
 			return
 		}
-		if after, isPrefix := strings.CutPrefix(added+",", earlier); isPrefix && strings.HasPrefix(after, ",") {
+		if extendsEarlier {
 			added = strings.Trim(after, ",")
 		}
 	}

@@ -84,7 +84,8 @@ func main() {
 	flag.BoolVar(&opts.measureConnections, "connections", false,
 		"measure CPU time and memory for many exchanges on one connection; requires an idle machine")
 	sinkAddress := flag.String("sink", "", "internal: run as the sink process, on this host:port")
-	proxyAddress := flag.String("proxy", "", "internal: run as a bare proxy for the URL in the argument, on this host:port")
+	proxyAddress := flag.String("proxy", "",
+		"internal: run as a bare proxy for the URL in the argument, on this host:port")
 	flag.Parse()
 
 	if *sinkAddress != "" {

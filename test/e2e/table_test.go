@@ -109,7 +109,7 @@ func TestPodEndsWhileTableIsDown(t *testing.T) {
 	ns.kubectl("wait", "pods", "--selector=app=sidenote-table", "--for=delete", "--timeout=4m")
 	stopLoad := model.startLoad(2, 200*time.Millisecond)
 	defer stopLoad()
-	model.waitForAgent("50 exchanges to be pending", func(status admin.Status) bool { return status.Events.Pending >= 100 })
+	model.waitForAgent("100 pending events", func(status admin.Status) bool { return status.Events.Pending >= 100 })
 
 	pod := model.podName()
 	ns.kubectl("delete", "pod", pod, "--wait=false")

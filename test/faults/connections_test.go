@@ -66,8 +66,8 @@ func TestModelClosesConnectionUnannounced(t *testing.T) {
 	}
 }
 
-// TestRequestIsNeverSentTwice has a model that reads a request on a reused connection, and closes the connection without
-// a response. Go's http.Transport repeats such a request if it is a GET, or has an idempotency key and no body.
+// TestRequestIsNeverSentTwice has a model that reads a request on a reused connection, and closes it without a
+// response. Go's http.Transport repeats such a request if it is a GET, or has an idempotency key and no body.
 func TestRequestIsNeverSentTwice(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ method, body string }{

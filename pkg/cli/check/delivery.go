@@ -30,7 +30,7 @@ const (
 	staleErrorAge = 5 * time.Minute
 	// hangingAge is how long a sink must have kept an agent waiting to be worth a warning.
 	hangingAge = 10 * time.Second
-	// fullBufferPercent is the use of the event buffer at which bodies or events are about to be dropped.
+	// fullBufferPercent is the use of the event buffer at which bodies are about to be omitted.
 	fullBufferPercent = 90
 )
 

@@ -122,7 +122,8 @@ func TestShedEvents(t *testing.T) {
 	// Of the three gaps before this event, only one is shed.
 	addResponses(tt, at.Add(time.Second), agent+"10 sampledrate=2 shedevents=1 type=failure")
 	clitest.CheckResult(t, cli.Run(t, "usage --by service --from "+tt.URL), 0,
-		"~8        ~2 ", "shed 5 events", "too low. Events on these days, of all teams: 2 missing.", "Events known to be lost: 2")
+		"~8        ~2 ", "shed 5 events",
+		"too low. Events on these days, of all teams: 2 missing.", "Events known to be lost: 2")
 }
 
 func TestFlags(t *testing.T) {

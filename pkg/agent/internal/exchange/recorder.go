@@ -214,7 +214,7 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 
 	eventsReservation := r.limiter.Reserve(config.eventsBytes(info))
 	// A request that may turn out to be a health check has no weight, and would lose the weight of others.
-	if decision == logRequest && !r.admit(info, config.Mode, eventsReservation != nil) {
+	if decision == logRequest && !r.shouldRecord(info, config.Mode, eventsReservation != nil) {
 		eventsReservation.Release()
 		return nil
 	}

@@ -80,9 +80,9 @@ func (r *Recorder) IsShedding() bool {
 	return r.sender.Backlog() > shedBacklog
 }
 
-// admit decides whether an exchange is shed, and reports whether to record it. hasMemory says whether there is memory
-// for its events. An exchange that is shed but not sampled is recorded too, because only a failure leaves a gap.
-func (r *Recorder) admit(info *event.Exchange, mode agentconfig.Mode, hasMemory bool) bool {
+// shouldRecord admits or sheds an exchange. hasMemory says whether there is memory for its events. An exchange that is
+// shed but not sampled is still recorded, because only its failure would leave a gap.
+func (r *Recorder) shouldRecord(info *event.Exchange, mode agentconfig.Mode, hasMemory bool) bool {
 	if hasMemory && rand.Float64() < admittedShare(r.sender.Backlog()) {
 		r.shedWeights.passTo(info)
 		return true
@@ -93,7 +93,12 @@ func (r *Recorder) admit(info *event.Exchange, mode agentconfig.Mode, hasMemory 
 	if hasMemory && !info.Sampled {
 		return true
 	}
+	r.recordShedExchange(info, mode)
+	return false
+}
 
+// recordShedExchange counts each of the two events as filtered or as shed.
+func (r *Recorder) recordShedExchange(info *event.Exchange, mode agentconfig.Mode) {
 	switch {
 	case mode == agentconfig.ModeResponse:
 		r.sender.RecordFiltered(event.FilteredMode)
@@ -107,7 +112,6 @@ func (r *Recorder) admit(info *event.Exchange, mode agentconfig.Mode, hasMemory 
 	} else {
 		r.recordShedEvent()
 	}
-	return false
 }
 
 func (r *Recorder) recordShedEvent() {

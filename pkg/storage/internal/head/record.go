@@ -369,7 +369,8 @@ func (d *decoder) record() (r record) {
 
 	c := new(receipt)
 	var hasBodyLoss, hasShedEvents bool
-	d.flags(&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss, &hasShedEvents)
+	d.flags(
+		&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss, &hasShedEvents)
 	if hasBodyLoss {
 		c.bodyLoss = table.LossReason(strings.Clone(d.string()))
 	}
