@@ -325,7 +325,7 @@ spec:
                     type: object
                   sampling:
                     description: 'Sampling logs only a percentage of the exchanges
-                      (request/response pairs). Failures are always logged. Default:
+                      (request/response pairs). Failures bypass sampling. Default:
                       every exchange is logged.'
                     properties:
                       percent:
@@ -393,8 +393,8 @@ spec:
                   spool:
                     description: Spool adds a volume where the agent buffers events
                       while the sink is slow or unavailable. By default, events are
-                      buffered only in memory. When that memory is full, bodies are
-                      omitted first, and then events are dropped and counted as lost.
+                      buffered only in memory. When that memory is nearly full, new
+                      exchanges are shed and counted as lost.
                     properties:
                       sizeLimit:
                         anyOf:

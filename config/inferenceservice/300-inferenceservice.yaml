@@ -1150,7 +1150,7 @@ spec:
                         type: object
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
-                          (request/response pairs). Failures are always logged. Default:
+                          (request/response pairs). Failures bypass sampling. Default:
                           every exchange is logged.'
                         properties:
                           percent:
@@ -1219,9 +1219,8 @@ spec:
                       spool:
                         description: Spool adds a volume where the agent buffers events
                           while the sink is slow or unavailable. By default, events
-                          are buffered only in memory. When that memory is full, bodies
-                          are omitted first, and then events are dropped and counted
-                          as lost.
+                          are buffered only in memory. When that memory is nearly
+                          full, new exchanges are shed and counted as lost.
                         properties:
                           sizeLimit:
                             anyOf:
@@ -3764,7 +3763,7 @@ spec:
                         type: object
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
-                          (request/response pairs). Failures are always logged. Default:
+                          (request/response pairs). Failures bypass sampling. Default:
                           every exchange is logged.'
                         properties:
                           percent:
@@ -3833,9 +3832,8 @@ spec:
                       spool:
                         description: Spool adds a volume where the agent buffers events
                           while the sink is slow or unavailable. By default, events
-                          are buffered only in memory. When that memory is full, bodies
-                          are omitted first, and then events are dropped and counted
-                          as lost.
+                          are buffered only in memory. When that memory is nearly
+                          full, new exchanges are shed and counted as lost.
                         properties:
                           sizeLimit:
                             anyOf:
@@ -6046,7 +6044,7 @@ spec:
                         type: object
                       sampling:
                         description: 'Sampling logs only a percentage of the exchanges
-                          (request/response pairs). Failures are always logged. Default:
+                          (request/response pairs). Failures bypass sampling. Default:
                           every exchange is logged.'
                         properties:
                           percent:
@@ -6115,9 +6113,8 @@ spec:
                       spool:
                         description: Spool adds a volume where the agent buffers events
                           while the sink is slow or unavailable. By default, events
-                          are buffered only in memory. When that memory is full, bodies
-                          are omitted first, and then events are dropped and counted
-                          as lost.
+                          are buffered only in memory. When that memory is nearly
+                          full, new exchanges are shed and counted as lost.
                         properties:
                           sizeLimit:
                             anyOf:

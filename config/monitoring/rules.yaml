@@ -54,8 +54,8 @@ spec:
       annotations:
         summary: Event delivery from {{ $labels.namespace }}/{{ $labels.service }} is failing.
         description: >-
-          The sink has not accepted any events for {{ $value | humanizeDuration }}. Events are buffered, and will be
-          lost when the agent's memory or spool is full.
+          The sink has not accepted any events for {{ $value | humanizeDuration }}. Events are buffered, and
+          exchanges are shed once the agent's memory or spool is nearly full.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfailing
     - alert: SidenoteControlPlaneDown
       # Only components that were seen in the last day count, because not every cluster runs all of

@@ -33,7 +33,7 @@ func (r *Report) Warnings() []string {
 	switch c := r.Completeness; {
 	case c != nil && c.Shed > 0:
 		warn("Totals are estimates: %d of about %d requests were logged. Overloaded agents shed %s on these days, "+
-			"of all teams, which the estimates already include.",
+			"of all teams. The weights of logged requests already count them, unless those requests were erased.",
 			r.Total.Logged, r.Total.Requests, strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():
 		warn("Totals are estimates: sampling logged %d of about %d requests.", r.Total.Logged, r.Total.Requests)

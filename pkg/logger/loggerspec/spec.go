@@ -89,7 +89,7 @@ type EventSpec struct {
 	// +kubebuilder:validation:Enum=frames;merged
 	Streams agentconfig.Streams `json:"streams,omitempty"`
 	// Sampling logs only a percentage of the exchanges (request/response pairs).
-	// Failures are always logged. Default: every exchange is logged.
+	// Failures bypass sampling. Default: every exchange is logged.
 	// +optional
 	Sampling *Sampling `json:"sampling,omitempty"`
 }

@@ -273,7 +273,7 @@ func TestChartsSayWhatTheyLeaveOut(t *testing.T) {
 	prediction.SampledRate = new(int64(10))
 
 	charts := newClient(t, newStore(counted, uncounted, prediction)).get("/charts")
-	charts.assertContains("1 LLM request had no token counts", "Sampling is on for 1 request,")
+	charts.assertContains("1 LLM request had no token counts", "gave 1 request a weight")
 
 	charts = newClient(t, newStore(uncounted)).get("/charts")
 	assertEqual(t, "totals without counts", charts.findAll(`class="total">([^<]*)`), []string{"1", "Unknown"})

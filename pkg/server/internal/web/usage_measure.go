@@ -24,7 +24,7 @@ type usageMeasure struct {
 	isSum bool
 }
 
-// describe marks a sum that sampling has made an estimate.
+// describe marks a sum that sampling or shedding has made an estimate.
 func (m usageMeasure) describe(totals usage.Totals) string {
 	value, isKnown := m.value(totals)
 	switch {
