@@ -303,7 +303,7 @@ func IsReport(e *Event) bool {
 
 // CorrelationID returns the ID that both events of an exchange share. It is empty for a report.
 func CorrelationID(e *Event) string {
-	id, _ := e.Extensions()["correlationid"].(string)
+	id, _ := extensions(e)["correlationid"].(string)
 	return id
 }
 

@@ -81,6 +81,12 @@ func New(attributes []Attribute, dataContentType string, data []byte) *Event {
 	return e
 }
 
+// extensions returns the extensions of an event from New, which the caller must not modify. The SDK's Extensions copies
+// the map.
+func extensions(e *Event) map[string]any {
+	return e.Context.(*cloudevents.EventContextV1).Extensions
+}
+
 // optionalString returns nil for an empty string, which is how the SDK represents an absent attribute.
 func optionalString(value string) *string {
 	if value == "" {
@@ -110,7 +116,7 @@ func Attributes(e *Event) iter.Seq2[string, string] {
 			}
 		}
 
-		for name, value := range e.Extensions() {
+		for name, value := range extensions(e) {
 			// Format fails only for types that the SDK's SetExtension rejects.
 			formatted, _ := types.Format(value)
 			if !yield(name, formatted) {

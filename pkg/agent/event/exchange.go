@@ -254,7 +254,7 @@ func (x *Exchange) EventOverhead(body *Body) int64 {
 // BuiltEventOverhead is EventOverhead once the event exists. It is less if the body was not an LLM's after all.
 func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 	const laterExtensions = 1 // agentsequence
-	return Overhead(len(e.Extensions())+laterExtensions) + x.stringBytes()
+	return Overhead(len(extensions(e))+laterExtensions) + x.stringBytes()
 }
 
 func (x *Exchange) stringBytes() int64 {

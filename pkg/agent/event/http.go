@@ -119,10 +119,10 @@ func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
 	m.addHeader("Content-Type", structuredContentType)
 
 	// If the receiver is another model, its agent has to detect a loop without parsing the body.
-	if hops, ok := e.Extensions()[HopsAttribute].(string); ok {
+	if hops, ok := extensions(e)[HopsAttribute].(string); ok {
 		m.addHeader(HopsHeader, hops)
 	}
-	if chain, ok := e.Extensions()[ChainAttribute].(string); ok {
+	if chain, ok := extensions(e)[ChainAttribute].(string); ok {
 		m.addHeader(ChainHeader, chain)
 	}
 	return nil
