@@ -85,7 +85,6 @@ func startBareProxy(modelPort int, _ string) (*process, error) {
 		return nil, err
 	}
 	cmd := exec.Command(os.Args[0], "-proxy="+address, fmt.Sprintf("http://127.0.0.1:%d", modelPort))
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1") // As in Sidenote's agent. A second thread costs CPU time.
 	return startProcess(cmd, address)
 }
 
