@@ -35,8 +35,9 @@ const (
 	attemptBytes = 32 << 10
 	// attemptMemoryDivisor limits the attempts to one destination to half of the memory.
 	attemptMemoryDivisor = 2
-	// responseMemoryDivisor makes attempts leave 1/32 of the memory to the bodies of exchanges that have been admitted.
-	responseMemoryDivisor = 32
+	// responseMemoryDivisor makes attempts leave 1/20 of the memory to the bodies of exchanges that have been admitted.
+	// With less, hardly any exchange is admitted while the concurrency grows. With more, it cannot reach its maximum.
+	responseMemoryDivisor = 20
 )
 
 // entry is an event in memory with its delivery state.
