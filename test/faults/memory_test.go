@@ -183,8 +183,8 @@ func sendLongURLs(h *harness, _ *rand.Rand) {
 	h.clients.sendBatch(32, 70, smallUnary().withPath("/"+strings.Repeat("a", 50_000)))
 }
 
-// sendGzipBodies fills the buffer with compressed bodies, which need additional memory to decompress. They must leave
-// enough space for events without a body, so that no event is lost.
+// sendGzipBodies fills the buffer with compressed bodies, which need additional memory to decompress. Exchanges are
+// then shed, but none that was admitted may lose an event.
 func sendGzipBodies(h *harness, rng *rand.Rand) {
 	var body bytes.Buffer
 	writer := gzip.NewWriter(&body)
@@ -194,8 +194,8 @@ func sendGzipBodies(h *harness, rng *rand.Rand) {
 	_ = writer.Close()
 
 	sendEchoBatch(h, 8, 40, "gzip", body.Bytes())
-	if lost := h.fullStatus().Events.Lost; len(lost) > 0 {
-		h.t.Errorf("got lost events %v, want none", lost)
+	if lost := h.fullStatus().Events.Lost; len(lost) != 1 || lost["shed"] == 0 {
+		h.t.Errorf("got lost events %v, want only shed ones", lost)
 	}
 }
 
