@@ -275,7 +275,8 @@ func (s *Sender) tick() {
 		requestProbe()
 	}
 	if unloggedShed > 0 {
-		s.logger.Warn("shedding exchanges because the sink is down or too slow", zap.Uint64("events", unloggedShed))
+		s.logger.Warn("shedding exchanges because the sink is down or too slow; "+
+			"repair or speed up the sink, or use sampling", zap.Uint64("events", unloggedShed))
 	}
 }
 

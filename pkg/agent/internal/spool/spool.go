@@ -97,7 +97,7 @@ func (s *Spool) Write(records []Record) error {
 
 	if segment.size > s.FreeBytes() {
 		_ = os.Remove(tempPath)
-		return fmt.Errorf("write spool segment of %d bytes: the spool is full", segment.size)
+		return fmt.Errorf("write spool segment of %d bytes: the spool is full: raise its size limit", segment.size)
 	}
 
 	if err := os.Rename(tempPath, s.path(segment)); err != nil {
