@@ -39,12 +39,12 @@ const (
 	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy
 	// might still forward a request.
 	quietPeriod = 500 * time.Millisecond
-	// directQuietPeriod replaces quietPeriod if the port is open to other hosts, but not in a pod.
+	// directQuietPeriod applies outside a pod. It and the next two replace quietPeriod if other hosts can connect.
 	directQuietPeriod = 5 * time.Second
-	// podQuietPeriod replaces it in a pod, whose clients keep sending requests until they learn that it is terminating.
+	// podQuietPeriod applies in a pod, whose clients keep sending requests until they learn that it is terminating.
 	// It is shorter than the default grace period, or a model server that ignores SIGTERM would cost the final report.
 	podQuietPeriod = 25 * time.Second
-	// queueProxyQuietPeriod replaces it on Knative. queue-proxy forwards until it has had no request for 30s
+	// queueProxyQuietPeriod applies on Knative. queue-proxy forwards until it has had no request for 30s
 	// (drainSleepDuration in Knative 1.23).
 	queueProxyQuietPeriod = 32 * time.Second
 	// modelCheckInterval is how often a draining agent checks whether the model server has exited.
@@ -238,7 +238,7 @@ func (a *Agent) Run(ctx context.Context) error {
 }
 
 // waitAndStopProxy blocks until a shutdown is requested, and then until the in-flight requests have finished or were
-// aborted. idleFor is how long it has waited in vain for a further request. It returns an error if the proxy fails
+// aborted. idleFor is how long the port stayed open after the last request. It returns an error if the proxy fails
 // before the shutdown is requested.
 func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) (idleFor time.Duration, err error) {
 	// StopServing cancels only the wait for requests, not the event delivery.
@@ -397,7 +397,7 @@ func (a *Agent) dialModel(ctx context.Context) error {
 }
 
 // serveLastRequests blocks for as long as a request may still be forwarded to the agent, or until ctx is done. It
-// returns when the last request ended, or when it was called if none has since.
+// returns the start of the final period without requests.
 func (a *Agent) serveLastRequests(ctx context.Context) (idleSince time.Time) {
 	if a.config.ListensOnLoopback() {
 		// Knative's preStop hook has delayed SIGTERM until queue-proxy was drained.
@@ -436,8 +436,8 @@ func (a *Agent) waitForModelExit(ctx context.Context) {
 	}
 }
 
-// waitForQuietPeriod blocks until no request has been in flight for a whole period, or ctx is done. It returns since
-// when none has.
+// waitForQuietPeriod blocks until no request has been in flight for a whole period, or ctx is done. It returns the
+// start of the final period without requests.
 func (a *Agent) waitForQuietPeriod(ctx context.Context, period time.Duration) (idleSince time.Time) {
 	idleSince = time.Now()
 	lastTotal := a.proxy.TotalRequests()

@@ -36,7 +36,7 @@ const (
 	// attemptMemoryDivisor limits the attempts to one destination to half of the memory.
 	attemptMemoryDivisor = 2
 	// responseMemoryDivisor makes attempts leave 1/20 of the memory to the bodies of exchanges that have been admitted.
-	// With less, hardly any exchange is admitted while the concurrency grows. With more, it cannot reach its maximum.
+	// With 1/32, hardly any exchange was admitted while the concurrency grew.
 	responseMemoryDivisor = 20
 )
 
