@@ -37,10 +37,12 @@ type overloadRun struct {
 	// turns has an element for each event that the sink may accept. It is closed to end the overload.
 	turns    chan struct{}
 	requests atomic.Int64
+	// firstKind is the kind of the first event of a sampled exchange.
+	firstKind string
 }
 
 func newOverloadRun(t *testing.T, model http.Handler, opts ...option) *overloadRun {
-	run := &overloadRun{turns: make(chan struct{}, 1<<16)}
+	run := &overloadRun{turns: make(chan struct{}, 1<<16), firstKind: "request"}
 	sink := agenttest.NewSink(t)
 	sink.SetResponder(func(_ agenttest.Attempt, _ http.ResponseWriter, r *http.Request) {
 		select {
@@ -86,7 +88,8 @@ func (r *overloadRun) finish() (weights, counts map[string]int, shedEvents int) 
 		before := len(r.Sink.Events())
 		r.send()
 		r.WaitIdle()
-		return slices.ContainsFunc(r.Sink.Events()[before:], func(e agenttest.Event) bool { return e.Kind() == "request" })
+		isFirstKind := func(e agenttest.Event) bool { return e.Kind() == r.firstKind }
+		return slices.ContainsFunc(r.Sink.Events()[before:], isFirstKind)
 	})
 	status := r.WaitIdle()
 	agenttest.Eventually(r.t, "the log tells of the overload", func() bool {
@@ -142,6 +145,23 @@ func TestOverload(t *testing.T) {
 			}
 			if omitted := run.Status().Omitted; len(omitted) > 0 {
 				t.Errorf("got events without a body: %v", omitted)
+			}
+		})
+	}
+}
+
+// With one event for each exchange, that event carries shedevents, and a shed exchange leaves only one gap.
+func TestOverloadWithMode(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"request", "response"} {
+		t.Run(mode, func(t *testing.T) {
+			run := newOverloadRun(t, agenttest.Echo(), withSettings("mode: "+mode))
+			run.firstKind = mode
+			run.overload()
+			weights, counts, shedEvents := run.finish()
+
+			if want := int(run.requests.Load()); weights[mode] != want || counts[mode]+shedEvents != want {
+				t.Errorf("got the weights %v, the events %v and %d gaps, want %d requests", weights, counts, shedEvents, want)
 			}
 		})
 	}
