@@ -113,6 +113,8 @@ func (h *harness) waitsPastDrainTimeout() bool {
 func testShutdownOutlastsOutage(t *testing.T, opt option) {
 	h := newHarness(t, opt)
 	h.verifyDeliveryWorks()
+	// The sink has an event before the agent has its acknowledgment. Until then, the event would stay pending.
+	h.WaitIdle()
 	h.network.setMode(networkRefuse)
 	h.clients.sendBatch(2, 10, smallUnary())
 
