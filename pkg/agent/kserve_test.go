@@ -138,7 +138,7 @@ func TestKServeProfile(t *testing.T) {
 	model := http.NewServeMux()
 	model.Handle(irisPath, respondWith(http.StatusOK, contentTypeJSON, responseBody))
 	model.Handle("/error", respondWith(http.StatusInternalServerError, contentTypeText, "no"))
-	model.Handle("/stream", respondWith(http.StatusOK, contentTypeSSE, "data: {}\n\n"))
+	model.Handle("/accepted", respondWith(http.StatusAccepted, contentTypeJSON, `{"job": 1}`))
 	model.Handle("/large", respondWith(http.StatusOK, contentTypeJSON, jsonString(2000)))
 	h := newHarness(t,
 		agenttest.WithModel(model),
@@ -205,7 +205,7 @@ func TestKServeProfile(t *testing.T) {
 
 	// Events that these subscribers cannot read are filtered. Each request below has one of its two events
 	// filtered.
-	for _, path := range []string{"/error", "/stream", "/large"} {
+	for _, path := range []string{"/error", "/accepted", "/large"} {
 		h.Do(http.MethodPost, path, header, strings.NewReader(requestBody))
 	}
 	h.Do(http.MethodPost, irisPath, http.Header{"Content-Encoding": {"compress"}}, strings.NewReader(requestBody))
@@ -214,6 +214,51 @@ func TestKServeProfile(t *testing.T) {
 	}
 	if got := len(sink.requests()); got != 8 {
 		t.Errorf("got %d events in total, want 8", got)
+	}
+}
+
+// KServe's logger sends the body of every 200 as it is, so the agent neither merges nor judges a stream.
+func TestKServeProfileStreams(t *testing.T) {
+	complete := agenttest.ChatStream(3).Body()
+	tests := map[string]string{
+		"complete":         complete,
+		"with an error":    `data: {"error":{"type":"server_error","message":"out of memory"}}` + "\n\n",
+		"without its end":  strings.SplitAfter(complete, "\n\n")[0],
+		"of another shape": "data: 1\n\n",
+	}
+	for name, stream := range tests {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t,
+				agenttest.WithModel(respondWith(http.StatusOK, contentTypeSSE, stream)),
+				agenttest.WithSettings("profile: kserve"),
+			)
+			h.Post(chatPath, `{"model":"m","messages":[],"stream":true}`)
+			h.WaitIdle()
+
+			events := h.Sink.Events()
+			if len(events) != 2 || events[0].ID() != events[1].ID() {
+				t.Fatalf("got the events %v, want two with one ID", events)
+			}
+			isStream := func(e agenttest.Event) bool {
+				return e.Type() == "org.kubeflow.serving.inference.response" && string(e.Data()) == stream
+			}
+			if !slices.ContainsFunc(events, isStream) {
+				t.Errorf("got the events %v, want a response with the data %q", events, stream)
+			}
+		})
+	}
+}
+
+func TestKServeProfileLosesBodiesWithoutMemory(t *testing.T) {
+	h := newHarness(t,
+		agenttest.WithModel(agenttest.Echo("Content-Type")),
+		agenttest.WithSettings("profile: kserve"),
+		agenttest.WithArgs("--buffer-bytes=65536"),
+	)
+	h.Post("/", jsonString(100_000))
+
+	if stats := h.WaitIdle().Events; stats.Lost["memory"] != 2 || len(stats.Filtered) > 0 || stats.Sent > 0 {
+		t.Errorf("got stats %+v, want 2 events lost for memory, and no others", stats)
 	}
 }
 
@@ -261,9 +306,8 @@ func TestKServeLoggerCompatibility(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			sink := newRawSink(t)
 			model := agenttest.Serve(t, respondWith(test.modelStatus, contentTypeJSON, responseBody))
-			// The URL fragment #kserve selects the event format of KServe's logger.
 			args := []string{
-				"--log-url", cmp.Or(test.logURL, sink.url+"#kserve"),
+				"--log-url", cmp.Or(test.logURL, sink.url),
 				"--log-mode", "all",
 				"--inference-service", "mymodel",
 				"--namespace", "default",

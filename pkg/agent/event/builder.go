@@ -116,12 +116,12 @@ func sessionHeaders(settings agentconfig.Settings) []metadata.SessionHeader {
 	})
 }
 
-// Request builds the request event. If the event is nil, reason is one of the Filtered* reasons. Otherwise it is the
-// Omitted* reason if the body was omitted, and empty if not.
+// Request builds the request event. If the event is nil, reason is LostMemory or one of the Filtered* reasons.
+// Otherwise it is the Omitted* reason if the body was omitted, and empty if not.
 func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason string) {
 	c := b.decodeRequest(exchange, body)
 	if b.usesKServeProfile() && c.omittedReason != "" {
-		return nil, FilteredProfile
+		return nil, kserveDropReason(c.omittedReason)
 	}
 
 	var attributes []Attribute
@@ -152,9 +152,11 @@ func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, re
 
 	kind := kindResponse
 	sampledRate := exchange.SampledRate
-	isFailure := !c.isComplete || c.decoded.ErrorType != "" || response.hasErrorStatus()
+	// KServe's logger does not read bodies, so an error in the body of a 200 is a response like any other.
+	hasErrorInBody := c.decoded.ErrorType != "" && !b.usesKServeProfile()
+	isFailure := !c.isComplete || hasErrorInBody || response.hasErrorStatus()
 	switch {
-	case isFailure && b.usesKServeProfile():
+	case b.usesKServeProfile() && (isFailure || response.Status > http.StatusOK):
 		return nil, FilteredProfile
 	case isFailure:
 		kind = kindFailure
@@ -162,8 +164,8 @@ func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, re
 		sampledRate = exchange.failureRate()
 	case !exchange.Sampled:
 		return nil, FilteredSampling
-	case b.usesKServeProfile() && (c.omittedReason != "" || c.isStream):
-		return nil, FilteredProfile
+	case b.usesKServeProfile() && c.omittedReason != "":
+		return nil, kserveDropReason(c.omittedReason)
 	}
 
 	attributes := responseAttributes(exchange, response, &c.decoded)

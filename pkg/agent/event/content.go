@@ -31,7 +31,6 @@ type content struct {
 
 	// isComplete is true if the body was not interrupted, or is usable although it was.
 	isComplete bool
-	isStream   bool
 	// decoded is what the body says about itself.
 	decoded payload.Metadata
 	// stream has decoded the response, and may have its merged form. It is nil if that was done in one piece.
@@ -64,7 +63,6 @@ func (b *Builder) decodeResponse(exchange *Exchange, response *Response) content
 	data, contentType, err := response.decode(b.settings.MaxPayloadBytes)
 	c := content{data: data, contentType: contentType}
 	b.readResponseMetadata(exchange, response, &c, err)
-	c.isStream = c.decoded.IsStream || response.IsEventStream()
 	c.classify(&response.Body, err)
 	return c
 }

@@ -30,6 +30,16 @@ func hasKServeProfile(e *Event) bool {
 	return strings.HasPrefix(e.Type(), kserveTypePrefix)
 }
 
+// kserveDropReason returns why there is no event for a body that is omitted. Subscribers of KServe's logger expect
+// every event to have its body. Only a lack of memory is a loss: the other reasons follow from the settings or the
+// request.
+func kserveDropReason(omittedReason string) string {
+	if omittedReason == OmittedMemory {
+		return LostMemory
+	}
+	return FilteredProfile
+}
+
 // appendKServeAttributes appends the extensions that only KServe's logger has.
 func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Exchange, timestamp string) []Attribute {
 	headers := make(map[string][]string)

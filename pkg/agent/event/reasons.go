@@ -26,7 +26,7 @@ const (
 // Reasons why an event was lost. A lost event leaves a gap in agentsequence.
 const (
 	LostShed     = "shed"     // The backlog was nearly full, so the whole exchange was shed. Another one has its weight.
-	LostMemory   = "memory"   // There was no memory for the event, even without its body.
+	LostMemory   = "memory"   // There was no memory for the event without its body, or with it in the kserve profile.
 	LostSpool    = "spool"    // A segment of the spool was corrupt or too large to load.
 	LostRejected = "rejected" // The sink responded with a permanent failure.
 	LostRetries  = "retries"  // Retries were exhausted, and no dead letter sink accepted the event.

@@ -337,7 +337,11 @@ func (r *Recorder) process(job *eventJob) {
 	e, reason := job.buildEvent()
 	if e == nil {
 		job.reservation.Release()
-		r.sender.RecordFiltered(reason)
+		if reason == event.LostMemory {
+			r.sender.RecordLost(reason)
+		} else {
+			r.sender.RecordFiltered(reason)
+		}
 		return
 	}
 	if job.info.IsShed {
@@ -398,8 +402,7 @@ func (r *Recorder) untrackConnection(c *connection) {
 	delete(r.connections, c)
 }
 
-// buildEvent builds the job's event. If the event is nil, reason is why it was filtered. Otherwise reason is why its
-// body was omitted, or empty.
+// buildEvent builds the job's event. The results are as for event.Builder.Request.
 func (j *eventJob) buildEvent() (e *event.Event, reason string) {
 	if j.response != nil {
 		return j.builder.Response(j.info, j.response)
