@@ -397,7 +397,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 		result = okf("logs %s", describeSettings(settings.Mode, settings.Payload,
 			slices.Concat(settings.Metadata, settings.Headers)))
 	}
-	result.Message += describeSelection(m.Settings)
+	result.Message += describeEvents(m.Settings)
 	return result
 }
 
@@ -430,9 +430,13 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 		"NetworkPolicies. The agent's log has the error:\n%s", m.controller, s.systemNamespace(), readLog)
 }
 
-// describeSelection returns a suffix such as "; samples 10%", or "" if every request is logged.
-func describeSelection(settings agentconfig.Settings) string {
-	description := ""
+// describeEvents returns a suffix with the format of the events and the requests that get none, such as
+// "; Sidenote's format; samples 10%".
+func describeEvents(settings agentconfig.Settings) string {
+	description := "; Sidenote's format"
+	if settings.Profile == agentconfig.ProfileKServe {
+		description = "; KServe's format"
+	}
 	if percent := settings.Sampling.Percent; percent > 0 && percent < 100 {
 		description += fmt.Sprintf("; samples %g%%", percent)
 	}

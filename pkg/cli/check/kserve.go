@@ -224,6 +224,10 @@ func (m *kserveModel) resolve(s *Snapshot) {
 
 	m.Settings = m.config.SettingsFor("", nil)
 	m.Logger = "the InferenceService"
+	m.formatRemedy = "Append #sidenote to the logger's url."
+	if m.running.Annotations[kserveURLKey] == "" {
+		m.formatRemedy = "Append #sidenote to the defaultUrl in " + kserveConfigName + "."
+	}
 	m.rules = []rule{
 		{step: StepLogger, run: m.checkLogger},
 		{step: StepAgent, run: m.checkAgent},
@@ -289,9 +293,11 @@ func (m *kserveModel) checkLogger(s *Snapshot, _ *Model) []Result {
 
 	if !hasOwnURL && m.kserve.err == nil {
 		next, _ := loggerspec.ParseArguments(m.predictArguments(s))
-		if m.running != m.template && m.template.Annotations[kserveURLKey] == "" && next.Settings.Sink.URL != sinkURL {
+		usesDefault := m.running != m.template && m.template.Annotations[kserveURLKey] == ""
+		hasChanged := next.Settings.Sink.URL != sinkURL || next.Settings.Profile != m.config.Settings.Profile
+		if usesDefault && hasChanged {
 			return []Result{
-				warningf("the pod is older than the defaultUrl in %s, and has another sink", kserveConfigName).
+				warningf("the pod is older than the defaultUrl in %s, and has another sink or format", kserveConfigName).
 					withRemedy("%s", restartRemedy(s)),
 			}
 		}

@@ -372,7 +372,7 @@ func (m *llmModel) checkSettings(s *Snapshot, _ *Model) []Result {
 		}
 	}
 
-	description := m.describeExpected() + describeSelection(m.Settings)
+	description := m.describeExpected() + describeEvents(m.Settings)
 	if len(reported) == 0 {
 		return []Result{infof("should log %s", description)}
 	}

@@ -50,6 +50,8 @@ type Model struct {
 
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
 	rules []rule
+	// formatRemedy says how to switch to Sidenote's format, if the logger has no field profile.
+	formatRemedy string
 	// controller is the Deployment of the control plane that serves the model, if there is one.
 	controller string
 	// truncated are the types of the controller's conditions that omit problems, which may be this model's.

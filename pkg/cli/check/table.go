@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
@@ -221,6 +222,11 @@ func checkTable(s *Snapshot, m *Model, server *tableServer) []Result {
 	}
 	if hasFailure(results) {
 		return results
+	}
+	if m.Settings.Profile == agentconfig.ProfileKServe {
+		remedy := cmp.Or(m.formatRemedy, "Remove profile: kserve from "+m.Logger+".")
+		result := warningf("%s gets KServe's format, so it sees no failed requests and no lost events", name)
+		results = append(results, result.withRemedy("%s Every subscriber of the sink gets the new format.", remedy))
 	}
 
 	metrics := server.objects.TableMetrics[server.Name]

@@ -51,7 +51,7 @@ spec:
   - name: queue-proxy
   - name: agent
     image: your.registry/sidenote-agent:latest
-    args: [--log-url, "http://sidenote-table.{namespace}", --source-uri, "", --log-mode, all, --inference-service, iris,
+    args: [--log-url, "http://sidenote-table.{namespace}#sidenote", --source-uri, "", --log-mode, all, --inference-service, iris,
       --namespace, demo, --endpoint, "", --component, predictor, --metadata-annotations, team=risk,
       --logger-tls-skip-verify, "false", --component-port, "8080"]
 status:
