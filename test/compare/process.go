@@ -105,7 +105,7 @@ func startAgent(binary string, modelPort int, sinkAddress string) (*process, err
 func agentArgs(agentPort, modelPort int, sinkAddress string) []string {
 	return []string{
 		"--port", strconv.Itoa(agentPort),
-		"--log-url", "http://" + sinkAddress,
+		"--log-url", "http://" + sinkAddress + "#sidenote", // KServe's agent ignores the fragment.
 		"--source-uri", "",
 		"--log-mode", "all",
 		"--inference-service", "iris",

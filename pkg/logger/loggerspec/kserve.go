@@ -126,8 +126,8 @@ func (p *kserveParser) parseProxyConfig() agentconfig.Config {
 
 // parseSettings builds a logger from the flags and resolves it with the default policy.
 func (p *kserveParser) parseSettings() agentconfig.Settings {
-	// KServe has no field for the profile, so users put it in the URL fragment ("#kserve"), which is never sent to the
-	// sink.
+	// KServe has no field for the profile, so users put it in the URL fragment ("#sidenote"), which is never sent to
+	// the sink.
 	logURL := strings.ReplaceAll(p.flags["log-url"], "{namespace}", p.flags["namespace"])
 	sinkURL, fragment, _ := strings.Cut(logURL, "#")
 	annotations := parseKServeAnnotations(p.flags["metadata-annotations"])
@@ -151,7 +151,7 @@ func (p *kserveParser) parseSettings() agentconfig.Settings {
 	}
 	if settings == nil {
 		// The agent must proxy requests even with an invalid logger. Omit the bodies to be safe.
-		settings = &agentconfig.Settings{Payload: agentconfig.PayloadNone}
+		settings = &agentconfig.Settings{Payload: agentconfig.PayloadNone, Profile: spec.Profile}
 	}
 
 	settings.Sink = agentconfig.Destination{URL: sinkURL, SkipVerify: p.flags["logger-tls-skip-verify"] == "true"}
@@ -181,15 +181,17 @@ func (p *kserveParser) parseMode() agentconfig.Mode {
 	}
 }
 
+// parseProfile defaults to KServe's format, because replacing the image affects every model in the cluster, and
+// their subscribers were written for KServe's logger.
 func (p *kserveParser) parseProfile(fragment string) agentconfig.Profile {
 	switch agentconfig.Profile(fragment) {
-	case "", agentconfig.ProfileSidenote:
-		return agentconfig.ProfileSidenote
-	case agentconfig.ProfileKServe:
+	case "", agentconfig.ProfileKServe:
 		return agentconfig.ProfileKServe
-	default:
-		p.report("log-url", errors.New("invalid profile in the URL fragment: must be #sidenote or #kserve"))
+	case agentconfig.ProfileSidenote:
 		return agentconfig.ProfileSidenote
+	default:
+		p.report("log-url", errors.New("invalid profile in the URL fragment: must be #sidenote or #kserve; using #kserve"))
+		return agentconfig.ProfileKServe
 	}
 }
 

@@ -75,7 +75,11 @@ func TestParseKServeArguments(t *testing.T) {
 		},
 		"default profile": {
 			args:       kserveArgs(),
-			wantConfig: "profile=sidenote",
+			wantConfig: "profile=kserve",
+		},
+		"sidenote profile": {
+			args:       kserveArgs("--log-url", "http://table.{namespace}#sidenote"),
+			wantConfig: "sink=http://table.ml profile=sidenote",
 		},
 		"kserve profile": {
 			args:       kserveArgs("--log-url", "http://old.ml#kserve"),
@@ -83,7 +87,7 @@ func TestParseKServeArguments(t *testing.T) {
 		},
 		"unknown profile": {
 			args:        kserveArgs("--log-url", "http://old.ml#other"),
-			wantConfig:  "sink=http://old.ml profile=sidenote",
+			wantConfig:  "sink=http://old.ml profile=kserve",
 			wantProblem: "log-url",
 		},
 		"TLS verification enabled": {
