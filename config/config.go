@@ -10,7 +10,7 @@ import _ "embed"
 
 // The CustomResourceDefinitions, as YAML.
 var (
-	//go:embed inferenceservice/300-inferenceservice.yaml
+	//go:embed 300-inferenceservice.yaml
 	InferenceService []byte
 	//go:embed 300-loggerbinding.yaml
 	LoggerBinding []byte

@@ -26,18 +26,16 @@ import (
 	"knative.dev/pkg/configmap"
 )
 
-// readManifests returns all objects of the core and InferenceService manifests.
+// readManifests returns all objects that "ko apply -f config" installs.
 func readManifests(t *testing.T) []*unstructured.Unstructured {
 	t.Helper()
+	files, err := filepath.Glob("*.yaml")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("got the manifests %v and the error %v, want at least one file", files, err)
+	}
 	var objects []*unstructured.Unstructured
-	for _, pattern := range []string{"*.yaml", "inferenceservice/*.yaml"} {
-		files, err := filepath.Glob(pattern)
-		if err != nil || len(files) == 0 {
-			t.Fatalf("Glob(%q) = %v, %v, want at least one file", pattern, files, err)
-		}
-		for _, file := range files {
-			objects = append(objects, readManifest(t, file)...)
-		}
+	for _, file := range files {
+		objects = append(objects, readManifest(t, file)...)
 	}
 	return objects
 }

@@ -83,7 +83,7 @@ install_sidenote() {
   log_step 'Installing Sidenote (the first image build takes a minute or two)'
   # The images get the same names as in the manifests that the tests of the installation pages apply.
   # Otherwise those tests would restart the control plane under the other tests.
-  VERSION=devel run_quietly ko apply --sbom=none --base-import-paths --tags=devel -f config/ -f config/inferenceservice
+  VERSION=devel run_quietly ko apply --sbom=none --base-import-paths --tags=devel -f config
 
   local deployment
   for deployment in controller inferenceservice-controller webhook; do

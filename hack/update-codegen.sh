@@ -37,7 +37,7 @@ echo "Generating CRDs"
 crd_directory=$(mktemp -d)
 trap 'rm -r "${crd_directory}"' EXIT
 go tool controller-gen crd:generateEmbeddedObjectMeta=false paths="./pkg/apis/..." output:crd:dir="${crd_directory}"
-for file in inferenceservice/300-inferenceservice 300-loggerbinding 300-clusterloggerbinding; do
+for file in 300-inferenceservice 300-loggerbinding 300-clusterloggerbinding; do
   go run ./hack/schema <"${crd_directory}"/*_"${file##*-}s.yaml" >"config/${file}.yaml"
 done
 

@@ -25,7 +25,7 @@ func renderInferenceServiceFields(out *bytes.Buffer) error {
 		"This page describes Sidenote's InferenceService, not KServe's. A binding's `logger` has the same fields. " +
 		"`kubectl explain inferenceservice.spec.predictor.logger` shows the same descriptions. " +
 		"`spec.predictor` also accepts the Pod fields that Knative Serving supports.\n\n")
-	return renderCRD(out, "config/inferenceservice/300-inferenceservice.yaml", "spec.transformer", "spec.explainer")
+	return renderCRD(out, "config/300-inferenceservice.yaml", "spec.transformer", "spec.explainer")
 }
 
 func renderBindingFields(out *bytes.Buffer) error {

@@ -8,6 +8,7 @@
 #   ./hack/release/manifests.sh dist
 
 set -o errexit -o nounset -o pipefail
+shopt -s extglob
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source hack/environment.sh
@@ -30,8 +31,10 @@ write_manifest() {
     sed "s|app.kubernetes.io/version: devel|app.kubernetes.io/version: $VERSION|" >"$file"
 }
 
-write_manifest release config
-for component in inferenceservice llminferenceservice monitoring table; do
+# KServe's users need no second InferenceService, so its files are released apart from the rest.
+write_manifest release config/!(*inferenceservice*).yaml
+write_manifest inferenceservice config/*inferenceservice*.yaml
+for component in llminferenceservice monitoring table; do
   write_manifest "$component" "config/$component"
 done
 write_manifest table-direct config/table/table.yaml config/table-direct

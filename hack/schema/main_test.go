@@ -17,7 +17,7 @@ import (
 
 // These tests check the generated CRDs that are committed to the repository.
 const (
-	inferenceServiceCRDFile = "../../config/inferenceservice/300-inferenceservice.yaml"
+	inferenceServiceCRDFile = "../../config/300-inferenceservice.yaml"
 	loggerBindingCRDFile    = "../../config/300-loggerbinding.yaml"
 )
 

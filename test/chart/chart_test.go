@@ -35,16 +35,23 @@ var (
 	documentSeparator = regexp.MustCompile(`(?m)^---$`)
 )
 
-// releaseManifests concatenates the manifests of a subdirectory of config/ and resolves their images, as
+// releaseManifests concatenates the manifests of a release file, such as "table", and resolves their images, as
 // hack/release/manifests.sh does.
-func releaseManifests(t *testing.T, dir string) string {
+func releaseManifests(t *testing.T, name string) string {
 	t.Helper()
+	dir := name
+	if name == "release" || name == "inferenceservice" {
+		dir = "."
+	}
 	files, err := filepath.Glob(filepath.Join("../../config", dir, "*.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if dir == "table-direct" {
+	files = slices.DeleteFunc(files, func(file string) bool {
+		return strings.Contains(file, "inferenceservice") != (name == "inferenceservice")
+	})
+	if name == "table-direct" {
 		files = append(files, "../../config/table/table.yaml")
 	}
 
@@ -117,14 +124,9 @@ func renderWith(t *testing.T, render renderFunc, name, namespace, valuesYAML str
 		t.Fatalf("load chart %s: %v", name, err)
 	}
 
-	configDirs := map[string]string{
-		"manifests/release.yaml":          ".",
-		"manifests/inferenceservice.yaml": "inferenceservice",
-		"manifests/table.yaml":            "table",
-		"manifests/table-direct.yaml":     "table-direct",
-	}
-	for file, dir := range configDirs {
-		chart.Files = append(chart.Files, &common.File{Name: file, Data: []byte(releaseManifests(t, dir))})
+	for _, file := range []string{"release", "inferenceservice", "table", "table-direct"} {
+		data := []byte(releaseManifests(t, file))
+		chart.Files = append(chart.Files, &common.File{Name: "manifests/" + file + ".yaml", Data: data})
 	}
 
 	userValues, err := common.ReadValues([]byte(valuesYAML))
@@ -167,12 +169,12 @@ func TestChartMatchesRelease(t *testing.T) {
 	}{
 		{
 			name:          "default values",
-			wantManifests: releaseManifests(t, "."),
+			wantManifests: releaseManifests(t, "release"),
 		},
 		{
 			name:          "with InferenceService",
 			values:        "inferenceService: true",
-			wantManifests: releaseManifests(t, ".") + "\n---\n" + releaseManifests(t, "inferenceservice"),
+			wantManifests: releaseManifests(t, "release") + "\n---\n" + releaseManifests(t, "inferenceservice"),
 		},
 	}
 	for _, tc := range tests {

@@ -121,7 +121,6 @@ func (c *testCluster) installManifests() {
 		eventingConfig+"/roles/addressable-resolvers-clusterrole.yaml",
 
 		repoRoot+"/config/*.yaml",
-		repoRoot+"/config/inferenceservice/*.yaml",
 
 		servingConfig+"/webhooks/*.yaml",
 	)

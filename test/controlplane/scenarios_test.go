@@ -601,7 +601,7 @@ func testUninstall(t *testing.T, tn *tenant) {
 	tn.deployWithAgent()
 
 	err := tn.cluster.runKubectl(t, clusterAdmin, metav1.NamespaceNone, "",
-		"delete", "--wait=false", "-f", repoRoot+"/config", "-f", repoRoot+"/config/inferenceservice")
+		"delete", "--wait=false", "-f", repoRoot+"/config")
 	if err != nil {
 		t.Fatal(err)
 	}
