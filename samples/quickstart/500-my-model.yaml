@@ -20,3 +20,9 @@ spec:
     containers:
       - image: ko://github.com/sidenote-dev/sidenote/test/test_images/model
         ports: [{containerPort: 8080}]
+        # Knative warns of a container without these restrictions.
+        securityContext:
+          runAsNonRoot: true
+          allowPrivilegeEscalation: false
+          capabilities: {drop: [ALL]}
+          seccompProfile: {type: RuntimeDefault}

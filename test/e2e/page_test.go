@@ -182,10 +182,8 @@ func newPageShell(t *testing.T, filesDir string) *pageShell {
 	files := map[string]string{
 		"go":      missingTool,
 		"ko":      missingTool,
+		".curlrc": curlConfig(),
 		"exports": fmt.Sprintf(`export CURL_HOME=%[1]q PATH=%[1]q:"$PATH"`, dir),
-	}
-	if ingress, err := url.Parse(os.Getenv("SIDENOTE_INGRESS")); err == nil && ingress.Host != "" {
-		files[".curlrc"] = fmt.Sprintf("noproxy = \"*\"\nconnect-to = \":80:%s\"\n", ingress.Host)
 	}
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700); err != nil {
@@ -193,6 +191,15 @@ func newPageShell(t *testing.T, filesDir string) *pageShell {
 		}
 	}
 	return &pageShell{t: t, dir: dir}
+}
+
+// curlConfig returns a .curlrc that sends requests for models to SIDENOTE_INGRESS, if that variable is set.
+func curlConfig() string {
+	ingress, err := url.Parse(os.Getenv("SIDENOTE_INGRESS"))
+	if err != nil || ingress.Host == "" {
+		return ""
+	}
+	return fmt.Sprintf("noproxy = \"*\"\nconnect-to = \":80:%s\"\n", ingress.Host)
 }
 
 // run runs a step, and compares its standard output with the page.

@@ -24,7 +24,7 @@ func TestInQueueProxy(t *testing.T) {
 	ns.overrideAgentImage("registry.example.com/absent")
 
 	tests := map[string]func(*testing.T){
-		"README example":  TestReadmeExample,
+		"routing":         TestRoutingByAnnotation,
 		"event contract":  TestEventContract,
 		"gRPC":            TestGRPC,
 		"transformer":     TestTransformer,

@@ -39,9 +39,9 @@ const (
 	h2cPort = "ports: [{name: h2c, containerPort: 8080}]"
 )
 
-// TestReadmeExample runs the example from the README: the annotations team and owner become event attributes, and
-// Triggers filter on the team.
-func TestReadmeExample(t *testing.T) {
+// TestRoutingByAnnotation verifies that only the listed annotations become attributes, and that only the model's team
+// gets its events.
+func TestRoutingByAnnotation(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
 	ns.createBroker()
