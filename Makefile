@@ -150,6 +150,10 @@ vulncheck: ## Run govulncheck on the shipped modules. VULNDB=latest uses the new
 e2e: ## Run the end-to-end tests, or only the ones in TESTS, such as TESTS='TestGRPC TestCanary'.
 	@./hack/e2e.sh -skip='^TestCheckSpeed$$' -run='$(subst $$ ^,$$|^,$(TESTS:%=^%$$))'
 
+.PHONY: conformance
+conformance: ## Test the event contract on your cluster, with the Sidenote that is installed there.
+	@./hack/conformance.sh
+
 .PHONY: e2e-kserve-page
 e2e-kserve-page: ## Follow the installation page for KServe, without Sidenote's control plane.
 	@./hack/e2e-kserve-page.sh

@@ -30,6 +30,7 @@ const repoRoot = "../.."
 // the scripts.
 var notInCI = map[string]string{
 	"lint":           "make verify runs it",
+	"conformance":    "make e2e runs its test",
 	"codegen":        "writes files, which make verify compares",
 	"screenshots":    "writes files",
 	"release":        "make e2e-release runs it",

@@ -19,6 +19,9 @@ import (
 
 // TestEventContract runs the conformance suite through a Broker and a Trigger. It skips the steps that need their own
 // agent settings. test/conformance runs those.
+//
+// make conformance runs this test on a user's cluster. So it must change nothing outside its namespace, and it uses a
+// LoggerBinding, because the InferenceService CRD is optional.
 func TestEventContract(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
@@ -32,11 +35,22 @@ func TestEventContract(t *testing.T) {
 		annotationKeys = append(annotationKeys, key)
 		annotations = append(annotations, fmt.Sprintf("%s: '%s'", key, value))
 	}
-	model := ns.deployInferenceService(inferenceServiceOptions{
-		name:        "conformance",
-		annotations: strings.Join(annotations, ", "),
-		predictor:   "minReplicas: 1, logger: {metadataAnnotations: [" + strings.Join(annotationKeys, ", ") + "]}",
+	ns.apply(fmt.Sprintf(`
+apiVersion: bindings.sidenote.dev/v1alpha1
+kind: LoggerBinding
+metadata: {name: conformance}
+spec:
+  subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}
+  logger: {metadataAnnotations: [%s]}
+`, strings.Join(annotationKeys, ", ")))
+	// Once the binding is Ready, the webhook has seen it too.
+	ns.waitForReady("loggerbinding/conformance")
+	model := ns.applyKnativeService(knativeServiceOptions{
+		name:                "conformance",
+		annotations:         strings.Join(annotations, ", "),
+		templateAnnotations: minScaleOne,
 	})
+	model.waitUntilServing()
 	env := clusterEnvironment{model: model}
 	env.waitForTriggers(1)
 

@@ -65,7 +65,9 @@ func newTestNamespace(t *testing.T) *testNamespace {
 // reserveNamespace names a namespace that the caller creates. It is deleted after the test, unless the test fails.
 func reserveNamespace(t *testing.T) *testNamespace {
 	t.Helper()
-	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
+	// Without the variable, kubectl's default context could be a cluster that matters.
+	rules := &clientcmd.ClientConfigLoadingRules{Precedence: filepath.SplitList(os.Getenv("KUBECONFIG"))}
+	config, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, nil).ClientConfig()
 	if err != nil {
 		t.Fatalf("load kubeconfig: %v", err)
 	}
@@ -102,19 +104,21 @@ func runCommand(stdin, program string, args ...string) (string, error) {
 	return string(stdout), err
 }
 
-// buildTestImages builds and pushes the images in test/test_images, once per process. It returns their references by
-// directory name.
-var buildTestImages = sync.OnceValues(func() (map[string]string, error) {
-	refs := make(map[string]string)
-	for _, name := range []string{"model", "transformer", "event-display", "recorder", "crash"} {
+// testImageBuilders builds and pushes an image of test/test_images, by directory name, at most once per process.
+var testImageBuilders = map[string]func() (ref string, err error){
+	"crash":         newImageBuilder("crash"),
+	"event-display": newImageBuilder("event-display"),
+	"model":         newImageBuilder("model"),
+	"recorder":      newImageBuilder("recorder"),
+	"transformer":   newImageBuilder("transformer"),
+}
+
+func newImageBuilder(name string) func() (string, error) {
+	return sync.OnceValues(func() (string, error) {
 		ref, err := runCommand("", "ko", "build", "--sbom=none", "-B", "./test/test_images/"+name)
-		if err != nil {
-			return nil, err
-		}
-		refs[name] = strings.TrimSpace(ref)
-	}
-	return refs, nil
-})
+		return strings.TrimSpace(ref), err
+	})
+}
 
 // buildManifests writes the manifests of this checkout as a release has them, once per process, and returns their
 // directory.
@@ -139,18 +143,20 @@ func (ns *testNamespace) applyManifest(name string) {
 // imageRef returns the reference of the image that is built from test/test_images/<name>.
 func (ns *testNamespace) imageRef(name string) string {
 	ns.t.Helper()
-	refs, err := buildTestImages()
+	ref, err := testImageBuilders[name]()
 	if err != nil {
 		ns.t.Fatal(err)
 	}
-	return refs[name]
+	return ref
 }
 
 // apply applies YAML manifests to the namespace, after resolving short image names such as ko://model.
 func (ns *testNamespace) apply(manifests string) {
 	ns.t.Helper()
-	for _, name := range []string{"model", "transformer", "event-display", "recorder"} {
-		manifests = strings.ReplaceAll(manifests, "ko://"+name, ns.imageRef(name))
+	for name := range testImageBuilders {
+		if strings.Contains(manifests, "ko://"+name) {
+			manifests = strings.ReplaceAll(manifests, "ko://"+name, ns.imageRef(name))
+		}
 	}
 	ns.runKubectl(manifests, "--namespace="+ns.name, "apply", "-f", "-")
 }
