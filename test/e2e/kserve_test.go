@@ -119,7 +119,7 @@ func TestKServeAgentImage(t *testing.T) {
 
 	deploy := func(name, deploymentMode string) *testModel {
 		annotations := `team: ai-platform, note: '"a", b=c', serving.kserve.io/deploymentMode: ` + deploymentMode
-		logger := `logger: {mode: all, url: "http://all.` + ns.name + `", metadataAnnotations: [team, note]}`
+		logger := `logger: {mode: all, url: "http://all.` + ns.name + `#sidenote", metadataAnnotations: [team, note]}`
 		return ns.applyKServeInferenceService(name, annotations, "predictor: {"+customContainers+", "+logger+"}")
 	}
 
