@@ -204,6 +204,11 @@ down: ## Stop that cluster. Its binaries are kept.
 bench: ## Measure throughput, long connections, overload, CPU, latency and memory. BASELINE_AGENT=PATH adds another build.
 	@go run ./test/compare -throughput -connections -overload -cost -baseline-agent='$(BASELINE_AGENT)'
 
+.PHONY: bench-delay
+bench-delay: ## Measure an event's delay against an API call for each event, and KServe's agent (KSERVE_AGENT=PATH).
+	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build
+	go -C test/compare test -tags=e2e -count=1 -timeout=30m -kserve-agent='$(abspath $(KSERVE_AGENT))'
+
 .PHONY: bench-table
 bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 519b0297. Needs 4 GB.
 	go run ./test/tablebench

@@ -36,6 +36,7 @@ var notInCI = map[string]string{
 	"release":        "make e2e-release runs it",
 	"manifests":      "make e2e-release runs it",
 	"bench":          "only measures",
+	"bench-delay":    "only measures",
 	"bench-drift":    "only measures",
 	"bench-phoenix":  "only measures",
 	"bench-table":    "only measures",

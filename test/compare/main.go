@@ -15,7 +15,9 @@ SPDX-License-Identifier: Apache-2.0
 //
 // With -baseline-agent, an earlier build of Sidenote's agent takes turns with the current one in the first three.
 //
-// Run it from the repository root. It reads /proc, so it requires Linux.
+// TestEventDelay, which "make bench-delay" runs, is a test because it needs the fixture of package apiserver.
+//
+// Run the program from the repository root. It reads /proc, so it requires Linux.
 package main
 
 import (
