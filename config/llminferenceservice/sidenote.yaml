@@ -7,10 +7,9 @@
 apiVersion: serving.kserve.io/v1alpha2
 kind: LLMInferenceServiceConfig
 metadata:
+  # Apply this config in KServe's namespace, which differs between platforms. There it is available
+  # to all namespaces. In any other, it is available only to the models there.
   name: sidenote
-  # In KServe's namespace, this config is available to all namespaces. In any other, it is available
-  # only to the models there.
-  namespace: kserve
 spec:
   template:
     containers:

@@ -16,8 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-const kserveNamespace = "kserve"
-
 var kserveInferenceServiceGVR = schema.GroupVersionResource{
 	Group:    "serving.kserve.io",
 	Version:  "v1beta1",

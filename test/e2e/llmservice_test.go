@@ -40,7 +40,11 @@ func TestLLMServiceFaults(t *testing.T) {
 	if _, err := runCommand("", "go", "build", "-o", cli, "./cmd/sidenote"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := runCommand("", "ko", "apply", "--sbom=none", "-f", "config/llminferenceservice"); err != nil {
+	config, err := runCommand("", "ko", "resolve", "--sbom=none", "-f", "config/llminferenceservice")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := runCommand(config, "kubectl", "--namespace="+kserveNamespace, "apply", "-f", "-"); err != nil {
 		t.Fatal(err)
 	}
 	ns.apply(`

@@ -39,6 +39,7 @@ import (
 const (
 	repoRoot        = "../.."
 	systemNamespace = "sidenote-system"
+	kserveNamespace = "kserve"
 
 	pollInterval = 500 * time.Millisecond
 	pollTimeout  = 4 * time.Minute

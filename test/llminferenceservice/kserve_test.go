@@ -59,6 +59,7 @@ metadata: {name: my-llm, namespace: `+serviceNamespace+`, uid: "1", annotations:
 spec: `+opts.spec))
 	sidenoteConfig := decodeYAML[v1alpha2.LLMInferenceServiceConfig](t,
 		readFile(t, "../../config/llminferenceservice/sidenote.yaml"))
+	sidenoteConfig.Namespace = kserveNamespace
 
 	kserveDir := downloadKServe(t, opts.kserveVersion)
 	kserveConfig := loadKServeConfig(t, kserveDir, opts.enableTLS)

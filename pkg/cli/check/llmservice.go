@@ -189,7 +189,7 @@ func (m *llmModel) condition(conditionType string) *Condition {
 
 // checkConfig decides whether the model names the config, and whether KServe has merged it.
 func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
-	const applyConfig = "kubectl apply -f llminferenceservice.yaml"
+	applyConfig := "kubectl -n " + readKServeConfig(s).namespace + " apply -f llminferenceservice.yaml"
 	isConfig := func(ref loggerspec.ObjectReference) bool { return ref.Name == llmConfigName }
 	isNamed := m.service != nil && slices.ContainsFunc(m.service.Spec.BaseRefs, isConfig)
 	merged := m.condition("PresetsCombined")
