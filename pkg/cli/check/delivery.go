@@ -216,19 +216,25 @@ func isUnreachable(failure egress.Failure) bool {
 func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog string) string {
 	sink := s.sinkDestination(m)
 	broker := s.findBroker(sink)
+	server := s.findTable(sink)
 	isDenied := failure.Status == http.StatusUnauthorized || failure.Status == http.StatusForbidden
 
 	switch {
 	case isDenied && broker != nil:
 		return deniedByBrokerRemedy(s, broker, failure)
-	case isDenied && s.findTable(sink) != nil:
-		return "Append the path of this namespace's route to the sink's URL, or allow the sender with --sender."
+	case isDenied && server != nil && server.hasAuthorizedAll():
+		return "The table server has counted no refusal, so look for a proxy that denies the request." +
+			meshRemedy(failure, server.Namespace)
+	case isDenied && server != nil:
+		return "Append the path of this namespace's route to the sink's URL, or allow the sender with --sender." +
+			meshRemedy(failure, server.Namespace)
 	case isDenied:
-		return "Let " + s.describe(sink) + " accept events from the model's pods. Its log should say why it does not."
+		return "Let " + s.describe(sink) + " accept events from the model's pods. Its log should say why it does not." +
+			meshRemedy(failure, "the sink's namespace")
 	case mayBePassedOn(failure) && broker.isInMemory():
 		return "This Broker fails if a subscriber does. After a fix, this error can take a minute to clear. " +
-			"Check that no NetworkPolicy blocks the way to the Broker or to the subscribers, and read their logs." +
-			subscriberLogs(s, m)
+			"Check that no NetworkPolicy or AuthorizationPolicy blocks the way to the Broker or to the subscribers, " +
+			"and read their logs." + subscriberLogs(s, m)
 	case failure.Status == http.StatusNotFound, failure.Status == http.StatusMethodNotAllowed:
 		return "Correct the path of the sink in " + m.Logger + "."
 	case failure.Status == http.StatusRequestEntityTooLarge:
@@ -247,6 +253,15 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	default:
 		return "Check that the sink listens on this port, and that no NetworkPolicy blocks the way."
 	}
+}
+
+// meshRemedy returns a sentence to append to a remedy if Istio could have caused the failure, or else "".
+func meshRemedy(failure egress.Failure, sinkNamespace string) string {
+	if failure.Status != http.StatusForbidden {
+		return ""
+	}
+	return " With Istio, the model's pods must be in the mesh, and an AuthorizationPolicy in " + sinkNamespace +
+		" must allow them."
 }
 
 // subscriberLogs returns a line with a command for each of the first subscribers that get the model's events.
@@ -290,7 +305,8 @@ func isHanging(status *admin.Status) bool {
 
 func deniedByBrokerRemedy(s *Snapshot, broker *Broker, failure egress.Failure) string {
 	if broker.Status.Address.Audience == "" {
-		return "The Broker requires no token, so look for a proxy or a service mesh that denies the request."
+		return "The Broker requires no token, so look for a proxy that denies the request." +
+			meshRemedy(failure, "the namespace of the Broker's ingress")
 	}
 	if failure.Status == http.StatusUnauthorized {
 		return "The Broker requires an OIDC token. Name it as the sink by reference, and create a Revision, " +

@@ -76,6 +76,12 @@ func hasLabels(actual, selector map[string]string) bool {
 
 func (t *tableServer) isReady() bool { return t.Status.ReadyReplicas > 0 }
 
+// hasAuthorizedAll reports whether the table server is known to have answered no event with 401 or 403.
+func (t *tableServer) hasAuthorizedAll() bool {
+	metrics := t.objects.TableMetrics[t.Name]
+	return metrics != nil && metrics.Err == nil && metrics.Value.total("events_unauthorized_total") == 0
+}
+
 // receiverStatus is the status of a step that leaves the diagnosis to the table's step.
 func (t *tableServer) receiverStatus() Status {
 	if t.isReady() {
