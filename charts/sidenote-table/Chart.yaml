@@ -5,4 +5,3 @@ home: https://github.com/sidenote-dev/sidenote
 # The release script sets the version.
 version: 0.0.0
 appVersion: devel
-kubeVersion: ">=1.34.0-0"

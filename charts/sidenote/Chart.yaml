@@ -5,4 +5,5 @@ home: https://github.com/sidenote-dev/sidenote
 # The release script sets the version.
 version: 0.0.0
 appVersion: devel
-kubeVersion: ">=1.34.0-0"
+# ValidatingAdmissionPolicy needs 1.30. Before 1.34, also set the value kubernetesMinVersion.
+kubeVersion: ">=1.30.0-0"

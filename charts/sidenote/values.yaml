@@ -1,6 +1,10 @@
 # Whether to install Sidenote's own InferenceService CRD and controller. Not needed with KServe.
 inferenceService: false
 
+# The oldest Kubernetes version on which the controllers and the webhook start, such as 1.33.0. It
+# sets KUBERNETES_MIN_VERSION. By default, Knative's libraries demand 1.34.0.
+kubernetesMinVersion: ""
+
 # The repository to pull the images from if you have mirrored them, such as your.registry/sidenote.
 repository: ""
 

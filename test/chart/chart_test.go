@@ -134,7 +134,8 @@ func renderWith(t *testing.T, render renderFunc, name, namespace, valuesYAML str
 		t.Fatalf("parse values: %v", err)
 	}
 	release := common.ReleaseOptions{Name: "sidenote", Namespace: namespace}
-	values, err := util.ToRenderValues(chart, userValues, release, nil)
+	capabilities := &common.Capabilities{KubeVersion: common.KubeVersion{Version: "v1.35.6"}}
+	values, err := util.ToRenderValues(chart, userValues, release, capabilities)
 	if err != nil {
 		return "", err
 	}

@@ -1,6 +1,11 @@
 {{- /*
 The chart bundles the unmodified release manifests in its manifests directory. This template applies the values to them.
 */}}
+{{- /* The pods would exit at startup. */}}
+{{- $minVersion := .Values.kubernetesMinVersion | default "1.34.0" }}
+{{- if not (semverCompare (printf ">=%s-0" $minVersion) .Capabilities.KubeVersion.Version) }}
+{{- fail (printf "Kubernetes %s is older than %s: set kubernetesMinVersion to the cluster's version, such as 1.33.0" .Capabilities.KubeVersion.Version $minVersion) }}
+{{- end }}
 {{- $manifests := $.Files.Get "manifests/release.yaml" }}
 {{- if .Values.inferenceService }}
 {{- $manifests = printf "%s\n---\n%s" $manifests ($.Files.Get "manifests/inferenceservice.yaml") }}
@@ -28,6 +33,9 @@ The chart bundles the unmodified release manifests in its manifests directory. T
 {{- with $.Values.affinity }}{{ $_ := set $pod "affinity" (merge (deepCopy .) (get $pod "affinity" | default dict)) }}{{ end }}
 {{- with get $.Values.replicas $name }}{{ $_ := set $object.spec "replicas" . }}{{ end }}
 {{- $container := first $pod.containers }}
+{{- with $.Values.kubernetesMinVersion }}
+{{- $_ := set $container "env" (append $container.env (dict "name" "KUBERNETES_MIN_VERSION" "value" .)) }}
+{{- end }}
 {{- $resources := get $.Values.resources $name | default dict }}
 {{- $_ := mergeOverwrite $container.resources $resources }}
 {{- $memory := dig "limits" "memory" "" $resources }}

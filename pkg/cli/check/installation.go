@@ -33,8 +33,9 @@ const (
 	// llmController is the value of nameLabelKey on the Deployment and the pods of llmProject.
 	llmController = "llmisvc-controller-manager"
 
-	// minKubernetes is the oldest version on which the control plane starts.
-	minKubernetes = "1.34"
+	// minKubernetes is the oldest version on which the control plane starts, unless it has minKubernetesVariable.
+	minKubernetes         = "1.34"
+	minKubernetesVariable = "KUBERNETES_MIN_VERSION"
 	// maxListedNames is the number of models that a remedy suggests.
 	maxListedNames = 5
 )
@@ -103,9 +104,13 @@ func checkKubernetes(s *Snapshot) Result {
 	}
 	name := s.Version.Value.GitVersion
 	parsed, err := version.ParseGeneric(name)
-	if err == nil && parsed.LessThan(version.MustParseGeneric(minKubernetes)) && s.serves(bindings.GroupName) {
-		return warningf("Kubernetes %s is too old for the control plane", name).
-			withRemedy("Upgrade to %s or later.", minKubernetes)
+	isOld := err == nil && parsed.LessThan(version.MustParseGeneric(minKubernetes))
+	// A controller that has started shows that its minimum has been lowered.
+	controller := s.component(bindingController)
+	if isOld && controller != nil && controller.Status.ReadyReplicas == 0 {
+		return warningf("Kubernetes %s may be too old for the control plane", name).
+			withRemedy("Upgrade to %s or later. From 1.30 on, you can instead set %s in its Deployments, "+
+				"or the chart's value kubernetesMinVersion.", minKubernetes, minKubernetesVariable)
 	}
 	return okf("Kubernetes %s", name)
 }

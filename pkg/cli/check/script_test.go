@@ -44,6 +44,7 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	patch KIND NAME        merge the input into an object
 //	delete KIND NAME       delete an object
 //	copy NAME COUNT        copy every object whose name starts with NAME, as NAME1, NAME2 and so on
+//	version VERSION        set the version of Kubernetes
 //	uninstall GROUP...     remove API groups
 //	forbid RESOURCE...     deny reading resources, such as pods or pods/portforward
 //	role view|edit         give the user only this role in the namespace demo
@@ -76,6 +77,8 @@ func TestScripts(t *testing.T) {
 				count, err := strconv.Atoi(args[1])
 				mustSucceed(t, err)
 				cluster.copy(t, args[0], count)
+			case "version":
+				cluster.version = args[0]
 			case "uninstall":
 				cluster.uninstalled = append(cluster.uninstalled, args...)
 			case "forbid":
@@ -159,6 +162,7 @@ type scriptedCluster struct {
 	objects map[string][]byte
 	// responses has the answers of pods by the start of their name, port and path.
 	responses   map[[3]string]string
+	version     string
 	uninstalled []string
 	forbidden   []string
 	isTenant    bool
@@ -168,6 +172,7 @@ type scriptedCluster struct {
 
 func newScriptedCluster(t *testing.T, files ...string) *scriptedCluster {
 	c := &scriptedCluster{objects: make(map[string][]byte), responses: make(map[[3]string]string)}
+	c.version = "v1.35.6"
 	for _, file := range files {
 		documents, err := os.ReadFile("testdata/objects/" + file + ".yaml")
 		mustSucceed(t, err)
@@ -252,7 +257,7 @@ func (c *scriptedCluster) Get(ctx context.Context, apiPath string, query url.Val
 func (c *scriptedCluster) get(apiPath string, query url.Values) ([]byte, error) {
 	switch apiPath {
 	case "/version":
-		return []byte(`{"gitVersion": "v1.35.6"}`), nil
+		return json.Marshal(map[string]string{"gitVersion": c.version})
 	case "/apis":
 		var list metav1.APIGroupList
 		for _, group := range []string{
