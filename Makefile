@@ -155,7 +155,7 @@ conformance: ## Test the event contract on your cluster, with the Sidenote that 
 	@./hack/conformance.sh
 
 .PHONY: e2e-kserve-page
-e2e-kserve-page: ## Follow the installation page for KServe, without Sidenote's control plane.
+e2e-kserve-page: ## Follow the installation pages for KServe and Kubeflow, without Sidenote's control plane.
 	@./hack/e2e-kserve-page.sh
 
 .PHONY: e2e-kserve

@@ -9,31 +9,58 @@ package e2e
 
 import (
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 func TestKServePage(t *testing.T) {
+	testPreflight(t, "docs/install/kserve.md")
 	runKServePage(t, "docs/install/kserve.md")
+}
+
+// TestKServePageOnKubeflow follows the page for Kubeflow. The cluster has neither Kubeflow nor Istio, so a namespace
+// with a profile's Pod Security level stands for the profile.
+func TestKServePageOnKubeflow(t *testing.T) {
+	const createProfile = "   ```sh\n" +
+		"   kubectl create namespace team-a\n" +
+		"   kubectl label namespace team-a pod-security.kubernetes.io/enforce=baseline\n" +
+		"   ```\n"
+	const reference = "1. Take steps 1 to 3 of "
+	kserveSteps, _, _ := strings.Cut(readPage(t, "docs/install/kserve.md"), "\n4. ")
+
+	address, err := freeport.Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, port, err := net.SplitHostPort(address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	runKServePage(t, "docs/install/kubeflow.md", reference, kserveSteps+createProfile+reference, "8000", port)
 }
 
 // runKServePage runs a page that replaces the image of KServe's agent, and restores the image after the test. That is
 // cluster-wide configuration, so the test must not run in parallel.
-func runKServePage(t *testing.T, path string) {
+func runKServePage(t *testing.T, path string, replacements ...string) {
 	t.Helper()
 	cluster := &testNamespace{t: t}
 	cluster.preserveConfig(kserveNamespace, "inferenceservice-config", "agent")
-	t.Run("preflight", func(t *testing.T) { testPreflight(t, path) })
-	runPage(t, path)
+	runPage(t, path, replacements...)
 }
 
 // testPreflight runs the first commands of a page, which must list exactly the models that would lose a feature.
 func testPreflight(t *testing.T, path string) {
+	t.Helper()
 	ns := reserveNamespace(t)
 	ns.kubectl("create", "namespace", ns.name)
-	// The images do not exist, because no pod has to run.
+	// Their pods would take the CPU that the page needs.
+	defer ns.kubectl("delete", "inferenceservices.serving.kserve.io", "--all")
+	// The image does not exist, because no pod has to run.
 	const containers = `containers: [{name: kserve-container, image: "registry.invalid/none@sha256:%064d"}]`
 	predictors := map[string]string{
 		"plain":   "",
