@@ -53,7 +53,7 @@ const MaxEventBytes = 32 << 20
 
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
 const (
-	// OmittedSize is the only reason for which another delivery of the same event can have the body.
+	// OmittedSize is the only reason for which another delivery of the same event can have the omitted body.
 	OmittedSize = "size"
 	// OmittedRedaction means that the event had a body, which could not be redacted.
 	OmittedRedaction = "redaction"

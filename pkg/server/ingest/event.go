@@ -44,6 +44,12 @@ func parseKind(eventType string) (table.EventKind, bool) {
 	return "", false
 }
 
+// isEchoedReport reports whether a report lacks its data without a reason, as only a subscriber's echo does. Storing it
+// would make the original a duplicate.
+func isEchoedReport(report *cloudevents.Event) bool {
+	return len(report.Data()) == 0 && newAttributes(report).text("omitted") == ""
+}
+
 // convertEvent maps the attributes and the data of a CloudEvent to columns. An invalid attribute counts as absent.
 func convertEvent(cloudEvent *cloudevents.Event, kind table.EventKind, now, latest time.Time) *table.Event {
 	event := &table.Event{Kind: kind}

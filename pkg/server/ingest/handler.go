@@ -154,7 +154,7 @@ func (h *Handler) store(ctx context.Context, sender grant, cloudEvent *cloudeven
 		return h.storeScore(ctx, sender, cloudEvent)
 	}
 	kind, isKnown := parseKind(cloudEvent.Type())
-	if !isKnown {
+	if !isKnown || kind == table.KindReport && isEchoedReport(cloudEvent) {
 		h.metrics.ignored.Inc()
 		return nil
 	}

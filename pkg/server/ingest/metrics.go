@@ -48,7 +48,8 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 		}),
 		ignored: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_ignored_total",
-			Help: "Total number of events that were acknowledged and discarded because of their type, such as drift events.",
+			Help: "Total number of events that were acknowledged and discarded: other types, such as drift events, " +
+				"and echoes of reports.",
 		}),
 		rejected: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_rejected_total",

@@ -72,7 +72,8 @@ func (r *Redactor) Redact(x *table.Exchange) {
 // RedactJoined omits the body of a failure, which may repeat a value that the request has lost. Only a name shows that
 // such a value is sensitive, and no removed value is kept to look for. It reports whether it omitted the body.
 func (r *Redactor) RedactJoined(x *table.Exchange) bool {
-	isRequestUnchecked := x.RequestBytes == nil && len(r.rules.names) > 0
+	isRequestUnseen := x.RequestBytes == nil || x.MayHaveEchoedRequest()
+	isRequestUnchecked := isRequestUnseen && len(r.rules.names) > 0
 	mayRepeatValue := r.isEnabled && x.HasFailed() && (x.RequestRedacted || isRequestUnchecked)
 	if !mayRepeatValue || len(x.ResponseBody().Data) == 0 {
 		return false

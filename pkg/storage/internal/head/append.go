@@ -163,8 +163,8 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 // backfill adds the body of a duplicate to the stored copy, if that lacks it.
 //
 // An agent resends an event without its body if a sink keeps refusing it as too large. An earlier attempt may have
-// succeeded after all, so both copies can arrive, in either order. A backfill never creates a row, so an erased
-// exchange stays erased.
+// succeeded after all, so both copies can arrive, in either order. A subscriber's echo, too, can overtake its original.
+// A backfill never creates a row, so an erased exchange stays erased.
 func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *receipt) error {
 	if !hadBody(duplicate) {
 		return nil
@@ -173,16 +173,14 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	if err != nil || !isAwaited {
 		return err
 	}
-	update, err := h.backfillEntry(duplicate, key)
+	update, repaired, err := h.backfillEntry(duplicate, key)
 	if err != nil {
 		return err
 	}
 
 	arrival.isLateCopy = true
 	arrival.sentAt = sentAt // The loss was counted on that day.
-	if update.exchange != nil {
-		arrival.bodyLoss = table.LossSize
-	}
+	arrival.bodyLoss = repaired
 	if update.exchange != nil && h.options.IsErased(update.exchange) {
 		return h.dropBackfill(update, arrival)
 	}
@@ -196,14 +194,17 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	return nil
 }
 
-// backfillEntry returns the pending event or the row with the body added, or a recordReceipt if it is too late.
-func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, error) {
+// backfillEntry returns the pending event or the row with the body added, or a recordReceipt if it is too late. It
+// also returns the loss that the body repairs, if any.
+func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, table.LossReason, error) {
 	x, err := h.readPending(key)
 	if err != nil {
-		return entry{}, err
+		return entry{}, "", err
 	}
-	if x != nil && addBody(x, duplicate) {
-		return pendingEntry(key, x, h.pending[key].receivedAt), nil
+	if x != nil {
+		if repaired, isAdded := addBody(x, duplicate); isAdded {
+			return pendingEntry(key, x, h.pending[key].receivedAt), repaired, nil
+		}
 	}
 
 	open := h.openSegment()
@@ -214,16 +215,19 @@ func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, e
 		}
 		x, err := h.readOrDiscard(open.rows[index])
 		if err != nil {
-			return entry{}, err
+			return entry{}, "", err
 		}
-		if x != nil && addBody(x, duplicate) {
+		if x == nil {
+			continue
+		}
+		if repaired, isAdded := addBody(x, duplicate); isAdded {
 			row := h.rowEntry(key, x)
 			row.kind = recordBackfill
 			row.replaces = offset
-			return row, nil
+			return row, repaired, nil
 		}
 	}
-	return entry{record: record{kind: recordReceipt, key: key}}, nil
+	return entry{record: record{kind: recordReceipt, key: key}}, "", nil
 }
 
 func pendingEntry(key table.Digest, x *table.Exchange, receivedAt table.Timestamp) entry {

@@ -67,6 +67,10 @@ func newEvent(line string, now time.Time) *table.Event {
 	if !hasBody && options["omitted"] == "" {
 		body = kind + "-" + correlationID
 	}
+	var bodyBytes *int64
+	if options["omitted"] == "" {
+		bodyBytes = new(int64(len(body)))
+	}
 	offset, _ := time.ParseDuration(options["at"])
 	sequence, _ := strconv.ParseUint(options["seq"], 10, 64)
 
@@ -98,10 +102,13 @@ func newEvent(line string, now time.Time) *table.Event {
 	case table.KindRequest:
 		x.Request = body
 		x.RequestOmitted = options["omitted"]
+		x.RequestBytes = bodyBytes
 		x.RequestSequence = int64(sequence)
+		x.Method = options["method"]
 	case table.KindResponse, table.KindFailure:
 		x.Response = body
 		x.ResponseOmitted = options["omitted"]
+		x.ResponseBytes = bodyBytes
 		x.ResponseSequence = int64(sequence)
 		x.Failed = new(event.Kind == table.KindFailure)
 	case table.KindReport:

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package head
 
 import (
+	"cmp"
+
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -20,13 +22,17 @@ func join(request, response *table.Exchange) *table.Exchange {
 	row := *response
 	fillNulls(&row, request)
 	row.Time = request.Time
-	isPredictive := request.Model != "" && request.RequestModel == ""
-	if isPredictive {
-		// A server may answer under another name, such as churn_1 for churn, but its errors have none.
+	if namesPredictiveModel(request) {
 		row.Model = request.Model
 	}
 	row.SearchText = joinLines(request.SearchText, response.SearchText)
 	return &row
+}
+
+// namesPredictiveModel reports whether the model of a request is to be kept. Such a server may answer under another
+// name, such as churn_1 for churn, but its errors have none.
+func namesPredictiveModel(request *table.Exchange) bool {
+	return request.Model != "" && request.RequestModel == ""
 }
 
 // fillNulls copies the columns that are NULL in x from another exchange.
@@ -51,12 +57,15 @@ func joinLines(first, second string) string {
 	return first + "\n" + second
 }
 
+// lacksRequestBody reports whether another copy of the request event may have a body that x does not.
 func lacksRequestBody(x *table.Exchange) bool {
-	return x.RequestOmitted == table.OmittedSize && x.Request == "" && len(x.RequestBinary) == 0
+	mayHaveOtherCopy := x.RequestOmitted == table.OmittedSize || x.MayHaveEchoedRequest()
+	return mayHaveOtherCopy && x.Request == "" && len(x.RequestBinary) == 0
 }
 
 func lacksResponseBody(x *table.Exchange) bool {
-	return x.ResponseOmitted == table.OmittedSize && x.Response == "" && len(x.ResponseBinary) == 0
+	mayHaveOtherCopy := x.ResponseOmitted == table.OmittedSize || x.MayHaveEchoedResponse()
+	return mayHaveOtherCopy && x.Response == "" && len(x.ResponseBinary) == 0
 }
 
 // hadBody reports whether an event arrived with a body, even if redaction has removed it since.
@@ -71,26 +80,37 @@ func hadBody(event *table.Event) bool {
 
 // addBody copies the body of a duplicate to an exchange with the same join key. The columns that derive from the body
 // are NULL until then, so it fills all that are. It reports false unless x contains the same event without a body.
-func addBody(x *table.Exchange, duplicate *table.Event) bool {
+// repaired is the loss that was counted for that event, and is empty for an echo.
+func addBody(x *table.Exchange, duplicate *table.Event) (repaired table.LossReason, isAdded bool) {
 	from := &duplicate.Exchange
 	isRequest := duplicate.Kind == table.KindRequest
 	switch {
 	case x.Agent != from.Agent:
-		return false
+		return "", false
 	case isRequest && x.RequestSequence == from.RequestSequence && lacksRequestBody(x):
+		repaired = table.BodyLoss(x.RequestOmitted)
 		x.RequestType = from.RequestType
 		x.RequestBytes = from.RequestBytes
 		x.RequestJSONBytes = from.RequestJSONBytes
 		x.RequestOmitted = from.RequestOmitted
 		x.SearchText = joinLines(from.SearchText, x.SearchText)
+		if namesPredictiveModel(from) {
+			x.Model = from.Model
+		}
 	case !isRequest && x.ResponseSequence == from.ResponseSequence && lacksResponseBody(x):
+		repaired = table.BodyLoss(x.ResponseOmitted)
 		x.ResponseType = from.ResponseType
 		x.ResponseBytes = from.ResponseBytes
 		x.ResponseJSONBytes = from.ResponseJSONBytes
 		x.ResponseOmitted = from.ResponseOmitted
 		x.SearchText = joinLines(x.SearchText, from.SearchText)
+		// KServe's logger has no attributes for a failure within the body, or for the LLM that answered.
+		x.Failed = from.Failed
+		if !namesPredictiveModel(x) {
+			x.Model = cmp.Or(from.Model, x.Model)
+		}
 	default:
-		return false
+		return "", false
 	}
 
 	traceID, spanID := x.TraceID, x.SpanID
@@ -99,5 +119,5 @@ func addBody(x *table.Exchange, duplicate *table.Event) bool {
 		// A trace that is not sampled must not get the span of another.
 		x.SpanID = spanID
 	}
-	return true
+	return repaired, true
 }

@@ -27,7 +27,7 @@ func TestAddBodyFillsEveryColumn(t *testing.T) {
 			ResponseOmitted:  table.OmittedSize,
 		}
 
-		if !addBody(x, duplicate) {
+		if _, isAdded := addBody(x, duplicate); !isAdded {
 			t.Fatalf("%s: the body was not added", kind)
 		}
 		for _, column := range table.Columns {

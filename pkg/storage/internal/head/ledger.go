@@ -95,6 +95,7 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		isReport:   event.Kind == table.KindReport,
 		isFinal:    event.IsFinal,
 		isUnsplit:  event.ReportsUnsplit || x.Unsplit != "",
+		lacksBody:  lacksRequestBody(x) || lacksResponseBody(x),
 		bodyLoss:   table.BodyLoss(cmp.Or(x.RequestOmitted, x.ResponseOmitted)),
 		shedEvents: event.ShedEvents,
 	}
@@ -103,7 +104,6 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 	} else {
 		// One agent numbers the events of all its teams, so the team is no part of this key.
 		r.sender = table.NewDigest("agent", x.Namespace, x.Agent)
-		r.lacksBody = lacksRequestBody(x) || lacksResponseBody(x)
 	}
 	return r
 }
@@ -344,6 +344,10 @@ func (l *ledger) add(r *receipt, joinKey table.Digest) error {
 		l.overlayBytes += overlayEntryBytes
 		return nil
 	}
+	if r.lacksBody && !r.isConflict {
+		l.omitted[r.omittedKey(joinKey)] = max(r.sentAt, 0)
+		l.overlayBytes += overlayEntryBytes
+	}
 	if r.sequence == 0 || r.isConflict {
 		l.recent[newRecentKey(r.receivedAt.Time(), r.eventID)] = struct{}{}
 		l.overlayBytes += overlayEntryBytes
@@ -358,10 +362,6 @@ func (l *ledger) add(r *receipt, joinKey table.Digest) error {
 		l.overlayBytes += overlayEntryBytes + len(page{})
 	}
 	*overlay.pages[number].at(r.sequence) = r.fingerprint()
-	if r.lacksBody {
-		l.omitted[r.omittedKey(joinKey)] = max(r.sentAt, 0)
-		l.overlayBytes += overlayEntryBytes
-	}
 	return nil
 }
 
