@@ -109,7 +109,7 @@ func (p *pipeline) builtinTriggers() []broker.Trigger {
 	var triggers []broker.Trigger
 	for _, path := range p.topology.brokerPaths() {
 		triggers = append(triggers,
-			broker.Trigger{Name: "the terminal", BrokerPath: path, Deliver: printEvent},
+			broker.Trigger{Name: "the terminal", BrokerPath: path, Deliver: printEvent, SkipsEchoes: true},
 			broker.Trigger{Name: "the inference table", BrokerPath: path, Deliver: storeEvent},
 		)
 	}

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package dev
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -21,6 +22,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 
+	agentevent "github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
@@ -32,6 +34,12 @@ const (
 	// maxReplyBytes limits the response body of a subscriber.
 	maxReplyBytes = 64 << 20
 )
+
+// loopWarning takes the name of a Trigger, and the type of its subscriber's reply.
+const loopWarning = `Warning: %s is in a reply loop: its subscriber's replies of the type %q lead back to it.
+  Answer with an empty 2xx without Ce- headers, or filter on a type that the replies do not have.
+  From now on, the loop is cut short here. On a cluster, it goes on until the event's TTL ends.
+`
 
 // errSubscriberStalled is returned for every event of a subscriber that has stopped responding during the shutdown.
 var errSubscriberStalled = fmt.Errorf("no response within %s during shutdown", stallTimeout)
@@ -57,6 +65,9 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 			BrokerPath: triggerBrokerPath(trigger),
 			Filter:     trigger.Matches,
 			Deliver:    deliver,
+			OnLoop: func(replyType string) {
+				fmt.Fprintf(p.options.Stderr, loopWarning, name, replyType)
+			},
 		})
 	}
 
@@ -125,7 +136,8 @@ func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destina
 	}
 }
 
-// actAsSink judges responses as the agent does: it follows no redirect, and takes any 2xx without reading a reply.
+// actAsSink makes the subscriber behave as the agent does: it chooses the same content mode, follows no redirect, and
+// takes any 2xx without reading a reply.
 func (s *httpSubscriber) actAsSink() {
 	s.isSink = true
 	s.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -167,13 +179,44 @@ func (s *httpSubscriber) cancelIfStalled(ctx context.Context, cancel context.Can
 	}
 }
 
-// post sends an event in binary mode and returns the reply event, if the response contains one.
+// writeAsBroker encodes an event in binary mode.
+func writeAsBroker(ctx context.Context, event *cloudevents.Event, request *http.Request) error {
+	return cehttp.WriteRequest(ctx, binding.ToMessage(event), request)
+}
+
+// writeAsAgent encodes an event with the agent's own encoder, and without the attribute that the Broker has added.
+func writeAsAgent(ctx context.Context, event *cloudevents.Event, request *http.Request) error {
+	sent := agentevent.ShallowClone(event)
+	sent.SetExtension(broker.ArrivalTimeExtension, nil)
+	message, err := agentevent.EncodeHTTP(ctx, []byte("POST / HTTP/1.1\r\n"), sent)
+	if err != nil {
+		return err
+	}
+	var wire bytes.Buffer
+	if err := message.Write(&wire); err != nil {
+		return err
+	}
+	encoded, err := http.ReadRequest(bufio.NewReader(&wire))
+	if err != nil {
+		return err
+	}
+	request.Header = encoded.Header
+	request.Body = encoded.Body
+	request.ContentLength = encoded.ContentLength
+	return nil
+}
+
+// post sends an event and returns the reply event, if the response contains one.
 func (s *httpSubscriber) post(ctx context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := cehttp.WriteRequest(ctx, binding.ToMessage(event), request); err != nil {
+	write := writeAsBroker
+	if s.isSink {
+		write = writeAsAgent
+	}
+	if err := write(ctx, event, request); err != nil {
 		return nil, fmt.Errorf("encode event: %w", err)
 	}
 

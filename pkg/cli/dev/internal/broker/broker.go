@@ -28,11 +28,11 @@ const (
 	// maxEventBytes limits the body of an incoming request.
 	maxEventBytes = 64 << 20
 
-	// Eventing's Broker adds these extensions to every event. The TTL ends reply loops, and is hidden from filters and
-	// subscribers.
-	arrivalTimeExtension = "knativearrivaltime"
-	ttlExtension         = "knativebrokerttl"
-	defaultTTL           = 255
+	// ArrivalTimeExtension is added to every event, as Eventing's Broker does.
+	ArrivalTimeExtension = "knativearrivaltime"
+	// The TTL ends reply loops, and is hidden from filters and subscribers.
+	ttlExtension = "knativebrokerttl"
+	defaultTTL   = 255
 )
 
 // Trigger is a subscription to the events of one Broker.
@@ -46,6 +46,11 @@ type Trigger struct {
 	// Deliver passes an event to the subscriber and returns its reply, or nil. Calls for one Trigger are sequential.
 	// After an error the event is counted as lost and is not retried.
 	Deliver func(context.Context, *cloudevents.Event) (*cloudevents.Event, error)
+	// SkipsEchoes leaves out the replies that have the source, the ID and the type of the event that they answer.
+	SkipsEchoes bool
+	// OnLoop, if set, is called once if the subscriber's replies keep leading back to this Trigger, directly or through
+	// others. replyType is the type of such a reply. It must not call the Broker.
+	OnLoop func(replyType string)
 }
 
 // Path returns the URL path to which the events for a Broker are posted.
@@ -70,12 +75,16 @@ type triggerQueue struct {
 	// events is in arrival order. An event stays at the head until its delivery has finished.
 	events []queuedEvent
 	lost   uint64
+	// isLooping is set once the Trigger was found to be part of a reply loop.
+	isLooping bool
 }
 
 type queuedEvent struct {
 	event cloudevents.Event
 	// ttl is inherited by the subscriber's reply.
 	ttl int32
+	// origin is nil unless the event is a reply.
+	origin *hop
 }
 
 // New returns a Broker. It accepts events immediately, and delivers them while Run is running.
@@ -165,12 +174,22 @@ func (b *Broker) dispatch(ctx context.Context, queue *triggerQueue) {
 		if err != nil {
 			queue.lost++
 		} else if reply != nil {
-			reply.SetExtension(ttlExtension, head.ttl)
-			b.enqueueLocked(queue.BrokerPath, *reply)
+			b.enqueueReplyLocked(queue, head, *reply)
 		}
 		b.changed.Broadcast()
 		b.mu.Unlock()
 	}
+}
+
+// enqueueReplyLocked routes the reply to an event, unless it continues a loop that is already known. Two Triggers that
+// loop double the events in each round, so they would take hours to use up the TTL.
+func (b *Broker) enqueueReplyLocked(queue *triggerQueue, cause queuedEvent, reply cloudevents.Event) {
+	if queue.isLooping && cause.origin.includes(queue) {
+		return
+	}
+	origin := &hop{queue: queue, replyType: reply.Type(), isEcho: isEcho(reply, cause.event), previous: cause.origin}
+	reply.SetExtension(ttlExtension, cause.ttl)
+	b.enqueueLocked(queue.BrokerPath, reply, origin)
 }
 
 // waitForEvent returns the head of a queue without removing it. It returns false once the Broker has stopped.
@@ -227,7 +246,7 @@ func (b *Broker) accept(path string, event cloudevents.Event) int {
 	}
 
 	defer b.changed.Broadcast()
-	return b.enqueueLocked(path, event)
+	return b.enqueueLocked(path, event, nil)
 }
 
 // isBackloggedLocked reports whether any Trigger of a Broker is too far behind. It ignores filters, because an event
@@ -242,13 +261,15 @@ func (b *Broker) isBackloggedLocked(path string) bool {
 }
 
 // enqueueLocked adds an event to the queue of every matching Trigger, and returns the HTTP status for its sender.
-func (b *Broker) enqueueLocked(path string, event cloudevents.Event) int {
+// origin is nil unless the event is a reply.
+func (b *Broker) enqueueLocked(path string, event cloudevents.Event, origin *hop) int {
 	ttl := remainingTTL(event)
 	if ttl <= 0 {
+		origin.reportLoops()
 		return http.StatusBadRequest
 	}
 	event.SetExtension(ttlExtension, nil)
-	event.SetExtension(arrivalTimeExtension, types.Timestamp{Time: time.Now()})
+	event.SetExtension(ArrivalTimeExtension, types.Timestamp{Time: time.Now()})
 
 	status := http.StatusNotFound
 	for _, queue := range b.queues {
@@ -259,11 +280,15 @@ func (b *Broker) enqueueLocked(path string, event cloudevents.Event) int {
 		if queue.Filter != nil && !queue.Filter(&event) {
 			continue
 		}
+		if queue.SkipsEchoes && origin != nil && origin.isEcho {
+			continue
+		}
 		if len(queue.events) >= maxQueueLength {
+			origin.reportLoops()
 			queue.lost++
 			continue
 		}
-		queue.events = append(queue.events, queuedEvent{event: event.Clone(), ttl: ttl})
+		queue.events = append(queue.events, queuedEvent{event: event.Clone(), ttl: ttl, origin: origin})
 	}
 	return status
 }

@@ -1,0 +1,48 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package broker
+
+import (
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+)
+
+// hop is the last reply in a chain of replies. A nil hop is the empty chain. The TTL bounds the length of a chain.
+type hop struct {
+	// queue is the Trigger whose subscriber has replied.
+	queue     *triggerQueue
+	replyType string
+	isEcho    bool
+	previous  *hop
+}
+
+// includes reports whether a Trigger has replied in the chain.
+func (h *hop) includes(queue *triggerQueue) bool {
+	for ; h != nil; h = h.previous {
+		if h.queue == queue {
+			return true
+		}
+	}
+	return false
+}
+
+// reportLoops takes a chain that only a limit of the Broker has ended, and reports the Triggers that have replied in it
+// more than once. A Trigger that starts the loop, or only answers its events, is in the chain at most once. It needs
+// Broker.mu.
+func (h *hop) reportLoops() {
+	for ; h != nil; h = h.previous {
+		if h.queue.isLooping || !h.previous.includes(h.queue) {
+			continue
+		}
+		h.queue.isLooping = true
+		if h.queue.OnLoop != nil {
+			h.queue.OnLoop(h.replyType)
+		}
+	}
+}
+
+func isEcho(reply, cause cloudevents.Event) bool {
+	return reply.Source() == cause.Source() && reply.ID() == cause.ID() && reply.Type() == cause.Type()
+}
