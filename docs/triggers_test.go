@@ -50,6 +50,28 @@ func TestTriggersAvoidFilters(t *testing.T) {
 	}
 }
 
+// People copy the first Trigger of a page, also for a subscriber that replies.
+func TestFirstTriggersFilterOnType(t *testing.T) {
+	for _, path := range []string{"getting-started.md", "guides/brokers.md"} {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		blocks := yamlBlock.FindAllStringSubmatch(string(content), -1)
+		first := slices.IndexFunc(blocks, func(block []string) bool { return strings.Contains(block[2], "kind: Trigger\n") })
+		if first < 0 {
+			t.Fatalf("%s has no Trigger", path)
+		}
+		var trigger eventingv1.Trigger
+		if err := yaml.Unmarshal([]byte(blocks[first][2]), &trigger); err != nil {
+			t.Fatalf("%s: %v", path, err)
+		}
+		if filter := trigger.Spec.Filter; filter == nil || filter.Attributes["type"] == "" {
+			t.Errorf("%s: Trigger %s does not filter on the type", path, trigger.Name)
+		}
+	}
+}
+
 // needsFilters reports whether spec.filter.attributes cannot express a filter.
 func needsFilters(filter eventingv1.SubscriptionsAPIFilter) bool {
 	if len(filter.All) > 0 {
