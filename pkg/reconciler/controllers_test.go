@@ -32,6 +32,7 @@ import (
 	v1alpha1client "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1alpha1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
@@ -180,11 +181,11 @@ func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 	// The bindings have the same age, so they take precedence in the order of their names.
 	h := newControllerHarness(t)
 	h.apply(
-		newNamespace(testNamespace),
-		newKnativeService("iris"),
-		newLoggerBinding("first", withSinkURL, "spec: {subject: {selector: {matchLabels: {logged: always}}}}"),
-		newLoggerBinding("second", withSinkURL),
-		newLoggerBinding("third", withSinkURL),
+		NewNamespace(testNamespace),
+		NewKnativeService("iris"),
+		NewLoggerBinding("first", withSinkURL, "spec: {subject: {selector: {matchLabels: {logged: always}}}}"),
+		NewLoggerBinding("second", withSinkURL),
+		NewLoggerBinding("third", withSinkURL),
 	)
 	h.start(
 		loggerbinding.NewController(h.ctx, h.configWatcher),
@@ -194,13 +195,13 @@ func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"second"`)
 
 	// A label is added to the Knative Service.
-	h.apply(newKnativeService("iris", asUpdate, "metadata: {labels: {logged: always}}"))
+	h.apply(NewKnativeService("iris", asUpdate, "metadata: {labels: {logged: always}}"))
 	h.waitForSubject("first", v1alpha1.SubjectWaiting, "")
 	h.waitForSubject("second", v1alpha1.SubjectNotBound, `"first"`)
 	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"first"`)
 
 	// A ClusterLoggerBinding is created and deleted.
-	h.apply(newClusterBinding("audit", withSinkURL))
+	h.apply(NewClusterBinding("audit", withSinkURL))
 	h.waitForSubject("first", v1alpha1.SubjectNotBound, `"audit"`)
 	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"audit"`)
 	h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "audit", metav1.DeleteOptions{}))
@@ -208,7 +209,7 @@ func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 
 	// The label is removed. Let the delayed enqueues fire first, because they could mask a missing enqueue.
 	time.Sleep(2 * time.Second)
-	h.apply(newKnativeService("iris", asUpdate))
+	h.apply(NewKnativeService("iris", asUpdate))
 	h.waitForNoSubjects("first")
 	h.waitForSubject("second", v1alpha1.SubjectWaiting, "")
 	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"second"`)
@@ -228,10 +229,10 @@ func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newControllerHarness(t)
 		h.apply(
-			newNamespace(testNamespace),
-			newKnativeService("iris"),
-			newClusterBinding("older", withSinkURL, createdEarlier),
-			newClusterBinding("newer", withSinkURL),
+			NewNamespace(testNamespace),
+			NewKnativeService("iris"),
+			NewClusterBinding("older", withSinkURL, createdEarlier),
+			NewClusterBinding("newer", withSinkURL),
 		)
 		h.start(loggerbinding.NewClusterController(h.ctx, h.configWatcher))
 		h.waitForSubject("newer", v1alpha1.SubjectNotBound, `"older"`)
@@ -266,11 +267,11 @@ func TestSettingsServerInvalidatesETagOnChange(t *testing.T) {
 	}
 
 	changes := []kubeObject{
-		newKnativeService("iris"),
-		newKnativeService("iris", asUpdate),
-		newClusterBinding("audit"),
-		newLoggerBinding("payloads"),
-		newNamespace(testNamespace),
+		NewKnativeService("iris"),
+		NewKnativeService("iris", asUpdate),
+		NewClusterBinding("audit"),
+		NewLoggerBinding("payloads"),
+		NewNamespace(testNamespace),
 	}
 	for _, object := range changes {
 		h.apply(object)

@@ -8,7 +8,6 @@ package reconciler_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"reflect"
 	"strconv"
@@ -21,7 +20,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	corev1listers "k8s.io/client-go/listers/core/v1"
 	clienttesting "k8s.io/client-go/testing"
@@ -46,11 +44,11 @@ import (
 	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
 	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
 	isvcreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/serving/v1beta1/inferenceservice"
-	v1alpha1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1alpha1"
 	v1beta1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
@@ -79,8 +77,7 @@ type fakeCluster struct {
 	tracker       *reconcilertesting.FakeTracker
 	recorder      *record.FakeRecorder
 
-	// indexers holds the informer cache for each object type.
-	indexers map[reflect.Type]cache.Indexer
+	listers Listers
 	// reconcilers maps a cache to the reconciler for its objects.
 	reconcilers     map[cache.Indexer]controller.Reconciler
 	bindingResolver binding.Resolver
@@ -100,8 +97,6 @@ type fakeCluster struct {
 	writes []string
 	// deletedRevisions lists all Revisions deleted so far.
 	deletedRevisions []string
-	// sinkLookups counts how often the informer for a kind of sink was requested.
-	sinkLookups int
 }
 
 // newFakeCluster returns a cluster in which testNamespace has opted in to bindings and has a default Broker.
@@ -112,7 +107,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 		servingConfig:  servingconfig.FromContextOrDefaults(t.Context()),
 		tracker:        new(reconcilertesting.FakeTracker),
 		recorder:       record.NewFakeRecorder(1000),
-		indexers:       make(map[reflect.Type]cache.Indexer),
+		listers:        make(Listers),
 		services:       make(map[string]*servingv1.Service),
 		revisionCounts: make(map[string]int),
 		polledSettings: make(map[string]*agentconfig.Settings),
@@ -122,7 +117,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	c.ctx = logging.WithLogger(t.Context(), zap.NewNop().Sugar())
 	c.ctx = servingconfig.ToContext(c.ctx, c.servingConfig)
 	c.ctx = config.ToContext(c.ctx, c.config)
-	c.ctx = context.WithValue(c.ctx, addressable.Key{}, c)
+	c.ctx = context.WithValue(c.ctx, addressable.Key{}, c.listers)
 
 	c.putNamespace(testNamespace)
 	c.restartControllers()
@@ -131,15 +126,9 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 
 // restartControllers replaces the reconcilers and the settings server with new instances.
 func (c *fakeCluster) restartControllers() {
-	c.bindingResolver = binding.Resolver{
-		Namespaced: v1alpha1listers.NewLoggerBindingLister(c.indexer(new(v1alpha1.LoggerBinding))),
-		Cluster:    v1alpha1listers.NewClusterLoggerBindingLister(c.indexer(new(v1alpha1.ClusterLoggerBinding))),
-		Namespaces: corev1listers.NewNamespaceLister(c.indexer(new(corev1.Namespace))),
-		Ranges:     corev1listers.NewLimitRangeLister(c.indexer(new(corev1.LimitRange))),
-		Quotas:     corev1listers.NewResourceQuotaLister(c.indexer(new(corev1.ResourceQuota))),
-	}
-	serviceLister := servingv1listers.NewServiceLister(c.indexer(new(servingv1.Service)))
-	isvcLister := v1beta1listers.NewInferenceServiceLister(c.indexer(new(v1beta1.InferenceService)))
+	c.bindingResolver = c.listers.GetBindingResolver()
+	serviceLister := c.listers.GetServiceLister()
+	isvcLister := c.listers.GetInferenceServiceLister()
 
 	c.startReconcilers(serviceLister, isvcLister)
 	c.startSettingsServer(serviceLister, isvcLister)
@@ -170,12 +159,12 @@ func (c *fakeCluster) startReconcilers(
 
 	logger := logging.FromContext(c.ctx)
 	c.reconcilers = map[cache.Indexer]controller.Reconciler{
-		c.indexer(new(v1beta1.InferenceService)): isvcreconciler.NewReconciler(
+		c.listers.Indexer(new(v1beta1.InferenceService)): isvcreconciler.NewReconciler(
 			c.ctx, logger, sidenoteClient, isvcLister, c.recorder, isvcReconciler),
-		c.indexer(new(v1alpha1.LoggerBinding)): loggerbindingreconciler.NewReconciler(
+		c.listers.Indexer(new(v1alpha1.LoggerBinding)): loggerbindingreconciler.NewReconciler(
 			c.ctx, logger, sidenoteClient, c.bindingResolver.Namespaced, c.recorder,
 			loggerbinding.NamespacedReconciler{Reconciler: bindingReconciler}),
-		c.indexer(new(v1alpha1.ClusterLoggerBinding)): clusterbindingreconciler.NewReconciler(
+		c.listers.Indexer(new(v1alpha1.ClusterLoggerBinding)): clusterbindingreconciler.NewReconciler(
 			c.ctx, logger, sidenoteClient, c.bindingResolver.Cluster, c.recorder,
 			loggerbinding.ClusterReconciler{Reconciler: bindingReconciler}),
 	}
@@ -208,7 +197,7 @@ func (c *fakeCluster) startSettingsServer(
 		return isvcSettings, err
 	}
 
-	configMapLister := corev1listers.NewConfigMapLister(c.indexer(new(corev1.ConfigMap)))
+	configMapLister := corev1listers.NewConfigMapLister(c.listers.Indexer(new(corev1.ConfigMap)))
 	builder := settingsserver.NewBuilder(c.ctx, new(reconcilertesting.FakeTracker))
 	builder.TrustBundles.Listers = []corev1listers.ConfigMapNamespaceLister{
 		configMapLister.ConfigMaps("knative-eventing"),
@@ -236,29 +225,9 @@ func (c *fakeCluster) ToContext(context.Context) context.Context {
 	return c.ctx
 }
 
-// Get implements duck.InformerFactory for the sink resolver. All kinds of sink share one cache.
-func (c *fakeCluster) Get(
-	_ context.Context, gvr schema.GroupVersionResource,
-) (cache.SharedIndexInformer, cache.GenericLister, error) {
-	c.sinkLookups++
-	sink := new(duckv1.AddressableType)
-	informer := cache.NewSharedIndexInformer(new(cache.ListWatch), sink, 0, nil)
-	return informer, cache.NewGenericLister(c.indexer(sink), gvr.GroupResource()), nil
-}
-
-// indexer returns the informer cache for the type of object.
-func (c *fakeCluster) indexer(object kubeObject) cache.Indexer {
-	objectType := reflect.TypeOf(object)
-	if c.indexers[objectType] == nil {
-		indexers := cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc}
-		c.indexers[objectType] = cache.NewIndexer(cache.MetaNamespaceKeyFunc, indexers)
-	}
-	return c.indexers[objectType]
-}
-
 // put creates or replaces an object, bypassing admission. Use putService for a Knative Service.
 func (c *fakeCluster) put(object kubeObject) {
-	indexer := c.indexer(object)
+	indexer := c.listers.Indexer(object)
 	previous, exists, err := indexer.Get(object)
 	c.must(err)
 
@@ -288,7 +257,7 @@ func updateGeneration(previous, object kubeObject) {
 // getObject returns the object with the given name that is in testNamespace or cluster-scoped, whatever its kind.
 func (c *fakeCluster) getObject(name string) kubeObject {
 	c.t.Helper()
-	for _, indexer := range c.indexers {
+	for _, indexer := range c.listers {
 		for _, item := range indexer.List() {
 			object := item.(kubeObject)
 			isInScope := object.GetNamespace() == testNamespace || object.GetNamespace() == ""
@@ -304,30 +273,19 @@ func (c *fakeCluster) getObject(name string) kubeObject {
 func (c *fakeCluster) deleteObject(name string) {
 	c.t.Helper()
 	object := c.getObject(name)
-	c.must(c.indexer(object).Delete(object))
-}
-
-func newNamespace(name string, patches ...string) *corev1.Namespace {
-	manifest := fmt.Sprintf(`metadata: {name: %s, labels: {bindings.sidenote.dev/include: "true"}}`, name)
-	return Patched(FromYAML[corev1.Namespace](manifest), patches...)
+	c.must(c.listers.Indexer(object).Delete(object))
 }
 
 // putNamespace creates or replaces a namespace that has opted in to bindings, and its Broker "default" with the address
 // http://broker.<name>.
 func (c *fakeCluster) putNamespace(name string, patches ...string) {
-	c.put(newNamespace(name, patches...))
-	c.put(FromYAML[duckv1.AddressableType](
-		fmt.Sprintf(`metadata: {name: default, namespace: %s}`, name),
-		fmt.Sprintf(`status: {address: {url: "http://broker.%s"}}`, name),
-	))
+	c.put(NewNamespace(name, patches...))
+	c.put(NewBroker(name, "default", "url: http://broker."+name))
 }
 
 // putBroker creates or replaces a Broker in testNamespace. addressFields are the YAML fields of status.address.
 func (c *fakeCluster) putBroker(name, addressFields string) {
-	c.put(FromYAML[duckv1.AddressableType](
-		fmt.Sprintf(`metadata: {name: %s, namespace: %s}`, name, testNamespace),
-		fmt.Sprintf(`status: {address: {%s}}`, addressFields),
-	))
+	c.put(NewBroker(testNamespace, name, addressFields))
 }
 
 // reconcileOnce reconciles every object once and lets the agents of every Knative Service poll. It fails the test if a
@@ -337,7 +295,7 @@ func (c *fakeCluster) reconcileOnce() error {
 	c.writes = nil
 
 	snapshots := make(map[any]runtime.Object)
-	for _, indexer := range c.indexers {
+	for _, indexer := range c.listers {
 		for _, object := range indexer.List() {
 			snapshots[object] = object.(kubeObject).DeepCopyObject()
 		}

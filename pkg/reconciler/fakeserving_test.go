@@ -27,6 +27,7 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
@@ -42,14 +43,6 @@ const (
 
 var errConflict = apierrors.NewConflict(servingv1.Resource("services"), "", errors.New("the object has been modified"))
 
-func newKnativeService(name string, patches ...string) *servingv1.Service {
-	service := FromYAML[servingv1.Service](
-		fmt.Sprintf("metadata: {name: %s, namespace: models, generation: 1, annotations: {team: ai}}", name),
-		"spec: {template: {spec: {containers: [{image: model:v1}]}}}",
-	)
-	return Patched(service, patches...)
-}
-
 func revisionName(serviceName string, generation int) string {
 	return fmt.Sprintf("%s-%05d", serviceName, generation)
 }
@@ -64,7 +57,7 @@ func (c *fakeCluster) setQueueProxyImage(image string) {
 // createReadyService creates a Knative Service, bypassing Sidenote's webhook, and marks it ready.
 func (c *fakeCluster) createReadyService(name string, patches ...string) {
 	c.t.Helper()
-	c.must(c.admitAndStoreService(newKnativeService(name, patches...)))
+	c.must(c.admitAndStoreService(NewKnativeService(name, patches...)))
 	c.markReady(name)
 }
 
@@ -90,7 +83,7 @@ func (c *fakeCluster) putService(service *servingv1.Service) {
 
 	cachedService, err := servicecache.Trim(service.DeepCopy())
 	c.must(err)
-	c.must(c.indexer(service).Update(cachedService))
+	c.must(c.listers.Indexer(service).Update(cachedService))
 }
 
 // admitAndStoreService runs Knative Serving's defaulting and validation on a Knative Service and stores it.
@@ -132,7 +125,7 @@ func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, ru
 			return true, nil, errConflict
 		}
 		delete(c.services, service.Name)
-		return true, nil, c.indexer(service).Delete(service)
+		return true, nil, c.listers.Indexer(service).Delete(service)
 
 	default:
 		// A create action also implements UpdateAction.

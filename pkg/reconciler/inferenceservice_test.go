@@ -30,6 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
@@ -293,7 +294,7 @@ func TestClusterPayloadPolicyAppliesToInferenceService(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			c := newClusterWithReadyISVC(t, "metadata: {labels: {data: personal}}")
-			c.put(newClusterBinding("omit-bodies", "spec: {logger: {payload: None}}", test.bindingPatch))
+			c.put(NewClusterBinding("omit-bodies", "spec: {logger: {payload: None}}", test.bindingPatch))
 			c.converge()
 			c.assertEqual("payload", c.effectiveSettings().Payload, test.want)
 
@@ -642,7 +643,7 @@ func TestInvalidSinkDisablesLogging(t *testing.T) {
 			c.assertCondition(isvcName, apis.ConditionReady, "True")
 			c.assertLoggingDisabled(predictorName)
 
-			gotLookup := c.sinkLookups > 0 || len(c.tracker.References()) > 0
+			gotLookup := len(c.tracker.References()) > 0
 			if gotLookup != test.wantLookup {
 				t.Errorf("sink looked up or tracked: got %t, want %t", gotLookup, test.wantLookup)
 			}
@@ -979,7 +980,7 @@ func TestCanarySurvivesStaleCacheAndLostStatus(t *testing.T) {
 	c.rollOutISVC(c.markReady, withModelV2, Predictor("canaryTrafficPercent: 10"))
 
 	// After a controller upgrade, the informer may still hold the Knative Service from before the canary.
-	c.must(c.indexer(staleService).Update(staleService))
+	c.must(c.listers.Indexer(staleService).Update(staleService))
 	c.rollOutISVC(c.markReady, "metadata: {labels: {app: x}}")
 	c.assertEqual("traffic with a stale cache", c.predictorTraffic(), wantTraffic)
 

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
@@ -47,25 +48,6 @@ func withModelPort(port int) string {
 	return "spec: {template: {spec: {containers: [" + container + "]}}}"
 }
 
-// newLoggerBinding returns a LoggerBinding that selects every Knative Service in testNamespace.
-func newLoggerBinding(name string, patches ...string) *v1alpha1.LoggerBinding {
-	manifest := fmt.Sprintf(`
-metadata: {name: %[1]s, uid: %[1]s, namespace: models, generation: 1, creationTimestamp: 2025-01-01T00:00:00Z}
-spec:
-  subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}
-  logger: {metadataAnnotations: [team]}`, name)
-	return Patched(FromYAML[v1alpha1.LoggerBinding](manifest), patches...)
-}
-
-// newClusterBinding returns a ClusterLoggerBinding that selects every Knative Service. It is newer than the bindings
-// that newLoggerBinding returns.
-func newClusterBinding(name string, patches ...string) *v1alpha1.ClusterLoggerBinding {
-	manifest := fmt.Sprintf(`
-metadata: {name: %[1]s, uid: %[1]s, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}
-spec: {logger: {}}`, name)
-	return Patched(FromYAML[v1alpha1.ClusterLoggerBinding](manifest), patches...)
-}
-
 // newClusterWithServices returns a cluster with ready Knative Services and no binding.
 func newClusterWithServices(t *testing.T, serviceNames ...string) *fakeCluster {
 	t.Helper()
@@ -81,7 +63,7 @@ func newClusterWithServices(t *testing.T, serviceNames ...string) *fakeCluster {
 func newClusterWithBoundServices(t *testing.T, serviceNames ...string) *fakeCluster {
 	t.Helper()
 	c := newClusterWithServices(t, serviceNames...)
-	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.put(NewLoggerBinding(bindingName, rolloutNow))
 	// The rollout proceeds in batches, so it needs at most one round per Knative Service.
 	for range serviceNames {
 		c.convergeUntilReady(serviceNames...)
@@ -172,7 +154,7 @@ func (c *fakeCluster) assertConvergeUpdatesNothing() {
 
 func TestBindingPreviewsRolloutInStatus(t *testing.T) {
 	c := newClusterWithServices(t, "a", "b")
-	c.put(newLoggerBinding(bindingName))
+	c.put(NewLoggerBinding(bindingName))
 	c.converge()
 	c.assertSubjects(bindingName, "a Waiting", "b Waiting")
 	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "rollout: Now")
@@ -233,7 +215,7 @@ func TestClusterChangesCreateNoRevision(t *testing.T) {
 			c.patchService("a", Annotations("team: other"))
 		},
 		"older binding takes precedence": func(c *fakeCluster) {
-			c.put(newLoggerBinding("older", createdEarlier, rolloutNow))
+			c.put(NewLoggerBinding("older", createdEarlier, rolloutNow))
 		},
 		"rollout field removed": func(c *fakeCluster) {
 			c.patchBinding(bindingName, "spec: {rollout: null}")
@@ -266,7 +248,7 @@ func TestDeletingBindingDisablesAgents(t *testing.T) {
 	c.assertLoggingDisabled("iris")
 
 	// Recreating the binding enables the same agents.
-	c.put(newLoggerBinding(bindingName))
+	c.put(NewLoggerBinding(bindingName))
 	c.converge()
 	c.assertSinkURL("iris", defaultBrokerURL)
 	c.assertRevisionCount(2, "iris")
@@ -302,7 +284,7 @@ func TestAgentResourceChangeFollowsRolloutPolicy(t *testing.T) {
 func TestQueueProxyImageReverted(t *testing.T) {
 	c := newClusterWithServices(t, "iris")
 	c.setQueueProxyImage(sidenoteQueueProxyImage)
-	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.put(NewLoggerBinding(bindingName, rolloutNow))
 	c.convergeUntilReady("iris")
 	c.assertSubjects(bindingName, "iris Bound")
 	c.assertEqual("container count", len(c.services["iris"].Spec.Template.Spec.Containers), 1)
@@ -324,7 +306,7 @@ func TestRolloutProceedsInBatches(t *testing.T) {
 	c.markFailed("a")
 
 	// The first batch skips "a": a new Revision would not help a Knative Service that is not ready.
-	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.put(NewLoggerBinding(bindingName, rolloutNow))
 	c.assertConvergeUpdates("b", "c", "d")
 
 	// The next update starts only when a Service of the first batch becomes ready.
@@ -355,7 +337,7 @@ func TestRolloutProceedsInBatches(t *testing.T) {
 func TestRolloutWaitsForRootKey(t *testing.T) {
 	c := newClusterWithServices(t, "a")
 	c.ctx = settingsroot.ToContext(c.ctx, settingsroot.Root{Err: errors.New("the Secret is missing")})
-	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.put(NewLoggerBinding(bindingName, rolloutNow))
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "the Secret is missing")
 
@@ -366,7 +348,7 @@ func TestRolloutWaitsForRootKey(t *testing.T) {
 // With a fixed batch size, a rollout to 10,000 Knative Services would take weeks.
 func TestRolloutConcurrencyGrowsWithBoundServices(t *testing.T) {
 	c := newClusterWithServices(t, "a", "b", "c", "d", "e", "f", "g", "h", "i", "j")
-	c.put(newLoggerBinding(bindingName))
+	c.put(NewLoggerBinding(bindingName))
 	for i := range 50 {
 		name := fmt.Sprintf("bound-%d", i)
 		c.createReadyService(name)
@@ -459,7 +441,7 @@ func TestBindingStatus(t *testing.T) {
 	}, {
 		name:          "older binding takes precedence",
 		bindingPatch:  rolloutNow,
-		setUpCluster:  func(c *fakeCluster) { c.put(newLoggerBinding("older", createdEarlier)) },
+		setUpCluster:  func(c *fakeCluster) { c.put(NewLoggerBinding("older", createdEarlier)) },
 		wantState:     v1alpha1.SubjectNotBound,
 		conditionType: v1alpha1.SubjectsBound,
 		wantStatus:    "False",
@@ -517,7 +499,7 @@ func TestBindingStatus(t *testing.T) {
 			if test.setUpCluster != nil {
 				test.setUpCluster(c)
 			}
-			c.put(newLoggerBinding(bindingName, test.bindingPatch))
+			c.put(NewLoggerBinding(bindingName, test.bindingPatch))
 
 			c.assertConvergeUpdates(wantUpdates...)
 			c.assertSubjects(bindingName, wantSubjects...)
@@ -553,8 +535,8 @@ func TestBindingReadiness(t *testing.T) {
 	}
 
 	// Bindings that select nothing are ready.
-	c.put(newLoggerBinding(bindingName))
-	c.put(newClusterBinding("audit", "spec: {selector: {matchLabels: {absent: x}}}"))
+	c.put(NewLoggerBinding(bindingName))
+	c.put(NewClusterBinding("audit", "spec: {selector: {matchLabels: {absent: x}}}"))
 	convergeAndCheck("True")
 	c.assertCondition("audit", apis.ConditionReady, "True")
 
@@ -584,7 +566,7 @@ func TestNewServiceIsInjectedImmediately(t *testing.T) {
 	c.patchService("new", withoutReadyRevision, createdRecently)
 	c.patchService("serving", createdRecently)
 
-	c.put(newLoggerBinding(bindingName))
+	c.put(NewLoggerBinding(bindingName))
 	c.assertConvergeUpdates("new")
 
 	// The first Revision is deleted only after Knative Serving has created the second one.
@@ -610,7 +592,7 @@ status:
 	for name, patch := range patches {
 		t.Run(name, func(t *testing.T) {
 			c := newClusterWithServices(t, "iris")
-			c.put(newLoggerBinding(bindingName, rolloutNow))
+			c.put(NewLoggerBinding(bindingName, rolloutNow))
 			c.assertConvergeUpdates("iris")
 
 			c.patchService("iris", withoutReadyRevision, patch)
@@ -642,7 +624,7 @@ func TestBindingResolvesBrokerCreatedLater(t *testing.T) {
 	const brokerURL = "http://late-broker"
 	c := newClusterWithServices(t, "iris")
 	c.deleteObject("default")
-	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.put(NewLoggerBinding(bindingName, rolloutNow))
 	c.convergeUntilReady("iris")
 	c.assertLoggingDisabled("iris")
 
@@ -659,7 +641,7 @@ func TestBindingResolvesBrokerCreatedLater(t *testing.T) {
 
 func TestBindingRecordsEventsOnConditionTransitions(t *testing.T) {
 	c := newClusterWithServices(t, "a", "b")
-	c.put(newLoggerBinding(bindingName))
+	c.put(NewLoggerBinding(bindingName))
 	c.converge()
 	c.assertNoEvents()
 
@@ -697,7 +679,7 @@ func TestClusterBindingAcrossNamespaces(t *testing.T) {
 	c.createReadyService("c", "metadata: {namespace: team-c}")
 
 	// Each namespace logs to its own default Broker.
-	c.put(newClusterBinding("audit", rolloutNow))
+	c.put(NewClusterBinding("audit", rolloutNow))
 	c.convergeUntilReady("a", "b", "c")
 	c.assertSubjects("audit", "models/a Bound", "team-b/b Bound", "team-c/c Bound")
 	c.assertSinkURL("a", defaultBrokerURL)
@@ -720,7 +702,7 @@ func TestClusterBindingTokenAudienceIsConsistent(t *testing.T) {
 	c := newClusterWithServices(t, "iris")
 	c.putBroker("default", "url: http://broker, audience: "+audience)
 
-	c.put(newClusterBinding("audit", rolloutNow))
+	c.put(NewClusterBinding("audit", rolloutNow))
 	c.converge()
 	record := sidecar.GetInjectionRecord(&c.services["iris"].Spec.Template)
 	c.assertEqual("audience after the rollout", record.Agent.Audience, audience)
@@ -733,8 +715,8 @@ func TestClusterBindingTokenAudienceIsConsistent(t *testing.T) {
 func TestClusterBindingTakesPrecedence(t *testing.T) {
 	c := newClusterWithBoundServices(t, "a", "b")
 	c.patchBinding(bindingName, "spec: {logger: {mode: request}}")
-	c.put(newClusterBinding("audit", createdEarlier))
-	c.put(newClusterBinding("newer", "spec: {logger: {payload: None}}"))
+	c.put(NewClusterBinding("audit", createdEarlier))
+	c.put(NewClusterBinding("newer", "spec: {logger: {payload: None}}"))
 	c.converge()
 
 	c.assertSubjects("audit", "models/a Bound", "models/b Bound")

@@ -32,6 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 )
@@ -132,15 +133,15 @@ func (a *pollingAgent) poll(r *replica) bool {
 
 func TestOlderSettingsNeverReplaceNewerOnes(t *testing.T) {
 	const withoutBodies = "spec: {logger: {payload: None}}"
-	namespace := newNamespace(testNamespace)
-	optedOut := newNamespace(testNamespace)
+	namespace := NewNamespace(testNamespace)
+	optedOut := NewNamespace(testNamespace)
 	optedOut.Labels = nil
 	optedOut.ResourceVersion = "2"
-	service := newKnativeService("iris")
-	payloads := newLoggerBinding("payloads", withSinkURL, `metadata: {resourceVersion: "7"}`)
-	selective := newLoggerBinding("payloads", withSinkURL, "spec: {subject: {selector: {matchLabels: {a: b}}}}")
+	service := NewKnativeService("iris")
+	payloads := NewLoggerBinding("payloads", withSinkURL, `metadata: {resourceVersion: "7"}`)
+	selective := NewLoggerBinding("payloads", withSinkURL, "spec: {subject: {selector: {matchLabels: {a: b}}}}")
 	withVersion := func(version string) kubeObject {
-		return newLoggerBinding("payloads", withSinkURL, withoutBodies, `metadata: {resourceVersion: "`+version+`"}`)
+		return NewLoggerBinding("payloads", withSinkURL, withoutBodies, `metadata: {resourceVersion: "`+version+`"}`)
 	}
 
 	tests := map[string]struct{ before, after []kubeObject }{
@@ -158,15 +159,15 @@ func TestOlderSettingsNeverReplaceNewerOnes(t *testing.T) {
 		},
 		"cluster binding created": {
 			before: []kubeObject{namespace, service, payloads},
-			after:  []kubeObject{namespace, service, payloads, newClusterBinding("audit", withSinkURL, withoutBodies)},
+			after:  []kubeObject{namespace, service, payloads, NewClusterBinding("audit", withSinkURL, withoutBodies)},
 		},
 		"namespace opted out": {
 			before: []kubeObject{namespace, service, payloads},
 			after:  []kubeObject{optedOut, service, payloads},
 		},
 		"service relabeled": {
-			before: []kubeObject{namespace, newKnativeService("iris", "metadata: {labels: {a: b}}"), selective},
-			after:  []kubeObject{namespace, newKnativeService("iris", asUpdate), selective},
+			before: []kubeObject{namespace, NewKnativeService("iris", "metadata: {labels: {a: b}}"), selective},
+			after:  []kubeObject{namespace, NewKnativeService("iris", asUpdate), selective},
 		},
 	}
 	for name, test := range tests {
@@ -204,9 +205,9 @@ func TestOlderSettingsNeverReplaceNewerOnes(t *testing.T) {
 func TestInvalidSinkReferenceDoesNotFreezeAgents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const invalidRef = "{apiVersion: serving.knative.dev/v1, kind: Service, namespace: a/b, name: archive}"
-		payloads := newLoggerBinding("payloads", withSinkURL,
+		payloads := NewLoggerBinding("payloads", withSinkURL,
 			"spec: {logger: {payload: None, delivery: {deadLetterSink: {ref: "+invalidRef+"}}}}")
-		r := newReplica(t, newNamespace(testNamespace), newKnativeService("iris"), payloads)
+		r := newReplica(t, NewNamespace(testNamespace), NewKnativeService("iris"), payloads)
 		r.server.Confirmer.List = func(ctx context.Context, query settingsserver.Query) ([]metav1.Object, error) {
 			if len(rest.IsValidPathSegmentName(query.Namespace)) > 0 {
 				return nil, errors.New("invalid namespace")
@@ -223,7 +224,7 @@ func TestInvalidSinkReferenceDoesNotFreezeAgents(t *testing.T) {
 
 func TestSigningKeysRotateUnderTheRoot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		service := newKnativeService("iris")
+		service := NewKnativeService("iris")
 		service.Spec.Template = *sidecar.Inject(&service.Spec.Template, &sidecar.Agent{
 			ContainerOptions:    sidecar.ContainerOptions{SettingsRoot: agentconfig.FormatRoot(rootKey)},
 			QueueProxyAvailable: true,
@@ -232,7 +233,7 @@ func TestSigningKeysRotateUnderTheRoot(t *testing.T) {
 		if !strings.Contains(args, "--settings-root="+agentconfig.FormatRoot(rootKey)) {
 			t.Errorf("got arguments %s for queue-proxy, want them to include the root", args)
 		}
-		r := newReplica(t, newNamespace(testNamespace), service, newLoggerBinding("payloads", withSinkURL))
+		r := newReplica(t, NewNamespace(testNamespace), service, NewLoggerBinding("payloads", withSinkURL))
 		check := func(state string, wantSettings bool, wantFrozen int64) {
 			t.Helper()
 			if got := new(pollingAgent).poll(r); got != wantSettings {

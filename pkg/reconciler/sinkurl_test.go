@@ -12,6 +12,7 @@ import (
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
@@ -51,7 +52,7 @@ func TestSinkURLWithQueryIsAWarning(t *testing.T) {
 		})
 		t.Run(test.name+"/LoggerBinding", func(t *testing.T) {
 			c := newClusterWithServices(t, "iris")
-			c.put(newLoggerBinding(bindingName, rolloutNow, "spec: {logger: {"+test.loggerFields+"}}"))
+			c.put(NewLoggerBinding(bindingName, rolloutNow, "spec: {logger: {"+test.loggerFields+"}}"))
 			check(c, bindingName, "iris")
 		})
 	}

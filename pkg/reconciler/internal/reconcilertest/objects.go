@@ -1,0 +1,61 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package reconcilertest provides the objects, listers and factory for the tests of the reconcilers.
+package reconcilertest
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/test/fixture"
+)
+
+// NewNamespace returns a namespace that has opted in to bindings.
+func NewNamespace(name string, patches ...string) *corev1.Namespace {
+	manifest := fmt.Sprintf(`metadata: {name: %s, labels: {bindings.sidenote.dev/include: "true"}}`, name)
+	return fixture.Patched(fixture.FromYAML[corev1.Namespace](manifest), patches...)
+}
+
+// NewBroker returns a Broker as the sink resolver sees it. addressFields are the YAML fields of status.address.
+func NewBroker(namespace, name, addressFields string) *duckv1.AddressableType {
+	return fixture.FromYAML[duckv1.AddressableType](
+		fmt.Sprintf(`metadata: {name: %s, namespace: %s}`, name, namespace),
+		fmt.Sprintf(`status: {address: {%s}}`, addressFields),
+	)
+}
+
+// NewKnativeService returns a Knative Service in the namespace models, with the annotation team: ai.
+func NewKnativeService(name string, patches ...string) *servingv1.Service {
+	service := fixture.FromYAML[servingv1.Service](
+		fmt.Sprintf("metadata: {name: %s, namespace: models, generation: 1, annotations: {team: ai}}", name),
+		"spec: {template: {spec: {containers: [{image: model:v1}]}}}",
+	)
+	return fixture.Patched(service, patches...)
+}
+
+// NewLoggerBinding returns a LoggerBinding that selects every Knative Service in the namespace models, and lists the
+// annotation team.
+func NewLoggerBinding(name string, patches ...string) *v1alpha1.LoggerBinding {
+	manifest := fmt.Sprintf(`
+metadata: {name: %[1]s, uid: %[1]s, namespace: models, generation: 1, creationTimestamp: 2025-01-01T00:00:00Z}
+spec:
+  subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}
+  logger: {metadataAnnotations: [team]}`, name)
+	return fixture.Patched(fixture.FromYAML[v1alpha1.LoggerBinding](manifest), patches...)
+}
+
+// NewClusterBinding returns a ClusterLoggerBinding that selects every Knative Service. It is newer than the bindings
+// that NewLoggerBinding returns.
+func NewClusterBinding(name string, patches ...string) *v1alpha1.ClusterLoggerBinding {
+	manifest := fmt.Sprintf(`
+metadata: {name: %[1]s, uid: %[1]s, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}
+spec: {logger: {}}`, name)
+	return fixture.Patched(fixture.FromYAML[v1alpha1.ClusterLoggerBinding](manifest), patches...)
+}
