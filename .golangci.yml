@@ -203,6 +203,7 @@ linters:
             - {pkg: github.com/google/go-cmp, desc: *only-tests}
             - {pkg: go.uber.org/goleak, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest, desc: *only-tests}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/query/querytest, desc: *only-tests}

@@ -15,7 +15,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"go.uber.org/zap"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -51,7 +50,6 @@ import (
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 const (
@@ -74,7 +72,6 @@ type fakeCluster struct {
 	ctx           context.Context
 	config        *config.Config
 	servingConfig *servingconfig.Config
-	tracker       *reconcilertesting.FakeTracker
 	recorder      *record.FakeRecorder
 
 	listers Listers
@@ -95,29 +92,22 @@ type fakeCluster struct {
 	serviceWriteErr error
 	// writes lists the API writes of the last reconcileOnce: statusUpdate, or "<verb> <Knative Service>".
 	writes []string
-	// deletedRevisions lists all Revisions deleted so far.
-	deletedRevisions []string
 }
 
 // newFakeCluster returns a cluster in which testNamespace has opted in to bindings and has a default Broker.
 func newFakeCluster(t *testing.T) *fakeCluster {
+	ctx := NewContext(AgentImage)
 	c := &fakeCluster{
 		t:              t,
-		config:         config.FromContextOrDefaults(t.Context()),
-		servingConfig:  servingconfig.FromContextOrDefaults(t.Context()),
-		tracker:        new(reconcilertesting.FakeTracker),
+		config:         config.FromContext(ctx),
+		servingConfig:  servingconfig.FromContext(ctx),
 		recorder:       record.NewFakeRecorder(1000),
 		listers:        make(Listers),
 		services:       make(map[string]*servingv1.Service),
 		revisionCounts: make(map[string]int),
 		polledSettings: make(map[string]*agentconfig.Settings),
 	}
-	c.config.Agent.Image = "agent:v1"
-
-	c.ctx = logging.WithLogger(t.Context(), zap.NewNop().Sugar())
-	c.ctx = servingconfig.ToContext(c.ctx, c.servingConfig)
-	c.ctx = config.ToContext(c.ctx, c.config)
-	c.ctx = context.WithValue(c.ctx, addressable.Key{}, c.listers)
+	c.ctx = context.WithValue(ctx, addressable.Key{}, c.listers)
 
 	c.putNamespace(testNamespace)
 	c.restartControllers()
@@ -139,11 +129,10 @@ func (c *fakeCluster) startReconcilers(
 ) {
 	servingClient := fakeserving.NewSimpleClientset()
 	servingClient.PrependReactor("*", "services", c.handleServiceAction)
-	servingClient.PrependReactor("delete-collection", "revisions", c.handleDeleteRevisions)
 	sidenoteClient := fakesidenote.NewSimpleClientset()
 	sidenoteClient.PrependReactor("update", "*", c.handleSidenoteUpdate)
 
-	settingsBuilder := settingsserver.NewBuilder(c.ctx, c.tracker)
+	settingsBuilder := settingsserver.NewBuilder(c.ctx, new(reconcilertesting.FakeTracker))
 	isvcReconciler := &inferenceservice.Reconciler{
 		ServingClient:   servingClient,
 		ServiceLister:   serviceLister,
@@ -393,11 +382,6 @@ func (c *fakeCluster) assertEqual(description string, got, want any) {
 func (c *fakeCluster) assertWrites(got []string, want ...string) {
 	c.t.Helper()
 	c.assertEqual("writes", got, want)
-}
-
-func (c *fakeCluster) assertNoWrites(got []string) {
-	c.t.Helper()
-	c.assertWrites(got)
 }
 
 // assertEvents drains the Kubernetes events and checks their types and reasons.

@@ -8,22 +8,16 @@ package reconciler_test
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	clienttesting "k8s.io/client-go/testing"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	servingconfig "knative.dev/serving/pkg/apis/config"
-	"knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
@@ -110,63 +104,19 @@ func (c *fakeCluster) admitAndStoreService(service *servingv1.Service) error {
 	return nil
 }
 
-// handleServiceAction is the reactor for get, create, update and delete requests for Knative Services.
+// handleServiceAction is the reactor for get, create and update requests for Knative Services.
 func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, runtime.Object, error) {
-	switch action.GetVerb() {
-	case "get":
-		name := action.(clienttesting.GetAction).GetName()
-		return true, c.services[name].DeepCopy(), nil
-
-	case "delete":
-		deleteAction := action.(clienttesting.DeleteAction)
-		service := c.services[deleteAction.GetName()]
-		c.writes = append(c.writes, "delete "+service.Name)
-		if *deleteAction.GetDeleteOptions().Preconditions.UID != service.UID {
-			return true, nil, errConflict
-		}
-		delete(c.services, service.Name)
-		return true, nil, c.listers.Indexer(service).Delete(service)
-
-	default:
-		// A create action also implements UpdateAction.
-		service := action.(clienttesting.UpdateAction).GetObject().(*servingv1.Service).DeepCopy()
-		c.writes = append(c.writes, action.GetVerb()+" "+service.Name)
-		if c.serviceWriteErr != nil {
-			return true, nil, c.serviceWriteErr
-		}
-		return true, service, c.admitAndStoreService(service)
+	if action.GetVerb() == "get" {
+		return true, c.services[action.(clienttesting.GetAction).GetName()].DeepCopy(), nil
 	}
-}
 
-// handleDeleteRevisions is the reactor for DeleteCollection on Revisions. A Knative Service has all Revisions up to its
-// latestCreatedRevisionName. All of them are labeled active, because Knative Serving labels the latest Revision active
-// even before it is ready.
-func (c *fakeCluster) handleDeleteRevisions(action clienttesting.Action) (bool, runtime.Object, error) {
-	selectors := action.(clienttesting.DeleteCollectionAction).GetListRestrictions()
-
-	for _, service := range c.services {
-		if service.Namespace != action.GetNamespace() {
-			continue
-		}
-		for generation := 1; ; generation++ {
-			name := revisionName(service.Name, generation)
-			if name > service.Status.LatestCreatedRevisionName {
-				break
-			}
-
-			revisionLabels := labels.Set{
-				serving.ServiceLabelKey:                 service.Name,
-				serving.ConfigurationGenerationLabelKey: strconv.Itoa(generation),
-				serving.RoutingStateLabelKey:            "active",
-			}
-			revisionFields := fields.Set{metav1.ObjectNameField: name}
-			isSelected := selectors.Labels.Matches(revisionLabels) && selectors.Fields.Matches(revisionFields)
-			if isSelected && !slices.Contains(c.deletedRevisions, name) {
-				c.deletedRevisions = append(c.deletedRevisions, name)
-			}
-		}
+	// A create action also implements UpdateAction.
+	service := action.(clienttesting.UpdateAction).GetObject().(*servingv1.Service).DeepCopy()
+	c.writes = append(c.writes, action.GetVerb()+" "+service.Name)
+	if c.serviceWriteErr != nil {
+		return true, nil, c.serviceWriteErr
 	}
-	return true, nil, nil
+	return true, service, c.admitAndStoreService(service)
 }
 
 // markReady updates the status of each Knative Service as if its latest Revision had become ready.

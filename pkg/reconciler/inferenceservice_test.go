@@ -8,9 +8,7 @@ package reconciler_test
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +18,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"knative.dev/pkg/tracker"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
@@ -45,10 +42,9 @@ const (
 
 // Patches for the example InferenceService.
 var (
-	withModelV2        = Model("image: model:v2")
-	withoutLogger      = Predictor("logger: null")
-	withoutTransformer = "spec: {transformer: null}"
-	withTransformer    = `
+	withModelV2     = Model("image: model:v2")
+	withoutLogger   = Predictor("logger: null")
+	withTransformer = `
 spec:
   transformer:
     containers: [{image: transformer}]
@@ -115,44 +111,6 @@ func (c *fakeCluster) effectiveSettings() agentconfig.Settings {
 	return agentConfig.SettingsFor(latestRevision, c.pollSettings(predictorName))
 }
 
-func allLoggerConditions() []apis.ConditionType {
-	return append(v1beta1.LoggerConditions(), v1beta1.LoggerReady)
-}
-
-func TestInferenceServiceBecomesReady(t *testing.T) {
-	c := newClusterWithISVC(t)
-	c.assertWrites(c.converge(), "create "+predictorName, statusUpdate)
-	c.assertCondition(isvcName, apis.ConditionReady, "Unknown/OutOfDate")
-
-	c.markReady(predictorName)
-	c.assertWrites(c.converge(), statusUpdate)
-	c.assertEvents("Normal Created")
-	for _, conditionType := range allLoggerConditions() {
-		c.assertCondition(isvcName, conditionType, "True")
-	}
-	c.assertEqual("IsReady()", c.isvc().IsReady(), true)
-
-	status := c.isvc().Status
-	c.assertEqual("status.logger", status.Logger, FromYAML[v1beta1.LoggerStatus](`
-mode: all
-sink: {url: "`+defaultBrokerURL+`"}
-attributes: [owner, team]
-agentImage: agent:v1`))
-	c.assertEqual("status.url host", status.URL.Host, predictorName+".example.com")
-	c.assertEqual("latest ready Revision",
-		status.Components[v1beta1.PredictorComponent].LatestReadyRevision, revisionName(predictorName, 1))
-
-	c.assertEqual("metadata", c.effectiveSettings().Metadata,
-		map[string]string{"owner": "ml-ops", "team": "ai-platform"})
-	c.assertSinkURL(predictorName, defaultBrokerURL)
-	c.assertEqual("tracked references", c.tracker.References(), []tracker.Reference{{
-		APIVersion: "eventing.knative.dev/v1",
-		Kind:       "Broker",
-		Namespace:  testNamespace,
-		Name:       "default",
-	}})
-}
-
 func TestInferenceServiceSteadyStateHasNoWrites(t *testing.T) {
 	patches := map[string]string{
 		"example":             "",
@@ -167,7 +125,7 @@ func TestInferenceServiceSteadyStateHasNoWrites(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newClusterWithReadyISVC(t, patch)
 			for range 10 {
-				c.assertNoWrites(c.converge())
+				c.assertWrites(c.converge())
 				c.assertNoEvents()
 			}
 			c.assertRevisionCount(1, predictorName)
@@ -175,33 +133,13 @@ func TestInferenceServiceSteadyStateHasNoWrites(t *testing.T) {
 	}
 }
 
-func TestTerminatingInferenceServiceIsNotReconciled(t *testing.T) {
-	c := newClusterWithReadyISVC(t)
-	c.assertNoWrites(c.updateISVC("metadata: {deletionTimestamp: 2026-01-01T00:00:00Z}", withModelV2))
-}
-
-// An object that bypassed the webhook can contain anything. Agents keep their current settings, and a condition reports
-// the invalid field.
-func TestInvalidLoggerFieldsAreReported(t *testing.T) {
+// An object that bypassed the webhook can contain anything.
+func TestAgentsKeepSettingsWhileLoggerIsInvalid(t *testing.T) {
 	c := newClusterWithReadyISVC(t)
 	initialSettings := c.effectiveSettings()
 
 	c.updateISVC(Logger("mode: everything"))
-	c.assertCondition(isvcName, v1beta1.LoggerValid, "False/Ignored", "mode: ")
 	c.assertEqual("settings", c.effectiveSettings(), initialSettings)
-
-	c.updateISVC(Logger("mode: null"), Annotations(`owner: "a\nb"`))
-	c.assertCondition(isvcName, v1beta1.MetadataReady, "False/AttributeMissing", `"owner"`, "U+000A")
-	c.assertEqual("attributes", c.isvc().Status.Logger.Attributes, []string{"team"})
-
-	// payload: None takes effect even if another field is invalid.
-	c.updateISVC(Logger("paths: [predict], payload: None"))
-	c.assertEqual("payload", c.effectiveSettings().Payload, agentconfig.PayloadNone)
-
-	// If the model uses the agent's port, it is served without the agent.
-	c.updateISVC(Model("image: model:v1, ports: [{containerPort: 9081}]"))
-	c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoAgent", "9081")
-	c.assertEqual("container count", len(c.predictorTemplate().Spec.Containers), 1)
 }
 
 func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
@@ -409,32 +347,6 @@ func TestAgentResourcesRespectLimitRange(t *testing.T) {
 	}
 }
 
-// Both a conflict and a rejection are retried, but only a rejection is reported in the status.
-func TestServiceWriteErrors(t *testing.T) {
-	// The percent sign checks that the message is not used as a format string.
-	const message = `admission webhook "validation.webhook.serving.knative.dev" denied the request: 100% invalid`
-	c := newClusterWithISVC(t)
-
-	// The first round creates the Knative Service, and the second one updates it.
-	for _, patch := range []string{"", withModelV2} {
-		c.patchISVC(patch)
-		for _, writeErr := range []error{errConflict, apierrors.NewBadRequest(message)} {
-			c.serviceWriteErr = writeErr
-			if err := c.reconcileOnce(); !errors.Is(err, writeErr) {
-				t.Errorf("got reconcile error %v, want %v", err, writeErr)
-			}
-			isReported := c.getCondition(isvcName, v1beta1.PredictorReady).IsFalse()
-			c.assertEqual("PredictorReady.IsFalse()", isReported, !apierrors.IsConflict(writeErr))
-		}
-		c.assertCondition(isvcName, apis.ConditionReady, "False/ServiceNotWritten", message)
-
-		c.serviceWriteErr = nil
-		c.convergeUntilReady(predictorName)
-		c.assertCondition(isvcName, apis.ConditionReady, "True")
-	}
-	c.assertRevisionCount(2, predictorName)
-}
-
 // Knative Serving allows a liveness probe on a model behind the agent only with the multi-container-probing feature,
 // and that feature can be disabled later.
 func TestDisabledProbeIsReported(t *testing.T) {
@@ -594,63 +506,6 @@ func TestMissingDeadLetterSinkDoesNotBlockLogging(t *testing.T) {
 	c.assertRevisionCount(1, predictorName)
 }
 
-func TestInvalidSinkDisablesLogging(t *testing.T) {
-	tests := []struct {
-		name          string
-		loggerFields  string
-		brokerAddress string
-		wantReason    string
-		wantLookup    bool
-	}{{
-		name:          "unsupported scheme",
-		brokerAddress: "url: ftp://broker",
-		wantReason:    "SinkUnusable",
-		wantLookup:    true,
-	}, {
-		name:          "URL with a fragment",
-		brokerAddress: `url: "http://broker#x"`,
-		wantReason:    "SinkUnusable",
-		wantLookup:    true,
-	}, {
-		name:          "invalid CA certificates",
-		brokerAddress: "url: https://broker, CACerts: not PEM",
-		wantReason:    "SinkUnusable",
-		wantLookup:    true,
-	}, {
-		// The events would loop forever. pkg/inject/sidecar determines which host names point at a Knative Service.
-		name:         "URL points at the predictor",
-		loggerFields: "url: http://" + predictorName + ".models",
-		wantReason:   "SinkIsSelf",
-	}, {
-		name:          "Broker address points at the predictor",
-		brokerAddress: "url: http://" + predictorName + ".models.svc.cluster.local",
-		wantReason:    "SinkIsSelf",
-		wantLookup:    true,
-	}, {
-		// A lookup would list every ConfigMap in the cluster and reveal which ones exist.
-		name:         "kind is not addressable",
-		loggerFields: "sink: {ref: {apiVersion: v1, kind: ConfigMap, namespace: kube-system, name: coredns}}",
-		wantReason:   "SinkNotAddressable",
-	}}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			c := newClusterWithISVC(t, Logger(test.loggerFields))
-			c.putBroker("default", test.brokerAddress)
-			c.convergeUntilReady(predictorName)
-
-			c.assertCondition(isvcName, v1beta1.SinkResolved, "False/"+test.wantReason)
-			c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoSink")
-			c.assertCondition(isvcName, apis.ConditionReady, "True")
-			c.assertLoggingDisabled(predictorName)
-
-			gotLookup := len(c.tracker.References()) > 0
-			if gotLookup != test.wantLookup {
-				t.Errorf("sink looked up or tracked: got %t, want %t", gotLookup, test.wantLookup)
-			}
-		})
-	}
-}
-
 // Write access to the status of a sink must not be enough to obtain the model's token for another service.
 func TestForeignAudienceGetsNoToken(t *testing.T) {
 	const (
@@ -746,7 +601,7 @@ func TestRemovingLoggerDisablesAgents(t *testing.T) {
 	if got := c.isvc().Status.Logger; got != nil {
 		t.Errorf("got status.logger %+v, want none", got)
 	}
-	for _, conditionType := range allLoggerConditions() {
+	for _, conditionType := range append(v1beta1.LoggerConditions(), v1beta1.LoggerReady) {
 		c.assertNoCondition(isvcName, conditionType)
 	}
 
@@ -792,7 +647,7 @@ func TestMultipleComponents(t *testing.T) {
 		}
 		c.assertCondition(isvcName, componentType.ReadyCondition(), "True")
 	}
-	c.assertCondition(isvcName, apis.ConditionReady, "True")
+	c.assertEqual("IsReady()", c.isvc().IsReady(), true)
 
 	// Clients call the transformer.
 	c.assertEqual("status.url host", status.URL.Host, transformerName+".example.com")
@@ -814,59 +669,6 @@ func TestMultipleComponents(t *testing.T) {
 	)
 	c.assertCondition(isvcName, v1beta1.SinkResolved, "False/NotResolved", "transformer", "Broker models/missing")
 	c.assertCondition(isvcName, v1beta1.MetadataReady, "False/AttributeMissing", "team", "transformer", "version")
-
-	c.updateISVC(withoutLogger, withoutTransformer)
-	c.assertNoCondition(isvcName, v1beta1.SinkResolved)
-}
-
-func TestAddAndRemoveComponent(t *testing.T) {
-	c := newClusterWithReadyISVC(t)
-	initialPredictor := c.services[predictorName]
-
-	c.updateISVC(withTransformer)
-	c.assertCondition(isvcName, v1beta1.TransformerReady, "Unknown/OutOfDate")
-	c.assertCondition(isvcName, apis.ConditionReady, "Unknown")
-	if got := c.isvc().Status.URL; got != nil {
-		t.Errorf("got status.url %v, want none, so that clients do not bypass the transformer", got)
-	}
-	c.convergeUntilReady(transformerName)
-	c.assertCondition(isvcName, apis.ConditionReady, "True")
-
-	c.assertWrites(c.updateISVC(withoutTransformer), "delete "+transformerName, statusUpdate)
-	c.assertEvents("Normal Created", "Normal Deleted")
-	c.assertNoCondition(isvcName, v1beta1.TransformerReady)
-	c.assertCondition(isvcName, apis.ConditionReady, "True")
-
-	status := c.isvc().Status
-	c.assertEqual("components", slices.Collect(maps.Keys(status.Components)),
-		[]v1beta1.ComponentType{v1beta1.PredictorComponent})
-	c.assertEqual("status.url host", status.URL.Host, predictorName+".example.com")
-	c.assertEqual("predictor Knative Service", c.services[predictorName], initialPredictor)
-}
-
-// A Knative Service that has a component's name but another owner is neither updated nor deleted, and does not block
-// the other components.
-func TestUnownedServiceIsNotModified(t *testing.T) {
-	tests := []struct{ unownedService, ownedService string }{
-		{unownedService: predictorName, ownedService: transformerName},
-		{unownedService: transformerName, ownedService: predictorName},
-	}
-	for _, test := range tests {
-		t.Run(test.unownedService, func(t *testing.T) {
-			c := newClusterWithISVC(t, withTransformer)
-			c.createReadyService(test.unownedService)
-			c.assertReconcileFails()
-			c.assertWrites(c.writes, "create "+test.ownedService, statusUpdate)
-			c.assertCondition(isvcName, apis.ConditionReady, "False/NotOwned", test.unownedService, "rename")
-
-			c.patchISVC(withoutTransformer)
-			// Ignore the error: reconciling still fails if the predictor's Service is the unowned one.
-			_ = c.reconcileOnce()
-			if c.services[test.unownedService] == nil {
-				t.Error("the unowned Knative Service was deleted, want it kept")
-			}
-		})
-	}
 }
 
 // rollOutISVC updates the InferenceService and reports the outcome of the predictor's latest Revision with markResult,

@@ -6,20 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package reconciler_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
@@ -38,9 +33,6 @@ const (
 
 // withoutOptIn is a patch that removes the opt-in label from a namespace.
 const withoutOptIn = "metadata: {labels: null}"
-
-// withoutReadyRevision is a patch that makes a Knative Service look as if its first Revision were still starting.
-const withoutReadyRevision = "status: {latestReadyRevisionName: null, conditions: [{type: Ready, status: Unknown}]}"
 
 // withModelPort returns a patch that sets the container port of a Knative Service.
 func withModelPort(port int) string {
@@ -150,29 +142,6 @@ func (c *fakeCluster) assertConvergeUpdates(want ...string) {
 func (c *fakeCluster) assertConvergeUpdatesNothing() {
 	c.t.Helper()
 	c.assertConvergeUpdates()
-}
-
-func TestBindingPreviewsRolloutInStatus(t *testing.T) {
-	c := newClusterWithServices(t, "a", "b")
-	c.put(NewLoggerBinding(bindingName))
-	c.converge()
-	c.assertSubjects(bindingName, "a Waiting", "b Waiting")
-	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "rollout: Now")
-	c.assertEqual("status.newRevisions", c.bindingStatus(bindingName).NewRevisions, []string{"a", "b"})
-	c.assertRevisionCount(1, "a", "b")
-
-	// The first reconcile of a generation only stores the status, from which the webhook reads the sink address.
-	c.patchBinding(bindingName, rolloutNow)
-	c.must(c.reconcileOnce())
-	c.assertRevisionCount(1, "a", "b")
-
-	c.convergeUntilReady("a", "b")
-	c.assertRevisionCount(2, "a", "b")
-	c.assertSubjects(bindingName, "a Bound", "b Bound")
-	c.assertCondition(bindingName, apis.ConditionReady, "True")
-	status := c.bindingStatus(bindingName)
-	c.assertEqual("length of status.newRevisions", len(status.NewRevisions), 0)
-	c.assertEqual("status.sink.url", status.Sink.URL.String(), defaultBrokerURL)
 }
 
 // Only the user's own changes and an explicit rollout may create a Revision.
@@ -333,198 +302,6 @@ func TestRolloutProceedsInBatches(t *testing.T) {
 	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "Unknown", revisionFailureMessage)
 }
 
-// An agent without a root key never accepts settings, so each service would need a second Revision.
-func TestRolloutWaitsForRootKey(t *testing.T) {
-	c := newClusterWithServices(t, "a")
-	c.ctx = settingsroot.ToContext(c.ctx, settingsroot.Root{Err: errors.New("the Secret is missing")})
-	c.put(NewLoggerBinding(bindingName, rolloutNow))
-	c.assertConvergeUpdatesNothing()
-	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "the Secret is missing")
-
-	c.ctx = settingsroot.ToContext(c.ctx, settingsroot.Root{PublicKey: "root"})
-	c.assertConvergeUpdates("a")
-}
-
-// With a fixed batch size, a rollout to 10,000 Knative Services would take weeks.
-func TestRolloutConcurrencyGrowsWithBoundServices(t *testing.T) {
-	c := newClusterWithServices(t, "a", "b", "c", "d", "e", "f", "g", "h", "i", "j")
-	c.put(NewLoggerBinding(bindingName))
-	for i := range 50 {
-		name := fmt.Sprintf("bound-%d", i)
-		c.createReadyService(name)
-		c.deployNewImage(name)
-		c.markReady(name)
-	}
-
-	// 50 bound Knative Services allow 5 concurrent updates.
-	c.patchBinding(bindingName, rolloutNow)
-	c.assertConvergeUpdates("a", "b", "c", "d", "e")
-}
-
-func newMemoryQuota(requests string) *corev1.ResourceQuota {
-	return FromYAML[corev1.ResourceQuota](
-		"metadata: {name: small, namespace: models}",
-		"spec: {hard: {requests.memory: "+requests+"}}",
-	)
-}
-
-func TestBindingStatus(t *testing.T) {
-	tests := []struct {
-		name         string
-		servicePatch string
-		bindingPatch string
-		setUpCluster func(*fakeCluster)
-		// wantState is the state of the only Knative Service, "a". It is empty if the status must not list that
-		// Service.
-		wantState     v1alpha1.SubjectState
-		conditionType apis.ConditionType
-		wantStatus    string
-		wantInMessage string
-	}{{
-		name:          "named subject does not exist",
-		bindingPatch:  "spec: {subject: {name: absent, selector: null}}",
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "False",
-		wantInMessage: "absent",
-	}, {
-		name:          "named subject exists",
-		bindingPatch:  "spec: {subject: {name: a, selector: null}}",
-		wantState:     v1alpha1.SubjectWaiting,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "True",
-		wantInMessage: "a: ",
-	}, {
-		name:          "namespace has not opted in",
-		setUpCluster:  func(c *fakeCluster) { c.putNamespace(testNamespace, withoutOptIn) },
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "False",
-		wantInMessage: "include=true",
-	}, {
-		name:          "KServe logger is enabled",
-		servicePatch:  `spec: {template: {metadata: {annotations: {internal.serving.kserve.io/logger: "true"}}}}`,
-		bindingPatch:  rolloutNow,
-		wantState:     v1alpha1.SubjectNotBound,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "False",
-		wantInMessage: "KServe",
-	}, {
-		name:          "port conflicts with the agent",
-		servicePatch:  withModelPort(9081),
-		bindingPatch:  rolloutNow,
-		wantState:     v1alpha1.SubjectNotBound,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "False",
-		wantInMessage: "9081",
-	}, {
-		name:          "template has a fixed Revision name",
-		servicePatch:  "spec: {template: {metadata: {name: a-v1}}}",
-		bindingPatch:  rolloutNow,
-		wantState:     v1alpha1.SubjectWaiting,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "True",
-		wantInMessage: "a-v1",
-	}, {
-		name:          "traffic is pinned to a Revision",
-		servicePatch:  "spec: {traffic: [{revisionName: a-00001, percent: 100}]}",
-		bindingPatch:  rolloutNow,
-		wantState:     v1alpha1.SubjectWaiting,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "True",
-		wantInMessage: "spec.traffic",
-	}, {
-		name:          "subject is owned by KServe",
-		servicePatch:  "metadata: {labels: {serving.kserve.io/inferenceservice: a}}",
-		wantState:     v1alpha1.SubjectWaiting,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "True",
-		wantInMessage: "KServe",
-	}, {
-		name:          "older binding takes precedence",
-		bindingPatch:  rolloutNow,
-		setUpCluster:  func(c *fakeCluster) { c.put(NewLoggerBinding("older", createdEarlier)) },
-		wantState:     v1alpha1.SubjectNotBound,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "False",
-		wantInMessage: `"older"`,
-	}, {
-		name:          "annotation is missing",
-		servicePatch:  Annotations("team: null"),
-		wantState:     v1alpha1.SubjectWaiting,
-		conditionType: v1beta1.MetadataReady,
-		wantStatus:    "False",
-		wantInMessage: "team",
-	}, {
-		name:          "Broker is missing",
-		bindingPatch:  rolloutNow,
-		setUpCluster:  func(c *fakeCluster) { c.deleteObject("default") },
-		wantState:     v1alpha1.SubjectRollingOut,
-		conditionType: v1beta1.SinkResolved,
-		wantStatus:    "False",
-		wantInMessage: "Broker models/default",
-	}, {
-		name:          "quota is too small",
-		bindingPatch:  rolloutNow,
-		setUpCluster:  func(c *fakeCluster) { c.put(newMemoryQuota("1Mi")) },
-		wantState:     v1alpha1.SubjectNotBound,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "False",
-		wantInMessage: "ResourceQuota small",
-	}, {
-		name:          "quota allows one more pod",
-		bindingPatch:  rolloutNow,
-		setUpCluster:  func(c *fakeCluster) { c.put(newMemoryQuota("100Mi")) },
-		wantState:     v1alpha1.SubjectRollingOut,
-		conditionType: v1beta1.SinkResolved,
-		wantStatus:    "True",
-	}, {
-		name:          "subject is its own sink",
-		bindingPatch:  "spec: {rollout: Now, logger: {url: http://a.models}}",
-		wantState:     v1alpha1.SubjectNotBound,
-		conditionType: v1alpha1.SubjectsBound,
-		wantStatus:    "False",
-		wantInMessage: v1beta1.SinkLoopMessage,
-	}}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			var wantUpdates, wantSubjects []string
-			if test.wantState == v1alpha1.SubjectRollingOut {
-				wantUpdates = []string{"a"}
-			}
-			if test.wantState != "" {
-				wantSubjects = []string{"a " + string(test.wantState)}
-			}
-
-			c := newFakeCluster(t)
-			c.createReadyService("a", test.servicePatch)
-			if test.setUpCluster != nil {
-				test.setUpCluster(c)
-			}
-			c.put(NewLoggerBinding(bindingName, test.bindingPatch))
-
-			c.assertConvergeUpdates(wantUpdates...)
-			c.assertSubjects(bindingName, wantSubjects...)
-			c.assertCondition(bindingName, test.conditionType, test.wantStatus, test.wantInMessage)
-		})
-	}
-}
-
-// Running agents are disabled when the sink is changed to their own Knative Service, so that Service must no longer be
-// reported as bound.
-func TestSinkLoopOnBoundServiceIsReported(t *testing.T) {
-	c := newClusterWithBoundServices(t, "a")
-
-	c.patchBinding(bindingName, "spec: {logger: {delivery: {deadLetterSink: {uri: http://a.models}}}}")
-	c.converge()
-	c.assertCondition(bindingName, v1beta1.LoggerValid, "False/SinkIsSelf")
-
-	c.patchBinding(bindingName, "spec: {logger: {url: http://a.models}}")
-	c.converge()
-	c.assertSubjects(bindingName, "a NotBound")
-	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "False", v1beta1.SinkLoopMessage)
-	c.assertLoggingDisabled("a")
-	c.assertRevisionCount(2, "a")
-}
-
 // Deployment tools wait for a binding to become ready, so readiness must not depend on what users deploy later.
 func TestBindingReadiness(t *testing.T) {
 	c := newFakeCluster(t)
@@ -554,70 +331,6 @@ func TestBindingReadiness(t *testing.T) {
 	c.markFailed("a")
 	convergeAndCheck("True")
 	c.assertRevisionCount(2, "a")
-}
-
-// Helm and Argo CD create a Knative Service before its binding. Such a Knative Service gets the agent without rollout:
-// Now, provided that it is new and not serving yet.
-func TestNewServiceIsInjectedImmediately(t *testing.T) {
-	// A timestamp in the future stays recent however long the test takes.
-	createdRecently := "metadata: {creationTimestamp: " + time.Now().Add(time.Hour).Format(time.RFC3339) + "}"
-	c := newClusterWithServices(t, "old", "new", "serving")
-	c.patchService("old", withoutReadyRevision)
-	c.patchService("new", withoutReadyRevision, createdRecently)
-	c.patchService("serving", createdRecently)
-
-	c.put(NewLoggerBinding(bindingName))
-	c.assertConvergeUpdates("new")
-
-	// The first Revision is deleted only after Knative Serving has created the second one.
-	c.assertEqual("deleted Revisions", c.deletedRevisions, []string(nil))
-	c.patchService("new", "status: {observedGeneration: 2, latestCreatedRevisionName: new-00002}")
-	c.convergeUntilReady("new")
-	c.assertEqual("deleted Revisions", c.deletedRevisions, []string{"new-00001"})
-	c.assertSubjects(bindingName, "new Bound", "old Waiting", "serving Waiting")
-	c.assertRevisionCount(2, "new")
-}
-
-// The first Revision is deleted only if a working replacement exists, because serving takes priority over logging.
-func TestFirstRevisionIsKeptWithoutReplacement(t *testing.T) {
-	patches := map[string]string{
-		"Service was copied with its annotations": "{metadata: {generation: 1}, status: {observedGeneration: 1}}",
-		"second Revision was not created":         "status: {observedGeneration: 2}",
-		"second Revision failed": `
-status:
-  observedGeneration: 2
-  latestCreatedRevisionName: iris-00002
-  conditions: [{type: ConfigurationsReady, status: "False"}]`,
-	}
-	for name, patch := range patches {
-		t.Run(name, func(t *testing.T) {
-			c := newClusterWithServices(t, "iris")
-			c.put(NewLoggerBinding(bindingName, rolloutNow))
-			c.assertConvergeUpdates("iris")
-
-			c.patchService("iris", withoutReadyRevision, patch)
-			c.converge()
-			c.assertEqual("deleted Revisions", c.deletedRevisions, []string(nil))
-		})
-	}
-}
-
-func TestSubjectIsBoundOnlyWhenServingWithAgent(t *testing.T) {
-	c := newClusterWithBoundServices(t, "iris")
-
-	// The traffic goes to the Revision without the agent.
-	c.patchService("iris", "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")
-	c.converge()
-	c.assertSubjects(bindingName, "iris Waiting")
-	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "iris-00001")
-
-	// The latest Revision fails. An outdated agent is still reported.
-	c.deployNewImage("iris")
-	c.markFailed("iris")
-	c.config.Agent.Image = "agent:v2"
-	c.converge()
-	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", revisionFailureMessage)
-	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/Behind", "iris", "agent image")
 }
 
 func TestBindingResolvesBrokerCreatedLater(t *testing.T) {

@@ -10,10 +10,12 @@ import (
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
+	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/test/fixture"
 )
 
@@ -58,4 +60,16 @@ func NewClusterBinding(name string, patches ...string) *v1alpha1.ClusterLoggerBi
 metadata: {name: %[1]s, uid: %[1]s, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}
 spec: {logger: {}}`, name)
 	return fixture.Patched(fixture.FromYAML[v1alpha1.ClusterLoggerBinding](manifest), patches...)
+}
+
+// QueryWarning returns the condition for a sink whose URL has a query string. sink starts the message.
+func QueryWarning(sink string) apis.Condition {
+	return apis.Condition{
+		Type:     v1beta1.SinkShareable,
+		Status:   corev1.ConditionFalse,
+		Severity: apis.ConditionSeverityWarning,
+		Reason:   "QueryString",
+		Message: sink + " has a query string in its URL, which any pod can read from the controller: " +
+			"if it holds a secret, revoke that and authenticate with OIDC instead",
+	}
 }

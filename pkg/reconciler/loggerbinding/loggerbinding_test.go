@@ -1,0 +1,594 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package loggerbinding
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	clientgotesting "k8s.io/client-go/testing"
+	"knative.dev/pkg/apis"
+	"knative.dev/pkg/controller"
+	"knative.dev/pkg/logging"
+	. "knative.dev/pkg/reconciler/testing"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+	servingclient "knative.dev/serving/pkg/client/injection/client"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	sidenoteclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client"
+	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
+	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
+	. "github.com/sidenote-dev/sidenote/test/fixture"
+)
+
+const (
+	bindingName = "payloads"
+	key         = "models/" + bindingName
+
+	// The agent's arguments, other than its metadata.
+	settingsURLArg = "--settings-url=http://controller.knative-testing.svc.cluster.local/models/iris"
+	settingsArg    = `--settings=service: iris
+inferenceService: iris
+namespace: models
+component: predictor
+sink:
+    url: http://broker.models
+mode: all
+maxPayloadBytes: 716800
+`
+
+	// Messages in status.subjects.
+	onNextChange = "the agent will be injected on the next template change"
+	needsRollout = onNextChange + "; to create a Revision now, set rollout: Now in the binding"
+	queued       = "queued for the rollout, which updates 3 Knative Services at a time"
+	notReady     = "the latest Revision is not ready"
+)
+
+var (
+	namespace = NewNamespace("models")
+	broker    = NewBroker("models", "default", "url: http://broker.models")
+
+	// withAgent adds the agent that the binding injects into iris.
+	withAgent = withBoundAgent("LoggerBinding payloads", settingsURLArg, "--metadata=team=ai", settingsArg)
+	boundIris = iris(withAgent, WithReadyRevision(2))
+
+	agentAdded = Eventf(corev1.EventTypeNormal, "AgentAdded", "Injected the agent into Knative Service models/iris")
+)
+
+func newTestReconciler(ctx context.Context, listers Listers) *Reconciler {
+	return &Reconciler{
+		ServingClient:   servingclient.Get(ctx),
+		ServiceLister:   listers.GetServiceLister(),
+		BindingResolver: listers.GetBindingResolver(),
+		SettingsBuilder: settingsserver.NewBuilder(ctx, GetTracker(ctx)),
+	}
+}
+
+var factory = MakeFactory(func(ctx context.Context, listers Listers) controller.Reconciler {
+	r := newTestReconciler(ctx, listers)
+	return loggerbindingreconciler.NewReconciler(ctx, logging.FromContext(ctx), sidenoteclient.Get(ctx),
+		r.BindingResolver.Namespaced, controller.GetEventRecorder(ctx), NamespacedReconciler{r})
+})
+
+func TestReconcile(t *testing.T) {
+	const (
+		noBroker = "the cluster's default sink (Broker models/default) could not be resolved: " +
+			"create it or specify a different sink " +
+			`(failed to get object models/default: brokers.eventing.knative.dev "default" not found)`
+		noAnnotation = "iris: an attribute is omitted from events: team: not found on the object"
+		noOptIn      = "the namespace has not opted in to bindings: add the label bindings.sidenote.dev/include=true"
+		noSubject    = `Knative Service "iris" does not exist or cannot be bound: create it or change spec.subject.name`
+		queryURL     = `url: "http://sink/?key=hunter2"`
+		deadLoop     = "iris: the dead letter sink " + v1beta1.SinkLoopMessage
+	)
+	annotated := WithServicePatch(Annotations("team: ai-platform, owner: ml-ops, version: v2.1.0"))
+	listed := withLogger("metadataAnnotations: [team, owner]")
+	withNamedSubject := withPatch("spec: {subject: {name: iris, selector: null}}")
+	withDeadLoop := withLogger("delivery: {deadLetterSink: {uri: http://iris.models}}")
+
+	table := TableTest{{
+		Name:    "listed annotations become arguments of the agent",
+		Key:     key,
+		Objects: []runtime.Object{namespace, broker, iris(annotated), loggerBinding(listed, rolloutNow, observed)},
+		WantUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: iris(annotated, withBoundAgent("LoggerBinding payloads",
+				settingsURLArg,
+				"--metadata=owner=ml-ops",
+				"--metadata=team=ai-platform",
+				settingsArg,
+			)),
+		}},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(listed, rolloutNow, observed, withPending(v1alpha1.SubjectRollingOut, queued)),
+		}},
+		WantEvents: []string{agentAdded},
+	}, {
+		// The webhook reads the sink's address from the stored status.
+		Name:    "first reconcile of a generation only stores the status",
+		Key:     key,
+		Objects: []runtime.Object{namespace, broker, iris(), loggerBinding(rolloutNow)},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(rolloutNow, observed, withPending(v1alpha1.SubjectRollingOut, queued)),
+		}},
+	}, {
+		Name:    "without rollout Now, the status previews the rollout",
+		Key:     key,
+		Objects: []runtime.Object{namespace, broker, iris(), loggerBinding(observed)},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(observed, withPending(v1alpha1.SubjectWaiting, needsRollout),
+				withCondition(apis.Condition{
+					Type:    v1alpha1.SubjectsBound,
+					Status:  corev1.ConditionTrue,
+					Reason:  "Waiting",
+					Message: "1 of 1 Knative Services are waiting to be bound: iris: " + needsRollout,
+				})),
+		}},
+	}, {
+		Name: "subject is bound once it serves with the agent",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, boundIris,
+			loggerBinding(rolloutNow, observed, withPending(v1alpha1.SubjectRollingOut, queued)),
+		},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{Object: loggerBinding(rolloutNow, observed, bound)}},
+	}, {
+		Name:    "steady state",
+		Key:     key,
+		Objects: []runtime.Object{namespace, broker, boundIris, loggerBinding(rolloutNow, observed, bound)},
+	}, {
+		Name: "named subject exists",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, iris(), NewKnativeService("other"), loggerBinding(withNamedSubject),
+		},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(withNamedSubject, observed, withPending(v1alpha1.SubjectWaiting, needsRollout)),
+		}},
+	}, {
+		Name:    "named subject does not exist",
+		Key:     key,
+		Objects: []runtime.Object{namespace, broker, NewKnativeService("other"), loggerBinding(withNamedSubject)},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(withNamedSubject, observed,
+				withFalse(v1alpha1.SubjectsBound, "NothingSelected", noSubject)),
+		}},
+		WantEvents: []string{WarningEvent("NothingSelected", noSubject)},
+	}, {
+		Name:    "namespace has not opted in",
+		Key:     key,
+		Objects: []runtime.Object{NewNamespace("models", "metadata: {labels: null}"), broker, iris(), loggerBinding()},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(observed, withFalse(v1alpha1.SubjectsBound, "NothingSelected", noOptIn)),
+		}},
+		WantEvents: []string{WarningEvent("NothingSelected", noOptIn)},
+	}, {
+		Name: "annotation is missing",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, iris(WithServicePatch(Annotations("team: null"))), loggerBinding(),
+		},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(observed, withPending(v1alpha1.SubjectWaiting, needsRollout),
+				withFalse(v1beta1.MetadataReady, "AttributeMissing", noAnnotation)),
+		}},
+	}, {
+		Name:    "missing Broker does not delay the rollout",
+		Key:     key,
+		Objects: []runtime.Object{namespace, iris(), loggerBinding(rolloutNow, observed, withSink("null"))},
+		WantErr: true, // A requeue.
+		WantUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: iris(withBoundAgent("LoggerBinding payloads", settingsURLArg, "--metadata=team=ai",
+				strings.Replace(settingsArg, "sink:\n    url: http://broker.models", `"off": true`, 1))),
+		}},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(rolloutNow, observed, withSink("null"),
+				withPending(v1alpha1.SubjectRollingOut, queued),
+				withFalse(v1beta1.SinkResolved, "NotResolved", noBroker)),
+		}},
+		WantEvents: []string{WarningEvent("NotResolved", noBroker), agentAdded},
+	}, {
+		Name: "quota allows one more pod",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, memoryQuota("100Mi"), iris(), loggerBinding(rolloutNow, observed),
+		},
+		WantUpdates: []clientgotesting.UpdateActionImpl{{Object: iris(withAgent)}},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(rolloutNow, observed, withPending(v1alpha1.SubjectRollingOut, queued)),
+		}},
+		WantEvents: []string{agentAdded},
+	}, {
+		Name: "subject of KServe is told what a Revision means there",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, loggerBinding(observed), iris(WithServicePatch(`
+metadata: {labels: {serving.kserve.io/inferenceservice: iris}}
+spec: {template: {metadata: {annotations: {team: ai}}}}`)),
+		},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(observed, withPending(v1alpha1.SubjectWaiting, needsRollout+
+				"; KServe counts that Revision as a rollout, so a later rollback returns to the same model")),
+		}},
+	}, {
+		// An agent without a root key never accepts settings, so the Knative Service would need a second Revision.
+		Name:    "rollout waits for the root key",
+		Key:     key,
+		Ctx:     settingsroot.ToContext(NewContext(AgentImage), settingsroot.Root{Err: errors.New("no Secret")}),
+		Objects: []runtime.Object{namespace, broker, iris(), loggerBinding(rolloutNow, observed)},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(rolloutNow, observed,
+				withSubject(v1alpha1.SubjectWaiting, "no Revision is created without a root key: no Secret")),
+		}},
+	}, {
+		Name: "outdated agent is reported although the latest Revision has failed",
+		Key:  key,
+		Ctx:  NewContext("agent:v2"),
+		Objects: []runtime.Object{
+			namespace, broker, loggerBinding(observed, bound), iris(withAgent, WithServicePatch(`
+metadata: {generation: 2}
+status:
+  observedGeneration: 2
+  latestCreatedRevisionName: iris-00002
+  conditions: [{type: Ready, status: "False", message: no such image}]`)),
+		},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(observed, withSubject(v1alpha1.SubjectWaiting, notReady+": no such image"),
+				withFalse(v1beta1.AgentCurrent, "Behind",
+					"iris has an outdated agent image: it is updated with the next Revision")),
+		}},
+	}, {
+		Name:    "subject is its own dead letter sink",
+		Key:     key,
+		Objects: []runtime.Object{namespace, broker, boundIris, loggerBinding(withDeadLoop)},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(withDeadLoop, observed, bound, withFalse(v1beta1.LoggerValid, "SinkIsSelf", deadLoop),
+				withPatch("status: {deadLetterSink: {url: http://iris.models}}")),
+		}},
+	}, {
+		Name:    "query in the sink's URL is only a warning",
+		Key:     key,
+		Objects: []runtime.Object{namespace, broker, boundIris, loggerBinding(withLogger(queryURL))},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(withLogger(queryURL), observed, bound, withSink("{"+queryURL+"}"),
+				withCondition(QueryWarning("the sink"))),
+		}},
+	}}
+	table.Test(t, factory)
+}
+
+// Although the binding has rollout: Now, no row updates the Knative Service.
+func TestReconcileBlockedSubject(t *testing.T) {
+	waiting := func(name, message string, objects ...runtime.Object) TableRow {
+		return TableRow{
+			Name:    name,
+			Key:     key,
+			Objects: append(objects, namespace, broker, loggerBinding(rolloutNow, observed)),
+			WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+				Object: loggerBinding(rolloutNow, observed, withSubject(v1alpha1.SubjectWaiting, message)),
+			}},
+		}
+	}
+	notBound := func(name, message string, b *v1alpha1.LoggerBinding, objects ...runtime.Object) TableRow {
+		return TableRow{
+			Name:    name,
+			Key:     key,
+			Objects: append(objects, namespace, broker, b),
+			WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+				Object: Apply(b.DeepCopy(), withSubject(v1alpha1.SubjectNotBound, message)),
+			}},
+			WantEvents: []string{WarningEvent("NotBound", "1 of 1 Knative Services cannot be bound: iris: "+message)},
+		}
+	}
+	b := loggerBinding(rolloutNow, observed)
+	looping := loggerBinding(rolloutNow, withLogger("url: http://iris.models"), observed,
+		withSink("{url: http://iris.models}"))
+	boundLoop := notBound("bound subject is its own sink", "the sink "+v1beta1.SinkLoopMessage, looping, boundIris)
+	boundLoop.PostConditions = []func(*testing.T, *TableRow){wantLoggingDisabled}
+
+	table := TableTest{
+		waiting("template has a fixed Revision name",
+			`spec.template.metadata.name is "iris-v1", and Knative Serving rejects a template change that keeps the `+
+				"same name: change or remove the name",
+			iris(WithServicePatch("spec: {template: {metadata: {name: iris-v1}}}"))),
+		waiting("traffic is pinned to a Revision",
+			"spec.traffic routes no traffic to the latest Revision: "+onNextChange,
+			iris(WithServicePatch("spec: {traffic: [{revisionName: iris-00001, percent: 100}]}"))),
+		waiting("traffic goes to the Revision without the agent",
+			"100% of the traffic goes to Revision iris-00001, which may not have the agent: "+
+				"route all traffic to the latest Revision",
+			Patched(boundIris, "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")),
+
+		notBound("KServe's logger is enabled",
+			"KServe injects its own agent, which uses the same port (annotation internal.serving.kserve.io/logger): "+
+				"remove logger, batcher and multi-model serving (a model without storage) "+
+				"from the KServe InferenceService",
+			b, iris(WithServicePatch(
+				`spec: {template: {metadata: {annotations: {internal.serving.kserve.io/logger: "true"}}}}`))),
+		notBound("port conflicts with the agent",
+			"the model listens on port 9081, which is reserved for the agent: use a different port",
+			b, iris(WithServicePatch(
+				"spec: {template: {spec: {containers: [{image: m, ports: [{containerPort: 9081}]}]}}}"))),
+		notBound("older binding takes precedence",
+			`the older LoggerBinding "older" takes precedence: change spec.subject in one of the two bindings`,
+			b, iris(), NewLoggerBinding("older", "metadata: {creationTimestamp: 2020-01-01T00:00:00Z}")),
+		notBound("quota is too small",
+			"injecting the agent would exceed ResourceQuota small (requests.memory): "+
+				"raise it, or lower the logger's resources",
+			b, iris(), memoryQuota("1Mi")),
+		notBound("subject is its own sink", "the sink "+v1beta1.SinkLoopMessage, looping, iris()),
+		boundLoop,
+	}
+	table.Test(t, factory)
+}
+
+// Helm and Argo CD create a Knative Service before its binding. Such a Knative Service gets the agent without rollout:
+// Now, provided that it is new and not serving yet. Its first Revision is deleted only if a working replacement exists,
+// because serving takes priority over logging.
+func TestReconcileNewService(t *testing.T) {
+	// A timestamp in the future stays recent however long the test takes.
+	recent := WithServicePatch("metadata: {creationTimestamp: " + time.Now().Add(time.Hour).Format(time.RFC3339) + "}")
+	starting := WithServicePatch("status: null")
+	injected := func(patch string) *servingv1.Service {
+		return iris(recent, starting, withAgent, WithServicePatch("metadata: {generation: 2}", patch))
+	}
+	waitingBinding := loggerBinding(observed, withSubject(v1alpha1.SubjectWaiting, notReady))
+	deleteFirstRevisionExcept := func(name string) []clientgotesting.DeleteCollectionActionImpl {
+		return []clientgotesting.DeleteCollectionActionImpl{clientgotesting.NewDeleteCollectionAction(
+			servingv1.SchemeGroupVersion.WithResource("revisions"), "models", metav1.ListOptions{
+				LabelSelector: "serving.knative.dev/service=iris,serving.knative.dev/configurationGeneration=1",
+				FieldSelector: "metadata.name!=" + name,
+			})}
+	}
+
+	table := TableTest{{
+		Name:        "new and not serving",
+		Key:         key,
+		Objects:     []runtime.Object{namespace, broker, iris(recent, starting), loggerBinding(observed)},
+		WantUpdates: []clientgotesting.UpdateActionImpl{{Object: iris(recent, starting, withAgent)}},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(observed, withSubject(v1alpha1.SubjectRollingOut,
+				"the agent will be injected immediately, because the Knative Service is not serving yet")),
+		}},
+		WantEvents: []string{agentAdded},
+	}, {
+		Name: "new and serving",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, iris(recent),
+			loggerBinding(observed, withPending(v1alpha1.SubjectWaiting, needsRollout)),
+		},
+	}, {
+		Name: "old and not serving",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, iris(starting), loggerBinding(observed,
+				withSubject(v1alpha1.SubjectWaiting, "the Knative Service is not ready: fix it first; "+onNextChange)),
+		},
+	}, {
+		Name: "second Revision exists",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, waitingBinding,
+			injected("status: {observedGeneration: 2, latestCreatedRevisionName: iris-00002}"),
+		},
+		WantDeleteCollections: deleteFirstRevisionExcept("iris-00002"),
+	}, {
+		Name: "second Revision is not observed yet",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, waitingBinding,
+			injected("status: {observedGeneration: 1, latestCreatedRevisionName: iris-00001}"),
+		},
+	}, {
+		Name: "second Revision was not created",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, waitingBinding,
+			injected("status: {observedGeneration: 2, latestCreatedRevisionName: iris-00001}"),
+		},
+		WantDeleteCollections: deleteFirstRevisionExcept("iris-00001"),
+	}, {
+		Name: "second Revision failed",
+		Key:  key,
+		Objects: []runtime.Object{namespace, broker, waitingBinding, injected(`
+status:
+  observedGeneration: 2
+  latestCreatedRevisionName: iris-00002
+  conditions: [{type: ConfigurationsReady, status: "False"}]`)},
+	}, {
+		Name: "copied with its annotations",
+		Key:  key,
+		Objects: []runtime.Object{
+			namespace, broker, waitingBinding,
+			injected(`
+metadata: {generation: 1}
+status: {observedGeneration: 1, latestCreatedRevisionName: iris-00001}`),
+		},
+		WantDeleteCollections: deleteFirstRevisionExcept("iris-00001"),
+	}}
+	table.Test(t, factory)
+}
+
+// With a fixed batch size, a rollout to 10,000 Knative Services would take weeks.
+func TestReconcileConcurrency(t *testing.T) {
+	objects := []runtime.Object{namespace, broker, loggerBinding(rolloutNow, observed)}
+	var subjects []v1alpha1.SubjectStatus
+	add := func(name string, service *servingv1.Service, state v1alpha1.SubjectState, message string) {
+		objects = append(objects, Patched(service, "metadata: {name: "+name+"}"))
+		subjects = append(subjects, v1alpha1.SubjectStatus{Name: name, State: state, Message: message})
+	}
+	for i := range 50 {
+		add(fmt.Sprintf("bound-%02d", i), boundIris, v1alpha1.SubjectBound, "")
+	}
+	for i := range 4 {
+		add(fmt.Sprintf("in-progress-%d", i), Patched(boundIris, "metadata: {generation: 3}"),
+			v1alpha1.SubjectRollingOut, notReady)
+	}
+	pending := []string{"iris", "rose"}
+	for _, name := range pending {
+		add(name, iris(), v1alpha1.SubjectRollingOut,
+			"queued for the rollout, which updates 5 Knative Services at a time")
+	}
+	withSubjects := func(b *v1alpha1.LoggerBinding) { b.Status.MarkSubjects(subjects, pending, "") }
+
+	table := TableTest{{
+		Name:        "50 bound Knative Services allow a fifth update, and no sixth",
+		Key:         key,
+		Objects:     objects,
+		WantUpdates: []clientgotesting.UpdateActionImpl{{Object: iris(withAgent)}},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: loggerBinding(rolloutNow, observed, withSubjects),
+		}},
+		WantEvents: []string{agentAdded},
+	}}
+	table.Test(t, factory)
+}
+
+func TestReconcileClusterBinding(t *testing.T) {
+	annotated := WithServicePatch(Annotations("team: ai-platform, owner: ml-ops, version: v2.1.0"))
+	listed := withLogger("metadataAnnotations: [team, owner]")
+	// The default sink is a different Broker in each namespace, so the status has no address.
+	clusterBinding := func(options ...bindingOption) *v1alpha1.ClusterLoggerBinding {
+		b := loggerBinding(append(options, withSink("null"))...)
+		result := NewClusterBinding(bindingName)
+		result.Spec.CommonSpec = b.Spec.CommonSpec
+		result.Status = b.Status
+		return result
+	}
+	withQueuedIris := func(b *v1alpha1.LoggerBinding) {
+		b.Status.MarkSubjects([]v1alpha1.SubjectStatus{
+			{Namespace: "models", Name: "iris", State: v1alpha1.SubjectRollingOut, Message: queued},
+		}, []string{"models/iris"}, "")
+	}
+
+	table := TableTest{{
+		Name:    "listed annotations become arguments of the agent",
+		Key:     bindingName,
+		Objects: []runtime.Object{namespace, broker, iris(annotated), clusterBinding(listed, rolloutNow, observed)},
+		WantUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: iris(annotated, withBoundAgent("ClusterLoggerBinding payloads",
+				settingsURLArg,
+				"--metadata=owner=ml-ops",
+				"--metadata=team=ai-platform",
+				settingsArg,
+			)),
+		}},
+		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
+			Object: clusterBinding(listed, rolloutNow, observed, withQueuedIris),
+		}},
+		WantEvents: []string{agentAdded},
+	}, {
+		Name: "namespace has not opted in",
+		Key:  bindingName,
+		Objects: []runtime.Object{
+			NewNamespace("models", "metadata: {labels: null}"), broker, iris(), clusterBinding(rolloutNow, observed),
+		},
+	}}
+	table.Test(t, MakeFactory(func(ctx context.Context, listers Listers) controller.Reconciler {
+		r := newTestReconciler(ctx, listers)
+		return clusterbindingreconciler.NewReconciler(ctx, logging.FromContext(ctx), sidenoteclient.Get(ctx),
+			r.BindingResolver.Cluster, controller.GetEventRecorder(ctx), ClusterReconciler{r})
+	}))
+}
+
+type bindingOption = Option[v1alpha1.LoggerBinding]
+
+var (
+	withPatch  = WithPatch[v1alpha1.LoggerBinding]
+	rolloutNow = withPatch("spec: {rollout: Now}")
+	bound      = withSubject(v1alpha1.SubjectBound, "")
+)
+
+func loggerBinding(options ...bindingOption) *v1alpha1.LoggerBinding {
+	return Apply(NewLoggerBinding(bindingName), options...)
+}
+
+func conditionManager(b *v1alpha1.LoggerBinding) apis.ConditionManager {
+	return b.GetConditionSet().Manage(&b.Status)
+}
+
+func withLogger(fields string) bindingOption {
+	return withPatch("spec: {logger: {" + fields + "}}")
+}
+
+func withSink(address string) bindingOption {
+	return withPatch("status: {sink: " + address + "}")
+}
+
+// observed sets the status of a binding that has been reconciled, and that selected nothing then.
+func observed(b *v1alpha1.LoggerBinding) {
+	withSink("{url: http://broker.models}")(b)
+	b.Status.ObservedGeneration = b.Generation
+	b.Status.MarkLogger(nil)
+	b.Status.MarkSubjects(nil, nil, "")
+}
+
+// withSubject reports iris as the only subject.
+func withSubject(state v1alpha1.SubjectState, message string) bindingOption {
+	return func(b *v1alpha1.LoggerBinding) {
+		b.Status.MarkSubjects([]v1alpha1.SubjectStatus{{Name: "iris", State: state, Message: message}}, nil, "")
+	}
+}
+
+// withPending is withSubject for a subject that gets a new Revision in a rollout.
+func withPending(state v1alpha1.SubjectState, message string) bindingOption {
+	return func(b *v1alpha1.LoggerBinding) {
+		withSubject(state, message)(b)
+		b.Status.NewRevisions = []string{"iris"}
+	}
+}
+
+func withCondition(condition apis.Condition) bindingOption {
+	return func(b *v1alpha1.LoggerBinding) { conditionManager(b).SetCondition(condition) }
+}
+
+func withFalse(conditionType apis.ConditionType, reason, message string) bindingOption {
+	return func(b *v1alpha1.LoggerBinding) { conditionManager(b).MarkFalse(conditionType, reason, "%s", message) }
+}
+
+// iris returns a Knative Service whose first Revision is ready.
+func iris(options ...ServiceOption) *servingv1.Service {
+	service := NewKnativeService("iris", "spec: {traffic: [{latestRevision: true, percent: 100}]}")
+	return Apply(Apply(service, WithReadyRevision(1)), options...)
+}
+
+// withBoundAgent adds an agent with exactly these arguments, which the controller has injected for the binding.
+func withBoundAgent(kindAndName string, args ...string) ServiceOption {
+	return func(service *servingv1.Service) {
+		WithAgent(args...)(service)
+		service.Spec.Template.Annotations[bindings.BindingAnnotationKey] = kindAndName
+		sidecar.RecordRolloutAttempt(service, bindingName)
+	}
+}
+
+func memoryQuota(requests string) *corev1.ResourceQuota {
+	return FromYAML[corev1.ResourceQuota](
+		"metadata: {name: small, namespace: models}",
+		"spec: {hard: {requests.memory: "+requests+"}}",
+	)
+}
+
+func wantLoggingDisabled(t *testing.T, row *TableRow) {
+	settingsFunc := NewSettingsFunc(GetListers(row.Ctx).GetBindingResolver())
+	builder := settingsserver.NewBuilder(row.Ctx, new(FakeTracker))
+	settings, err := settingsFunc(row.Ctx, builder, boundIris, make(v1beta1.Problems))
+	if err != nil || settings == nil || !settings.Off {
+		t.Errorf("Got settings %+v and error %v, want logging disabled", settings, err)
+	}
+}
