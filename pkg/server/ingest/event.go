@@ -155,7 +155,6 @@ func setResponseColumns(event *table.Event, cloudEvent *cloudevents.Event, attri
 	x.ResponseSequence = int64(event.Sequence)
 	x.FirstChunkMS = attributes.integer("genaifirstchunkms")
 	x.FirstTokenMS = attributes.integer("genaifirsttokenms")
-	x.Failed = new(event.Kind == table.KindFailure)
 	if status := attributes.integer("statuscode"); status != nil {
 		x.Status = *status
 	}
@@ -164,6 +163,8 @@ func setResponseColumns(event *table.Event, cloudEvent *cloudevents.Event, attri
 	x.Model = attributes.text("genairesponsemodel")
 	x.FinishReason = attributes.text("genaifinishreasons")
 	x.ErrorType = attributes.text("genaierrortype")
+	// KServe's format has no failure events, so the agent sends an error in the body of a 200 as a response.
+	x.Failed = new(event.Kind == table.KindFailure || x.ErrorType != "")
 	x.InputTokens = attributes.integer("genaiinputtokens")
 	x.CachedTokens = attributes.integer("genaicachedtokens")
 	x.CacheWriteTokens = attributes.integer("genaicachewritetokens")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -64,6 +66,22 @@ func TestKServeLoggerBodies(t *testing.T) {
 		if got = strings.Join(strings.Fields(got), " "); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
+	}
+}
+
+// The table does not read the outcome from a body if an agent has put it into attributes.
+func TestAgentErrorInKServeFormat(t *testing.T) {
+	request := newKServeEvent(table.KindRequest, "1", `{"model":"m","messages":[]}`, "")
+	response := newKServeEvent(table.KindResponse, "1", `data: {"error":{"type":"overloaded"}}`+"\n\n", "")
+	for i, event := range []*cloudevents.Event{request, response} {
+		event.SetExtension("agentinstance", "a")
+		event.SetExtension("agentsequence", fmt.Sprint(i+1))
+	}
+	response.SetExtension("statuscode", "200")
+	response.SetExtension("genaierrortype", "overloaded")
+
+	if x := newFixture(t, PipelineOptions{}).row(request, response); !x.HasFailed() {
+		t.Errorf("got the row %+v, want a failure", x)
 	}
 }
 
