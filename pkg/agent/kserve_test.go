@@ -132,7 +132,7 @@ func TestKServeProfile(t *testing.T) {
 		requestBody  = `{"instances": [[6.8, 2.8]]}`
 		responseBody = `{"predictions": [1]}`
 		team         = `ml, "é"`
-		clientID     = "client-supplied-id"
+		clientID     = "Y2xp+ZW50=@1"
 	)
 	sink := newRawSink(t)
 	model := http.NewServeMux()
@@ -246,6 +246,29 @@ func TestKServeProfileStreams(t *testing.T) {
 				t.Errorf("got the events %v, want a response with the data %q", events, stream)
 			}
 		})
+	}
+}
+
+func TestKServeProfileKeepsGRPCFrames(t *testing.T) {
+	const frame = "\x00\x00\x00\x00\x03\n\x01m"
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/grpc")
+		w.Header().Set("Grpc-Status", "0")
+		_, _ = io.Copy(w, r.Body)
+	})
+	h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings("profile: kserve"))
+	header := http.Header{"Content-Type": {"application/grpc"}}
+	h.Do(http.MethodPost, "/inference.GRPCInferenceService/ModelInfer", header, strings.NewReader(frame))
+	h.WaitIdle()
+
+	events := h.Sink.Events()
+	if len(events) != 2 {
+		t.Fatalf("got the events %v, want two", events)
+	}
+	for _, e := range events {
+		if string(e.Data()) != frame || e.DataContentType() != "application/grpc" {
+			t.Errorf("%s: got %q as %s, want %q as application/grpc", e.Type(), e.Data(), e.DataContentType(), frame)
+		}
 	}
 }
 

@@ -123,6 +123,7 @@ func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason stri
 	if b.usesKServeProfile() && c.omittedReason != "" {
 		return nil, kserveDropReason(c.omittedReason)
 	}
+	b.keepGRPCFrames(&c, body)
 
 	var attributes []Attribute
 	if !b.usesKServeProfile() {
@@ -167,6 +168,7 @@ func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, re
 	case b.usesKServeProfile() && c.omittedReason != "":
 		return nil, kserveDropReason(c.omittedReason)
 	}
+	b.keepGRPCFrames(&c, &response.Body)
 
 	attributes := responseAttributes(exchange, response, &c.decoded)
 	attributes = appendNonZero(attributes, "sampledrate", sampledRate)

@@ -109,7 +109,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
 	}
-	if eventID := request.Header.Get("Ce-Id"); metadata.IsValidClientID(eventID) {
+	if eventID := request.Header.Get("Ce-Id"); metadata.IsValidEventID(eventID) {
 		exchange.clientEventID = eventID
 	}
 

@@ -40,6 +40,15 @@ func kserveDropReason(omittedReason string) string {
 	return FilteredProfile
 }
 
+// keepGRPCFrames undoes the unwrapping of a gRPC message for the kserve profile, whose subscribers expect the length
+// prefix. The body must not be omitted.
+func (b *Builder) keepGRPCFrames(c *content, body *Body) {
+	if b.usesKServeProfile() && body.IsGRPC() {
+		c.data = body.Data
+		c.contentType = body.ContentType
+	}
+}
+
 // appendKServeAttributes appends the extensions that only KServe's logger has.
 func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Exchange, timestamp string) []Attribute {
 	headers := make(map[string][]string)

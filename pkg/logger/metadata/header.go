@@ -54,6 +54,11 @@ func IsValidClientID(id string) bool {
 	return len(id) <= maxClientIDBytes && clientIDPattern.MatchString(id)
 }
 
+// IsValidEventID reports whether a client's Ce-Id can be the ID of an event: 1 to 128 printable ASCII characters.
+func IsValidEventID(id string) bool {
+	return id != "" && len(id) <= maxClientIDBytes && IsHeaderSafe(id)
+}
+
 // IsValidTraceParent reports whether value has the form of the header traceparent of W3C Trace Context.
 func IsValidTraceParent(value string) bool {
 	return traceParentPattern.MatchString(value)
