@@ -84,16 +84,6 @@ drift:
   # the first one checks all models.
   interval: ""
 
-# The keys with which the table servers sign their seals, which "sidenote verify" checks.
-signingKeys:
-  # Mount the keys from a Secret. Otherwise each table server creates a key on its volume.
-  enabled: true
-  # The name of your own Secret, with an Ed25519 key in PEM for each table server: shard-0.pem,
-  # shard-1.pem and so on. By default the chart generates the keys, and keeps them across upgrades.
-  # Set this if you render the chart without a cluster, as "helm template" and Argo CD do: otherwise
-  # each rendering has new keys, and the earlier seals no longer verify with them.
-  secret: ""
-
 # The size of each table server's persistent volume. It holds the data that has not yet been written
 # to the bucket or catalog, or all data if there is neither.
 storage: 10Gi

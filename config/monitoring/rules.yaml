@@ -163,40 +163,6 @@ spec:
           A row has waited {{ $value | humanizeDuration }} for its flush. The web UI shows it, but readers of the
           files do not see it.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableflushoverdue
-    - alert: SidenoteTableVerificationFailed
-      # The gauge is 0 from a restart until the next verification, which must not resolve the alert.
-      expr: max by (namespace, server) (max_over_time(sidenote_table_verification_discrepancies[6h])) > 0
-      labels: {severity: critical}
-      annotations:
-        summary: The files of the table server {{ $labels.namespace }}/{{ $labels.server }} do not match their seals.
-        description: >-
-          A verification has found {{ $value }} discrepancies. Rows or seals were altered, dropped or added.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableverificationfailed
-    - alert: SidenoteTableVerificationNotRunning
-      # A verification is retried after 10 minutes, but verifying a large table can run much longer before it fails.
-      expr: |
-        sum by (namespace, server) (increase(sidenote_table_verification_errors_total[2h])) > 0
-          unless
-        max by (namespace, server) (delta(sidenote_table_verification_timestamp_seconds[2h])) > 0
-      for: 1h
-      labels: {severity: warning}
-      annotations:
-        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot verify its files.
-        description: >-
-          Tampering would go unnoticed. The Audit page of the web UI has the error.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableverificationnotrunning
-    - alert: SidenoteTableSealOverdue
-      # An idle table writes a seal every hour too. The gauge of a new table is 0 for up to an hour,
-      # which "for" outlasts.
-      expr: time() - max by (namespace, server) (sidenote_table_last_seal_timestamp_seconds) > 2 * 3600
-      for: 2h
-      labels: {severity: warning}
-      annotations:
-        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} has stopped writing seals.
-        description: >-
-          It should write one every hour, even without traffic. An auditor cannot tell this from the removal of its
-          latest seals.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablesealoverdue
     - alert: SidenoteTableRetentionDelayed
       expr: max by (namespace, server) (sidenote_table_retention_delay_seconds) > 0
       for: 10m

@@ -16,11 +16,10 @@ func TestTableOfFirstReleaseIsRead(t *testing.T) {
 	const dir = "testdata/tables/v0.1.0"
 
 	tests := map[string]string{
-		"verify --key " + dir + "/sidenote.pub": "3 intact, 1 erased, 0 altered, 0 missing, 0 added",
-		"find parcel --where team=risk":         "Where is order 1003?",
-		"find --where id=chatcmpl-1001":         "Parcel 1001 is on its way.",
-		"find --where score.helpful<1":          "Where is order 1004?",
-		"usage --by team --output csv":          "\nsupport,2,0,",
+		"find parcel --where team=risk": "Where is order 1003?",
+		"find --where id=chatcmpl-1001": "Parcel 1001 is on its way.",
+		"find --where score.helpful<1":  "Where is order 1004?",
+		"usage --by team --output csv":  "\nsupport,2,0,",
 	}
 	for commandLine, want := range tests {
 		var output strings.Builder

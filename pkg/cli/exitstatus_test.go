@@ -33,7 +33,6 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"tail":    {"--from " + unreachable, "--from no-such-directory", "--since=1h", "--output=yaml"},
 		"ui":      {"--kubeconfig=no-such-file", "--port=9080", "surplus"},
 		"usage":   {"--from " + unreachable, "--from no-such-directory", "--prices=no-such-file", "--time-zone=Atlantis"},
-		"verify":  {"--from no-such-directory --key no-such-file", ""},
 		"version": {"surplus"},
 	}
 	want := map[string]int{"--version": exitstatus.OK, "--unknown": exitstatus.Failure, "unknown": exitstatus.Failure}

@@ -19,11 +19,9 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
-	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -69,7 +67,7 @@ func TestRestoreFromBackup(t *testing.T) {
 	}
 }
 
-func TestDocumentedBackupVerifies(t *testing.T) {
+func TestDocumentedBackup(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/table-format.md")
 	mustSucceed(t, err)
 	pattern := regexp.MustCompile("(stopped|running) server:\n\n```\n([^`]+)bin/sidenote table --dir restored\n```")
@@ -100,7 +98,7 @@ func TestDocumentedBackupVerifies(t *testing.T) {
 			if scored.Exchanges != 1 {
 				t.Error("the restored table has lost the score")
 			}
-			assertRestartVerifies(t, filepath.Join(root, "restored"), 1)
+			assertRestartHasRows(t, filepath.Join(root, "restored"), "before: whole")
 		})
 	}
 }
@@ -108,7 +106,7 @@ func TestDocumentedBackupVerifies(t *testing.T) {
 func TestRemediesForDamagedFiles(t *testing.T) {
 	// The first file is the damaged one. The error has to name all.
 	for _, names := range [][]string{
-		{"head/checkpoint.db"}, {"state.json", "sidenote-owner"}, {"tombstones.json"}, {"sidenote.key"},
+		{"head/checkpoint.db"}, {"state.json", "sidenote-owner"}, {"tombstones.json"},
 	} {
 		t.Run(names[0], func(t *testing.T) {
 			dir := t.TempDir()
@@ -126,32 +124,19 @@ func TestRemediesForDamagedFiles(t *testing.T) {
 				}
 				mustSucceed(t, os.Remove(filepath.Join(dir, name)))
 			}
-			assertRestartVerifies(t, dir, 2)
+			assertRestartHasRows(t, dir, "flushed: whole", "unflushed: whole")
 		})
 	}
 }
 
-// assertRestartVerifies starts a server, and checks its Audit page and a verification with the keys that it lists.
-func assertRestartVerifies(t *testing.T, dir string, wantRows int) {
+// assertRestartHasRows starts a server, and checks that it can flush and has each exchange whole.
+func assertRestartHasRows(t *testing.T, dir string, want ...string) {
 	t.Helper()
 	restarted, _ := openIdleServer(t, db.Options{Dir: dir})
 	mustSucceed(t, errors.Join(restarted.DB.Tick(t.Context(), 0), restarted.DB.Flush(t.Context())))
 
-	listed, err := os.ReadFile(filepath.Join(dir, db.PublicKeyName))
-	mustSucceed(t, err)
-	keys, err := seal.ParsePublicKeys(string(listed))
-	mustSucceed(t, err)
-	options := audit.Options{Buckets: []objstore.Bucket{restarted.DB.Bucket()}, Keys: keys}
-	result, err := audit.New(options).Verify(t.Context())
-	mustSucceed(t, err)
-	if result.Verdict != table.VerdictIntact || result.Intact != wantRows {
-		t.Errorf("got %s and %q, want %d intact rows", result.RowCounts, result.Discrepancies, wantRows)
-	}
-
-	mustSucceed(t, restarted.Close())
-	page := startServer(t, dir).verifyNow()
-	if !strings.Contains(page, result.RowCounts.String()) || strings.Contains(page, "do not match") {
-		t.Errorf("got the Audit page %s", page)
+	if got := describeRows(t, restarted); !slices.Equal(got, want) {
+		t.Errorf("got rows %q, want %q", got, want)
 	}
 }
 

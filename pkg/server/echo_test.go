@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -114,7 +113,7 @@ func TestEchoesChangeNothing(t *testing.T) {
 					sent = append(sent, events[letter])
 				}
 				rows, completeness := storeEvents(t, sent...)
-				if diff := cmp.Diff(wantRows, rows, cmpopts.IgnoreFields(table.Exchange{}, "Salt")); diff != "" {
+				if diff := cmp.Diff(wantRows, rows); diff != "" {
 					t.Errorf("%s: rows (-want +got):\n%s", order, diff)
 				}
 				if diff := cmp.Diff(wantCompleteness, completeness); diff != "" {

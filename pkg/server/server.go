@@ -48,11 +48,10 @@ const DefaultMemoryLimit = 800 << 20
 // maxReplayBytes is the memory for the results of all replays. The pod in config/table has a limit of 1 GiB.
 const maxReplayBytes = 64 << 20
 
-// Engine stores, queries and verifies the rows of a [Server].
+// Engine stores and queries the rows of a [Server].
 type Engine interface {
 	table.Store
 	table.Appender
-	table.Verifier
 	// LatestTime returns the last reading of the clock, or the trusted time if that is later. It is zero for a new table.
 	LatestTime() time.Time
 	// Run does the engine's background work until ctx is done.
@@ -309,7 +308,6 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		Store:         s.Engine,
 		Replays:       s.replays,
 		Notice:        s.options.Notice,
-		Verifier:      s.Engine,
 		Prices:        s.options.Prices,
 		TeamBy:        s.options.TeamBy,
 		Budget:        s.budget,

@@ -80,7 +80,6 @@ var (
 	CorrelationIDColumn  = MustColumn("correlation_id")
 	ConversationIDColumn = MustColumn("conversation_id")
 	NamespaceColumn      = MustColumn("namespace")
-	SaltColumn           = MustColumn("salt")
 	MetadataColumn       = MustColumn("metadata")
 
 	ParentConversationIDColumn = MustColumn("parent_conversation_id")

@@ -29,7 +29,7 @@ const (
 	LimitGap ProofLimit = "gap"
 	// LimitCorrupt means that a row was lost in storage whose service is unknown. It is counted without a service.
 	LimitCorrupt ProofLimit = "corrupt"
-	// LimitDamaged means that a query could not read a file of the day, or that a verification has found a discrepancy.
+	// LimitDamaged means that a query could not read a file of the day.
 	LimitDamaged ProofLimit = "damaged"
 )
 
@@ -85,29 +85,15 @@ type Completeness struct {
 	Limit ProofLimit `json:"limit"`
 }
 
-// Counts returns the verdict without its service and its proof.
-func (c Completeness) Counts() DayCounts {
-	return DayCounts{
-		Day:            c.Day.UTC().Format(time.DateOnly),
-		Missing:        c.Missing,
-		Shed:           c.Shed,
-		MissingAtStart: c.MissingAtStart,
-		Conflicts:      c.Conflicts,
-		Unnumbered:     c.Unnumbered,
-		Unsplit:        c.Unsplit,
-		Losses:         c.Losses,
-	}
-}
-
 // NeedsAttention reports whether anything is known to be wrong, or whether there are signs of an uncounted loss.
 func (c Completeness) NeedsAttention() bool {
 	hasUncountedLoss := slices.Contains([]ProofLimit{LimitSilent, LimitGap, LimitCorrupt, LimitDamaged}, c.Limit)
-	return len(c.Counts().Findings()) > 0 || hasUncountedLoss
+	return len(c.Findings()) > 0 || hasUncountedLoss
 }
 
 // String returns the verdict in words, with times in UTC. It says "complete" only for the period that is proven.
 func (c Completeness) String() string {
-	parts := c.Counts().Findings()
+	parts := c.Findings()
 	isClean := len(parts) == 0
 	provenUntil := c.ProvenUntil.UTC().Format(time.TimeOnly)
 	switch {

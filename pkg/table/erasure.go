@@ -19,8 +19,8 @@ const maxReasonBytes = 1024
 type EraseRequest struct {
 	// Filter selects the exchanges. It must have a condition, and none with [NotEqual].
 	Filter Filter
-	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is stored as written
-	// and cannot be erased, so it must not contain personal data.
+	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
+	// so it must not contain personal data.
 	Reason string
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Erasure.Remains.

@@ -189,10 +189,6 @@ type Exchange struct {
 	// ChangePPM is how much of a replayed response changed, in parts per million. NULL where change_kind is.
 	ChangePPM int64 `json:"change_ppm,omitempty" column:"60,scalar"`
 
-	// Salt is 128 random bits in hexadecimal, which keep the row's hash in a seal from revealing anything once the row
-	// is erased. A text search ignores it. NULL while an event waits for the other one, and in the results of a replay.
-	Salt string `json:"salt,omitempty" column:"58,scalar"`
-
 	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and
 	// genaitool, and omittedattributes if the agent omitted any. The headers that KServe's logger sends have names such
 	// as header.x_tenant. Never NULL, but empty if there are no such attributes.
@@ -201,6 +197,9 @@ type Exchange struct {
 	// Scores has the newest version of each score, ordered by name and ID, if [Query.WithScores] is set. It is no column:
 	// scores are stored apart, and joined at query time.
 	Scores []Score `json:"scores,omitempty" column:"-"`
+	// IsPending is true if a storage engine has read an event that still waits for the other event of its exchange. It is
+	// neither stored nor sent.
+	IsPending bool `json:"-" column:"-"`
 }
 
 // Key returns the position of the exchange in the order of query results.

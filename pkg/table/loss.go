@@ -101,21 +101,8 @@ func (l Losses) Bodies() (total uint64) {
 	return total - l.Rows()
 }
 
-// DayCounts is the sum of the [Completeness] of all services on one day, as a seal records it.
-type DayCounts struct {
-	// Day is a date in UTC, such as 2026-12-21.
-	Day            string `json:"day"`
-	Missing        uint64 `json:"missing"`
-	Shed           uint64 `json:"shed,omitempty"`
-	MissingAtStart uint64 `json:"missing_at_start"`
-	Conflicts      uint64 `json:"conflicts"`
-	Unnumbered     bool   `json:"unnumbered,omitempty"`
-	Unsplit        bool   `json:"unsplit,omitempty"`
-	Losses         Losses `json:"losses,omitempty"`
-}
-
 // Findings returns a phrase such as "494 without a body (memory)" for each thing that is known to be wrong.
-func (c DayCounts) Findings() []string {
+func (c Completeness) Findings() []string {
 	var findings []string
 	switch {
 	case c.Shed > 0:

@@ -276,7 +276,7 @@ var SearchedColumns = func() []*Column {
 		for _, column := range Columns {
 			hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
 			// The table makes these up, so a word such as "ada" would occur in them by chance.
-			isGenerated := column == SaltColumn || column == ConversationIDColumn || column == ParentConversationIDColumn
+			isGenerated := column == ConversationIDColumn || column == ParentConversationIDColumn
 			if hasStrings && !isGenerated && column.Class == class {
 				columns = append(columns, column)
 			}

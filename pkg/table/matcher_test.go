@@ -95,7 +95,7 @@ func TestTextIsFoundInEveryStringColumnThatIsNotGenerated(t *testing.T) {
 		t.Fatalf("got %d columns", len(rows))
 	}
 	for name, x := range rows {
-		isGenerated := name == "salt" || name == "conversation_id" || name == "parent_conversation_id"
+		isGenerated := name == "conversation_id" || name == "parent_conversation_id"
 		if matches(t, table.Filter{Text: "ZÜRICH"}, x) == isGenerated || matches(t, table.Filter{Text: "Bern"}, x) {
 			t.Errorf("wrong result for %s", name)
 		}

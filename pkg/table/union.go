@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 )
 
@@ -185,7 +186,7 @@ func (m *unionMerge) mergeCopies(stream *unionStream) Hit {
 		if x != nil && x.Key() == hit.Exchange.Key() && newOrigin(x) == newOrigin(hit.Exchange) {
 			hit.Resent = max(hit.Resent, other.front.Resent)
 			// A caller resumes from the position of an exchange, so the score that it is sorted by must stay.
-			isSameRow := x.Salt == hit.Exchange.Salt && m.compare(other.position, stream.position) == 0
+			isSameRow := maps.Equal(x.Metadata, hit.Exchange.Metadata) && m.compare(other.position, stream.position) == 0
 			if other != stream && isSameRow && len(x.Scores) > 0 {
 				hit.Exchange.Scores = CurrentScores(slices.Concat(hit.Exchange.Scores, x.Scores))
 			}

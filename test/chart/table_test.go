@@ -23,7 +23,7 @@ import (
 const maxShards = 16
 
 // withoutSecrets switches off what the manifests in config/ cannot have, because it has to be generated.
-const withoutSecrets = "{routes: {enabled: false}, signingKeys: {enabled: false}}"
+const withoutSecrets = "{routes: {enabled: false}}"
 
 // renderTable renders the chart "sidenote-table" into the namespace team-a. The chart must accept the values.
 func renderTable(t *testing.T, valuesYAML string) objectSet {
@@ -38,7 +38,7 @@ func renderTable(t *testing.T, valuesYAML string) objectSet {
 func TestTableChartMatchesRelease(t *testing.T) {
 	for component, values := range map[string]string{
 		"table":        withoutSecrets,
-		"table-direct": "{broker: '', routes: {enabled: false}, signingKeys: {enabled: false}}",
+		"table-direct": "{broker: '', routes: {enabled: false}}",
 	} {
 		t.Run(component, func(t *testing.T) {
 			// The chart keeps the volume on uninstall.
@@ -112,8 +112,8 @@ func TestTableOnOpenShift(t *testing.T) {
 // TestTableSharding verifies that every event is routed to exactly one table server, for every number of shards.
 func TestTableSharding(t *testing.T) {
 	const (
-		// sharedObjects counts the Secrets of the routes and of the signing keys.
-		sharedObjects = 2
+		// sharedObjects counts the Secret of the routes.
+		sharedObjects = 1
 		broker        = "other"
 		catalogURL    = "https://catalog.example.com/api?warehouse=company"
 	)

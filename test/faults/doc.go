@@ -16,7 +16,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // The tests named TestTable* do the same for the table server. They send it valid and malicious events, corrupt its
 // blocks and its head, skew its clock, and kill it: at random, and at each fsync of a flush, a merge or an erasure.
-// Afterwards every valid exchange must be present once, no erased data may remain, and the seals must agree.
+// Afterwards every valid exchange must be present once, and no erased data may remain.
 // TestTableMemoryLimit floods it with readers and senders.
 //
 // To run each scenario once, or 50 times with different random choices:

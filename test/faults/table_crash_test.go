@@ -44,7 +44,6 @@ func TestTableSurvivesKillDuringFlush(t *testing.T) {
 			h.checkRows("Parquet files", h.scanFiles())
 		}
 		h.verify()
-		h.verifySeals()
 	})
 }
 
@@ -88,7 +87,6 @@ func TestTableSurvivesKillDuringErasure(t *testing.T) {
 			h.checkRows("Parquet files", h.scanFiles())
 		}
 		h.verify()
-		h.verifySeals()
 	})
 }
 
@@ -117,7 +115,6 @@ func TestTableSurvivesKillDuringMerge(t *testing.T) {
 			h.checkIsMerged()
 		}
 		h.verify()
-		h.verifySeals()
 	})
 }
 

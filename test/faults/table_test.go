@@ -195,7 +195,6 @@ func runKillScenario(h *tableHarness) {
 	}
 	h.verify()
 	h.checkIsMerged()
-	h.verifySeals()
 }
 
 // takeExchanges removes the exchanges of a user from the expected ones, and returns them.

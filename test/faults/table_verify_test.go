@@ -15,7 +15,6 @@ import (
 	"html"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,7 +25,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -63,25 +61,6 @@ func (h *tableHarness) verify() {
 	h.checkRows("Parquet files", h.scanFiles())
 	h.verifyWebUI(rowCount)
 	h.verifyMetrics()
-}
-
-// verifySeals runs `sidenote verify`, which must find nothing but the corrupt files, and no file with an unknown hash.
-func (h *tableHarness) verifySeals() {
-	h.t.Helper()
-	key := filepath.Join(h.dir, db.PublicKeyName)
-	output, err := exec.Command(cliBinary, "verify", "--from", h.dir, "--key", key, "--wait=0", "--output=json").Output()
-	var result table.Verification
-	if jsonErr := json.Unmarshal(output, &result); jsonErr != nil || err != nil && len(h.corruptFiles) == 0 {
-		h.t.Fatalf("verify: got %v and the output %s", err, output)
-	}
-	suspects := result.Rewritten
-	for _, discrepancy := range result.Discrepancies {
-		suspects = append(suspects, discrepancy.File)
-	}
-	isUnexplained := func(name string) bool { return !slices.Contains(h.corruptFiles, filepath.Base(name)) }
-	if slices.ContainsFunc(suspects, isUnexplained) {
-		h.t.Errorf("verify: got %s", output)
-	}
 }
 
 // checkIsMerged checks that the day of new exchanges has a single file, which is the result of a merge.

@@ -43,7 +43,7 @@ func TestAccessibility(t *testing.T) {
 
 	paths := []string{
 		"/", "/?team=risk", "/?team=none", "/complete", "/replays", "/exchange/none",
-		"/replay/" + replayName, "/compare", "/audit",
+		"/replay/" + replayName, "/compare",
 		"/?_sort=-request_bytes&status!=200", "/?staus!=200", "/?search=risk",
 	}
 	rowPaths := evaluate[[]string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")]

@@ -17,7 +17,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/tablebench/traffic"
 )
@@ -38,7 +37,7 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 		if err := writeDay(ctx, dir, slices.Collect(b.busyDay(days-1).Exchanges(b.corpus))); err != nil {
 			return result, err
 		}
-		log.Printf("%d busy days have %.0f MB without seals", days, tableMegabytes(dir))
+		log.Printf("%d busy days have %.0f MB", days, tableMegabytes(dir))
 		if !slices.Contains(curveDays, days) {
 			continue
 		}
@@ -52,12 +51,9 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 	return result, nil
 }
 
-// writeDay writes one file for each team, as a compaction leaves them. It saves the head, the merges and the seals,
-// which no query of a past day reads, and holds all rows in memory instead.
+// writeDay writes one file for each team, as a compaction leaves them. It saves the head and the merges, which no
+// query of a past day reads, and holds all rows in memory instead.
 func writeDay(ctx context.Context, dir string, rows table.Rows) error {
-	for _, x := range rows {
-		x.Salt = seal.NewSalt()
-	}
 	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.Must(uuid.NewV7()))
 	if err != nil {
 		return err

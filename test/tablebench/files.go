@@ -27,9 +27,9 @@ func parquetFiles(dir string) []string {
 	return glob(dir, "day=*", "*.parquet")
 }
 
-// tableMegabytes returns the size of what a table keeps for good: the Parquet files and the seals.
+// tableMegabytes returns the size of what a table keeps for good: the Parquet files.
 func tableMegabytes(dir string) float64 {
-	return megabytes(append(glob(dir, "day=*"), filepath.Join(dir, "seals"))...)
+	return megabytes(glob(dir, "day=*")...)
 }
 
 // megabytes sums the sizes of the files below some directories.

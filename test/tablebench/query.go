@@ -130,7 +130,6 @@ func (b *bench) measureDay(ctx context.Context) (figures, error) {
 	result, err := b.measureBusyDays(ctx, dir, 1, "")
 	result[dayCompaction] = float64(compactionCPU.Microseconds()) / float64(b.rows)
 	result[daySize] = tableMegabytes(dir)
-	result[daySeals] = megabytes(filepath.Join(dir, "seals"))
 	return result, err
 }
 

@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 )
 
-// The names of the figures. Times are CPU time, and sizes include the index and the seals.
+// The names of the figures. Times are CPU time, and sizes include the index.
 const (
 	monthFileCount = "month: files"
 	monthFiles     = "month: files per team and day"
@@ -26,7 +26,6 @@ const (
 	dayChart  = "busy day: charts, s"
 	dayLookup = "busy day: lookup by ID, s"
 	daySize   = "busy day: MB"
-	daySeals  = "busy day: MB of seals"
 	dayMemory = "busy day: peak memory of these queries, MiB"
 	// dayCompaction has a single round, because a table is generated only once.
 	dayCompaction = "busy day: compaction per exchange in a single round, µs"
@@ -77,7 +76,6 @@ var reportRows = []reportRow{
 	{name: dayChart, clickHouse: 0.21, maxClickHouseRatio: 1},
 	{name: dayLookup, clickHouse: 0.19, maxClickHouseRatio: 1},
 	{name: daySize, clickHouse: 591, maxClickHouseRatio: 1},
-	{name: daySeals},
 	{name: dayMemory},
 	{name: dayCompaction},
 	{name: ingestCPU, maxRatio: 1.1},

@@ -51,10 +51,10 @@ func (b *build) withServer(ctx context.Context, dir string, use func(*server) er
 	if err != nil {
 		return usage{}, err
 	}
-	// A verification or a drift check would start in the middle of a long measurement.
+	// A drift check would start in the middle of a long measurement.
 	args := []string{
 		"table", "--dir", dir, "--listen", addresses[0], "--ui-address", addresses[1], "--ui-token=false",
-		"--team-by", traffic.TeamBy, "--verify-interval=0", "--drift-interval=0",
+		"--team-by", traffic.TeamBy, "--drift-interval=0",
 	}
 	cmd := exec.CommandContext(ctx, b.program("sidenote"), append(args, flags...)...)
 	var logs bytes.Buffer

@@ -118,16 +118,6 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- /* The table server reads its prices only when it starts. */}}
 {{- $_ := merge $pod.metadata (dict "annotations" (dict "checksum/prices" (toYaml . | sha256sum))) }}
 {{- end }}
-{{- if $.Values.signingKeys.enabled }}
-{{- $podSpec := $object.spec.template.spec }}
-{{- /* A pod sees only its own key. */}}
-{{- $item := dict "key" (printf "shard-%d.pem" $shard) "path" "key.pem" }}
-{{- $secret := dict "secretName" ($.Values.signingKeys.secret | default "sidenote-table-signing-keys") "items" (list $item) }}
-{{- $_ := set $podSpec "volumes" (append $podSpec.volumes (dict "name" "signing-key" "secret" $secret)) }}
-{{- $mount := dict "name" "signing-key" "mountPath" "/etc/sidenote/signing-key" "readOnly" true }}
-{{- $_ := set $container "volumeMounts" (append $container.volumeMounts $mount) }}
-{{- $_ := set $container "args" (append $container.args "--signing-key=/etc/sidenote/signing-key/key.pem") }}
-{{- end }}
 {{- with $.Values.secret }}{{ $_ := set $container "envFrom" (list (dict "secretRef" (dict "name" .))) }}{{ end }}
 {{- else if and $.Values.namespaces (eq (dig "metadata" "name" "" $object) "sidenote-table-direct") }}
 {{- $expression := dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" $.Values.namespaces }}

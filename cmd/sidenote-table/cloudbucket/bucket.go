@@ -101,7 +101,7 @@ func (b *Bucket) SetClient(client *blob.Bucket) {
 // List implements objstore.Bucket.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	objects, err := b.ListAll(ctx, prefix)
-	isForeign := func(object objstore.Object) bool { return !objstore.HasExtension(object.Name) }
+	isForeign := func(object objstore.Object) bool { return !strings.HasSuffix(object.Name, objstore.Extension) }
 	return slices.DeleteFunc(objects, isForeign), err
 }
 
@@ -121,7 +121,7 @@ func (b *Bucket) ListAll(ctx context.Context, prefix string) ([]objstore.Object,
 func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
 	var directories []string
 	err := b.list(ctx, &blob.ListOptions{Prefix: prefix, Delimiter: "/"}, func(entry *blob.ListObject) {
-		if entry.IsDir || objstore.HasExtension(entry.Key) {
+		if entry.IsDir || strings.HasSuffix(entry.Key, objstore.Extension) {
 			directories = append(directories, entry.Key)
 		}
 	})
@@ -170,7 +170,7 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	if err != nil {
 		return nil, err
 	}
-	if object.Version != "" && current.version() != object.Version {
+	if current.version() != object.Version {
 		return nil, replacedError(object.Name)
 	}
 	return &reader{bucket: b, name: object.Name, attributes: current}, nil
@@ -208,13 +208,13 @@ func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 	case !errors.Is(err, table.ErrNotFound):
 		return err
 	}
-	return b.upload(ctx, name, &blob.WriterOptions{ContentType: contentType(name), IfNotExist: true}, write)
+	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
 }
 
 // Put is like Create for a name that is known to be unique. It needs neither conditional writes nor the permission to
 // list the whole bucket.
 func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) error) error {
-	return b.upload(ctx, name, &blob.WriterOptions{ContentType: contentType(name)}, write)
+	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType}, write)
 }
 
 // Replace implements objstore.Bucket.
@@ -356,11 +356,4 @@ func replacedError(name string) error {
 
 func unavailable(err error) error {
 	return fmt.Errorf("%w: %w", table.ErrUnavailable, err)
-}
-
-func contentType(name string) string {
-	if strings.HasSuffix(name, objstore.SealExtension) {
-		return "application/octet-stream"
-	}
-	return parquetContentType
 }

@@ -30,12 +30,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
-	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -284,13 +282,6 @@ func (k *killTest) checkFinalBucket() {
 	k.checkCounts("the versions", counts, kept)
 	if len(counts) != len(kept) {
 		t.Errorf("got %d exchanges in the versions, want %d and no expired one", len(counts), len(kept))
-	}
-
-	options := audit.Options{Buckets: []objstore.Bucket{bucket}, Keys: []*seal.PublicKey{database.PublicKey()}}
-	result, err := audit.New(options).Verify(t.Context())
-	must(t, err)
-	if result.Verdict != table.VerdictIntact || result.Intact != len(kept) {
-		t.Errorf("got the verdict %s with %s, want %d intact rows", result.Verdict, result.RowCounts, len(kept))
 	}
 }
 

@@ -13,8 +13,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // Tables are partitioned by day. Listings and commits read only the manifests of their days, and remember them.
 //
-// Seals belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
-// catalog was configured also stay. It also takes the blocks of a table that keeps failing while others work.
+// The blocks that were flushed before the catalog was configured stay in a fallback bucket. That also takes the blocks
+// of a table that keeps failing while others work.
 package icebergbucket
 
 import (
@@ -51,7 +51,7 @@ const (
 type Options struct {
 	Catalog   catalog.Catalog
 	Namespace []string
-	// Fallback stores the seals and the owner, and may have blocks from before the catalog was configured.
+	// Fallback stores the owner, and may have blocks from before the catalog was configured.
 	Fallback objstore.Bucket
 	// Logger is optional.
 	Logger *zap.Logger

@@ -208,8 +208,6 @@ func TestFailedRefreshIsRemembered(t *testing.T) {
 		_, err := bucket.List(t.Context(), "day=")
 		wantError(t, err, table.ErrUnavailable)
 	}
-	_, err := bucket.List(t.Context(), "seals/")
-	must(t, err)
 	if lists := w.lists.Load(); lists != 1 {
 		t.Errorf("got %d requests, want 1", lists)
 	}

@@ -26,7 +26,6 @@ import (
 	icebergio "github.com/apache/iceberg-go/io"
 	icebergtable "github.com/apache/iceberg-go/table"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -291,24 +290,16 @@ func (r *killRun) checkRequests(requests []string, unflushed ...string) {
 
 func (r *killRun) finish() {
 	r.advance(10 * time.Minute)
-	var options audit.Options
 	for _, p := range r.processes {
 		must(r.t, p.server.Compact(r.t.Context()))
 		must(r.t, p.server.cleanUp())
-		options.Buckets = append(options.Buckets, objstore.NewDirectory(p.options.Dir, fsync.None{}))
-		options.Keys = append(options.Keys, p.server.PublicKey())
 	}
-	options.Buckets[0] = r.newBucketWithFallback(options.Buckets[0])
 
 	slices.Sort(r.stored)
 	r.wantRequests("risk", strings.Join(r.stored, " "))
 	if keys := r.findText("expired-"); len(keys) > 0 {
 		r.t.Errorf("expired rows remain in %q", keys)
 	}
-	wantListed(r.t, options.Buckets[0], len(r.processes))
-	got, err := audit.New(options).Verify(r.t.Context())
-	if got.Verdict != table.VerdictIntact || got.Intact != len(r.stored) || err != nil {
-		r.t.Errorf("got %s: %s, %q, %v, want %d intact rows",
-			got.Verdict, got.RowCounts, got.Discrepancies, err, len(r.stored))
-	}
+	fallback := objstore.NewDirectory(r.processes[0].options.Dir, fsync.None{})
+	wantListed(r.t, r.newBucketWithFallback(fallback), len(r.processes))
 }

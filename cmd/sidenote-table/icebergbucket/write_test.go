@@ -7,7 +7,6 @@ package icebergbucket_test
 
 import (
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -39,11 +38,7 @@ func TestFlushCommitsOncePerTable(t *testing.T) {
 	var change objstore.Change
 	var stored []string
 	add := func(name, request string) {
-		write := func(file io.Writer) error {
-			seal := "seals/" + request + objstore.SealExtension
-			_ = bucket.Create(t.Context(), seal, objstoretest.WriteBytes(nil)) // A retry finds it there.
-			return writeBlock(t, request)(file)
-		}
+		write := writeBlock(t, request)
 		onStored := func() { stored = append(stored, request) }
 		change.Added = append(change.Added, objstore.Upload{Name: name, Write: write, OnStored: onStored})
 	}

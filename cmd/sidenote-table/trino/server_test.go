@@ -32,7 +32,7 @@ func startTableServer(t testing.TB, namespace string, flags ...string) *tableSer
 	s.name = "table-" + ui
 	s.args = append([]string{
 		filepath.Join(*installDir, "sidenote-table"), "table", "--dir=" + t.TempDir(), "--team-by=team",
-		"--listen=" + events, "--ui-address=" + ui, "--ui-token=false", "--verify-interval=0", "--drift-interval=0",
+		"--listen=" + events, "--ui-address=" + ui, "--ui-token=false", "--drift-interval=0",
 		"--catalog=" + lab.namespaceURL(namespace),
 	}, flags...)
 	check(t, s.start())

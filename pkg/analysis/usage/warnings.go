@@ -63,8 +63,8 @@ func (r *Report) Warnings() []string {
 	case c == nil && len(r.Rows) > 0:
 		warn("Whether events were lost is unknown.")
 	case c == nil:
-	case len(c.Counts().Findings()) > 0:
-		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Counts().Findings(), ", "))
+	case len(c.Findings()) > 0:
+		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
 	case c.Unnumbered:
 		warn("Whether events were lost is unknown: KServe's logger does not number its events.")
 	case c.NeedsAttention():

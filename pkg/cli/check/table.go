@@ -345,9 +345,6 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 	case unflushed > metrics["flush_interval_seconds"]+flushGraceSeconds:
 		return warningf("%s has not flushed its rows for %s", name, formatAge(seconds(unflushed))).
 			withRemedy("Its bucket may be unavailable. The log says why:\n%s", readLog)
-	case metrics["verification_discrepancies"] > 0:
-		return warningf("the files of %s differ from its seals", name).
-			withRemedy("Find out what was changed with sidenote verify. The log names it too:\n%s", readLog)
 	}
 
 	result := okf("%s is ready, and has accepted %s", name, strutil.Count(metrics.total("events_accepted_total"), "event"))

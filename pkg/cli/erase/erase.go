@@ -94,7 +94,7 @@ table that its events reach. If a server cannot be used, it erases nothing.`
 			"erase only in the table that find reads, even if the namespace's events may reach others")
 	}
 	flags.StringVar(&options.reason, "reason", "",
-		"`text` that says why, such as a ticket number. It is stored as written and cannot be erased, "+
+		"`text` that says why, such as a ticket number. The table server logs it as written, "+
 			"so it must not contain personal data")
 	flags.BoolVar(&options.allowsOpaque, "allow-opaque-bodies", false,
 		"exit with status 0 even if there are bodies that cannot be read as text, "+

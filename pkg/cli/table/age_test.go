@@ -221,14 +221,14 @@ func (l idleListener) Accept() (net.Conn, error) {
 func (idleListener) Close() error   { return nil }
 func (idleListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-func TestOnlyTheScheduledVerificationPaysForTheAgeOfTheTable(t *testing.T) {
+func TestIdleServerDoesNotPayForTheAgeOfTheTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today.Add(12 * time.Hour)))
 		options, bucket := newCountedTable(t)
-		options.DB.RetentionDays, options.VerifyInterval = 400, 4*time.Hour
+		options.DB.RetentionDays = 400
 
-		// serve starts a server, lets it idle, and checks how many days it has touched.
-		serve := func(when string, duration time.Duration, wantDays int) {
+		// serve starts a server, lets it idle, and checks that it has touched no day.
+		serve := func(when string, duration time.Duration) {
 			opened := openServer(t, options)
 			defer opened.Close()
 			ctx, cancel := context.WithCancel(t.Context())
@@ -239,16 +239,13 @@ func TestOnlyTheScheduledVerificationPaysForTheAgeOfTheTable(t *testing.T) {
 			serving.Go(func() { _ = opened.Serve(ctx, listeners) })
 
 			time.Sleep(duration)
-			if got := len(bucket.take().days()); got != wantDays {
-				t.Errorf("%s: touched %d days, want %d", when, got, wantDays)
+			if got := len(bucket.take().days()); got != 0 {
+				t.Errorf("%s: touched %d days, want none", when, got)
 			}
 		}
 
-		serve("first start", 10*time.Minute, 0)
-		// No seal lists these files, so the next verification fails.
+		serve("first start", 10*time.Minute)
 		addDays(t, bucket, 365, 0)
-		serve("restart", 3*time.Hour, 0)
-		serve("until the interval is over", time.Hour, 365)
-		serve("restart after a failed verification", 10*time.Minute, 365)
+		serve("restart", 3*time.Hour)
 	})
 }

@@ -26,7 +26,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/keyflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
@@ -56,12 +55,11 @@ const (
 type tableOptions struct {
 	server embedded.Options
 
-	bucketURL    string
-	catalogURL   string
-	trinoURL     string
-	retention    string
-	previousKeys []string
-	sinkURL      string
+	bucketURL  string
+	catalogURL string
+	trinoURL   string
+	retention  string
+	sinkURL    string
 
 	eventAddress string
 	routesPath   string
@@ -145,15 +143,6 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 			"The web UI shows exchanges immediately")
 	flags.StringVar(&o.retention, "retention", "",
 		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
-	flags.StringVar(&o.server.DB.SigningKeyFile, "signing-key", "",
-		"`file` with the Ed25519 key that signs the seals, as from 'openssl genpkey -algorithm ed25519'. "+
-			"By default a key is created in --dir. The public key is added to sidenote.pub there")
-	flags.StringArrayVar(&o.previousKeys, "previous-key", nil,
-		"public `key`, or a file that contains it, that has signed seals of this table before. "+
-			"Without it, the server's own verification reports them, unless sidenote.pub lists the key and "+
-			"--signing-key is not set. Can be repeated")
-	flags.DurationVar(&o.server.VerifyInterval, "verify-interval", 24*time.Hour,
-		"how often the server reads all files to compare them with the seals. With 0, only when the web UI asks for it")
 }
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {
@@ -215,9 +204,6 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	}
 	var err error
 	if o.server.DB.RetentionDays, err = parseRetention(o.retention); err != nil {
-		return err
-	}
-	if o.server.PreviousKeys, err = keyflag.Parse("--previous-key", o.previousKeys); err != nil {
 		return err
 	}
 	if o.sinkURL != "" {
@@ -284,8 +270,6 @@ func (o *tableOptions) validate() error {
 	case storage.FlushInterval < minFlushInterval:
 		return fmt.Errorf("invalid --flush-interval %v: must be at least %v, such as 10m or 1h",
 			storage.FlushInterval, minFlushInterval)
-	case o.server.VerifyInterval < 0:
-		return fmt.Errorf("invalid --verify-interval %v: must be 0 or more, such as 24h", o.server.VerifyInterval)
 	case o.server.DriftInterval != 0 && o.server.DriftInterval < minDriftInterval:
 		return fmt.Errorf("invalid --drift-interval %v: must be 0, or at least %v, such as 1h",
 			o.server.DriftInterval, minDriftInterval)

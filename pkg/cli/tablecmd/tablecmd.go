@@ -26,7 +26,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/tail"
 	"github.com/sidenote-dev/sidenote/pkg/cli/ui"
 	"github.com/sidenote-dev/sidenote/pkg/cli/usage"
-	"github.com/sidenote-dev/sidenote/pkg/cli/verify"
 	"github.com/sidenote-dev/sidenote/pkg/cli/version"
 )
 
@@ -64,7 +63,6 @@ func newCommands(backends Backends) []*cobra.Command {
 		drift.NewCommand(backends),
 		replay.NewCommand(backends),
 		erase.NewCommand(backends),
-		verify.NewCommand(backends),
 		version.NewCommand(),
 	}
 	if backends.Cluster != nil {

@@ -7,6 +7,7 @@ package tail
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -48,9 +49,11 @@ func newPrintHistory(start time.Time, limit int) *printHistory {
 	return &printHistory{limit: limit, digests: make(map[table.Digest]struct{}), since: start}
 }
 
-// rowDigest includes the salt, because a sender can give two exchanges the same ID.
+// rowDigest includes more than the key, because senders choose that, and the two events of an exchange can become
+// separate rows.
 func rowDigest(x *table.Exchange) table.Digest {
-	return table.NewDigest(x.Salt, x.Key().String())
+	sequences := fmt.Sprint(x.RequestSequence, x.ResponseSequence)
+	return table.NewDigest(x.Namespace, x.Service, x.Component, x.Key().String(), sequences)
 }
 
 // add reports whether the exchange is new.

@@ -51,7 +51,7 @@ paths:
           schema: {type: boolean}
         - name: _reason
           in: query
-          description: One line of up to 1024 bytes that says why. It is stored as written, and cannot be erased.
+          description: One line of up to 1024 bytes that says why. The server logs it as written.
           schema: {type: string}
       responses:
         '200': {$ref: '#/components/responses/Stream'}

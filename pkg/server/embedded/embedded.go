@@ -12,8 +12,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,13 +19,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/server"
-	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+// damageLifetime is how long a file counts as damaged after a query has last skipped it. Nothing reports its repair.
+const damageLifetime = 24 * time.Hour
 
 // Options configures a Server. Only DB.Dir is required.
 type Options struct {
@@ -35,10 +33,6 @@ type Options struct {
 	server.Options
 	// DB configures the storage. Open sets its hooks, its logger and its registerer.
 	DB db.Options
-	// VerifyInterval is how often the files are compared with the seals. If it is 0, that happens only on request.
-	VerifyInterval time.Duration
-	// PreviousKeys have signed seals of this table before the current key.
-	PreviousKeys []*seal.PublicKey
 }
 
 // Server is a table server together with its database.
@@ -94,13 +88,13 @@ func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 	return s.Server.Serve(ctx, listeners)
 }
 
-// engine implements [server.Engine] with a database and the monitor that verifies it.
+// engine implements [server.Engine] with a database.
 type engine struct {
 	*db.DB
-	*audit.Monitor
 
 	// unreadable maps the name of each file that a query has skipped to the time at which one last did.
 	unreadable *sync.Map
+	now        func() time.Time
 }
 
 func openEngine(options Options, given server.EngineOptions) (engine, error) {
@@ -119,23 +113,7 @@ func openEngine(options Options, given server.EngineOptions) (engine, error) {
 	if err != nil {
 		return engine{}, fmt.Errorf("open the table in %s: %w", storage.Dir, err)
 	}
-
-	monitor := audit.NewMonitor(audit.MonitorOptions{
-		Prepare:    func() audit.Options { return newAuditOptions(database, options) },
-		Interval:   options.VerifyInterval,
-		ResultFile: filepath.Join(storage.Dir, "verification.json"),
-		Logger:     given.Logger,
-		Registerer: given.Registerer,
-	})
-	return engine{DB: database, Monitor: monitor, unreadable: unreadable}, nil
-}
-
-// Run implements [server.Engine].
-func (e engine) Run(ctx context.Context) {
-	var loops sync.WaitGroup
-	loops.Go(func() { e.DB.Run(ctx) })
-	loops.Go(func() { e.Monitor.Run(ctx) })
-	loops.Wait()
+	return engine{DB: database, unreadable: unreadable, now: storage.Now}, nil
 }
 
 // Completeness implements [table.Store]. The database counts what has arrived, so this withdraws the proof of each day
@@ -156,35 +134,15 @@ func (e engine) Completeness(ctx context.Context, since time.Time) ([]table.Comp
 	return verdicts, err
 }
 
-// damagedFiles returns the files that the last verification names, and those that a query has skipped since it began.
+// damagedFiles returns the files that a query has skipped recently, and forgets the others.
 func (e engine) damagedFiles() []string {
 	var files []string
-	last := cmp.Or(e.Status().Last, &table.Verification{})
-	for _, discrepancy := range last.Discrepancies {
-		files = append(files, discrepancy.File)
-	}
 	for file, skippedAt := range e.unreadable.Range {
-		if !skippedAt.(time.Time).Before(last.Time) {
+		if e.now().Sub(skippedAt.(time.Time)) < damageLifetime {
 			files = append(files, file.(string))
+		} else {
+			e.unreadable.CompareAndDelete(file, skippedAt)
 		}
 	}
 	return files
-}
-
-// newAuditOptions adds what the volume knows to what the bucket says: the last seal, and which ones are unfinished.
-func newAuditOptions(database *db.DB, options Options) audit.Options {
-	verification := audit.Options{
-		Buckets:      []objstore.Bucket{database.Bucket()},
-		Keys:         slices.Concat([]*seal.PublicKey{database.PublicKey()}, database.PreviousKeys(), options.PreviousKeys),
-		IsShared:     options.DB.Servers > 1,
-		IsUnfinished: database.IsUnfinished,
-		TempDir:      options.DB.Dir,
-		Now:          options.DB.Now,
-	}
-	if last := database.LastSeal(); last.Sequence > 0 {
-		verification.ExpectedSeals = []seal.Hash{last.Hash}
-	} else {
-		verification.AllowEmpty = true
-	}
-	return verification
 }

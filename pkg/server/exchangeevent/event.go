@@ -39,8 +39,6 @@ type row struct {
 // newRow drops what cannot fit into an event, so that a queue does not hold it.
 func newRow(x *table.Exchange) *row {
 	r := &row{Exchange: *x}
-	// The salt must vanish with an erasure, or the seal would confirm a subscriber's copy of the row.
-	r.Salt = ""
 	r.SearchText = ""
 	for r.SizeBytes() > maxDataBytes {
 		if !r.omitLargest() {

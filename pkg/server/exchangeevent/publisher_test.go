@@ -180,7 +180,6 @@ func TestEvent(t *testing.T) {
 		Metadata: map[string]string{"team": "東京", "header.x_tenant": "acme", "namespace": "other"},
 	}
 	x := want
-	x.Salt = "00ff"
 	x.SearchText = "decoded"
 	event, data := publishOne(t, x)
 

@@ -211,15 +211,11 @@ func (db *DB) attach(
 	return states, nil
 }
 
-// isSettled reports whether an exchange is a row, and old enough for the other servers to have flushed a twin.
+// isSettled reports whether an exchange is old enough for the other servers to have flushed a twin, and is no pending
+// event, whose time can still change.
 func (db *DB) isSettled(x *table.Exchange) bool {
 	flushedBy := x.Time.Time().Add(db.options.FlushInterval + catalogDelay)
-	return isRow(x) && (db.options.Servers == 1 || flushedBy.Before(db.options.Now()))
-}
-
-// isRow is false for a pending event, whose time can still change.
-func isRow(x *table.Exchange) bool {
-	return x.Salt != ""
+	return !x.IsPending && (db.options.Servers == 1 || flushedBy.Before(db.options.Now()))
 }
 
 // newScoreEvent gives equal scores the same ID, so that the head drops those that are attached twice.
@@ -252,7 +248,7 @@ func (l *lookup) observe(x *table.Exchange) (isDecided bool) {
 	}
 	l.matches++
 	l.exchange = x
-	l.isExact = x.Agent != "" && x.CorrelationID == l.entry.Score.Exchange && isRow(x)
+	l.isExact = x.Agent != "" && x.CorrelationID == l.entry.Score.Exchange && !x.IsPending
 	return l.isExact || l.matches > 1
 }
 

@@ -58,7 +58,7 @@ type compactor struct {
 	merges, failures atomic.Uint64
 }
 
-// retry postpones a merge. Each attempt can take minutes, fill the volume and write a seal.
+// retry postpones a merge. Each attempt can take minutes and fill the volume.
 type retry struct {
 	// delay doubles with each failure. Both fields are in rounds.
 	delay, notBefore int
@@ -300,7 +300,7 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 		return err
 	}
 	defer c.purgeLater(copies)
-	write := c.db.sealer.sealing(ctx, merge.Name(), func(w io.Writer) error { return merge.Write(ctx, w) })
+	write := func(w io.Writer) error { return merge.Write(ctx, w) }
 	if err := c.db.files.swap(ctx, inputs, merge.Name(), write); err != nil {
 		return err
 	}

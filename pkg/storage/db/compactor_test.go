@@ -327,8 +327,8 @@ func TestShutdownCompletesAMerge(t *testing.T) {
 
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	bucket.After(func(op objstoretest.Op, name string) error {
-		if op == objstoretest.OpCreate && strings.HasPrefix(name, block.DayPrefix) {
+	bucket.After(func(op objstoretest.Op, _ string) error {
+		if op == objstoretest.OpCreate {
 			stop()
 		}
 		return nil

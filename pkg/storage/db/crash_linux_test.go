@@ -26,10 +26,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	auditor "github.com/sidenote-dev/sidenote/pkg/storage/audit"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -247,18 +244,10 @@ func (s *supervisor) checkFinalFiles() {
 	check(t, db.Compact(t.Context()))
 	check(t, db.Tick(t.Context(), 0))
 	check(t, db.Close())
-	rows := flushedRows(t, s.dir)
-	s.checkRows(rows)
+	s.checkRows(flushedRows(t, s.dir))
 	s.checkIsGone(expiredText)
 	for _, number := range s.erased {
 		s.checkIsGone(datedExchange(number).request)
-	}
-
-	options := auditor.Options{Buckets: []objstore.Bucket{db.Bucket()}, Keys: []*seal.PublicKey{db.PublicKey()}}
-	result, err := auditor.New(options).Verify(t.Context())
-	check(t, err)
-	if result.Verdict != table.VerdictIntact || result.Intact != len(rows) {
-		t.Errorf("got the verdict %s with %s, want %d intact rows", result.Verdict, result.RowCounts, len(rows))
 	}
 }
 

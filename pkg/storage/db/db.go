@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -48,15 +48,12 @@ type DB struct {
 	state      *stateFile
 	flusher    *flusher
 	purger     *purger
-	sealer     *sealer
 	retention  *retention
 	compactor  *compactor
 	tombstones *tombstoneStore
 	// scores is nil in a table of scores.
 	scores *scoreKeeper
 
-	// previousKeys are the other keys in PublicKeyName.
-	previousKeys []*seal.PublicKey
 	// resumedSegment was the newest segment at Open.
 	resumedSegment uuid.UUID
 	// hasResumedRows is true if the head had unflushed rows when it was opened.
@@ -67,7 +64,6 @@ type DB struct {
 	writeLock *semaphore.Weighted
 	// segmentClosed tells Run that a segment is waiting for its flush.
 	segmentClosed chan struct{}
-	openedAt      time.Time
 	// cleanedDay is the last day on which cleanUp has succeeded. Only cleanUpDue uses it.
 	cleanedDay time.Time
 	// clockSavedAt is the reading that expireDue has saved last.
@@ -95,28 +91,19 @@ func Open(options Options) (*DB, error) {
 	if _, err := loadState(options.Dir, options.Syncer); err != nil {
 		return nil, err
 	}
-	var key *seal.PrivateKey
-	var err error
-	if options.SigningKeyFile != "" {
-		if key, err = readSigningKey(options.SigningKeyFile); err != nil {
-			return nil, err
-		}
-	}
 
 	db := &DB{options: options, writeLock: semaphore.NewWeighted(1), segmentClosed: make(chan struct{}, 1)}
 	db.rewriteLock = semaphore.NewWeighted(1)
-	db.openedAt = options.Now()
 	db.tombstones = newTombstoneStore(options.Dir, options.Syncer)
-	finalizeRow := options.FinalizeRow
 	if !options.isForScores() {
-		finalizeRow = withSalt(finalizeRow)
 		db.scores = newScoreKeeper(db)
 	}
+	var err error
 	db.head, err = head.Open(head.Options{
 		Dir:          filepath.Join(options.Dir, headDirName),
 		Syncer:       options.Syncer,
 		SegmentBytes: options.SegmentBytes,
-		FinalizeRow:  finalizeRow,
+		FinalizeRow:  options.FinalizeRow,
 		IsErased:     db.tombstones.matches,
 		TeamBy:       options.TeamBy,
 		OnCommit:     db.onCommit,
@@ -127,14 +114,14 @@ func Open(options Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := db.assemble(key); err != nil {
+	if err := db.assemble(); err != nil {
 		return nil, errors.Join(err, db.head.Close())
 	}
 	return db, nil
 }
 
-// assemble runs once the head has locked the directory. key may be nil.
-func (db *DB) assemble(key *seal.PrivateKey) (err error) {
+// assemble runs once the head has locked the directory.
+func (db *DB) assemble() (err error) {
 	if db.state, err = loadState(db.options.Dir, db.options.Syncer); err != nil {
 		return err
 	}
@@ -149,9 +136,6 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 		db.files = db.options.parent.scores.files
 	} else {
 		db.files = newFileStore(db.options.Bucket, maxOpenBlocks)
-		if key, db.previousKeys, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
-			return err
-		}
 	}
 	if err := db.tombstones.load(); err != nil {
 		return err
@@ -160,10 +144,9 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	db.models = &modelRegistry{state: db.state}
 	db.clock = loadClockGuard(db.options.Dir, db.options.Syncer)
 	db.purger = &purger{head: db.head, bucket: db.options.Bucket, state: db.state}
-	db.sealer = newSealer(key, db.head, db.state, &db.options)
-	db.flusher = newFlusher(db.head, db.files, db.purger, db.sealer, &db.options)
+	db.flusher = newFlusher(db.head, db.files, db.purger, &db.options)
 	db.retention = &retention{
-		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, sealer: db.sealer,
+		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger,
 		logger: db.options.Logger, eraseFromHead: db.eraseFromHead,
 	}
 	db.compactor = newCompactor(db)
@@ -178,8 +161,8 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	return db.scores.resume()
 }
 
-// Close flushes all rows and seals the shutdown, for at most 20 seconds, and closes the files. Pending events, and the
-// rows that could not be flushed, stay in the head for the next start. Run must have returned. Further calls do nothing.
+// Close flushes all rows, for at most 20 seconds, and closes the files. Pending events, and the rows that could not be
+// flushed, stay in the head for the next start. Run must have returned. Further calls do nothing.
 func (db *DB) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -196,7 +179,6 @@ func (db *DB) close(ctx context.Context) error {
 	if err != nil {
 		err = fmt.Errorf("unflushed rows stay in %s until the next start: %w", db.options.Dir, err)
 	} else {
-		db.sealShutdown(ctx)
 		db.compactor.completeInterrupted(ctx)
 	}
 	if !db.options.isForScores() {
@@ -246,7 +228,7 @@ func (db *DB) countFailure(flushErr error) error {
 }
 
 // Erase implements [table.Store]. The events of an erased exchange are still known as duplicates, so a redelivery does
-// not restore it. After an error, the result counts what is known to be erased.
+// not restore it. After an error, the result counts what is known to be erased, and the caller must repeat it.
 func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Erasure, error) {
 	if err := request.Validate(); err != nil {
 		return table.Erasure{}, err
@@ -292,6 +274,8 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 	if err != nil {
 		return e.result, fmt.Errorf("erase: %w", err)
 	}
+	db.options.Logger.Info("erased exchanges",
+		zap.Int("exchanges", e.result.Exchanges), zap.String("reason", request.Reason))
 	return e.result, nil
 }
 

@@ -13,14 +13,11 @@ SPDX-License-Identifier: Apache-2.0
 // # Files
 //
 //	DIR/head/         the write-ahead log: see package head
-//	DIR/state.json    the owner's name, unfinished work, the last seal, and the URLs of models
+//	DIR/state.json    the owner's name, unfinished work, and the URLs of models
 //	DIR/clock.json    the last clock reading, and the trusted time
-//	DIR/sidenote.key  the key that signs the seals, unless one is configured
-//	DIR/sidenote.pub  the public keys: the current one, and those before it
-//	BUCKET/seals/     the seals: see package seal
 //	BUCKET/day=…/     the blocks: see package block
 //	DIR/scores/, BUCKET/scores/
-//	                  the same for the scores, without keys and seals, and with waiting.jsonl: see package waiting
+//	                  the same for the scores, with waiting.jsonl: see package waiting
 //
 // By default the bucket is DIR itself.
 //
@@ -48,12 +45,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // An erasure (eraser.go) flushes the head, so that it has to deal with blocks only. It replaces or deletes those with a
 // matching row, and then purges their old versions from the bucket. The intent to purge is durable before a block
-// changes. Retention (retention.go) does the same for whole days, up to the time that it trusts (clock.go).
-//
-// # Seals
-//
-// A flush, an erasure and retention each write a seal before they change a file (sealrows.go). The state lists the
-// seals whose work may be unfinished (sealer.go), which is completed after a crash (sealupkeep.go).
+// changes. The filter is never stored, so the caller repeats an erasure that was interrupted. Retention (retention.go)
+// does the same for whole days, up to the time that it trusts (clock.go).
 //
 // # Scores
 //

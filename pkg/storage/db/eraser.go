@@ -19,7 +19,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -45,7 +44,6 @@ type eraser struct {
 	flusher *flusher
 	files   *fileStore
 	purger  *purger
-	seals   *removalSealer
 	// eraseFromHead is [DB.eraseFromHead].
 	eraseFromHead func(context.Context, *table.Matcher) (int, error)
 
@@ -70,12 +68,8 @@ func (db *DB) newEraser(matcher *table.Matcher, request table.EraseRequest) *era
 	if e.progress == nil {
 		e.progress = func(table.EraseProgress) {}
 	}
-	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
 	return e
 }
-
-// rowSelector returns the rows of a file that have to go.
-type rowSelector func(context.Context, table.RowSet) (table.Selection, error)
 
 // removal is a file together with the rows that have to go.
 type removal struct {
@@ -100,7 +94,6 @@ func (e *eraser) run(ctx context.Context) error {
 	if err := e.eraseFiles(ctx); err != nil {
 		return err
 	}
-	e.seals.finish()
 	e.progress(table.EraseProgress{Stage: table.StagePurging})
 	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
 		return err
@@ -221,17 +214,11 @@ func (e *eraser) searchFile(ctx context.Context, f file, memory *semaphore.Weigh
 
 func (e *eraser) applyRemovals(ctx context.Context, removals []removal) error {
 	e.progress(table.EraseProgress{Stage: table.StageRewriting, Total: len(removals)})
-	if err := e.seals.seal(ctx, removals); isChanged(err) {
-		e.isStale = true
-		return nil
-	} else if err != nil {
-		return err
-	}
 	if err := e.purger.schedule(affectedFiles(removals)); err != nil {
 		return err
 	}
 	for i, r := range removals {
-		switch err := r.apply(ctx, e.files, e.seals.sealer); {
+		switch err := r.apply(ctx, e.files); {
 		case err == nil:
 			e.result.Exchanges += len(r.rows)
 			e.result.Files++
@@ -295,19 +282,9 @@ func (e *eraser) reportQuarantine() error {
 	return nil
 }
 
-// selectInFile bypasses the cache, so that it reads what is in the bucket now.
-func selectInFile(ctx context.Context, files *fileStore, f file, selectRows rowSelector) (table.Selection, error) {
-	opened, err := block.Open(ctx, files.bucket, f.object)
-	if err != nil {
-		return nil, err
-	}
-	defer opened.Close()
-	return selectRows(ctx, opened)
-}
-
 // apply replaces the file with one that has its other rows, or deletes it if there are none. The purge of its old
 // version must have been scheduled.
-func (r removal) apply(ctx context.Context, files *fileStore, sealer *sealer) error {
+func (r removal) apply(ctx context.Context, files *fileStore) error {
 	opened, err := block.Open(ctx, files.bucket, r.file.object)
 	if err != nil {
 		return err
@@ -316,7 +293,7 @@ func (r removal) apply(ctx context.Context, files *fileStore, sealer *sealer) er
 
 	if kept := opened.LiveRows().Without(r.rows); len(kept) > 0 {
 		write := func(w io.Writer) error { return block.Write(ctx, w, opened, kept) }
-		err = files.replace(ctx, r.file, sealer.sealing(ctx, r.file.name, write))
+		err = files.replace(ctx, r.file, write)
 	} else {
 		err = files.delete(ctx, r.file)
 	}

@@ -15,13 +15,13 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -47,9 +47,8 @@ func eraseOddUser(t *testing.T, db *DB) table.Erasure {
 func TestFlushesGoOnBesideRemovals(t *testing.T) {
 	laterDay := noon.Truncate(24*time.Hour).AddDate(0, 0, 2)
 	for name, test := range map[string]struct {
-		prepare func(*testing.T, *DB, *objstoretest.FaultyBucket)
-		remove  func(*testing.T, *DB)
-		ops     []objstoretest.Op
+		remove func(*testing.T, *DB)
+		ops    []objstoretest.Op
 	}{
 		"erasure": {
 			remove: func(t *testing.T, db *DB) { eraseOddUser(t, db) },
@@ -57,17 +56,7 @@ func TestFlushesGoOnBesideRemovals(t *testing.T) {
 		},
 		"retention": {
 			remove: func(t *testing.T, db *DB) { check(t, db.cleanUp(t.Context(), laterDay)) },
-			ops:    []objstoretest.Op{objstoretest.OpRead, objstoretest.OpDelete, objstoretest.OpPurgeVersions},
-		},
-		"interrupted erasure": {
-			prepare: func(t *testing.T, db *DB, bucket *objstoretest.FaultyBucket) {
-				bucket.Before(objstoretest.Fail(objstoretest.OpReplace, table.ErrUnavailable))
-				if _, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser}); err == nil {
-					t.Fatal("the erasure has not failed")
-				}
-			},
-			remove: func(t *testing.T, db *DB) { check(t, db.sealDue(t.Context())) },
-			ops:    []objstoretest.Op{objstoretest.OpRead, objstoretest.OpReplace, objstoretest.OpPurgeVersions},
+			ops:    []objstoretest.Op{objstoretest.OpDelete, objstoretest.OpPurgeVersions},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,9 +65,6 @@ func TestFlushesGoOnBesideRemovals(t *testing.T) {
 				bucket := faultyDirectory(dir)
 				db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon, RetentionDays: 1})
 				flushUsers(t, db, 1, 2)
-				if test.prepare != nil {
-					test.prepare(t, db, bucket)
-				}
 
 				number := 2
 				missed := slices.Clone(test.ops)
@@ -100,6 +86,35 @@ func TestFlushesGoOnBesideRemovals(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The list of purges cannot be saved until the expired files are gone. A purge that fails must still be remembered.
+func TestRetentionOnFullVolume(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	syncer := &switchableSyncer{}
+	db, err := Open(Options{Dir: dir, Bucket: bucket, Syncer: syncer, Now: atNoon, RetentionDays: 1})
+	check(t, err)
+	defer db.Close()
+	flushUsers(t, db, 1)
+
+	syncer.err = syscall.ENOSPC
+	bucket.Before(func(op objstoretest.Op, _ string) error {
+		switch op {
+		case objstoretest.OpDelete:
+			syncer.err = nil
+		case objstoretest.OpPurgeVersions:
+			return table.ErrUnavailable
+		}
+		return nil
+	})
+	check(t, db.cleanUp(t.Context(), noon.AddDate(0, 0, 2)))
+	checkRows(t, flushedRows(t, dir))
+	saved, err := loadState(dir, syncer)
+	check(t, err)
+	if purges := saved.get().Purges; len(purges) != 1 {
+		t.Errorf("got the saved purges %q, want the expired file", purges)
 	}
 }
 
@@ -207,7 +222,7 @@ func TestErasureSearchesOnlyChangedFilesAgain(t *testing.T) {
 	}
 }
 
-// If the erasure deleted the file of an unfinished flush, the flush would bring back a row that is sealed as erased.
+// If the erasure deleted the file of an unfinished flush, the flush would bring back a row that is counted as erased.
 func TestErasureLeavesFilesOfTheHeadAlone(t *testing.T) {
 	dir := t.TempDir()
 	bucket := faultyDirectory(dir)
@@ -216,8 +231,8 @@ func TestErasureLeavesFilesOfTheHeadAlone(t *testing.T) {
 
 	bucket.Before(onCall(objstoretest.OpList, 1, func() {
 		check(t, userExchange(3).appendTo(t.Context(), db))
-		bucket.After(func(op objstoretest.Op, name string) error {
-			if op == objstoretest.OpCreate && strings.HasPrefix(name, block.DayPrefix) {
+		bucket.After(func(op objstoretest.Op, _ string) error {
+			if op == objstoretest.OpCreate {
 				return table.ErrUnavailable
 			}
 			return nil

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,7 +21,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -29,7 +29,6 @@ type flusher struct {
 	head   *head.Head
 	files  *fileStore
 	purger *purger
-	sealer *sealer
 	days   *uncompactedDays
 	teamBy string
 	logger *zap.Logger
@@ -50,12 +49,11 @@ type flusher struct {
 	openViews map[*view]bool
 }
 
-func newFlusher(h *head.Head, files *fileStore, purger *purger, sealer *sealer, options *Options) *flusher {
+func newFlusher(h *head.Head, files *fileStore, purger *purger, options *Options) *flusher {
 	f := &flusher{
 		head:      h,
 		files:     files,
 		purger:    purger,
-		sealer:    sealer,
 		days:      newUncompactedDays(purger.state, options.Logger),
 		teamBy:    options.TeamBy,
 		logger:    options.Logger,
@@ -124,7 +122,6 @@ func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
 		return err
 	}
 	delete(f.attempts, id)
-	f.sealer.finish(ofSegment(id))
 	f.flushes.Add(1)
 	return nil
 }
@@ -170,7 +167,6 @@ func (f *flusher) dropRestored(id uuid.UUID) error {
 	delete(f.recovered, id)
 	delete(f.resumed, id)
 	delete(f.attempts, id)
-	f.sealer.finish(ofSegment(id))
 	f.logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
 		zap.Stringer("segment", id))
 	return nil
@@ -187,8 +183,7 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 	defer snapshot.Release()
 	rows := snapshot.Segment(id)
 	if rows == nil {
-		// All its rows were corrupt, so there is no seal of a flush that would count them.
-		return f.sealer.mark(ctx, seal.Header{Kind: seal.KindLoss})
+		return nil // All its rows were corrupt.
 	}
 
 	plans, err := block.PlanFlush(ctx, rows, f.teamBy, id)
@@ -219,7 +214,12 @@ type encodedBlock struct {
 	content []byte
 }
 
-// writePlans encodes all files before it stores any, because their hashes are sealed first. Together they are smaller
+func (b encodedBlock) write(w io.Writer) error {
+	_, err := w.Write(b.content)
+	return err
+}
+
+// writePlans encodes all files before it stores any, so that a corrupt row is found first. Together they are smaller
 // than the segment.
 func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
 	written, isRetry := f.attempts[rows.ID]
@@ -233,9 +233,6 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 			return fmt.Errorf("encode %s: %w", plan.Name, err)
 		}
 		blocks = append(blocks, encodedBlock{name: plan.Name, content: content.Bytes()})
-	}
-	if err := f.sealer.sealFlush(ctx, rows, blocks); err != nil {
-		return err
 	}
 
 	var deleteErr error
@@ -255,7 +252,7 @@ func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map
 		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
 		change.Added = append(change.Added, objstore.Upload{
 			Name:     encoded.name.String(),
-			Write:    writeBytes(encoded.content),
+			Write:    encoded.write,
 			OnStored: func() { written[encoded.name] = true },
 		})
 	}

@@ -21,7 +21,6 @@ type sample struct {
 	head.Stats
 	oldestUnflushedSeconds      float64
 	flushIntervalSeconds        float64
-	lastSealSeconds             float64
 	retentionDelaySeconds       float64
 	flushes, flushFailures      uint64
 	merges, compactionFailures  uint64
@@ -64,10 +63,6 @@ var metrics = []metric{
 	gauge("sidenote_table_flush_interval_seconds",
 		"The configured flush interval, in seconds.",
 		func(s *sample) float64 { return s.flushIntervalSeconds }),
-	gauge("sidenote_table_last_seal_timestamp_seconds",
-		"Time of the last seal, in seconds since the Unix epoch. A seal is written about every hour, or more often. "+
-			"It is 0 before the first.",
-		func(s *sample) float64 { return s.lastSealSeconds }),
 	gauge("sidenote_table_retention_delay_seconds",
 		"Time by which retention stays behind a clock that has jumped ahead, in seconds. It is 0 if the clock is trusted.",
 		func(s *sample) float64 { return s.retentionDelaySeconds }),
@@ -166,9 +161,6 @@ func (db *DB) takeSample() *sample {
 	}
 	if bucket, canDivert := db.options.Bucket.(objstore.Diverter); canDivert {
 		s.divertedBlocks = bucket.Diverted()
-	}
-	if last := db.sealer.current().LastTime; !last.IsZero() {
-		s.lastSealSeconds = float64(last.Unix())
 	}
 	if !s.OldestUnflushed.IsZero() {
 		s.oldestUnflushedSeconds = max(db.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)

@@ -191,11 +191,11 @@ func (s *simulation) step() {
 			break
 		}
 		s.checkBetween(s.model, op.want)
-		// The seals must also come true if nobody repeats the operation.
+		// No row may be lost or doubled if nobody repeats the operation.
 		if s.random.IntN(4) == 0 {
 			s.history = append(s.history, "  background work")
-			check(s.t, errors.Join(s.db.Flush(s.t.Context()), s.db.sealDue(s.t.Context())))
-			s.checkSeals()
+			check(s.t, s.db.Flush(s.t.Context()))
+			s.checkBetween(s.model, op.want)
 		}
 	}
 
@@ -207,7 +207,6 @@ func (s *simulation) step() {
 	s.checkComparison()
 	if op.verify != nil {
 		op.verify()
-		s.checkSeals()
 	}
 }
 
@@ -236,12 +235,6 @@ func (s *simulation) checkComparison() {
 	want := s.model.slowestFirst(conditions[text])
 	if diff := cmp.Diff(want[:min(len(want), 10)], got); diff != "" {
 		s.t.Fatalf("%s, slowest first (-want +got):\n%s", text, diff)
-	}
-}
-
-func (s *simulation) checkSeals() {
-	if findings := audit(s.t, s.dir); len(findings) > 0 {
-		s.t.Fatalf("the seals do not account for the files: %q", findings)
 	}
 }
 
@@ -320,7 +313,7 @@ func (s *simulation) retentionOperation() operation {
 	s.firstSpec = len(s.specs)
 	want := s.model.erase(func(x modelExchange) bool { return x.Time < table.NewTimestamp(cutoff) })
 	s.oldestDay = 1
-	return operation{name: "retention", call: call, want: want, verify: func() {}}
+	return operation{name: "retention", call: call, want: want}
 }
 
 func (s *simulation) eraseOperation() operation {

@@ -32,7 +32,7 @@ const maxRetentionDays = 100_000
 type Options struct {
 	// Dir holds the head and the state. Only one process at a time can open it for writing.
 	Dir string
-	// Bucket holds the blocks and the seals. It defaults to the directory Dir.
+	// Bucket holds the blocks. It defaults to the directory Dir.
 	Bucket objstore.Bucket
 	// Syncer defaults to fsync.Disk.
 	Syncer fsync.Syncer
@@ -52,8 +52,6 @@ type Options struct {
 	Servers int
 	// Shard is the index of this server among them, from 0.
 	Shard int
-	// SigningKeyFile has the private key that signs the seals. By default a key is created in Dir.
-	SigningKeyFile string
 	// Trino answers for [table.EngineTrino]. It may be nil. Otherwise Bucket must be an [objstore.Catalog].
 	Trino Trino
 	// TrinoMinBytes is the size of the files of a query from which [table.EngineAuto] chooses Trino.
@@ -63,7 +61,7 @@ type Options struct {
 	FinalizeRow func(*table.Exchange)
 	// OnCommit is called once for each new row after it is durable. Calls can be concurrent.
 	OnCommit func(*table.Exchange)
-	// OnErase is called whenever an erasure ends, also after a failure, and when [DB.Run] has resumed one.
+	// OnErase is called whenever an erasure ends, also after a failure.
 	OnErase func()
 	// OnUnreadable is called with the name of each file that a query skips. Calls can be concurrent.
 	OnUnreadable func(file string)
@@ -74,8 +72,8 @@ type Options struct {
 	// Registerer receives the metrics. It may be nil.
 	Registerer prometheus.Registerer
 
-	// parent is set for a table of scores. That has no seals, and leaves ownership and the time of retention to the table
-	// of its exchanges.
+	// parent is set for a table of scores. That leaves ownership and the time of retention to the table of its
+	// exchanges.
 	parent *DB
 }
 

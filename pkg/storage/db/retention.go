@@ -15,8 +15,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -26,7 +26,6 @@ type retention struct {
 	flusher *flusher
 	files   *fileStore
 	purger  *purger
-	sealer  *sealer
 	logger  *zap.Logger
 	// eraseFromHead is [DB.eraseFromHead].
 	eraseFromHead func(context.Context, *table.Matcher) (int, error)
@@ -39,16 +38,12 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(
+	return errors.Join(
 		r.flushExpired(ctx, isExpired),
-		r.deleteFiles(ctx, isExpired, cutoff),
+		r.deleteFiles(ctx, isExpired),
 		r.head.ExpireQuarantine(cutoff),
 		r.head.ExpireAgents(cutoff),
 	)
-	if err != nil {
-		return err
-	}
-	return r.sealer.expire(ctx, cutoff)
 }
 
 // flushExpired drops the expired pending events of the head, and turns its expired rows into blocks. It seldom has any,
@@ -71,7 +66,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) 
 	return err
 }
 
-func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, cutoff time.Time) error {
+func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher) error {
 	files, err := r.flusher.listSettled(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
@@ -88,9 +83,7 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, c
 			continue
 		}
 
-		rows, err := selectInFile(ctx, r.files, f, func(ctx context.Context, set table.RowSet) (table.Selection, error) {
-			return isExpired.Select(ctx, set, table.AllRows(set))
-		})
+		rows, err := r.selectExpired(ctx, f, isExpired)
 		if err != nil {
 			errs = r.appendError(errs, err)
 		} else if len(rows) > 0 {
@@ -98,41 +91,32 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, c
 		}
 	}
 
-	seals := &removalSealer{sealer: r.sealer, files: r.files, kind: seal.KindRetention, cutoff: seal.NewDay(cutoff)}
-	if err := r.seal(ctx, seals, expired, removals); err != nil {
-		return err
-	}
-	// On a full volume, the names are saved with the checkpoint, which must not wait for a retry.
-	if err := r.purger.schedule(append(affectedFiles(removals), expired...)); !isVolumeFull(err) {
-		errs = r.appendError(errs, err)
-	}
+	changing := append(affectedFiles(removals), expired...)
+	scheduleErr := r.purger.schedule(changing)
 	for _, f := range expired {
 		if err := r.files.delete(ctx, f); err != nil {
 			errs = append(errs, fmt.Errorf("delete %s: %w", f.name, err))
 		}
 	}
-	for _, removal := range removals {
-		errs = r.appendError(errs, removal.apply(ctx, r.files, r.sealer))
+	if isVolumeFull(scheduleErr) {
+		// The deletions have made room.
+		scheduleErr = r.purger.schedule(changing)
 	}
-	if len(errs) == 0 {
-		seals.finish()
+	errs = r.appendError(errs, scheduleErr)
+	for _, removal := range removals {
+		errs = r.appendError(errs, removal.apply(ctx, r.files))
 	}
 	return summarize(errs)
 }
 
-// seal lists the rows that go, unless there is no room for that. Only deleting them then makes room, and the checkpoint
-// that follows accounts for their days.
-func (r *retention) seal(ctx context.Context, seals *removalSealer, expired []file, removals []removal) error {
-	removals = slices.Clone(removals)
-	for _, f := range expired {
-		removals = append(removals, removal{file: f})
+// selectExpired bypasses the cache, so that it reads what is in the bucket now.
+func (r *retention) selectExpired(ctx context.Context, f file, isExpired *table.Matcher) (table.Selection, error) {
+	opened, err := block.Open(ctx, r.files.bucket, f.object)
+	if err != nil {
+		return nil, err
 	}
-	err := seals.seal(ctx, removals)
-	if isVolumeFull(err) {
-		r.logger.Warn("the volume is full; deleting expired rows without listing them in a seal", zap.Error(err))
-		return nil
-	}
-	return err
+	defer opened.Close()
+	return isExpired.Select(ctx, opened, table.AllRows(opened))
 }
 
 func isVolumeFull(err error) bool {

@@ -36,7 +36,6 @@ func (db *DB) Run(ctx context.Context) {
 	loops.Go(func() { db.runExpiry(ctx) })
 	if !db.options.isForScores() {
 		loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to delete old data", db.cleanUpDue) })
-		loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to keep the seals up to date", db.sealDue) })
 		loops.Go(func() { db.runScores(ctx) })
 		interval := min(backgroundInterval, db.options.FlushInterval)
 		loops.Go(func() { db.repeat(ctx, interval, "failed to tell the catalog what is flushed", db.publishStatus) })
@@ -64,9 +63,7 @@ func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
 	tickScores := func(store *scoreStore) error {
 		return errors.Join(store.table.expireDue(uptime), db.attachNew(ctx), db.attachDue(ctx))
 	}
-	return errors.Join(
-		db.expireDue(uptime), db.cleanUpDue(ctx), db.sealDue(ctx), db.scores.ifOpen(tickScores), db.publishStatus(ctx),
-	)
+	return errors.Join(db.expireDue(uptime), db.cleanUpDue(ctx), db.scores.ifOpen(tickScores), db.publishStatus(ctx))
 }
 
 // repeat runs a task at once, and then at an interval until ctx is done.

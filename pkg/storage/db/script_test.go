@@ -51,7 +51,7 @@ import (
 //	    Call Flush, ExpirePending or Compact.
 //	flush-many count=16
 //	    Flush so many segments, with one exchange each.
-//	erase FILTER [reason=TEXT]
+//	erase FILTER
 //
 // These control its surroundings:
 //
@@ -72,12 +72,6 @@ import (
 //	    Copy the head and state.json, or replace them with that copy while the table is closed. The blocks stay.
 //	corrupt text=TEXT
 //	    Damage the last record of the head that contains a text.
-//	tamper text=TEXT
-//	    Replace a text in the responses in the files.
-//	drop-seal number=1, forge-seal number=1
-//	    Delete a seal, or put junk in its place.
-//	backup-state, restore-state
-//	    Copy state.json, or put the copy back.
 //
 // These print something:
 //
@@ -85,8 +79,6 @@ import (
 //	scores [read-only]
 //	    List the rows of the attached scores.
 //	files, names, old-versions, completeness, latest-time
-//	seals
-//	    List the seals, and after "!" how they differ from the files.
 //	grep text=TEXT
 //	    List the files that contain a text.
 //	metrics names=(head_rows,flushes_total)
@@ -117,11 +109,10 @@ type script struct {
 	// cancelRun is nil unless the background work is running.
 	cancelRun func()
 
-	exchanges   map[string]exchangeSpec
-	segments    []string
-	backup      string
-	stateBackup []byte
-	output      strings.Builder
+	exchanges map[string]exchangeSpec
+	segments  []string
+	backup    string
+	output    strings.Builder
 }
 
 func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
@@ -148,7 +139,7 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 	case "expire":
 		return s.db.ExpirePending()
 	case "erase":
-		return s.erase(ctx, table.EraseRequest{Filter: s.scanFilter(t, d), Reason: scanString(t, d, "reason")})
+		return s.erase(ctx, table.EraseRequest{Filter: s.scanFilter(t, d)})
 	case "advance":
 		time.Sleep(scanDuration(t, d, "duration"))
 	case "tick":
@@ -181,16 +172,6 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 		s.mount(s.dir)
 	case "corrupt":
 		s.corrupt(t, scanString(t, d, "text"))
-	case "tamper":
-		tamper(t, s.dir, scanString(t, d, "text"))
-	case "drop-seal":
-		return os.Remove(s.sealPath(t, d))
-	case "forge-seal":
-		return os.WriteFile(s.sealPath(t, d), []byte("junk"), 0o600)
-	case "backup-state":
-		s.stateBackup = readTree(t, s.dir)[stateName]
-	case "restore-state":
-		return os.WriteFile(filepath.Join(s.dir, stateName), s.stateBackup, 0o600)
 	default:
 		return s.print(t, d)
 	}
@@ -221,8 +202,6 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 		}
 	case "names":
 		s.printLines("", slices.Sorted(maps.Keys(readFiles(t, s.dir, ""))))
-	case "seals":
-		s.printSeals(t)
 	case "old-versions":
 		s.printLines("", s.versions.list())
 	case "grep":
@@ -460,9 +439,8 @@ func (s *script) printLines(prefix string, lines []string) {
 
 var (
 	segmentPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	// randomPattern matches the hash of a compacted file, the offset of a corrupt record, and the ID of a key.
-	randomPattern = regexp.MustCompile(
-		`((?:models|\*)\.)[0-9a-f]{32}|(quarantine.S\d+-)\d+|(seals/)[0-9a-f]{8}`)
+	// randomPattern matches the hash of a compacted file and the offset of a corrupt record.
+	randomPattern = regexp.MustCompile(`((?:models|\*)\.)[0-9a-f]{32}|(quarantine.S\d+-)\d+`)
 )
 
 func (s *script) normalize(output string) string {
@@ -473,7 +451,7 @@ func (s *script) normalize(output string) string {
 		}
 		return fmt.Sprint("S", slices.Index(s.segments, id)+1)
 	})
-	return randomPattern.ReplaceAllString(output, "${1}${2}${3}X")
+	return randomPattern.ReplaceAllString(output, "${1}${2}X")
 }
 
 func (s *script) scanFilter(t *testing.T, d *datadriven.TestData) table.Filter {
@@ -481,7 +459,6 @@ func (s *script) scanFilter(t *testing.T, d *datadriven.TestData) table.Filter {
 	for _, arg := range d.CmdArgs {
 		values[arg.Key] = arg.Vals
 	}
-	values.Del("reason")
 	filter, err := table.ParseFilter(values, s.now())
 	check(t, err)
 	return filter

@@ -39,7 +39,6 @@ type state struct {
 	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.
 	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
 	Models            []table.Model `json:"models,omitempty"`
-	Chain             chainState    `json:"chain,omitzero"`
 	// UncompactedDays has the sorted directories, such as "day=2026-12-21/", in which files may have to be merged.
 	UncompactedDays []string `json:"uncompacted_days,omitempty"`
 	// ErasedAttributes has the sorted names of the metadata attributes by which exchanges were erased, and no values.

@@ -125,7 +125,7 @@ func (d *Directory) readDir(dir, prefix string) ([]string, error) {
 		case name == headDir:
 		case entry.IsDir() && (matches || strings.HasPrefix(prefix, name+"/")):
 			names = append(names, name+"/")
-		case !entry.IsDir() && matches && HasExtension(name):
+		case !entry.IsDir() && matches && strings.HasSuffix(name, Extension):
 			names = append(names, name)
 		}
 	}
@@ -152,7 +152,7 @@ func (d *Directory) Open(_ context.Context, object Object) (Reader, error) {
 		return nil, err
 	}
 	info, err := file.Stat()
-	if err == nil && object.Version != "" && fileVersion(info) != object.Version {
+	if err == nil && fileVersion(info) != object.Version {
 		err = fmt.Errorf("open a replaced version of %s: %w", object.Name, table.ErrNotFound)
 	}
 	if err != nil {

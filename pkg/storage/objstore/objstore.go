@@ -18,10 +18,8 @@ import (
 )
 
 const (
-	// Extension ends the name of every object but a seal.
+	// Extension ends the name of every object. Other files are not objects.
 	Extension = ".parquet"
-	// SealExtension ends the name of a seal.
-	SealExtension = ".seal"
 	// OwnerName is the file in which a bucket records its owner. Deleting it releases the bucket.
 	OwnerName = "sidenote-owner"
 	// ScoresName is the directory of [Bucket.Scores].
@@ -31,12 +29,12 @@ const (
 // MaxQueryDuration is how long compaction lets a query of another engine read a snapshot of a [Catalog].
 const MaxQueryDuration = 5 * time.Minute
 
-// Bucket stores Parquet files and seals under names that use slashes as separators. It is safe for concurrent use, and
+// Bucket stores Parquet files under names that use slashes as separators. It is safe for concurrent use, and
 // every implementation passes the test suite in objstoretest.
 //
 // Any method can return an error that matches table.ErrUnavailable. No call blocks without a deadline.
 type Bucket interface {
-	// List returns the objects whose names begin with prefix and satisfy [HasExtension], sorted by name. It reflects all
+	// List returns the objects whose names begin with prefix and end in [Extension], sorted by name. It reflects all
 	// changes made through this Bucket. The changes of other processes may show only after AcquireOwnership, or after
 	// they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
 	//
@@ -48,8 +46,7 @@ type Bucket interface {
 	// which may be empty. prefix must have no slash.
 	ListDirectories(ctx context.Context, prefix string) ([]string, error)
 	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. It is a
-	// table.UnreadableError if the object is listed but missing. The reader outlives ctx. For a seal, an empty
-	// version stands for the current one, so that it can be read without a listing.
+	// table.UnreadableError if the object is listed but missing. The reader outlives ctx.
 	Open(ctx context.Context, object Object) (Reader, error)
 	// Create stores a new object, completely or not at all. It is durable when Create returns. The error matches
 	// table.ErrConflict if the name is taken. That object is then durable too, so a retry may treat this as success.
@@ -160,11 +157,6 @@ type Reader interface {
 	Size() int64
 }
 
-// HasExtension reports whether a name ends in [Extension] or [SealExtension]. Other files are not objects.
-func HasExtension(name string) bool {
-	return strings.HasSuffix(name, Extension) || strings.HasSuffix(name, SealExtension)
-}
-
 // MaskedReader is a [Reader] of a file in which another engine has marked rows as deleted, without rewriting it. The
 // object's version changes with the marks.
 type MaskedReader interface {
@@ -173,11 +165,10 @@ type MaskedReader interface {
 	IsDeleted(row int) bool
 }
 
-// ValidateName returns an error unless name is a clean relative path that satisfies [HasExtension].
+// ValidateName returns an error unless name is a clean relative path that ends in [Extension].
 func ValidateName(name string) error {
-	if !fs.ValidPath(name) || !filepath.IsLocal(name) || !HasExtension(name) {
-		return fmt.Errorf("invalid object name %q: must be a relative path that ends in %s or %s",
-			name, Extension, SealExtension)
+	if !fs.ValidPath(name) || !filepath.IsLocal(name) || !strings.HasSuffix(name, Extension) {
+		return fmt.Errorf("invalid object name %q: must be a relative path that ends in %s", name, Extension)
 	}
 	return nil
 }

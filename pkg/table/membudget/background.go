@@ -37,7 +37,7 @@ func Throttle(ctx context.Context, bytes int64) (release func()) {
 	return lease.Close
 }
 
-// ThrottleRow is [Throttle] for writing or hashing a row whose bodies have some bytes.
+// ThrottleRow is [Throttle] for writing a row whose bodies have some bytes.
 func ThrottleRow(ctx context.Context, bodyBytes int64) (release func()) {
 	if bodyBytes < largeRowBytes {
 		return func() {}

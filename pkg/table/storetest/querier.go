@@ -180,9 +180,9 @@ func collect(results iter.Seq2[table.Hit, error]) ([]table.Hit, error) {
 	return hits, nil
 }
 
-// normalize removes what may differ from the dataset: a table adds a salt, and can have an empty map instead of nil.
+// normalize removes what may differ from the dataset: a table can mark pending events, and have an empty map for nil.
 func normalize(x *table.Exchange) {
-	x.Salt = ""
+	x.IsPending = false
 	if len(x.Metadata) == 0 {
 		x.Metadata = nil
 	}

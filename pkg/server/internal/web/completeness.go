@@ -28,8 +28,6 @@ type completenessView struct {
 	Now      time.Time
 	Days     int
 	Verdicts []table.Completeness
-	// AuditWarning is the text of a link to the Audit page, or empty.
-	AuditWarning string
 }
 
 func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
@@ -38,7 +36,7 @@ func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return fmt.Errorf("check completeness: %w", err)
 	}
-	view := completenessView{Now: now, Days: completenessDays, Verdicts: verdicts, AuditWarning: s.auditWarning()}
+	view := completenessView{Now: now, Days: completenessDays, Verdicts: verdicts}
 	s.render(w, http.StatusOK, "completeness.html", view)
 	return nil
 }

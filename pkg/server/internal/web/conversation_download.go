@@ -53,8 +53,6 @@ func (s *Server) handleConversationJSON(w http.ResponseWriter, r *request) error
 	_, _ = fmt.Fprint(w, `, "turns": [`)
 	separator := ""
 	err = c.eachTurn(r.Context(), position{}, func(turn *transcript.Turn) bool {
-		// With the salt, the hash in a seal would still reveal the row after it is erased.
-		turn.Exchange.Salt = ""
 		isWritten := write(separator, turn)
 		separator = ", "
 		return isWritten

@@ -239,7 +239,7 @@ func TestRequestLinksToItsNeighboursAndItsTrace(t *testing.T) {
 func TestConversationDownloads(t *testing.T) {
 	rows := newRun("</style><script>alert(1)</script>")
 	subAgent := newTurn(3, "sub", "Policy?", "30 days")
-	rows[0].TraceID, subAgent.TraceID, rows[0].Salt = "t", "t", "pepper"
+	rows[0].TraceID, subAgent.TraceID = "t", "t"
 	c := newClient(t, newStore(append(rows, subAgent)...))
 	links := c.get("/conversation/c?text=x").findAll(`href="([^"]*)" download>`)
 	if len(links) != 2 {

@@ -69,9 +69,7 @@ type listView struct {
 	NewExchanges int
 	// Completeness is the text of the link to the Completeness page, or empty.
 	Completeness string
-	// AuditWarning is the text of a link to the Audit page that replaces it, or empty.
-	AuditWarning string
-	// LostBodies takes the place of both in the UI for teams.
+	// LostBodies takes the place of that in the UI for teams.
 	LostBodies []link
 }
 
@@ -131,7 +129,6 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	case isPoll:
 	case s.isOperator():
 		view.Completeness = s.completenessSummary(r.Context())
-		view.AuditWarning = s.auditWarning()
 	default:
 		view.LostBodies = s.lostBodies(r)
 	}

@@ -47,8 +47,6 @@ type Options struct {
 	// Store and Replays are required.
 	Store   table.Store
 	Replays *replaycache.Cache
-	// Verifier adds the Audit page.
-	Verifier table.Verifier
 	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
 	TeamBy string
 	// Prices can be nil. Without them no page shows a cost.
@@ -85,7 +83,6 @@ type Server struct {
 	// These are set only in the operator's UI.
 	store         table.Store
 	replays       *replaycache.Cache
-	verifier      table.Verifier
 	allowLoopback bool
 	notice        string
 }
@@ -100,7 +97,6 @@ func New(options Options) *Server {
 	s.notice = options.Notice
 	s.store = options.Store
 	s.replays = options.Replays
-	s.verifier = options.Verifier
 	s.allowLoopback = options.AllowLoopback
 
 	s.registerScoreRoutes()
@@ -108,9 +104,6 @@ func New(options Options) *Server {
 	s.registerCompareRoutes()
 	s.registerReplayRoutes()
 	s.registerCompletenessRoutes()
-	if s.verifier != nil {
-		s.registerAuditRoutes()
-	}
 	return s
 }
 
@@ -219,7 +212,6 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
 		"isOperator":  s.isOperator,
-		"hasAudit":    func() bool { return s.verifier != nil },
 		"notice":      func() string { return s.notice },
 		"clock":       func(t table.Timestamp) string { return formatClock(t, s.now()) },
 		"duration":    formatDuration,

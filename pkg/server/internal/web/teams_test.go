@@ -94,7 +94,7 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 				if target := queue[0]; !isVisited[target] && !strings.HasPrefix(target, "/static/") {
 					isVisited[target] = true
 					p := user.do(http.MethodGet, target, nil)
-					p.assertLacks("secret", "/resend", "/replays", "/complete", "/audit")
+					p.assertLacks("secret", "/resend", "/replays", "/complete")
 					assertEqual(t, "Cache-Control of "+target, p.header.Get("Cache-Control"), "no-store")
 					queue = append(queue, p.findAll(linkPattern)...)
 				}
@@ -109,7 +109,7 @@ func TestTeamsHaveNoOperatorRoutes(t *testing.T) {
 	c := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy}, "default")
 	resendPath := pathOf(store.rows[0]) + "/resend"
 
-	for _, target := range []string{"/replays", "/replay/a", "/complete", "/audit", "/api/v1/exchanges", resendPath} {
+	for _, target := range []string{"/replays", "/replay/a", "/complete", "/api/v1/exchanges", resendPath} {
 		c.do(http.MethodGet, target, nil).assertStatus(http.StatusNotFound)
 	}
 	c.do(http.MethodPost, resendPath, nil).assertStatus(http.StatusMethodNotAllowed)

@@ -11,7 +11,6 @@ import (
 	"maps"
 	"strconv"
 	"strings"
-	"time"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -27,7 +26,6 @@ type lostRow struct {
 	Service   string          `json:"service,omitempty"`
 	First     table.Timestamp `json:"first"`
 	Last      table.Timestamp `json:"last"`
-	FoundAt   table.Timestamp `json:"found_at"`
 }
 
 // corruptRecord is what can still be read of a corrupt record, or of a run of bytes in which none can be recognized.
@@ -130,7 +128,7 @@ func (h *Head) countCorruption(found *corruption) error {
 // record is in quarantine, which comes before its segment is deleted.
 func (h *Head) countLost(c *corruptRecord) {
 	now := table.NewTimestamp(h.options.Now())
-	row := lostRow{Namespace: c.namespace, Service: c.service, First: now, Last: now, FoundAt: now}
+	row := lostRow{Namespace: c.namespace, Service: c.service, First: now, Last: now}
 	key := table.NewDigest(c.segment.id.String(), strconv.FormatInt(c.offset, 10))
 	if c.record != nil {
 		key = c.record.key
@@ -212,20 +210,4 @@ func (l *ledger) expireLost(before table.Timestamp) error {
 		return nil
 	}
 	return l.update(func(tx *bolt.Tx) error { return deleteAll(tx.Bucket(lostBucket), keys) })
-}
-
-// ExtendToLostRows returns the start of a period that begins at since, or earlier if that is needed to include the rows
-// that were found to be lost since then.
-func (h *Head) ExtendToLostRows(since time.Time) (time.Time, error) {
-	start := since
-	err := h.update(func() error {
-		rows, err := h.ledger.lostRows()
-		for _, row := range rows {
-			if !row.FoundAt.Time().Before(since) && row.Last.Time().Before(start) {
-				start = row.Last.Time()
-			}
-		}
-		return err
-	})
-	return start, err
 }

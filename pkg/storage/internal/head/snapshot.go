@@ -177,6 +177,7 @@ func (r *RowSet) Read(
 		if err != nil {
 			return nil, r.readError(r.rows[row], err)
 		}
+		x.IsPending = r.ID == uuid.Nil
 		if err := membudget.Reserve(ctx, int64(len(x.Metadata))*table.MetadataEntryBytes); err != nil {
 			return nil, err
 		}

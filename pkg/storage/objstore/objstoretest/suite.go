@@ -28,7 +28,6 @@ const (
 	laterName  = "day=2026-12-22/team-a.120000-120059.01900000-0000-7000-8000-000000000002.parquet"
 	// otherName is not the name of a block, which a catalog stores in another place.
 	otherName = "other/copy.parquet"
-	sealName  = "seals/0a1b2c3d/000000000001.seal"
 )
 
 var errWrite = errors.New("the writer gave up")
@@ -52,7 +51,6 @@ func (s Suite) Run(t *testing.T) {
 	}{
 		{"List", testList},
 		{"ListDirectories", testListDirectories},
-		{"Seal", testSeal},
 		{"ReadAt", testReadAt},
 		{"CreateKeepsExistingObject", testCreateKeepsExistingObject},
 		{"FailedWriteChangesNothing", testFailedWriteChangesNothing},
@@ -73,23 +71,6 @@ func (s Suite) Run(t *testing.T) {
 	}
 }
 
-func testSeal(f *fixture) {
-	f.create(firstName, "old")
-	_, err := f.bucket.Open(f.Context(), objstore.Object{Name: sealName})
-	f.wantError("Open without a version", err, table.ErrNotFound)
-	f.create(sealName, "old")
-	f.wantContent(objstore.Object{Name: sealName}, "old")
-	f.wantNames("seals/", sealName)
-	f.wantNames("day=", firstName)
-	if err := f.bucket.Create(f.Context(), sealName, WriteBytes(nil)); !errors.Is(err, table.ErrConflict) {
-		f.Errorf("got %v for a name that is taken, want ErrConflict", err)
-	}
-	if err := f.bucket.Delete(f.Context(), MustFind(f, f.bucket, sealName)); err != nil {
-		f.Fatal(err)
-	}
-	f.wantNames("seals/")
-}
-
 func testList(f *fixture) {
 	f.wantNames("")
 	for _, name := range []string{laterName, otherName, secondName, firstName} {
@@ -106,7 +87,7 @@ func testList(f *fixture) {
 }
 
 func testListDirectories(f *fixture) {
-	for _, name := range []string{laterName, otherName, secondName, firstName, sealName} {
+	for _, name := range []string{laterName, otherName, secondName, firstName} {
 		f.create(name, "old")
 	}
 	got, err := f.bucket.ListDirectories(f.Context(), "day=2")
