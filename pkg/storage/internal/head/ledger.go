@@ -175,6 +175,8 @@ type senderOverlay struct {
 	pages   map[uint64]*page
 }
 
+const checkpointRemedy = "if it is corrupt, delete it, which loses no rows but resets completeness and deduplication"
+
 // openLedger also locks the directory.
 func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 	l := &ledger{lost: make(map[table.Digest]lostRow)}
@@ -182,22 +184,18 @@ func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 	// bbolt syncs by itself, because it must order the writes within a transaction.
 	_, skipsSync := syncer.(fsync.None)
 
-	path := filepath.Join(dir, checkpointName)
-	err := checkCheckpoint(path)
-	if err == nil {
-		l.db, err = bolt.Open(path, 0o600, &bolt.Options{
-			Timeout:      lockTimeout,
-			FreelistType: bolt.FreelistMapType,
-			NoSync:       skipsSync,
-			NoGrowSync:   skipsSync,
-		})
-	}
+	var err error
+	l.db, err = bolt.Open(filepath.Join(dir, checkpointName), 0o600, &bolt.Options{
+		Timeout:      lockTimeout,
+		FreelistType: bolt.FreelistMapType,
+		NoSync:       skipsSync,
+		NoGrowSync:   skipsSync,
+	})
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, ErrLocked
 	}
 	if err != nil {
-		const remedy = "if it is corrupt, delete it, which loses no rows but resets completeness and deduplication"
-		return nil, fmt.Errorf("%s: %w (%s)", checkpointName, err, remedy)
+		return nil, fmt.Errorf("%s: %w (%s)", checkpointName, err, checkpointRemedy)
 	}
 	if err := l.update(l.initialize); err != nil {
 		return nil, errors.Join(err, l.close())
@@ -388,7 +386,8 @@ func (l *ledger) senderOverlay(r *receipt) (*senderOverlay, error) {
 
 func decodeHistory(encoded []byte) (history senderHistory, err error) {
 	if err := json.Unmarshal(encoded, &history); err != nil || len(history.Days) == 0 {
-		return senderHistory{}, fmt.Errorf("the history of an agent in %s: %w", checkpointName, errCorrupt)
+		return senderHistory{}, fmt.Errorf("the history of an agent in %s: %w (%s)",
+			checkpointName, errCorrupt, checkpointRemedy)
 	}
 	return history, nil
 }

@@ -185,7 +185,7 @@ func (l *ledger) lostRows() (map[table.Digest]lostRow, error) {
 		return tx.Bucket(lostBucket).ForEach(func(key, encoded []byte) error {
 			var row lostRow
 			if len(key) != len(table.Digest{}) || json.Unmarshal(encoded, &row) != nil {
-				return fmt.Errorf("a lost row in %s: %w", checkpointName, errCorrupt)
+				return fmt.Errorf("a lost row in %s: %w (%s)", checkpointName, errCorrupt, checkpointRemedy)
 			}
 			rows[table.Digest(key)] = row
 			return nil
