@@ -55,7 +55,6 @@ func NewCommand() *cobra.Command {
 	var (
 		options      Options
 		outputFormat outputflag.Format
-		printYAML    bool
 	)
 	cmd := &cobra.Command{
 		Use:     "dev",
@@ -71,9 +70,6 @@ func NewCommand() *cobra.Command {
 				if err := checkDemoFlags(cmd); err != nil {
 					return err
 				}
-			}
-			if printYAML {
-				return PrintYAML(options)
 			}
 
 			abort, stop := notifyOnSecondSignal()
@@ -117,8 +113,6 @@ func NewCommand() *cobra.Command {
 		"each event is printed as one line, and all other output goes to stderr")
 	flags.BoolVar(&options.Once, "once", false,
 		"send one prediction to the sample model, print the events that each Trigger receives, and exit")
-	flags.BoolVar(&printYAML, "print-yaml", false,
-		"print the equivalent LoggerBinding and Trigger for a cluster, and exit")
 	completion.Register(cmd)
 	return cmd
 }

@@ -34,7 +34,7 @@ Made-up requests continue through the sidecars. Ctrl-C stops the demo and delete
 // checkDemoFlags refuses the flags with which made-up traffic would reach real servers or data, and the flags that the
 // demo would ignore.
 func checkDemoFlags(cmd *cobra.Command) error {
-	for _, name := range []string{"target", "filename", "save", "otlp", "metadata", "prices", "once", "print-yaml"} {
+	for _, name := range []string{"target", "filename", "save", "otlp", "metadata", "prices", "once"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("cannot use --%s with --demo, which has its own models and keeps its made-up traffic "+
 				"to itself", name)

@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 )
 
-// Options configures Run and PrintYAML. Most fields correspond to a flag of "sidenote dev".
+// Options configures Run. Most fields correspond to a flag of "sidenote dev".
 type Options struct {
 	// Demo replaces the models and the prices with a shop's, and makes up their traffic.
 	Demo bool

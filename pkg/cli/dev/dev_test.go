@@ -435,41 +435,6 @@ func TestInvalidOptions(t *testing.T) {
 	}
 }
 
-func TestPrintYAMLDoesNotDropRedaction(t *testing.T) {
-	options := dev.Options{Stdout: new(strings.Builder)}
-	options.Redact.Values = []string{"email"}
-	if err := dev.PrintYAML(options); err == nil || !strings.Contains(err.Error(), "table server") {
-		t.Errorf("got error %v, want one that names the table server", err)
-	}
-}
-
-func TestPrintYAMLRoundTrip(t *testing.T) {
-	var manifests bytes.Buffer
-	if err := dev.PrintYAML(dev.Options{Metadata: []string{"team=risk: 1"}, Stdout: &manifests}); err != nil {
-		t.Fatal(err)
-	}
-	if want := "  filter:\n    attributes:\n      team: 'risk: 1'\n"; !strings.Contains(manifests.String(), want) {
-		t.Errorf("got no filter that every Broker applies, want\n%s\nin\n%s", want, &manifests)
-	}
-	// Add the subject of the LoggerBinding.
-	manifests.WriteString("---\napiVersion: serving.knative.dev/v1\nkind: Service\nmetadata: {name: model}\n")
-
-	var events bytes.Buffer
-	err := dev.Run(t.Context(), dev.Options{
-		Files:  []string{writeManifest(t, manifests.String())},
-		Once:   true,
-		JSON:   true,
-		Stdout: &events,
-		Stderr: io.Discard,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := strings.Count(events.String(), `"team":"risk: 1"`); got != 2 {
-		t.Errorf("got %d events with the attribute, want 2:\n%s", got, &events)
-	}
-}
-
 func TestLargePromptIsSavedInFull(t *testing.T) {
 	image := strings.Repeat("QUJD", 3<<20) // 12 MiB
 	prompt := `{"messages":[{"role":"user","content":[{"type":"text","text":"What is this?"},` +
