@@ -6,14 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package dev
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/url"
-	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -24,8 +25,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
-// modelPollInterval is the delay between attempts to connect to a model server that is not up yet.
-const modelPollInterval = 500 * time.Millisecond
+const (
+	// connectTimeout bounds one attempt to connect to a model server.
+	connectTimeout = 3 * time.Second
+	// modelPollInterval is the delay between attempts to connect to a model server that is not up yet.
+	modelPollInterval = 500 * time.Millisecond
+)
 
 // fromFlag returns what a command line must end with to reach the web UI: nothing for the default port.
 func fromFlag(uiURL string) string {
@@ -66,38 +71,25 @@ func printBanner(w io.Writer, topology *topology, uiURL string) {
 	_, _ = io.WriteString(w, banner.String())
 }
 
-// printClientInstructions waits for a model server, detects its API, and prints how to call it through the agent. It
-// prints no instructions if ctx is done first.
+// printClientInstructions waits for a model server, and prints how to call it through the agent. It prints no
+// instructions if ctx is done first.
 func printClientInstructions(ctx context.Context, w io.Writer, m *model) {
-	server := serverInfo{name: "sample model", examplePath: v1PredictPath(m.Name), exampleBody: samplemodel.Request}
+	server := "sample model"
 	if !m.isSample {
 		if !waitForModelServer(ctx, w, m) {
 			return
 		}
-		server = detectServer(ctx, m.target)
-		if m.target.hasV1Suffix && len(server.clientEnv) == 0 {
-			// A hosted API does not list its models without the client's key.
-			server.clientEnv = []baseURLVariable{openAIBaseURL}
-		}
-	}
-	if ctx.Err() != nil {
-		return
+		server = m.target.String()
 	}
 
 	var instructions strings.Builder
-	fmt.Fprintf(&instructions, "\n%s: %s", m.Name, server.name)
-	if !m.isSample {
-		fmt.Fprintf(&instructions, " at %s", m.target)
+	fmt.Fprintf(&instructions, "\n%s: %s\n", m.Name, server)
+	fmt.Fprintf(&instructions, "  Send requests to this URL instead: %s\n", m.agentURL)
+	if m.isSample {
+		fmt.Fprintf(&instructions, "  %s\n", curlCommand(m.samplePredictURL(), samplemodel.Request))
 	}
-	fmt.Fprintf(&instructions, "\n  Send requests to this URL instead: %s\n", m.agentURL)
-	switch {
-	case server.examplePath != "":
-		fmt.Fprintf(&instructions, "  %s\n", curlCommand(m.agentURL+escapePath(server.examplePath), server.exampleBody))
-	case server.isGRPC:
-		fmt.Fprintf(&instructions, "  grpcurl -plaintext %s list\n", strings.TrimPrefix(m.agentURL, "http://"))
-	}
-	for _, variable := range server.clientEnv {
-		fmt.Fprintf(&instructions, "  %s\n", exportCommand(variable.name, m.agentURL+variable.path))
+	if m.target.hasV1Suffix {
+		fmt.Fprintf(&instructions, "  %s\n", exportCommand("OPENAI_BASE_URL", m.agentURL+"/v1"))
 	}
 	fmt.Fprintf(&instructions, "  Send scores to its Broker: %s\n", m.brokerURL)
 	_, _ = io.WriteString(w, instructions.String())
@@ -125,6 +117,24 @@ func waitForModelServer(ctx context.Context, w io.Writer, m *model) bool {
 	}
 }
 
+// checkConnection returns an error unless a model server accepts a connection, and has a trusted certificate if it
+// uses TLS.
+func checkConnection(ctx context.Context, baseURL *url.URL) error {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+
+	dial := new(net.Dialer).DialContext
+	if baseURL.Scheme == "https" {
+		dial = new(tls.Dialer).DialContext
+	}
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(baseURL.Hostname(), cmp.Or(baseURL.Port(), baseURL.Scheme)))
+	if err != nil {
+		return err
+	}
+	conn.Close()
+	return nil
+}
+
 // connectionHint says what to do about an error of checkConnection.
 func connectionHint(err error) string {
 	if _, isUnknownCA := errors.AsType[x509.UnknownAuthorityError](err); isUnknownCA {
@@ -138,21 +148,6 @@ func connectionHint(err error) string {
 		return "It does not use TLS. Use http:// in --target."
 	}
 	return "Check that it is running on that host and port."
-}
-
-// unsafePathChar matches the characters that may have a special meaning in a URL or in a shell.
-var unsafePathChar = regexp.MustCompile(`[^A-Za-z0-9/:._~-]`)
-
-// escapePath percent-encodes a URL path so that it is safe to paste into a shell. The path contains names that the
-// model server chose, and url.PathEscape keeps characters such as "$" and "&".
-func escapePath(path string) string {
-	return unsafePathChar.ReplaceAllStringFunc(path, func(char string) string {
-		var escaped strings.Builder
-		for _, b := range []byte(char) {
-			fmt.Fprintf(&escaped, "%%%02X", b)
-		}
-		return escaped.String()
-	})
 }
 
 // curlCommand returns a command that posts a JSON body, quoted for the shell of this operating system.

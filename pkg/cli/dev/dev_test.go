@@ -239,12 +239,8 @@ spec: {broker: default, subscriber: {ref: {apiVersion: v1, kind: Service, name: 
 }
 
 func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
-	model := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	model := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		if r.Method == http.MethodGet && r.URL.Path == "/v1/models" {
-			_, _ = io.WriteString(w, `{"object":"list","data":[{"id":"tiny"}]}`)
-			return
-		}
 		_, _ = io.WriteString(w, `{"model":"tiny-1",`+
 			`"choices":[{"message":{"content":"Paris."},"finish_reason":"stop"}],`+
 			`"usage":{"prompt_tokens":5,"completion_tokens":2}}`)
@@ -270,8 +266,7 @@ func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
 	model.Listener = listener
 	model.Start()
 
-	baseURL := waitForMatch(t, output, `OPENAI_BASE_URL=(\S+/v1)`)
-	postJSON(t, baseURL+"/chat/completions",
+	postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/chat/completions",
 		`{"messages":[{"role":"system","content":"Be short."},{"role":"user","content":"Capital of France?"}]}`)
 	for _, want := range []string{
 		"200 in",
@@ -281,114 +276,6 @@ func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
 		"metadata  team=risk, and=others",
 	} {
 		waitForMatch(t, output, want)
-	}
-}
-
-// TestExampleRequestForDetectedServer checks the printed curl command. The responses follow each server's
-// documentation.
-func TestExampleRequestForDetectedServer(t *testing.T) {
-	tests := map[string]struct {
-		// responses maps "METHOD PATH", followed by the body of the request, to a JSON body.
-		responses map[string]string
-		wantPath  string
-		wantBody  string
-	}{
-		"Ollama": {
-			responses: map[string]string{
-				"GET /api/version": `{"version":"0.12.6"}`,
-				"GET /v1/models":   `{"object":"list","data":[{"id":"llama3.2:latest"}]}`,
-			},
-			wantPath: "/v1/chat/completions",
-			wantBody: `{"model": "llama3.2:latest", "messages": [{"role": "user", "content": "Say hello."}]}`,
-		},
-		"Ollama lists an embedding model first": {
-			responses: map[string]string{
-				"GET /api/version":                     `{"version":"0.24.0"}`,
-				"GET /v1/models":                       `{"data":[{"id":"all-minilm"},{"id":"qwen3"}]}`,
-				`POST /api/show{"model":"all-minilm"}`: `{"capabilities":["embedding"]}`,
-				`POST /api/show{"model":"qwen3"}`:      `{"capabilities":["completion","tools"]}`,
-			},
-			wantPath: "/v1/chat/completions",
-			wantBody: `{"model": "qwen3", "messages": [{"role": "user", "content": "Say hello."}]}`,
-		},
-		"only models that cannot chat": {
-			responses: map[string]string{"GET /v1/models": `{"data":[{"id":"whisper-1"},{"id":"Qwen3-Embedding"}]}`},
-			wantPath:  "/v1/embeddings",
-			wantBody:  `{"model": "Qwen3-Embedding", "input": "Hello."}`,
-		},
-		"vLLM": {
-			responses: map[string]string{
-				"GET /v1/models": `{"object":"list","data":[{"id":"Qwen/Qwen3-0.6B","owned_by":"vllm"}]}`,
-			},
-			wantPath: "/v1/chat/completions",
-			wantBody: `{"model": "Qwen/Qwen3-0.6B", "messages": [{"role": "user", "content": "Say hello."}]}`,
-		},
-		"Triton": {
-			responses: map[string]string{
-				"GET /v2":                   `{"name":"triton","version":"2.50.0"}`,
-				"POST /v2/repository/index": `[{"name":"not-loaded"},{"name":"simple","state":"READY"}]`,
-				"GET /v2/models/simple": `{"name":"simple","inputs":[
-					{"name":"INPUT0","datatype":"INT32","shape":[-1,3]},
-					{"name":"TEXT","datatype":"BYTES","shape":[1]}]}`,
-			},
-			wantPath: "/v2/models/simple/infer",
-			wantBody: `{"inputs":[{"data":[0,0,0],"datatype":"INT32","name":"INPUT0","shape":[1,3]},` +
-				`{"data":["hello"],"datatype":"BYTES","name":"TEXT","shape":[1]}]}`,
-		},
-		"KServe V1": {
-			responses: map[string]string{"GET /v1/models": `{"models":["iris"]}`},
-			wantPath:  "/v1/models/iris:predict",
-			wantBody:  `{"instances": []}`,
-		},
-		"shell metacharacters in the model name": {
-			responses: map[string]string{"GET /v1/models": `{"models":["a b;$(id)'ü"]}`},
-			wantPath:  "/v1/models/a%20b%3B%24%28id%29%27%C3%BC:predict",
-			wantBody:  `{"instances": []}`,
-		},
-		"TorchServe": {
-			responses: map[string]string{"GET /ping": `{"status":"Healthy"}`},
-			wantPath:  "/predictions/MODEL",
-			wantBody:  `{}`,
-		},
-		"FastAPI": {
-			responses: map[string]string{"GET /openapi.json": `{
-				"info":{"title":"Churn"},
-				"paths":{
-					"/health":{"get":{}},
-					"/predict":{"post":{"requestBody":{"content":{
-						"application/json":{"schema":{"$ref":"#/components/schemas/Customer"}}}}}}},
-				"components":{"schemas":{"Customer":{
-					"type":"object",
-					"required":["age","tags"],
-					"properties":{
-						"age":{"type":"integer"},
-						"tags":{"type":"array","items":{"type":"string"}},
-						"note":{"type":"string"}}}}}}`},
-			wantPath: "/predict",
-			wantBody: `{"age":1,"tags":["hello"]}`,
-		},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				body, _ := io.ReadAll(r.Body)
-				response, found := test.responses[r.Method+" "+r.URL.Path+string(body)]
-				if !found {
-					http.NotFound(w, r)
-					return
-				}
-				_, _ = io.WriteString(w, response)
-			}))
-			defer model.Close()
-
-			output, _ := startDev(t, dev.Options{Targets: []string{model.URL}})
-			if got := waitForMatch(t, output, `curl http://[0-9.:]+(\S+)`); got != test.wantPath {
-				t.Errorf("got path %s, want %s", got, test.wantPath)
-			}
-			if got := waitForMatch(t, output, `-d ['"](.*)['"]`); got != test.wantBody {
-				t.Errorf("got body %s, want %s", got, test.wantBody)
-			}
-		})
 	}
 }
 

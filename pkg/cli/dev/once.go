@@ -47,7 +47,7 @@ func (p *pipeline) sendSamplePredictions(ctx context.Context) error {
 
 // sendPrediction calls a sample model, and prints the equivalent curl command and the response.
 func sendPrediction(ctx context.Context, w io.Writer, m *model) error {
-	predictURL := m.agentURL + v1PredictPath(m.Name)
+	predictURL := m.samplePredictURL()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, predictURL, strings.NewReader(samplemodel.Request))
 	if err != nil {
 		return err

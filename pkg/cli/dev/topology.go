@@ -190,6 +190,11 @@ func (m *model) resolveSink() (brokerPath string, nonBrokerSink *loggerspec.Dest
 	return broker.Path(m.Namespace, "sink-of-"+m.Service), sink
 }
 
+// samplePredictURL returns the URL at which the agent of a sample model accepts predictions.
+func (m *model) samplePredictURL() string {
+	return m.agentURL + "/v1/models/" + m.Name + ":predict"
+}
+
 // brokerPaths returns the distinct Brokers that the models send events to.
 func (t *topology) brokerPaths() []string {
 	var paths []string
