@@ -41,9 +41,6 @@ for file in 300-inferenceservice 300-loggerbinding 300-clusterloggerbinding; do
   go run ./hack/schema <"${crd_directory}"/*_"${file##*-}s.yaml" >"config/${file}.yaml"
 done
 
-echo "Copying the Trigger CRD for sidenote dev"
-install -m 644 "$(go list -m -f '{{.Dir}}' knative.dev/eventing)/config/core/resources/trigger.yaml" pkg/cli/dev/internal/manifest/trigger.yaml
-
 echo "Generating the dashboard ConfigMap"
 {
   cat <<'YAML'

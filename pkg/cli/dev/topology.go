@@ -102,7 +102,7 @@ func readManifests(paths []string) (*manifest.Manifests, error) {
 	}
 	if len(manifests.Models) == 0 {
 		return nil, errors.New("no model in the manifests has a logger: " +
-			"add spec.predictor.logger to an InferenceService, or add a LoggerBinding")
+			"add spec.predictor.logger to an InferenceService of serving.kubeflow.org/v1beta1")
 	}
 	return manifests, nil
 }

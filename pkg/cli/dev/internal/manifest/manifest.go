@@ -3,14 +3,13 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package manifest reads Kubernetes manifests without a cluster. It validates them against the CRD schemas, and
-// extracts the models that have a logger and the Triggers that subscribe to their events.
+// Package manifest reads Kubernetes manifests without a cluster. It extracts the models that have a logger and the
+// Triggers that subscribe to their events, and checks only the fields that it reads.
 package manifest
 
 import (
 	"encoding/json"
 	"errors"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
@@ -22,6 +21,9 @@ const predictorComponent = "predictor"
 // components are the parts of an InferenceService that each get a Knative Service.
 var components = []string{predictorComponent, "transformer", "explainer"}
 
+var errBinding = errors.New("sidenote dev does not run bindings: " +
+	"put its logger into an InferenceService of serving.kubeflow.org/v1beta1, or leave the binding out")
+
 // Manifests is the result of Read.
 type Manifests struct {
 	Models   []Model
@@ -30,7 +32,7 @@ type Manifests struct {
 	Ignored []string
 }
 
-// Model is a Knative Service, or a component of an InferenceService, that has a logger.
+// Model is a component of an InferenceService that has a logger.
 type Model struct {
 	// Name identifies the model to the user: the object's name, with a suffix for a transformer or an explainer.
 	Name      string
@@ -50,14 +52,12 @@ type Model struct {
 }
 
 // Read reads manifests from files and directories. Like "kubectl apply -f", it does not descend into subdirectories.
-// The error lists all problems, one per line, as "FILE:LINE: FIELD: MESSAGE".
+// The error lists all problems, each with its file.
 func Read(paths []string) (*Manifests, error) {
 	objects, err := readObjects(paths)
 	errs := []error{err}
 
 	var manifests Manifests
-	var bindings []*loggerBinding
-	var bindableServices []knativeService
 	for _, obj := range objects {
 		if obj.Metadata.Namespace == "" {
 			obj.Metadata.Namespace = "default"
@@ -65,27 +65,14 @@ func Read(paths []string) (*Manifests, error) {
 		switch obj.APIVersion + " " + obj.Kind {
 		case "serving.kubeflow.org/v1beta1 InferenceService":
 			errs = append(errs, manifests.addInferenceService(obj))
-		case "serving.kserve.io/v1beta1 InferenceService":
-			bindableServices = append(bindableServices, kserveComponentServices(obj)...)
-		case "serving.knative.dev/v1 Service":
-			bindableServices = append(bindableServices, newKnativeService(obj))
-		case "bindings.sidenote.dev/v1alpha1 LoggerBinding":
-			binding, err := parseLoggerBinding(obj)
-			if err != nil {
-				errs = append(errs, err)
-				continue
-			}
-			bindings = append(bindings, binding)
+		case "bindings.sidenote.dev/v1alpha1 LoggerBinding", "bindings.sidenote.dev/v1alpha1 ClusterLoggerBinding":
+			// If it were ignored, its Triggers would seem to match nothing.
+			errs = append(errs, obj.fieldError("kind", errBinding))
 		case "eventing.knative.dev/v1 Trigger":
 			errs = append(errs, manifests.addTrigger(obj))
 		default:
 			manifests.Ignored = append(manifests.Ignored, obj.String())
 		}
-	}
-
-	// A binding may come before its subject, so bindings are applied last.
-	for _, binding := range bindings {
-		errs = append(errs, manifests.addBoundModels(binding, bindableServices))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -95,14 +82,11 @@ func Read(paths []string) (*Manifests, error) {
 
 // addInferenceService adds a model for each component of a Sidenote InferenceService that has a logger.
 func (m *Manifests) addInferenceService(obj *object) error {
-	if err := inferenceServiceSchema().validate(obj); err != nil {
-		return err
-	}
 	var spec map[string]struct {
-		Logger *loggerspec.Spec `json:"logger"`
+		Logger *json.RawMessage `json:"logger"`
 	}
 	if err := json.Unmarshal(obj.Spec, &spec); err != nil {
-		return obj.fieldError([]string{"spec"}, err)
+		return obj.fieldError("spec", err)
 	}
 
 	var errs []error
@@ -115,9 +99,7 @@ func (m *Manifests) addInferenceService(obj *object) error {
 		hasLogger = true
 
 		model := newComponentModel(obj, component)
-		model.Service += "-default"
-		model.Logger = *logger
-		errs = append(errs, model.resolveLogger(obj, "spec."+component+".logger", obj))
+		errs = append(errs, model.resolveLogger(obj, *logger))
 		m.Models = append(m.Models, model)
 	}
 	if !hasLogger {
@@ -132,7 +114,7 @@ func newComponentModel(inferenceService *object, component string) Model {
 	model := Model{
 		Name:             name,
 		Namespace:        inferenceService.Metadata.Namespace,
-		Service:          name + "-" + component,
+		Service:          name + "-" + component + "-default",
 		InferenceService: name,
 		Component:        component,
 	}
@@ -142,13 +124,18 @@ func newComponentModel(inferenceService *object, component string) Model {
 	return model
 }
 
-// resolveLogger sets Settings and Warnings from Logger, which is defined at fieldPath in loggerSource. Annotations and
-// labels are read from metadataSource. The error lists the problems for which admission would reject loggerSource.
-func (m *Model) resolveLogger(loggerSource *object, fieldPath string, metadataSource *object) error {
-	m.Logger.FieldPath = fieldPath
+// resolveLogger sets Logger, Settings and Warnings. The error lists the problems for which admission would reject the
+// logger.
+func (m *Model) resolveLogger(inferenceService *object, logger json.RawMessage) error {
+	path := "spec." + m.Component + ".logger"
+	err := inferenceService.decodeStrict(path, logger, &m.Logger, "sink", "delivery", "spool", "resources")
+	if err != nil {
+		return err
+	}
+	m.Logger.FieldPath = path
 	objectMeta := metadata.Object{
-		Annotations: metadataSource.Metadata.Annotations,
-		Labels:      metadataSource.Metadata.Labels,
+		Annotations: inferenceService.Metadata.Annotations,
+		Labels:      inferenceService.Metadata.Labels,
 	}
 	settings, problems := loggerspec.Resolve(m.Logger, objectMeta, loggerspec.DefaultPolicy())
 	if settings != nil {
@@ -162,12 +149,7 @@ func (m *Model) resolveLogger(loggerSource *object, fieldPath string, metadataSo
 			continue
 		}
 		lastField := problem.Fields[len(problem.Fields)-1]
-		errs = append(errs, loggerSource.fieldError(splitFieldPath(lastField), errors.New(problem.String())))
+		errs = append(errs, inferenceService.fieldError(lastField, errors.New(problem.String())))
 	}
 	return errors.Join(errs...)
-}
-
-// splitFieldPath splits a path such as "spec.filters[0]" into "spec", "filters" and "0".
-func splitFieldPath(fieldPath string) []string {
-	return strings.FieldsFunc(fieldPath, func(r rune) bool { return r == '.' || r == '[' || r == ']' })
 }

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package manifest_test
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,140 +48,128 @@ func writeManifest(t *testing.T, content string) string {
 	return path
 }
 
-// TestReadReportsErrorPosition introduces one error into a valid manifest. Another document precedes the manifest in
-// the file, to check that line numbers are relative to the file.
-func TestReadReportsErrorPosition(t *testing.T) {
+// TestReadNamesTheInvalidField introduces one error into a valid manifest, which is the second in its file.
+func TestReadNamesTheInvalidField(t *testing.T) {
 	const firstDocument = "apiVersion: v1\nkind: Namespace\nmetadata: {name: first}\n---\n"
 	tests := map[string]struct {
 		manifest string
 		replace  string
 		with     string
-		// wantLine is relative to manifest.
-		wantLine  int
-		wantField string
+		want     string
 	}{
 		"unknown logger field": {
-			manifest:  inferenceServiceYAML,
-			replace:   "metadataAnnotations:",
-			with:      "metadataAnnotation:",
-			wantLine:  10,
-			wantField: "spec.predictor.logger.metadataAnnotation",
+			manifest: inferenceServiceYAML,
+			replace:  "metadataAnnotations:",
+			with:     "metadataAnnotation:",
+			want:     `spec.predictor.logger: unknown field "metadataAnnotation"`,
 		},
-		"unknown container field": {
-			manifest:  inferenceServiceYAML,
-			replace:   "image: x",
-			with:      "imagge: x",
-			wantLine:  11,
-			wantField: "spec.predictor.containers[0].imagge",
+		"unknown mode": {
+			manifest: inferenceServiceYAML,
+			replace:  "metadataAnnotations: [team]",
+			with:     "mode: everything",
+			want:     "InferenceService m: spec.predictor.logger: mode: must be one of",
 		},
 		"wrong type": {
-			manifest:  inferenceServiceYAML,
-			replace:   "[team]",
-			with:      "team",
-			wantLine:  10,
-			wantField: "spec.predictor.logger.metadataAnnotations",
+			manifest: inferenceServiceYAML,
+			replace:  "[team]",
+			with:     "team",
+			want:     "metadataAnnotations of type []string",
 		},
 		"numeric annotation": {
-			manifest:  inferenceServiceYAML,
-			replace:   "risk",
-			with:      "1.0",
-			wantLine:  6,
-			wantField: "metadata.annotations.team",
+			manifest: inferenceServiceYAML,
+			replace:  "risk",
+			with:     "1.0",
+			want:     "metadata.annotations",
 		},
 		"boolean annotation": {
-			manifest:  inferenceServiceYAML,
-			replace:   "risk",
-			with:      "yes",
-			wantLine:  6,
-			wantField: "metadata.annotations.team",
+			manifest: inferenceServiceYAML,
+			replace:  "risk",
+			with:     "yes",
+			want:     "metadata.annotations",
 		},
 		"reserved attribute name": {
-			manifest:  inferenceServiceYAML,
-			replace:   "[team]",
-			with:      "[example.com/type]",
-			wantLine:  10,
-			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+			manifest: inferenceServiceYAML,
+			replace:  "[team]",
+			with:     "[example.com/type]",
+			want:     "spec.predictor.logger.metadataAnnotations[0]",
 		},
 		"attribute name that suggests a secret": {
-			manifest:  inferenceServiceYAML,
-			replace:   "[team]",
-			with:      "[api-key]",
-			wantLine:  10,
-			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+			manifest: inferenceServiceYAML,
+			replace:  "[team]",
+			with:     "[api-key]",
+			want:     "spec.predictor.logger.metadataAnnotations[0]",
 		},
 		"invalid annotation pattern": {
-			manifest:  inferenceServiceYAML,
-			replace:   "[team]",
-			with:      "[team*]",
-			wantLine:  10,
-			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+			manifest: inferenceServiceYAML,
+			replace:  "[team]",
+			with:     "[team*]",
+			want:     "spec.predictor.logger.metadataAnnotations[0]",
 		},
 		"denied attribute value": {
-			manifest:  inferenceServiceYAML,
-			replace:   "risk",
-			with:      "Bearer 0123456789abcdefghij",
-			wantLine:  10,
-			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+			manifest: inferenceServiceYAML,
+			replace:  "risk",
+			with:     "Bearer 0123456789abcdefghij",
+			want:     "spec.predictor.logger.metadataAnnotations[0]",
 		},
 		"credentials in URL": {
-			manifest:  inferenceServiceYAML,
-			replace:   "metadataAnnotations: [team]",
-			with:      "url: http://me:x@h",
-			wantLine:  10,
-			wantField: "spec.predictor.logger.url",
+			manifest: inferenceServiceYAML,
+			replace:  "metadataAnnotations: [team]",
+			with:     "url: http://me:x@h",
+			want:     "spec.predictor.logger.url",
 		},
 		"duplicate key": {
 			manifest: inferenceServiceYAML,
 			replace:  "  name: m",
 			with:     "  name: m\n  name: o",
-			wantLine: 5,
+			want:     `key "name" already set`,
 		},
 		"YAML syntax error": {
 			manifest: inferenceServiceYAML,
 			replace:  "[team]",
 			with:     "[team",
-			wantLine: 9,
+			want:     "document 2: yaml: line ",
 		},
 		"missing kind": {
 			manifest: inferenceServiceYAML,
 			replace:  "kind: InferenceService\n",
 			with:     "",
-			wantLine: 1,
+			want:     "document 2: must have an apiVersion and a kind",
 		},
 		"unknown Trigger field": {
-			manifest:  triggerYAML,
-			replace:   "filters:",
-			with:      "filterz:",
-			wantLine:  6,
-			wantField: "spec.filterz",
+			manifest: triggerYAML,
+			replace:  "filters:",
+			with:     "filterz:",
+			want:     `Trigger t: spec: unknown field "filterz"`,
+		},
+		"binding": {
+			manifest: triggerYAML,
+			replace:  "eventing.knative.dev/v1\nkind: Trigger",
+			with:     "bindings.sidenote.dev/v1alpha1\nkind: LoggerBinding",
+			want:     "LoggerBinding t: kind: sidenote dev does not run bindings",
 		},
 		"missing Broker": {
-			manifest:  triggerYAML,
-			replace:   "broker: default",
-			with:      "delivery: {retry: 1}",
-			wantLine:  4,
-			wantField: "spec.broker",
+			manifest: triggerYAML,
+			replace:  "broker: default",
+			with:     "delivery: {retry: 1}",
+			want:     "spec.broker",
 		},
 		"unknown filter dialect": {
-			manifest:  triggerYAML,
-			replace:   "exact:",
-			with:      "exactly:",
-			wantLine:  7,
-			wantField: "spec.filters[0].exactly",
+			manifest: triggerYAML,
+			replace:  "exact:",
+			with:     "exactly:",
+			want:     "spec.filters[0]",
 		},
 		"empty filter value": {
-			manifest:  triggerYAML,
-			replace:   "team: risk",
-			with:      "team: ''",
-			wantLine:  7,
-			wantField: "spec.filters[0]",
+			manifest: triggerYAML,
+			replace:  "team: risk",
+			with:     "team: ''",
+			want:     "spec.filters[0]",
 		},
 		"missing subscriber": {
-			manifest:  triggerYAML,
-			replace:   `{uri: "http://localhost:3000"}`,
-			with:      "{}",
-			wantLine:  8,
-			wantField: "spec.subscriber",
+			manifest: triggerYAML,
+			replace:  `{uri: "http://localhost:3000"}`,
+			with:     "{}",
+			want:     "spec.subscriber",
 		},
 	}
 	for name, test := range tests {
@@ -191,10 +178,8 @@ func TestReadReportsErrorPosition(t *testing.T) {
 
 			_, err := manifest.Read([]string{filepath.Dir(path)})
 
-			wantLine := strings.Count(firstDocument, "\n") + test.wantLine
-			wantPrefix := fmt.Sprintf("%s:%d: %s", path, wantLine, test.wantField)
-			if err == nil || !strings.HasPrefix(err.Error(), wantPrefix) {
-				t.Errorf("got error %v, want prefix %q", err, wantPrefix)
+			if err == nil || !strings.HasPrefix(err.Error(), path) || !strings.Contains(err.Error(), test.want) {
+				t.Errorf("got error %v, want one with the file and %q", err, test.want)
 			}
 		})
 	}
@@ -202,7 +187,7 @@ func TestReadReportsErrorPosition(t *testing.T) {
 
 func TestReadReportsAllErrors(t *testing.T) {
 	threeErrors := writeManifest(t, strings.Join([]string{
-		strings.ReplaceAll(inferenceServiceYAML, "image", "imagge"),
+		strings.Replace(inferenceServiceYAML, "metadataAnnotations", "annotations", 1),
 		"{broken\n",
 		strings.Replace(triggerYAML, "exact", "exactly", 1),
 	}, "---\n"))
@@ -217,100 +202,26 @@ func TestReadReportsAllErrors(t *testing.T) {
 	}
 }
 
-func TestLoggerBindingSubjects(t *testing.T) {
-	const manifestFormat = `apiVersion: serving.kserve.io/v1beta1
-kind: InferenceService
-metadata: {name: iris, annotations: {team: risk}, labels: {stage: prod}}
-spec: {predictor: {model: {modelFormat: {name: sklearn}}}, transformer: {}}
----
-apiVersion: serving.knative.dev/v1
-kind: Service
-metadata: {name: plain, annotations: {team: fraud}, labels: {stage: test}}
----
-apiVersion: bindings.sidenote.dev/v1alpha1
-kind: LoggerBinding
-metadata: {name: b}
-spec:
-  subject: {apiVersion: serving.knative.dev/v1, kind: Service, %s}
-  logger: {metadataAnnotations: [team]}
-`
-	const (
-		plain       = "plain team=fraud"
-		predictor   = "iris-predictor team=risk"
-		transformer = "iris-transformer team=risk"
-	)
-	tests := map[string]struct {
-		subject string
-		want    []string
-	}{
-		"Knative Service by name": {
-			subject: "name: plain",
-			want:    []string{plain},
-		},
-		"KServe component by name": {
-			subject: "name: iris-predictor",
-			want:    []string{predictor},
-		},
-		"InferenceService label": {
-			subject: "selector: {matchLabels: {serving.kserve.io/inferenceservice: iris}}",
-			want:    []string{predictor, transformer},
-		},
-		"component label": {
-			subject: "selector: {matchLabels: {component: transformer}}",
-			want:    []string{transformer},
-		},
-		"In": {
-			subject: "selector: {matchExpressions: [{key: stage, operator: In, values: [test]}]}",
-			want:    []string{plain},
-		},
-		"NotIn": {
-			subject: "selector: {matchExpressions: [" +
-				"{key: serving.kserve.io/inferenceservice, operator: NotIn, values: [iris]}]}",
-			want: []string{plain},
-		},
-		"DoesNotExist": {
-			subject: "selector: {matchExpressions: [{key: component, operator: DoesNotExist}]}",
-			want:    []string{plain},
-		},
-		"empty selector": {
-			subject: "selector: {}",
-			want:    []string{predictor, transformer, plain},
-		},
+func TestReadAcceptsFieldsThatOnlyAClusterUses(t *testing.T) {
+	const loggerFields = `sink: {ref: {group: eventing.knative.dev, kind: Broker, name: b}, audience: a}
+      delivery: {deadLetterSink: {uri: "https://letters", audience: a}}
+      spool: {sizeLimit: 1Gi}
+      resources: {limits: {memory: 1Gi}}`
+	path := writeManifest(t, strings.Join([]string{
+		"# Only a comment.\n",
+		strings.Replace(inferenceServiceYAML, "metadataAnnotations: [team]", loggerFields, 1),
+		strings.Replace(triggerYAML, "subscriber: {", "delivery: {retry: 1}\n  subscriber: {audience: a, ", 1),
+		"{apiVersion: serving.knative.dev/v1, kind: Service, metadata: {name: s}}\n",
+	}, "---\n"))
+
+	manifests, err := manifest.Read([]string{path})
+	if err != nil {
+		t.Fatal(err)
 	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			manifests, err := manifest.Read([]string{writeManifest(t, fmt.Sprintf(manifestFormat, test.subject))})
-			if err != nil {
-				t.Fatal(err)
-			}
-
-			var got []string
-			for _, model := range manifests.Models {
-				got = append(got, model.Service+" team="+model.Settings.Metadata["team"])
-			}
-			if !slices.Equal(got, test.want) {
-				t.Errorf("got models %q, want %q", got, test.want)
-			}
-		})
+	if len(manifests.Models) != 1 || len(manifests.Triggers) != 1 {
+		t.Errorf("got %+v, want one model and one Trigger", manifests)
 	}
-
-	t.Run("no match", func(t *testing.T) {
-		if _, err := manifest.Read([]string{writeManifest(t, fmt.Sprintf(manifestFormat, "name: other"))}); err == nil {
-			t.Error("got no error, want one")
-		}
-	})
-}
-
-func TestReadSamples(t *testing.T) {
-	for _, sample := range []string{"quickstart", "kserve"} {
-		t.Run(sample, func(t *testing.T) {
-			manifests, err := manifest.Read([]string{"../../../../../samples/" + sample})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if len(manifests.Models) == 0 || len(manifests.Triggers) == 0 {
-				t.Errorf("got %+v, want at least one model and one Trigger", manifests)
-			}
-		})
+	if want := []string{"Service s"}; !slices.Equal(manifests.Ignored, want) {
+		t.Errorf("got the ignored objects %q, want %q", manifests.Ignored, want)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"strconv"
+	"fmt"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
@@ -55,12 +55,9 @@ type triggerSpec struct {
 }
 
 func (m *Manifests) addTrigger(obj *object) error {
-	if err := triggerSchema().validate(obj); err != nil {
-		return err
-	}
 	var spec triggerSpec
-	if err := json.Unmarshal(obj.Spec, &spec); err != nil {
-		return obj.fieldError([]string{"spec"}, err)
+	if err := obj.decodeStrict("spec", obj.Spec, &spec, "brokerRef", "subscriber", "delivery"); err != nil {
+		return err
 	}
 
 	trigger := Trigger{
@@ -70,10 +67,10 @@ func (m *Manifests) addTrigger(obj *object) error {
 		Subscriber: spec.Subscriber,
 	}
 	if trigger.Broker == "" {
-		return obj.fieldError([]string{"spec", "broker"}, errors.New("must be the name of a Broker, such as default"))
+		return obj.fieldError("spec.broker", errors.New("must be the name of a Broker, such as default"))
 	}
 	if trigger.Subscriber.Ref == nil && trigger.Subscriber.URI == "" {
-		return obj.fieldError([]string{"spec", "subscriber"}, errors.New("must have a ref or a uri"))
+		return obj.fieldError("spec.subscriber", errors.New("must have a ref or a uri"))
 	}
 
 	filters := spec.Filters
@@ -85,7 +82,7 @@ func (m *Manifests) addTrigger(obj *object) error {
 	for i, filterJSON := range filters {
 		compiled, err := triggerfilter.Compile(string(filterJSON))
 		if err != nil {
-			return obj.fieldError([]string{"spec", filtersField, strconv.Itoa(i)}, err)
+			return obj.fieldError(fmt.Sprintf("spec.%s[%d]", filtersField, i), err)
 		}
 		trigger.filters = append(trigger.filters, compiled)
 	}
