@@ -180,8 +180,8 @@ type Exchange struct {
 	// without such an event, and for KServe's logger.
 	ResponseSequence int64 `json:"response_sequence,omitempty" column:"53,scalar"`
 
-	// Outcome is the result of comparing a replayed response with the recorded one: same, changed, better, worse, tie,
-	// failed, "failed before" or new. NULL except in the files that sidenote replay writes.
+	// Outcome is the result of comparing a replayed response with the recorded one: same, changed, failed,
+	// "failed before" or new. NULL except in the files that sidenote replay writes.
 	Outcome string `json:"outcome,omitempty" column:"54,label"`
 	// ChangeKind is the most severe change in a replayed response: wording, number, label or "tool call". NULL except
 	// for a changed response in the files that sidenote replay writes.

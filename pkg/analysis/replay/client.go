@@ -57,7 +57,7 @@ func (c *client) send(parent context.Context, result *Result) {
 	var waited time.Duration
 	for attempt := 1; ; attempt++ {
 		result.Sent = time.Now()
-		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, result.Recorded), table.MaxEventBytes)
+		response, err := c.pool.roundTrip(newHTTPRequest(ctx, c.endpoint, result.Recorded), table.MaxEventBytes)
 		end := time.Now()
 		replayed.DurationMS = new(end.Sub(result.Sent).Milliseconds())
 		if err != nil {

@@ -113,10 +113,6 @@ func TestRedirectsAndForbiddenAddressesAreNotCalled(t *testing.T) {
 		if result.Failure == nil || result.Failure.Kind != wantKind {
 			t.Errorf("target %s: got failure %v, want %s", endpoint.URL, result.Failure, wantKind)
 		}
-		_, err := NewJudge(t.Context(), JudgeOptions{URL: endpoint.URL})
-		if err == nil || !strings.Contains(err.Error(), wantKind) {
-			t.Errorf("judge %s: got error %v, want %s", endpoint.URL, err, wantKind)
-		}
 	}
 }
 

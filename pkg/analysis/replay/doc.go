@@ -7,8 +7,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // The main type is [Replayer]. For each recorded exchange it sends the request to the target, and compares the response
 // with the recorded one by its meaning (see [Comparer]). For an LLM it can also ask the recorded model again, the
-// baseline, to discount sampling noise, and have a [Judge] rate the change. The [Result] holds a new exchange with one
-// of the [Outcomes]. A [ReportBuilder] sums results up into a [Report].
+// baseline, to discount sampling noise. The [Result] holds a new exchange with one of the [Outcomes]. A [ReportBuilder]
+// sums results up into a [Report].
 //
 // The package neither reads nor writes a table. The caller selects the exchanges, leaves out those for which
 // [SkipReason] or [IsSameModel] says so, and stores the results.

@@ -20,6 +20,7 @@ import (
 
 const (
 	predictPath = "/v1/models/m:predict"
+	chatPath    = "/v1/chat/completions"
 	chatRequest = `{"messages":[{"role":"system","content":"Be brief."},{"role":"user","content":"Where?"}]}`
 )
 

@@ -37,8 +37,6 @@ type Options struct {
 	// Baseline is the recorded model. If it has a URL, it also gets each request for generated text, to measure how much
 	// its own responses vary.
 	Baseline Endpoint
-	// Judge rates the generated texts that changed. It may be nil.
-	Judge    *Judge
 	Comparer Comparer
 	// Timeout bounds each request, including the retries that the server asks for.
 	Timeout time.Duration
@@ -88,9 +86,6 @@ func (r *Replayer) Close() {
 	if r.baseline != nil {
 		r.baseline.pool.closeIdle()
 	}
-	if r.options.Judge != nil {
-		r.options.Judge.pool.closeIdle()
-	}
 }
 
 // Send replays one request, and compares the response with the recorded one. It does not modify the exchange. The
@@ -127,11 +122,6 @@ func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 		result.Replayed.Outcome = OutcomeSame
 	default:
 		result.Replayed.Outcome = OutcomeChanged
-		// A judge would hold the placeholders against the recorded response.
-		canBeJudged := !result.Difference.IsRedacted && result.Recorded.Decoder().Operation().GeneratesText()
-		if r.options.Judge != nil && canBeJudged {
-			r.askJudge(ctx, result)
-		}
 	}
 }
 
@@ -165,16 +155,4 @@ func (r *Replayer) discountNoise(ctx context.Context, result *Result) {
 	if !result.Difference.exceeds(noise) || !fromResampled.exceeds(noise) {
 		result.Difference = Difference{IsRedacted: result.Difference.IsRedacted}
 	}
-}
-
-func (r *Replayer) askJudge(ctx context.Context, result *Result) {
-	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
-	defer cancel()
-
-	outcome, err := r.options.Judge.rate(ctx, result.Recorded, result.Replayed)
-	if err != nil {
-		result.EvaluationError = err
-		return
-	}
-	result.Replayed.Outcome = outcome
 }

@@ -76,20 +76,13 @@ func TestRedactedPartsDecideNothing(t *testing.T) {
 		}
 	}
 
-	// A baseline does not make such a change the same, and a judge is not asked.
+	// A baseline does not make such a change the same.
 	target := serve(t, respondWith(chatResponse("Call a@b.test")))
-	judge, err := NewJudge(t.Context(), JudgeOptions{URL: serve(t, http.NotFound).URL, Model: "m"})
-	if err != nil {
-		t.Fatal(err)
-	}
 	x := newExchange(chatPath, chatRequest, chatResponse(letter))
 	x.Redacted = true
-	for want, options := range map[string]Options{
-		OutcomeNew: {Target: target, Baseline: target}, OutcomeChanged: {Target: target, Judge: judge},
-	} {
-		if got := newReplayer(t, options).Send(t.Context(), x); got.Replayed.Outcome != want || got.EvaluationError != nil {
-			t.Errorf("got %q and the error %v, want %q", got.Replayed.Outcome, got.EvaluationError, want)
-		}
+	got := newReplayer(t, Options{Target: target, Baseline: target}).Send(t.Context(), x)
+	if got.Replayed.Outcome != OutcomeNew || got.EvaluationError != nil {
+		t.Errorf("got %q and the error %v, want %q", got.Replayed.Outcome, got.EvaluationError, OutcomeNew)
 	}
 
 	// In a row that lost nothing, the model itself has written the stars.
@@ -158,62 +151,5 @@ func TestBaselineTellsARandomModelFromAnother(t *testing.T) {
 	other, _ := runAll(t, newReplayer(t, Options{Target: serveModel("new", "now"), Baseline: baseline}), exchanges...)
 	if share := other.ChangedShare(); share < 0.9 {
 		t.Errorf("another model changed by only %.2f", share)
-	}
-}
-
-func TestJudge(t *testing.T) {
-	preferring := func(word string) func(string) string {
-		return func(outputB string) string {
-			if strings.Contains(outputB, word) {
-				return "A is wrong.\nB"
-			}
-			return "A"
-		}
-	}
-	target := serve(t, respondWith(chatResponse("in Paris")))
-	for name, test := range map[string]struct {
-		decide    func(outputB string) string
-		apiKey    string
-		want      string
-		wantError string
-	}{
-		"prefers the new":      {preferring("Paris"), "key", OutcomeBetter, "<nil>"},
-		"prefers the recorded": {preferring("London"), "key", OutcomeWorse, "<nil>"},
-		"prefers the first":    {preferring("Rome"), "key", OutcomeTie, "<nil>"},
-		"gives no verdict":     {func(string) string { return "I like both." }, "key", OutcomeTie, "<nil>"},
-		"refuses the key":      {nil, "", OutcomeChanged, "the judge responded with 401 Unauthorized: no key"},
-	} {
-		server := serve(t, func(w http.ResponseWriter, r *http.Request) {
-			body, _ := io.ReadAll(r.Body)
-			prompt, outputB, _ := strings.Cut(string(body), "Answer B:")
-			switch {
-			case r.URL.Path == "/api/v1/models":
-				fmt.Fprint(w, `{"data":[{"id":"first"},{"id":"second"}]}`)
-			case r.Header.Get("Authorization") != "Bearer key":
-				http.Error(w, `{"error":{"message":"no key"}}`, http.StatusUnauthorized)
-			case !strings.Contains(string(body), `"model":"first"`),
-				!strings.Contains(prompt, `system: Be brief.\n\nWhere?`):
-				t.Errorf("%s: the request lacks the model or the conversation: %s", name, body)
-			default:
-				fmt.Fprint(w, chatResponse(test.decide(outputB)))
-			}
-		})
-		baseURL := mustParseURL(t, server.URL.String()+"/api/v1/")
-		judge, err := NewJudge(t.Context(), JudgeOptions{URL: baseURL, APIKey: test.apiKey})
-		if err != nil {
-			t.Fatal(err)
-		}
-		replayer := newReplayer(t, Options{Target: target, Judge: judge})
-		result := replayer.Send(t.Context(), newExchange(chatPath, chatRequest, chatResponse("in London")))
-		if result.Replayed.Outcome != test.want || fmt.Sprint(result.EvaluationError) != test.wantError {
-			t.Errorf("%s: got %q and error %v, want %q", name, result.Replayed.Outcome, result.EvaluationError, test.want)
-		}
-	}
-}
-
-func TestJudgeNeedsAModel(t *testing.T) {
-	_, err := NewJudge(t.Context(), JudgeOptions{URL: serve(t, respondWith(`{"data":[]}`)).URL})
-	if err == nil || !strings.Contains(err.Error(), "--judge-model") {
-		t.Errorf("got error %v, want one that names --judge-model", err)
 	}
 }

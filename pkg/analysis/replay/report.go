@@ -32,7 +32,7 @@ type Report struct {
 	UnknownPaths map[string]int `json:"unknownPaths,omitempty"`
 	// Retries counts the attempts that the target refused with status 429 or 503, and that were repeated.
 	Retries int `json:"retries,omitempty"`
-	// Problems counts the failures of the baseline and the judge by reason.
+	// Problems counts the failures of the baseline by reason.
 	Problems map[string]int `json:"problems,omitempty"`
 	// ChangedFields counts the responses in which each JSON field changed.
 	ChangedFields map[string]int `json:"where,omitempty"`
@@ -94,11 +94,7 @@ func (r *Report) Compared() int {
 
 // Changed returns the number of compared responses that differ.
 func (r *Report) Changed() int {
-	return r.Outcomes[OutcomeChanged] + r.judged()
-}
-
-func (r *Report) judged() int {
-	return r.Outcomes[OutcomeBetter] + r.Outcomes[OutcomeWorse] + r.Outcomes[OutcomeTie]
+	return r.Outcomes[OutcomeChanged]
 }
 
 // ChangedShare returns the share of the compared responses that changed other than by chance, from 0 to 1.
@@ -150,10 +146,6 @@ func (r *Report) Text() string {
 		text.line("", "%d without a recorded output to compare with, or with a redacted one", count)
 	}
 	text.reasons("problems", r.Problems)
-	if r.judged() > 0 {
-		text.line("judge", "better %d, worse %d, tie %d",
-			r.Outcomes[OutcomeBetter], r.Outcomes[OutcomeWorse], r.Outcomes[OutcomeTie])
-	}
 
 	if len(r.ChangedFields) > 0 {
 		text.line("changed", "%s. Use --ignore to exclude IDs and timestamps", formatFields(r.ChangedFields))

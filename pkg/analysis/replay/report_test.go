@@ -76,7 +76,7 @@ func TestReportFormats(t *testing.T) {
 			CorrelationID: "id", Input: "in", Output: "old", DurationMS: new(int64(10)), InputTokens: new(int64(5)),
 		},
 		Replayed: &table.Exchange{
-			Outcome: OutcomeWorse, Output: "new", DurationMS: new(int64(20)), OutputTokens: new(int64(7)),
+			Outcome: OutcomeChanged, Output: "new", DurationMS: new(int64(20)), OutputTokens: new(int64(7)),
 		},
 		Difference: Difference{
 			Share: 0.5, Severity: SeverityNumber, Before: "old", Now: "new", MaxRelativeError: 0.025,
@@ -96,7 +96,7 @@ func TestReportFormats(t *testing.T) {
 	report.WebURL = "http://table"
 
 	const (
-		counts  = `{"requests":3,"outcomes":{"failed before":2,"worse":1},"byChance":1,`
+		counts  = `{"requests":3,"outcomes":{"changed":1,"failed before":2},"byChance":1,`
 		figures = `"numbers":{"values":1,"p50":0.025,"p99":0.025,"max":0.025},` +
 			`"latencyMs":{"before":{"values":1,"p50":10,"p99":10,"max":10},"now":{"values":1,"p50":20,"p99":20,"max":20},` +
 			`"concurrencyBefore":1,"concurrencyNow":1},` +
@@ -104,14 +104,14 @@ func TestReportFormats(t *testing.T) {
 		wantSummary = counts + `"failures":{"500":2},"skipped":{"gRPC":1},` + figures + `"interrupted":"stopped"}`
 		wantReport  = counts + `"failures":{"500 first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +
 			`"where":{"score":1},` + figures + `"page":"http://table",` +
-			`"worst":[{"id":"id","outcome":"worse","kind":"number","changed":0.5,"input":"in","before":"old","now":"new"}],` +
+			`"worst":[{"id":"id","outcome":"changed","kind":"number","changed":0.5,` +
+			`"input":"in","before":"old","now":"new"}],` +
 			`"interrupted":"stopped"}`
 		wantText = `requests   3, 0 new failures (2 also failed before)
 failures   2 × 500 first
 skipped    1 × gRPC
 outputs    0 unchanged, 1 changed (0%, excluding 1 attributed to baseline noise)
 problems   1 × problem
-judge      better 0, worse 1, tie 0
 changed    score (1). Use --ignore to exclude IDs and timestamps
 numbers    median difference 2.5%, maximum 2.5%, in 1 output
 latency    p50 20 ms (10 before), p99 20 ms (10 before)
@@ -119,7 +119,7 @@ tokens     0 in (5 before), 7 out (0 before)
 
 Top differences:
 
-worse      in
+number     in
            before  old
            now     new
 
@@ -158,10 +158,11 @@ func TestNoiseOfOneServiceDoesNotExcuseAnother(t *testing.T) {
 
 func TestFindingsAreRankedAndBounded(t *testing.T) {
 	results := []Result{
-		newResult(OutcomeBetter, 1), newResult(OutcomeSame, 0), newResult(OutcomeNew, 0), newResult(OutcomeTie, 1),
+		newResult(OutcomeChanged, 0.1), newResult(OutcomeSame, 0), newResult(OutcomeNew, 0),
+		newResult(OutcomeChanged, 0.2),
 	}
 	results = append(results, slices.Repeat([]Result{newResult(OutcomeChanged, 0.5)}, 6)...)
-	results = append(results, newResult(OutcomeChanged, 0.9), newResult(OutcomeWorse, 0.1), newResult(OutcomeFailed, 0))
+	results = append(results, newResult(OutcomeChanged, 0.9), newResult(OutcomeChanged, 1), newResult(OutcomeFailed, 0))
 
 	var builder ReportBuilder
 	for n, result := range results {

@@ -67,16 +67,12 @@ func requestMethod(recorded *table.Exchange) string {
 	return cmp.Or(recorded.Method, http.MethodGet)
 }
 
-func newRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
-	request := NewRequest(endpoint, recorded)
-	return newRawRequest(ctx, request.Method, request.URL, request.Header, request.Body)
-}
-
-// newRawRequest is like [http.NewRequestWithContext], but does not parse the URL again.
-func newRawRequest(ctx context.Context, method string, target *url.URL, header http.Header, body []byte) *http.Request {
-	request := &http.Request{Method: method, URL: target, Header: header, ContentLength: int64(len(body))}
-	if len(body) > 0 {
-		request.Body = io.NopCloser(bytes.NewReader(body))
+// newHTTPRequest does without [http.NewRequestWithContext], which would parse the URL again.
+func newHTTPRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
+	r := NewRequest(endpoint, recorded)
+	request := &http.Request{Method: r.Method, URL: r.URL, Header: r.Header, ContentLength: int64(len(r.Body))}
+	if len(r.Body) > 0 {
+		request.Body = io.NopCloser(bytes.NewReader(r.Body))
 	}
 	return request.WithContext(ctx)
 }

@@ -16,10 +16,6 @@ import (
 const (
 	OutcomeSame    = "same"
 	OutcomeChanged = "changed"
-	// OutcomeBetter, OutcomeWorse and OutcomeTie are changed responses that a judge has rated.
-	OutcomeBetter = "better"
-	OutcomeWorse  = "worse"
-	OutcomeTie    = "tie"
 	// OutcomeFailed is a request that succeeded when it was recorded, and fails now.
 	OutcomeFailed = "failed"
 	// OutcomeFailedBefore is a request that failed both times.
@@ -30,9 +26,7 @@ const (
 )
 
 // Outcomes lists all outcomes, the one that most needs attention first.
-var Outcomes = []string{
-	OutcomeFailed, OutcomeWorse, OutcomeChanged, OutcomeTie, OutcomeBetter, OutcomeFailedBefore, OutcomeNew, OutcomeSame,
-}
+var Outcomes = []string{OutcomeFailed, OutcomeChanged, OutcomeFailedBefore, OutcomeNew, OutcomeSame}
 
 // Result is the result of replaying one request.
 type Result struct {
@@ -48,7 +42,7 @@ type Result struct {
 	Failure *Failure
 	// Difference is zero if the responses are equivalent or were not compared.
 	Difference Difference
-	// EvaluationError is set if the baseline or the judge failed. The outcome was then decided without it.
+	// EvaluationError is set if the baseline failed. The outcome was then decided without it.
 	EvaluationError error
 	// IsBaselineOutlier is true if the baseline's response is further from both other responses than those are from
 	// each other. The number of such results estimates how many changes are due to chance.

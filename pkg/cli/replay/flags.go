@@ -12,7 +12,6 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -27,9 +26,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
-
-// judgeKeyVariable holds the judge's API key. OpenAI's own clients read it too.
-const judgeKeyVariable = "OPENAI_API_KEY"
 
 const (
 	// recordedValue makes --rate or --concurrency follow the recording.
@@ -52,8 +48,6 @@ type replayFlags struct {
 	targetHeaders   []string
 	baselineURL     string
 	baselineHeaders []string
-	judgeURL        string
-	judgeModel      string
 
 	rate        string
 	concurrency string
@@ -80,9 +74,7 @@ type replayConfig struct {
 	allowedPaths    []string
 
 	options replay.Options
-	// judge has no URL without --judge.
-	judge  replay.JudgeOptions
-	limits replayLimits
+	limits  replayLimits
 
 	saveDir    string
 	printsJSON bool
@@ -115,11 +107,6 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 			"and an output only counts as changed if it differs by more than that")
 	flags.StringArrayVar(&f.baselineHeaders, "baseline-header", nil,
 		"`header` for the requests to --baseline, as 'NAME: VALUE'. Can be repeated")
-	flags.StringVar(&f.judgeURL, "judge", "",
-		"base `URL` of an OpenAI-compatible LLM that rates each changed LLM output as better, worse or a tie. "+
-			"Set "+judgeKeyVariable+" to authenticate")
-	flags.StringVar(&f.judgeModel, "judge-model", "",
-		"`name` of the judge model. By default the first model that --judge lists is used")
 
 	flags.StringVar(&f.rate, "rate", "",
 		"`rate` in requests per second, or \"recorded\" for the original timing. By default only --concurrency limits it")
@@ -163,7 +150,6 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 			Timeout:      f.timeout,
 			MaxRetryWait: cmp.Or(f.maxWait, -1),
 		},
-		judge:      replay.JudgeOptions{Model: f.judgeModel, APIKey: os.Getenv(judgeKeyVariable)},
 		limits:     replayLimits{requiresComparison: command.Flags().Changed("max-changed")},
 		saveDir:    f.saveDir,
 		printsJSON: f.output.IsJSON(),
@@ -229,10 +215,7 @@ func (f *replayFlags) parseEndpoints(config *replayConfig) (err error) {
 	if baseline.URL, err = parseModelURL("--baseline", f.baselineURL, "--baseline-header"); err != nil {
 		return err
 	}
-	if baseline.Header, err = parseHeaders("--baseline-header", f.baselineHeaders); err != nil {
-		return err
-	}
-	config.judge.URL, err = parseModelURL("--judge", f.judgeURL, judgeKeyVariable)
+	baseline.Header, err = parseHeaders("--baseline-header", f.baselineHeaders)
 	return err
 }
 

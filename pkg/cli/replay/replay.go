@@ -57,8 +57,8 @@ before. It exits with status 2 if it could not run, or could not check a limit.`
   # In CI, fail only if more than 1% of the outputs changed:
   sidenote replay --since 1h --to http://new-model --max-changed 1%
 
-  # Replay against an LLM with a different name, and have an LLM judge the changes:
-  sidenote replay --to http://new-model --as-model llama-70b --judge http://judge`,
+  # Replay against an LLM with a different name:
+  sidenote replay --to http://new-model --as-model llama-70b`,
 		RunE: func(command *cobra.Command, args []string) error {
 			config, err := flags.parse(command, args)
 			if err != nil {
@@ -76,10 +76,9 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
 
 	ctx := command.Context()
-	replayer, err := newReplayer(ctx, config, command.ErrOrStderr())
-	if err != nil {
-		return err
-	}
+	options := config.options
+	options.OnRefusal = newRefusalPrinter(command.ErrOrStderr())
+	replayer := replay.New(options)
 	defer replayer.Close()
 	source, err := config.from.Open(ctx, backends, command.ErrOrStderr())
 	if err != nil {
@@ -98,21 +97,6 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	default:
 		return noRequestsError(ctx, source, config.filter, report)
 	}
-}
-
-func newReplayer(ctx context.Context, config *replayConfig, stderr io.Writer) (*replay.Replayer, error) {
-	options := config.options
-	options.OnRefusal = newRefusalPrinter(stderr)
-	if config.judge.URL != nil {
-		ctx, cancel := context.WithTimeout(ctx, options.Timeout)
-		defer cancel()
-
-		var err error
-		if options.Judge, err = replay.NewJudge(ctx, config.judge); err != nil {
-			return nil, err
-		}
-	}
-	return replay.New(options), nil
 }
 
 // newRefusalPrinter prints the first refusals, and then one every few seconds. The report counts them all.
@@ -178,7 +162,7 @@ func (l replayLimits) check(report *replay.Report) error {
 		errs = append(errs, errors.New("cannot check --max-changed: no outputs could be compared"))
 	}
 	if len(report.Problems) > 0 {
-		errs = append(errs, errors.New("the baseline or the judge failed: see the problems in the report"))
+		errs = append(errs, errors.New("the baseline failed: see the problems in the report"))
 	}
 	if share := report.ChangedShare(); share > l.maxChanged {
 		exceeded = append(exceeded, fmt.Errorf("%.3g%% of the outputs changed, which exceeds --max-changed %.6g%%",

@@ -178,8 +178,7 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 		{"unauthorized", unauthorized, "", "failed", 7, "exceeds --max-failed", `"401":7`},
 		{"authorized", unauthorized, "--header Authorization:key --limit 2 --max-changed 1", "changed", 2, "", ""},
 		{"URL with /v1", equivalent + "/v1", "--where path=/v1/rerank", "same", 1, "", ""},
-		{"failing baseline", equivalent, "--baseline " + unreachable, "same", 7, "the baseline or the judge failed", ""},
-		{"failing judge", different, "--judge-model m --judge " + unreachable, "changed", 7, "or the judge failed", ""},
+		{"failing baseline", equivalent, "--baseline " + unreachable, "same", 7, "the baseline failed", ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			report, got := replayJSON(t, "--from %s --to %s --tolerance 1%% --ignore request.id %s",
@@ -336,7 +335,7 @@ func TestReplayOfNothingFails(t *testing.T) {
 
 func TestReplayRejectsInvalidFlags(t *testing.T) {
 	for _, flag := range []string{
-		"--to=", "--to=new-model", "--to=http://user:secret@new-model", "--baseline=old-model", "--judge=judge",
+		"--to=", "--to=new-model", "--to=http://user:secret@new-model", "--baseline=old-model",
 		"--concurrency=0", "--concurrency=-1", "--concurrency=all", "--absolute-tolerance=-1", "--absolute-tolerance=NaN",
 		"--timeout=0s", "--limit=-1", "--output=yaml",
 		"--rate=0", "--rate=fast", "--rate=NaN", "--tolerance=2", "--max-changed=NaN", "--max-failed=-1%",

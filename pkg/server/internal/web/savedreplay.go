@@ -230,11 +230,9 @@ func (s *savedReplay) summarize(pair resultPair) resultSummary {
 	case replay.OutcomeNew:
 	default:
 		severity := replay.StoredRank(replayed).Severity
-		summary.Verdict = strings.TrimSpace(changeVerdicts[severity] + " " + summary.Verdict)
-		if replayed.Outcome == replay.OutcomeChanged {
-			summary.Label = cmp.Or(replayed.ChangeKind, replayed.Outcome)
-		}
-		if severity > replay.SeverityWording || replayed.Outcome == replay.OutcomeWorse {
+		summary.Verdict = changeVerdicts[severity]
+		summary.Label = cmp.Or(replayed.ChangeKind, replayed.Outcome)
+		if severity > replay.SeverityWording {
 			summary.Class = "warning"
 		}
 		if pair.recorded != nil {
@@ -258,9 +256,6 @@ func (s *savedReplay) excerptChange(pair resultPair) (before, now string) {
 
 var verdicts = map[string]string{
 	replay.OutcomeSame:         "The output is the same.",
-	replay.OutcomeBetter:       "The judge finds the new output better.",
-	replay.OutcomeWorse:        "The judge finds the new output worse.",
-	replay.OutcomeTie:          "The judge finds both outputs equally good.",
 	replay.OutcomeFailed:       "The request succeeded before, and fails now.",
 	replay.OutcomeFailedBefore: "The request failed both times.",
 	replay.OutcomeNew:          "The recorded output is missing or redacted, so there is nothing to compare.",
