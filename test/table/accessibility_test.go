@@ -109,7 +109,6 @@ func saveReplay(t *testing.T, server *testServer, modelURL string) string {
 		t.Fatal(err)
 	}
 	replayer := replay.New(replay.Options{Target: replay.Endpoint{URL: target}})
-	defer replayer.Close()
 
 	var builder replay.ReportBuilder
 	query := table.Query{Filter: table.Filter{Where: map[string]string{"status": "200"}}, OldestFirst: true}

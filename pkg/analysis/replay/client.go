@@ -11,6 +11,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -29,7 +30,7 @@ type client struct {
 	timeout   time.Duration
 	retries   retryPolicy
 	onRefusal func(Refusal)
-	pool      *connectionPool
+	transport *http.Transport
 }
 
 func newClient(endpoint Endpoint, options Options) *client {
@@ -38,7 +39,7 @@ func newClient(endpoint Endpoint, options Options) *client {
 		timeout:   options.Timeout,
 		retries:   retryPolicy{maxWait: options.MaxRetryWait},
 		onRefusal: options.OnRefusal,
-		pool:      newConnectionPool(endpoint.URL),
+		transport: newTransport(options.Timeout),
 	}
 }
 
@@ -57,7 +58,7 @@ func (c *client) send(parent context.Context, result *Result) {
 	var waited time.Duration
 	for attempt := 1; ; attempt++ {
 		result.Sent = time.Now()
-		response, err := c.pool.roundTrip(newHTTPRequest(ctx, c.endpoint, result.Recorded), table.MaxEventBytes)
+		response, err := roundTrip(c.transport, newHTTPRequest(ctx, c.endpoint, result.Recorded))
 		end := time.Now()
 		replayed.DurationMS = new(end.Sub(result.Sent).Milliseconds())
 		if err != nil {

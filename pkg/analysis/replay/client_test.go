@@ -6,15 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"maps"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,9 +21,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// echoRequest responds with the request line, the headers other than Host and Content-Length, and the body.
+// echoRequest responds with the request line, the headers other than Host, Connection and Content-Length,
+// and the body.
 func echoRequest(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
+	r.Header.Del("Connection")
 	r.Header.Del("Content-Length")
 	fmt.Fprintf(w, "%s %s %v %s%s", r.Method, r.RequestURI, r.Header, strings.Join(r.TransferEncoding, ""), body)
 }
@@ -79,7 +79,7 @@ func TestRequestsAreSentAsRecorded(t *testing.T) {
 		"path that names a host": {recorded: table.Exchange{Path: "@127.0.0.1:9/a"}, want: "GET / map[] "},
 	} {
 		test.endpoint.URL = mustParseURL(t, server.URL.String()+test.basePath)
-		result := newReplayer(t, Options{Target: test.endpoint}).Send(t.Context(), &test.recorded)
+		result := New(Options{Target: test.endpoint}).Send(t.Context(), &test.recorded)
 		if got := result.Replayed.Response; got != test.want {
 			t.Errorf("%s: failure %v\n got %s\nwant %s", name, result.Failure, got, test.want)
 		}
@@ -88,7 +88,7 @@ func TestRequestsAreSentAsRecorded(t *testing.T) {
 
 func TestPathsAreSentByteForByte(t *testing.T) {
 	server := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) })
-	replayer := newReplayer(t, Options{Target: server})
+	replayer := New(Options{Target: server})
 	for path, wantPrefix := range map[string]string{
 		"/v2/models/org%2Fm/infer?a=%zz&b": "",
 		"/v1/models/a|ü:predict":           "",
@@ -109,7 +109,7 @@ func TestRedirectsAndForbiddenAddressesAreNotCalled(t *testing.T) {
 
 	endpoints := map[string]Endpoint{"308": redirecting, egress.ErrForbiddenAddress.Error(): forbidden}
 	for wantKind, endpoint := range endpoints {
-		result := newReplayer(t, Options{Target: endpoint}).Send(t.Context(), newExchange("/", "1", "1"))
+		result := New(Options{Target: endpoint}).Send(t.Context(), newExchange("/", "1", "1"))
 		if result.Failure == nil || result.Failure.Kind != wantKind {
 			t.Errorf("target %s: got failure %v, want %s", endpoint.URL, result.Failure, wantKind)
 		}
@@ -119,7 +119,7 @@ func TestRedirectsAndForbiddenAddressesAreNotCalled(t *testing.T) {
 func TestUntrustedCertificateIsAFailure(t *testing.T) {
 	server := httptest.NewTLSServer(respondWith("1"))
 	defer server.Close()
-	replayer := newReplayer(t, Options{Target: Endpoint{URL: mustParseURL(t, server.URL)}})
+	replayer := New(Options{Target: Endpoint{URL: mustParseURL(t, server.URL)}})
 	failure := replayer.Send(t.Context(), newExchange("/", "1", "1")).Failure
 	if failure == nil || !strings.Contains(failure.Kind, "x509") {
 		t.Errorf("got failure %v, want one about the certificate", failure)
@@ -161,7 +161,7 @@ func TestUnusableResponsesAreFailures(t *testing.T) {
 		"error status":      {respondRaw("HTTP/1.1 503 No\r\n\r\nnot  ready\n"), "503 not ready"},
 		"error in the body": {respondWith(`{"error":{"type":"overloaded","message":"busy"}}`), "200 busy"},
 	} {
-		replayer := newReplayer(t, Options{Target: serve(t, test.handler)})
+		replayer := New(Options{Target: serve(t, test.handler)})
 		result := replayer.Send(t.Context(), newExchange(chatPath, chatRequest, chatResponse("Paris")))
 		if result.Failure == nil || result.Failure.Error() != test.want {
 			t.Errorf("%s: got failure %v, want %s", name, result.Failure, test.want)
@@ -183,7 +183,7 @@ func TestRequestThatMayHaveBeenProcessedIsNotRepeated(t *testing.T) {
 		"idempotency key": {method: "POST", body: "1", header: http.Header{"Idempotency-Key": {"1"}}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			// The second request reuses the connection of the first, and crashes the server.
+			// The first request leaves a connection that could be reused, and the second crashes the server.
 			requests := 0
 			options := Options{Target: Endpoint{Header: test.header}}
 			replayer := newInMemoryReplayer(t, options, func(w http.ResponseWriter, r *http.Request) {
@@ -302,42 +302,31 @@ func TestStreamedResponseBecomesAnExchange(t *testing.T) {
 	})
 }
 
-func TestConnectionReuse(t *testing.T) {
+// llama.cpp and uvicorn close a connection without announcing it, and the next request can cross that.
+func TestRequestDoesNotFailBecauseOfTheOneBefore(t *testing.T) {
 	for name, test := range map[string]struct {
-		status    int
-		header    http.Header
-		pause     time.Duration
-		wantDials int
+		status      int
+		contentType string
 	}{
-		"back to back":          {200, nil, 0, 1},
-		"after a pause":         {200, nil, 2 * time.Second, 3},
-		"after an event stream": {200, http.Header{"Content-Type": {"text/event-stream; charset=utf-8"}}, 0, 3},
-		"after an exception":    {500, nil, 0, 3},
-		"closed by the server":  {200, http.Header{"Connection": {"close"}}, 0, 3},
+		"after a success":       {200, "application/json"},
+		"after an event stream": {200, "text/event-stream; charset=utf-8"},
+		"after an exception":    {500, "text/plain"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			replayer := newInMemoryReplayer(t, Options{}, func(w http.ResponseWriter, r *http.Request) {
-				maps.Copy(w.Header(), test.header)
-				w.WriteHeader(test.status)
-				echoRequest(w, r)
-			})
-			dials := 0
-			transport := replayer.target.pool.transport
-			dial := transport.DialContext
-			transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-				dials++
-				return dial(ctx, network, address)
+		var usedConnections sync.Map
+		replayer := newInMemoryReplayer(t, Options{}, func(w http.ResponseWriter, r *http.Request) {
+			if _, isReused := usedConnections.LoadOrStore(r.Context().Value(connKey{}), true); isReused {
+				respondRaw("")(w, r)
+				return
 			}
-			for range 3 {
-				failure := replayer.Send(t.Context(), newExchange("/", "1", "1")).Failure
-				if failure != nil && test.status == http.StatusOK {
-					t.Errorf("%s: %v", name, failure)
-				}
-				time.Sleep(test.pause)
-			}
-			if dials != test.wantDials {
-				t.Errorf("%s: got %d connections, want %d", name, dials, test.wantDials)
-			}
+			w.Header().Set("Content-Type", test.contentType)
+			w.WriteHeader(test.status)
+			fmt.Fprint(w, "1")
 		})
+		for range 3 {
+			result := replayer.Send(t.Context(), newExchange("/", "1", "1"))
+			if result.Replayed.Status != int64(test.status) {
+				t.Errorf("%s: got failure %v, want status %d", name, result.Failure, test.status)
+			}
+		}
 	}
 }

@@ -76,12 +76,6 @@ func respondWith(body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }
 }
 
-func newReplayer(t *testing.T, options Options) *Replayer {
-	replayer := New(options)
-	t.Cleanup(replayer.Close)
-	return replayer
-}
-
 // runAll replays exchanges, and checks that each has a result.
 func runAll(t *testing.T, replayer *Replayer, exchanges ...*table.Exchange) (*Report, []Result) {
 	t.Helper()
@@ -100,16 +94,24 @@ func runAll(t *testing.T, replayer *Replayer, exchanges ...*table.Exchange) (*Re
 	return builder.Report(), results
 }
 
+// connKey is the context key under which the target of newInMemoryReplayer finds the connection of a request.
+type connKey struct{}
+
 // newInMemoryReplayer returns a replayer that reaches its target through pipes, so it can run on synctest's clock.
 func newInMemoryReplayer(t *testing.T, options Options, target http.HandlerFunc) *Replayer {
 	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-	server := &http.Server{Handler: target}
+	server := &http.Server{
+		Handler: target,
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return context.WithValue(ctx, connKey{}, conn)
+		},
+	}
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { server.Close() })
 
 	options.Target.URL = mustParseURL(t, "http://new-model")
-	replayer := newReplayer(t, options)
-	replayer.target.pool.transport.DialContext = listener.dial
+	replayer := New(options)
+	replayer.target.transport.DialContext = listener.dial
 	return replayer
 }
 

@@ -74,7 +74,7 @@ func TestLatencyOfAnIdenticalServer(t *testing.T) {
 }
 
 func TestLatencyExcludesRecordedFailures(t *testing.T) {
-	replayer := newReplayer(t, Options{Target: serve(t, respondWith("1"))})
+	replayer := New(Options{Target: serve(t, respondWith("1"))})
 	report, _ := runAll(t, replayer, newExchange("/", "1", ""), newExchange("/", "1", "1"))
 	if got := report.LatencyMS.Before.Count; got != 1 {
 		t.Errorf("got %d durations, want 1", got)

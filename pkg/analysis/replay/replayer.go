@@ -67,7 +67,7 @@ type Replayer struct {
 	largeMu sync.Mutex
 }
 
-// New returns a Replayer, which the caller must close. It does not connect yet.
+// New returns a Replayer. It does not connect yet.
 func New(options Options) *Replayer {
 	options.Timeout = cmp.Or(options.Timeout, DefaultTimeout)
 	options.MaxRetryWait = cmp.Or(options.MaxRetryWait, DefaultMaxRetryWait)
@@ -78,14 +78,6 @@ func New(options Options) *Replayer {
 		r.baseline = newClient(options.Baseline, options)
 	}
 	return r
-}
-
-// Close closes the idle connections.
-func (r *Replayer) Close() {
-	r.target.pool.closeIdle()
-	if r.baseline != nil {
-		r.baseline.pool.closeIdle()
-	}
 }
 
 // Send replays one request, and compares the response with the recorded one. It does not modify the exchange. The

@@ -35,7 +35,7 @@ func TestOutcomes(t *testing.T) {
 		"failed only before":  {newExchange(chatPath, chatRequest, ""), Options{Target: paris}, OutcomeNew},
 		"response not stored": {omitted, Options{Target: paris}, OutcomeNew},
 	} {
-		if got := newReplayer(t, test.options).Send(t.Context(), test.recorded).Replayed.Outcome; got != test.want {
+		if got := New(test.options).Send(t.Context(), test.recorded).Replayed.Outcome; got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
@@ -70,7 +70,7 @@ func TestRedactedPartsDecideNothing(t *testing.T) {
 	} {
 		x := newExchange("/invocations", "{}", test.recorded)
 		x.Redacted = true
-		replayer := newReplayer(t, Options{Target: serve(t, respondWith(test.replayed))})
+		replayer := New(Options{Target: serve(t, respondWith(test.replayed))})
 		if got := replayer.Send(t.Context(), x).Replayed.Outcome; got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
@@ -80,14 +80,14 @@ func TestRedactedPartsDecideNothing(t *testing.T) {
 	target := serve(t, respondWith(chatResponse("Call a@b.test")))
 	x := newExchange(chatPath, chatRequest, chatResponse(letter))
 	x.Redacted = true
-	got := newReplayer(t, Options{Target: target, Baseline: target}).Send(t.Context(), x)
+	got := New(Options{Target: target, Baseline: target}).Send(t.Context(), x)
 	if got.Replayed.Outcome != OutcomeNew || got.EvaluationError != nil {
 		t.Errorf("got %q and the error %v, want %q", got.Replayed.Outcome, got.EvaluationError, OutcomeNew)
 	}
 
 	// In a row that lost nothing, the model itself has written the stars.
 	x = newExchange(chatPath, chatRequest, chatResponse("***"))
-	if got := newReplayer(t, Options{Target: target}).Send(t.Context(), x).Replayed.Outcome; got != OutcomeChanged {
+	if got := New(Options{Target: target}).Send(t.Context(), x).Replayed.Outcome; got != OutcomeChanged {
 		t.Errorf("without redaction: got %q, want %q", got, OutcomeChanged)
 	}
 }
@@ -112,7 +112,7 @@ func TestBaselineDiscountsNoise(t *testing.T) {
 	} {
 		target := serve(t, respondWith(chatResponse(test.response)))
 		target.Model, target.Header = "new", http.Header{"Authorization": {"key"}}
-		replayer := newReplayer(t, Options{Target: target, Baseline: test.baseline})
+		replayer := New(Options{Target: target, Baseline: test.baseline})
 		result := replayer.Send(t.Context(), newExchange(chatPath, `{"model":"old"}`, chatResponse("in Paris today")))
 		if result.Replayed.Outcome != test.want || (result.EvaluationError != nil) != test.wantError {
 			t.Errorf("%s: got %q and error %v, want %q", name, result.Replayed.Outcome, result.EvaluationError, test.want)
@@ -144,11 +144,11 @@ func TestBaselineTellsARandomModelFromAnother(t *testing.T) {
 	}
 
 	baseline := serveModel("old", "again")
-	same, _ := runAll(t, newReplayer(t, Options{Target: serveModel("old", "now"), Baseline: baseline}), exchanges...)
+	same, _ := runAll(t, New(Options{Target: serveModel("old", "now"), Baseline: baseline}), exchanges...)
 	if share := same.ChangedShare(); share > 0.1 || same.BaselineNoise == 0 {
 		t.Errorf("the same model changed by %.2f, with %d by chance", share, same.BaselineNoise)
 	}
-	other, _ := runAll(t, newReplayer(t, Options{Target: serveModel("new", "now"), Baseline: baseline}), exchanges...)
+	other, _ := runAll(t, New(Options{Target: serveModel("new", "now"), Baseline: baseline}), exchanges...)
 	if share := other.ChangedShare(); share < 0.9 {
 		t.Errorf("another model changed by only %.2f", share)
 	}

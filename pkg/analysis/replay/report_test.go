@@ -38,7 +38,7 @@ func TestReportNamesWhatChanged(t *testing.T) {
 		}
 	})
 
-	report, _ := runAll(t, newReplayer(t, Options{Target: target, Concurrency: 8}), exchanges...)
+	report, _ := runAll(t, New(Options{Target: target, Concurrency: 8}), exchanges...)
 	const want = `requests   100, 1 new failure (0 also failed before)
 failures   1 × 503 not ready
 outputs    97 unchanged, 1 changed (1%)

@@ -28,7 +28,7 @@ type Request struct {
 	Method string
 	// URL is not in its usual form. Its RequestURI is the request target, byte for byte.
 	URL *url.URL
-	// Header has all headers except Host and Content-Length. One with an empty value is not sent.
+	// Header has all headers except Host, Connection and Content-Length. One with an empty value is not sent.
 	Header http.Header
 	// Body may share its memory with the exchange, and must not be modified.
 	Body []byte

@@ -76,16 +76,15 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
 
 	ctx := command.Context()
-	options := config.options
-	options.OnRefusal = newRefusalPrinter(command.ErrOrStderr())
-	replayer := replay.New(options)
-	defer replayer.Close()
 	source, err := config.from.Open(ctx, backends, command.ErrOrStderr())
 	if err != nil {
 		return err
 	}
 	defer source.Close()
 
+	options := config.options
+	options.OnRefusal = newRefusalPrinter(command.ErrOrStderr())
+	replayer := replay.New(options)
 	run := replayRun{config: config, source: source, replayer: replayer, stderr: command.ErrOrStderr()}
 	report, runErr := run.execute(ctx)
 	switch {

@@ -224,6 +224,7 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 	var requests []wireRequest
 	modelURL := startModel(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
+		r.Header.Del("Connection") // Only a replay asks to close it, and it is no part of the request.
 		mu.Lock()
 		defer mu.Unlock()
 		requests = append(requests, wireRequest{r.Method, r.RequestURI, r.Host, r.Header, string(body)})
@@ -256,7 +257,6 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 			c := newClient(t, store)
 
 			replayer := replay.New(replay.Options{Target: replay.Endpoint{URL: base}})
-			defer replayer.Close()
 			replayer.Send(t.Context(), x)
 			want := received(t)
 			assertEqual(t, "body of the replay", want.Body, tc.body)

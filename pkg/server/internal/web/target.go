@@ -153,7 +153,6 @@ func (s *Server) runReplay(ctx context.Context, job *replayJob) (string, error) 
 	}
 	job.report.Setup = replay.NewSetup(options, s.now())
 	replayer := replay.New(options)
-	defer replayer.Close()
 
 	results := func(yield func(*table.Exchange, error) bool) {
 		isFirst := true
