@@ -76,20 +76,20 @@ func (t *turnIndex) get(x *table.Exchange) turn {
 	return t.turns[newTurnID(x)]
 }
 
-// load adds the conversations of some matches, on the days of those. isComplete says that the filter has no others.
-func (t *turnIndex) load(ctx context.Context, p *planner, matches []*table.Exchange, isComplete bool) error {
+// load adds the conversations of a batch, on the days of its matches.
+func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) error {
 	if t.turns == nil || len(t.turns) > maxIndexedTurns {
 		t.isLoaded, t.turns = make(map[dayID]bool), make(map[turnID]turn)
 	}
 	counts := make(map[dayID]int)
-	for _, x := range matches {
+	for _, x := range batch.matches {
 		if id := newTurnID(x).day(); x.ConversationID != "" && !t.isLoaded[id] {
 			counts[id]++
 		}
 	}
 	var finder turnFinder
-	if isComplete {
-		finder.matches = matches
+	if batch.hasAllMatches {
+		finder.matches = batch.matches
 		maps.DeleteFunc(counts, func(_ dayID, count int) bool { return count == 1 })
 	}
 	if len(counts) == 0 {

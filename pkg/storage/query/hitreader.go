@@ -1,0 +1,185 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"context"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+var requestColumn = table.MustColumn("request")
+
+// hitReader turns the matches of a search into hits. It finds their rows again, in a new snapshot, and reads the bodies
+// only if the projection or a snippet needs them.
+type hitReader struct {
+	planner    *planner
+	search     *table.Search
+	projection table.Projection
+	turns      *turnIndex
+}
+
+// read returns one hit for each match, in the same order. A hit has no exchange if the row is gone or unreadable, or no
+// longer has the words. The memory of the hits is reserved in the scope of ctx.
+func (r *hitReader) read(ctx context.Context, matches []*table.Exchange) ([]table.Hit, error) {
+	times := make([]table.TimeRange, len(matches))
+	for i, x := range matches {
+		times[i] = table.TimeRange{Min: x.Time, Max: x.Time}
+	}
+	readPartition := func(ctx context.Context, p *plan, partition *Partition) ([]table.Hit, error) {
+		set, release, err := partition.open(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+		rows, err := selectMatches(ctx, p.matcher, set, matches)
+		if err != nil || len(rows) == 0 {
+			return nil, err
+		}
+		return r.readRows(ctx, set, rows)
+	}
+	hits, err := collect(ctx, r.planner, times, readPartition)
+	if err != nil {
+		return nil, err
+	}
+	return alignHits(hits, matches), nil
+}
+
+func (r *hitReader) readRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Hit, error) {
+	if r.projection.Includes(requestColumn) {
+		return r.readWithBodies(ctx, set, rows)
+	}
+	hits, remaining, err := r.readWithoutBodies(ctx, set, rows)
+	if err != nil || len(remaining) == 0 {
+		return hits, err
+	}
+	remainingHits, err := r.readWithBodies(ctx, set, remaining)
+	if err != nil {
+		return nil, err
+	}
+	return append(hits, remainingHits...), nil
+}
+
+// readWithoutBodies returns the hits whose snippets need no bodies, and the remaining rows.
+func (r *hitReader) readWithoutBodies(
+	ctx context.Context, set table.RowSet, rows table.Selection,
+) (hits []table.Hit, remaining table.Selection, err error) {
+	exchanges, err := readAndReserve(ctx, set, rows, table.WithoutBodies)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, x := range exchanges {
+		snippets, showsAllWords := r.search.Snippets(x)
+		if showsAllWords && !needsRequest(x, r.turns.get(x), snippets) {
+			hits = append(hits, r.newHit(x, snippets))
+		} else {
+			remaining = append(remaining, rows[i])
+		}
+	}
+	return hits, remaining, nil
+}
+
+// readWithBodies skips the rows that lack the words. Such a row can share its key with a match.
+func (r *hitReader) readWithBodies(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Hit, error) {
+	exchanges, err := readAndReserve(ctx, set, rows, table.AllColumns)
+	if err != nil {
+		return nil, err
+	}
+	var hits []table.Hit
+	for _, x := range exchanges {
+		snippets, showsAllWords := r.search.Snippets(x)
+		if showsAllWords || r.search.Matches(x) {
+			hits = append(hits, r.newHit(x, snippets))
+		}
+	}
+	return hits, nil
+}
+
+func (r *hitReader) newHit(x *table.Exchange, snippets []table.Snippet) table.Hit {
+	// The excerpts can come from columns that the projection drops.
+	snippets = r.search.AddExcerpts(snippets, x)
+	resent := r.turns.get(x).resent
+	return table.Hit{Exchange: r.projection.Apply(x), Snippets: snippets, Resent: resent}
+}
+
+// readAndReserve reads rows, and reserves the memory for working with them.
+func readAndReserve(
+	ctx context.Context, set table.RowSet, rows table.Selection, projection table.Projection,
+) ([]*table.Exchange, error) {
+	exchanges, err := set.Read(ctx, rows, projection)
+	if err != nil {
+		return nil, err
+	}
+	if err := membudget.Reserve(ctx, workingBytes(exchanges)); err != nil {
+		return nil, err
+	}
+	return exchanges, nil
+}
+
+// needsRequest reports whether a turn's request must be read for its snippets. It may have the words in a tool's
+// result, which says more than an answer that repeats them. A match in the input rules that out only for the first
+// matching turn: in a loop of tool calls, every turn has the same input, the user's original question.
+func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
+	isElsewhere := func(snippet table.Snippet) bool { return snippet.Place != "input" }
+	return x.ConversationID != "" && (turn.followsMatch || slices.ContainsFunc(snippets, isElsewhere))
+}
+
+// selectMatches finds the rows of known matches by their keys, without searching them again.
+func selectMatches(
+	ctx context.Context, matcher *table.Matcher, set table.RowSet, matches []*table.Exchange,
+) (table.Selection, error) {
+	times := make(map[int64]bool)
+	ids := make(map[string]bool)
+	for _, x := range matches {
+		times[int64(x.Time)] = true
+		ids[x.CorrelationID] = true
+	}
+	rows, err := set.Match(ctx, table.TimeColumn, table.AllRows(set), func(v table.Value) bool { return times[v.Int] })
+	if err != nil {
+		return nil, err
+	}
+	allHaveIDs := !ids[""]
+	if len(rows) > 0 && allHaveIDs {
+		rows, err = set.Match(ctx, table.CorrelationIDColumn, rows, func(v table.Value) bool { return ids[v.Text] })
+		if err != nil {
+			return nil, err
+		}
+	}
+	// A sender chooses the key, so another team's row can have the same one.
+	return matcher.SelectWithoutWords(ctx, set, rows)
+}
+
+// matchID recognizes a match when it is read again. Senders choose the keys, so two models can use the same one.
+type matchID struct {
+	turnID
+	namespace, service, component string
+}
+
+func newMatchID(x *table.Exchange) matchID {
+	return matchID{turnID: newTurnID(x), namespace: x.Namespace, service: x.Service, component: x.Component}
+}
+
+// alignHits returns the hit of each match at the index of the match, or the zero value if it has none. Matches with the
+// same ID each get another hit.
+func alignHits(hits []table.Hit, matches []*table.Exchange) []table.Hit {
+	unassigned := make(map[matchID][]table.Hit)
+	for _, hit := range hits {
+		id := newMatchID(hit.Exchange)
+		unassigned[id] = append(unassigned[id], hit)
+	}
+
+	aligned := make([]table.Hit, len(matches))
+	for i, x := range matches {
+		id := newMatchID(x)
+		if candidates := unassigned[id]; len(candidates) > 0 {
+			aligned[i] = candidates[0]
+			unassigned[id] = candidates[1:]
+		}
+	}
+	return aligned
+}
