@@ -7,6 +7,7 @@ package drift
 
 import (
 	"fmt"
+	"hash/crc32"
 	"math"
 	"slices"
 )
@@ -15,6 +16,10 @@ import (
 type categoryCount struct {
 	hash  uint32
 	count uint16
+}
+
+func hashCategory(category string) uint32 {
+	return crc32.ChecksumIEEE([]byte(category))
 }
 
 // vocabulary is all strings of a reference. It finds changes that are spread over too many categories to show in one.

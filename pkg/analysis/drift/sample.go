@@ -110,6 +110,20 @@ type sampleColumn struct {
 	redacted int
 }
 
+func (c *sampleColumn) numberAt(row int) float64 {
+	if row >= len(c.numbers) {
+		return math.NaN()
+	}
+	return c.numbers[row]
+}
+
+func (c *sampleColumn) codeAt(row int) uint16 {
+	if row >= len(c.codes) {
+		return 0
+	}
+	return c.codes[row]
+}
+
 // otherCode stands for the strings beyond ownCategories and sharedCategories.
 const otherCode = math.MaxUint16
 
