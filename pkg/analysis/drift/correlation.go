@@ -9,24 +9,47 @@ import (
 	"math"
 )
 
-// splitter returns a property that divides the values in two: at the median, or by the most common string.
-func (c *sampleColumn) splitter(sorted []float64, strings int, commonest uint16) func(int) (has, applies bool) {
-	if len(sorted) <= strings {
-		return func(row int) (bool, bool) { return c.codeAt(row) == commonest, c.codeAt(row) != 0 }
-	}
+// rowProperty says whether a row has some property. applies is false for a row that does not count either way.
+type rowProperty func(row int) (has, applies bool)
+
+// isMissing is a rowProperty that applies to all rows.
+func (c *sampleColumn) isMissing(row int) (has, applies bool) {
+	return math.IsNaN(c.numberAt(row)) && c.codeAt(row) == 0, true
+}
+
+// splitAtMedian returns a property that divides the column's numbers in two. There must be at least one.
+func (c *sampleColumn) splitAtMedian(sorted []float64) rowProperty {
 	median := sorted[len(sorted)/2]
+	isLowest := median == sorted[0]
 	return func(row int) (bool, bool) {
 		number := c.numberAt(row)
-		if median == sorted[0] {
+		if isLowest {
 			return number > median, !math.IsNaN(number)
 		}
 		return number < median, !math.IsNaN(number)
 	}
 }
 
-// correlation estimates the intraclass correlation of a property within requests, by one-way analysis of variance.
-func (s *Sample) correlation(batchSizes []int, property func(row int) (has, applies bool)) float64 {
-	counts := make([]struct{ size, hits uint16 }, len(batchSizes))
+// splitByCommonest returns a property that divides the column's strings into the most common one and the rest.
+func (c *sampleColumn) splitByCommonest(commonCodes []uint16) rowProperty {
+	var commonest uint16 = otherCode
+	if len(commonCodes) > 0 {
+		commonest = commonCodes[0]
+	}
+	return func(row int) (bool, bool) {
+		code := c.codeAt(row)
+		return code == commonest, code != 0
+	}
+}
+
+// batchCount counts the rows of one request to which a property applies, and those that have it.
+type batchCount struct {
+	size, hits uint16
+}
+
+// correlation estimates how alike the rows of one request are in a property, from 0 to 1.
+func (s *Sample) correlation(property rowProperty) float64 {
+	counts := make([]batchCount, s.Rows())
 	for row, batch := range s.batches {
 		has, applies := property(row)
 		if applies {
@@ -36,23 +59,34 @@ func (s *Sample) correlation(batchSizes []int, property func(row int) (has, appl
 			counts[batch].hits++
 		}
 	}
-	var rows, hits, batches, squaredSizes, within float64
+	return intraclassCorrelation(counts)
+}
+
+// intraclassCorrelation is the one-way ANOVA estimator for binary data in groups of unequal size (Ridout, Demétrio and
+// Firth, Biometrics 55, 1999). It returns 0 if the estimate is negative or undefined.
+func intraclassCorrelation(counts []batchCount) float64 {
+	var rows, hits, batches, squaredSizes, sumOfSquaresWithin float64
 	for _, count := range counts {
 		if count.size == 0 {
 			continue
 		}
-		size, batchHits := float64(count.size), float64(count.hits)
+		size := float64(count.size)
+		batchHits := float64(count.hits)
 		rows += size
 		hits += batchHits
 		batches++
 		squaredSizes += size * size
-		within += batchHits * (1 - batchHits/size)
+		sumOfSquaresWithin += batchHits * (1 - batchHits/size)
 	}
-	if batches < 2 || batches == rows || hits == 0 || hits == rows {
+	hasDegreesOfFreedom := batches > 1 && batches < rows
+	varies := hits > 0 && hits < rows
+	if !hasDegreesOfFreedom || !varies {
 		return 0
 	}
-	between := (hits*(1-hits/rows) - within) / (batches - 1)
-	within /= rows - batches
-	size := (rows - squaredSizes/rows) / (batches - 1)
-	return max(0, (between-within)/(between+(size-1)*within))
+
+	sumOfSquares := hits * (1 - hits/rows)
+	meanSquareBetween := (sumOfSquares - sumOfSquaresWithin) / (batches - 1)
+	meanSquareWithin := sumOfSquaresWithin / (rows - batches)
+	adjustedSize := (rows - squaredSizes/rows) / (batches - 1)
+	return max(0, (meanSquareBetween-meanSquareWithin)/(meanSquareBetween+(adjustedSize-1)*meanSquareWithin))
 }

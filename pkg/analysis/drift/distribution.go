@@ -17,9 +17,15 @@ const (
 	resolution = 256
 	// keptCategories is the number of most common strings in a summary. Any other fills under 2 % of the rows.
 	keptCategories = 50
+	// minExactShare is the share of the numbers from which one number is counted exactly. A rarer one cannot have grown
+	// by minChange.
+	minExactShare = minChange
+	// maxUnknownShare is the share of the strings that may have otherCode before the vocabulary is no longer compared.
+	// More of them could hide a change.
+	maxUnknownShare = minChange
 )
 
-// distribution describes one column in one period.
+// distribution is a sketch of one column in one period.
 type distribution struct {
 	rows, numbers, strings int
 	// points are ascending numbers, and atMost[i] counts the rows up to points[i]. Rare numbers are rounded up to the
@@ -40,78 +46,122 @@ type distribution struct {
 	missingCorrelation, valueCorrelation float64
 }
 
+// setNumbers keeps about resolution points, and besides them the numbers whose counts must be exact.
 func (d *distribution) setNumbers(sorted []float64) {
+	distinct := slices.Compact(slices.Clone(sorted))
+	isFraction := func(number float64) bool { return number != math.Trunc(number) }
 	d.numbers = len(sorted)
-	d.serial = true
-	kept := 0
+	d.serial = len(distinct) == len(sorted) && !slices.ContainsFunc(distinct, isFraction)
+
 	// A rare class must keep its own point.
-	areClasses := len(slices.Compact(slices.Clone(sorted))) <= keptCategories
+	areClasses := len(distinct) <= keptCategories
 	for i, number := range sorted {
-		isLast := i == len(sorted)-1
-		if !isLast && sorted[i+1] == number {
-			d.serial = false
+		next := i + 1
+		isLast := next == len(sorted)
+		if !isLast && sorted[next] == number {
 			continue
 		}
-		d.serial = d.serial && number == math.Trunc(number)
 		isLowest := len(d.points) == 0 || math.IsInf(d.points[len(d.points)-1], -1)
-		isHighest := isLast || math.IsInf(sorted[i+1], 1)
-		if areClasses || isLowest || isHighest || (i+1-kept)*resolution >= len(sorted) || isCommon(sorted, i+1) {
-			kept = i + 1
+		isHighest := isLast || math.IsInf(sorted[next], 1)
+		rowsSinceLastPoint := next - d.countBefore(len(d.points))
+		completesQuantile := rowsSinceLastPoint*resolution >= len(sorted)
+		if areClasses || isLowest || isHighest || completesQuantile || isCommon(sorted, next) {
 			d.points = append(d.points, number)
-			d.atMost = append(d.atMost, uint16(kept))
+			d.atMost = append(d.atMost, uint16(next))
 		}
 	}
 }
 
-// isCommon reports whether the number that starts at index i fills 5 % of the rows. Nothing is rounded up to such a
+// isCommon reports whether the number that starts at index i exceeds minExactShare. Nothing is rounded up to such a
 // number, so that its share is exact.
 func isCommon(sorted []float64, i int) bool {
-	end := i + int(minChange*float64(len(sorted)))
+	end := i + int(minExactShare*float64(len(sorted)))
 	return end < len(sorted) && sorted[end] == sorted[i]
 }
 
-// setCategories returns the code of the most common string.
-func (d *distribution) setCategories(column *sampleColumn, parts []uint16) uint16 {
-	counts := make([]int, len(column.categories)+1)
-	lastPart, recurs := make([]uint16, len(counts)), make([]bool, len(counts))
-	known := 0
-	for row, code := range column.codes {
-		if code != 0 {
-			d.strings++
-		}
-		if code != 0 && code != otherCode {
-			recurs[code] = recurs[code] || counts[code] > 0 && lastPart[code] != parts[row]
-			lastPart[code] = parts[row]
-			counts[code]++
-			known++
-		}
-	}
-	if float64(known) > (1-minChange)*float64(d.strings) {
-		d.allCategories = make([]categoryCount, len(column.categories))
-		for i, category := range column.categories {
-			d.allCategories[i] = categoryCount{hashCategory(category), uint16(counts[i+1])}
-			if !recurs[i+1] {
-				d.turnover += float64(counts[i+1]) / float64(d.strings)
-			}
-		}
-	}
+// codeCounts counts the strings of a sampleColumn.
+type codeCounts struct {
+	// byCode has the number of rows at the index of each category's code.
+	byCode []int
+	// known is the sum of byCode, and unknown the number of rows with otherCode.
+	known, unknown int
+}
 
+func (c *sampleColumn) countCodes() codeCounts {
+	counts := codeCounts{byCode: make([]int, len(c.categories)+1)}
+	for _, code := range c.codes {
+		if code == otherCode {
+			counts.unknown++
+		} else if code != 0 {
+			counts.byCode[code]++
+			counts.known++
+		}
+	}
+	return counts
+}
+
+// commonCodes returns the codes of at most keptCategories strings, the most common first.
+func (c *sampleColumn) commonCodes(counts codeCounts) []uint16 {
+	minCount := 1
+	if len(c.categories) > keptCategories {
+		minCount = 2 // Among many strings, one that occurs once is an ID or text.
+	}
 	var codes []uint16
-	for code, count := range counts {
-		// Among many strings, one that occurs once is an ID or text.
-		if count > 1 || (count == 1 && len(column.categories) <= keptCategories) {
+	for code, count := range counts.byCode {
+		if count >= minCount {
 			codes = append(codes, uint16(code))
 		}
 	}
-	if len(codes) == 0 {
-		return otherCode
+	slices.SortStableFunc(codes, func(a, b uint16) int { return cmp.Compare(counts.byCode[b], counts.byCode[a]) })
+	return codes[:min(len(codes), keptCategories)]
+}
+
+// recurringCodes reports, at the index of each code, whether it occurs in several parts of the period.
+func (c *sampleColumn) recurringCodes(parts []uint16) []bool {
+	recurs := make([]bool, len(c.categories)+1)
+	isSeen := make([]bool, len(recurs))
+	firstPart := make([]uint16, len(recurs))
+	for row, code := range c.codes {
+		if code == 0 || code == otherCode {
+			continue
+		}
+		if !isSeen[code] {
+			isSeen[code] = true
+			firstPart[code] = parts[row]
+		}
+		if parts[row] != firstPart[code] {
+			recurs[code] = true
+		}
 	}
-	slices.SortStableFunc(codes, func(a, b uint16) int { return cmp.Compare(counts[b], counts[a]) })
-	d.categories = map[string]int{}
-	for _, code := range codes[:min(len(codes), keptCategories)] {
-		d.categories[column.categories[code-1]] = counts[code]
+	return recurs
+}
+
+func (d *distribution) setCategories(column *sampleColumn, counts codeCounts, commonCodes []uint16) {
+	d.strings = counts.known + counts.unknown
+	if len(commonCodes) == 0 {
+		return
 	}
-	return codes[0]
+	d.categories = make(map[string]int, len(commonCodes))
+	for _, code := range commonCodes {
+		d.categories[column.categories[code-1]] = counts.byCode[code]
+	}
+}
+
+// setAllCategories sets allCategories and turnover, if the sample has told enough of the strings apart.
+func (d *distribution) setAllCategories(column *sampleColumn, counts codeCounts, parts []uint16) {
+	total := float64(counts.known + counts.unknown)
+	if float64(counts.known) <= (1-maxUnknownShare)*total {
+		return
+	}
+	recurs := column.recurringCodes(parts)
+	d.allCategories = make([]categoryCount, len(column.categories))
+	for i, category := range column.categories {
+		code := i + 1
+		d.allCategories[i] = categoryCount{hash: hashCategory(category), count: uint16(counts.byCode[code])}
+		if !recurs[code] {
+			d.turnover += float64(counts.byCode[code]) / total
+		}
+	}
 }
 
 func (d *distribution) present() int {

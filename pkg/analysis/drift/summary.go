@@ -10,6 +10,10 @@ import (
 	"slices"
 )
 
+// maxRedactedShare is the share of a column's rows that may be redacted before the column is no longer judged. Fewer
+// redacted values count as missing, which cannot cause a finding by itself.
+const maxRedactedShare = minChange
+
 // Summary is the distribution of each column of a Sample, in a few KiB per column and 8 bytes per distinct string.
 // It is immutable, and holds payload.
 type Summary struct {
@@ -27,38 +31,51 @@ type Summary struct {
 // Summarize reduces the sample to what Compare needs. The summary does not refer to the sample.
 func (s *Sample) Summarize() *Summary {
 	summary := &Summary{rows: s.Rows(), omitted: s.omitted, byName: map[Column]*distribution{}}
-	sizes := make([]int, s.Rows())
-	for _, batch := range s.batches {
-		sizes[batch]++
-	}
-	for _, size := range sizes {
+	for _, size := range s.batchSizes() {
 		summary.batchSize += float64(size*size) / float64(s.Rows())
-		summary.batched = summary.batched || (size > 1 && size < s.Rows())
+		if size > 1 && size < s.Rows() {
+			summary.batched = true
+		}
 	}
 
-	sorted := make([]float64, 0, s.Rows())
+	sorted := make([]float64, 0, s.Rows()) // All columns share this buffer.
 	for _, column := range s.columns {
 		summary.columns = append(summary.columns, column.Column)
-		// Fewer redacted values count as missing, which cannot cause a finding by itself.
-		if float64(column.redacted) > minChange*float64(s.Rows()) {
+		if float64(column.redacted) > maxRedactedShare*float64(s.Rows()) {
 			summary.byName[column.Column] = nil
 			continue
 		}
 
-		d := summary.emptyDistribution()
-		sorted = slices.DeleteFunc(append(sorted[:0], column.numbers...), math.IsNaN)
+		sorted = append(sorted[:0], column.numbers...)
+		sorted = slices.DeleteFunc(sorted, math.IsNaN)
 		slices.Sort(sorted)
+		counts := column.countCodes()
+		commonCodes := column.commonCodes(counts)
+
+		d := summary.emptyDistribution()
 		d.setNumbers(sorted)
-		commonest := d.setCategories(column, s.parts)
+		d.setCategories(column, counts, commonCodes)
+		d.setAllCategories(column, counts, s.parts)
 		if summary.batched {
-			d.missingCorrelation = s.correlation(sizes, func(row int) (bool, bool) {
-				return math.IsNaN(column.numberAt(row)) && column.codeAt(row) == 0, true
-			})
-			d.valueCorrelation = s.correlation(sizes, column.splitter(sorted, d.strings, commonest))
+			d.missingCorrelation = s.correlation(column.isMissing)
+			if d.numbers > d.strings {
+				d.valueCorrelation = s.correlation(column.splitAtMedian(sorted))
+			} else {
+				d.valueCorrelation = s.correlation(column.splitByCommonest(commonCodes))
+			}
 		}
 		summary.byName[column.Column] = d
 	}
 	return summary
+}
+
+// batchSizes returns the number of rows of each request. It can have zeros at its end.
+func (s *Sample) batchSizes() []int {
+	sizes := make([]int, s.Rows())
+	for _, batch := range s.batches {
+		sizes[batch]++
+	}
+	return sizes
 }
 
 // Rows returns the number of rows in the sample.
