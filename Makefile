@@ -47,18 +47,22 @@ quickstart-cluster: ## Run the same example on a cluster, such as kind.
 # CPU time for the same output. -toolexec keeps that setting away from the tests.
 go-test = go run ./hack/stricttest -C=$(1) -vet=off -toolexec='env GOGC=400'
 
+# $(call with-tests,DIRECTORY,PATTERNS) lists the packages that have tests. go test would compile the others too, and
+# only the table server's main package needs Google's and Azure's SDKs, which are 370 packages. make lint compiles all.
+with-tests = $$(go -C $(1) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(2))
+
 # Many tests wait on I/O, so four packages run at a time.
 .PHONY: test
 test: ## Run the unit and conformance tests of the shipped modules. Needs only Go.
-	$(call go-test,.) -p=4 ./...
-	$(call go-test,cmd/sidenote-table) -p=4 ./...
+	$(call go-test,.) -p=4 $(call with-tests,.,./...)
+	$(call go-test,cmd/sidenote-table) -p=4 $(call with-tests,cmd/sidenote-table,./...)
 
 .PHONY: race
 race: export CGO_ENABLED := 1
 race: export GORACE := atexit_sleep_ms=0
 race: ## Run the unit tests of all shipped packages under the race detector. Needs a C compiler.
-	$(call go-test,.) -p=4 -race -short ./cmd/... ./pkg/...
-	$(call go-test,cmd/sidenote-table) -p=4 -race -short ./...
+	$(call go-test,.) -p=4 -race -short $(call with-tests,.,./cmd/... ./pkg/...)
+	$(call go-test,cmd/sidenote-table) -p=4 -race -short $(call with-tests,cmd/sidenote-table,./...)
 
 .PHONY: faults
 faults: ## Inject faults into the agent's clients, model, sink and disk, and into the table server.
