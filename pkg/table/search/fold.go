@@ -69,13 +69,22 @@ func expand(text string) string {
 	return string(expanded)
 }
 
-// contractions returns the letters whose expansion is at the beginning of some characters, in any case.
-func contractions(chars []rune) []rune {
-	// No expansion is longer than three characters.
-	head := []rune(strings.Map(leastVariant, string(chars[:min(len(chars), 3)])))
-	var letters []rune
+// expandingLetters lists the keys of expansions by the first character of their expansion.
+var expandingLetters = sync.OnceValue(func() map[rune][]rune {
+	letters := make(map[rune][]rune)
 	for letter, expansion := range expansions() {
-		if len(expansion) <= len(head) && slices.Equal(head[:len(expansion)], expansion) {
+		letters[expansion[0]] = append(letters[expansion[0]], letter)
+	}
+	return letters
+})
+
+// contractions returns the letters whose expansion is at the beginning of one or more characters, in any case.
+func contractions(chars []rune) []rune {
+	isVariant := func(r, least rune) bool { return leastVariant(r) == least }
+	var letters []rune
+	for _, letter := range expandingLetters()[leastVariant(chars[0])] {
+		expansion := expansions()[letter]
+		if len(expansion) <= len(chars) && slices.EqualFunc(chars[:len(expansion)], expansion, isVariant) {
 			letters = append(letters, letter)
 		}
 	}

@@ -53,7 +53,7 @@ func newPrefilter(words []string) *prefilter {
 		chars = chars[1:]
 	}
 	if len(chars) == 0 && len(words) > 1 {
-		plain = append(plain, gapBytes())
+		plain = append(plain, gapBytes)
 	}
 	f.add(plain[:min(len(plain), maxPatternBytes)])
 	return f
@@ -90,8 +90,8 @@ func hasIrregularEscape(r rune) bool {
 	return shortEscape(r) != "" || r == unicode.ReplacementChar
 }
 
-// gapBytes returns the bytes with which a gap can begin.
-func gapBytes() string {
+// gapBytes are the bytes with which a gap can begin.
+var gapBytes = func() string {
 	var allowed []byte
 	for b := range math.MaxUint8 + 1 {
 		if b >= utf8.RuneSelf || !unicode.IsLetter(rune(b)) {
@@ -99,7 +99,7 @@ func gapBytes() string {
 		}
 	}
 	return string(allowed)
-}
+}()
 
 // addUnicodeEscapes adds the beginnings of \uXXXX for the variants of a character, as it is and escaped again.
 func (f *prefilter) addUnicodeEscapes(variants []rune) {
