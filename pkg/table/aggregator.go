@@ -36,31 +36,40 @@ type Aggregator struct {
 	steps []Timestamp
 }
 
-// NewAggregator validates a query, except for the conditions of its filter. The error matches [ErrInvalid].
-func NewAggregator(query AggregateQuery) (*Aggregator, error) {
-	query.Limit = cmp.Or(query.Limit, DefaultGroups)
-	if query.Limit < 0 || query.Limit > MaxGroups {
-		return nil, Invalidf("invalid limit %d: must be at most %d groups", query.Limit, MaxGroups)
+// Validate checks the limit and the names. The rest is left to [Filter.Validate] and [AggregateQuery.Steps]. The error
+// matches [ErrInvalid].
+func (q AggregateQuery) Validate() error {
+	if q.Limit < 0 || q.Limit > MaxGroups {
+		return Invalidf("invalid limit %d: must be at most %d groups", q.Limit, MaxGroups)
 	}
-	if len(query.GroupBy) > MaxGroupFields || len(query.Sums) > maxSums || len(query.Histograms) > maxHistograms {
-		return nil, Invalidf("too many names: use at most %d fields to group by, %d sums and %d histograms",
+	if len(q.GroupBy) > MaxGroupFields || len(q.Sums) > maxSums || len(q.Histograms) > maxHistograms {
+		return Invalidf("too many names: use at most %d fields to group by, %d sums and %d histograms",
 			MaxGroupFields, maxSums, maxHistograms)
 	}
-	for _, name := range query.GroupBy {
+	for _, name := range q.GroupBy {
 		if err := checkGroupField(name); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	for _, name := range slices.Concat(query.GroupBy, query.Sums) {
+	for _, name := range slices.Concat(q.GroupBy, q.Sums) {
 		if err := checkScoreName(name); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	for _, name := range slices.Concat(slices.DeleteFunc(slices.Clone(query.Sums), IsScore), query.Histograms) {
+	for _, name := range slices.Concat(slices.DeleteFunc(slices.Clone(q.Sums), IsScore), q.Histograms) {
 		if !slices.Contains(measureNames, name) {
-			return nil, Invalidf("cannot aggregate %.100q: use %s", name, suggestName(name, measureNames, measureNames))
+			return Invalidf("cannot aggregate %.100q: use %s", name, suggestName(name, measureNames, measureNames))
 		}
 	}
+	return nil
+}
+
+// NewAggregator validates a query, except for the conditions of its filter. The error matches [ErrInvalid].
+func NewAggregator(query AggregateQuery) (*Aggregator, error) {
+	if err := query.Validate(); err != nil {
+		return nil, err
+	}
+	query.Limit = cmp.Or(query.Limit, DefaultGroups)
 	steps, err := query.Steps()
 	if err != nil {
 		return nil, err
@@ -80,7 +89,7 @@ func checkGroupField(name string) error {
 		return Invalidf("cannot group by %q: use a step, such as day or 5m", name)
 	case isColumn && !isFilterable(column):
 		return Invalidf("cannot group by the column %q: use a short one such as model, or %sNAME for an attribute",
-			name, metadataPrefix)
+			name, MetadataPrefix)
 	}
 	return nil
 }
@@ -120,7 +129,7 @@ func (a *Aggregator) EstimateBytes(rows int) int {
 		groups += 2 * a.query.Limit
 	}
 	groups = min(groups, rows)
-	buckets := min(groups*numBuckets, rows) * len(a.query.Histograms)
+	buckets := min(groups*MaxBuckets, rows) * len(a.query.Histograms)
 	return groups*(groupBytes+sumBytes*len(a.query.Sums)) + buckets*bucketBytes
 }
 
@@ -273,8 +282,7 @@ func (s *aggregateScan) count(ctx context.Context) error {
 			}
 			s.counted = append(s.counted, group)
 		}
-		group.totals.Exchanges++
-		group.totals.Weight = addSaturating(group.totals.Weight, s.weight(i))
+		group.totals.AddExchange(s.weight(i))
 	}
 	return nil
 }
@@ -290,7 +298,7 @@ func (s *aggregateScan) weight(i int) int64 {
 func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
 	if IsScore(name) {
 		return ScanIndexed(ctx, s.set, ScoresColumn, s.rows, func(i int, entry Value) {
-			if isScoreNumber(entry, name) {
+			if IsScoreNumber(entry, name) {
 				s.groups[i].totals.Sums[n].Add(weigh(entry.Int, s.weight(i)))
 			}
 		})
@@ -335,14 +343,14 @@ func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
 		previousRows[i], group.lastRow = group.lastRow, int32(i)
 	}
 
-	var counts bucketCounts
+	var builder HistogramBuilder
 	for _, group := range s.counted {
 		for i := group.lastRow; i != noRow; i = previousRows[i] {
 			if s.numbers[i] != nullNumber {
-				counts.add(s.numbers[i], s.weight(int(i)))
+				builder.Add(s.numbers[i], s.weight(int(i)))
 			}
 		}
-		group.totals.Histograms[n] = counts.take()
+		group.totals.Histograms[n] = builder.Take()
 	}
 	return nil
 }
@@ -368,10 +376,10 @@ func fillWithNull(numbers []int64) {
 	}
 }
 
-// selectMissingTokens returns the rows that have [MissingTokens]. It overwrites s.numbers.
-func (s *aggregateScan) selectMissingTokens(ctx context.Context) (Selection, error) {
+// selectMissingTokens returns the rows that have [MissingTokens], in no particular order. It overwrites s.numbers.
+func (s *aggregateScan) selectMissingTokens(ctx context.Context) ([]int, error) {
 	rows := s.rows
-	for _, column := range tokenColumns {
+	for _, column := range TokenColumns {
 		clear(s.numbers)
 		if err := ReadNumbers(ctx, s.set, column, rows, s.numbers); err != nil {
 			return nil, err
@@ -384,12 +392,32 @@ func (s *aggregateScan) selectMissingTokens(ctx context.Context) (Selection, err
 		}
 		rows = uncounted
 	}
+	if len(rows) == 0 {
+		return nil, nil
+	}
 
-	isSet := func(Value) bool { return true }
-	matcher := Matcher{conditions: []condition{
-		{columns: []*Column{statusColumn}, predicate: func(v Value) bool { return v.Int/100 == 2 }},
-		{columns: []*Column{requestModelColumn, modelColumn}, predicate: isSet},
-		{columns: []*Column{requestModelColumn, finishReasonColumn}, predicate: isSet},
-	}}
-	return matcher.Select(ctx, s.set, rows)
+	answered, err := s.set.Match(ctx, statusColumn, rows, func(v Value) bool { return v.Int/100 == 2 })
+	if err != nil {
+		return nil, err
+	}
+	byRequest, err := s.selectNotNull(ctx, answered, requestModelColumn)
+	if err != nil {
+		return nil, err
+	}
+	byResponse, err := s.selectNotNull(ctx, answered.Without(byRequest), modelColumn, finishReasonColumn)
+	return slices.Concat(byRequest, byResponse), err
+}
+
+// selectNotNull narrows a selection to the rows that have a value in each of the columns.
+func (s *aggregateScan) selectNotNull(ctx context.Context, rows Selection, columns ...*Column) (Selection, error) {
+	for _, column := range columns {
+		if len(rows) == 0 {
+			break
+		}
+		var err error
+		if rows, err = s.set.Match(ctx, column, rows, func(Value) bool { return true }); err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
 }

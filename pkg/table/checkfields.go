@@ -24,7 +24,7 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	wholeTable := Filter{Scope: filter.Scope, Engine: filter.Engine}
 	var names []string
 	for _, condition := range filter.Conditions() {
-		if condition.field().IsMetadata() {
+		if condition.ParsedField().IsMetadata() {
 			names = append(names, condition.Field)
 		} else if IsScore(condition.Field) {
 			if err := checkScore(ctx, querier, wholeTable, condition.Field); err != nil {

@@ -105,8 +105,8 @@ func (c *Column) IsShort() bool {
 	return c.Class == ClassScalar || c.Class == ClassLabel
 }
 
-// isNumeric reports whether the column's values are in [Value.Int].
-func (c *Column) isNumeric() bool {
+// IsNumeric reports whether the column's values are in [Value.Int].
+func (c *Column) IsNumeric() bool {
 	return c.Type == TypeTimestamp || c.Type == TypeInt || c.Type == TypeBool
 }
 

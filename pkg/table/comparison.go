@@ -108,10 +108,15 @@ func ParameterComparison(name, value string) Comparison {
 	return splitComparison(name + "=" + value)
 }
 
-// holds reports whether the operator accepts the result of comparing a stored value with its operand. It takes NotEqual
+// HasOrder reports whether the operator is one of <, <=, > and >=.
+func (o Operator) HasOrder() bool {
+	return o != Equal && o != NotEqual
+}
+
+// holds reports whether an operator accepts the result of comparing a stored value with its operand. It takes NotEqual
 // for Equal, because that condition is negated as a whole.
-func (o Operator) holds(order int) bool {
-	switch o {
+func holds(operator Operator, order int) bool {
+	switch operator {
 	case Less:
 		return order < 0
 	case LessOrEqual:
@@ -125,8 +130,8 @@ func (o Operator) holds(order int) bool {
 	}
 }
 
-// field is [ParseField], but also knows the time.
-func (c Comparison) field() Field {
+// ParsedField is [ParseField], but also knows the time.
+func (c Comparison) ParsedField() Field {
 	if c.Field == TimeColumn.Name {
 		return Field{Columns: []*Column{TimeColumn}}
 	}
@@ -136,11 +141,10 @@ func (c Comparison) field() Field {
 // Range returns the least and the greatest [Value.Int] that the value stands for, such as 500 and 599 for status>=5xx.
 // The field must be the time, or an integer or boolean column. The error matches [ErrInvalid].
 func (c Comparison) Range() (low, high int64, err error) {
-	return parseIntRange(c.field().Columns[0], c.Value)
+	return parseIntRange(c.ParsedField().Columns[0], c.Value)
 }
 
 func (c Comparison) validate() error {
-	hasOrder := c.Operator != Equal && c.Operator != NotEqual
 	switch {
 	case c.Field == "":
 		return Invalidf("missing field in %.100q: write a condition such as duration_ms>2000", c)
@@ -148,13 +152,13 @@ func (c Comparison) validate() error {
 		return Invalidf("invalid operator %q for %s: must be =, !=, <, <=, > or >=", c.Operator, c.Field)
 	case c.Value == "":
 		return Invalidf("missing value for %s", c.Field)
-	case !hasOrder:
+	case !c.Operator.HasOrder():
 		return nil
 	case strings.ContainsAny(c.Value[:1], "<=>"):
 		return Invalidf("invalid operator in %.100q: must be =, !=, <, <=, > or >=", c)
 	case c.Field == anyIDField:
 		return Invalidf("cannot compare id with %s, because it stands for several columns: name one of them", c.Operator)
-	case c.field().IsMetadata():
+	case c.ParsedField().IsMetadata():
 		return Invalidf("cannot compare %.100q with %s, which needs a scalar column: use %s",
 			c.Field, c.Operator, suggestName(c.Field, scalarColumnNames(), scalarColumnNames()))
 	default:
@@ -162,37 +166,49 @@ func (c Comparison) validate() error {
 	}
 }
 
-func (c Comparison) compile() (condition, error) {
-	if err := c.validate(); err != nil {
-		return condition{}, err
+// validateValue checks that the field of a valid comparison can have its value.
+func (c Comparison) validateValue() error {
+	switch {
+	case IsScore(c.Field):
+		if _, isNumber := c.ScoreNumber(); c.Operator.HasOrder() && !isNumber {
+			return Invalidf("invalid value %.100q for %s: %s needs a number, as in 0.5", c.Value, c.Field, c.Operator)
+		}
+		return checkScoreName(c.Field)
+	case c.Operator == NotEqual && c.Value == AnyValue:
+		return nil
+	case c.ParsedField().Columns[0].IsNumeric():
+		_, _, err := c.Range()
+		return err
+	default:
+		return nil
 	}
+}
 
-	field := c.field()
-	predicate := func(v Value) bool {
-		return v.Key == field.MetadataKey && c.Operator.holds(strings.Compare(v.Text, c.Value))
-	}
-	if IsScore(c.Field) {
-		var err error
-		if predicate, err = c.scorePredicate(); err != nil {
-			return condition{}, err
-		}
-	} else if c.Operator == NotEqual && c.Value == AnyValue {
+// comparisonCondition compiles a comparison of a valid filter.
+func comparisonCondition(c Comparison) condition {
+	field := c.ParsedField()
+	var predicate func(Value) bool
+	switch {
+	case IsScore(c.Field):
+		predicate = scorePredicate(c)
+	case c.Operator == NotEqual && c.Value == AnyValue:
 		predicate = func(v Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
-	} else if field.Columns[0].isNumeric() {
-		low, high, err := c.Range()
-		if err != nil {
-			return condition{}, err
-		}
+	case field.Columns[0].IsNumeric():
+		low, high, _ := c.Range() // The filter is valid.
 		predicate = func(v Value) bool {
 			nearest := min(max(v.Int, low), high)
-			return c.Operator.holds(cmp.Compare(v.Int, nearest))
+			return holds(c.Operator, cmp.Compare(v.Int, nearest))
+		}
+	default:
+		predicate = func(v Value) bool {
+			return v.Key == field.MetadataKey && holds(c.Operator, strings.Compare(v.Text, c.Value))
 		}
 	}
 	compiled := condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == NotEqual}
 	if c.Operator == Equal && slices.Contains(IDColumns, field.Columns[0]) {
 		compiled.lookup = new(NewIDLookup(c.Value))
 	}
-	return compiled, nil
+	return compiled
 }
 
 // addComparison adds a comparison that a user wrote. A comparison of the time narrows Since and Until if it can,
@@ -255,7 +271,7 @@ func parsePeriod(text string, now time.Time) (start, end time.Time, err error) {
 	return start, start.Add(time.Microsecond), nil
 }
 
-// parseTimeRange accepts only RFC 3339, because [Compile] has neither a clock nor a time zone.
+// parseTimeRange accepts only RFC 3339, because [Filter.Validate] has neither a clock nor a time zone.
 func parseTimeRange(text string) (low, high int64, err error) {
 	for part := range strings.SplitSeq(text, "/") {
 		if _, err := time.Parse(time.RFC3339, part); err != nil {

@@ -52,7 +52,7 @@ type EraseProgress struct {
 	Total int `json:"total"`
 }
 
-// Validate checks what [Compile] does not. The error matches [ErrInvalid].
+// Validate checks what [Filter.Validate] does not. The error matches [ErrInvalid].
 func (r EraseRequest) Validate() error {
 	if r.Filter.Search != "" {
 		return Invalidf("refusing to erase by words in any order: give one phrase as %s instead of %s",

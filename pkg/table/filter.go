@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // Filter selects exchanges. All its conditions must hold, so the zero value selects everything. [Compile] prepares it
@@ -107,10 +109,29 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 		}
 	}
 
-	if _, err := Compile(filter); err != nil {
+	if err := filter.Validate(); err != nil {
 		return Filter{}, err
 	}
 	return filter, nil
+}
+
+// Validate returns an error that names the first invalid condition and the remedy, and matches [ErrInvalid].
+func (f Filter) Validate() error {
+	for i, comparison := range f.Conditions() {
+		if isFromWhere := i < len(f.Where); comparison.Operator == Equal && !isFromWhere {
+			return Invalidf("invalid comparison %.100q: an equality belongs in Where", comparison)
+		}
+		if err := comparison.validate(); err != nil {
+			return err
+		}
+		if err := comparison.validateValue(); err != nil {
+			return err
+		}
+	}
+	if err := search.Validate(f.Search, f.Text); err != nil {
+		return Invalidf("%w", err)
+	}
+	return nil
 }
 
 // Values returns the filter as URL parameters, without its scope and IDs.
@@ -201,8 +222,8 @@ type Field struct {
 
 const (
 	anyIDField = "id"
-	// metadataPrefix selects a metadata attribute that has the name of a column or of a URL parameter.
-	metadataPrefix = "metadata."
+	// MetadataPrefix selects a metadata attribute that has the name of a column or of a URL parameter.
+	MetadataPrefix = "metadata."
 )
 
 // IDColumns are the columns that the field "id" stands for. Blocks index them, so a change needs a new index version.
@@ -222,7 +243,7 @@ func ParseField(name string) Field {
 	if column, exists := LookupColumn(name); exists && isFilterable(column) {
 		return Field{Columns: []*Column{column}}
 	}
-	return Field{Columns: []*Column{MetadataColumn}, MetadataKey: strings.TrimPrefix(name, metadataPrefix)}
+	return Field{Columns: []*Column{MetadataColumn}, MetadataKey: strings.TrimPrefix(name, MetadataPrefix)}
 }
 
 // IsMetadata reports whether the field is a metadata attribute.
@@ -247,9 +268,9 @@ func MetadataField(attribute string) string {
 	_, isColumn := LookupColumn(attribute)
 	isTaken := isColumn || attribute == anyIDField || !isFieldParameter(attribute) || IsScore(attribute)
 	// The web UI and the API begin their own URL parameters with an underscore.
-	hasReservedPrefix := strings.HasPrefix(attribute, metadataPrefix) || strings.HasPrefix(attribute, "_")
+	hasReservedPrefix := strings.HasPrefix(attribute, MetadataPrefix) || strings.HasPrefix(attribute, "_")
 	if isTaken || hasReservedPrefix {
-		return metadataPrefix + attribute
+		return MetadataPrefix + attribute
 	}
 	return attribute
 }

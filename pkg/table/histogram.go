@@ -14,7 +14,8 @@ const (
 	// bucketBits is the number of leading binary digits that the values of a bucket have in common.
 	bucketBits      = 6
 	bucketsPerPower = 1 << (bucketBits - 1)
-	numBuckets      = (65 - bucketBits) * bucketsPerPower
+	// MaxBuckets bounds the length of a [Histogram].
+	MaxBuckets = (65 - bucketBits) * bucketsPerPower
 )
 
 // Histogram counts integers in fixed logarithmic buckets, and lists those that are not empty in ascending order. Each
@@ -50,34 +51,34 @@ func (h Histogram) Quantile(q float64) int64 {
 	return 0
 }
 
-// bucketCounts builds a [Histogram] without searching or moving its buckets.
-type bucketCounts struct {
+// HistogramBuilder builds a [Histogram] without searching or moving its buckets. The zero value is empty.
+type HistogramBuilder struct {
 	// counts has an element for each bucket, and isUsed a bit.
-	counts [numBuckets]int64
-	isUsed [(numBuckets + 63) / 64]uint64
+	counts [MaxBuckets]int64
+	isUsed [(MaxBuckets + 63) / 64]uint64
 }
 
-// add counts a value that is not negative.
-func (c *bucketCounts) add(value, count int64) {
+// Add counts a value that is not negative.
+func (b *HistogramBuilder) Add(value, count int64) {
 	shift := max(bits.Len64(uint64(value))-bucketBits, 0)
 	index := uint(shift*bucketsPerPower) + uint(value>>shift)
-	c.counts[index] = addSaturating(c.counts[index], count)
-	c.isUsed[index/64] |= 1 << (index % 64)
+	b.counts[index] = addSaturating(b.counts[index], count)
+	b.isUsed[index/64] |= 1 << (index % 64)
 }
 
-// take returns the histogram, and leaves c empty.
-func (c *bucketCounts) take() Histogram {
+// Take returns the histogram, and leaves b empty.
+func (b *HistogramBuilder) Take() Histogram {
 	length := 0
-	for _, word := range c.isUsed {
+	for _, word := range b.isUsed {
 		length += bits.OnesCount64(word)
 	}
 	histogram := slices.Grow(Histogram(nil), length)
-	for i := range c.isUsed {
-		for word := &c.isUsed[i]; *word != 0; *word &= *word - 1 {
+	for i := range b.isUsed {
+		for word := &b.isUsed[i]; *word != 0; *word &= *word - 1 {
 			index := 64*i + bits.TrailingZeros64(*word)
 			shift := max(index/bucketsPerPower-1, 0)
-			histogram = append(histogram, Bucket{Min: int64(index-shift*bucketsPerPower) << shift, Count: c.counts[index]})
-			c.counts[index] = 0
+			histogram = append(histogram, Bucket{Min: int64(index-shift*bucketsPerPower) << shift, Count: b.counts[index]})
+			b.counts[index] = 0
 		}
 	}
 	return histogram

@@ -7,7 +7,6 @@ package table
 
 import (
 	"context"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -38,6 +37,10 @@ type condition struct {
 
 // Compile validates a filter. The error matches [ErrInvalid].
 func Compile(filter Filter) (*Matcher, error) {
+	if err := filter.Validate(); err != nil {
+		return nil, err
+	}
+
 	m := &Matcher{filter: filter}
 	if filter.Scope != nil {
 		m.conditions = append(m.conditions, scopeCondition(filter.Scope))
@@ -45,22 +48,8 @@ func Compile(filter Filter) (*Matcher, error) {
 	if filter.IDs != nil {
 		m.conditions = append(m.conditions, idsCondition(filter.IDs))
 	}
-	for _, name := range slices.Sorted(maps.Keys(filter.Where)) {
-		equality, err := Comparison{Field: name, Operator: Equal, Value: filter.Where[name]}.compile()
-		if err != nil {
-			return nil, err
-		}
-		m.conditions = append(m.conditions, equality)
-	}
-	for _, comparison := range filter.Comparisons {
-		if comparison.Operator == Equal {
-			return nil, Invalidf("invalid comparison %.100q: an equality belongs in Where", comparison)
-		}
-		compiled, err := comparison.compile()
-		if err != nil {
-			return nil, err
-		}
-		m.conditions = append(m.conditions, compiled)
+	for _, comparison := range filter.Conditions() {
+		m.conditions = append(m.conditions, comparisonCondition(comparison))
 	}
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))

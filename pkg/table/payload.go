@@ -207,9 +207,9 @@ func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
 	x.addSearchLines(append(lines, search.Supplement(body.Data, readable)...))
 }
 
-// maxSearchTextBytes bounds what one event adds to SearchText, which a crafted body could make five times as large as
+// MaxSearchTextBytes bounds what one event adds to SearchText, which a crafted body could make five times as large as
 // itself. What is cut off makes the row opaque: see [Matcher.CountOpaqueBodies].
-const maxSearchTextBytes = MaxEventBytes
+const MaxSearchTextBytes = MaxEventBytes
 
 func (x *Exchange) addSearchLines(lines []string) {
 	if x.SearchText != "" {
@@ -218,9 +218,9 @@ func (x *Exchange) addSearchLines(lines []string) {
 	size := -len("\n")
 	for i := range lines {
 		lines[i] = strings.ToValidUTF8(lines[i], "")
-		if size += len("\n") + len(lines[i]); size > maxSearchTextBytes {
+		if size += len("\n") + len(lines[i]); size > MaxSearchTextBytes {
 			// The text must not end below the limit, by which it is recognized.
-			lines[i] = strutil.Clip(lines[i], len(lines[i])-(size-maxSearchTextBytes)+utf8.UTFMax)
+			lines[i] = strutil.Clip(lines[i], len(lines[i])-(size-MaxSearchTextBytes)+utf8.UTFMax)
 			lines = lines[:i+1]
 			break
 		}

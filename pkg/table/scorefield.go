@@ -118,21 +118,21 @@ func VisitScores(scores []Score, visit func(Value)) {
 	}
 }
 
-// isScoreNumber reports whether an entry of [ScoresColumn] is the number of the field score.NAME.
-func isScoreNumber(entry Value, field string) bool {
+// IsScoreNumber reports whether an entry of [ScoresColumn] is the number of the field score.NAME.
+func IsScoreNumber(entry Value, field string) bool {
 	return entry.Text == "" && entry.Key == field[len(ScorePrefix):]
 }
 
-// scorePredicate compiles a comparison of a score. Like a stored value, its number is rounded to six decimals.
-func (c Comparison) scorePredicate() (func(Value) bool, error) {
-	name := c.field().MetadataKey
+// ScoreNumber returns the value of a comparison of a score in units of [ScoreScale], or false if it is no number. Like
+// a stored value, it is rounded to six decimals.
+func (c Comparison) ScoreNumber() (float64, bool) {
 	number, err := strconv.ParseFloat(c.Value, 64)
-	isNumber := err == nil && !math.IsNaN(number)
-	hasOrder := c.Operator != Equal && c.Operator != NotEqual
-	if hasOrder && !isNumber {
-		return nil, Invalidf("invalid value %.100q for %s: %s needs a number, as in 0.5", c.Value, c.Field, c.Operator)
-	}
-	number = math.Round(number * ScoreScale)
+	return math.Round(number * ScoreScale), err == nil && !math.IsNaN(number)
+}
+
+func scorePredicate(c Comparison) func(Value) bool {
+	name := c.ParsedField().MetadataKey
+	number, isNumber := c.ScoreNumber()
 	return func(v Value) bool {
 		switch {
 		case v.Key != name:
@@ -140,11 +140,11 @@ func (c Comparison) scorePredicate() (func(Value) bool, error) {
 		case c.Value == AnyValue:
 			return true
 		case v.Text != "":
-			return !hasOrder && v.Text == c.Value
+			return !c.Operator.HasOrder() && v.Text == c.Value
 		default:
-			return isNumber && c.Operator.holds(cmp.Compare(float64(v.Int), number))
+			return isNumber && holds(c.Operator, cmp.Compare(float64(v.Int), number))
 		}
-	}, checkScoreName(c.Field)
+	}
 }
 
 // ScoreConditions returns the conditions on scores, with Where written as comparisons.

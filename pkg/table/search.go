@@ -91,7 +91,7 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet, rows Select
 	isOpaque := func(v Value) bool {
 		return slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(v.Text) })
 	}
-	isCutOff := func(v Value) bool { return len(v.Text) >= maxSearchTextBytes }
+	isCutOff := func(v Value) bool { return len(v.Text) >= MaxSearchTextBytes }
 	cutOff, err := set.Match(ctx, MustColumn("search_text"), rows, isCutOff)
 	if err != nil {
 		return 0, err

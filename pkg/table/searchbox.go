@@ -68,7 +68,7 @@ func cutCondition(text string) (condition Comparison, rest string, isFound bool)
 	isBlank := strings.TrimSpace(condition.Value) == ""
 	switch {
 	case name == SearchParameter || isBlank && condition.Operator == Equal:
-	case !condition.field().IsMetadata():
+	case !condition.ParsedField().IsMetadata():
 		isFound = true
 	case isBlank || operator != string(condition.Operator) || strings.IndexAny(bare, "<=>") == 0:
 	case condition.Operator == Equal || condition.Operator == NotEqual:

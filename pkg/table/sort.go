@@ -18,7 +18,8 @@ import (
 // if both are.
 const TotalTokens = "total_tokens"
 
-var tokenColumns = []*Column{MustColumn("input_tokens"), MustColumn("output_tokens")}
+// TokenColumns are the parts of [TotalTokens]. The list must not be modified.
+var TokenColumns = []*Column{MustColumn("input_tokens"), MustColumn("output_tokens")}
 
 // Sort is the order of a [Query]. NULL comes last in both directions. The zero value orders by [Key] alone.
 type Sort struct {
@@ -82,7 +83,7 @@ func scalarColumnNames() []string {
 // Columns returns the columns whose values [Sort.Add] needs. The result must not be modified.
 func (s Sort) Columns() []*Column {
 	if s.By == TotalTokens {
-		return tokenColumns
+		return TokenColumns
 	}
 	if IsScore(s.By) {
 		return []*Column{ScoresColumn}
@@ -113,7 +114,7 @@ func (s Sort) Position(x *Exchange) Position {
 
 // Add takes the value of one of [Sort.Columns] into a position, and copies its text.
 func (s Sort) Add(p *Position, value Value) {
-	if IsScore(s.By) && !isScoreNumber(value, s.By) {
+	if IsScore(s.By) && !IsScoreNumber(value, s.By) {
 		return
 	}
 	if p.HasValue {
@@ -180,5 +181,5 @@ func (s Sort) ParsePosition(text string) (Position, error) {
 }
 
 func (s Sort) isNumeric() bool {
-	return IsScore(s.By) || slices.ContainsFunc(s.Columns(), (*Column).isNumeric)
+	return IsScore(s.By) || slices.ContainsFunc(s.Columns(), (*Column).IsNumeric)
 }

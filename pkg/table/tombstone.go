@@ -18,7 +18,7 @@ import (
 const TombstoneLifetime = 14 * 24 * time.Hour
 
 // identityFields are the fields that name a user or a session. Each is spelled as by [Field.canonicalName].
-var identityFields = []string{"user_id", "session_id", metadataPrefix + "userid", metadataPrefix + "sessionid"}
+var identityFields = []string{"user_id", "session_id", MetadataPrefix + "userid", MetadataPrefix + "sessionid"}
 
 // Tombstone recognizes the exchanges that an erasure by user or session would have deleted, had they arrived in time.
 // It has the names of the filter's fields, but only keyed hashes of their values.
@@ -66,7 +66,7 @@ func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
 			continue
 		}
 		if column := ParseField(name).Columns[0]; column.Type == TypeInt || column.Type == TypeBool {
-			low, high, _ := parseIntRange(column, wanted) // Compile has checked it.
+			low, high, _ := Comparison{Field: name, Value: wanted}.Range() // Compile has checked it.
 			wanted = formatRange(low, high)
 		}
 		t.Conditions[name] = t.conditionHash(key, name, wanted)
@@ -133,7 +133,7 @@ func (s *TombstoneSet) Matches(x *Exchange) bool {
 // canonicalName is the same for all spellings of a metadata attribute. It does not apply to the field id.
 func (f Field) canonicalName() string {
 	if f.IsMetadata() {
-		return metadataPrefix + f.MetadataKey
+		return MetadataPrefix + f.MetadataKey
 	}
 	return f.Columns[0].Name
 }

@@ -36,9 +36,16 @@ const (
 // A prefilter skips to the places where the phrase can begin, and an automaton decides there.
 type phrase []*phraseAutomaton
 
-func newPhrase(text string) (phrase, error) {
+func checkPhraseLength(text string) error {
 	if utf8.RuneCountInString(text) > maxPhraseLength {
-		return nil, fmt.Errorf("text is too long: must have at most %d characters", maxPhraseLength)
+		return fmt.Errorf("text is too long: must have at most %d characters", maxPhraseLength)
+	}
+	return nil
+}
+
+func newPhrase(text string) (phrase, error) {
+	if err := checkPhraseLength(text); err != nil {
+		return nil, err
 	}
 	forms := []string{expand(text), expand(norm.NFC.String(text)), expand(norm.NFD.String(text))}
 	slices.Sort(forms)

@@ -52,6 +52,14 @@ func Parse(words, phrase string) (Terms, error) {
 	return terms, nil
 }
 
+// Validate returns the error that [Parse] would, without the work of compiling the terms.
+func Validate(words, phrase string) error {
+	if _, err := splitTerms(words); err != nil {
+		return err
+	}
+	return checkPhraseLength(phrase)
+}
+
 func splitTerms(search string) ([]string, error) {
 	if utf8.RuneCountInString(search) > maxPhraseLength {
 		return nil, fmt.Errorf("search is too long: must have at most %d characters", maxPhraseLength)
