@@ -10,6 +10,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 )
 
 const (
@@ -51,6 +52,65 @@ type AggregateQuery struct {
 	// IsDryRun asks only for [Aggregation.Engine].
 	IsDryRun bool
 }
+
+const maxSums, maxHistograms = 16, 4
+
+// Validate checks the limit and the names. The rest is left to [Filter.Validate] and [AggregateQuery.Steps]. The error
+// matches [ErrInvalid].
+func (q AggregateQuery) Validate() error {
+	if q.Limit < 0 || q.Limit > MaxGroups {
+		return Invalidf("invalid limit %d: must be at most %d groups", q.Limit, MaxGroups)
+	}
+	if len(q.GroupBy) > MaxGroupFields || len(q.Sums) > maxSums || len(q.Histograms) > maxHistograms {
+		return Invalidf("too many names: use at most %d fields to group by, %d sums and %d histograms",
+			MaxGroupFields, maxSums, maxHistograms)
+	}
+	for _, name := range q.GroupBy {
+		if err := checkGroupField(name); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Concat(q.GroupBy, q.Sums) {
+		if err := checkScoreName(name); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Concat(slices.DeleteFunc(slices.Clone(q.Sums), IsScore), q.Histograms) {
+		if !slices.Contains(measureNames, name) {
+			return Invalidf("cannot aggregate %.100q: use %s", name, suggestName(name, measureNames, measureNames))
+		}
+	}
+	return nil
+}
+
+// checkGroupField refuses the names that would otherwise be taken for an attribute, and give one group without a value.
+func checkGroupField(name string) error {
+	column, isColumn := LookupColumn(name)
+	switch {
+	case name == "" || name != strings.TrimSpace(name) || strings.Contains(name, ","):
+		return Invalidf("cannot group by %.100q: name one column or attribute, without spaces around it", name)
+	case name == anyIDField:
+		return Invalidf("cannot group by %q, which stands for several columns: name one, such as trace_id", name)
+	case column == TimeColumn:
+		return Invalidf("cannot group by %q: use a step, such as day or 5m", name)
+	case isColumn && !isFilterable(column):
+		return Invalidf("cannot group by the column %q: use a short one such as model, or %sNAME for an attribute",
+			name, MetadataPrefix)
+	}
+	return nil
+}
+
+// measureNames are the names that can have a sum or a histogram.
+var measureNames = func() []string {
+	names := []string{MissingTokens}
+	for _, column := range Columns {
+		if column.Type == TypeInt || column.Type == TypeBool {
+			names = append(names, column.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}()
 
 // Aggregation is the result of [Querier.Aggregate]. It depends only on the rows, and not on how they are stored.
 type Aggregation struct {

@@ -85,6 +85,23 @@ var (
 	ParentConversationIDColumn = MustColumn("parent_conversation_id")
 )
 
+// SearchedColumns are all string columns. Bodies come last: they have most of the bytes, and what a person would
+// search for is often in a shorter column too. The list must not be modified.
+var SearchedColumns = func() []*Column {
+	var columns []*Column
+	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
+		for _, column := range Columns {
+			hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
+			// The table makes these up, so a word such as "ada" would occur in them by chance.
+			isGenerated := column == ConversationIDColumn || column == ParentConversationIDColumn
+			if hasStrings && !isGenerated && column.Class == class {
+				columns = append(columns, column)
+			}
+		}
+	}
+	return columns
+}()
+
 // LookupColumn returns the column with the given name.
 func LookupColumn(name string) (*Column, bool) {
 	column, exists := columnsByName[name]

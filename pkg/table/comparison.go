@@ -6,10 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"cmp"
 	"context"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -113,23 +113,6 @@ func (o Operator) HasOrder() bool {
 	return o != Equal && o != NotEqual
 }
 
-// holds reports whether an operator accepts the result of comparing a stored value with its operand. It takes NotEqual
-// for Equal, because that condition is negated as a whole.
-func holds(operator Operator, order int) bool {
-	switch operator {
-	case Less:
-		return order < 0
-	case LessOrEqual:
-		return order <= 0
-	case Greater:
-		return order > 0
-	case GreaterOrEqual:
-		return order >= 0
-	default:
-		return order == 0
-	}
-}
-
 // ParsedField is [ParseField], but also knows the time.
 func (c Comparison) ParsedField() Field {
 	if c.Field == TimeColumn.Name {
@@ -142,6 +125,42 @@ func (c Comparison) ParsedField() Field {
 // The field must be the time, or an integer or boolean column. The error matches [ErrInvalid].
 func (c Comparison) Range() (low, high int64, err error) {
 	return parseIntRange(c.ParsedField().Columns[0], c.Value)
+}
+
+// parseIntRange returns the inclusive range of stored integers that a filter's value stands for.
+func parseIntRange(column *Column, wanted string) (low, high int64, err error) {
+	if column.Type == TypeBool {
+		if wanted != "true" && wanted != "false" {
+			return 0, 0, Invalidf("invalid value %q for %s: must be true or false", wanted, column.Name)
+		}
+		value := boolValue(wanted == "true")
+		return value.Int, value.Int, nil
+	}
+	if column.Type == TypeTimestamp {
+		return parseTimeRange(wanted)
+	}
+	if column.Name == "status" {
+		return parseStatusRange(wanted)
+	}
+
+	number, err := strconv.ParseInt(wanted, 10, 64)
+	if err != nil {
+		return 0, 0, Invalidf("invalid value %q for %s: must be an integer", wanted, column.Name)
+	}
+	return number, number, nil
+}
+
+func parseStatusRange(wanted string) (low, high int64, err error) {
+	digits, isClass := strings.CutSuffix(wanted, "xx")
+	low, err = strconv.ParseInt(digits, 10, 64)
+	high = low
+	if isClass {
+		low, high = 100*low, 100*low+99
+	}
+	if err != nil || len(wanted) != 3 || low < 100 || high > 599 {
+		return 0, 0, Invalidf("invalid status %q: must be a code such as 503 or a class such as 5xx", wanted)
+	}
+	return low, high, nil
 }
 
 func (c Comparison) validate() error {
@@ -182,33 +201,6 @@ func (c Comparison) validateValue() error {
 	default:
 		return nil
 	}
-}
-
-// comparisonCondition compiles a comparison of a valid filter.
-func comparisonCondition(c Comparison) condition {
-	field := c.ParsedField()
-	var predicate func(Value) bool
-	switch {
-	case IsScore(c.Field):
-		predicate = scorePredicate(c)
-	case c.Operator == NotEqual && c.Value == AnyValue:
-		predicate = func(v Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
-	case field.Columns[0].IsNumeric():
-		low, high, _ := c.Range() // The filter is valid.
-		predicate = func(v Value) bool {
-			nearest := min(max(v.Int, low), high)
-			return holds(c.Operator, cmp.Compare(v.Int, nearest))
-		}
-	default:
-		predicate = func(v Value) bool {
-			return v.Key == field.MetadataKey && holds(c.Operator, strings.Compare(v.Text, c.Value))
-		}
-	}
-	compiled := condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == NotEqual}
-	if c.Operator == Equal && slices.Contains(IDColumns, field.Columns[0]) {
-		compiled.lookup = new(NewIDLookup(c.Value))
-	}
-	return compiled
 }
 
 // addComparison adds a comparison that a user wrote. A comparison of the time narrows Since and Until if it can,

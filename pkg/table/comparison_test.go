@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var comparisonNow = time.Date(2026, 12, 22, 12, 0, 0, 0, time.FixedZone("JST", 9*60*60))
@@ -87,7 +88,7 @@ func TestComparisons(t *testing.T) {
 			t.Errorf("%s changes in a URL: %v\n%s", query, err, diff)
 		}
 
-		matcher, err := table.Compile(filter)
+		matcher, err := rowfilter.Compile(filter)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +138,7 @@ func TestErasureByComparison(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		matcher, err := table.Compile(filter)
+		matcher, err := rowfilter.Compile(filter)
 		if err != nil {
 			t.Fatal(err)
 		}

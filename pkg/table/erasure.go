@@ -92,9 +92,9 @@ type Erasure struct {
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
-	// [Matcher.CountOpaqueBodies]. Servers that share a catalog each count the bodies in it.
+	// rowfilter.Matcher.CountOpaqueBodies. Servers that share a catalog each count the bodies in it.
 	OpaqueBodies int `json:"opaque_bodies,omitempty"`
-	// CoversLateEvents is true if matching events from before the erasure are dropped for [TombstoneLifetime].
+	// CoversLateEvents is true if matching events from before the erasure are dropped for rowfilter.TombstoneLifetime.
 	CoversLateEvents bool `json:"covers_late_events,omitempty"`
 	// KnowsAttributes is true if the filter has metadata attributes, and this or earlier erasures have deleted exchanges
 	// by each. Their names are then not misspelled, even if no exchange has them any more.

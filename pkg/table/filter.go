@@ -16,8 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-// Filter selects exchanges. All its conditions must hold, so the zero value selects everything. [Compile] prepares it
-// for use.
+// Filter selects exchanges. All its conditions must hold, so the zero value selects everything. rowfilter.Compile
+// prepares it for use.
 type Filter struct {
 	// Where maps the name of a [Field] to the value that it must have. A status can also be a class, such as 5xx.
 	Where map[string]string

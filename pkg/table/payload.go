@@ -208,7 +208,7 @@ func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
 }
 
 // MaxSearchTextBytes bounds what one event adds to SearchText, which a crafted body could make five times as large as
-// itself. What is cut off makes the row opaque: see [Matcher.CountOpaqueBodies].
+// itself. What is cut off makes the row opaque: see rowfilter.Matcher.CountOpaqueBodies.
 const MaxSearchTextBytes = MaxEventBytes
 
 func (x *Exchange) addSearchLines(lines []string) {

@@ -33,7 +33,7 @@ type RowSet interface {
 	Read(ctx context.Context, rows Selection, projection Projection) ([]*Exchange, error)
 }
 
-// IndexedRowSet is a [RowSet] with an index, which [Matcher.Select] uses to read fewer rows.
+// IndexedRowSet is a [RowSet] with an index, which rowfilter.Matcher.Select uses to read fewer rows.
 type IndexedRowSet interface {
 	RowSet
 	// Candidates narrows a selection to the rows that the index cannot rule out.
@@ -86,6 +86,20 @@ func AllRows(set RowSet) Selection {
 		rows[i] = i
 	}
 	return rows
+}
+
+// Without returns the rows that are not in other.
+func (s Selection) Without(other Selection) Selection {
+	remaining := make(Selection, 0, max(len(s)-len(other), 0))
+	for _, row := range s {
+		for len(other) > 0 && other[0] < row {
+			other = other[1:]
+		}
+		if len(other) == 0 || other[0] != row {
+			remaining = append(remaining, row)
+		}
+	}
+	return remaining
 }
 
 // Projection says which columns a query returns. The others are NULL.

@@ -18,6 +18,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
 
 // callAll calls every method of a Querier, and returns the results as text, and the errors.
@@ -94,7 +96,7 @@ func TestScopedIsLikeATableWithoutTheOtherTeams(t *testing.T) {
 
 func TestScopedHidesFileNames(t *testing.T) {
 	failing := func(snapshot query.Snapshot, err error) table.Querier {
-		source := func(context.Context, *table.Matcher) (query.Snapshot, error) { return snapshot, err }
+		source := func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) { return snapshot, err }
 		return table.Scoped(query.NewEngine(querytest.SourceFunc(source)), table.Scope{Teams: []string{"a"}})
 	}
 
@@ -121,5 +123,19 @@ func TestScopedHidesFileNames(t *testing.T) {
 		if !strings.Contains(result, "invalid status") {
 			t.Errorf("%s with an invalid filter: got %s", method, result)
 		}
+	}
+}
+
+func TestScopedConformance(t *testing.T) {
+	for name, scope := range map[string]table.Scope{
+		"namespaces": {Teams: storetest.Namespaces[:2]},
+		"attribute":  {TeamBy: storetest.TeamAttribute, Teams: storetest.Teams[:1]},
+	} {
+		t.Run(name, func(t *testing.T) {
+			open := func(_ *testing.T, data storetest.Dataset) table.Querier {
+				return table.Scoped(querytest.NewEngine(data), scope)
+			}
+			storetest.Run(t, storetest.Backend{Open: open, View: &scope})
+		})
 	}
 }

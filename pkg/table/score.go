@@ -7,6 +7,7 @@ package table
 
 import (
 	"context"
+	"iter"
 	"math"
 	"regexp"
 	"slices"
@@ -100,6 +101,12 @@ func (s Score) CheckTime(now time.Time) error {
 	return nil
 }
 
+// IsComplete reports whether a stored score counts. It is less strict than Validate, because redaction can make a label
+// or an explanation longer.
+func (s *Score) IsComplete() bool {
+	return s.Name != "" && (s.Value != nil || s.Label != "")
+}
+
 func isScoreText(text string) bool {
 	return len(text) <= MaxScoreTextBytes && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
@@ -157,4 +164,19 @@ const (
 type Scorer interface {
 	// AddScores returns the state of each score once all are durable. After an error the sender may repeat the request.
 	AddScores(ctx context.Context, request ScoreRequest) ([]ScoreState, error)
+}
+
+// MaxScoreTargetBytes bounds the sum of [Exchange.SizeBytes] of the targets that are passed at once, without the last.
+const MaxScoreTargetBytes = 16 << 20
+
+// ScoreEraser is the part that one server has in scoring.Erase.
+type ScoreEraser interface {
+	// FindScores returns a scoring.Row, without the explanation, for each version of a score in the filter's period that
+	// has the filter's text. The row of a waiting score has no time. The sequence ends at once with [ErrNotFound] if the
+	// server has never had a score.
+	FindScores(ctx context.Context, filter Filter) iter.Seq2[*Exchange, error]
+	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
+	EraseScores(ctx context.Context, filter Filter, targets []*Exchange) (Erasure, error)
+	// HoldScores attaches no score until release is called. New scores wait.
+	HoldScores(ctx context.Context) (release func(), err error)
 }

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -27,8 +26,8 @@ import (
 // label.
 var ScoresColumn = &Column{Name: "scores", Type: TypeMap, Class: ClassLabel}
 
-// scoreNamesKey makes the field score.*, whose value is the sorted names of an exchange's scores, separated by commas.
-const scoreNamesKey = "*"
+// ScoreNamesKey makes the field score.*, whose value is the sorted names of an exchange's scores, separated by commas.
+const ScoreNamesKey = "*"
 
 // IsScore reports whether the name of a field, a sort or a sum has the form score.NAME.
 func IsScore(name string) bool {
@@ -38,7 +37,7 @@ func IsScore(name string) bool {
 // checkScoreName accepts every name that is not of the form score.NAME.
 func checkScoreName(field string) error {
 	name, isScore := strings.CutPrefix(field, ScorePrefix)
-	if isScore && name != scoreNamesKey && !scoreNamePattern.MatchString(name) {
+	if isScore && name != ScoreNamesKey && !scoreNamePattern.MatchString(name) {
 		return Invalidf("invalid score %.100q: write its name after the dot, as in score.helpful", field)
 	}
 	return nil
@@ -46,7 +45,7 @@ func checkScoreName(field string) error {
 
 // ScoreNames returns the sorted names of the scores of the matching exchanges, without [ScorePrefix].
 func ScoreNames(ctx context.Context, querier Querier, filter Filter) ([]string, error) {
-	const field = ScorePrefix + scoreNamesKey
+	const field = ScorePrefix + ScoreNamesKey
 
 	// With this condition, the engine reads only the partitions that have scores.
 	where := map[string]string{field: AnyValue}
@@ -64,31 +63,7 @@ func ScoreNames(ctx context.Context, querier Querier, filter Filter) ([]string, 
 	return slices.Compact(names), nil
 }
 
-// CurrentScores returns the newest version of each score of one exchange, ordered by name and ID. It reuses the slice.
-// Of two versions with the same time, the one with the greater value, and then label, counts.
-func CurrentScores(versions []Score) []Score {
-	value := func(s Score) float64 { return *cmp.Or(s.Value, new(math.Inf(-1))) }
-	slices.SortFunc(versions, func(a, b Score) int {
-		return cmp.Or(
-			cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID), b.Time.Compare(a.Time),
-			cmp.Compare(value(b), value(a)), cmp.Compare(b.Label, a.Label), cmp.Compare(b.Explanation, a.Explanation),
-		)
-	})
-	return slices.CompactFunc(versions, func(a, b Score) bool { return a.Name == b.Name && a.ID == b.ID })
-}
-
-// ScoreValues returns the value of the field score.NAME for each name among the scores of one exchange. It is the mean
-// of the values, or the newest label if no score of that name has a value.
-func ScoreValues(scores []Score) map[string]string {
-	values := make(map[string]string)
-	VisitScores(CurrentScores(slices.Clone(scores)), func(entry Value) {
-		values[entry.Key] = cmp.Or(values[entry.Key], ScoresColumn.Format(entry))
-	})
-	delete(values, scoreNamesKey)
-	return values
-}
-
-// VisitScores calls visit with the entries of [ScoresColumn] for a result of [CurrentScores].
+// VisitScores calls visit with the entries of [ScoresColumn] for a result of scoring.Current.
 func VisitScores(scores []Score, visit func(Value)) {
 	var names []string
 	for len(scores) > 0 {
@@ -114,7 +89,7 @@ func VisitScores(scores []Score, visit func(Value)) {
 		}
 	}
 	if len(names) > 0 {
-		visit(Value{Key: scoreNamesKey, Text: strings.Join(names, ",")})
+		visit(Value{Key: ScoreNamesKey, Text: strings.Join(names, ",")})
 	}
 }
 
@@ -128,23 +103,6 @@ func IsScoreNumber(entry Value, field string) bool {
 func (c Comparison) ScoreNumber() (float64, bool) {
 	number, err := strconv.ParseFloat(c.Value, 64)
 	return math.Round(number * ScoreScale), err == nil && !math.IsNaN(number)
-}
-
-func scorePredicate(c Comparison) func(Value) bool {
-	name := c.ParsedField().MetadataKey
-	number, isNumber := c.ScoreNumber()
-	return func(v Value) bool {
-		switch {
-		case v.Key != name:
-			return false
-		case c.Value == AnyValue:
-			return true
-		case v.Text != "":
-			return !c.Operator.HasOrder() && v.Text == c.Value
-		default:
-			return isNumber && holds(c.Operator, cmp.Compare(float64(v.Int), number))
-		}
-	}
 }
 
 // ScoreConditions returns the conditions on scores, with Where written as comparisons.

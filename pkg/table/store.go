@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"iter"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // Querier reads an inference table. The database and its HTTP client both implement it.
@@ -37,7 +39,7 @@ type Store interface {
 	ScoreEraser
 	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
 	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
-	// Erase permanently deletes the matching exchanges, and this server's part of what [EraseScores] deletes. The filter
+	// Erase permanently deletes the matching exchanges, and this server's part of what scoring.Erase deletes. The filter
 	// must have a condition. After an error or a crash, the same call finishes the work.
 	Erase(ctx context.Context, request EraseRequest) (Erasure, error)
 	// ServerInfo says which server this is, and how many an erasure has to reach.
@@ -86,13 +88,23 @@ type SearchQuery struct {
 }
 
 // Hit is a result of [Querier.Search]. Of the turns of a conversation that match the whole filter, the first of each
-// day in UTC is a hit, and so is each that has the words outside its resent history: see [Matcher.SelectResent]. For a
-// filter without words, every match is a hit, and has no snippets.
+// day in UTC is a hit, and so is each that has the words outside its resent history: see
+// rowfilter.Matcher.SelectResent. For a filter without words, every match is a hit, and has no snippets.
 type Hit struct {
 	Exchange *Exchange
 	Snippets []Snippet
 	// Resent counts the matching turns of the conversation between this hit and its next.
 	Resent int
+}
+
+// Snippet shows where an exchange has a word of a search.
+type Snippet struct {
+	// Place is the name of a column, or one of: tool call, tool result, system, tools, history.
+	Place string `json:"place"`
+	// Text is one line around the word, with JSON escapes decoded.
+	Text string `json:"text"`
+	// Marks are the words in Text, as [search.Terms.Find] returns them.
+	Marks []search.Range `json:"marks,omitempty"`
 }
 
 // Exchanges returns the exchanges of hits, in the form of [Querier.Select].

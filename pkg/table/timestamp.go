@@ -87,3 +87,23 @@ func (k *Key) UnmarshalText(text []byte) (err error) {
 func (k Key) Compare(other Key) int {
 	return cmp.Or(cmp.Compare(k.Time, other.Time), cmp.Compare(k.CorrelationID, other.CorrelationID))
 }
+
+// TimeRange is a period that includes both its ends.
+type TimeRange struct {
+	Min, Max Timestamp
+}
+
+// Overlaps reports whether two periods have a time in common.
+func (r TimeRange) Overlaps(other TimeRange) bool {
+	return max(r.Min, other.Min) <= min(r.Max, other.Max)
+}
+
+// Intersect returns the times that two periods have in common. If there are none, the result overlaps no period.
+func (r TimeRange) Intersect(other TimeRange) TimeRange {
+	return TimeRange{Min: max(r.Min, other.Min), Max: min(r.Max, other.Max)}
+}
+
+// Contains reports whether all of other is within r.
+func (r TimeRange) Contains(other TimeRange) bool {
+	return r.Min <= other.Min && other.Max <= r.Max
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // addScoredConversation adds two turns. A judge has scored the first, with markup in its explanation.
@@ -142,7 +143,7 @@ func TestThumbScoresOnlyItsExchange(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got = append(got, table.ScoreValues(x.Scores)["helpful"])
+		got = append(got, scoring.Values(x.Scores)["helpful"])
 	}
 	if want := []string{"0", "", ""}; !slices.Equal(got, want) {
 		t.Errorf("got the scores %q, want %q", got, want)

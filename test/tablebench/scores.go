@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 	"github.com/sidenote-dev/sidenote/test/tablebench/traffic"
 )
 
@@ -97,7 +98,7 @@ func writeScores(ctx context.Context, dir string, rows table.Rows) error {
 			ID:          x.UserID,
 			Time:        x.Time.Time().Add(time.Minute),
 		}
-		scores = append(scores, table.ScoreRow(x, score, traffic.TeamBy))
+		scores = append(scores, scoring.Row(x, score, traffic.TeamBy))
 	}
 	return writeDay(ctx, filepath.Join(dir, objstore.ScoresName), scores)
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -26,7 +27,7 @@ import (
 func (c *Client) Aggregate(
 	ctx context.Context, query table.AggregateQuery, exchanges, scores [][]string,
 ) (table.Aggregation, error) {
-	if _, err := table.NewAggregator(query); err != nil {
+	if _, err := groupby.NewAggregator(query); err != nil {
 		return table.Aggregation{}, err
 	}
 	query.Limit = cmp.Or(query.Limit, table.DefaultGroups)
@@ -41,7 +42,7 @@ func (c *Client) Aggregate(
 	err = c.run(ctx, statement, func(rows *sql.Rows) (bool, error) {
 		group, err := scanGroup(ctx, rows, query)
 		// Without GroupBy there are no values, and the cutoff must still be set.
-		if size += group.Size(); size > query.Limit {
+		if size += groupby.Size(&group); size > query.Limit {
 			cutoff = append([]string{}, group.Values...)
 		}
 		result.Groups = append(result.Groups, group)
@@ -120,7 +121,7 @@ func scanGroup(ctx context.Context, rows *sql.Rows, query table.AggregateQuery) 
 		}
 		group.Histograms = append(group.Histograms, histogram)
 	}
-	return group, membudget.Reserve(ctx, int64(group.SizeBytes()))
+	return group, membudget.Reserve(ctx, int64(groupby.SizeBytes(&group)))
 }
 
 // parseHistogram reads the result of [histogram].

@@ -32,6 +32,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
@@ -128,7 +130,7 @@ func TestConformance(t *testing.T) {
 		f := newFixture(t, slices.Concat(complete, pending), data.ScoreRows())
 		partitions := []query.Partition{querytest.NewPartition("a", complete), querytest.NewPartition("b", pending)}
 		partitions[1].IsPending = true
-		f.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+		f.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
 			return query.Snapshot{Partitions: partitions}, nil
 		}))
 		f.Scores = querytest.RowsSource(data.ScoreRows())
@@ -146,7 +148,7 @@ func newExchange(number int, team string) *table.Exchange {
 }
 
 func newScoreRow(x *table.Exchange, id string, value float64, teamBy string) *table.Exchange {
-	return table.ScoreRow(x, table.Score{Name: "helpful", ID: id, Value: &value, Time: clockChange}, teamBy)
+	return scoring.Row(x, table.Score{Name: "helpful", ID: id, Value: &value, Time: clockChange}, teamBy)
 }
 
 // Trino refuses a plain union of 150 tables.

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// filterCondition returns the condition that selects the same rows as a [table.Matcher].
+// filterCondition returns the condition that selects the same rows as a [rowfilter.Matcher].
 func filterCondition(filter table.Filter) (fragment, error) {
-	matcher, err := table.Compile(filter)
+	matcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		return fragment{}, err
 	}

@@ -11,12 +11,13 @@ import (
 	"strconv"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // scoreNamesField is the field by which [table.ScoreNames] groups.
 const scoreNamesField = table.ScorePrefix + "*"
 
-// scoreVersion is [table.ParseScoreRow]. The order of its fields is the order of the versions of a score. No field is
+// scoreVersion is [scoring.ParseRow]. The order of its fields is the order of the versions of a score. No field is
 // NULL, because Trino cannot order such rows.
 const scoreVersion = `CAST(ROW(
 	coalesce(?, ''), coalesce(?, ''), coalesce(round(try_cast(? AS DOUBLE) * ?), -infinity()), coalesce(?, ''), ?,
@@ -26,7 +27,7 @@ const scoreVersion = `CAST(ROW(
 	team ROW(attribute VARCHAR, name VARCHAR)
 ))`
 
-// currentScores is [table.CurrentScores] for the versions that have the team of their exchange.
+// currentScores is [scoring.Current] for the versions that have the team of their exchange.
 const currentScores = `map_values(transform_values(
 	multimap_from_entries(transform(
 		filter(versions, v -> v.team.name = coalesce(element_at(?, v.team.attribute), '')),
@@ -66,17 +67,17 @@ func scoredExchanges(tables tables, period table.TimeRange, readers ...fragment)
 
 // listVersions returns a query for the column versions, which has all score rows with the same keys.
 func listVersions(tables [][]string, period table.TimeRange, keys, keyNames fragment) (fragment, error) {
-	name := attribute(table.ScoreNameAttribute)
-	value := attribute(table.ScoreValueAttribute)
-	label := attribute(table.ScoreLabelAttribute)
+	name := attribute(scoring.NameAttribute)
+	value := attribute(scoring.ValueAttribute)
+	label := attribute(scoring.LabelAttribute)
 	isScoreAttribute := isAmong(build("attribute"), []string{
-		table.ScoreNameAttribute, table.ScoreValueAttribute, table.ScoreLabelAttribute,
-		table.ScoreIDAttribute, table.ScoreSourceAttribute, table.ScoreTimeAttribute,
+		scoring.NameAttribute, scoring.ValueAttribute, scoring.LabelAttribute,
+		scoring.IDAttribute, scoring.SourceAttribute, scoring.TimeAttribute,
 	})
 	team := build("element_at(map_entries(map_filter(?, (attribute, text) -> NOT ?)), 1)",
 		column(table.MetadataColumn), isScoreAttribute)
 	version := build(scoreVersion,
-		attribute(table.ScoreTimeAttribute), attribute(table.ScoreIDAttribute), value, table.ScoreScale, label, name, team)
+		attribute(scoring.TimeAttribute), attribute(scoring.IDAttribute), value, table.ScoreScale, label, name, team)
 
 	rows, err := union(tables, keys, version)
 	return build(`SELECT ?, array_agg(?) AS versions

@@ -10,6 +10,7 @@ import (
 	"math"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var maxBigint = fragment{text: fmt.Sprint(int64(math.MaxInt64))}
@@ -24,7 +25,7 @@ func (t tables) from(query table.AggregateQuery, readers ...fragment) (fragment,
 	if !query.HasScores() && len(query.Filter.ScoreConditions()) == 0 {
 		return union(t.exchanges, readers...)
 	}
-	matcher, err := table.Compile(query.Filter)
+	matcher, err := rowfilter.Compile(query.Filter)
 	if err != nil {
 		return fragment{}, err
 	}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // latency draws a duration in milliseconds.
@@ -148,11 +150,11 @@ type rowQuerier struct {
 }
 
 func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
-	aggregator, err := table.NewAggregator(query)
+	aggregator, err := groupby.NewAggregator(query)
 	if err != nil {
 		return table.Aggregation{}, err
 	}
-	matcher, err := table.Compile(query.Filter)
+	matcher, err := rowfilter.Compile(query.Filter)
 	if err != nil {
 		return table.Aggregation{}, err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // chatQuerier has exchanges oldest first.
@@ -36,7 +37,7 @@ func (q chatQuerier) Select(_ context.Context, query table.Query) iter.Seq2[*tab
 		if !query.OldestFirst {
 			slices.Reverse(exchanges)
 		}
-		matcher, err := table.Compile(query.Filter)
+		matcher, err := rowfilter.Compile(query.Filter)
 		if err != nil {
 			yield(nil, err)
 			return

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // RowOptions are the options of [Exporter.WriteRows].
@@ -145,7 +146,7 @@ func (r *rowExport) add(x *table.Exchange) error {
 // newScoreFrame returns the columns score.NAME of an exchange. A score judges all rows of a batch.
 func newScoreFrame(scores []table.Score, rowCount int) rows.Frame {
 	var frame rows.Frame
-	values := table.ScoreValues(scores)
+	values := scoring.Values(scores)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		frame.Names = append(frame.Names, table.ScorePrefix+name)
 		frame.Cells = append(frame.Cells, rows.ParseCell(values[name]))

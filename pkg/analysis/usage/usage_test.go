@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var start = time.Date(2026, 10, 23, 7, 0, 0, 0, time.UTC)
@@ -149,7 +150,7 @@ func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 			t.Fatalf("got %+v and error %v, want %d requests", report, err, len(rows))
 		}
 		for _, row := range report.Rows {
-			matcher, err := table.Compile(report.RowFilter(row))
+			matcher, err := rowfilter.Compile(report.RowFilter(row))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 const outsideCopiesNote = `Note: copies outside the table are not erased. They can be in the Broker and its
@@ -158,7 +159,7 @@ func (o *eraseOptions) countMatches(ctx context.Context, out io.Writer, targets 
 		}
 		target.matches = count.Exchanges
 		total += target.matches
-		target.scores, target.scoresWithText, err = table.CountScores(ctx, querier, target.scoreErasers(), target.filter)
+		target.scores, target.scoresWithText, err = scoring.Count(ctx, querier, target.scoreErasers(), target.filter)
 		if err != nil {
 			return 0, err
 		}

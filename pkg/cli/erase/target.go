@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // eraseTarget is one table of an erasure.
@@ -85,7 +86,7 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 			defer release()
 		}
 		request.Progress, stopProgress = progress.StartErasure()
-		erasure, err := table.EraseScores(ctx, tableclient.Merge(t.servers), t.scoreErasers(), request)
+		erasure, err := scoring.Erase(ctx, tableclient.Merge(t.servers), t.scoreErasers(), request)
 		stopProgress()
 		if err != nil {
 			return fmt.Errorf("no exchange was erased: %w", err)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // scoreList collects valid scores, of which none replaces another.
@@ -103,7 +104,7 @@ func (l *scoreList) addJSONLines(data []byte) error {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
-		score, err := table.ParseScore(line)
+		score, err := scoring.Parse(line)
 		if err == nil {
 			err = l.add(score)
 		}
@@ -154,7 +155,7 @@ func parseRecord(header, record []string) (table.Score, error) {
 		field, isUnused := fields[column]
 		if !isUnused {
 			return score, fmt.Errorf("unknown or repeated column %.100q: the header can have %s",
-				column, table.ScoreFields)
+				column, scoring.JSONFields)
 		}
 		*field = strings.TrimSpace(record[i])
 		delete(fields, column)

@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
 )
 
 // maxResponseBytes bounds a response that is not a stream. The largest is an aggregation with histograms.
@@ -87,7 +88,7 @@ func (c *Client) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 // Aggregate implements [table.Querier].
 func (c *Client) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	// An empty name, or one with a comma, would arrive as another query.
-	if _, err := table.NewAggregator(query); err != nil {
+	if _, err := groupby.NewAggregator(query); err != nil {
 		return table.Aggregation{}, err
 	}
 	req := request{path: "/aggregate", filter: query.Filter, options: encodeAggregateOptions(query)}

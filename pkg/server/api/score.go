@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 type scoresResponse struct {
@@ -30,9 +31,9 @@ func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parame
 	}
 
 	lines := bufio.NewScanner(&reservingReader{ctx: r.Context(), body: r.Body, memory: membudget.NewScope(r.Context())})
-	lines.Buffer(nil, table.MaxScoreBytes)
+	lines.Buffer(nil, scoring.MaxJSONBytes)
 	for len(request.Scores) <= table.MaxScoresPerRequest && lines.Scan() && lines.Err() == nil {
-		score, err := table.ParseScore(lines.Bytes())
+		score, err := scoring.Parse(lines.Bytes())
 		if err == nil {
 			err = score.Validate()
 		}
@@ -43,7 +44,7 @@ func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parame
 	}
 	switch err := lines.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
-		return table.Invalidf("line %d: must be shorter than %d bytes", len(request.Scores)+1, table.MaxScoreBytes)
+		return table.Invalidf("line %d: must be shorter than %d bytes", len(request.Scores)+1, scoring.MaxJSONBytes)
 	case err != nil:
 		return fmt.Errorf("read the scores: %w", err)
 	case len(request.Scores) == 0 || len(request.Scores) > table.MaxScoresPerRequest:

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 func TestInvalidScoreRequestsStoreNothing(t *testing.T) {
@@ -23,7 +24,7 @@ func TestInvalidScoreRequestsStoreNothing(t *testing.T) {
 		{"", "", "1 to 1000 scores"},
 		{"", strings.Repeat(line, table.MaxScoresPerRequest+1), "1 to 1000 scores"},
 		{"", line + `{"exchange":"c-1","name":"helpful","value":1}`, "line 2: invalid id"},
-		{"", line + strings.Repeat(" ", table.MaxScoreBytes), "line 2: must be shorter"},
+		{"", line + strings.Repeat(" ", scoring.MaxJSONBytes), "line 2: must be shorter"},
 		{"since=24h", line, "must consist of NAME=VALUE"},
 	} {
 		store := new(fakeStore)

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -51,7 +52,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	if err != nil {
 		return err
 	}
-	matcher, err := table.Compile(query.Filter)
+	matcher, err := rowfilter.Compile(query.Filter)
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 		return table.Invalidf("cannot follow exchanges by %.100s, because they complete before they are scored: "+
 			"search for them instead", conditions[0].Field)
 	}
-	search, err := table.NewSearch(query.Filter)
+	search, err := rowfilter.NewSearch(query.Filter)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 	return nil
 }
 
-func newTailHit(x *table.Exchange, search *table.Search, projection table.Projection) table.Hit {
+func newTailHit(x *table.Exchange, search *rowfilter.Search, projection table.Projection) table.Hit {
 	hit := table.Hit{Exchange: projection.Apply(x)}
 	if search != nil {
 		snippets, _ := search.Snippets(x)

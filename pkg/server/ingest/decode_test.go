@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 func TestNamesInEncodedBodiesAreFound(t *testing.T) {
@@ -57,7 +58,7 @@ func TestNamesInEncodedBodiesAreFound(t *testing.T) {
 
 func isFound(t *testing.T, x *table.Exchange, phrase string) bool {
 	t.Helper()
-	matcher, err := table.Compile(table.Filter{Text: phrase})
+	matcher, err := rowfilter.Compile(table.Filter{Text: phrase})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // storeScore passes the score in an event to the Scorer. The error matches [table.ErrInvalid] if the score is malformed.
@@ -23,7 +24,7 @@ func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudeven
 	if err != nil {
 		return err
 	}
-	score, err := table.ParseScore(event.Data())
+	score, err := scoring.Parse(event.Data())
 	if err != nil {
 		return err
 	}

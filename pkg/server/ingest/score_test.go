@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 const thumbsDown = `{"exchange":"r-1","name":"helpful","value":0}`
@@ -107,14 +108,14 @@ func TestMalformedScoresNameTheField(t *testing.T) {
 		thumbsDown + thumbsDown:       "must be one JSON object",
 		`{"name":"a","value":1}`:      "invalid exchange: give",
 		`{"exchange":"r","name":"a"}`: "missing value",
-		`{"exchange":"r","name":"a b","value":1}`:  "invalid name",
-		`{"exchange":"r","name":"a","score":1}`:    `unknown field "score": a score has exchange, name`,
-		`{"value":"good"}`:                         "invalid value: must be a number",
-		`{"id":7}`:                                 "invalid id: must be a string",
-		`{"source":7}`:                             "invalid source: must be a string",
-		`{"time":1766318400}`:                      "invalid time: must be an RFC 3339",
-		`{"time":"today"}`:                         "invalid time: must be an RFC 3339",
-		strings.Repeat(" ", table.MaxScoreBytes+1): "shorten its explanation",
+		`{"exchange":"r","name":"a b","value":1}`:   "invalid name",
+		`{"exchange":"r","name":"a","score":1}`:     `unknown field "score": a score has exchange, name`,
+		`{"value":"good"}`:                          "invalid value: must be a number",
+		`{"id":7}`:                                  "invalid id: must be a string",
+		`{"source":7}`:                              "invalid source: must be a string",
+		`{"time":1766318400}`:                       "invalid time: must be an RFC 3339",
+		`{"time":"today"}`:                          "invalid time: must be an RFC 3339",
+		strings.Repeat(" ", scoring.MaxJSONBytes+1): "shorten its explanation",
 	} {
 		f, scorer := newScoreFixture(t)
 		response := f.serve(scoreEvent(openRoute, data))

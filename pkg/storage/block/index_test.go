@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // numberedRows returns rows in block order. Each has an ID and a word of its own.
@@ -31,7 +32,7 @@ func numberedRows(count int) table.Rows {
 
 func textLookup(t *testing.T, text string) table.Lookup {
 	t.Helper()
-	search, err := table.NewSearch(table.Filter{Text: text})
+	search, err := rowfilter.NewSearch(table.Filter{Text: text})
 	check(t, err)
 	return table.Lookup{Terms: search.Terms}
 }
@@ -90,7 +91,7 @@ func TestIndexChangesNoResult(t *testing.T) {
 	for _, deleted := range []table.Selection{nil, {0, 1, 2, 22, 140}} {
 		b.deleted = deleted
 		for _, filter := range filters {
-			matcher, err := table.Compile(filter)
+			matcher, err := rowfilter.Compile(filter)
 			check(t, err)
 			all := table.AllRows(b.Live())
 			want, err := matcher.Select(t.Context(), b.Live(), all)

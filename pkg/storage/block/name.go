@@ -19,6 +19,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // DayPrefix begins the name of every file with recorded exchanges. It is Hive's notation, so DuckDB, Spark and Polars
@@ -266,7 +267,7 @@ func (n Name) CatalogTable() string {
 }
 
 // MayMatch returns false if the name proves that no row of the file matches.
-func (n Name) MayMatch(matcher *table.Matcher) bool {
+func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 	if !n.times.Overlaps(matcher.TimeRange()) {
 		return false
 	}

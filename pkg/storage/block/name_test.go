@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const segmentText = "019b4f2a-0000-7000-8000-000000000001"
@@ -154,7 +155,7 @@ func TestMayMatch(t *testing.T) {
 		{"empty scope", scope("team"), "---yy"},
 	}
 	for _, test := range tests {
-		matcher, err := table.Compile(test.filter)
+		matcher, err := rowfilter.Compile(test.filter)
 		check(t, err)
 		for i, name := range names {
 			if got := name.MayMatch(matcher); got != (test.want[i] == 'y') {
@@ -243,7 +244,7 @@ func FuzzNewName(f *testing.F) {
 			t.Fatalf("unsafe name %s or table %s", name, name.CatalogTable())
 		}
 
-		matcher, err := table.Compile(table.Filter{
+		matcher, err := rowfilter.Compile(table.Filter{
 			Since: x.Time.Time(),
 			Until: (x.Time + 1).Time(),
 			Scope: &table.Scope{TeamBy: teamBy, Teams: []string{x.Team(teamBy)}},

@@ -19,6 +19,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 const (
@@ -73,7 +75,7 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 	if count := len(request.Scores); count == 0 || count > table.MaxScoresPerRequest {
 		return nil, table.Invalidf("invalid number of scores %d: must be from 1 to %d", count, table.MaxScoresPerRequest)
 	}
-	if _, err := table.Compile(table.Filter{Where: request.Where}); err != nil {
+	if _, err := rowfilter.Compile(table.Filter{Where: request.Where}); err != nil {
 		return nil, err
 	}
 	var entries []*waiting.Entry
@@ -220,7 +222,7 @@ func (db *DB) isSettled(x *table.Exchange) bool {
 
 // newScoreEvent gives equal scores the same ID, so that the head drops those that are attached twice.
 func (db *DB) newScoreEvent(x *table.Exchange, score table.Score) *table.Event {
-	row := table.ScoreRow(x, score, db.options.TeamBy)
+	row := scoring.Row(x, score, db.options.TeamBy)
 	content, _ := json.Marshal(row) // It has only strings and a plausible time.
 	now := db.options.Now()
 	return &table.Event{
@@ -243,7 +245,7 @@ func (l *lookup) observe(x *table.Exchange) (isDecided bool) {
 	if l.entry.Namespaces != nil && !slices.Contains(l.entry.Namespaces, x.Namespace) {
 		return false
 	}
-	if matcher, err := table.Compile(table.Filter{Where: l.entry.Where}); err != nil || !matcher.Matches(x) {
+	if matcher, err := rowfilter.Compile(table.Filter{Where: l.entry.Where}); err != nil || !matcher.Matches(x) {
 		return false
 	}
 	l.matches++

@@ -22,6 +22,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 const (
@@ -233,7 +235,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 	if err := request.Validate(); err != nil {
 		return table.Erasure{}, err
 	}
-	matcher, err := table.Compile(request.Filter)
+	matcher, err := rowfilter.Compile(request.Filter)
 	if err != nil {
 		return table.Erasure{}, err
 	}
@@ -243,7 +245,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return table.Erasure{}, err
 	}
 	defer release()
-	scores, err := table.EraseScores(ctx, db, []table.ScoreEraser{db}, request)
+	scores, err := scoring.Erase(ctx, db, []table.ScoreEraser{db}, request)
 	if err != nil {
 		return scores, err
 	}
@@ -281,7 +283,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 
 // eraseFromHead deletes and counts the matching pending events, and flushes all rows, so that what else matches is in
 // blocks. Both steps share the write lock, or another flush could take the segments and keep its error to itself.
-func (db *DB) eraseFromHead(ctx context.Context, matcher *table.Matcher) (erased int, err error) {
+func (db *DB) eraseFromHead(ctx context.Context, matcher *rowfilter.Matcher) (erased int, err error) {
 	err = db.changeBucket(ctx, func() error {
 		// Pending events go first. One that is joined meanwhile is then a row in a closed segment.
 		erased, err = db.head.ErasePending(matcher)

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -45,10 +46,10 @@ type eraser struct {
 	files   *fileStore
 	purger  *purger
 	// eraseFromHead is [DB.eraseFromHead].
-	eraseFromHead func(context.Context, *table.Matcher) (int, error)
+	eraseFromHead func(context.Context, *rowfilter.Matcher) (int, error)
 
 	// matcher rules out files, and selectRows picks the rows in the others.
-	matcher    *table.Matcher
+	matcher    *rowfilter.Matcher
 	selectRows func(context.Context, table.RowSet, table.Selection) (table.Selection, error)
 	progress   func(table.EraseProgress)
 
@@ -60,7 +61,7 @@ type eraser struct {
 	result table.Erasure
 }
 
-func (db *DB) newEraser(matcher *table.Matcher, request table.EraseRequest) *eraser {
+func (db *DB) newEraser(matcher *rowfilter.Matcher, request table.EraseRequest) *eraser {
 	e := &eraser{
 		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, eraseFromHead: db.eraseFromHead,
 		matcher: matcher, selectRows: matcher.Select, progress: request.Progress,

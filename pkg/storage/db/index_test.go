@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var indexOffsetPattern = regexp.MustCompile(`(?s)sidenote\.index.+?\S+ (\d+)`)
@@ -59,7 +60,7 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 				t.Fatalf("got %d rows and the error %v, want a query to believe the index", len(found), err)
 			}
 
-			matcher, err := table.Compile(filter)
+			matcher, err := rowfilter.Compile(filter)
 			check(t, err)
 			sweep := search{eraser: db.newEraser(matcher, table.EraseRequest{})}
 			isSwept, err := sweep.Matches(t.Context(), "forged", bytesReader{bytes.NewReader(forged)})

@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // purger deletes the old versions that a bucket keeps of replaced and deleted files. It is safe for concurrent use.
@@ -64,7 +65,7 @@ func (p *purger) scheduled() []string {
 }
 
 // purge is like purgeNames for the scheduled files that may have had a matching row.
-func (p *purger) purge(ctx context.Context, matcher *table.Matcher) (remains []string, err error) {
+func (p *purger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains []string, err error) {
 	return p.purgeNames(ctx, slices.DeleteFunc(slices.Clone(p.scheduled()), func(text string) bool {
 		name, err := block.ParseName(text)
 		return err == nil && !name.MayMatch(matcher)

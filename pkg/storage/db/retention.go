@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // retention deletes whole days. Its methods need the rewrite lock.
@@ -28,13 +29,13 @@ type retention struct {
 	purger  *purger
 	logger  *zap.Logger
 	// eraseFromHead is [DB.eraseFromHead].
-	eraseFromHead func(context.Context, *table.Matcher) (int, error)
+	eraseFromHead func(context.Context, *rowfilter.Matcher) (int, error)
 }
 
 // deleteBefore deletes all data from before a midnight. Every step runs even if an earlier one fails, because a full
 // disk makes most of them fail until the files are deleted.
 func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
-	isExpired, err := table.Compile(table.Filter{Until: cutoff})
+	isExpired, err := rowfilter.Compile(table.Filter{Until: cutoff})
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 
 // flushExpired drops the expired pending events of the head, and turns its expired rows into blocks. It seldom has any,
 // and is then left alone: each retry would otherwise cut a small segment.
-func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) error {
+func (r *retention) flushExpired(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	snapshot, err := r.head.Snapshot()
 	if err != nil {
 		return err
@@ -66,7 +67,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) 
 	return err
 }
 
-func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher) error {
+func (r *retention) deleteFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	files, err := r.flusher.listSettled(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
@@ -110,7 +111,7 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher) e
 }
 
 // selectExpired bypasses the cache, so that it reads what is in the bucket now.
-func (r *retention) selectExpired(ctx context.Context, f file, isExpired *table.Matcher) (table.Selection, error) {
+func (r *retention) selectExpired(ctx context.Context, f file, isExpired *rowfilter.Matcher) (table.Selection, error) {
 	opened, err := block.Open(ctx, r.files.bucket, f.object)
 	if err != nil {
 		return nil, err

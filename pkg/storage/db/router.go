@@ -16,6 +16,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about eight million short chats. For three
@@ -47,7 +49,7 @@ func (r *router) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 	case engine == table.EngineEmbedded:
 		return r.Querier.Aggregate(ctx, query)
 	}
-	if _, err := table.NewAggregator(query); err != nil {
+	if _, err := groupby.NewAggregator(query); err != nil {
 		return table.Aggregation{}, err
 	}
 	var result table.Aggregation
@@ -100,7 +102,7 @@ func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.E
 func (r *router) askTrino(
 	ctx context.Context, filter table.Filter, readsScores bool, ask func(exchanges, scores [][]string) error,
 ) (completeUntil table.Timestamp, err error) {
-	matcher, err := table.Compile(filter)
+	matcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		return 0, err
 	}
@@ -138,7 +140,7 @@ func (r *router) askTrino(
 func (r *router) findTables(
 	ctx context.Context, files *fileStore, filter table.Filter,
 ) (identifiers [][]string, bytes int64, err error) {
-	matcher, err := table.Compile(filter.WithoutScores())
+	matcher, err := rowfilter.Compile(filter.WithoutScores())
 	if err != nil {
 		return nil, 0, err
 	}

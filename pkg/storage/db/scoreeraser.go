@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // HoldScores implements [table.ScoreEraser].
@@ -25,7 +26,7 @@ func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
 // FindScores implements [table.ScoreEraser].
 func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
-		matcher, err := table.NewScoreMatcher(filter, nil)
+		matcher, err := scoring.NewMatcher(filter, nil)
 		if err != nil {
 			yield(nil, err)
 			return
@@ -49,7 +50,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			score := entry.Score
 			score.Explanation = ""
 			isMatch := matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
-			if isMatch && !yield(table.ScoreRow(&table.Exchange{CorrelationID: score.Exchange}, score, ""), nil) {
+			if isMatch && !yield(scoring.Row(&table.Exchange{CorrelationID: score.Exchange}, score, ""), nil) {
 				return
 			}
 		}
@@ -58,7 +59,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
 				err = withScoresPrefix(file)
 			} else if err == nil {
-				if score, _ := table.ParseScoreRow(row); !matcher.HasText(score) {
+				if score, _ := scoring.ParseRow(row); !matcher.HasText(score) {
 					continue
 				}
 				row.Output = ""
@@ -72,7 +73,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 
 // EraseScores implements [table.ScoreEraser].
 func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (table.Erasure, error) {
-	matcher, err := table.NewScoreMatcher(filter, targets)
+	matcher, err := scoring.NewMatcher(filter, targets)
 	if err != nil {
 		return table.Erasure{}, err
 	}

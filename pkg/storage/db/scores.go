@@ -53,7 +53,7 @@ type scoreKeeper struct {
 
 // scoreStore is the scores of a table.
 type scoreStore struct {
-	// table has a [table.ScoreRow] for each version of an attached score.
+	// table has a [scoring.Row] for each version of an attached score.
 	table   *DB
 	waiting *waiting.Set
 	// schedule belongs to DB.attachDue.

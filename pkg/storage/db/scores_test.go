@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 func (s *script) addScores(t *testing.T, d *datadriven.TestData) error {
@@ -72,7 +73,7 @@ func (s *script) printScores(t *testing.T, d *datadriven.TestData) {
 func describeScores(t testing.TB, scores query.Source) []string {
 	var lines []string
 	for _, row := range selectAll(t, query.NewEngine(scores)) {
-		score, _ := table.ParseScoreRow(row)
+		score, _ := scoring.ParseRow(row)
 		line := row.Namespace + "/" + score.Exchange + " " + score.Name + "=" + table.FormatScoreValue(*score.Value)
 		lines = append(lines, strings.TrimSpace(line+" "+score.Explanation))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // view is the table at one moment. Each row is either in the head or in a block that is not hidden.
@@ -69,7 +70,7 @@ func (s *source) Days(ctx context.Context) ([]table.TimeRange, error) {
 }
 
 // Snapshot implements [query.Source].
-func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error) {
+func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (query.Snapshot, error) {
 	v, err := s.takeDisjointView(ctx, matcher.TimeRange())
 	if err != nil {
 		return query.Snapshot{}, err
@@ -155,7 +156,7 @@ func (s *source) blockPartition(f file, listed fileList, conversationID string) 
 
 // isolate keeps the faults of another team's file from a query. The file is still searched, because it can have rows of
 // this team from before the team attribute was changed.
-func isolate(partition query.Partition, matcher *table.Matcher) query.Partition {
+func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partition {
 	open := func(ctx context.Context) (table.RowSet, func(), error) {
 		rows, release, err := partition.Open(ctx)
 		if errors.Is(err, query.ErrMoved) {

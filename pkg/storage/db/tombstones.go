@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -35,8 +36,8 @@ var errTooManyTombstones = errors.New("late events, because too many erasures ap
 
 // tombstoneFile is the content of tombstonesName. It has a new key whenever all tombstones have expired.
 type tombstoneFile struct {
-	Key        []byte            `json:"key,omitempty"`
-	Tombstones []table.Tombstone `json:"tombstones,omitempty"`
+	Key        []byte                `json:"key,omitempty"`
+	Tombstones []rowfilter.Tombstone `json:"tombstones,omitempty"`
 }
 
 // tombstoneStore keeps the tombstones of recent erasures, in memory and on disk. It is safe for concurrent use.
@@ -48,7 +49,7 @@ type tombstoneStore struct {
 	// mu guards content, and is held while the file is written. Appends use only set, and so never wait for it.
 	mu      sync.Mutex
 	content tombstoneFile
-	set     atomic.Pointer[table.TombstoneSet]
+	set     atomic.Pointer[rowfilter.TombstoneSet]
 }
 
 func newTombstoneStore(dir string, syncer fsync.Syncer) *tombstoneStore {
@@ -76,7 +77,7 @@ func (s *tombstoneStore) matches(x *table.Exchange) bool {
 }
 
 // add durably records an erasure, for which matcher.NeedsTombstone must be true.
-func (s *tombstoneStore) add(matcher *table.Matcher, now time.Time) error {
+func (s *tombstoneStore) add(matcher *rowfilter.Matcher, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -98,7 +99,7 @@ func (s *tombstoneStore) expire(before time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	isExpired := func(t table.Tombstone) bool { return t.ExpiresAt.Before(before) }
+	isExpired := func(t rowfilter.Tombstone) bool { return t.ExpiresAt.Before(before) }
 	switch kept := slices.DeleteFunc(slices.Clone(s.content.Tombstones), isExpired); len(kept) {
 	case len(s.content.Tombstones):
 		return nil
@@ -122,12 +123,12 @@ func (s *tombstoneStore) save(content tombstoneFile) error {
 
 func (s *tombstoneStore) use(content tombstoneFile) {
 	s.content = content
-	s.set.Store(table.NewTombstoneSet(content.Key, content.Tombstones))
+	s.set.Store(rowfilter.NewTombstoneSet(content.Key, content.Tombstones))
 }
 
 // coverLateEvents makes an erasure by user or session apply to the events that have not arrived yet. It must precede
 // the other steps, or an event could arrive in between.
-func (db *DB) coverLateEvents(matcher *table.Matcher) (isCovered bool, remains []string, err error) {
+func (db *DB) coverLateEvents(matcher *rowfilter.Matcher) (isCovered bool, remains []string, err error) {
 	if !matcher.NeedsTombstone() {
 		return false, nil, nil
 	}

@@ -18,7 +18,9 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -93,7 +95,7 @@ func (a aggregation[T]) run(
 
 // mergePlan returns the result for one window, or errLargeResult if that exceeds maxBytes.
 func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan, maxBytes int) (T, error) {
-	filterKeys := map[*table.Matcher]string{
+	filterKeys := map[*rowfilter.Matcher]string{
 		p.matcher:        filterKey(p.matcher),
 		p.untimedMatcher: filterKey(p.untimedMatcher),
 	}
@@ -124,7 +126,7 @@ func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan, maxBy
 
 // withResult passes the result for a partition to use. Until that returns, it holds the result's memory in unmerged.
 func (a aggregation[T]) withResult(
-	ctx context.Context, partition *Partition, matcher *table.Matcher, unmerged *semaphore.Weighted, use func(T) error,
+	ctx context.Context, partition *Partition, matcher *rowfilter.Matcher, unmerged *semaphore.Weighted, use func(T) error,
 ) error {
 	set, release, err := partition.open(ctx)
 	if err != nil {
@@ -183,7 +185,7 @@ func (a *accumulator[T]) add(ctx context.Context, result T) error {
 }
 
 // filterKey returns a string that differs for any two filters that can select different rows.
-func filterKey(matcher *table.Matcher) string {
+func filterKey(matcher *rowfilter.Matcher) string {
 	filter := matcher.Filter()
 	key := fmt.Sprintf("%q %q %q %q %d", filter.Where, filter.Comparisons, filter.Text, filter.Search, matcher.TimeRange())
 	if filter.IDs != nil {
@@ -197,11 +199,11 @@ func filterKey(matcher *table.Matcher) string {
 
 // Aggregate implements [table.Querier].
 func (e *Engine) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
-	aggregator, err := table.NewAggregator(query)
+	aggregator, err := groupby.NewAggregator(query)
 	if err != nil || query.IsDryRun {
 		return table.Aggregation{}, err
 	}
-	total, unreadable, err := aggregation[*table.Partial]{
+	total, unreadable, err := aggregation[*groupby.Partial]{
 		name:          aggregator.CacheKey(),
 		compute:       aggregator.Aggregate,
 		empty:         aggregator.NewPartial,

@@ -38,7 +38,7 @@ type Engine struct {
 	// MaxAggregationBytes bounds the memory for merging the results of one aggregation. It is 160 MiB unless it is set
 	// before the first query. Beyond it, the error matches [table.ErrInvalid].
 	MaxAggregationBytes int
-	// Scores has the rows of [table.ScoreRow]. Only queries that name a score or ask for scores read it. Set it before
+	// Scores has the rows of [scoring.Row]. Only queries that name a score or ask for scores read it. Set it before
 	// the first query, and call Purge after an erasure in it too. If it is nil, nothing is joined.
 	Scores Source
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var requestColumn = table.MustColumn("request")
@@ -19,7 +20,7 @@ var requestColumn = table.MustColumn("request")
 // only if the projection or a snippet needs them.
 type hitReader struct {
 	planner    *planner
-	search     *table.Search
+	search     *rowfilter.Search
 	projection table.Projection
 	turns      *turnIndex
 }
@@ -131,7 +132,7 @@ func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
 
 // selectMatches finds the rows of known matches by their keys, without searching them again.
 func selectMatches(
-	ctx context.Context, matcher *table.Matcher, set table.RowSet, matches []*table.Exchange,
+	ctx context.Context, matcher *rowfilter.Matcher, set table.RowSet, matches []*table.Exchange,
 ) (table.Selection, error) {
 	times := make(map[int64]bool)
 	ids := make(map[string]bool)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -30,9 +31,9 @@ const (
 
 // plan is what a query reads in one window. It must be closed.
 type plan struct {
-	matcher *table.Matcher
+	matcher *rowfilter.Matcher
 	// untimedMatcher is for the partitions that are wholly inside the window.
-	untimedMatcher *table.Matcher
+	untimedMatcher *rowfilter.Matcher
 	// sample is set only by Select.
 	sample table.Sample
 	// partitions are the snapshot's partitions that overlap the window.
@@ -53,7 +54,7 @@ func (p *plan) close() {
 
 // takeSnapshot returns the partitions of a source, which the plan releases.
 func (p *plan) takeSnapshot(ctx context.Context, source Source, hint table.Filter) ([]Partition, error) {
-	matcher, err := table.Compile(hint)
+	matcher, err := rowfilter.Compile(hint)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +77,7 @@ func (p *plan) isCacheable() bool {
 }
 
 // matcherFor returns the cheapest matcher that gives the right result for a partition.
-func (p *plan) matcherFor(partition *Partition) *table.Matcher {
+func (p *plan) matcherFor(partition *Partition) *rowfilter.Matcher {
 	if p.matcher.TimeRange().Contains(partition.Times) {
 		return p.untimedMatcher
 	}

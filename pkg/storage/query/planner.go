@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -32,7 +33,7 @@ type planner struct {
 	// period is the filter's.
 	period table.TimeRange
 	// untimedMatcher has the rest of the filter.
-	untimedMatcher *table.Matcher
+	untimedMatcher *rowfilter.Matcher
 	skipsPending   bool
 	// scansScores is for a query that reads table.ScoresColumn apart from its filter, and fillsScores for one that returns
 	// Exchange.Scores.
@@ -44,7 +45,7 @@ type planner struct {
 }
 
 func (e *Engine) newPlanner(ctx context.Context, filter table.Filter) (*planner, error) {
-	matcher, err := table.Compile(filter)
+	matcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +53,7 @@ func (e *Engine) newPlanner(ctx context.Context, filter table.Filter) (*planner,
 		return nil, err
 	}
 	filter.Since, filter.Until = time.Time{}, time.Time{}
-	untimedMatcher, err := table.Compile(filter)
+	untimedMatcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, e
 	if window.Max < math.MaxInt64 {
 		filter.Until = (window.Max + 1).Time()
 	}
-	matcher, err := table.Compile(filter)
+	matcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // storedScoreBytes estimates the memory for joining one score, including strings of up to shortTextBytes.
@@ -22,7 +23,7 @@ const storedScoreBytes, shortTextBytes = 768, 64
 var outputColumn = table.MustColumn("output")
 
 // scoreBatch joins some exchanges with their scores, one column at a time. A score belongs to the exchange with the same
-// time, correlation ID, namespace and team: see [table.ScoreRow].
+// time, correlation ID, namespace and team: see [scoring.Row].
 type scoreBatch struct {
 	// exchanges is in the order of their times, and not empty.
 	exchanges        []timedRow
@@ -107,7 +108,7 @@ func (b *scoreBatch) scan(ctx context.Context, set table.RowSet, rows table.Sele
 	visitors := map[*table.Column]func(int, table.Value){
 		table.CorrelationIDColumn: func(i int, v table.Value) { scores[i].Exchange = keep(v.Text) },
 		table.MetadataColumn: func(i int, v table.Value) {
-			if text := keep(v.Text); !scores[i].SetAttribute(v.Key, text) && b.checksTenants {
+			if text := keep(v.Text); !scoring.SetAttribute(&scores[i].Score, v.Key, text) && b.checksTenants {
 				scores[i].teamBy, scores[i].team = keep(v.Key), text
 			}
 		},
@@ -145,7 +146,7 @@ func (b *scoreBatch) match(ctx context.Context, set table.RowSet, visit func(row
 			versions = append(versions, stored.Score)
 		}
 		if len(versions) > 0 {
-			visit(row, table.CurrentScores(versions))
+			visit(row, scoring.Current(versions))
 		}
 	}
 	return nil

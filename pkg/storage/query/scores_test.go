@@ -17,6 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 var unhelpful = table.Filter{Where: map[string]string{"score.helpful": "0"}}
@@ -24,7 +26,7 @@ var unhelpful = table.Filter{Where: map[string]string{"score.helpful": "0"}}
 // thumb returns a version of the score helpful, which is the newer the higher its value.
 func thumb(x *table.Exchange, value float64) *table.Exchange {
 	score := table.Score{Name: "helpful", ID: "ui", Value: &value, Time: noon.AddDate(0, 0, int(value))}
-	return table.ScoreRow(x, score, "team")
+	return scoring.Row(x, score, "team")
 }
 
 func newScoredStorage(t *testing.T, sets ...table.Rows) (exchanges, scores *storage, engine *query.Engine) {
@@ -61,7 +63,7 @@ func TestExplanationsOfOneExchangeAreBounded(t *testing.T) {
 	explanation := strings.Repeat("x", table.MaxExplanationBytes)
 	for n := range 65 {
 		score := table.Score{Name: "helpful", ID: fmt.Sprintf("%02d", n), Value: new(0.0), Explanation: explanation}
-		versions = append(versions, table.ScoreRow(x, score, ""))
+		versions = append(versions, scoring.Row(x, score, ""))
 	}
 	scores.add(versions...)
 	got, err := table.First(t.Context(), engine, table.Query{WithScores: true})
@@ -174,7 +176,9 @@ func TestScoresOfPartitionsWithTenants(t *testing.T) {
 			partition.Tenant = tenant
 			snapshot.Partitions = append(snapshot.Partitions, partition)
 		}
-		return querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) { return snapshot, nil })
+		return querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+			return snapshot, nil
+		})
 	}
 	teamA := query.Tenant{Namespace: "none", TeamBy: "team", Team: "a"}
 	teamB := query.Tenant{Namespace: "none", TeamBy: "team", Team: "b"}

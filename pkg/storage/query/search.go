@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // maxSearchBatchRows bounds the matches whose conversations are looked up together.
@@ -29,7 +30,7 @@ var errSearchDone = errors.New("search is done")
 //  3. A hitReader reads the other columns of the rest, and adds snippets, which makes them hits.
 func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
 	return func(yield func(table.Hit, error) bool) {
-		search, err := table.NewSearch(query.Filter)
+		search, err := rowfilter.NewSearch(query.Filter)
 		if err != nil {
 			yield(table.Hit{}, err)
 			return

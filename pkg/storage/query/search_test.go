@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // newAgentRun returns 200 turns, each of which resends those before it. The partitions interleave.
@@ -98,9 +99,10 @@ func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
 
 func TestSearchYieldsNothingThatWasErasedMeanwhile(t *testing.T) {
 	rows := table.Rows{{Time: 1, CorrelationID: "1", Input: "word"}, {Time: 2, CorrelationID: "2", Input: "word"}}
-	engine := query.NewEngine(querytest.SourceFunc(func(ctx context.Context, m *table.Matcher) (query.Snapshot, error) {
+	source := querytest.SourceFunc(func(ctx context.Context, m *rowfilter.Matcher) (query.Snapshot, error) {
 		return querytest.RowsSource(rows).Snapshot(ctx, m)
-	}))
+	})
+	engine := query.NewEngine(source)
 
 	hits := 0
 	search := table.SearchQuery{Query: table.Query{Filter: table.Filter{Search: "word"}}}

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // consecutiveFiles returns files that do not overlap in time. The rows are one second apart, and named by that number.
@@ -235,7 +236,7 @@ func TestSelectShrinksBatchesThatExceedTheirRecordedSize(t *testing.T) {
 	rows := heavyRows{Rows: consecutiveFiles(1, 1000)[0], largestRead: new(int)}
 	partition := querytest.NewPartition("heavy", rows.Rows)
 	partition.Open = func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil }
-	engine := query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+	engine := query.NewEngine(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
 		return query.Snapshot{Partitions: []query.Partition{partition}}, nil
 	}))
 	ctx, lease := membudget.New(400<<20, nil).Open(t.Context(), membudget.Read, "")

@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // ErrMoved means that compaction has moved the rows of a partition to one that the snapshot does not have. It matches
@@ -20,7 +21,7 @@ var ErrMoved = fmt.Errorf("compacted during the query: %w", table.ErrConflict)
 type Source interface {
 	// Snapshot returns partitions that together have each matching exchange exactly once. The matcher is only a hint for
 	// leaving partitions out: the engine applies it to all that it gets, and prunes by time itself.
-	Snapshot(ctx context.Context, matcher *table.Matcher) (Snapshot, error)
+	Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (Snapshot, error)
 	// Days returns the distinct days that have partitions of their own, in any order. The engine takes a snapshot of a
 	// few of them at a time. No result depends on them, so they can be incomplete or out of date.
 	Days(ctx context.Context) ([]table.TimeRange, error)

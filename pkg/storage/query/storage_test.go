@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
@@ -130,7 +131,7 @@ func (s *storage) Days(context.Context) ([]table.TimeRange, error) {
 	return slices.Collect(maps.Keys(days)), nil
 }
 
-func (s *storage) Snapshot(_ context.Context, matcher *table.Matcher) (query.Snapshot, error) {
+func (s *storage) Snapshot(_ context.Context, matcher *rowfilter.Matcher) (query.Snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	snapshot := query.Snapshot{Unreadable: s.corrupt, Release: s.hold()}

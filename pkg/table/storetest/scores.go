@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // scoreFields are the scores of a dataset. The first has only values, and the second has values, labels and both.
@@ -50,7 +51,7 @@ func (d Dataset) ScoreRows() table.Rows {
 	var rows table.Rows
 	for _, record := range d {
 		for _, score := range record.scores {
-			rows = append(rows, table.ScoreRow(record.Exchange, score, TeamAttribute))
+			rows = append(rows, scoring.Row(record.Exchange, score, TeamAttribute))
 		}
 	}
 	return rows

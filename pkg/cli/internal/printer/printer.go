@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // NewJSON returns a function that prints each hit as a line of JSON.
@@ -96,7 +97,7 @@ func FormatHit(hit table.Hit, sort table.Sort) string {
 // formatScores returns the values by which a filter selects, such as: helpful=0.5  topic=billing.
 func formatScores(scores []table.Score) string {
 	var pairs []string
-	for name, value := range table.ScoreValues(scores) {
+	for name, value := range scoring.Values(scores) {
 		pairs = append(pairs, name+"="+value)
 	}
 	slices.Sort(pairs)

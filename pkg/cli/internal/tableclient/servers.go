@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/union"
 )
 
 const (
@@ -140,7 +141,7 @@ func Merge(servers []*Server) table.Querier {
 	for _, server := range servers {
 		queriers = append(queriers, server)
 	}
-	union := table.Union(queriers...)
+	union := union.New(queriers...)
 	if len(servers) > 1 && servers[0].groupSize == len(servers) {
 		return serverGroup{Querier: union, first: servers[0]}
 	}

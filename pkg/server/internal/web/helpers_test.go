@@ -28,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const chatPath = "/v1/chat/completions"
@@ -56,7 +57,7 @@ type memoryStore struct {
 
 func newStore(rows ...*table.Exchange) *memoryStore {
 	store := &memoryStore{rows: rows, replays: replaycache.New(64<<20, func(*table.Exchange) {})}
-	store.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+	store.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
 		partitions := []query.Partition{querytest.NewPartition("rows", store.rows)}
 		return query.Snapshot{Partitions: partitions, Unreadable: store.unreadable}, store.err
 	}))

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -24,7 +25,7 @@ const (
 // marker highlights the words of a search on one page. The first mark that it makes is the matchAnchor, so begin with
 // the text that the page should open at. A nil marker marks nothing.
 type marker struct {
-	search *table.Search
+	search *rowfilter.Search
 	marks  int
 	// holdsAnchor keeps the matchAnchor for a later text.
 	holdsAnchor bool
@@ -33,7 +34,7 @@ type marker struct {
 
 // newMarker returns nil for a filter without words.
 func newMarker(filter table.Filter) *marker {
-	search, err := table.NewSearch(filter)
+	search, err := rowfilter.NewSearch(filter)
 	if err != nil || search == nil { // parseURLFilter has reported the error.
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 func (s *Server) registerScoreRoutes() {
@@ -138,7 +139,7 @@ func (s *Server) saveThumb(r *request) (*thumbsView, error) {
 
 // newScoreTags returns links that narrow the filter to the scores of an exchange, and the fields of those scores.
 func newScoreTags(filter urlFilter, x *table.Exchange) (tags []link, fields []string) {
-	values := table.ScoreValues(x.Scores)
+	values := scoring.Values(x.Scores)
 	names := slices.Sorted(maps.Keys(values))
 	for _, name := range names[:min(len(names), maxRowScores)] {
 		fields = append(fields, table.ScorePrefix+name)

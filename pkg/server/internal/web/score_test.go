@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // setScores gives the scores to the last exchange.
@@ -22,7 +23,7 @@ func (s *memoryStore) setScores(scores ...table.Score) {
 	var rows table.Rows
 	for _, score := range scores {
 		score.Time = now
-		rows = append(rows, table.ScoreRow(s.rows[len(s.rows)-1], score, ""))
+		rows = append(rows, scoring.Row(s.rows[len(s.rows)-1], score, ""))
 	}
 	s.Scores = querytest.RowsSource(rows)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
@@ -159,9 +160,9 @@ func readAll(t testing.TB, h *head.Head) []*table.Exchange {
 	return append(readRows(t, snapshot.Segments...), readRows(t, snapshot.Pending)...)
 }
 
-func matchUser(t testing.TB, user string) *table.Matcher {
+func matchUser(t testing.TB, user string) *rowfilter.Matcher {
 	t.Helper()
-	matcher, err := table.Compile(table.Filter{Where: map[string]string{"user_id": user}})
+	matcher, err := rowfilter.Compile(table.Filter{Where: map[string]string{"user_id": user}})
 	check(t, err)
 	return matcher
 }

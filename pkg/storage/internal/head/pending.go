@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // expiryBatchBytes bounds the rows that an expiry holds in memory, and how long it blocks appends.
@@ -138,7 +139,7 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 // It also closes the open segment. Once all segments that are closed by then have been flushed, before or after this
 // call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go
 // on, call it before the flush: otherwise a matching event can be joined in between, and escapes the erasure.
-func (h *Head) ErasePending(matcher *table.Matcher) (erased int, err error) {
+func (h *Head) ErasePending(matcher *rowfilter.Matcher) (erased int, err error) {
 	return h.erasePending(matcher.Matches, true)
 }
 

@@ -15,6 +15,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // lateBodyWindow is how long after an event a late copy of its body is recognized. It is Kafka's default retention.
@@ -22,13 +23,13 @@ const lateBodyWindow = 7 * 24 * time.Hour
 
 // ExpireDuplicates forgets the unnumbered events that arrived before the previous hour of the clock, and stops counting
 // the late bodies of events that are older than seven days. It stops expecting the other event of an erased one after
-// table.TombstoneLifetime. Call it regularly, with a time that is not in the future.
+// rowfilter.TombstoneLifetime. Call it regularly, with a time that is not in the future.
 func (h *Head) ExpireDuplicates(now time.Time) error {
 	return h.update(func() error {
 		if err := h.ledger.expireRecent(now.Add(-time.Hour)); err != nil {
 			return err
 		}
-		if err := h.ledger.expireOrphans(table.NewTimestamp(now.Add(-table.TombstoneLifetime))); err != nil {
+		if err := h.ledger.expireOrphans(table.NewTimestamp(now.Add(-rowfilter.TombstoneLifetime))); err != nil {
 			return err
 		}
 		return h.ledger.expireOmitted(table.NewTimestamp(now.Add(-lateBodyWindow)))

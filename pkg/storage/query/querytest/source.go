@@ -13,6 +13,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
 
 // NewPartition returns a partition of rows in memory, which must not be modified afterwards.
@@ -30,10 +32,10 @@ func NewPartition(name string, rows table.Rows) query.Partition {
 }
 
 // SourceFunc adapts a function to [query.Source].
-type SourceFunc func(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error)
+type SourceFunc func(ctx context.Context, matcher *rowfilter.Matcher) (query.Snapshot, error)
 
 // Snapshot implements [query.Source].
-func (f SourceFunc) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error) {
+func (f SourceFunc) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (query.Snapshot, error) {
 	return f(ctx, matcher)
 }
 
@@ -48,5 +50,17 @@ func RowsSource(sets ...table.Rows) query.Source {
 	for i, rows := range sets {
 		snapshot.Partitions = append(snapshot.Partitions, NewPartition("rows-"+strconv.Itoa(i), rows))
 	}
-	return SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) { return snapshot, nil })
+	return SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) { return snapshot, nil })
+}
+
+// NewEngine returns an engine that has the rows and the scores of a dataset in memory.
+func NewEngine(data storetest.Dataset) *query.Engine {
+	complete, pending := data.Rows()
+	partitions := []query.Partition{NewPartition("rows", complete), NewPartition("pending", pending)}
+	partitions[1].IsPending = true
+	engine := query.NewEngine(SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+		return query.Snapshot{Partitions: partitions}, nil
+	}))
+	engine.Scores = RowsSource(data.ScoreRows())
+	return engine
 }

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package rowfilter
 
 import (
 	"encoding/json"
@@ -11,17 +11,19 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 func TestTombstoneMatchesLikeItsFilter(t *testing.T) {
 	erasedAt := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 	key := []byte("key")
-	var exchanges []*Exchange
+	var exchanges []*table.Exchange
 	for _, age := range []time.Duration{48 * time.Hour, time.Microsecond, 0, -time.Hour} {
 		for _, user := range []string{"erika-m", "max-m", ""} {
 			for team, status := range map[string]int64{"risk-team": 503, "other-team": 200} {
-				exchanges = append(exchanges, &Exchange{
-					Time:      NewTimestamp(erasedAt.Add(-age)),
+				exchanges = append(exchanges, &table.Exchange{
+					Time:      table.NewTimestamp(erasedAt.Add(-age)),
 					UserID:    user,
 					SessionID: user + team,
 					Status:    status,
@@ -93,7 +95,7 @@ func compileQuery(t *testing.T, query string, now time.Time) *Matcher {
 	if err != nil {
 		t.Fatal(err)
 	}
-	filter, err := ParseFilter(values, now)
+	filter, err := table.ParseFilter(values, now)
 	if err != nil {
 		t.Fatal(err)
 	}

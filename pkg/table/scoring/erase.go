@@ -3,40 +3,28 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package scoring
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// MaxScoreTargetBytes bounds the sum of [Exchange.SizeBytes] of the targets that are passed at once, without the last.
-const MaxScoreTargetBytes = 16 << 20
-
-// ScoreEraser is the part that one server has in [EraseScores].
-type ScoreEraser interface {
-	// FindScores returns a [ScoreRow], without the explanation, for each version of a score in the filter's period that
-	// has the filter's text. The row of a waiting score has no time. The sequence ends at once with [ErrNotFound] if the
-	// server has never had a score.
-	FindScores(ctx context.Context, filter Filter) iter.Seq2[*Exchange, error]
-	// EraseScores permanently deletes the scores that a [ScoreMatcher] selects.
-	EraseScores(ctx context.Context, filter Filter, targets []*Exchange) (Erasure, error)
-	// HoldScores attaches no score until release is called. New scores wait.
-	HoldScores(ctx context.Context) (release func(), err error)
-}
-
-// EraseScores deletes, on all servers of a table, the scores of the exchanges that match a request's filter, and the
+// Erase deletes, on all servers of a table, the scores of the exchanges that match a request's filter, and the
 // scores that have its text. It must precede the erasure of the exchanges, without which their scores cannot be found,
 // and the caller must hold the scores until that has ended. It reads no exchange unless a server has scores.
-func EraseScores(
-	ctx context.Context, exchanges Querier, servers []ScoreEraser, request EraseRequest,
-) (Erasure, error) {
-	var result Erasure
-	var batch []*Exchange
+func Erase(
+	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, request table.EraseRequest,
+) (table.Erasure, error) {
+	var result table.Erasure
+	var batch []*table.Exchange
 	var batchBytes int64
-	progress := EraseProgress{Stage: StageScores}
+	progress := table.EraseProgress{Stage: table.StageScores}
 	eraseBatch := func() error {
 		for _, server := range servers {
 			erasure, err := server.EraseScores(ctx, request.Filter, batch)
@@ -50,7 +38,7 @@ func EraseScores(
 	}
 
 	for x, err := range scoreTargets(ctx, exchanges, servers, request.Filter) {
-		if unreadable, isUnreadable := AsUnreadable(err); isUnreadable {
+		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			result.AddUnreadable(unreadable)
 			continue
 		}
@@ -64,11 +52,11 @@ func EraseScores(
 			progress.Done++
 			request.Progress(progress)
 		}
-		batch = append(batch, &Exchange{
+		batch = append(batch, &table.Exchange{
 			Time: x.Time, Namespace: x.Namespace, Service: x.Service, Component: x.Component, Metadata: x.Metadata,
 			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ResponseID: x.ResponseID,
 		})
-		if batchBytes += x.SizeBytes(); batchBytes >= MaxScoreTargetBytes {
+		if batchBytes += x.SizeBytes(); batchBytes >= table.MaxScoreTargetBytes {
 			if err := eraseBatch(); err != nil {
 				return result, err
 			}
@@ -88,35 +76,35 @@ var errNoScores = errors.New("the table has no scores")
 
 // scoreTargets returns the scores that have the filter's text, and then the exchanges that match the filter.
 func scoreTargets(
-	ctx context.Context, exchanges Querier, servers []ScoreEraser, filter Filter,
-) iter.Seq2[*Exchange, error] {
-	return func(yield func(*Exchange, error) bool) {
+	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
+) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
 		for row, err := range findScores(ctx, exchanges, servers, filter) {
 			if !yield(row, err) {
 				return
 			}
 		}
-		exchanges.Select(ctx, Query{Filter: filter, Projection: ShortColumns})(yield)
+		exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})(yield)
 	}
 }
 
-// CountScores returns how many current scores the exchanges that match a filter have, and how many scores have its text.
-func CountScores(
-	ctx context.Context, exchanges Querier, servers []ScoreEraser, filter Filter,
+// Count returns how many current scores the exchanges that match a filter have, and how many scores have its text.
+func Count(
+	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
 ) (attached, withText int, err error) {
-	found := make(map[Digest]bool)
-	for row, err := range SkipUnreadable(findScores(ctx, exchanges, servers, filter), nil) {
+	found := make(map[table.Digest]bool)
+	for row, err := range table.SkipUnreadable(findScores(ctx, exchanges, servers, filter), nil) {
 		if errors.Is(err, errNoScores) {
 			return 0, 0, nil
 		}
 		if err != nil {
 			return 0, 0, err
 		}
-		score, _ := ParseScoreRow(row)
-		found[NewDigest(row.Namespace, score.Name, score.ID, row.Key().String())] = true
+		score, _ := ParseRow(row)
+		found[table.NewDigest(row.Namespace, score.Name, score.ID, row.Key().String())] = true
 	}
-	query := Query{Filter: filter, Projection: ShortColumns, WithScores: true}
-	for x, err := range SkipUnreadable(exchanges.Select(ctx, query), nil) {
+	query := table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true}
+	for x, err := range table.SkipUnreadable(exchanges.Select(ctx, query), nil) {
 		if err != nil {
 			return 0, 0, err
 		}
@@ -127,12 +115,12 @@ func CountScores(
 
 // findScores returns the scores that have the filter's text, unless their exchanges fail its other conditions.
 func findScores(
-	ctx context.Context, exchanges Querier, servers []ScoreEraser, filter Filter,
-) iter.Seq2[*Exchange, error] {
-	return func(yield func(*Exchange, error) bool) {
+	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
+) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
 		conditions := filter
 		conditions.Text = ""
-		matcher, err := Compile(conditions)
+		matcher, err := rowfilter.Compile(conditions)
 		if err != nil {
 			yield(nil, err)
 			return
@@ -140,7 +128,7 @@ func findScores(
 		withoutScores := 0
 		for _, server := range servers {
 			for row, err := range server.FindScores(ctx, filter) {
-				if errors.Is(err, ErrNotFound) {
+				if errors.Is(err, table.ErrNotFound) {
 					withoutScores++
 					break
 				}
@@ -159,12 +147,14 @@ func findScores(
 	}
 }
 
-func isWaitingRow(row *Exchange) bool {
+func isWaitingRow(row *table.Exchange) bool {
 	return row.Time == 0
 }
 
-func hasMatchingExchange(ctx context.Context, exchanges Querier, row *Exchange, matcher *Matcher) (bool, error) {
-	for x, err := range exchanges.Select(ctx, Query{Filter: row.Key().Filter(), Projection: ShortColumns}) {
+func hasMatchingExchange(
+	ctx context.Context, exchanges table.Querier, row *table.Exchange, matcher *rowfilter.Matcher,
+) (bool, error) {
+	for x, err := range exchanges.Select(ctx, table.Query{Filter: row.Key().Filter(), Projection: table.ShortColumns}) {
 		if err != nil || hasSameTenant(row, x) && matcher.Matches(x) {
 			return err == nil, err
 		}

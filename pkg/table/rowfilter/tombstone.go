@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package rowfilter
 
 import (
 	"crypto/hmac"
@@ -12,13 +12,17 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // TombstoneLifetime is how long an erasure applies to late events. It is twice Kafka's default retention.
 const TombstoneLifetime = 14 * 24 * time.Hour
 
-// identityFields are the fields that name a user or a session. Each is spelled as by [Field.canonicalName].
-var identityFields = []string{"user_id", "session_id", MetadataPrefix + "userid", MetadataPrefix + "sessionid"}
+// identityFields are the fields that name a user or a session. Each is spelled as by canonicalName.
+var identityFields = []string{
+	"user_id", "session_id", table.MetadataPrefix + "userid", table.MetadataPrefix + "sessionid",
+}
 
 // Tombstone recognizes the exchanges that an erasure by user or session would have deleted, had they arrived in time.
 // It has the names of the filter's fields, but only keyed hashes of their values.
@@ -27,7 +31,7 @@ type Tombstone struct {
 	Identity []byte `json:"identity"`
 	// Conditions maps the name of each other field to the hash of its value.
 	Conditions map[string][]byte `json:"conditions,omitempty"`
-	// MinTime and MaxTime are a [TimeRange] that ends before the erasure. As dates, not all would be valid in JSON.
+	// MinTime and MaxTime are a [table.TimeRange] that ends before the erasure. As dates, not all would be valid in JSON.
 	MinTime   int64     `json:"min_time"`
 	MaxTime   int64     `json:"max_time"`
 	ExpiresAt time.Time `json:"expires_at"`
@@ -43,7 +47,7 @@ func (m *Matcher) NeedsTombstone() bool {
 // identityName returns the first name in the filter that is one of identityFields, or the empty string.
 func (m *Matcher) identityName() string {
 	for _, name := range slices.Sorted(maps.Keys(m.filter.Where)) {
-		if slices.Contains(identityFields, ParseField(name).canonicalName()) {
+		if slices.Contains(identityFields, canonicalName(table.ParseField(name))) {
 			return name
 		}
 	}
@@ -54,10 +58,10 @@ func (m *Matcher) identityName() string {
 func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
 	identity := m.identityName()
 	t := Tombstone{
-		Identity:   keyedHash(key, ParseField(identity).canonicalName(), m.filter.Where[identity]),
+		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), m.filter.Where[identity]),
 		Conditions: make(map[string][]byte),
 		MinTime:    int64(m.TimeRange().Min),
-		MaxTime:    int64(min(m.TimeRange().Max, NewTimestamp(now)-1)),
+		MaxTime:    int64(min(m.TimeRange().Max, table.NewTimestamp(now)-1)),
 		ExpiresAt:  now.UTC().Add(TombstoneLifetime),
 	}
 
@@ -65,8 +69,8 @@ func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
 		if name == identity {
 			continue
 		}
-		if column := ParseField(name).Columns[0]; column.Type == TypeInt || column.Type == TypeBool {
-			low, high, _ := Comparison{Field: name, Value: wanted}.Range() // Compile has checked it.
+		if column := table.ParseField(name).Columns[0]; column.Type == table.TypeInt || column.Type == table.TypeBool {
+			low, high, _ := table.Comparison{Field: name, Value: wanted}.Range() // Compile has checked it.
 			wanted = formatRange(low, high)
 		}
 		t.Conditions[name] = t.conditionHash(key, name, wanted)
@@ -86,13 +90,13 @@ func (t Tombstone) Covers(other Tombstone) bool {
 }
 
 // matches checks all but the identity.
-func (t Tombstone) matches(key []byte, x *Exchange) bool {
+func (t Tombstone) matches(key []byte, x *table.Exchange) bool {
 	if int64(x.Time) < t.MinTime || int64(x.Time) > t.MaxTime {
 		return false
 	}
 	for name, wanted := range t.Conditions {
 		isWanted := func(value string) bool { return hmac.Equal(wanted, t.conditionHash(key, name, value)) }
-		if !slices.ContainsFunc(ParseField(name).matchingValues(x), isWanted) {
+		if !slices.ContainsFunc(MatchingValues(table.ParseField(name), x), isWanted) {
 			return false
 		}
 	}
@@ -115,12 +119,12 @@ func NewTombstoneSet(key []byte, tombstones []Tombstone) *TombstoneSet {
 }
 
 // Matches reports whether an exchange matches any tombstone of the set, whether or not that has expired.
-func (s *TombstoneSet) Matches(x *Exchange) bool {
+func (s *TombstoneSet) Matches(x *table.Exchange) bool {
 	if len(s.byIdentity) == 0 {
 		return false
 	}
 	for _, name := range identityFields {
-		for _, value := range ParseField(name).matchingValues(x) {
+		for _, value := range MatchingValues(table.ParseField(name), x) {
 			candidates := s.byIdentity[string(keyedHash(s.key, name, value))]
 			if slices.ContainsFunc(candidates, func(t Tombstone) bool { return t.matches(s.key, x) }) {
 				return true
@@ -131,23 +135,23 @@ func (s *TombstoneSet) Matches(x *Exchange) bool {
 }
 
 // canonicalName is the same for all spellings of a metadata attribute. It does not apply to the field id.
-func (f Field) canonicalName() string {
+func canonicalName(f table.Field) string {
 	if f.IsMetadata() {
-		return MetadataPrefix + f.MetadataKey
+		return table.MetadataPrefix + f.MetadataKey
 	}
 	return f.Columns[0].Name
 }
 
-// matchingValues returns each value that a filter on the field can have to match an exchange. Numbers are ranges.
-func (f Field) matchingValues(x *Exchange) []string {
+// MatchingValues returns each value that a filter on the field can have to match an exchange. Numbers are ranges.
+func MatchingValues(f table.Field, x *table.Exchange) []string {
 	var values []string
 	for _, column := range f.Columns {
-		column.Values(x, func(v Value) {
+		column.Values(x, func(v table.Value) {
 			switch {
 			case column.Name == "status":
 				class := v.Int / 100 * 100
 				values = append(values, formatRange(v.Int, v.Int), formatRange(class, class+99))
-			case column.Type == TypeInt || column.Type == TypeBool:
+			case column.Type == table.TypeInt || column.Type == table.TypeBool:
 				values = append(values, formatRange(v.Int, v.Int))
 			case v.Key == f.MetadataKey:
 				values = append(values, v.Text)

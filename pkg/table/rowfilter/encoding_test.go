@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package rowfilter
 
 import (
 	"testing"
@@ -12,6 +12,8 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 func TestSearchInOtherEncodings(t *testing.T) {
@@ -58,11 +60,11 @@ func TestSearchInOtherEncodings(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			matcher, err := Compile(Filter{Text: test.text, Where: map[string]string{"service": "fraud"}})
+			matcher, err := Compile(table.Filter{Text: test.text, Where: map[string]string{"service": "fraud"}})
 			if err != nil {
 				t.Fatal(err)
 			}
-			rows := Rows{{Service: "fraud"}, {Service: "fraud"}, {Service: "other"}}
+			rows := table.Rows{{Service: "fraud"}, {Service: "fraud"}, {Service: "other"}}
 			rows[0].SetRequestBody([]byte(test.body))
 			rows[1].SetResponseBody([]byte(test.body))
 			rows[2].SetRequestBody([]byte(test.body))
@@ -76,7 +78,7 @@ func TestSearchInOtherEncodings(t *testing.T) {
 			if test.wantOpaque {
 				want = 2
 			}
-			if got, err := matcher.CountOpaqueBodies(t.Context(), rows, AllRows(rows)); got != want || err != nil {
+			if got, err := matcher.CountOpaqueBodies(t.Context(), rows, table.AllRows(rows)); got != want || err != nil {
 				t.Errorf("got %d opaque bodies and error %v, want %d", got, err, want)
 			}
 		})

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table_test
+package rowfilter_test
 
 import (
 	"encoding/base64"
@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 func inBase64(text string) string {
@@ -100,7 +101,7 @@ func TestBase64IsOpaqueUnlessItIsText(t *testing.T) {
 		`{"id":"chatcmpl-Ab3dEf6hIj9kLm2nOp5qRs8tUv1","data":["Item1234"]}`:    0,
 		`{"signature":"` + image + `","embedding":"` + image + `"}`:            0,
 	} {
-		matcher, err := table.Compile(table.Filter{Text: "Erika"})
+		matcher, err := rowfilter.Compile(table.Filter{Text: "Erika"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +119,7 @@ func TestSearchTextIsBoundedAndThenOpaque(t *testing.T) {
 	x.SearchText = strings.Repeat("x", limit-100)
 	x.DecodeRequestBody()
 
-	matcher, err := table.Compile(table.Filter{Text: "Erika"})
+	matcher, err := rowfilter.Compile(table.Filter{Text: "Erika"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +138,7 @@ func TestEncodedWordIsResentOnlyInHistory(t *testing.T) {
 		{Request: `{"messages":[` + encoded + answer + plain + `]}`},
 		{Request: `{"messages":[` + plain + answer + plain + `]}`, Output: "erika&#64;mail.test"},
 	}
-	matcher, err := table.Compile(table.Filter{Search: "erika@mail.test"})
+	matcher, err := rowfilter.Compile(table.Filter{Search: "erika@mail.test"})
 	if err != nil {
 		t.Fatal(err)
 	}

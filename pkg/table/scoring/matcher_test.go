@@ -3,13 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table_test
+package scoring_test
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // Senders choose their IDs, so another tenant can have an exchange with the same ones.
@@ -26,15 +27,15 @@ func TestScoreMatcherKeepsToTheTenant(t *testing.T) {
 		erased, newExchange("bank", "risk", 1), newExchange("shop", "ads", 1), newExchange("shop", "", 1),
 		newExchange("shop", "risk", 2),
 	} {
-		rows = append(rows, table.ScoreRow(x, score, "team"))
+		rows = append(rows, scoring.Row(x, score, "team"))
 	}
-	byExchange, _ := table.NewScoreMatcher(table.Filter{}, []*table.Exchange{erased})
+	byExchange, _ := scoring.NewMatcher(table.Filter{}, []*table.Exchange{erased})
 	if got, err := byExchange.Select(t.Context(), rows, table.AllRows(rows)); len(got) != 1 || got[0] != 0 {
 		t.Errorf("got the rows %v and the error %v, want only the first", got, err)
 	}
 
 	filter := table.Filter{Text: "erika", Where: map[string]string{"namespace": "shop", "team": "risk"}}
-	byText, _ := table.NewScoreMatcher(filter, nil)
+	byText, _ := scoring.NewMatcher(filter, nil)
 	for _, test := range []struct {
 		namespaces, team string
 		want             bool
@@ -43,7 +44,7 @@ func TestScoreMatcherKeepsToTheTenant(t *testing.T) {
 		{"bank", "risk", false},
 		{"shop", "ads", false},
 	} {
-		for _, matcher := range []*table.ScoreMatcher{byExchange, byText} {
+		for _, matcher := range []*scoring.Matcher{byExchange, byText} {
 			where := map[string]string{"team": test.team}
 			if got := matcher.MatchesWaiting(score, strings.Split(test.namespaces, ","), where); got != test.want {
 				t.Errorf("waiting score %+v: got %t", test, got)

@@ -3,10 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table_test
+package union_test
 
 import (
-	"context"
 	"slices"
 	"testing"
 
@@ -15,31 +14,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
+	"github.com/sidenote-dev/sidenote/pkg/table/union"
 )
-
-func newEngine(data storetest.Dataset) table.Querier {
-	complete, pending := data.Rows()
-	partitions := []query.Partition{querytest.NewPartition("rows", complete), querytest.NewPartition("pending", pending)}
-	partitions[1].IsPending = true
-	engine := query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
-		return query.Snapshot{Partitions: partitions}, nil
-	}))
-	engine.Scores = querytest.RowsSource(data.ScoreRows())
-	return engine
-}
-
-func TestScopedConformance(t *testing.T) {
-	for name, scope := range map[string]table.Scope{
-		"namespaces": {Teams: storetest.Namespaces[:2]},
-		"attribute":  {TeamBy: storetest.TeamAttribute, Teams: storetest.Teams[:1]},
-	} {
-		t.Run(name, func(t *testing.T) {
-			open := func(_ *testing.T, data storetest.Dataset) table.Querier { return table.Scoped(newEngine(data), scope) }
-			storetest.Run(t, storetest.Backend{Open: open, View: &scope})
-		})
-	}
-}
 
 // The servers share a catalog, which has the earlier exchanges. Each has the rest of one namespace in its head.
 func TestUnionConformance(t *testing.T) {
@@ -62,9 +40,9 @@ func TestUnionConformance(t *testing.T) {
 		}
 		var queriers []table.Querier
 		for _, namespace := range namespaces {
-			queriers = append(queriers, newEngine(servers[namespace]))
+			queriers = append(queriers, querytest.NewEngine(servers[namespace]))
 		}
-		return table.Union(queriers...)
+		return union.New(queriers...)
 	}
 	storetest.Run(t, storetest.Backend{Open: open, Unsupported: []storetest.Feature{"Conversations"}})
 }
@@ -78,12 +56,12 @@ func TestUnionHasTheScoresOfAllServers(t *testing.T) {
 	var servers []table.Querier
 	for _, score := range []table.Score{old, newer, other} {
 		engine := query.NewEngine(querytest.RowsSource(table.Rows{x}))
-		engine.Scores = querytest.RowsSource(table.Rows{table.ScoreRow(x, score, "")})
+		engine.Scores = querytest.RowsSource(table.Rows{scoring.Row(x, score, "")})
 		servers = append(servers, engine)
 	}
 
 	var got []table.Score
-	for x, err := range table.Union(servers...).Select(t.Context(), table.Query{WithScores: true}) {
+	for x, err := range union.New(servers...).Select(t.Context(), table.Query{WithScores: true}) {
 		if err != nil {
 			t.Fatal(err)
 		}

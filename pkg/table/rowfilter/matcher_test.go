@@ -3,19 +3,21 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table_test
+package rowfilter_test
 
 import (
 	"errors"
+	"net/url"
 	"testing"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 func matches(t *testing.T, filter table.Filter, x *table.Exchange) bool {
 	t.Helper()
-	matcher, err := table.Compile(filter)
+	matcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,8 +25,9 @@ func matches(t *testing.T, filter table.Filter, x *table.Exchange) bool {
 }
 
 func TestMatcher(t *testing.T) {
+	now := time.Date(2026, 12, 21, 12, 0, 0, 0, time.FixedZone("", 3600))
 	x := &table.Exchange{
-		Time: table.NewTimestamp(filterNow), Service: "chat", Status: 503, Failed: new(true), GRPCStatus: new(int64(0)),
+		Time: table.NewTimestamp(now), Service: "chat", Status: 503, Failed: new(true), GRPCStatus: new(int64(0)),
 		TraceID: "trace", Input: "Hello", Metadata: map[string]string{"team": "risk", "service": "other"},
 	}
 	for rawQuery, want := range map[string]bool{
@@ -50,16 +53,21 @@ func TestMatcher(t *testing.T) {
 		"text=hello&service=fraud": false,
 		"text=bye&service=chat":    false,
 	} {
-		filter, err := parseFilter(t, rawQuery)
+		values, err := url.ParseQuery(rawQuery)
+		if err != nil {
+			t.Fatal(err)
+		}
+		filter, err := table.ParseFilter(values, now)
 		if err != nil || matches(t, filter, x) != want {
 			t.Errorf("%q: want %t: %v", rawQuery, want, err)
 		}
 	}
 
-	if !matches(t, table.Filter{Until: filterNow.Add(time.Microsecond)}, x) {
+	if !matches(t, table.Filter{Until: now.Add(time.Microsecond)}, x) {
 		t.Error("the microsecond before until does not match")
 	}
-	if _, err := table.Compile(table.Filter{Where: map[string]string{"user_id": ""}}); !errors.Is(err, table.ErrInvalid) {
+	emptyValue := table.Filter{Where: map[string]string{"user_id": ""}}
+	if _, err := rowfilter.Compile(emptyValue); !errors.Is(err, table.ErrInvalid) {
 		t.Errorf("empty value: got %v", err)
 	}
 }

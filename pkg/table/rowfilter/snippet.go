@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package rowfilter
 
 import (
 	"iter"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -27,19 +28,9 @@ const (
 	placeHistory    = "history"
 )
 
-// Snippet shows where an exchange has a word of a search.
-type Snippet struct {
-	// Place is the name of a column, or one of: tool call, tool result, system, tools, history.
-	Place string `json:"place"`
-	// Text is one line around the word, with JSON escapes decoded.
-	Text string `json:"text"`
-	// Marks are the words in Text, as [search.Terms.Find] returns them.
-	Marks []search.Range `json:"marks,omitempty"`
-}
-
 // Snippets returns up to three snippets, each of which shows a further word. It prefers what is new in the exchange to
 // its history, and decoded text to a raw body. isComplete is false if a word is missing, as it can be without bodies.
-func (s *Search) Snippets(x *Exchange) (snippets []Snippet, isComplete bool) {
+func (s *Search) Snippets(x *table.Exchange) (snippets []table.Snippet, isComplete bool) {
 	var found search.Set
 	for place, text := range s.searchedTexts(x) {
 		for i, term := range s.Terms {
@@ -63,9 +54,9 @@ func (s *Search) Snippets(x *Exchange) (snippets []Snippet, isComplete bool) {
 
 // AddExcerpts appends a snippet for the input and for the output, if they have a word and no snippet yet. A list shows
 // both anyway, and their beginnings could lack the word.
-func (s *Search) AddExcerpts(snippets []Snippet, x *Exchange) []Snippet {
-	for _, column := range []*Column{inputColumn, outputColumn} {
-		if slices.ContainsFunc(snippets, func(snippet Snippet) bool { return snippet.Place == column.Name }) {
+func (s *Search) AddExcerpts(snippets []table.Snippet, x *table.Exchange) []table.Snippet {
+	for _, column := range []*table.Column{inputColumn, outputColumn} {
+		if slices.ContainsFunc(snippets, func(snippet table.Snippet) bool { return snippet.Place == column.Name }) {
 			continue
 		}
 		value, _ := column.Get(x)
@@ -79,12 +70,12 @@ func (s *Search) AddExcerpts(snippets []Snippet, x *Exchange) []Snippet {
 	return snippets
 }
 
-func (s *Search) newSnippet(place, line string) Snippet {
-	return Snippet{Place: place, Text: line, Marks: s.Find(line)}
+func (s *Search) newSnippet(place, line string) table.Snippet {
+	return table.Snippet{Place: place, Text: line, Marks: s.Find(line)}
 }
 
 // searchedTexts yields the places and the texts of an exchange, in the order of preference.
-func (s *Search) searchedTexts(x *Exchange) iter.Seq2[string, string] {
+func (s *Search) searchedTexts(x *table.Exchange) iter.Seq2[string, string] {
 	return func(yield func(place, text string) bool) {
 		messages := sync.OnceValue(func() []llm.Message {
 			if body := x.RequestBody(); len(body.Data) > 0 {
@@ -107,7 +98,7 @@ func (s *Search) searchedTexts(x *Exchange) iter.Seq2[string, string] {
 			return
 		}
 		for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
-			if !yield(MetadataColumn.Name, attribute+"="+x.Metadata[attribute]) {
+			if !yield(table.MetadataColumn.Name, attribute+"="+x.Metadata[attribute]) {
 				return
 			}
 		}
@@ -154,9 +145,9 @@ func yieldMessages(messages []llm.Message, textPlace string, yield func(place, t
 }
 
 // yieldColumns yields the short or the long columns other than the metadata, in each encoding that a search reads.
-func yieldColumns(x *Exchange, isShort bool, yield func(place, text string) bool) bool {
-	for _, column := range SearchedColumns {
-		if column == MetadataColumn || column.IsShort() != isShort {
+func yieldColumns(x *table.Exchange, isShort bool, yield func(place, text string) bool) bool {
+	for _, column := range table.SearchedColumns {
+		if column == table.MetadataColumn || column.IsShort() != isShort {
 			continue
 		}
 		value, _ := column.Get(x)

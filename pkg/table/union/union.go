@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+// Package union reads several table servers as one table.
+package union
 
 import (
 	"cmp"
@@ -13,12 +14,16 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// unionBatchBytes is about how much of its rows a union aggregates at once.
-const unionBatchBytes = 1 << 20
+// maxBatchBytes is about how much of its rows a union aggregates at once.
+const maxBatchBytes = 1 << 20
 
-// Union returns a Querier that reads several servers as one table. An exchange that several of them have, because they
+// New returns a Querier that reads several servers as one table. An exchange that several of them have, because they
 // share a catalog, is returned and counted once. If one server fails, so does the query.
 //
 // Every server sends its copy of a shared row, so Aggregate reads the short columns of all matches. The union of several
@@ -29,38 +34,40 @@ const unionBatchBytes = 1 << 20
 //
 // A shared exchange gets the scores of all servers that return it. But each server filters and sorts by the scores that
 // it has, so until a score is flushed, its exchange can also match or be listed as it was without it.
-func Union(servers ...Querier) Querier {
+func New(servers ...table.Querier) table.Querier {
 	if len(servers) == 1 {
 		return servers[0]
 	}
-	return union(servers)
+	return querier(servers)
 }
 
-type union []Querier
+type querier []table.Querier
 
-func (u union) Select(ctx context.Context, query Query) iter.Seq2[*Exchange, error] {
-	return Exchanges(u.merge(query, func(server Querier) iter.Seq2[Hit, error] {
-		return Hits(server.Select(ctx, query))
+func (q querier) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return table.Exchanges(q.merge(query, func(server table.Querier) iter.Seq2[table.Hit, error] {
+		return table.Hits(server.Select(ctx, query))
 	}))
 }
 
-func (u union) Search(ctx context.Context, query SearchQuery) iter.Seq2[Hit, error] {
-	return u.merge(query.Query, func(server Querier) iter.Seq2[Hit, error] { return server.Search(ctx, query) })
+func (q querier) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
+	return q.merge(query.Query, func(server table.Querier) iter.Seq2[table.Hit, error] {
+		return server.Search(ctx, query)
+	})
 }
 
-func (u union) Aggregate(ctx context.Context, query AggregateQuery) (Aggregation, error) {
-	if query.Filter.Engine == EngineTrino {
-		return Aggregation{}, ErrNoTrino
+func (q querier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	if query.Filter.Engine == table.EngineTrino {
+		return table.Aggregation{}, table.ErrNoTrino
 	}
-	aggregator, err := NewAggregator(query)
+	aggregator, err := groupby.NewAggregator(query)
 	if err != nil || query.IsDryRun {
-		return Aggregation{}, err
+		return table.Aggregation{}, err
 	}
 	total := aggregator.NewPartial()
-	var batch Rows
+	var batch table.Rows
 	var batchBytes int64
 	mergeBatch := func() error {
-		partial, err := aggregator.Aggregate(ctx, batch, AllRows(batch))
+		partial, err := aggregator.Aggregate(ctx, batch, table.AllRows(batch))
 		if err != nil {
 			return err
 		}
@@ -69,29 +76,29 @@ func (u union) Aggregate(ctx context.Context, query AggregateQuery) (Aggregation
 		return nil
 	}
 
-	var unreadable UnreadableFiles
-	rows := u.Select(ctx, Query{Filter: query.Filter, Projection: ShortColumns, WithScores: query.HasScores()})
-	for x, err := range SkipUnreadable(rows, &unreadable) {
-		if err == nil && batchBytes >= unionBatchBytes {
+	var unreadable table.UnreadableFiles
+	rows := q.Select(ctx, table.Query{Filter: query.Filter, Projection: table.ShortColumns, WithScores: query.HasScores()})
+	for x, err := range table.SkipUnreadable(rows, &unreadable) {
+		if err == nil && batchBytes >= maxBatchBytes {
 			err = mergeBatch()
 		}
 		if err != nil {
-			return Aggregation{}, err
+			return table.Aggregation{}, err
 		}
 		batch = append(batch, x)
 		batchBytes += x.SizeBytes()
 	}
 	if err := mergeBatch(); err != nil {
-		return Aggregation{}, err
+		return table.Aggregation{}, err
 	}
 	result := total.Result()
 	result.Unreadable = unreadable
 	return result, nil
 }
 
-func (u union) MetadataKeys(ctx context.Context, filter Filter) ([]string, error) {
+func (q querier) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
 	var all []string
-	for _, server := range u {
+	for _, server := range q {
 		keys, err := server.MetadataKeys(ctx, filter)
 		if err != nil {
 			return nil, err
@@ -102,18 +109,20 @@ func (u union) MetadataKeys(ctx context.Context, filter Filter) ([]string, error
 	return slices.Compact(all), nil
 }
 
-func (union) Conversations(context.Context, ConversationQuery) (ConversationPage, error) {
-	return ConversationPage{}, fmt.Errorf("list the conversations of several servers: %w", errors.ErrUnsupported)
+func (querier) Conversations(context.Context, table.ConversationQuery) (table.ConversationPage, error) {
+	return table.ConversationPage{}, fmt.Errorf("list the conversations of several servers: %w", errors.ErrUnsupported)
 }
 
 // merge interleaves the servers' results, each of which is in the order of the query.
-func (u union) merge(query Query, open func(Querier) iter.Seq2[Hit, error]) iter.Seq2[Hit, error] {
-	return func(yield func(Hit, error) bool) {
-		m := &unionMerge{query: query.Canonical(), yield: yield, isReported: make(map[UnreadableError]bool)}
-		for _, server := range u {
+func (q querier) merge(
+	query table.Query, open func(table.Querier) iter.Seq2[table.Hit, error],
+) iter.Seq2[table.Hit, error] {
+	return func(yield func(table.Hit, error) bool) {
+		m := &merger{query: query.Canonical(), yield: yield, isReported: make(map[table.UnreadableError]bool)}
+		for _, server := range q {
 			next, stop := iter.Pull2(open(server))
 			defer stop()
-			stream := &unionStream{next: next}
+			stream := &serverStream{next: next}
 			if !m.advance(stream) {
 				return
 			}
@@ -123,30 +132,30 @@ func (u union) merge(query Query, open func(Querier) iter.Seq2[Hit, error]) iter
 	}
 }
 
-// unionStream is the rest of one server's result.
-type unionStream struct {
-	next func() (Hit, error, bool)
+// serverStream is the rest of one server's result.
+type serverStream struct {
+	next func() (table.Hit, error, bool)
 	// front has no exchange at the end.
-	front    Hit
-	position Position
+	front    table.Hit
+	position table.Position
 }
 
-// unionMerge is the progress of one query.
-type unionMerge struct {
-	query      Query
-	streams    []*unionStream
-	yield      func(Hit, error) bool
-	isReported map[UnreadableError]bool
+// merger is the progress of one query.
+type merger struct {
+	query      table.Query
+	streams    []*serverStream
+	yield      func(table.Hit, error) bool
+	isReported map[table.UnreadableError]bool
 	returned   int
 }
 
-func (m *unionMerge) run() {
+func (m *merger) run() {
 	for {
-		m.streams = slices.DeleteFunc(m.streams, func(stream *unionStream) bool { return stream.front.Exchange == nil })
+		m.streams = slices.DeleteFunc(m.streams, func(stream *serverStream) bool { return stream.front.Exchange == nil })
 		if len(m.streams) == 0 {
 			return
 		}
-		first := slices.MinFunc(m.streams, func(a, b *unionStream) int { return m.compare(a.position, b.position) })
+		first := slices.MinFunc(m.streams, func(a, b *serverStream) int { return m.compare(a.position, b.position) })
 		if !m.yieldPosition(first.position) {
 			return
 		}
@@ -155,7 +164,7 @@ func (m *unionMerge) run() {
 
 // yieldPosition yields the exchanges at one position. Senders choose the keys, so one server can have several there,
 // in any order. Each is yielded as often as the server with the most copies has it.
-func (m *unionMerge) yieldPosition(position Position) (continues bool) {
+func (m *merger) yieldPosition(position table.Position) (continues bool) {
 	yielded := make(map[origin]int)
 	for _, stream := range m.streams {
 		seen := make(map[origin]int)
@@ -179,7 +188,7 @@ func (m *unionMerge) yieldPosition(position Position) (continues bool) {
 
 // mergeCopies returns the next hit of a stream, with the highest count of resent turns that any server has for it, and
 // with the scores of all. The turns and scores that are not flushed yet are known to one server only.
-func (m *unionMerge) mergeCopies(stream *unionStream) Hit {
+func (m *merger) mergeCopies(stream *serverStream) table.Hit {
 	hit := stream.front
 	for _, other := range m.streams {
 		x := other.front.Exchange
@@ -188,7 +197,7 @@ func (m *unionMerge) mergeCopies(stream *unionStream) Hit {
 			// A caller resumes from the position of an exchange, so the score that it is sorted by must stay.
 			isSameRow := maps.Equal(x.Metadata, hit.Exchange.Metadata) && m.compare(other.position, stream.position) == 0
 			if other != stream && isSameRow && len(x.Scores) > 0 {
-				hit.Exchange.Scores = CurrentScores(slices.Concat(hit.Exchange.Scores, x.Scores))
+				hit.Exchange.Scores = scoring.Current(slices.Concat(hit.Exchange.Scores, x.Scores))
 			}
 		}
 	}
@@ -200,36 +209,36 @@ type origin struct {
 	namespace, service, component string
 }
 
-func newOrigin(x *Exchange) origin {
+func newOrigin(x *table.Exchange) origin {
 	return origin{namespace: x.Namespace, service: x.Service, component: x.Component}
 }
 
 // advance reads the next exchange of a stream, and yields the errors before it.
-func (m *unionMerge) advance(stream *unionStream) (continues bool) {
+func (m *merger) advance(stream *serverStream) (continues bool) {
 	for {
 		hit, err, hasNext := stream.next()
-		file, isUnreadable := AsUnreadable(err)
+		file, isUnreadable := table.AsUnreadable(err)
 		switch {
 		case !hasNext:
-			stream.front = Hit{}
+			stream.front = table.Hit{}
 			return true
 		case err == nil:
 			stream.front = hit
 			stream.position = m.query.Sort.Position(hit.Exchange)
 			return true
 		case !isUnreadable:
-			m.yield(Hit{}, err)
+			m.yield(table.Hit{}, err)
 			return false
 		case !m.isReported[*file]:
 			m.isReported[*file] = true
-			if !m.yield(Hit{}, err) {
+			if !m.yield(table.Hit{}, err) {
 				return false
 			}
 		}
 	}
 }
 
-func (m *unionMerge) compare(a, b Position) int {
+func (m *merger) compare(a, b table.Position) int {
 	byKey := a.Key.Compare(b.Key)
 	if !m.query.OldestFirst {
 		byKey = -byKey

@@ -3,13 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package rowfilter
 
 import (
 	"context"
 	"regexp"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -18,13 +19,15 @@ import (
 const minIDSearchBytes = 8
 
 var (
-	randomIDColumns = []*Column{CorrelationIDColumn, MustColumn("agent"), MustColumn("trace_id"), MustColumn("span_id")}
+	randomIDColumns = []*table.Column{
+		table.CorrelationIDColumn, table.MustColumn("agent"), table.MustColumn("trace_id"), table.MustColumn("span_id"),
+	}
 	// randomIDPattern matches UUIDs and the IDs of W3C Trace Context, and not what a client of KServe might choose.
 	randomIDPattern = regexp.MustCompile(`^[0-9a-f-]{16,}$`)
 )
 
 // isCoincidence reports whether a term that occurs in a value would be there by chance.
-func isCoincidence(term *search.Term, column *Column, value string) bool {
+func isCoincidence(term *search.Term, column *table.Column, value string) bool {
 	isShort := len(term.String()) < minIDSearchBytes
 	return isShort && slices.Contains(randomIDColumns, column) && randomIDPattern.MatchString(value)
 }
@@ -34,12 +37,12 @@ type Search struct {
 	search.Terms
 }
 
-// NewSearch returns the search for [Filter.Text] and [Filter.Search], or nil if the filter has neither. The error
-// matches [ErrInvalid].
-func NewSearch(filter Filter) (*Search, error) {
+// NewSearch returns the search for [table.Filter.Text] and [table.Filter.Search], or nil if the filter has neither. The
+// error matches [table.ErrInvalid].
+func NewSearch(filter table.Filter) (*Search, error) {
 	terms, err := search.Parse(filter.Search, filter.Text)
 	if err != nil {
-		return nil, Invalidf("%w", err)
+		return nil, table.Invalidf("%w", err)
 	}
 	if len(terms) == 0 {
 		return nil, nil
@@ -48,7 +51,7 @@ func NewSearch(filter Filter) (*Search, error) {
 }
 
 // Matches reports whether an exchange has all of the words and phrases.
-func (s *Search) Matches(x *Exchange) bool {
+func (s *Search) Matches(x *table.Exchange) bool {
 	return (&Matcher{conditions: s.conditions()}).Matches(x)
 }
 
@@ -58,28 +61,29 @@ func (s *Search) conditions() []condition {
 	}
 	var conditions []condition
 	for _, term := range s.Terms {
-		newPredicate := func(column *Column) func(Value) bool {
+		newPredicate := func(column *table.Column) func(table.Value) bool {
 			occursIn := term.NewScanner()
-			return func(v Value) bool {
+			return func(v table.Value) bool {
 				return (occursIn(v.Text) || occursIn(v.Key)) && !isCoincidence(term, column, v.Text)
 			}
 		}
-		conditions = append(conditions, condition{columns: SearchedColumns, newPredicate: newPredicate})
+		conditions = append(conditions, condition{columns: table.SearchedColumns, newPredicate: newPredicate})
 	}
 	// One pass over an index serves all terms.
-	conditions[0].lookup = &Lookup{Terms: s.Terms}
+	conditions[0].lookup = &table.Lookup{Terms: s.Terms}
 	return conditions
 }
 
-var bodyColumns = []*Column{
-	MustColumn("request"), MustColumn("request_binary"), MustColumn("response"), MustColumn("response_binary"),
+var bodyColumns = []*table.Column{
+	table.MustColumn("request"), table.MustColumn("request_binary"),
+	table.MustColumn("response"), table.MustColumn("response_binary"),
 }
 
 // CountOpaqueBodies returns the number of bodies that a search for the filter's text can read only as bytes, in
 // those of the rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an
 // unknown encoding, also within base64. A row whose search_text was cut off counts as one. It returns 0 for a filter
 // without a text.
-func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet, rows Selection) (int, error) {
+func (m *Matcher) CountOpaqueBodies(ctx context.Context, set table.RowSet, rows table.Selection) (int, error) {
 	if m.search == nil {
 		return 0, nil
 	}
@@ -88,11 +92,11 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet, rows Select
 		return 0, err
 	}
 
-	isOpaque := func(v Value) bool {
+	isOpaque := func(v table.Value) bool {
 		return slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(v.Text) })
 	}
-	isCutOff := func(v Value) bool { return len(v.Text) >= MaxSearchTextBytes }
-	cutOff, err := set.Match(ctx, MustColumn("search_text"), rows, isCutOff)
+	isCutOff := func(v table.Value) bool { return len(v.Text) >= table.MaxSearchTextBytes }
+	cutOff, err := set.Match(ctx, table.MustColumn("search_text"), rows, isCutOff)
 	if err != nil {
 		return 0, err
 	}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package union
 
 import (
 	"context"
@@ -12,22 +12,24 @@ import (
 	"iter"
 	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // scriptedServer returns one result for each word: TIME/SERVICE, "unreadable" or "broken".
 type scriptedServer struct {
-	Querier
+	table.Querier
 	script string
 }
 
-func (s scriptedServer) Select(context.Context, Query) iter.Seq2[*Exchange, error] {
-	return func(yield func(*Exchange, error) bool) {
+func (s scriptedServer) Select(context.Context, table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
 		for word := range strings.FieldsSeq(s.script) {
-			x := new(Exchange)
+			x := new(table.Exchange)
 			var err error
 			switch word {
 			case "unreadable":
-				x, err = nil, &UnreadableError{File: "file"}
+				x, err = nil, &table.UnreadableError{File: "file"}
 			case "broken":
 				x, err = nil, errors.New(word)
 			default:
@@ -40,12 +42,12 @@ func (s scriptedServer) Select(context.Context, Query) iter.Seq2[*Exchange, erro
 	}
 }
 
-func newScriptedUnion(scripts string) Querier {
-	var servers []Querier
+func newScriptedUnion(scripts string) table.Querier {
+	var servers []table.Querier
 	for script := range strings.SplitSeq(scripts, "|") {
 		servers = append(servers, scriptedServer{script: script})
 	}
-	return Union(servers...)
+	return New(servers...)
 }
 
 func TestUnionSelectWithEqualKeysAndErrors(t *testing.T) {
@@ -56,8 +58,8 @@ func TestUnionSelectWithEqualKeysAndErrors(t *testing.T) {
 		{"1/a | broken", "broken"},
 	} {
 		var words []string
-		for x, err := range newScriptedUnion(test.servers).Select(t.Context(), Query{}) {
-			_, isUnreadable := AsUnreadable(err)
+		for x, err := range newScriptedUnion(test.servers).Select(t.Context(), table.Query{}) {
+			_, isUnreadable := table.AsUnreadable(err)
 			switch {
 			case isUnreadable:
 				words = append(words, "unreadable")
@@ -75,11 +77,11 @@ func TestUnionSelectWithEqualKeysAndErrors(t *testing.T) {
 
 func TestUnionCountsSharedRowsOnce(t *testing.T) {
 	all := newScriptedUnion("4/b 2/b unreadable 1/a | 3/b 2/b unreadable 1/a")
-	count, err := Count(t.Context(), all, Filter{})
+	count, err := table.Count(t.Context(), all, table.Filter{})
 	if err != nil || count.Exchanges != 4 || len(count.Unreadable) != 1 {
 		t.Errorf("Count: got %+v and the error %v, want 4 exchanges and 1 unreadable file", count, err)
 	}
-	if _, err := Count(t.Context(), newScriptedUnion("1/a | broken"), Filter{}); err == nil {
+	if _, err := table.Count(t.Context(), newScriptedUnion("1/a | broken"), table.Filter{}); err == nil {
 		t.Error("Count succeeded although a server failed")
 	}
 }

@@ -3,19 +3,20 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package rowfilter
 
 import (
 	"context"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 var (
-	inputColumn   = MustColumn("input")
-	outputColumn  = MustColumn("output")
-	requestColumn = MustColumn("request")
+	inputColumn   = table.MustColumn("input")
+	outputColumn  = table.MustColumn("output")
+	requestColumn = table.MustColumn("request")
 )
 
 // SelectResent narrows a selection of matching rows to the rows that owe their match to a chat's history: the request
@@ -24,15 +25,15 @@ var (
 //
 // For example, a user asks about a "refund" in turn 1, and says "thanks" in turn 2. Turn 2 matches "refund" as well as
 // "refund thanks", but is resent in both cases, because only its history has "refund".
-func (m *Matcher) SelectResent(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+func (m *Matcher) SelectResent(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
 	found := make(map[int]search.Set)
-	for _, column := range SearchedColumns {
+	for _, column := range table.SearchedColumns {
 		// Throughout a loop of tool calls, the input is the same old message.
-		if column.Class == ClassBody || column == inputColumn || len(rows) == 0 {
+		if column.Class == table.ClassBody || column == inputColumn || len(rows) == 0 {
 			continue
 		}
-		var complete Selection
-		err := set.Scan(ctx, column, rows, func(row int, value Value) {
+		var complete table.Selection
+		err := set.Scan(ctx, column, rows, func(row int, value table.Value) {
 			if found[row] == m.search.All() {
 				return
 			}
@@ -56,8 +57,8 @@ func (m *Matcher) SelectResent(ctx context.Context, set RowSet, rows Selection) 
 		return nil, nil
 	}
 
-	var resent Selection
-	err := set.Scan(ctx, requestColumn, rows, func(row int, value Value) {
+	var resent table.Selection
+	err := set.Scan(ctx, requestColumn, rows, func(row int, value table.Value) {
 		messages, hasHistory := payload.NewMessages(value.Text)
 		if hasHistory && m.search.AddRevealed(m.search.AddOccurring(found[row], messages), messages) != m.search.All() {
 			resent = append(resent, row)

@@ -3,7 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+// Package groupby evaluates a [table.AggregateQuery]. An [Aggregator] reduces the rows of each [table.RowSet] to a
+// [Partial], and partials merge exactly.
+package groupby
 
 import (
 	"cmp"
@@ -12,64 +14,35 @@ import (
 	"math"
 	"math/bits"
 	"slices"
-	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const maxSums, maxHistograms = 16, 4
-
-// nullNumber stands for NULL among the results of [ReadNumbers], which are never negative.
+// nullNumber stands for NULL among the results of [table.ReadNumbers], which are never negative.
 const nullNumber = -1
 
 var (
-	sampledRateColumn  = MustColumn("sampled_rate")
-	statusColumn       = MustColumn("status")
-	modelColumn        = MustColumn("model")
-	requestModelColumn = MustColumn("request_model")
-	finishReasonColumn = MustColumn("finish_reason")
+	sampledRateColumn  = table.MustColumn("sampled_rate")
+	statusColumn       = table.MustColumn("status")
+	modelColumn        = table.MustColumn("model")
+	requestModelColumn = table.MustColumn("request_model")
+	finishReasonColumn = table.MustColumn("finish_reason")
 )
 
-// Aggregator is a compiled [AggregateQuery], and aggregates the rows that its filter has selected. It reads one column
-// at a time. It is safe for concurrent use.
+// Aggregator is a compiled [table.AggregateQuery], and aggregates the rows that its filter has selected. It reads one
+// column at a time. It is safe for concurrent use.
 type Aggregator struct {
-	query AggregateQuery
+	query table.AggregateQuery
 	// steps is the result of AggregateQuery.Steps.
-	steps []Timestamp
+	steps []table.Timestamp
 }
 
-// Validate checks the limit and the names. The rest is left to [Filter.Validate] and [AggregateQuery.Steps]. The error
-// matches [ErrInvalid].
-func (q AggregateQuery) Validate() error {
-	if q.Limit < 0 || q.Limit > MaxGroups {
-		return Invalidf("invalid limit %d: must be at most %d groups", q.Limit, MaxGroups)
-	}
-	if len(q.GroupBy) > MaxGroupFields || len(q.Sums) > maxSums || len(q.Histograms) > maxHistograms {
-		return Invalidf("too many names: use at most %d fields to group by, %d sums and %d histograms",
-			MaxGroupFields, maxSums, maxHistograms)
-	}
-	for _, name := range q.GroupBy {
-		if err := checkGroupField(name); err != nil {
-			return err
-		}
-	}
-	for _, name := range slices.Concat(q.GroupBy, q.Sums) {
-		if err := checkScoreName(name); err != nil {
-			return err
-		}
-	}
-	for _, name := range slices.Concat(slices.DeleteFunc(slices.Clone(q.Sums), IsScore), q.Histograms) {
-		if !slices.Contains(measureNames, name) {
-			return Invalidf("cannot aggregate %.100q: use %s", name, suggestName(name, measureNames, measureNames))
-		}
-	}
-	return nil
-}
-
-// NewAggregator validates a query, except for the conditions of its filter. The error matches [ErrInvalid].
-func NewAggregator(query AggregateQuery) (*Aggregator, error) {
+// NewAggregator validates a query, except for the conditions of its filter. The error matches [table.ErrInvalid].
+func NewAggregator(query table.AggregateQuery) (*Aggregator, error) {
 	if err := query.Validate(); err != nil {
 		return nil, err
 	}
-	query.Limit = cmp.Or(query.Limit, DefaultGroups)
+	query.Limit = cmp.Or(query.Limit, table.DefaultGroups)
 	steps, err := query.Steps()
 	if err != nil {
 		return nil, err
@@ -77,40 +50,11 @@ func NewAggregator(query AggregateQuery) (*Aggregator, error) {
 	return &Aggregator{query: query, steps: steps}, nil
 }
 
-// checkGroupField refuses the names that would otherwise be taken for an attribute, and give one group without a value.
-func checkGroupField(name string) error {
-	column, isColumn := LookupColumn(name)
-	switch {
-	case name == "" || name != strings.TrimSpace(name) || strings.Contains(name, ","):
-		return Invalidf("cannot group by %.100q: name one column or attribute, without spaces around it", name)
-	case name == anyIDField:
-		return Invalidf("cannot group by %q, which stands for several columns: name one, such as trace_id", name)
-	case column == TimeColumn:
-		return Invalidf("cannot group by %q: use a step, such as day or 5m", name)
-	case isColumn && !isFilterable(column):
-		return Invalidf("cannot group by the column %q: use a short one such as model, or %sNAME for an attribute",
-			name, MetadataPrefix)
-	}
-	return nil
-}
-
-// measureNames are the names that can have a sum or a histogram.
-var measureNames = func() []string {
-	names := []string{MissingTokens}
-	for _, column := range Columns {
-		if column.Type == TypeInt || column.Type == TypeBool {
-			names = append(names, column.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}()
-
 // CacheKey is the same for two aggregators only if they give the same [Partial] for rows that are in both periods.
 func (a *Aggregator) CacheKey() string {
 	q := a.query
-	var phase Timestamp
-	if len(a.steps) > 0 && q.Step != Day && q.Step != Month {
+	var phase table.Timestamp
+	if len(a.steps) > 0 && q.Step != table.Day && q.Step != table.Month {
 		phase = a.steps[0] % (a.steps[1] - a.steps[0])
 	}
 	return fmt.Sprintf("%q %q %q %d %q %q %t %d",
@@ -129,12 +73,12 @@ func (a *Aggregator) EstimateBytes(rows int) int {
 		groups += 2 * a.query.Limit
 	}
 	groups = min(groups, rows)
-	buckets := min(groups*MaxBuckets, rows) * len(a.query.Histograms)
+	buckets := min(groups*table.MaxBuckets, rows) * len(a.query.Histograms)
 	return groups*(groupBytes+sumBytes*len(a.query.Sums)) + buckets*bucketBytes
 }
 
 // Aggregate returns the result for some rows that match the filter. Besides the groups, it takes a few MiB while it runs.
-func (a *Aggregator) Aggregate(ctx context.Context, set RowSet, rows Selection) (*Partial, error) {
+func (a *Aggregator) Aggregate(ctx context.Context, set table.RowSet, rows table.Selection) (*Partial, error) {
 	// A scan takes about 40 bytes for each row, and a query has many at once.
 	const maxScanRows = 1 << 16
 
@@ -154,12 +98,12 @@ func (a *Aggregator) Aggregate(ctx context.Context, set RowSet, rows Selection) 
 }
 
 // scan aggregates at least one row.
-func (a *Aggregator) scan(ctx context.Context, set RowSet, rows Selection) (*Partial, error) {
+func (a *Aggregator) scan(ctx context.Context, set table.RowSet, rows table.Selection) (*Partial, error) {
 	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
 	s.numbers = make([]int64, len(rows))
 	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
 	for _, name := range a.query.GroupBy {
-		if err := s.splitByField(ctx, ParseField(name)); err != nil {
+		if err := s.splitByField(ctx, table.ParseField(name)); err != nil {
 			return nil, fmt.Errorf("group by %s: %w", name, err)
 		}
 	}
@@ -185,8 +129,8 @@ func (a *Aggregator) scan(ctx context.Context, set RowSet, rows Selection) (*Par
 // aggregateScan is the progress of one call of scan. All rows begin in one group, which is split field by field.
 type aggregateScan struct {
 	*Aggregator
-	set     RowSet
-	rows    Selection
+	set     table.RowSet
+	rows    table.Selection
 	partial *Partial
 	// These have an element for each of the rows. numbers has the column that was read last. weights is nil if the query
 	// has none.
@@ -196,7 +140,7 @@ type aggregateScan struct {
 	counted []*partialGroup
 }
 
-func (s *aggregateScan) splitByField(ctx context.Context, field Field) error {
+func (s *aggregateScan) splitByField(ctx context.Context, field table.Field) error {
 	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
 	// Most rows are like the one before them.
 	var parent, child *partialGroup
@@ -216,7 +160,7 @@ func (s *aggregateScan) splitByField(ctx context.Context, field Field) error {
 	}
 
 	column := field.Columns[0]
-	err := ScanIndexed(ctx, s.set, column, s.rows, func(i int, value Value) {
+	err := table.ScanIndexed(ctx, s.set, column, s.rows, func(i int, value table.Value) {
 		// A score can have a label after its number, and a foreign file can have a key twice in one map.
 		if value.Key != field.MetadataKey || i < next {
 			return
@@ -236,7 +180,7 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 	if len(s.steps) == 0 {
 		return nil
 	}
-	if err := ReadNumbers(ctx, s.set, TimeColumn, s.rows, s.numbers); err != nil {
+	if err := table.ReadNumbers(ctx, s.set, table.TimeColumn, s.rows, s.numbers); err != nil {
 		return err
 	}
 	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
@@ -245,7 +189,7 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 	splits := make([]split, len(s.steps))
 	step := 0
 	for i, micros := range s.numbers {
-		if t := Timestamp(micros); t < s.steps[step] || t >= s.steps[step+1] {
+		if t := table.Timestamp(micros); t < s.steps[step] || t >= s.steps[step+1] {
 			// Only a file with a wrong name has a time outside the steps. It gets the nearest.
 			step, _ = slices.BinarySearch(s.steps[1:len(s.steps)-1], t+1)
 		}
@@ -265,7 +209,7 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 func (s *aggregateScan) count(ctx context.Context) error {
 	if s.query.IsWeighted {
 		s.weights = make([]int64, len(s.rows))
-		if err := ReadNumbers(ctx, s.set, sampledRateColumn, s.rows, s.weights); err != nil {
+		if err := table.ReadNumbers(ctx, s.set, sampledRateColumn, s.rows, s.weights); err != nil {
 			return err
 		}
 	}
@@ -276,9 +220,9 @@ func (s *aggregateScan) count(ctx context.Context) error {
 			s.groups[i] = group
 		}
 		if group.totals == nil {
-			group.totals = &Group{
-				Sums:       make([]Sum, len(s.query.Sums)),
-				Histograms: make([]Histogram, len(s.query.Histograms)),
+			group.totals = &table.Group{
+				Sums:       make([]table.Sum, len(s.query.Sums)),
+				Histograms: make([]table.Histogram, len(s.query.Histograms)),
 			}
 			s.counted = append(s.counted, group)
 		}
@@ -296,9 +240,9 @@ func (s *aggregateScan) weight(i int) int64 {
 
 // sum computes the nth sum of each group.
 func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
-	if IsScore(name) {
-		return ScanIndexed(ctx, s.set, ScoresColumn, s.rows, func(i int, entry Value) {
-			if IsScoreNumber(entry, name) {
+	if table.IsScore(name) {
+		return table.ScanIndexed(ctx, s.set, table.ScoresColumn, s.rows, func(i int, entry table.Value) {
+			if table.IsScoreNumber(entry, name) {
 				s.groups[i].totals.Sums[n].Add(weigh(entry.Int, s.weight(i)))
 			}
 		})
@@ -315,7 +259,7 @@ func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
 }
 
 // weigh returns the sum of a number that occurs weight times.
-func weigh(number, weight int64) Sum {
+func weigh(number, weight int64) table.Sum {
 	overflow, product := bits.Mul64(uint64(max(number, -number)), uint64(weight))
 	if overflow > 0 || product > math.MaxInt64 {
 		product = math.MaxInt64
@@ -323,7 +267,7 @@ func weigh(number, weight int64) Sum {
 	if number < 0 {
 		product = -product
 	}
-	return Sum{Total: int64(product), Count: weight}
+	return table.Sum{Total: int64(product), Count: weight}
 }
 
 // observe computes the nth histogram of each group. It links the rows of each group, so that it can build one histogram
@@ -343,7 +287,7 @@ func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
 		previousRows[i], group.lastRow = group.lastRow, int32(i)
 	}
 
-	var builder HistogramBuilder
+	var builder table.HistogramBuilder
 	for _, group := range s.counted {
 		for i := group.lastRow; i != noRow; i = previousRows[i] {
 			if s.numbers[i] != nullNumber {
@@ -357,9 +301,9 @@ func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
 
 // readMeasure reads one of measureNames into s.numbers.
 func (s *aggregateScan) readMeasure(ctx context.Context, name string) error {
-	if name != MissingTokens {
+	if name != table.MissingTokens {
 		fillWithNull(s.numbers)
-		return ReadNumbers(ctx, s.set, MustColumn(name), s.rows, s.numbers)
+		return table.ReadNumbers(ctx, s.set, table.MustColumn(name), s.rows, s.numbers)
 	}
 	missing, err := s.selectMissingTokens(ctx)
 	fillWithNull(s.numbers)
@@ -376,15 +320,16 @@ func fillWithNull(numbers []int64) {
 	}
 }
 
-// selectMissingTokens returns the rows that have [MissingTokens], in no particular order. It overwrites s.numbers.
+// selectMissingTokens returns the rows that have [table.MissingTokens], in no particular order. It overwrites
+// s.numbers.
 func (s *aggregateScan) selectMissingTokens(ctx context.Context) ([]int, error) {
 	rows := s.rows
-	for _, column := range TokenColumns {
+	for _, column := range table.TokenColumns {
 		clear(s.numbers)
-		if err := ReadNumbers(ctx, s.set, column, rows, s.numbers); err != nil {
+		if err := table.ReadNumbers(ctx, s.set, column, rows, s.numbers); err != nil {
 			return nil, err
 		}
-		var uncounted Selection
+		var uncounted table.Selection
 		for i, row := range rows {
 			if s.numbers[i] == 0 {
 				uncounted = append(uncounted, row)
@@ -396,7 +341,7 @@ func (s *aggregateScan) selectMissingTokens(ctx context.Context) ([]int, error) 
 		return nil, nil
 	}
 
-	answered, err := s.set.Match(ctx, statusColumn, rows, func(v Value) bool { return v.Int/100 == 2 })
+	answered, err := s.set.Match(ctx, statusColumn, rows, func(v table.Value) bool { return v.Int/100 == 2 })
 	if err != nil {
 		return nil, err
 	}
@@ -409,13 +354,15 @@ func (s *aggregateScan) selectMissingTokens(ctx context.Context) ([]int, error) 
 }
 
 // selectNotNull narrows a selection to the rows that have a value in each of the columns.
-func (s *aggregateScan) selectNotNull(ctx context.Context, rows Selection, columns ...*Column) (Selection, error) {
+func (s *aggregateScan) selectNotNull(
+	ctx context.Context, rows table.Selection, columns ...*table.Column,
+) (table.Selection, error) {
 	for _, column := range columns {
 		if len(rows) == 0 {
 			break
 		}
 		var err error
-		if rows, err = s.set.Match(ctx, column, rows, func(Value) bool { return true }); err != nil {
+		if rows, err = s.set.Match(ctx, column, rows, func(table.Value) bool { return true }); err != nil {
 			return nil, err
 		}
 	}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package groupby
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 	groupBytes, sumBytes, bucketBytes = 256, 16, 16
 )
 
-// Partial is the [Aggregation] of some rows. An [Aggregator] creates it.
+// Partial is the [table.Aggregation] of some rows. An [Aggregator] creates it.
 //
 // It keeps the first groups in the order of their values. Values that are beyond the limit in some rows are also beyond
 // it in all rows, so partials give the same result in whichever order they are merged.
@@ -37,12 +38,12 @@ type Partial struct {
 	groups map[groupKey]*partialGroup
 	// cutoff is the first values that are beyond the limit. It is nil until there are any.
 	cutoff *string
-	others map[Timestamp]*partialGroup
+	others map[table.Timestamp]*partialGroup
 }
 
 type groupKey struct {
 	values string
-	start  Timestamp
+	start  table.Timestamp
 }
 
 type partialGroup struct {
@@ -50,7 +51,7 @@ type partialGroup struct {
 	// isOther is true for the groups in Partial.others, and for those that were moved there. They have no values.
 	isOther bool
 	// totals is nil until rows are counted, and has neither Values nor Start.
-	totals *Group
+	totals *table.Group
 	// lastRow is used by aggregateScan.observe.
 	lastRow int32
 }
@@ -60,7 +61,7 @@ func newPartial(limit int, cutoff *string) *Partial {
 		limit:  limit,
 		cutoff: cutoff,
 		groups: make(map[groupKey]*partialGroup),
-		others: make(map[Timestamp]*partialGroup),
+		others: make(map[table.Timestamp]*partialGroup),
 	}
 }
 
@@ -75,8 +76,8 @@ func (k groupKey) size() int {
 	return 1 + len(k.values)/valueBytesPerGroup
 }
 
-// Size returns what the group counts against [AggregateQuery.Limit].
-func (g *Group) Size() int {
+// Size returns what a group counts against [table.AggregateQuery.Limit].
+func Size(g *table.Group) int {
 	var values []byte
 	for _, value := range g.Values {
 		values = appendValue(values, value)
@@ -84,8 +85,8 @@ func (g *Group) Size() int {
 	return groupKey{values: string(values)}.size()
 }
 
-// SizeBytes estimates the memory of the group.
-func (g *Group) SizeBytes() int {
+// SizeBytes estimates the memory of a group.
+func SizeBytes(g *table.Group) int {
 	size := groupBytes + sumBytes*len(g.Sums)
 	for _, value := range g.Values {
 		size += len(value)
@@ -113,7 +114,7 @@ func (p *Partial) lookup(key groupKey) *partialGroup {
 	return group
 }
 
-func (p *Partial) other(start Timestamp) *partialGroup {
+func (p *Partial) other(start table.Timestamp) *partialGroup {
 	if p.others[start] == nil {
 		p.others[start] = &partialGroup{groupKey: groupKey{start: start}, isOther: true}
 	}
@@ -155,7 +156,7 @@ func (g *partialGroup) add(other *partialGroup) {
 		return
 	}
 	if g.totals == nil {
-		g.totals = new(Group)
+		g.totals = new(table.Group)
 	}
 	g.totals.Add(*other.totals)
 }
@@ -177,19 +178,19 @@ func (p *Partial) Merge(other *Partial) {
 func (p *Partial) SizeBytes() int {
 	size := 0
 	for _, group := range slices.AppendSeq(slices.Collect(maps.Values(p.groups)), maps.Values(p.others)) {
-		size += len(group.values) + group.totals.SizeBytes()
+		size += len(group.values) + SizeBytes(group.totals)
 	}
 	return size
 }
 
 // Result returns the aggregation, after which p must not be used.
-func (p *Partial) Result() Aggregation {
+func (p *Partial) Result() table.Aggregation {
 	p.trim()
-	return Aggregation{Groups: exportGroups(p.groups), Others: exportGroups(p.others)}
+	return table.Aggregation{Groups: exportGroups(p.groups), Others: exportGroups(p.others)}
 }
 
-func exportGroups[K comparable](groups map[K]*partialGroup) []Group {
-	var exported []Group
+func exportGroups[K comparable](groups map[K]*partialGroup) []table.Group {
+	var exported []table.Group
 	for _, group := range sortGroups(groups) {
 		group.totals.Start = group.start
 		for rest := group.values; rest != ""; {

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table_test
+package rowfilter_test
 
 import (
 	"errors"
@@ -12,12 +12,13 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-func mustSearch(t *testing.T, words string) *table.Search {
+func mustSearch(t *testing.T, words string) *rowfilter.Search {
 	t.Helper()
-	search, err := table.NewSearch(table.Filter{Search: words})
+	search, err := rowfilter.NewSearch(table.Filter{Search: words})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,14 +46,14 @@ func TestSearchMatchesWordsInAnyOrderAndQuotesAsPhrases(t *testing.T) {
 		`"state":"failed"`:    true,
 		`"failed":"state"`:    false,
 	} {
-		matcher, err := table.Compile(table.Filter{Search: words})
+		matcher, err := rowfilter.Compile(table.Filter{Search: words})
 		if err != nil || matcher.Matches(x) != want {
 			t.Errorf("%s: want match = %t, got the opposite or error %v", words, want, err)
 		}
 	}
 
 	for _, words := range []string{`""`, " ", strings.Repeat("a ", 33), strings.Repeat("a", 1001)} {
-		if _, err := table.Compile(table.Filter{Search: words}); !errors.Is(err, table.ErrInvalid) {
+		if _, err := rowfilter.Compile(table.Filter{Search: words}); !errors.Is(err, table.ErrInvalid) {
 			t.Errorf("%q: got error %v, want ErrInvalid", words, err)
 		}
 	}
@@ -131,7 +132,7 @@ func TestShortWordsDoNotMatchRandomIDs(t *testing.T) {
 		{"4990", table.Exchange{UserID: uuid}, true},
 	} {
 		for _, filter := range []table.Filter{{Search: test.word}, {Text: test.word}} {
-			matcher, err := table.Compile(filter)
+			matcher, err := rowfilter.Compile(filter)
 			if err != nil {
 				t.Fatal(err)
 			}

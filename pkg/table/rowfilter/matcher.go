@@ -1,0 +1,194 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package rowfilter evaluates a [table.Filter]. A [Matcher] selects the matching rows of a [table.RowSet], a [Search]
+// shows where a row has the filter's words, and a [Tombstone] stands for a filter whose values must not be kept.
+package rowfilter
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Matcher is a compiled [table.Filter]. It is the only implementation of filtering, for the head and for blocks alike.
+// It is safe for concurrent use.
+type Matcher struct {
+	filter table.Filter
+	// conditions must all hold. The cheapest come first.
+	conditions []condition
+	// search is nil for a filter without words. Its terms are the last conditions.
+	search *Search
+}
+
+// condition holds for a row if any of its columns has a value that satisfies the predicate.
+type condition struct {
+	columns   []*table.Column
+	predicate func(table.Value) bool
+	// newPredicate is set instead of predicate if each scan needs a predicate of its own.
+	newPredicate func(*table.Column) func(table.Value) bool
+	// isNegated makes the condition hold for all other rows instead.
+	isNegated bool
+	// lookup is set if an index can rule out rows first.
+	lookup *table.Lookup
+}
+
+// Compile validates a filter. The error matches [table.ErrInvalid].
+func Compile(filter table.Filter) (*Matcher, error) {
+	if err := filter.Validate(); err != nil {
+		return nil, err
+	}
+
+	m := &Matcher{filter: filter}
+	if filter.Scope != nil {
+		m.conditions = append(m.conditions, scopeCondition(filter.Scope))
+	}
+	if filter.IDs != nil {
+		m.conditions = append(m.conditions, idsCondition(filter.IDs))
+	}
+	for _, comparison := range filter.Conditions() {
+		m.conditions = append(m.conditions, comparisonCondition(comparison))
+	}
+	if !filter.Since.IsZero() || !filter.Until.IsZero() {
+		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
+	}
+
+	var err error
+	if m.search, err = NewSearch(filter); err != nil {
+		return nil, err
+	}
+	m.conditions = append(m.conditions, m.search.conditions()...)
+	return m, nil
+}
+
+// Filter returns the filter that m was compiled from.
+func (m *Matcher) Filter() table.Filter {
+	return m.filter
+}
+
+// SelectWithoutWords is Select for the conditions other than Text and Search.
+func (m *Matcher) SelectWithoutWords(
+	ctx context.Context, set table.RowSet, rows table.Selection,
+) (table.Selection, error) {
+	others := Matcher{conditions: m.conditions[:len(m.conditions)-len(m.search.conditions())]}
+	return others.Select(ctx, set, rows)
+}
+
+// TimeRange returns the times that can match.
+func (m *Matcher) TimeRange() table.TimeRange {
+	bounds := table.TimeRange{Min: math.MinInt64, Max: math.MaxInt64}
+	if !m.filter.Since.IsZero() {
+		bounds.Min = table.NewTimestamp(m.filter.Since)
+	}
+	if !m.filter.Until.IsZero() {
+		bounds.Max = table.NewTimestamp(m.filter.Until) - 1
+	}
+	return bounds
+}
+
+// Select narrows a selection to the rows that match.
+func (m *Matcher) Select(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+	for _, condition := range m.conditions {
+		var err error
+		rows, err = condition.apply(ctx, set, rows)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}
+
+// Matches reports whether one exchange matches.
+func (m *Matcher) Matches(x *table.Exchange) bool {
+	// Rows fails only if the context is done.
+	rows, _ := m.Select(context.Background(), table.Rows{x}, table.Selection{0})
+	return len(rows) == 1
+}
+
+// apply reads each column only in the rows that the columns before it did not match.
+func (c condition) apply(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+	if indexed, hasIndex := set.(table.IndexedRowSet); hasIndex && c.lookup != nil && len(rows) > 0 {
+		var err error
+		if rows, err = indexed.Candidates(ctx, rows, *c.lookup); err != nil {
+			return nil, err
+		}
+	}
+
+	all := rows
+	var matched table.Selection
+	for i, column := range c.columns {
+		if len(rows) == 0 {
+			break
+		}
+		predicate := c.predicate
+		if c.newPredicate != nil {
+			predicate = c.newPredicate(column)
+		}
+		found, err := set.Match(ctx, column, rows, predicate)
+		if err != nil {
+			return nil, err
+		}
+		if len(found) > 0 && i < len(c.columns)-1 {
+			rows = rows.Without(found)
+		}
+		matched = unite(matched, found)
+	}
+	if c.isNegated {
+		return all.Without(matched), nil
+	}
+	return matched, nil
+}
+
+// unite returns the rows of two selections that have none in common.
+func unite(s, other table.Selection) table.Selection {
+	switch {
+	case len(other) == 0:
+		return s
+	case len(s) == 0:
+		return other
+	default:
+		rows := slices.Concat(s, other)
+		slices.Sort(rows)
+		return rows
+	}
+}
+
+func timeCondition(bounds table.TimeRange) condition {
+	return condition{
+		columns: []*table.Column{table.TimeColumn},
+		predicate: func(v table.Value) bool {
+			return bounds.Min <= table.Timestamp(v.Int) && table.Timestamp(v.Int) <= bounds.Max
+		},
+	}
+}
+
+func scopeCondition(scope *table.Scope) condition {
+	column := table.NamespaceColumn
+	if scope.TeamBy != "" {
+		column = table.MetadataColumn
+	}
+	return condition{
+		columns: []*table.Column{column},
+		predicate: func(v table.Value) bool {
+			return v.Key == scope.TeamBy && v.Text != "" && slices.Contains(scope.Teams, v.Text)
+		},
+	}
+}
+
+func idsCondition(ids []string) condition {
+	isWanted := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		isWanted[id] = true
+	}
+	return condition{
+		columns: []*table.Column{
+			table.CorrelationIDColumn, table.MustColumn("request_id"), table.MustColumn("response_id"),
+		},
+		predicate: func(v table.Value) bool { return isWanted[v.Text] },
+		lookup:    new(table.NewIDLookup(ids...)),
+	}
+}

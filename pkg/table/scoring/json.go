@@ -1,0 +1,56 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package scoring
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// MaxJSONBytes bounds a [table.Score] in JSON. It suffices even if every byte of the explanation is escaped.
+	MaxJSONBytes = 8 * table.MaxExplanationBytes
+	// JSONFields lists the JSON fields of a [table.Score], for messages.
+	JSONFields = "exchange, name, value, label, explanation, source, id and time"
+)
+
+// Parse decodes one JSON object, and refuses unknown fields. The caller fills in its defaults, and then calls
+// [table.Score.Validate]. The error names the field and the remedy, and matches [table.ErrInvalid].
+func Parse(data []byte) (table.Score, error) {
+	if len(data) > MaxJSONBytes {
+		return table.Score{}, table.Invalidf("the score exceeds %d bytes: shorten its explanation to %d",
+			MaxJSONBytes, table.MaxExplanationBytes)
+	}
+	if !json.Valid(data) || bytes.TrimSpace(data)[0] != '{' {
+		return table.Score{}, table.Invalidf(
+			`a score must be one JSON object, such as {"exchange":"ID","name":"helpful","value":1}`)
+	}
+
+	var score table.Score
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(&score)
+	if err == nil {
+		return score, nil
+	}
+	if field, isUnknown := strings.CutPrefix(err.Error(), "json: unknown field "); isUnknown {
+		return table.Score{}, table.Invalidf("unknown field %.100s: a score has %s", field, JSONFields)
+	}
+	mismatch, isMismatch := errors.AsType[*json.UnmarshalTypeError](err)
+	switch {
+	case isMismatch && mismatch.Field == "value":
+		return table.Score{}, table.Invalidf("invalid value: must be a number, such as 1 or 0.5; give a text as label")
+	case isMismatch && mismatch.Type.Kind() == reflect.String:
+		return table.Score{}, table.Invalidf("invalid %s: must be a string", mismatch.Field)
+	default: // Only the time has a decoder of its own.
+		return table.Score{}, table.Invalidf("invalid time: must be an RFC 3339 timestamp, such as 2026-12-21T14:00:00Z")
+	}
+}

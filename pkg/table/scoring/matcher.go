@@ -1,0 +1,139 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package scoring
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+)
+
+// Matcher selects the scores that an erasure deletes. A target is an exchange, which stands for all its scores, or
+// a [Row], which stands for all versions of that score. Without targets, it selects the rows that match the filter
+// and have its text in the score itself. It is safe for concurrent use.
+type Matcher struct {
+	filter, text, files *rowfilter.Matcher
+	targets             map[string][]*table.Exchange
+}
+
+// NewMatcher validates the filter. The error matches [table.ErrInvalid].
+func NewMatcher(filter table.Filter, targets []*table.Exchange) (*Matcher, error) {
+	m := &Matcher{targets: make(map[string][]*table.Exchange)}
+	var err error
+	if m.filter, err = rowfilter.Compile(filter); err != nil {
+		return nil, err
+	}
+	m.text, _ = rowfilter.Compile(table.Filter{Text: filter.Text}) // It is a part of the filter.
+	m.files = m.filter
+	if len(targets) > 0 {
+		byTime := func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) }
+		first, last := slices.MinFunc(targets, byTime).Time, slices.MaxFunc(targets, byTime).Time
+		m.files, _ = rowfilter.Compile(table.Filter{Since: first.Time(), Until: (last + 1).Time()}) // Any period is valid.
+	}
+	for _, x := range targets {
+		for _, id := range x.ScorableIDs() {
+			m.targets[id] = append(m.targets[id], x)
+		}
+	}
+	return m, nil
+}
+
+// Files returns a matcher by which files without a matching score can be ruled out.
+func (m *Matcher) Files() *rowfilter.Matcher {
+	return m.files
+}
+
+// HasText reports whether the filter has a text that occurs in the explanation, the label or the ID of a score.
+func (m *Matcher) HasText(score table.Score) bool {
+	texts := &table.Exchange{Output: score.Explanation, Input: score.Label, Reasoning: score.ID}
+	return m.text.Filter().HasWords() && m.text.Matches(texts)
+}
+
+// Select narrows a selection of score rows to those that match.
+func (m *Matcher) Select(
+	ctx context.Context, set table.RowSet, rows table.Selection,
+) (matched table.Selection, err error) {
+	const batchRows = 1024
+
+	projection := table.ShortColumns
+	switch {
+	case len(m.targets) > 0:
+		hasTarget := func(v table.Value) bool { return m.targets[v.Text] != nil }
+		rows, err = set.Match(ctx, table.CorrelationIDColumn, rows, hasTarget)
+	case m.filter.Filter().HasWords():
+		projection = table.WithoutBodies
+		rows, err = m.filter.Select(ctx, set, rows)
+	default:
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for batch := range slices.Chunk(rows, batchRows) {
+		read, err := set.Read(ctx, batch, projection)
+		if err != nil {
+			return nil, err
+		}
+		for i, row := range read {
+			score, _ := ParseRow(row)
+			isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && hasSameTenant(row, x) }
+			if m.isTargeted(score, isOwner) || m.HasText(score) && len(m.targets) == 0 {
+				matched = append(matched, batch[i])
+			}
+		}
+	}
+	return matched, nil
+}
+
+// MatchesWaiting reports whether a waiting score may belong to a target, or has the text and may belong to an exchange
+// that matches the filter. namespaces and where are from its [table.ScoreRequest].
+func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where map[string]string) bool {
+	mayBelong := func(values func(field string) []string) bool {
+		for field, wanted := range where {
+			if known := values(field); len(known) > 0 && !slices.Contains(known, wanted) {
+				return false
+			}
+		}
+		known := values(table.NamespaceColumn.Name)
+		return namespaces == nil || len(known) == 0 || slices.Contains(namespaces, known[0])
+	}
+	mayMatchFilter := mayBelong(func(field string) []string {
+		if value, isSet := m.filter.Filter().Where[field]; isSet {
+			return []string{value}
+		}
+		return nil
+	})
+	if len(m.targets) == 0 {
+		return mayMatchFilter && m.HasText(score)
+	}
+	return m.isTargeted(score, func(x *table.Exchange) bool {
+		if isWaitingRow(x) {
+			return mayMatchFilter
+		}
+		return mayBelong(func(field string) []string { return rowfilter.MatchingValues(table.ParseField(field), x) })
+	})
+}
+
+func (m *Matcher) isTargeted(score table.Score, isOwner func(*table.Exchange) bool) bool {
+	return slices.ContainsFunc(m.targets[score.Exchange], func(x *table.Exchange) bool {
+		version, isScore := ParseRow(x)
+		isOtherScore := isScore && (version.Name != score.Name || version.ID != score.ID)
+		return !isOtherScore && isOwner(x)
+	})
+}
+
+// hasSameTenant goes by the team attribute that a score's row has, because the server's may have changed since.
+func hasSameTenant(row, x *table.Exchange) bool {
+	for name, value := range row.Metadata {
+		if isTeam := !SetAttribute(new(table.Score), name, value); isTeam && x.Metadata[name] != value {
+			return false
+		}
+	}
+	return row.Namespace == x.Namespace
+}

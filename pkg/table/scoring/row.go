@@ -1,0 +1,93 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package scoring holds the rules for the table of scores: how a [table.Score] is parsed ([Parse]) and stored ([Row]),
+// which of its versions counts ([Current]), and which scores an erasure deletes ([Matcher], [Erase]).
+package scoring
+
+import (
+	"maps"
+	"strconv"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// The metadata attributes of a [Row]. The first three are from OpenTelemetry's gen_ai.evaluation.result.
+const (
+	NameAttribute   = "gen_ai.evaluation.name"
+	ValueAttribute  = "gen_ai.evaluation.score.value"
+	LabelAttribute  = "gen_ai.evaluation.score.label"
+	IDAttribute     = "sidenote.score.id"
+	SourceAttribute = "sidenote.score.source"
+	TimeAttribute   = "sidenote.score.time"
+)
+
+// scoreTimeLayout has a fixed width, so that SQL can order the versions of a score by its text.
+const scoreTimeLayout = "2006-01-02T15:04:05.000000Z"
+
+// Row returns the row that stores a valid score of an exchange. It has the time, correlation ID, namespace, service
+// and team attribute of the exchange, the explanation as its output, and the rest of the score in its metadata. The
+// value is rounded to six decimals, and the time of the score to microseconds.
+func Row(x *table.Exchange, score table.Score, teamBy string) *table.Exchange {
+	metadata := map[string]string{
+		NameAttribute:   score.Name,
+		LabelAttribute:  score.Label,
+		IDAttribute:     score.ID,
+		SourceAttribute: string(score.Source),
+		TimeAttribute:   score.Time.UTC().Format(scoreTimeLayout),
+	}
+	if score.Value != nil {
+		metadata[ValueAttribute] = table.FormatScoreValue(*score.Value)
+	}
+	maps.DeleteFunc(metadata, func(_, value string) bool { return value == "" })
+	if teamBy != "" {
+		// Even if it is empty, because a reader of the files learns from it which attribute to join by.
+		metadata[teamBy] = x.Team(teamBy)
+	}
+	return &table.Exchange{
+		Time:          x.Time,
+		CorrelationID: x.CorrelationID,
+		Namespace:     x.Namespace,
+		Service:       x.Service,
+		Source:        x.Source,
+		Output:        score.Explanation,
+		Metadata:      metadata,
+	}
+}
+
+// ParseRow is the inverse of [Row], with the correlation ID as Score.Exchange. It returns false for a row that
+// is no valid score.
+func ParseRow(row *table.Exchange) (table.Score, bool) {
+	score := table.Score{Exchange: row.CorrelationID, Explanation: row.Output}
+	for name, value := range row.Metadata {
+		SetAttribute(&score, name, value)
+	}
+	return score, score.IsComplete()
+}
+
+// SetAttribute takes one metadata attribute of a [Row]. It returns false for the team attribute.
+func SetAttribute(s *table.Score, name, text string) bool {
+	switch name {
+	case NameAttribute:
+		s.Name = text
+	case ValueAttribute:
+		value, err := strconv.ParseFloat(text, 64)
+		if err == nil && -table.MaxScoreValue <= value && value <= table.MaxScoreValue {
+			s.Value = &value
+		}
+	case LabelAttribute:
+		s.Label = text
+	case IDAttribute:
+		s.ID = text
+	case SourceAttribute:
+		s.Source = table.ScoreSource(text)
+	case TimeAttribute:
+		s.Time, _ = time.Parse(time.RFC3339, text) // Without a time, it is the oldest version.
+	default:
+		return false
+	}
+	return true
+}
