@@ -51,6 +51,10 @@ const (
 // MaxEventBytes bounds an event as it arrives over HTTP, and so also a body. It fits a payload of 16 MiB in base64.
 const MaxEventBytes = 32 << 20
 
+// MaxSearchTextBytes bounds what one event adds to SearchText, which a crafted body could make five times as large as
+// itself. What is cut off makes the row opaque: see rowfilter.Matcher.CountOpaqueBodies.
+const MaxSearchTextBytes = MaxEventBytes
+
 // Values of the columns request_omitted and response_omitted that the table itself acts on.
 const (
 	// OmittedSize is the only reason for which another delivery of the same event can have the omitted body.

@@ -5,7 +5,14 @@ SPDX-License-Identifier: Apache-2.0
 
 package table
 
-import "regexp"
+import (
+	"regexp"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// RedactedValue is the string that replaces a redacted value.
+const RedactedValue = payload.Mask
 
 // placeholder matches what redaction leaves of a value: RedactedValue, or its type, as in <EMAIL_ADDRESS>. A client or
 // a model can write the same, so it means something only in a row whose column redacted is true.

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 // noTelemetry is the environment variable that switches off Daft's usage reports.
@@ -307,7 +308,7 @@ func writeSampleRows(t *testing.T, tableDir string) {
 		row.Time = table.NewTimestamp(time.Date(2026, 12, 21, 14+i, 0, 0, 0, time.UTC))
 		row.Namespace = "default"
 		row.Service = "my-model"
-		row.DecodeBodies()
+		decode.Bodies(row)
 	}
 
 	store, err := db.Open(db.Options{Dir: tableDir})

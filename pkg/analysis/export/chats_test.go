@@ -22,6 +22,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -97,7 +98,7 @@ func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
 		}
 	}
 	for _, x := range exchanges {
-		x.DecodeResponseBody()
+		decode.Response(x)
 	}
 	return exchanges
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -53,7 +54,7 @@ func newTurn(n int, request, response string, changes ...func(*table.Exchange)) 
 		Request:        request,
 		Response:       response,
 	}
-	x.DecodeResponseBody()
+	decode.Response(x)
 	for _, change := range changes {
 		change(x)
 	}

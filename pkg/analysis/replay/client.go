@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -160,7 +161,7 @@ func setResponse(x *table.Exchange, response *response, start time.Time) *Failur
 		x.ResponseJSONBytes = &jsonBytes
 	}
 	x.SetResponseBody(response.body)
-	x.DecodeResponseBody()
+	decode.Response(x)
 
 	metadata := x.Decoder().ResponseMetadata(x.ResponseBody())
 	x.Model = cmp.Or(metadata.ResponseModel, x.Model)

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 // compareCase has two response bodies, and the share and the space-separated fields by which they differ.
@@ -34,7 +35,7 @@ func assertDifferences(t *testing.T, template table.Exchange, cases []compareCas
 			x.ResponseJSONBytes = new(int64(len(header) + len(tensorHeaderEnd)))
 		}
 		x.SetResponseBody([]byte(body))
-		x.DecodeResponseBody()
+		decode.Response(&x)
 		return &x
 	}
 	comparer := Comparer{Tolerance: 0.01, AbsoluteTolerance: 1e-6, IgnoredFields: []string{"request.id"}}

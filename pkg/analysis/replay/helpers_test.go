@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 const (
@@ -39,7 +40,7 @@ func newExchange(path, request, response string) *table.Exchange {
 		Failed:        new(response == ""),
 		DurationMS:    new(int64(10)),
 	}
-	x.DecodeBodies()
+	decode.Bodies(x)
 	return x
 }
 

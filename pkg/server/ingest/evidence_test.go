@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 const lookUpResult = `{"role":"tool","content":"4"}`
@@ -133,7 +134,7 @@ func finalize(pipeline *Pipeline, tn turn, n int, after time.Duration) string {
 	if tn.path != "" {
 		x.Path = tn.path
 	}
-	x.DecodeBodies()
+	decode.Bodies(x)
 	pipeline.FinalizeRow(x)
 	return x.ConversationID
 }

@@ -8,6 +8,7 @@ package ingest
 import (
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 // PipelineOptions configures a Pipeline.
@@ -47,9 +48,9 @@ func (p *Pipeline) prepareEvent(event *table.Event) {
 	x := &event.Exchange
 	p.redactor.Redact(x)
 	if event.Kind == table.KindRequest {
-		p.conversations.observeRequest(x, x.DecodeRequestBody())
+		p.conversations.observeRequest(x, decode.Request(x))
 	} else {
-		p.conversations.observeResponse(x, x.DecodeResponseBody())
+		p.conversations.observeResponse(x, decode.Response(x))
 	}
 }
 
@@ -62,9 +63,9 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 		x.Sanitize()
 	}
 	if p.redactor.RedactJoined(x) {
-		x.DecodeBodies()
+		decode.Bodies(x)
 	}
-	x.ReconcileBodies()
+	decode.Reconcile(x)
 	p.conversations.assign(x)
 }
 
@@ -79,5 +80,5 @@ func (p *Pipeline) PrepareReplayResult(x *table.Exchange) {
 	x.Sanitize()
 	p.redactor.Redact(x)
 	p.redactor.RedactJoined(x)
-	x.DecodeBodies()
+	decode.Bodies(x)
 }

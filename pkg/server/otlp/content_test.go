@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 func newExchange(path, request, response string) *table.Exchange {
@@ -22,7 +23,7 @@ func newExchange(path, request, response string) *table.Exchange {
 	if path == "/mcp" {
 		x.Metadata = map[string]string{"mcpmethod": "tools/call", "genaitool": "add"}
 	}
-	x.DecodeBodies()
+	decode.Bodies(x)
 	return x
 }
 

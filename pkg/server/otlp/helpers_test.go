@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 const (
@@ -54,7 +55,7 @@ func newChat() *table.Exchange {
 		SpanID:        clientSpanID,
 		Metadata:      map[string]string{"team": "risk"},
 	}
-	x.DecodeBodies()
+	decode.Bodies(x)
 	return x
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 const (
@@ -378,7 +379,7 @@ func TestUserStaysKnown(t *testing.T) {
 	for name, want := range map[string]string{"password": "ada@mail.test", "user": ""} {
 		options := redact.Options{Names: []string{name}, Values: []string{"email"}}
 		x := setup{options: options, path: chatPath}.redact(t, request, "")
-		if x.DecodeBodies(); x.UserID != want || strings.Contains(x.Request, "ada@") {
+		if decode.Bodies(x); x.UserID != want || strings.Contains(x.Request, "ada@") {
 			t.Errorf("--redact %s: got user_id %q and request %s", name, x.UserID, x.Request)
 		}
 	}

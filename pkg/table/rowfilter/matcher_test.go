@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -169,7 +170,7 @@ func TestWhatAPersonReadsIsFound(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			x := &table.Exchange{Method: "POST", Path: test.path, Request: test.request, Response: test.response}
 			x.RequestType, x.ResponseType = "application/json", "application/json"
-			x.DecodeBodies()
+			decode.Bodies(x)
 			if x.Input != test.wantInput || x.Output != test.wantOutput {
 				t.Errorf("got the input %q and the output %q", x.Input, x.Output)
 			}

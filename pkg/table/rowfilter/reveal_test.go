@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -69,7 +70,7 @@ func TestSearchFindsWhatAPersonWouldRecognize(t *testing.T) {
 		"stream":     {Path: "/v1/chat/completions", Response: chunk(escaped[:3]) + chunk(escaped[3:])},
 		"JSON lines": {Response: `{"t":"` + escaped[:3] + `"}` + "\n" + `{"t":"` + escaped[3:] + `"}`},
 	} {
-		x.DecodeBodies()
+		decode.Bodies(&x)
 		search := mustSearch(t, `"`+phrase+`"`)
 		snippets, _ := search.Snippets(&x)
 		if !search.Matches(&x) || len(snippets) != 1 || len(snippets[0].Marks) == 0 {
@@ -117,7 +118,7 @@ func TestSearchTextIsBoundedAndThenOpaque(t *testing.T) {
 	// The text that is there already stands for a huge body, which would take long to decode.
 	x := requestWith(`{"b64":"` + inBase64(strings.Repeat("ü", 100)+"Erika") + `"}`)
 	x.SearchText = strings.Repeat("x", limit-100)
-	x.DecodeRequestBody()
+	decode.Request(&x)
 
 	matcher, err := rowfilter.Compile(table.Filter{Text: "Erika"})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -92,7 +93,7 @@ func TestSnippetsShowEachWordDecoded(t *testing.T) {
 		Response: `{"choices":[{"message":{"reasoning_content":"Swiss, so","content":"` +
 			strings.Repeat("世", 100) + "Abroad" + strings.Repeat("界", 200) + `"}}]}`,
 	}
-	x.DecodeBodies()
+	decode.Bodies(x)
 
 	for words, want := range map[string]string{
 		"zürich parcel": `tool result: {"«parcel»": "in «Zürich»"}`,

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 const (
@@ -44,7 +45,7 @@ func newExchange(n int, path string, bodies exchange) *table.Exchange {
 	default:
 		x.Response, x.Failed = bodies[1], new(strings.Contains(bodies[1], `"error"`))
 		x.DurationMS = new(int64(300))
-		x.DecodeResponseBody()
+		decode.Response(x)
 	}
 	return x
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -104,7 +105,7 @@ func newExchange(n int, path, request, response string) *table.Exchange {
 	}
 	x.SetRequestBody([]byte(request))
 	x.SetResponseBody([]byte(response))
-	x.DecodeBodies()
+	decode.Bodies(x)
 	return x
 }
 

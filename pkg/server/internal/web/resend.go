@@ -12,6 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
 func (s *Server) registerResendRoutes() {
@@ -105,7 +106,7 @@ func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 	if edited.RequestJSONBytes != nil {
 		edited.RequestJSONBytes = edited.RequestBytes
 	}
-	edited.DecodeBodies()
+	decode.Bodies(&edited)
 	return &edited
 }
 

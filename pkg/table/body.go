@@ -1,0 +1,90 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"encoding/json"
+	"unicode/utf8"
+	"unsafe"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// Decoder returns the decoder for the protocol of the exchange, which may consist of one event.
+func (x *Exchange) Decoder() payload.Decoder {
+	return x.RequestDecoder().ForResponse(x.ResponseBody())
+}
+
+// RequestDecoder is Decoder without what the response tells.
+func (x *Exchange) RequestDecoder() payload.Decoder {
+	request := payload.Request{Method: x.Method, Path: x.Path, Body: x.RequestBody()}
+	if method := x.Metadata["mcpmethod"]; method != "" {
+		request.Header = map[string][]string{"Mcp-Method": {method}}
+	}
+	return payload.Detect(request)
+}
+
+// RequestBody returns the request body, whichever column holds it. Its Data is not a copy, and must not be modified.
+func (x *Exchange) RequestBody() payload.Body {
+	return joinBody(x.RequestType, x.RequestJSONBytes, x.Request, x.RequestBinary)
+}
+
+// ResponseBody returns the response body, whichever column holds it. Its Data is not a copy, and must not be modified.
+func (x *Exchange) ResponseBody() payload.Body {
+	return joinBody(x.ResponseType, x.ResponseJSONBytes, x.Response, x.ResponseBinary)
+}
+
+// MayHaveEchoedRequest reports whether the request event may be an echo: a subscriber's reply that repeats the
+// attributes of an event without its data. An echo looks like an empty body, which is expected only of a GET.
+func (x *Exchange) MayHaveEchoedRequest() bool {
+	return x.RequestBytes != nil && *x.RequestBytes == 0 && x.Method != "GET"
+}
+
+// MayHaveEchoedResponse is MayHaveEchoedRequest for the response or failure event.
+func (x *Exchange) MayHaveEchoedResponse() bool {
+	return x.ResponseBytes != nil && *x.ResponseBytes == 0
+}
+
+// SetRequestBody stores a body as text or as binary. RequestJSONBytes must be set before. The exchange takes ownership
+// of data, which must not be modified afterwards.
+func (x *Exchange) SetRequestBody(data []byte) {
+	x.Request, x.RequestBinary = splitBody(data, x.RequestJSONBytes)
+}
+
+// SetResponseBody is SetRequestBody for the response. ResponseJSONBytes must be set before.
+func (x *Exchange) SetResponseBody(data []byte) {
+	x.Response, x.ResponseBinary = splitBody(data, x.ResponseJSONBytes)
+}
+
+// joinBody is the inverse of splitBody.
+func joinBody(contentType string, jsonBytes *int64, text string, binary []byte) payload.Body {
+	body := payload.Body{ContentType: contentType, Data: binary}
+	if text != "" {
+		body.Data = unsafe.Slice(unsafe.StringData(text), len(text))
+	}
+	if jsonBytes != nil {
+		body.JSONBytes = *jsonBytes
+	}
+	return body
+}
+
+// splitBody returns data in one of two forms. Binary tensors are never text, although they can be valid UTF-8.
+func splitBody(data []byte, jsonBytes *int64) (text string, binary []byte) {
+	if len(data) == 0 {
+		return "", nil
+	}
+	hasTensors := jsonBytes != nil && HasBinaryTensors(payload.Body{Data: data, JSONBytes: *jsonBytes})
+	if hasTensors || !utf8.Valid(data) {
+		return "", data
+	}
+	return unsafe.String(&data[0], len(data)), nil
+}
+
+// HasBinaryTensors reports whether binary data follows the JSON of a body. It checks JSONBytes, which is the sender's
+// claim.
+func HasBinaryTensors(body payload.Body) bool {
+	return body.JSONBytes > 0 && body.JSONBytes < int64(len(body.Data)) && json.Valid(body.Data[:body.JSONBytes])
+}
