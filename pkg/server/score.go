@@ -11,14 +11,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // redactingEngine is the Engine that all handlers get, so that no way in can store a score as it arrived.
 type redactingEngine struct {
 	Engine
-	pipeline *ingest.Pipeline
+	redactor *redact.Redactor
 	now      func() time.Time
 }
 
@@ -30,7 +30,7 @@ func (e redactingEngine) AddScores(ctx context.Context, request table.ScoreReque
 		if err := cmp.Or(score.Validate(), score.CheckTime(e.now())); err != nil {
 			return nil, err
 		}
-		request.Scores[i] = e.pipeline.RedactScore(score)
+		request.Scores[i] = e.redactor.RedactScore(score)
 	}
 	return e.Engine.AddScores(ctx, request)
 }

@@ -183,7 +183,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		s.closeSenders()
 		return nil, err
 	}
-	s.Engine = redactingEngine{Engine: engine, pipeline: pipeline, now: options.Now}
+	s.Engine = redactingEngine{Engine: engine, redactor: pipeline.Redactor, now: options.Now}
 	s.Ingest = ingest.NewHandler(ingest.Options{
 		Appender:      engine,
 		Scorer:        s.Engine,

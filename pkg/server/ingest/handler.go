@@ -5,16 +5,18 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package ingest turns CloudEvents into the events that the inference table stores.
 //
-// A [Handler] takes each HTTP request through these steps:
+// A [Handler] takes each HTTP request through these steps. Its method storeEvent has the last four in one sequence.
 //
 //	authenticate   authenticator.go   the sender's OIDC token, or else
 //	               routes.go          its secret path, if senders are restricted
-//	receive        receive.go         the body, within limits on size, memory and time
-//	convert        event.go           attributes become columns
-//	admit          grant.go           the sender must be allowed to carry the event's namespace
+//	receive        receive.go         the CloudEvent, within limits on size, memory and time
+//	validate       event.go           valid attributes become columns
+//	               grant.go           the sender must be allowed to carry the event's namespace
 //	redact         package redact     credentials, and what the operator named
-//	decode         pipeline.go        bodies become input, output and search_text
+//	decode         package decode     bodies become input, output and search_text
 //	append                            the table.Appender makes the event durable, and then the sender gets 200
+//
+// No step decompresses a body, because the agent has done so.
 //
 // An event is half of an exchange. What needs both halves is left to [Pipeline.FinalizeRow], which the head calls on
 // each row: the last step of redaction, and the conversation_id (conversation.go). A score (score.go) is no part of an
@@ -36,6 +38,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -148,7 +151,7 @@ func (h *Handler) Ingest(ctx context.Context, event *cloudevents.Event) error {
 	return h.store(ctx, unrestricted, &owned)
 }
 
-// store takes ownership of the data of a valid event.
+// store takes ownership of the data of a valid CloudEvent.
 func (h *Handler) store(ctx context.Context, sender grant, cloudEvent *cloudevents.Event) error {
 	if cloudEvent.Type() == table.ScoreEventType && h.options.Scorer != nil {
 		return h.storeScore(ctx, sender, cloudEvent)
@@ -158,18 +161,45 @@ func (h *Handler) store(ctx context.Context, sender grant, cloudEvent *cloudeven
 		h.metrics.ignored.Inc()
 		return nil
 	}
+	return h.storeEvent(ctx, sender, cloudEvent, kind)
+}
+
+// storeEvent validates, redacts, decodes and appends an event. It does all that is possible without the other event of
+// the exchange, so that little is left for [Pipeline.FinalizeRow].
+func (h *Handler) storeEvent(
+	ctx context.Context, sender grant, cloudEvent *cloudevents.Event, kind table.EventKind,
+) error {
+	pipeline := h.options.Pipeline
+
+	// Validate. Invalid attributes count as absent, and long ones are truncated.
 	event := convertEvent(cloudEvent, kind, h.options.Now(), h.options.LatestTime())
-	namespace, refusal := sender.admit(event.Exchange.Namespace)
+	x := &event.Exchange
+	namespace, refusal := sender.admit(x.Namespace)
 	if refusal != nil {
 		return refusal
 	}
-	event.Exchange.Namespace = namespace
-	if isFromKServeLogger(&event.Exchange) {
-		setKServeColumns(event, newAttributes(cloudEvent), h.options.Pipeline)
+	x.Namespace = namespace
+	if isFromKServeLogger(x) {
+		setKServeColumns(event, newAttributes(cloudEvent), pipeline)
 	}
-	isTruncated := event.Exchange.Sanitize()
-	h.options.Pipeline.prepareEvent(event)
+	isTruncated := x.Sanitize()
 
+	// Redact. A report has no body.
+	if kind != table.KindReport {
+		pipeline.Redactor.Redact(x)
+	}
+
+	// Decode what redaction has left.
+	switch kind {
+	case table.KindRequest:
+		request := decode.Request(x)
+		pipeline.conversations.observeRequest(x, request)
+	case table.KindResponse, table.KindFailure:
+		response := decode.Response(x)
+		pipeline.conversations.observeResponse(x, response)
+	}
+
+	// Append.
 	if err := h.options.Appender.Append(ctx, event); err != nil {
 		h.metrics.recordRejected(h.options.Now())
 		return fmt.Errorf("append event: %w", err)

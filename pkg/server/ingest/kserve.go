@@ -36,7 +36,7 @@ func isFromKServeLogger(x *table.Exchange) bool {
 func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipeline) {
 	x := &event.Exchange
 	headers := parseLoggedHeaders(attributes.text("metadata"))
-	maps.DeleteFunc(headers, pipeline.redactor.IsSensitiveHeader)
+	maps.DeleteFunc(headers, pipeline.Redactor.IsSensitiveHeader)
 	setHeaderColumns(x, headers, pipeline.teamBy)
 
 	switch event.Kind {

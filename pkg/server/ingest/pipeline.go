@@ -19,10 +19,12 @@ type PipelineOptions struct {
 	TeamBy string
 }
 
-// Pipeline redacts the bodies of exchanges, and derives columns from them. It does no I/O, and is safe for concurrent
-// use.
+// Pipeline is what a [Handler] shares with the steps that follow a join: the rules of redaction, and the recent
+// conversations. It does no I/O, and is safe for concurrent use.
 type Pipeline struct {
-	redactor      *redact.Redactor
+	// Redactor applies PipelineOptions.Redact.
+	Redactor *redact.Redactor
+
 	conversations *conversations
 	teamBy        string
 }
@@ -34,24 +36,10 @@ func NewPipeline(options PipelineOptions) (*Pipeline, error) {
 		return nil, err
 	}
 	return &Pipeline{
-		redactor:      redactor,
+		Redactor:      redactor,
 		conversations: newConversations(options.TeamBy),
 		teamBy:        options.TeamBy,
 	}, nil
-}
-
-// prepareEvent does all that is possible with one event, so that little is left for FinalizeRow.
-func (p *Pipeline) prepareEvent(event *table.Event) {
-	if event.Kind == table.KindReport {
-		return
-	}
-	x := &event.Exchange
-	p.redactor.Redact(x)
-	if event.Kind == table.KindRequest {
-		p.conversations.observeRequest(x, decode.Request(x))
-	} else {
-		p.conversations.observeResponse(x, decode.Response(x))
-	}
 }
 
 // FinalizeRow completes a row whose events came from a Handler: it omits a failure that may repeat a redacted
@@ -62,23 +50,18 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 		setResponseMetadata(x)
 		x.Sanitize()
 	}
-	if p.redactor.RedactJoined(x) {
+	if p.Redactor.RedactJoined(x) {
 		decode.Bodies(x)
 	}
 	decode.Reconcile(x)
 	p.conversations.assign(x)
 }
 
-// RedactScore is [redact.Redactor.RedactScore].
-func (p *Pipeline) RedactScore(score table.Score) table.Score {
-	return p.redactor.RedactScore(score)
-}
-
 // PrepareReplayResult sanitizes, redacts and decodes the result of a replay. It keeps ConversationID, which was copied
 // from the recorded exchange.
 func (p *Pipeline) PrepareReplayResult(x *table.Exchange) {
 	x.Sanitize()
-	p.redactor.Redact(x)
-	p.redactor.RedactJoined(x)
+	p.Redactor.Redact(x)
+	p.Redactor.RedactJoined(x)
 	decode.Bodies(x)
 }
