@@ -264,7 +264,7 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	}
 
 	write := func(templateName string, view any) {
-		if err := s.templates.ExecuteTemplate(w, templateName, view); err != nil {
+		if err := s.templates().ExecuteTemplate(w, templateName, view); err != nil {
 			s.logger.Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))
 		}
 		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.

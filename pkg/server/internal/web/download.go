@@ -23,7 +23,7 @@ import (
 // "download-footer". While it runs, the template function isDownload is true: it must then link only to fragments.
 func (s *Server) renderDownload(w http.ResponseWriter, fileName, templateName string, view any) {
 	setAttachment(w, "text/html; charset=utf-8", fileName)
-	if err := s.downloadTemplates.ExecuteTemplate(w, templateName, view); err != nil {
+	if err := s.downloadTemplates().ExecuteTemplate(w, templateName, view); err != nil {
 		s.logger.Warn("failed to render a download", zap.String("template", templateName), zap.Error(err))
 	}
 }

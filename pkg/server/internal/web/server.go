@@ -23,6 +23,7 @@ import (
 	"errors"
 	"html/template"
 	"net/http"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -65,13 +66,14 @@ type Options struct {
 
 // Server is the web UI. It is an [http.Handler] for the root of a host.
 type Server struct {
-	mux       *http.ServeMux
-	templates *template.Template
-	now       func() time.Time
-	logger    *zap.Logger
+	mux    *http.ServeMux
+	now    func() time.Time
+	logger *zap.Logger
 
+	// templates parses the templates at the first call, because many servers never show a page.
+	templates func() *template.Template
 	// downloadTemplates are the same templates, for files that leave the server.
-	downloadTemplates *template.Template
+	downloadTemplates func() *template.Template
 
 	// authorize returns the part of the table that the sender of a request may read, and the name of their share of the
 	// budget. The operator's is empty.
@@ -113,8 +115,8 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 		now = time.Now
 	}
 	s := &Server{mux: http.NewServeMux(), now: now, logger: cmp.Or(logger, zap.NewNop())}
-	s.templates = s.parseTemplates()
-	s.downloadTemplates = s.parseDownloadTemplates()
+	s.templates = sync.OnceValue(s.parseTemplates)
+	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
 	s.registerListRoutes()
 	s.registerValueRoutes()
@@ -236,7 +238,7 @@ func (s *Server) parseTemplates() *template.Template {
 func (s *Server) render(w http.ResponseWriter, status int, templateName string, view any) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	if err := s.templates.ExecuteTemplate(w, templateName, view); err != nil {
+	if err := s.templates().ExecuteTemplate(w, templateName, view); err != nil {
 		s.logger.Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))
 	}
 }
