@@ -49,6 +49,9 @@ type scenario struct {
 	stored *servingv1.Service
 }
 
+// storedBySeed lets the tests share the first admission of each scenario, because Knative's validation is slow.
+var storedBySeed = make(map[uint64]*servingv1.Service)
+
 func newScenario(t *testing.T, seed uint64) scenario {
 	t.Helper()
 	s := scenario{generator: newGenerator(seed)}
@@ -63,13 +66,19 @@ func newScenario(t *testing.T, seed uint64) scenario {
 	s.userService = s.manifest.DeepCopy()
 	s.cluster.setDefaults(s.userService)
 	s.loggedService = s.generator.loggedService(s.userService)
-	s.stored = withTemplate(s.userService, s.cluster.admit(nil, s.userService, &s.loggedService))
+	if storedBySeed[seed] == nil {
+		storedBySeed[seed] = withTemplate(s.userService, s.cluster.admit(nil, s.userService, &s.loggedService))
+	}
+	s.stored = storedBySeed[seed].DeepCopy()
 	return s
 }
 
 // forEachScenario runs check on each generated scenario in which the agent was injected, until the first failure.
 func forEachScenario(t *testing.T, check func(*testing.T, scenario)) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	const seeds = 300
 
 	injections := 0
