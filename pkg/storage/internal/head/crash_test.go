@@ -340,6 +340,9 @@ func twoRowLog(t *testing.T) (name string, content []byte, lastRecord int) {
 }
 
 func TestTornTailIsTruncated(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	name, content, lastRecord := twoRowLog(t)
 	for size := lastRecord + 1; size < len(content)-8; size += 7 {
 		// The file system may have stored the new size, but not all data.
@@ -347,7 +350,8 @@ func TestTornTailIsTruncated(t *testing.T) {
 			dir := t.TempDir()
 			check(t, os.WriteFile(filepath.Join(dir, name), slices.Concat(content[:size], make([]byte, zeros)), 0o600))
 
-			h := openHead(t, head.Options{Dir: dir})
+			// A cut writes a reserve, which is 8 MiB for segments of the default size.
+			h := openHead(t, head.Options{Dir: dir, SegmentBytes: 1 << 20})
 			appendEvents(t, h, exchangeEvents(2)[1])
 			check(t, h.CutSegment())
 			check(t, h.Close())
@@ -357,6 +361,9 @@ func TestTornTailIsTruncated(t *testing.T) {
 }
 
 func TestEveryCorruptByteIsReportedAndLosesNoLaterRecord(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	const versionStart, versionEnd = 8, 12
 	name, content, lastRecord := twoRowLog(t)
 	dir := t.TempDir()

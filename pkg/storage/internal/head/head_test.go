@@ -109,6 +109,9 @@ func TestHugeNamesDoNotBlockTheCheckpoint(t *testing.T) {
 }
 
 func TestSparseSequenceNumbersForceACheckpoint(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	dir := t.TempDir()
 	h := openHead(t, head.Options{Dir: dir})
 	first := segmentPaths(t, dir)[0]
