@@ -110,6 +110,9 @@ func checkSpans(t *testing.T, decoder payload.Decoder, data []byte) {
 
 // TestAllocationFollowsTheBody packs many small values into bodies.
 func TestAllocationFollowsTheBody(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	const factor, fixedBytes = 10, 4 << 20
 	calls := strings.Repeat(`{"function":{"name":"a"}},`, 1<<15)
 	many := strings.Repeat("{},", 1<<17) + "{}"

@@ -84,6 +84,9 @@ func TestGuideServerTable(t *testing.T) {
 
 // TestGuideTokenSubscriber runs the guide's subscriber, and sends it the attributes of every response in the test data.
 func TestGuideTokenSubscriber(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds a program, which the race detector does not see")
+	}
 	const maxMainLines = 10
 	_, program, _ := strings.Cut(readFile(t, guidePath), "```go\n")
 	program, _, _ = strings.Cut(program, "```")

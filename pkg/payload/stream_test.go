@@ -263,6 +263,9 @@ func TestResponseID(t *testing.T) {
 
 // TestTruncatedResponses cuts each response at many places. What is left is never taken for the whole.
 func TestTruncatedResponses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	for _, s := range loadSamples(t, "servers") {
 		if s.isRequest {
 			continue
@@ -336,6 +339,9 @@ func longStreams(tokens int) []longStream {
 }
 
 func TestLongStreams(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	const tokens = 16_000 // The last frames of Responses and Ollama exceed the smallest frame limit.
 	for _, s := range longStreams(tokens) {
 		for _, test := range []struct {

@@ -146,6 +146,9 @@ func (c *fakeCluster) assertConvergeUpdatesNothing() {
 
 // Only the user's own changes and an explicit rollout may create a Revision.
 func TestClusterChangesCreateNoRevision(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	serviceNames := []string{"a", "b", "c", "d"}
 	changes := map[string]func(*fakeCluster){
 		"new agent image": func(c *fakeCluster) {

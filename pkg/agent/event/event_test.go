@@ -97,6 +97,9 @@ func heapBytesPerEvent(build func() *event.Event) int64 {
 
 // The extension map grows in steps, so the test covers every number of metadata attributes.
 func TestEventOverheadCoversHeapUsage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	// queueEntryBytes is the part of the overhead for the delivery queue's entry and the memory reservation.
 	const queueEntryBytes = 256
 	const completion = `{"model":"m","choices":[{"finish_reason":"stop"}],"usage":{"prompt_tokens":40,` +

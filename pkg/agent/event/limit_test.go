@@ -59,6 +59,9 @@ func randomValue(rng *rand.Rand) string {
 
 // Every value either arrives or is listed as omitted, and accepted metadata always arrives.
 func TestHeadersFitEveryBroker(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	sizeByProfile := map[agentconfig.Profile]func(name, value string) int{
 		agentconfig.ProfileSidenote: metadata.Size,
 		agentconfig.ProfileKServe:   metadata.KServeSize,

@@ -89,6 +89,9 @@ func TestMissingRightsAreNoFailure(t *testing.T) {
 
 // TestSparseObjects removes each field of a model's objects in turn, and fails by a panic.
 func TestSparseObjects(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and TestScripts shows the same concurrent reads to the race detector")
+	}
 	for _, files := range append(modelFiles, []string{"bound", "broker", "table"}) {
 		cluster := newHealthyCluster(t, files)
 		for key, original := range newScriptedCluster(t, files...).objects {

@@ -425,6 +425,9 @@ func TestJSONInStringsAtAnyDepth(t *testing.T) {
 }
 
 func TestMemoryFollowsTheBody(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	const factor = 20
 	s := setup{options: redact.Options{Names: []string{"pin"}}, path: "/predict"}
 	// Each level escapes only the few quotes and backslashes of the one before.
@@ -446,6 +449,9 @@ func TestMemoryFollowsTheBody(t *testing.T) {
 }
 
 func TestTextFullOfValuesIsReplacedWhole(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	s := setup{options: allRules, path: "/predict"}
 	for value, want := range map[string]string{"a@mail.test ": "<EMAIL_ADDRESS>", "T-123456 ": "<TICKET>"} {
 		if x := s.redact(t, strings.Repeat(value, 1<<17+1), ""); x.Request != want {
@@ -456,6 +462,9 @@ func TestTextFullOfValuesIsReplacedWhole(t *testing.T) {
 
 // TestLongName would take hours if the name were read again for each value.
 func TestLongName(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	var fields strings.Builder
 	for i := range 20_000 {
 		fmt.Fprintf(&fields, `"k%d":1,`, i)

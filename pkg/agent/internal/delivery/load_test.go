@@ -38,6 +38,9 @@ import (
 //	    Add events of these sizes, rate times a second, and print what happened during that time. With restored, the
 //	    events come from the spool.
 func TestSchedulerUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no concurrency for the race detector")
+	}
 	datadriven.Walk(t, "testdata/load", func(t *testing.T, path string) {
 		var sim *loadSimulation
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
