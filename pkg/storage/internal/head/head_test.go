@@ -50,7 +50,7 @@ func scanColumn(t *testing.T, set table.RowSet, column *table.Column, rows table
 	return values
 }
 
-func requireSameRowSet(t *testing.T, want table.Rows, got table.RowSet) {
+func requireSameRowSet(t *testing.T, want table.Rows, got *head.RowSet, isPending bool) {
 	t.Helper()
 	if got.NumRows() != len(want) {
 		t.Fatalf("got %d rows, want %d", got.NumRows(), len(want))
@@ -66,6 +66,11 @@ func requireSameRowSet(t *testing.T, want table.Rows, got table.RowSet) {
 		check(t, err)
 		gotRows, err := got.Read(t.Context(), rows, projection)
 		check(t, err)
+		for i, x := range wantRows {
+			marked := *x
+			marked.IsPending = isPending
+			wantRows[i] = &marked
+		}
 		if diff := cmp.Diff(wantRows, gotRows); diff != "" {
 			t.Fatalf("projection %q (-want, +got): %s", projection, diff)
 		}
@@ -82,12 +87,12 @@ func TestRowSetsBehaveLikeRowsInMemory(t *testing.T) {
 			want = append(want, &filledEvent(n).Exchange)
 			check(t, h.Append(t.Context(), filledEvent(n)))
 		}
-		requireSameRowSet(t, want, takeSnapshot(t, h).Pending)
+		requireSameRowSet(t, want, takeSnapshot(t, h).Pending, true)
 	}
 
 	check(t, h.ExpirePending(noon, noon))
-	requireSameRowSet(t, want, takeSnapshot(t, h).Segments[0])
-	requireSameRowSet(t, want, takeSnapshot(t, openHead(t, head.Options{Dir: dir, ReadOnly: true})).Segments[0])
+	requireSameRowSet(t, want, takeSnapshot(t, h).Segments[0], false)
+	requireSameRowSet(t, want, takeSnapshot(t, openHead(t, head.Options{Dir: dir, ReadOnly: true})).Segments[0], false)
 }
 
 func TestReadSanitizes(t *testing.T) {
