@@ -16,7 +16,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -53,8 +52,8 @@ type Bucket struct {
 }
 
 var (
-	_ objstore.Bucket  = (*Bucket)(nil)
-	_ objstore.Sweeper = (*Bucket)(nil)
+	_ objstore.Bucket    = (*Bucket)(nil)
+	_ objstore.Versioned = (*Bucket)(nil)
 )
 
 // Open opens the bucket at a URL of gocloud.dev/blob, such as s3://my-bucket?region=eu-central-1&prefix=sidenote/. The
@@ -100,16 +99,11 @@ func (b *Bucket) SetClient(client *blob.Bucket) {
 
 // List implements objstore.Bucket.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
-	objects, err := b.ListAll(ctx, prefix)
-	isForeign := func(object objstore.Object) bool { return !strings.HasSuffix(object.Name, objstore.Extension) }
-	return slices.DeleteFunc(objects, isForeign), err
-}
-
-// ListAll is like List for names with any extension.
-func (b *Bucket) ListAll(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	var objects []objstore.Object
 	err := b.list(ctx, &blob.ListOptions{Prefix: prefix}, func(entry *blob.ListObject) {
-		objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
+		if strings.HasSuffix(entry.Key, objstore.Extension) {
+			objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
+		}
 	})
 	if err != nil {
 		return nil, err

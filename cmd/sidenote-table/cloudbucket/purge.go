@@ -16,6 +16,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 )
 
 // PurgeVersions implements objstore.Bucket. It is supported only for S3.
@@ -48,6 +50,55 @@ func (b *Bucket) PurgeSelected(
 	}
 	matchKey := func(key *string) bool { return matchUpload(b.trimKeyPrefix(key)) }
 	return purge.abortUploads(ctx, b.prefix+prefix, matchKey, b.now())
+}
+
+// FinishPurge implements objstore.Versioned. It is supported only for S3. It deletes no noncurrent version, because
+// that may be the only copy of a file that someone has deleted or overwritten by mistake.
+func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
+	purge := s3Purge{bucket: b.name}
+	if !b.client.Load().As(&purge.client) {
+		return []error{unsupportedPurgeError{}}
+	}
+	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	defer cancel()
+
+	var errs []error
+	if err := b.CheckVersions(ctx, block.DayPrefix, mayMatch); err != nil {
+		errs = append(errs, err)
+	}
+	matchKey := func(key *string) bool { return mayMatch(b.trimKeyPrefix(key)) }
+	if err := purge.abortUploads(ctx, b.prefix+block.DayPrefix, matchKey, b.now()); err != nil {
+		errs = append(errs, err)
+	}
+	return errs
+}
+
+// CheckVersions fails if a name that begins with prefix and satisfies match has a noncurrent version, or if that cannot
+// be known.
+func (b *Bucket) CheckVersions(ctx context.Context, prefix string, match func(name string) bool) error {
+	var client *s3.Client
+	if !b.client.Load().As(&client) {
+		return unsupportedPurgeError{}
+	}
+	count, example := 0, ""
+	input := &s3.ListObjectVersionsInput{Bucket: &b.name, Prefix: new(b.prefix + prefix)}
+	for pages := s3.NewListObjectVersionsPaginator(client, input); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return fmt.Errorf("cannot list noncurrent versions: %w", shorten(err))
+		}
+		for _, version := range page.Versions {
+			if !aws.ToBool(version.IsLatest) && match(b.trimKeyPrefix(version.Key)) {
+				count++
+				example = aws.ToString(version.Key)
+			}
+		}
+	}
+	if count > 0 {
+		return fmt.Errorf("%d noncurrent versions may contain it, such as one of %s: delete them, and erase again",
+			count, example)
+	}
+	return nil
 }
 
 func (b *Bucket) trimKeyPrefix(key *string) string {

@@ -84,7 +84,7 @@ var (
 	_ objstore.Bucket      = (*Bucket)(nil)
 	_ objstore.Catalog     = (*Bucket)(nil)
 	_ objstore.Committer   = (*Bucket)(nil)
-	_ objstore.Sweeper     = (*Bucket)(nil)
+	_ objstore.Versioned   = (*Bucket)(nil)
 	_ objstore.Diverter    = (*Bucket)(nil)
 	_ objstore.Invalidator = (*Bucket)(nil)
 )

@@ -167,9 +167,3 @@ func (t *teamTable) readPositions(
 	}
 	return positions.Read(ctx, deletes.Count(), visit)
 }
-
-// hasOnlyPositions reports whether a file is a position delete file without the optional copies of the deleted rows.
-func hasOnlyPositions(content objstore.Reader) bool {
-	positions, err := block.OpenPositionDeletes(content)
-	return err == nil && positions.HasOnlyPositions()
-}

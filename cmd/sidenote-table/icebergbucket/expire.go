@@ -102,6 +102,22 @@ func (t *teamTable) metadataFiles() []string {
 	return locations
 }
 
+// statisticsFiles returns the locations of the statistics of the existing snapshots.
+func (t *teamTable) statisticsFiles() []string {
+	var locations []string
+	for file := range t.Metadata().Statistics() {
+		if t.SnapshotByID(file.SnapshotID) != nil {
+			locations = append(locations, file.StatisticsPath)
+		}
+	}
+	for file := range t.Metadata().PartitionStatistics() {
+		if t.SnapshotByID(file.SnapshotID) != nil {
+			locations = append(locations, file.StatisticsPath)
+		}
+	}
+	return locations
+}
+
 // addExpiredManifests adds the manifests, data files and delete files of snapshots that the table no longer has, unless
 // a remaining snapshot needs them. What is missing has been deleted by another process, with all that it refers to.
 func (t *teamTable) addExpiredManifests(

@@ -6,11 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package icebergbucket
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"time"
@@ -52,27 +50,6 @@ func hasValues(entry iceberg.ManifestEntry) bool {
 	file := entry.DataFile()
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(file.LowerBoundValues())), maps.Keys(file.UpperBoundValues()))
 	return slices.ContainsFunc(ids, func(id int) bool { return id != table.TimeColumn.ID && id < minReservedFieldID })
-}
-
-// mayHaveValues is true for an Avro file unless it is a manifest without values.
-func mayHaveValues(file *io.SectionReader) bool {
-	const maxManifestBytes = 64 << 20
-	const maxFormatVersion = 3
-
-	content, err := io.ReadAll(io.LimitReader(file, maxManifestBytes))
-	if err != nil {
-		return true
-	}
-	// iceberg-go wants to be told what the manifest list says about the file, and this one is in no list.
-	for version := 1; version <= maxFormatVersion; version++ {
-		for _, kind := range []iceberg.ManifestContent{iceberg.ManifestContentData, iceberg.ManifestContentDeletes} {
-			manifest := iceberg.NewManifestFile(version, "", file.Size(), 0, 0).Content(kind).Build()
-			if entries, err := iceberg.ReadManifest(manifest, bytes.NewReader(content), false); err == nil {
-				return slices.ContainsFunc(entries, hasValues)
-			}
-		}
-	}
-	return true
 }
 
 // stageFunc adds a change to a transaction, if one is needed.

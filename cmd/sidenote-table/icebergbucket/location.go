@@ -7,6 +7,7 @@ package icebergbucket
 
 import (
 	"fmt"
+	"path"
 	"regexp"
 	"strconv"
 	"strings"
@@ -53,6 +54,19 @@ func (t *teamTable) uploadPrefix(name block.Name) (string, error) {
 func (t *teamTable) uploadLocation(name block.Name, now time.Time) (string, error) {
 	prefix, err := t.uploadPrefix(name)
 	return prefix + strconv.FormatInt(now.UnixNano(), 10) + objstore.Extension, err
+}
+
+// keyPrefixes returns where the files of a table are.
+func (t *teamTable) keyPrefixes() ([]string, error) {
+	provider, err := t.LocationProvider()
+	if err != nil {
+		return nil, err
+	}
+	root := objectKey(strings.TrimSuffix(t.Location(), "/") + "/")
+	if data := path.Dir(objectKey(provider.NewDataLocation("file"))) + "/"; !strings.HasPrefix(data, root) {
+		return []string{root, data}, nil
+	}
+	return []string{root}, nil
 }
 
 // objectKey strips the scheme and the bucket from a location.

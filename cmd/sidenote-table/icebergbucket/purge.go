@@ -87,9 +87,8 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 	return err
 }
 
-// checkOldSnapshots fails if a snapshot has survived an expiry, and has a data file of some days that the current one
-// lacks. It ignores the snapshot keptID, and what has been committed on top of it.
-func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days dayRange) error {
+// oldSnapshots returns all but the snapshot keptID, and what has been committed on top of it.
+func (t *teamTable) oldSnapshots(keptID int64) []icebergtable.Snapshot {
 	old := slices.Clone(t.Metadata().Snapshots())
 	for recent := t.CurrentSnapshot(); recent != nil; recent = t.SnapshotByID(*recent.ParentSnapshotID) {
 		old = slices.DeleteFunc(old, func(s icebergtable.Snapshot) bool { return s.SnapshotID == recent.SnapshotID })
@@ -97,6 +96,12 @@ func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days da
 			break
 		}
 	}
+	return old
+}
+
+// checkOldSnapshots fails if one of [teamTable.oldSnapshots] has a data file of some days that the current one lacks.
+func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days dayRange) error {
+	old := t.oldSnapshots(keptID)
 	manifests, err := t.readManifestLists(ctx, t.manifests, old...)
 	if err != nil {
 		return err

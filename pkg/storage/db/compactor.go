@@ -355,7 +355,7 @@ func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 		if len(scheduled) <= maxUnpurged {
 			return nil
 		}
-		// Without the permission to purge, the list would grow with every merge. An erasure sweeps the versions anyway.
+		// Without the permission to purge, the list would grow with every merge. An erasure still reports the versions.
 		return c.db.purger.state.update(func(s *state) { s.Purges = sortedDifference(s.Purges, names) })
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -99,10 +100,38 @@ func (e *eraser) run(ctx context.Context) error {
 	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
 		return err
 	}
-	if err := e.sweep(ctx); err != nil {
+	if err := e.finishPurge(ctx); err != nil {
 		return err
 	}
 	return e.reportQuarantine()
+}
+
+// finishPurge reports the old data that the bucket still lists, because it may have matching rows. It follows the
+// purge, which has described the files that are still scheduled.
+func (e *eraser) finishPurge(ctx context.Context) error {
+	bucket, isVersioned := e.files.bucket.(objstore.Versioned)
+	if !isVersioned {
+		return nil
+	}
+	// An open view hides each file that a flush is uploading meanwhile.
+	v, err := e.flusher.openView()
+	if err != nil {
+		return err
+	}
+	defer e.flusher.closeView(v)
+
+	scheduled := e.purger.scheduled()
+	mayMatch := func(text string) bool {
+		_, isScheduled := slices.BinarySearch(scheduled, text)
+		name, err := block.ParseName(text)
+		return !isScheduled && err == nil && name.MayMatch(e.matcher) && !e.flusher.isHidden(v, name)
+	}
+	for _, err := range bucket.FinishPurge(ctx, mayMatch) {
+		if !slices.Contains(e.result.Remains, err.Error()) {
+			e.result.Remains = append(e.result.Remains, err.Error())
+		}
+	}
+	return ctx.Err()
 }
 
 // eraseFiles removes the matching rows from all blocks.

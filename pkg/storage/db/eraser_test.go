@@ -251,10 +251,10 @@ func TestErasureLeavesFilesOfTheHeadAlone(t *testing.T) {
 	checkRows(t, selectAll(t, db))
 }
 
-// uploadingBucket is a [objstore.Sweeper] that reports the uploads that it has seen since a sweep began.
+// uploadingBucket is a [objstore.Versioned] that reports the uploads that it has seen since FinishPurge began.
 type uploadingBucket struct {
 	objstore.Bucket
-	duringSweep func()
+	duringPurge func()
 	uploads     []string
 }
 
@@ -263,21 +263,21 @@ func (b *uploadingBucket) Create(ctx context.Context, name string, write func(io
 	return b.Bucket.Create(ctx, name, write)
 }
 
-func (b *uploadingBucket) Sweep(_ context.Context, search objstore.Search) (errs []error) {
+func (b *uploadingBucket) FinishPurge(_ context.Context, mayMatch func(string) bool) (errs []error) {
 	b.uploads = []string{"day=2026-12-21/abandoned.parquet"}
-	b.duringSweep()
+	b.duringPurge()
 	for _, name := range b.uploads {
-		if search.MayMatch(name) {
+		if mayMatch(name) {
 			errs = append(errs, errors.New(name))
 		}
 	}
 	return errs
 }
 
-func TestSweepIgnoresTheUploadsOfFlushes(t *testing.T) {
+func TestErasureIgnoresTheUploadsOfFlushes(t *testing.T) {
 	bucket := &uploadingBucket{Bucket: faultyDirectory(t.TempDir())}
 	db := openTable(t, Options{Bucket: bucket, Now: atNoon})
-	bucket.duringSweep = func() {
+	bucket.duringPurge = func() {
 		flushUsers(t, db, 2)
 		flushUsers(t, db, 4)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 var indexOffsetPattern = regexp.MustCompile(`(?s)sidenote\.index.+?\S+ (\d+)`)
@@ -60,14 +59,6 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 				t.Fatalf("got %d rows and the error %v, want a query to believe the index", len(found), err)
 			}
 
-			matcher, err := rowfilter.Compile(filter)
-			check(t, err)
-			sweep := search{eraser: db.newEraser(matcher, table.EraseRequest{})}
-			isSwept, err := sweep.Matches(t.Context(), "forged", bytesReader{bytes.NewReader(forged)})
-			if err != nil || !isSwept {
-				t.Errorf("a sweep misses the row, with the error %v", err)
-			}
-
 			erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: filter})
 			check(t, err)
 			if paths := findOnDisk(t, dir, "secret"); erasure.Exchanges != 1 || len(paths) > 0 {
@@ -78,13 +69,4 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 			}
 		})
 	}
-}
-
-// bytesReader is an objstore.Reader in memory.
-type bytesReader struct {
-	*bytes.Reader
-}
-
-func (bytesReader) Close() error {
-	return nil
 }

@@ -93,20 +93,13 @@ type Upload struct {
 	OnStored func()
 }
 
-// Sweeper is a [Bucket] that can hold rows which List does not show, and which others have left there: in noncurrent
-// versions, old snapshots and abandoned uploads. No name of theirs is known that PurgeVersions could be called with.
-type Sweeper interface {
-	// Sweep deletes such data if it may have a row that is searched for. Each error says what remains, or what could not
-	// be checked.
-	Sweep(ctx context.Context, search Search) []error
-}
-
-// Search tells a [Sweeper] which rows have to go.
-type Search interface {
-	// MayMatch returns false if the files with this name need not be looked at.
-	MayMatch(name string) bool
-	// Matches reports whether a Parquet file has one of the rows. It closes the file.
-	Matches(ctx context.Context, name string, file Reader) (bool, error)
+// Versioned is a [Bucket] that can hold rows which List does not show: in noncurrent versions, old snapshots and
+// abandoned uploads. Some have a name that nobody remembers, so PurgeVersions is never called for them.
+type Versioned interface {
+	// FinishPurge expires old snapshots and deletes Sidenote's abandoned uploads. It then returns errors that say which
+	// old data is still listed, or could not be listed. It reads no rows, and ignores the files whose names do not
+	// satisfy mayMatch.
+	FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error
 }
 
 // Diverter is a [Bucket] that stores an object in a second place if the proper one keeps failing.

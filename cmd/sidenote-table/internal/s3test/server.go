@@ -38,6 +38,8 @@ type Server struct {
 	// Locked protects all versions by an object lock until RetainUntil, and LegalHold adds a legal hold to that.
 	Locked    atomic.Bool
 	LegalHold atomic.Bool
+	// HidesVersions makes the server refuse to list versions.
+	HidesVersions atomic.Bool
 	// OnRequest, if set, is called before each request is served, also concurrently.
 	OnRequest atomic.Pointer[func()]
 	// Requests counts all requests.
@@ -75,6 +77,8 @@ func Start(t testing.TB) *Server {
 			deny(w, "The server is down.")
 		case key != nil && !strings.Contains(r.Header.Get("Authorization"), "Credential="+*key+"/"):
 			deny(w, "The credentials have expired.")
+		case s.HidesVersions.Load() && r.URL.Query().Has("versions"):
+			deny(w, "Access Denied")
 		case s.Locked.Load() && r.URL.Query().Has("versionId"):
 			s.serveLockedVersion(w, r)
 		default:

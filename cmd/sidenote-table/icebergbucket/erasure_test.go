@@ -16,12 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/apache/arrow-go/v18/parquet/file"
-	"github.com/apache/arrow-go/v18/parquet/pqarrow"
-	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/puffin"
 	icebergtable "github.com/apache/iceberg-go/table"
 	"github.com/twmb/avro/ocf"
@@ -113,33 +108,6 @@ func (w *warehouse) rewriteWithBounds() {
 	}
 }
 
-// deleteWithCopy deletes the first row of the only data file with a position delete that has a copy of the secret.
-func (w *warehouse) deleteWithCopy() {
-	w.t.Helper()
-	loaded := w.load(riskTable)
-	tasks, err := loaded.Scan().PlanFiles(w.t.Context())
-	must(w.t, err)
-	schema := arrow.NewSchema([]arrow.Field{
-		{Name: "file_path", Type: arrow.BinaryTypes.String},
-		{Name: "pos", Type: arrow.PrimitiveTypes.Int64},
-		{Name: "row", Type: arrow.StructOf(arrow.Field{Name: "request", Type: arrow.BinaryTypes.String})},
-	}, nil)
-	entry := fmt.Sprintf(`[{"file_path": %q, "pos": 0, "row": {"request": %q}}]`, tasks[0].File.FilePath(), secret)
-	entries, err := array.TableFromJSON(memory.DefaultAllocator, schema, []string{entry})
-	must(w.t, err)
-	var content bytes.Buffer
-	must(w.t, pqarrow.WriteTable(entries, &content, 1, nil, pqarrow.DefaultWriterProps()))
-
-	const name = "data/00000-0-deletes.parquet"
-	w.putObject(w.riskKey(name), content.String())
-	deletes, err := iceberg.NewDataFileBuilder(loaded.Spec(), iceberg.EntryContentPosDeletes,
-		loaded.Location()+"/"+name, iceberg.ParquetFile, tasks[0].File.Partition(), nil, nil, 1, int64(content.Len()))
-	must(w.t, err)
-	w.alter(func(tx *icebergtable.Transaction) error {
-		return tx.NewRowDelta(nil).AddDeletes(deletes.Build()).Commit(w.t.Context())
-	})
-}
-
 // putStatistics writes a statistics file that has the secret, and returns its location.
 func (w *warehouse) putStatistics(snapshot *icebergtable.Snapshot) string {
 	w.t.Helper()
@@ -185,8 +153,6 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 	}{
 		{name: "flushed", prepare: func(*warehouse) {}},
 		{name: "compacted", prepare: (*warehouse).compact},
-		{name: "deleted by position", prepare: func(w *warehouse) { w.deleteRequest(secret) }},
-		{name: "copied into a delete file", prepare: (*warehouse).deleteWithCopy},
 		{name: "only in an old snapshot", prepare: func(w *warehouse) { w.rewrite("kept") }},
 		{
 			name: "only in a noncurrent version",
@@ -197,14 +163,6 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 				})
 			},
 		},
-		{
-			name: "only in an equality delete",
-			prepare: func(w *warehouse) {
-				w.rewrite("kept")
-				w.deleteByEquality(noon, secret)
-				w.compact()
-			},
-		},
 		{name: "in another engine's bounds", prepare: (*warehouse).rewriteWithBounds},
 		{
 			name: "in the bounds of a file that another engine has removed",
@@ -212,19 +170,6 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 				w.rewriteWithBounds()
 				w.rewrite("kept")
 			},
-		},
-		{
-			name: "in the bounds of an orphan manifest",
-			prepare: func(w *warehouse) {
-				w.rewriteWithBounds()
-				for key, content := range w.s3.Objects("/risk/metadata/") {
-					if bytes.Contains(decompress(w.t, key, content), []byte(secret)) {
-						w.putObject(w.riskKey("metadata/orphan.avro"), string(content))
-					}
-				}
-			},
-			wantRemains: "/orphan.avro may contain it",
-			remedy:      func(w *warehouse) { w.damage("/orphan.avro", "") },
 		},
 		{name: "in statistics", prepare: (*warehouse).analyze},
 		{
@@ -235,21 +180,6 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 			},
 		},
 		{
-			name: "in statistics that the catalog has forgotten",
-			prepare: func(w *warehouse) {
-				w.analyze()
-				w.update(icebergtable.NewRemoveStatisticsUpdate(w.load(riskTable).CurrentSnapshot().SnapshotID))
-			},
-		},
-		{
-			name: "in statistics of a snapshot that may yet be committed",
-			prepare: func(w *warehouse) {
-				w.putStatistics(&icebergtable.Snapshot{SnapshotID: 1, SequenceNumber: 100})
-			},
-			wantRemains: "/1.stats may contain it: it is an orphan",
-			remedy:      func(w *warehouse) { w.damage("/1.stats", "") },
-		},
-		{
 			name: "only under a tag",
 			prepare: func(w *warehouse) {
 				w.tag()
@@ -257,6 +187,15 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 			},
 			wantRemains: "remove old tags",
 			remedy:      func(w *warehouse) { w.update(icebergtable.NewRemoveSnapshotRefUpdate("year")) },
+		},
+		{
+			name: "in versions that may not be listed",
+			prepare: func(w *warehouse) {
+				w.rewrite("kept")
+				w.s3.HidesVersions.Store(true)
+			},
+			wantRemains: "cannot list noncurrent versions: AccessDenied",
+			remedy:      func(w *warehouse) { w.s3.HidesVersions.Store(false) },
 		},
 		{
 			name: "in an abandoned upload",
@@ -270,7 +209,7 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 		{
 			name:        "in another engine's orphan",
 			prepare:     func(w *warehouse) { w.putObject(w.riskKey("data/0.parquet"), string(blockContent(w.t, secret))) },
-			wantRemains: "/data/0.parquet may contain it: it is an orphan",
+			wantRemains: "/data/0.parquet may contain it: delete them",
 			remedy:      func(w *warehouse) { w.damage("/data/0.parquet", "") },
 		},
 	}
@@ -333,22 +272,19 @@ func TestErasureLeavesNoBytesOfScores(t *testing.T) {
 	}
 }
 
-func TestErasureKeepsUnrelatedHistory(t *testing.T) {
+func TestErasureReportsOldVersionsOfCurrentFiles(t *testing.T) {
 	w := newWarehouse(t)
+	w.s3.EnableVersioning()
 	s := w.startServer(t.TempDir(), 1)
-	s.add("risk", "one", "two")
-	s.add("sales", secret)
+	s.add("risk", "kept")
 	s.flush()
-	w.tag()
-	w.rewrite("two")
-	w.aroundCommit = func(func() error) error { return errTimeout }
-	wantMessage(t, w.newBucket().Create(t.Context(), blockName(1), writeBlock(t, "three")), "unknown")
-	before := slices.Clone(w.load(riskTable).Metadata().Snapshots())
+	s.erase(secret, 0, 0)
 
-	s.erase(secret, 1, 0)
-	if after := w.load(riskTable).Metadata().Snapshots(); len(after) != len(before) {
-		t.Errorf("got %d snapshots, want %d", len(after), len(before))
+	for key, content := range w.s3.Objects("/risk/data/") {
+		w.putObject(key, string(content))
 	}
+	s.erase(secret, 0, 1)
+	w.wantDataFiles("risk", 2)
 }
 
 func TestColumnCannotOptIntoBounds(t *testing.T) {

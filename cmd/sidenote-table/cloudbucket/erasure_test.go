@@ -29,32 +29,28 @@ func wantRemains(t *testing.T, database *db.DB, text, want string) {
 	}
 }
 
-func TestErasureFindsVersionsThatOthersLeft(t *testing.T) {
+func TestErasureReportsVersionsThatOthersLeft(t *testing.T) {
 	server := s3test.Start(t)
 	server.EnableVersioning()
 	bucket := openBucket(t, server.URL()+"&prefix=sidenote/")
 	database := openTable(t, t.TempDir(), bucket)
 	addRows(t, database, "one", "two")
 	must(t, database.Flush(t.Context()))
-	must(t, bucket.Delete(t.Context(), objstoretest.MustFind(t, bucket, block.DayPrefix)))
+	object := objstoretest.MustFind(t, bucket, block.DayPrefix)
+	must(t, bucket.Delete(t.Context(), object))
 
-	steps := []struct {
-		text         string
-		locked       bool
-		wantRemains  string
-		wantVersions int
-	}{
-		{text: "three", wantVersions: 2},
-		{text: "one", locked: true, wantRemains: "AccessDenied", wantVersions: 2},
-		{text: "one", wantVersions: 1}, // Only the delete marker is left.
+	for range 2 {
+		wantRemains(t, database, "one", "1 noncurrent versions may contain it, such as one of sidenote/"+object.Name)
 	}
-	for _, step := range steps {
-		server.Locked.Store(step.locked)
-		wantRemains(t, database, step.text, step.wantRemains)
-		if got := server.CountVersions(block.DayPrefix); got != step.wantVersions {
-			t.Errorf("%+v: got %d versions", step, got)
-		}
-	}
+	must(t, bucket.PurgeVersions(t.Context(), object.Name))
+	wantRemains(t, database, "one", "")
+}
+
+func TestErasureReportsThatListingVersionsIsDenied(t *testing.T) {
+	server := s3test.Start(t)
+	database := openTable(t, t.TempDir(), openBucket(t, server.URL()))
+	server.HidesVersions.Store(true)
+	wantRemains(t, database, "one", "cannot list noncurrent versions: AccessDenied")
 }
 
 // The second erasure cannot find the score by its exchange, and still has to delete the old version of its file.

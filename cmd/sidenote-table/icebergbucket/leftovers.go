@@ -1,0 +1,141 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+// FinishPurge implements objstore.Versioned. It leaves each table with its current snapshot and the files of that.
+func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
+	var errs []error
+	if fallback, isVersioned := b.fallback.(objstore.Versioned); isVersioned {
+		errs = fallback.FinishPurge(ctx, mayMatch)
+	}
+	tables, faults, err := b.tables.all(ctx)
+	if err != nil {
+		return append(errs, fmt.Errorf("cannot check old snapshots: %w", err))
+	}
+	for _, name := range slices.Sorted(maps.Keys(faults)) {
+		errs = append(errs, fmt.Errorf("cannot check the old snapshots of Iceberg table %s: it cannot be loaded", name))
+	}
+
+	slices.SortFunc(tables, func(a, b *teamTable) int { return strings.Compare(a.name, b.name) })
+	for _, team := range tables {
+		switch err := b.finishTablePurge(ctx, team.name, mayMatch); {
+		case errors.Is(err, errors.ErrUnsupported):
+			errs = append(errs, err) // It is the same for all tables, and so is reported once.
+		case err != nil:
+			errs = append(errs, fmt.Errorf("in Iceberg table %s: %w", team.name, err))
+		}
+	}
+	return errs
+}
+
+func (b *Bucket) finishTablePurge(ctx context.Context, tableName string, mayMatch func(name string) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
+	defer cancel()
+	team, err := b.tables.load(ctx, tableName)
+	if err != nil {
+		return err
+	}
+	team, keptID, err := b.dropHistory(ctx, team, 0)
+	if err != nil {
+		return err
+	}
+	if old := team.oldSnapshots(keptID); len(old) > 0 {
+		return fmt.Errorf("%d old snapshots may contain it: remove old tags and branches, and erase again", len(old))
+	}
+
+	prefixes, err := team.keyPrefixes()
+	if err != nil {
+		return err
+	}
+	for _, prefix := range prefixes {
+		if err := b.purgeLeftovers(ctx, team, prefix, mayMatch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// purgeLeftovers deletes Sidenote's data files below a prefix that the current snapshot lacks, and the noncurrent
+// versions of all such files. The error names what remains.
+func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix string, mayMatch func(string) bool) error {
+	// Listing comes first, so that a file that is committed meanwhile does not look abandoned.
+	files, err := team.storage.List(ctx, prefix)
+	if err != nil {
+		return err
+	}
+	needed, err := b.neededKeys(ctx, team.name)
+	if err != nil {
+		return err
+	}
+	bucketURL := strings.TrimSuffix(team.Location(), objectKey(team.Location()))
+	isLeftover := func(key string) bool {
+		name, _ := parseLocation(team.name, bucketURL+key, allDays)
+		return !needed[key] && mayMatch(name.String())
+	}
+
+	var remainsErr error
+	for _, file := range files {
+		location := bucketURL + file.Name
+		switch _, uploaded := parseLocation(team.name, location, allDays); {
+		case !isLeftover(file.Name):
+		case uploaded.IsZero():
+			// Another engine may yet commit a file of its own, however old.
+			remainsErr = fmt.Errorf("orphan files such as %s may contain it: delete them, and erase again", location)
+		case b.now().Sub(uploaded) < cloudbucket.WriteTimeout:
+			remainsErr = fmt.Errorf("the write of %s is interrupted or ongoing: erase again in ten minutes", location)
+		default:
+			if err := team.storage.DeleteCurrent(ctx, file.Name); err != nil {
+				return err
+			}
+		}
+	}
+	if err := cmp.Or(remainsErr, team.storage.PurgeMatching(ctx, prefix, isLeftover)); err != nil {
+		return err
+	}
+	// A version of a file that the table still needs may be the only way to restore it.
+	return team.storage.CheckVersions(ctx, prefix, func(key string) bool {
+		return needed[key] && strings.HasSuffix(key, objstore.Extension)
+	})
+}
+
+// neededKeys asks the catalog for a table, and returns the keys of the files that its current snapshot needs.
+func (b *Bucket) neededKeys(ctx context.Context, tableName string) (map[string]bool, error) {
+	team, err := b.tables.load(ctx, tableName)
+	if err != nil {
+		return nil, err
+	}
+	var locations []string
+	_, err = b.tables.read(ctx, team, func(team *teamTable) error {
+		locations = team.metadataFiles()
+		for _, m := range team.manifests {
+			content, err := team.readManifest(ctx, m)
+			if err != nil {
+				return err
+			}
+			locations = append(locations, m.FilePath())
+			locations = append(locations, content.locations()...)
+		}
+		return nil
+	})
+	keys := map[string]bool{}
+	for _, location := range locations {
+		keys[objectKey(location)] = true
+	}
+	return keys, err
+}
