@@ -6,10 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 // Package icebergbucket implements objstore.Bucket with the Apache Iceberg tables of one catalog namespace. Each team
 // has its own table, so the catalog's access control decides who reads what.
 //
-// An object is a data file in the current snapshot of a table, and its version stands for the file's location and the
-// delete files that apply to it. Data files never change: each change uploads its files under new locations, and then
-// commits a snapshot that refers to them. A commit succeeds only on the snapshot that it was prepared for, so several
-// table servers and other engines can share a table.
+// An object is a data file in the current snapshot of a table, and its version stands for the file's location. Data
+// files never change: each change uploads its files under new locations, and then commits a snapshot that refers to
+// them. A commit succeeds only on the snapshot that it was prepared for, so several table servers can share a table,
+// and other engines can compact it. Only Sidenote deletes rows: a table with delete files is unreadable.
 //
 // Tables are partitioned by day. Listings and commits read only the manifests of their days, and remember them.
 //
@@ -159,6 +159,9 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 		return inFallback, err
 	}
 	files, faults, err := collect(ctx, b.tables, func(team *teamTable) ([]dataFile, error) {
+		if team.hasDeleteFiles() {
+			return nil, errDeleteFiles
+		}
 		return team.list(ctx, prefix)
 	})
 	if err != nil {
@@ -230,27 +233,16 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	if file.version() != object.Version {
 		return nil, replacedError(name)
 	}
-	unreadable := func(reason string) error {
-		return b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: file.location, Reason: reason})
-	}
 
 	content, err := team.storage.OpenCurrent(ctx, objectKey(file.location))
 	if errors.Is(err, table.ErrNotFound) {
-		return nil, unreadable(fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name))
+		reason := fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name)
+		return nil, b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: file.location, Reason: reason})
 	}
 	if err != nil {
 		return nil, err
 	}
-	opened := reader{Reader: content, tables: b.tables}
-	if len(file.deletes) == 0 {
-		return opened, nil
-	}
-	deleted, err := team.readDeletes(ctx, file)
-	if err != nil {
-		_ = content.Close() // Nothing was written.
-		return nil, unreadable(err.Error())
-	}
-	return maskedReader{Reader: opened, deleted: deleted}, nil
+	return reader{Reader: content, tables: b.tables}, nil
 }
 
 // findCurrent asks the catalog for the data file of a name. The table is nil if it does not exist.

@@ -121,7 +121,8 @@ func (b *Bucket) resolve(ctx context.Context, team *teamTable, c change) (_ *tea
 	return team, removed, err
 }
 
-// findRemoved returns table.ErrConflict unless each name has its version.
+// findRemoved returns table.ErrConflict unless each name has its version. So it does if the table has delete files,
+// because a rewrite would bring their rows back.
 func (b *Bucket) findRemoved(ctx context.Context, team *teamTable, versions map[block.Name]string) ([]dataFile, error) {
 	var files []dataFile
 	for name, version := range versions {
@@ -133,7 +134,7 @@ func (b *Bucket) findRemoved(ctx context.Context, team *teamTable, versions map[
 		switch {
 		case err != nil:
 			return nil, err
-		case currentVersion != version || version == "":
+		case currentVersion != version || version == "" || team.hasDeleteFiles():
 			return nil, conflictError(name)
 		case current.exists():
 			files = append(files, current)

@@ -129,7 +129,7 @@ func manifestDays(file iceberg.ManifestFile, spec *iceberg.PartitionSpec) dayRan
 	return newDayRange(iceberg.Date(binary.LittleEndian.Uint32(*lower)), iceberg.Date(binary.LittleEndian.Uint32(*upper)))
 }
 
-// partitionDays returns the day of a data file or a delete file that was written with spec.
+// partitionDays returns the day of a file that was written with spec.
 func partitionDays(file iceberg.DataFile, spec *iceberg.PartitionSpec) dayRange {
 	if isByDay(spec) {
 		if date, hasDate := file.Partition()[spec.Field(0).FieldID].(iceberg.Date); hasDate {

@@ -58,65 +58,70 @@ func (s server) wantRequests(filter table.Filter, want string) {
 	}
 }
 
-func TestDeleteFilesAreApplied(t *testing.T) {
-	for name, formatVersion := range map[string]int{"position deletes": 2, "deletion vectors": 3} {
-		t.Run(name, func(t *testing.T) {
-			w := newWarehouse(t)
-			s := w.startServer(t.TempDir(), 1)
-			s.add("risk", "a1", "b2", "c3", "d4", "e5", "f6")
-			s.flush()
-			s.wantCount(table.Filter{}, 6)
-			w.alter(func(tx *icebergtable.Transaction) error { return tx.UpgradeFormatVersion(formatVersion) })
-
-			w.deleteRequest("b2")
-			w.advance(time.Minute)
-			s.wantCount(table.Filter{}, 5)
-			s.wantRequests(table.Filter{}, "a1 c3 d4 e5 f6")
-			s.wantRequests(table.Filter{Text: "b2"}, "")
-			s.wantRequests(table.Filter{Text: "c3"}, "c3")
-
-			// The second delete is committed while the file is being rewritten.
-			w.aroundCommit = func(commit func() error) error {
-				w.deleteRequest("d4")
-				return commit()
-			}
-			s.erase("a1", 1, 0)
-			w.wantRequests("risk", "c3 e5 f6")
-
-			// A row that is only marked is still in the file.
-			w.deleteRequest("e5")
-			s.erase("e5", 1, 0)
-			s.erase("e5", 0, 0)
-			w.wantRequests("risk", "c3 f6")
-			s.wantRequests(table.Filter{}, "c3 f6")
-		})
-	}
-}
-
-func TestFileWithInapplicableDeletesIsNamed(t *testing.T) {
-	damaged := func(content string) func(*warehouse) {
-		return func(w *warehouse) {
+func TestTableWithDeleteFilesIsUnreadable(t *testing.T) {
+	for name, deleteRow := range map[string]func(*warehouse){
+		"position deletes": func(w *warehouse) { w.deleteRequest("two") },
+		"equality deletes": func(w *warehouse) { w.deleteByEquality(rowTime, "two") },
+		"deletion vectors": func(w *warehouse) {
+			w.alter(func(tx *icebergtable.Transaction) error { return tx.UpgradeFormatVersion(3) })
 			w.deleteRequest("two")
-			w.damage("/risk/data/time_day=", content)
-		}
-	}
-	for name, prepare := range map[string]func(*warehouse){
-		"equality deletes":    func(w *warehouse) { w.deleteByEquality(rowTime, "two") },
-		"missing delete file": damaged(""),
-		"corrupt delete file": damaged("garbage"),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWarehouse(t)
 			s := w.startServer(t.TempDir(), 1)
 			s.add("risk", "one", "two")
+			s.add("sales", "sold")
 			s.flush()
-			prepare(w)
+			deleteRow(w)
 			w.advance(time.Minute)
 
-			s.wantUnreadable(table.Filter{}, 0, "/risk/data/day=")
-			if got, err := s.tryErase("one"); got.Files != 0 || len(got.Unreadable) != 1 || err != nil {
-				t.Errorf("got erasure %+v, %v, want no rewrite and one unreadable file", got, err)
+			s.wantUnreadable(table.Filter{}, 1, "Iceberg table risk")
+			got, err := s.tryErase("one")
+			if got.Files != 0 || len(got.Unreadable) != 1 || err != nil {
+				t.Fatalf("got erasure %+v, %v, want no rewrite and one unreadable table", got, err)
 			}
+			wantMessage(t, got.Unreadable[0], "compact the table")
+
+			w.compactDeletes("one")
+			w.advance(time.Minute)
+			s.wantRequests(table.Filter{}, "one sold")
 		})
 	}
+}
+
+func TestFlushToTableWithDeleteFiles(t *testing.T) {
+	w := newWarehouse(t)
+	s := w.startServer(t.TempDir(), 1)
+	s.add("risk", "one", "two")
+	s.flush()
+	w.deleteRequest("two")
+	w.advance(time.Minute)
+
+	s.add("risk", "three")
+	s.flush()
+	w.wantRequests("risk", "one three")
+}
+
+// compactDeletes replaces the only data file of the table "risk" and its delete files by a file with these requests.
+func (w *warehouse) compactDeletes(requests ...string) {
+	w.t.Helper()
+	w.rewrite(requests...)
+	loaded := w.load(riskTable)
+	fileIO, err := loaded.FS(w.t.Context())
+	must(w.t, err)
+	manifests, err := loaded.CurrentSnapshot().Manifests(fileIO)
+	must(w.t, err)
+	var deletes []iceberg.DataFile
+	for _, manifest := range manifests {
+		for entry, err := range manifest.Entries(fileIO, true) {
+			must(w.t, err)
+			if entry.DataFile().ContentType() != iceberg.EntryContentData {
+				deletes = append(deletes, entry.DataFile())
+			}
+		}
+	}
+	w.alter(func(tx *icebergtable.Transaction) error {
+		return tx.ReplaceFiles(w.t.Context(), nil, nil, deletes, nil)
+	})
 }

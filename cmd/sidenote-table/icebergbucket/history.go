@@ -19,20 +19,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// minReservedFieldID is the lowest field ID that Iceberg reserves, as for the columns of a position delete file.
-const minReservedFieldID = 2147483447
-
 // dropHistory removes from the current snapshot what describes rows that are gone, and then expires the snapshots that
 // have no tag or branch, and were not current within a grace period. It returns the new state, and the ID of the
 // snapshot that was current when that period began.
 func (b *Bucket) dropHistory(
 	ctx context.Context, team *teamTable, grace time.Duration,
 ) (_ *teamTable, keptID int64, err error) {
-	// Dropping a delete file leaves an entry for it, so the entries go last.
-	for _, stage := range []stageFunc{stageDanglingDeletes, stageDeletedEntries} {
-		if team, err = b.commitStaged(ctx, team, stage); err != nil {
-			return nil, 0, fmt.Errorf("cannot clean up the manifests of its Iceberg table: %w", err)
-		}
+	if team, err = b.commitStaged(ctx, team, stageDeletedEntries); err != nil {
+		return nil, 0, fmt.Errorf("cannot clean up the manifests of its Iceberg table: %w", err)
 	}
 	stageExpiry := func(_ context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
 		kept := team.recentSnapshots(grace)
@@ -49,7 +43,7 @@ func (b *Bucket) dropHistory(
 func hasValues(entry iceberg.ManifestEntry) bool {
 	file := entry.DataFile()
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(file.LowerBoundValues())), maps.Keys(file.UpperBoundValues()))
-	return slices.ContainsFunc(ids, func(id int) bool { return id != table.TimeColumn.ID && id < minReservedFieldID })
+	return slices.ContainsFunc(ids, func(id int) bool { return id != table.TimeColumn.ID })
 }
 
 // stageFunc adds a change to a transaction, if one is needed.
@@ -86,9 +80,9 @@ func (b *Bucket) commitStaged(ctx context.Context, team *teamTable, stage stageF
 }
 
 // findRevealing returns the locations of the manifests that have values of a file that was removed.
-func (t *teamTable) findRevealing(ctx context.Context, manifests []manifest) ([]string, error) {
+func (t *teamTable) findRevealing(ctx context.Context) ([]string, error) {
 	var locations []string
-	for _, m := range manifests {
+	for _, m := range t.manifests {
 		if m.DeletedDataFiles() == 0 {
 			continue
 		}
@@ -105,7 +99,7 @@ func (t *teamTable) findRevealing(ctx context.Context, manifests []manifest) ([]
 
 // stageDeletedEntries rewrites the manifests that have values of a removed file, which drops its entry.
 func stageDeletedEntries(ctx context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
-	revealing, err := team.findRevealing(ctx, team.manifests)
+	revealing, err := team.findRevealing(ctx)
 	if err != nil || len(revealing) == 0 {
 		return err
 	}
@@ -114,47 +108,4 @@ func stageDeletedEntries(ctx context.Context, team *teamTable, transaction *iceb
 	oneCluster := icebergtable.WithRewriteManifestClusterBy(func(iceberg.DataFile) any { return 0 })
 	_, err = transaction.RewriteManifests(ctx, icebergtable.WithRewriteManifestPredicate(isRevealing), oneCluster)
 	return err
-}
-
-// stageDanglingDeletes removes the delete files that apply to no data file any more. They can hold values of its rows.
-func stageDanglingDeletes(ctx context.Context, team *teamTable, transaction *icebergtable.Transaction) error {
-	all, err := team.listDeletes(ctx, allDays)
-	if err != nil {
-		return err
-	}
-	var dangling []iceberg.DataFile
-	for _, deletes := range all {
-		prefix := ""
-		if deletes.days != allDays {
-			prefix = deletes.days.directory()
-		}
-		files, err := team.list(ctx, prefix)
-		if err != nil {
-			return err
-		}
-		if !team.mayApply(ctx, deletes, files) {
-			dangling = append(dangling, deletes.DataFile)
-		}
-	}
-	if len(dangling) == 0 {
-		return nil
-	}
-	return transaction.ReplaceFiles(ctx, nil, nil, dangling, nil)
-}
-
-// mayApply returns false only if a delete file is certain to delete no row of some data files.
-func (t *teamTable) mayApply(ctx context.Context, deletes deleteFile, files []dataFile) bool {
-	candidates := map[string]bool{}
-	for _, file := range files {
-		if deletes.mayApplyTo(file) {
-			candidates[file.location] = true
-		}
-	}
-	listsPaths := deletes.ContentType() == iceberg.EntryContentPosDeletes && deletes.ReferencedDataFile() == nil
-	if len(candidates) == 0 || !listsPaths {
-		return len(candidates) > 0
-	}
-	applies := false
-	err := t.readPositions(ctx, deletes, func(path []byte, _ uint64) { applies = applies || candidates[string(path)] })
-	return applies || err != nil
 }

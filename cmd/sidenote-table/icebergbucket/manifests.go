@@ -24,6 +24,9 @@ import (
 // errMetadataMissing usually means that another process has expired the snapshot since the table was loaded.
 var errMetadataMissing = errors.New("a manifest or a manifest list is missing")
 
+var errDeleteFiles = errors.New("another engine has added delete files, which Sidenote does not apply: " +
+	"compact the table with that engine until it has none, and delete rows only with sidenote erase")
+
 // manifest is an entry of a manifest list.
 type manifest struct {
 	iceberg.ManifestFile
@@ -35,9 +38,8 @@ type manifest struct {
 
 // manifestContent has the entries of a manifest that are not marked as deleted.
 type manifestContent struct {
-	// files are sorted by name, and lack their deletes.
-	files   []dataFile
-	deletes []deleteFile
+	// files are sorted by name.
+	files []dataFile
 	// isRevealing is set if the manifest has values of a file that was removed. Sidenote writes no such values, but
 	// another engine may ignore metricsProperties.
 	isRevealing bool
@@ -48,27 +50,39 @@ type dataFile struct {
 	name, location string
 	days           dayRange
 	size           int64
-	sequenceNumber int64
-	// deletes are the delete files that may apply to it.
-	deletes []iceberg.DataFile
 }
 
 func (f dataFile) exists() bool {
 	return f.location != ""
 }
 
+// version is empty if the file does not exist.
+func (f dataFile) version() string {
+	if !f.exists() {
+		return ""
+	}
+	return versionPrefix + f.location
+}
+
 func (m manifest) hasDeletes() bool {
 	return m.ManifestContent() == iceberg.ManifestContentDeletes
 }
 
-// locations returns where the data files and the delete files are.
+// isEmpty reports whether a manifest only says what a snapshot has removed.
+func (m manifest) isEmpty() bool {
+	return !m.HasAddedFiles() && !m.HasExistingFiles()
+}
+
+// hasDeleteFiles reports whether the current snapshot has delete files or deletion vectors.
+func (t *teamTable) hasDeleteFiles() bool {
+	return slices.ContainsFunc(t.manifests, func(m manifest) bool { return m.hasDeletes() && !m.isEmpty() })
+}
+
+// locations returns where the files are.
 func (c *manifestContent) locations() []string {
 	var locations []string
 	for _, file := range c.files {
 		locations = append(locations, file.location)
-	}
-	for _, deletes := range c.deletes {
-		locations = append(locations, deletes.FilePath())
 	}
 	return locations
 }
@@ -93,7 +107,7 @@ func (t *teamTable) list(ctx context.Context, prefix string) ([]dataFile, error)
 			files = append(files, content.files[i])
 		}
 	}
-	return files, t.addDeletes(ctx, files)
+	return files, nil
 }
 
 // find returns the zero value if the table does not have the object, or is nil.
@@ -193,7 +207,7 @@ func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestCon
 		return nil, err
 	}
 	// The statistics of the columns are most of a manifest.
-	projection := iceberg.ManifestEntryProjection{IncludePruningStats: m.hasDeletes() || m.DeletedDataFiles() != 0}
+	projection := iceberg.ManifestEntryProjection{IncludePruningStats: m.DeletedDataFiles() != 0}
 	reader, err := iceberg.NewManifestReaderWithProjection(m.ManifestFile, file, projection)
 	if err != nil {
 		return nil, err
@@ -208,16 +222,13 @@ func (t *teamTable) parseManifest(ctx context.Context, m manifest) (*manifestCon
 			content.isRevealing = content.isRevealing || hasValues(entry)
 		case days.first < m.days.first || days.last > m.days.last:
 			return fmt.Errorf("the day of %s is outside the bounds in the manifest list", location)
-		case m.hasDeletes():
-			content.deletes = append(content.deletes, deleteFile{entry.DataFile(), days, entry.SequenceNum()})
 		default:
 			name, _ := parseLocation(t.name, location, days)
 			content.files = append(content.files, dataFile{
-				name:           name.String(),
-				location:       location,
-				days:           nameDays(name),
-				size:           entry.DataFile().FileSizeBytes(),
-				sequenceNumber: entry.SequenceNum(),
+				name:     name.String(),
+				location: location,
+				days:     nameDays(name),
+				size:     entry.DataFile().FileSizeBytes(),
 			})
 		}
 		return nil

@@ -101,8 +101,7 @@ func (w *snapshotWriter) writeManifests(ctx context.Context) ([]iceberg.Manifest
 			return m.days.overlaps(dayRange{day.first - nearbyDays, day.last + nearbyDays})
 		})
 		switch {
-		case !m.HasAddedFiles() && !m.HasExistingFiles():
-			// It only says what an earlier snapshot has removed.
+		case m.isEmpty():
 		case isSmall && isNearby && !m.hasDeletes() && int(m.PartitionSpecID()) == spec.ID():
 			joined = append(joined, m.ManifestFile)
 		case removals > 0:

@@ -128,7 +128,7 @@ func TestMergeIsAtomic(t *testing.T) {
 				w.deleteRequest("a")
 				return commit()
 			},
-			wantErr: table.ErrConflict, wantRequests: "b c", wantListed: 2,
+			wantErr: table.ErrConflict, wantRequests: "b c", wantListed: 1, // It stands for the unreadable table.
 		},
 	}
 	for _, tc := range tests {

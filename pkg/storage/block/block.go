@@ -33,8 +33,7 @@ const (
 // ErrClosed is the error for reading a block whose file has been closed.
 var ErrClosed = errors.New("block is closed")
 
-// Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use. Its rows are all that
-// the file stores. [Block.Live] leaves out those that another engine has marked as deleted.
+// Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use.
 //
 // The file stays open until the owner has called [Block.Close] and every reader has called [Block.Release], so a cache
 // can evict a block that queries still use.
@@ -49,8 +48,6 @@ type Block struct {
 	numRows   int
 	layout    layout
 	rowGroups []rowGroup
-	// deleted has the rows that another engine has marked as deleted.
-	deleted table.Selection
 
 	mu       sync.Mutex
 	readers  int
@@ -77,7 +74,6 @@ func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Bloc
 		_ = reader.Close() // Nothing was written, and the first error is the one that helps.
 		return nil, err
 	}
-	b.deleted = deletedRows(reader, b.numRows)
 	return b, nil
 }
 

@@ -52,37 +52,20 @@ func appendIDHash(list []byte, id string) []byte {
 	return binary.LittleEndian.AppendUint32(list, table.HashID(id))
 }
 
-// Indexed is [Block.Live] with the file's index. It is for queries alone: whoever can write a file can forge its index,
+// Indexed returns the rows with the file's index. It is for queries alone: whoever can write a file can forge its index,
 // so an erasure must read the block itself, which does not use it.
 func (b *Block) Indexed() table.IndexedRowSet {
-	return indexedRows{RowSet: b.Live(), block: b}
+	return indexedRows{b}
 }
 
 type indexedRows struct {
-	table.RowSet
-	block *Block
+	*Block
 }
 
-func (r indexedRows) ReadNumbers(ctx context.Context, column *table.Column, rows table.Selection, into []int64) error {
-	return table.ReadNumbers(ctx, r.RowSet, column, rows, into)
-}
-
-func (r indexedRows) Candidates(
+// Candidates ignores a corrupt index. That can be no fault at all: PyArrow copies the property when it rewrites a file.
+func (b indexedRows) Candidates(
 	ctx context.Context, rows table.Selection, lookup table.Lookup,
 ) (table.Selection, error) {
-	live, hasDeleted := r.RowSet.(subset)
-	if !hasDeleted {
-		return r.block.candidates(ctx, rows, lookup)
-	}
-	stored, err := r.block.candidates(ctx, live.toStored(rows), lookup)
-	for i, row := range stored {
-		stored[i] = live.fromStored(row)
-	}
-	return stored, err
-}
-
-// candidates ignores a corrupt index. That can be no fault at all: PyArrow copies the property when it rewrites a file.
-func (b *Block) candidates(ctx context.Context, rows table.Selection, lookup table.Lookup) (table.Selection, error) {
 	var kept table.Selection
 	err := b.withSource(ctx, func(src *source) error {
 		reader := &indexReader{src: src}

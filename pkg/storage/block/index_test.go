@@ -88,19 +88,16 @@ func TestIndexChangesNoResult(t *testing.T) {
 	}
 	b, _ := openBytes(t, writeRows(t, rows))
 
-	for _, deleted := range []table.Selection{nil, {0, 1, 2, 22, 140}} {
-		b.deleted = deleted
-		for _, filter := range filters {
-			matcher, err := rowfilter.Compile(filter)
-			check(t, err)
-			all := table.AllRows(b.Live())
-			want, err := matcher.Select(t.Context(), b.Live(), all)
-			check(t, err)
-			got, err := matcher.Select(t.Context(), b.Indexed(), all)
-			check(t, err)
-			if !slices.Equal(got, want) {
-				t.Errorf("%v without the rows %v: got %v, want %v", filter.Values(), deleted, got, want)
-			}
+	all := table.AllRows(b)
+	for _, filter := range filters {
+		matcher, err := rowfilter.Compile(filter)
+		check(t, err)
+		want, err := matcher.Select(t.Context(), b, all)
+		check(t, err)
+		got, err := matcher.Select(t.Context(), b.Indexed(), all)
+		check(t, err)
+		if !slices.Equal(got, want) {
+			t.Errorf("%v: got %v, want %v", filter.Values(), got, want)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func NewMerge(inputs []*Block) (*Merge, error) {
 		m.name.times.Min = min(m.name.times.Min, name.times.Min)
 		m.name.times.Max = max(m.name.times.Max, name.times.Max)
 		m.segments = append(m.segments, segments...)
-		m.rows = append(m.rows, input.Live())
+		m.rows = append(m.rows, input)
 	}
 
 	slices.SortFunc(m.segments, CompareSegments)
@@ -63,7 +63,7 @@ func (m *Merge) Name() Name {
 	return m.name
 }
 
-// Write writes the live rows of the inputs in block order, as [Write] does. It holds a batch of rows, a row group,
+// Write writes the rows of the inputs in block order, as [Write] does. It holds a batch of rows, a row group,
 // the index, and about 100 bytes for each row: 120 MiB for the largest file of short chats.
 func (m *Merge) Write(ctx context.Context, output io.Writer) error {
 	texts := make([]string, len(m.segments))

@@ -66,23 +66,13 @@ func TestMergeKeepsEveryValue(t *testing.T) {
 	}
 }
 
-// maskedReader marks its first row as deleted.
-type maskedReader struct {
-	*memoryReader
-}
-
-func (maskedReader) IsDeleted(row int) bool {
-	return row == 0
-}
-
-func TestMergeKeepsConversationsTogetherAndDropsDeletedRows(t *testing.T) {
+func TestMergeKeepsConversationsTogether(t *testing.T) {
 	turn := func(conversation string, microseconds table.Timestamp) *table.Exchange {
 		return &table.Exchange{Time: noon + microseconds, ConversationID: conversation}
 	}
-	masked := maskedReader{&memoryReader{content: appendRows(t, table.Rows{turn("a", 0), turn("b", 4)}, 1<<20)}}
 	merged := mergeBlocks(t,
 		flushedBlock(t, 1, table.Rows{turn("a", 1), turn("b", 2)}),
-		openNamed(t, segmentName(t, "models", 2), masked),
+		flushedBlock(t, 2, table.Rows{turn("b", 4)}),
 		flushedBlock(t, 3, table.Rows{turn("a", 3), turn("a", 5)}))
 
 	var got []string

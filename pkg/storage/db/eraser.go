@@ -321,7 +321,7 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 	}
 	defer opened.Close()
 
-	if kept := opened.LiveRows().Without(r.rows); len(kept) > 0 {
+	if kept := table.AllRows(opened).Without(r.rows); len(kept) > 0 {
 		write := func(w io.Writer) error { return block.Write(ctx, w, opened, kept) }
 		err = files.replace(ctx, r.file, write)
 	} else {

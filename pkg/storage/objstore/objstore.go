@@ -150,14 +150,6 @@ type Reader interface {
 	Size() int64
 }
 
-// MaskedReader is a [Reader] of a file in which another engine has marked rows as deleted, without rewriting it. The
-// object's version changes with the marks.
-type MaskedReader interface {
-	Reader
-	// IsDeleted reports whether the row with this number, counted from 0, is marked.
-	IsDeleted(row int) bool
-}
-
 // ValidateName returns an error unless name is a clean relative path that ends in [Extension].
 func ValidateName(name string) error {
 	if !fs.ValidPath(name) || !filepath.IsLocal(name) || !strings.HasSuffix(name, Extension) {
