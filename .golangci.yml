@@ -173,9 +173,9 @@ linters:
         # One package owns each dependency.
         owner-parquet:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/block/**", "!**/{flatparquet,parquetfile}/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/block/**", "!**/flatparquet/**", "!$test"]
           deny:
-            - {pkg: github.com/parquet-go/, desc: "only packages block, flatparquet and parquetfile know Parquet"}
+            - {pkg: github.com/parquet-go/, desc: "only packages block and flatparquet know Parquet"}
         owner-bbolt:
           list-mode: lax
           files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/internal/head/**", "!$test"]

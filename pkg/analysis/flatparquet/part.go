@@ -6,13 +6,16 @@ SPDX-License-Identifier: Apache-2.0
 package flatparquet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"os"
 
-	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
+	"github.com/parquet-go/parquet-go"
+
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
@@ -21,7 +24,7 @@ var errCorrupt = errors.New("the file is corrupt")
 // part is one open file.
 type part struct {
 	source  *os.File
-	file    *parquetfile.File
+	file    *parquet.File
 	columns []Column
 }
 
@@ -44,19 +47,19 @@ func (p *part) readFooter() error {
 		return err
 	}
 	return catchPanic(func() error {
-		p.file, err = parquetfile.Open(p.source, info.Size())
+		p.file, err = parquet.OpenFile(p.source, info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 		if err != nil {
 			return err
 		}
 		var numRows int64
-		for _, group := range p.file.RowGroups {
-			numRows += group.NumRows
+		for _, group := range p.file.RowGroups() {
+			numRows += group.NumRows()
 		}
-		if numRows != p.file.NumRows {
+		if numRows != p.file.NumRows() {
 			return errCorrupt
 		}
 		names := make(map[string]bool)
-		for _, field := range p.file.Root.Columns() {
+		for _, field := range p.file.Root().Columns() {
 			if pandasIndex.MatchString(field.Name()) {
 				continue
 			}
@@ -64,7 +67,7 @@ func (p *part) readFooter() error {
 				return fmt.Errorf("two columns have the name %q", field.Name())
 			}
 			names[field.Name()] = true
-			p.columns = append(p.columns, describe(field, p.file.Elements))
+			p.columns = append(p.columns, describe(field, p.file.Metadata().Schema))
 		}
 		return nil
 	})
@@ -74,20 +77,73 @@ func (p *part) close() {
 	p.source.Close()
 }
 
-// values yields the values of a column that is supported.
+// values yields the values of a column that is supported. An error ends the sequence.
 func (p *part) values(ctx context.Context, column Column) iter.Seq2[rows.Cell, error] {
+	const batchValues = 1024
+
 	return func(yield func(rows.Cell, error) bool) {
-		for raw, err := range parquetfile.Values(ctx, p.source, p.file, column.leaf, new(parquetfile.Budget)) {
-			var value rows.Cell
-			if err != nil {
-				err = fmt.Errorf("read column %q of %s: %w", column.Name, p.source.Name(), err)
-			} else if !raw.IsNull() {
-				value = column.convert(raw)
-			}
-			if !yield(value, err) {
-				return
+		var chunks []parquet.ColumnChunk
+		for _, group := range p.file.RowGroups() {
+			if group.NumRows() > 0 {
+				chunks = append(chunks, group.ColumnChunks()[column.leaf.Index()])
 			}
 		}
+		reader := &valueReader{chunks: chunks}
+		defer reader.close()
+
+		batch := make([]parquet.Value, batchValues)
+		for remaining := p.file.NumRows(); remaining > 0; {
+			count, err := reader.read(batch[:min(remaining, batchValues)])
+			if err := cmp.Or(ctx.Err(), err); err != nil {
+				yield(rows.Cell{}, fmt.Errorf("read column %q of %s: %w", column.Name, p.source.Name(), err))
+				return
+			}
+			for _, raw := range batch[:count] {
+				var value rows.Cell
+				if !raw.IsNull() {
+					value = column.convert(raw)
+				}
+				if !yield(value, nil) {
+					return
+				}
+			}
+			remaining -= int64(count)
+		}
+	}
+}
+
+// valueReader reads the chunks of a column one after the other.
+type valueReader struct {
+	chunks []parquet.ColumnChunk
+	// current reads chunks[0], or is nil.
+	current parquet.ColumnChunkValueReader
+}
+
+// read returns values that are valid until the next call. It returns none at the end of a chunk, and fails after the
+// last one.
+func (r *valueReader) read(values []parquet.Value) (count int, err error) {
+	if len(r.chunks) == 0 {
+		return 0, errCorrupt
+	}
+	err = catchPanic(func() error {
+		if r.current == nil {
+			r.current = parquet.NewColumnChunkValueReader(r.chunks[0])
+		}
+		count, err = r.current.ReadValues(values)
+		return err
+	})
+	if !errors.Is(err, io.EOF) {
+		return count, err
+	}
+	r.close()
+	r.chunks = r.chunks[1:]
+	return count, nil
+}
+
+func (r *valueReader) close() {
+	if r.current != nil {
+		_ = r.current.Close() // It only returns buffers to their pools.
+		r.current = nil
 	}
 }
 

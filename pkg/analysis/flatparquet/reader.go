@@ -55,7 +55,7 @@ func Open(path string) (*Reader, error) {
 		if err := r.open(i); err != nil {
 			return nil, err
 		}
-		r.rows += r.current.file.NumRows
+		r.rows += r.current.file.NumRows()
 		for j, column := range r.current.columns {
 			r.columns[j].Unsupported = cmp.Or(r.columns[j].Unsupported, column.Unsupported)
 		}

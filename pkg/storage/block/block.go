@@ -7,12 +7,15 @@ package block
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"strconv"
 	"sync"
 
-	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -23,6 +26,8 @@ const (
 	trailerBytes = 8
 	// tailBytes usually covers the footer and the offset indexes, so that opening a block takes one read.
 	tailBytes = 16 << 10
+	// readBufferBytes is how much of a column chunk is read at once. Each read can be a request to a cloud bucket.
+	readBufferBytes = 64 << 10
 
 	// A query allocates a few bytes for each row, and a rewrite about 100, so a file must not be able to claim many.
 	// Compaction writes an eighth of maxRows.
@@ -44,7 +49,7 @@ type Block struct {
 	// tail holds the last bytes of the file.
 	tail []byte
 
-	file      *parquetfile.File
+	file      *parquet.File
 	numRows   int
 	layout    layout
 	rowGroups []rowGroup
@@ -86,8 +91,13 @@ func (b *Block) readFooter(src *source) error {
 		return err
 	}
 	b.tail = tail
+	if err := b.checkFooter(src); err != nil {
+		return err
+	}
 
-	file, err := parquetfile.Open(src, b.size)
+	// The file keeps src, but never uses it again: each later call brings its own.
+	file, err := parquet.OpenFile(src, b.size, parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true),
+		parquet.SkipBloomFilters(true), parquet.ReadBufferSize(readBufferBytes))
 	if err != nil {
 		return err
 	}
@@ -96,19 +106,48 @@ func (b *Block) readFooter(src *source) error {
 	if err := checkVersion(file); err != nil {
 		return err
 	}
-	if b.layout, err = newLayout(file.Root); err != nil {
+	if b.layout, err = newLayout(file.Root()); err != nil {
 		return err
 	}
-	for i := range file.RowGroups {
-		if err := b.addRowGroup(&file.RowGroups[i]); err != nil {
+	for i := range file.RowGroups() {
+		if err := b.addRowGroup(i); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkVersion(file *parquetfile.File) error {
-	text, isSet := file.Properties[versionProperty]
+// checkFooter verifies the lengths of the lists in the footer. parquet-go allocates a list before it reads it, and a
+// damaged length would end the process.
+func (b *Block) checkFooter(src *source) error {
+	length := int64(binary.LittleEndian.Uint32(b.tail[len(b.tail)-trailerBytes:]))
+	if length > b.size-trailerBytes {
+		return errCorrupt
+	}
+	footer := make([]byte, length)
+	if _, err := src.ReadAt(footer, b.size-trailerBytes-length); err != nil {
+		return err
+	}
+	if !mayHaveLongList(footer) {
+		return nil // The walk would add a third to the time that opening a block takes.
+	}
+	// Decoding into an empty struct walks over every element without keeping it.
+	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
+}
+
+// mayHaveLongList returns false if no list has 16,384 elements. Such a list begins with 0xF0 plus its type, and a varint
+// of three or more bytes: https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md.
+func mayHaveLongList(encoded []byte) bool {
+	for i := 0; i+2 < len(encoded); i++ {
+		if encoded[i] >= 0xF0 && encoded[i+1] >= 0x80 && encoded[i+2] >= 0x80 {
+			return true
+		}
+	}
+	return false
+}
+
+func checkVersion(file *parquet.File) error {
+	text, isSet := file.Lookup(versionProperty)
 	if !isSet {
 		return nil
 	}
@@ -124,8 +163,9 @@ func checkVersion(file *parquetfile.File) error {
 	return nil
 }
 
-func (b *Block) addRowGroup(metadata *parquetfile.RowGroup) error {
-	if metadata.NumRows > maxRowsPerByte*b.size-int64(b.numRows) {
+func (b *Block) addRowGroup(index int) error {
+	metadata := &b.file.Metadata().RowGroups[index]
+	if metadata.NumRows < 0 || metadata.NumRows > maxRowsPerByte*b.size-int64(b.numRows) {
 		return formatError("corrupt file: implausible row count")
 	}
 	if metadata.NumRows > int64(maxRows-b.numRows) {
@@ -135,15 +175,16 @@ func (b *Block) addRowGroup(metadata *parquetfile.RowGroup) error {
 		return nil
 	}
 
-	// A query does not read a chunk that is all NULL, or whose bounds exclude it.
-	timeChunk, err := metadata.Chunk(b.layout[table.TimeColumn][0])
-	if err != nil {
-		return err
+	group := rowGroup{
+		firstRow: b.numRows,
+		numRows:  int(metadata.NumRows),
+		metadata: metadata,
+		chunks:   b.file.RowGroups()[index].ColumnChunks(),
 	}
-	if timeChunk.MetaData.Statistics.NullCount > 0 {
+	// A query does not read a chunk that is all NULL, or whose bounds exclude it.
+	if group.chunk(table.TimeColumn, b.layout[table.TimeColumn][0]).NullCount() > 0 {
 		return nullError(table.TimeColumn)
 	}
-	group := rowGroup{firstRow: b.numRows, numRows: int(metadata.NumRows), metadata: metadata}
 	b.rowGroups = append(b.rowGroups, group)
 	b.numRows += group.numRows
 	return nil
@@ -203,7 +244,7 @@ func (b *Block) withSource(ctx context.Context, read func(*source) error) error 
 		return fmt.Errorf("read %s: %w", b.name, ErrClosed)
 	}
 	defer b.Release()
-	pages := membudget.NewScope(ctx)
-	defer pages.Release()
-	return read(&source{ctx: ctx, block: b, budget: parquetfile.Budget{Reserve: pages.ReserveAtLeast}})
+	src := &source{ctx: ctx, block: b, pageMemory: membudget.NewScope(ctx)}
+	defer src.pageMemory.Release()
+	return read(src)
 }

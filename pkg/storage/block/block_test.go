@@ -123,6 +123,20 @@ func TestUnreadableFiles(t *testing.T) {
 	}
 }
 
+func TestDamagedDictionaryIsUnreadable(t *testing.T) {
+	content := pagedFile(t)
+	b, _ := openBytes(t, bytes.Replace(content, []byte("secret"), []byte("secreT"), 1))
+	column, last := table.MustColumn("service"), table.Selection{b.NumRows() - 1}
+
+	_, matchErr := b.Match(t.Context(), column, last, func(value table.Value) bool { return value.Text == "secret" })
+	scanErr := b.Scan(t.Context(), column, last, func(int, table.Value) {})
+	for name, err := range map[string]error{"Match": matchErr, "Scan": scanErr} {
+		if _, isUnreadable := table.AsUnreadable(err); !isUnreadable {
+			t.Errorf("%s: got %v, want an UnreadableError", name, err)
+		}
+	}
+}
+
 func TestPanicOfDecoderIsUnreadable(t *testing.T) {
 	b, _ := openBytes(t, writeRows(t, table.Rows{}))
 	src := &source{ctx: t.Context(), block: b}

@@ -11,9 +11,9 @@ import (
 	"io"
 
 	"github.com/parquet-go/parquet-go/bloom"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 
-	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -78,14 +78,11 @@ func (f *ConversationFilter) read(src *source) error {
 	// All filters together cannot be larger than the file.
 	maxBytes := min(src.block.size, maxFilterBytes)
 	for _, group := range src.block.rowGroups {
-		chunk, err := group.chunk(src, table.ConversationIDColumn, leaves[0])
-		if err != nil {
-			return err
-		}
+		chunk := group.chunk(table.ConversationIDColumn, leaves[0])
 		if chunk.isAllNull() {
 			continue
 		}
-		filter, err := readBloomFilter(src, chunk.MetaData.BloomFilterOffset, maxBytes)
+		filter, err := readBloomFilter(src, chunk.metadata.BloomFilterOffset, maxBytes)
 		if err != nil {
 			return err
 		}
@@ -107,7 +104,7 @@ func readBloomFilter(src *source, offset, maxBytes int64) (bloom.SplitBlockFilte
 	}
 	var header format.BloomFilterHeader
 	reader := bufio.NewReader(io.NewSectionReader(src, offset, src.block.size-offset))
-	if err := parquetfile.ReadStruct(reader, &header); err != nil {
+	if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(reader)).Decode(&header); err != nil {
 		return nil, err
 	}
 

@@ -6,15 +6,19 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
+	"bufio"
 	"bytes"
+	"errors"
+	"io"
+	"slices"
 	"sort"
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/encoding"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 
-	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -22,40 +26,45 @@ import (
 type rowGroup struct {
 	firstRow int
 	numRows  int
-	metadata *parquetfile.RowGroup
+	metadata *format.RowGroup
+	chunks   []parquet.ColumnChunk
 }
 
-// chunk returns the chunk of a leaf that stores one of table.Columns.
-func (g rowGroup) chunk(src *source, column *table.Column, leaf int) (chunk, error) {
-	metadata, err := g.metadata.Chunk(leaf)
-	if err != nil {
-		return chunk{}, src.explain(err)
+// chunk returns the chunk of a leaf that stores one of table.Columns. parquet-go has checked that it exists.
+func (g rowGroup) chunk(column *table.Column, leaf int) chunk {
+	stored := g.chunks[leaf].(*parquet.FileColumnChunk)
+	return chunk{
+		FileColumnChunk: stored,
+		metadata:        &g.metadata.Columns[leaf].MetaData,
+		nullability:     newNullability(stored.Node().(*parquet.Column), column),
 	}
-	node := src.block.file.Leaves[leaf]
-	return chunk{Chunk: metadata, leaf: node, nullability: newNullability(node, column)}, nil
 }
 
 // chunk is the pages of one Parquet column in one row group.
 type chunk struct {
-	*parquetfile.Chunk
-	leaf        *parquet.Column
+	*parquet.FileColumnChunk
+	metadata    *format.ColumnMetaData
 	nullability nullability
 }
 
 func (c chunk) isAllNull() bool {
-	return c.MetaData.NumValues > 0 && c.MetaData.Statistics.NullCount == c.MetaData.NumValues
+	return c.NumValues() > 0 && c.NullCount() == c.NumValues()
+}
+
+func (c chunk) hasDictionary() bool {
+	return c.metadata.DictionaryPageOffset != 0
 }
 
 // isFullyIndexed reports whether the footer says that every value is in the dictionary.
 func (c chunk) isFullyIndexed() bool {
-	for _, stats := range c.MetaData.EncodingStats {
+	for _, stats := range c.metadata.EncodingStats {
 		//nolint:staticcheck // Other engines still write the deprecated encoding.
 		isIndexed := stats.Encoding == format.RLEDictionary || stats.Encoding == format.PlainDictionary
 		if stats.PageType != format.DictionaryPage && !isIndexed {
 			return false
 		}
 	}
-	return len(c.MetaData.EncodingStats) > 0
+	return len(c.metadata.EncodingStats) > 0
 }
 
 // cursor moves forward through a chunk, and decodes only the pages with a row that it is asked for. It checks each page
@@ -69,14 +78,16 @@ type cursor struct {
 	chunk chunk
 
 	// These are set by open. offsets is nil if the file has no page index.
-	pages   *parquetfile.Pages
-	offsets *format.OffsetIndex
+	pages   *parquet.FilePages
+	offsets *parquet.FileOffsetIndex
 	// unreadLevels counts down to the end of a chunk without a page index.
 	unreadLevels int64
 
-	dictionary       *parquetfile.Page
+	dictionary       parquet.Dictionary
 	dictionaryVector vector
 
+	// page is nil until the first is read.
+	page parquet.Page
 	// The rows from firstRow to before endRow begin in the page.
 	firstRow, endRow int
 	// definitions is nil if the page has no NULL, and repetitions is nil outside a map.
@@ -91,14 +102,15 @@ type cursor struct {
 	row          int
 }
 
-func newCursor(src *source, group rowGroup, column *table.Column, leaf int) (*cursor, error) {
-	chunk, err := group.chunk(src, column, leaf)
-	return &cursor{src: src, group: group, chunk: chunk, endRow: group.firstRow, row: group.firstRow - 1}, err
+func newCursor(src *source, group rowGroup, column *table.Column, leaf int) *cursor {
+	chunk := group.chunk(column, leaf)
+	return &cursor{src: src, group: group, chunk: chunk, endRow: group.firstRow, row: group.firstRow - 1}
 }
 
 func (c *cursor) close() {
+	parquet.Release(c.page)
 	if c.pages != nil {
-		c.pages.Close()
+		_ = c.pages.Close() // It only returns buffers to their pools.
 	}
 }
 
@@ -171,23 +183,13 @@ func (c *cursor) vectorIndex(value int) int {
 	return value
 }
 
-// loadDictionary makes the dictionary the current vector, if it has all values of the chunk.
+// loadDictionary makes the dictionary the current vector, if it has all values of the chunk. It must be called first.
 func (c *cursor) loadDictionary() (isComplete bool, err error) {
 	if !c.chunk.isFullyIndexed() {
 		return false, nil
 	}
-	err = c.src.decode(func() error {
-		if err := c.open(); err != nil {
-			return err
-		}
-		dictionary, err := c.pages.Dictionary()
-		if err != nil || dictionary == nil {
-			return err
-		}
-		isComplete = true
-		return c.useDictionary(dictionary)
-	})
-	return isComplete, err
+	err = c.advance(c.group.firstRow)
+	return c.isIndexed, err
 }
 
 // advance decodes the next page. With a page index, it skips the pages that end before a row.
@@ -196,17 +198,25 @@ func (c *cursor) advance(row int) error {
 		if err := c.open(); err != nil {
 			return err
 		}
-		if err := c.skipPages(row); err != nil {
-			return err
+		// parquet-go verifies the checksum of a dictionary only on its way to the first page.
+		if c.page == nil && c.chunk.hasDictionary() {
+			row = c.group.firstRow
 		}
-		page, err := c.pages.Next()
+		offset, err := c.skipPages(row)
 		if err != nil {
 			return err
 		}
-		if err := c.loadLevels(page); err != nil {
+		if err := c.reservePage(offset); err != nil {
 			return err
 		}
-		return c.loadValues(page)
+		parquet.Release(c.page)
+		if c.page, err = c.pages.ReadPage(); err != nil {
+			return err
+		}
+		if err := c.loadLevels(); err != nil {
+			return err
+		}
+		return c.loadValues()
 	})
 }
 
@@ -214,41 +224,58 @@ func (c *cursor) open() error {
 	if c.pages != nil {
 		return nil
 	}
-	offsets, err := c.chunk.ReadOffsetIndex(c.src)
-	if err != nil {
+	offsets, err := c.chunk.OffsetIndexFrom(c.src)
+	if err != nil && !errors.Is(err, parquet.ErrMissingOffsetIndex) {
 		return err
 	}
 	c.offsets = offsets
-	c.pages = parquetfile.NewPages(c.src.ctx, c.src, c.chunk.leaf, &c.chunk.MetaData, &c.src.budget)
-	if c.src.splitsPages {
-		c.pages.SplitLargePages()
-	}
-	c.unreadLevels = c.chunk.MetaData.NumValues
+	c.pages = c.chunk.PagesFrom(c.src)
+	c.unreadLevels = c.chunk.NumValues()
 	return nil
 }
 
-func (c *cursor) skipPages(row int) error {
+// skipPages returns the offset in the file of the page that has a row, or 0 without a page index.
+func (c *cursor) skipPages(row int) (offset int64, err error) {
 	if c.offsets == nil {
-		return nil
+		return 0, nil
 	}
-	locations := c.offsets.PageLocations
-	firstRowOf := func(page int) int { return c.group.firstRow + int(locations[page].FirstRowIndex) }
-	page := sort.Search(len(locations), func(page int) bool { return firstRowOf(page) > row }) - 1
+	firstRowOf := func(page int) int { return c.group.firstRow + int(c.offsets.FirstRowIndex(page)) }
+	page := sort.Search(c.offsets.NumPages(), func(page int) bool { return firstRowOf(page) > row }) - 1
 	if page < 0 {
-		return errCorrupt
+		return 0, errCorrupt
 	}
-	if firstRowOf(page) <= c.endRow {
-		return nil
+	if firstRowOf(page) > c.endRow {
+		c.endRow = firstRowOf(page)
+		err = c.pages.SeekToRow(c.offsets.FirstRowIndex(page))
 	}
-	c.endRow = firstRowOf(page)
-	c.pages.SeekPage(locations[page].Offset)
-	return nil
+	return c.offsets.Offset(page), err
 }
 
-func (c *cursor) loadLevels(page *parquetfile.Page) error {
-	numLevels := page.NumLevels
-	c.definitions = page.Definitions
-	c.repetitions = page.Repetitions
+// reservePage waits until the request may use the memory for the page at an offset, which is 0 if it is unknown.
+func (c *cursor) reservePage(offset int64) error {
+	const (
+		// smallChunkBytes is the size up to which a chunk is not worth another read to learn the size of its page.
+		smallChunkBytes = 1 << 20
+		// A page is decompressed and then decoded, while parquet-go still holds the page before it.
+		pageCopies = 3
+	)
+
+	stored, raw := c.chunk.metadata.TotalCompressedSize, c.chunk.metadata.TotalUncompressedSize
+	if c.src.pageMemory != nil && raw > smallChunkBytes && offset != 0 && !c.chunk.hasDictionary() {
+		var header format.PageHeader
+		reader := bufio.NewReader(io.NewSectionReader(c.src, offset, c.src.block.size-offset))
+		if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(reader)).Decode(&header); err != nil {
+			return err
+		}
+		stored, raw = int64(header.CompressedPageSize), int64(header.UncompressedPageSize)
+	}
+	return c.src.pageMemory.ReserveAtLeast(c.src.ctx, stored+pageCopies*raw)
+}
+
+func (c *cursor) loadLevels() error {
+	numLevels := int(c.page.NumValues())
+	c.definitions = c.page.DefinitionLevels()
+	c.repetitions = c.page.RepetitionLevels()
 	c.unreadLevels -= int64(numLevels)
 	c.level = 0
 	c.value = 0
@@ -281,6 +308,7 @@ func (c *cursor) reduceDefinitions() error {
 	if n.setLevel == 1 && n.unsetLevel == 0 {
 		return nil
 	}
+	c.definitions = slices.Clone(c.definitions) // The page counts its NULLs by the originals.
 	for i, definition := range c.definitions {
 		switch level := int(definition); {
 		case level > n.setLevel:
@@ -296,26 +324,37 @@ func (c *cursor) reduceDefinitions() error {
 	return nil
 }
 
-func (c *cursor) loadValues(page *parquetfile.Page) (err error) {
-	c.isIndexed = page.Dictionary != nil
+func (c *cursor) loadValues() (err error) {
+	numValues := int(c.page.NumValues() - c.page.NumNulls())
+	data := c.page.Data()
+	dictionary := c.page.Dictionary()
+	c.isIndexed = dictionary != nil
 	if !c.isIndexed {
-		c.vector, err = newVector(page, c.chunk.nullability.column)
+		c.vector, err = newVector(data, numValues, c.chunk.nullability.column)
 		return err
 	}
-	c.indexes = page.Values.Int32()
-	return c.useDictionary(page.Dictionary)
+
+	if err := c.useDictionary(dictionary); err != nil {
+		return err
+	}
+	c.indexes = data.Int32()
+	isInvalid := func(index int32) bool { return index < 0 || int(index) >= c.vector.length }
+	if len(c.indexes) < numValues || slices.ContainsFunc(c.indexes[:numValues], isInvalid) {
+		return errCorrupt
+	}
+	return nil
 }
 
-func (c *cursor) useDictionary(dictionary *parquetfile.Page) (err error) {
+func (c *cursor) useDictionary(dictionary parquet.Dictionary) (err error) {
 	if dictionary != c.dictionary {
 		c.dictionary = dictionary
-		c.dictionaryVector, err = newVector(dictionary, c.chunk.nullability.column)
+		c.dictionaryVector, err = newVector(dictionary.Page().Data(), dictionary.Len(), c.chunk.nullability.column)
 	}
 	c.vector = c.dictionaryVector
 	return err
 }
 
-// vector is the decoded values of a page or a dictionary, in the memory of its reader.
+// vector is the decoded values of a page or a dictionary, in parquet-go's memory.
 type vector struct {
 	length int
 	ints   []int64
@@ -324,18 +363,24 @@ type vector struct {
 	offsets []uint32
 }
 
-// newVector refuses a string that is too long for a short column, because queries keep such strings for many rows.
-func newVector(page *parquetfile.Page, column *table.Column) (vector, error) {
-	v := vector{length: page.NumValues}
-	switch values := &page.Values; {
-	case v.length == 0:
+// newVector checks that there are as many values as the page claims. It refuses a string that is too long for a short
+// column, because queries keep such strings for many rows.
+func newVector(values encoding.Values, length int, column *table.Column) (vector, error) {
+	v := vector{length: length}
+	isValid := length == 0
+	switch {
+	case length <= 0:
 	case values.Kind() == encoding.Int64:
 		v.ints = values.Int64()
+		isValid = len(v.ints) >= length
 	case values.Kind() == encoding.Boolean:
 		v.data = values.Boolean()
+		isValid = 8*len(v.data) >= length
 	case values.Kind() == encoding.ByteArray:
 		v.data, v.offsets = values.ByteArray()
-	default:
+		isValid = len(v.offsets) > length && slices.IsSorted(v.offsets) && int(v.offsets[length]) <= len(v.data)
+	}
+	if !isValid {
 		return vector{}, errCorrupt
 	}
 	if column.IsShort() && len(v.offsets) > 0 && len(v.data) > table.MaxShortBytes {

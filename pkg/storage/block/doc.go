@@ -26,9 +26,9 @@ SPDX-License-Identifier: Apache-2.0
 // conversation_id also has a bloom filter: see [ConversationFilter]. [Write] adds an index of words and IDs, which only
 // [Block.Indexed] uses.
 //
-// # Untrusted files
+// # Unreadable files
 //
-// Anyone with access to the bucket can put a file there. A file that is corrupt, has a foreign schema or has a newer
-// format version gives a [table.UnreadableError], which never quotes the file's content. An unavailable bucket, a
-// deleted object and a canceled context are not the file's fault, and their errors are passed on.
+// The bucket is trusted, and parquet-go allocates the sizes that a file declares. A file that is corrupt, has a foreign
+// schema or has a newer format version gives a [table.UnreadableError], which never quotes the file's content. An
+// unavailable bucket, a deleted object and a canceled context are not the file's fault, and their errors are passed on.
 package block

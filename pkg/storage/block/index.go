@@ -100,7 +100,7 @@ type indexReader struct {
 
 // readGranules returns none unless the file has an intact index of this version.
 func (r *indexReader) readGranules() []granule {
-	property := r.src.block.file.Properties[indexProperty]
+	property, _ := r.src.block.file.Lookup(indexProperty)
 	var version string
 	var at span
 	_, err := fmt.Sscanf(property, indexPropertyFormat, &version, &r.offset, &at.Offset, &at.Length, &at.Checksum)

@@ -118,7 +118,7 @@ func (b *Block) Segments() ([]uuid.UUID, error) {
 
 // segmentList returns the footer's list of segments, which is empty unless the block is merged.
 func (b *Block) segmentList() string {
-	list := b.file.Properties[segmentsProperty]
+	list, _ := b.file.Lookup(segmentsProperty)
 	return list
 }
 
@@ -197,14 +197,14 @@ type Size struct {
 func (b *Block) Size() Size {
 	size := Size{Rows: b.numRows, Bytes: b.size}
 	for _, group := range b.rowGroups {
-		size.RawBytes += max(group.metadata.RawBytes, 0)
+		size.RawBytes += max(group.metadata.TotalByteSize, 0)
 	}
 	return size
 }
 
 // HasUnknownColumns reports whether a rewrite would drop columns, such as those of a newer Sidenote.
 func (b *Block) HasUnknownColumns() bool {
-	return len(b.file.Root.Columns()) > len(b.layout)
+	return len(b.file.Root().Columns()) > len(b.layout)
 }
 
 // concatenation is a [table.RowSet] with the rows of several sets, one set after the other.

@@ -195,10 +195,8 @@ func (b *Block) eachRowGroup(
 				continue
 			}
 
-			reader, err := newColumnReader(src, column, group, leaves)
-			if err != nil {
-				return err
-			}
+			var err error
+			reader := newColumnReader(src, column, group, leaves)
 			if !cmp.Or(reader.keys, reader.values).chunk.isAllNull() {
 				err = read(reader, selected)
 			}
@@ -224,13 +222,12 @@ type position struct {
 	key, value int
 }
 
-func newColumnReader(src *source, column *table.Column, group rowGroup, leaves []int) (*columnReader, error) {
-	values, err := newCursor(src, group, column, leaves[len(leaves)-1])
-	reader := &columnReader{column: column, values: values}
-	if err == nil && column.Type == table.TypeMap {
-		reader.keys, err = newCursor(src, group, column, leaves[0])
+func newColumnReader(src *source, column *table.Column, group rowGroup, leaves []int) *columnReader {
+	reader := &columnReader{column: column, values: newCursor(src, group, column, leaves[len(leaves)-1])}
+	if column.Type == table.TypeMap {
+		reader.keys = newCursor(src, group, column, leaves[0])
 	}
-	return reader, err
+	return reader
 }
 
 func (r *columnReader) close() {

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/parquet-go/parquet-go"
+
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -145,14 +147,21 @@ func TestMatchUsesDictionaries(t *testing.T) {
 	}
 }
 
+// pagedFile returns a file whose service and metadata have a dictionary and several pages.
+func pagedFile(t *testing.T) []byte {
+	t.Helper()
+	row := olderRow{Service: new("secret"), Metadata: map[string]string{"team": "risk"}}
+	return foreignFile(t, slices.Repeat([]olderRow{row}, 500), parquet.PageBufferSize(256))
+}
+
 func TestMatchSkipsChunksByTheirDictionary(t *testing.T) {
-	content := writeRows(t, slices.Repeat(table.Rows{fullRow()}, 10))
-	// Only the dictionaries stay readable.
-	for _, chunk := range openParquet(t, content).Metadata().RowGroups[0].Columns {
-		content[chunk.MetaData.DataPageOffset] = 0
+	content := pagedFile(t)
+	// The last page of each column becomes unreadable.
+	for _, index := range openParquet(t, content).OffsetIndexes() {
+		content[index.PageLocations[len(index.PageLocations)-1].Offset] = 0
 	}
 	b, _ := openBytes(t, content)
-	columns := []*table.Column{table.MustColumn("status"), table.ConversationIDColumn, table.MetadataColumn}
+	columns := []*table.Column{table.MustColumn("service"), table.MetadataColumn}
 	for _, column := range columns {
 		for _, verdict := range []bool{false, true} {
 			_, err := b.Match(t.Context(), column, table.AllRows(b), func(table.Value) bool { return verdict })

@@ -11,8 +11,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/sidenote-dev/sidenote/pkg/internal/parquetfile"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // formatError is a fault of a file. Its text never contains stored data.
@@ -30,10 +30,8 @@ type source struct {
 	block *Block
 	// readErr is the bucket's error, which parquet-go does not always pass on.
 	readErr error
-	// budget bounds the pages that the call holds at once.
-	budget parquetfile.Budget
-	// splitsPages is set for a call that holds a page of every column.
-	splitsPages bool
+	// pageMemory accounts for the pages that the call holds. It is nil outside a request.
+	pageMemory *membudget.Scope
 }
 
 // ReadAt implements [io.ReaderAt].
@@ -81,9 +79,6 @@ func (s *source) explain(err error) error {
 	hasEnded := s.ctx.Err() != nil && errors.Is(err, s.ctx.Err())
 	if hasEnded || errors.Is(err, table.ErrBusy) {
 		return err
-	}
-	if limit, isLimit := errors.AsType[parquetfile.LimitError](err); isLimit {
-		err = formatError(limit)
 	}
 	reason, isKnown := errors.AsType[formatError](err)
 	if !isKnown {
