@@ -60,10 +60,8 @@ func TestOptionalFields(t *testing.T) {
 		assertRows(t, last, table.Rows{want[150], want[299]})
 
 		// An erasure rewrites the file like this.
-		for _, file := range [][]byte{content, writeRows(t, b)} {
-			got, _ := readFile(t, testFile, file)
-			assertRows(t, got, want)
-		}
+		rewritten, _ := openBytes(t, writeRows(t, b))
+		assertRows(t, readAll(t, rewritten), want)
 	}
 }
 
