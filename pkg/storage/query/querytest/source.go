@@ -46,21 +46,31 @@ func (SourceFunc) Days(context.Context) ([]table.TimeRange, error) {
 
 // RowsSource returns a source with one partition for each set of rows, which must not be modified afterwards.
 func RowsSource(sets ...table.Rows) query.Source {
-	var snapshot query.Snapshot
+	var partitions []query.Partition
 	for i, rows := range sets {
-		snapshot.Partitions = append(snapshot.Partitions, NewPartition("rows-"+strconv.Itoa(i), rows))
+		partitions = append(partitions, NewPartition("rows-"+strconv.Itoa(i), rows))
 	}
-	return SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) { return snapshot, nil })
+	return fixedSource(partitions...)
 }
 
-// NewEngine returns an engine that has the rows and the scores of a dataset in memory.
+// NewEngine returns an engine that has the rows and the scores of a dataset in memory. It caches results for them as it
+// does for blocks.
 func NewEngine(data storetest.Dataset) *query.Engine {
-	complete, pending := data.Rows()
-	partitions := []query.Partition{NewPartition("rows", complete), NewPartition("pending", pending)}
-	partitions[1].IsPending = true
-	engine := query.NewEngine(SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
-		return query.Snapshot{Partitions: partitions}, nil
-	}))
-	engine.Scores = RowsSource(data.ScoreRows())
+	completeRows, pendingRows := data.Rows()
+	complete := NewPartition("rows", completeRows)
+	complete.CacheKey = complete.Name
+	pending := NewPartition("pending", pendingRows)
+	pending.IsPending = true
+	scores := NewPartition("scores", data.ScoreRows())
+	scores.CacheKey = scores.Name
+
+	engine := query.NewEngine(fixedSource(complete, pending))
+	engine.Scores = fixedSource(scores)
 	return engine
+}
+
+func fixedSource(partitions ...query.Partition) query.Source {
+	return SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+		return query.Snapshot{Partitions: partitions}, nil
+	})
 }
