@@ -148,7 +148,7 @@ func unescapeFirst(text string) (reading charReading, isValid bool) {
 	}
 	escape := jsonChar.FindString(text)
 	var decoded string
-	if err := json.Unmarshal([]byte(`"`+escape+`"`), &decoded); err != nil || escape == "" {
+	if escape == "" || json.Unmarshal([]byte(`"`+escape+`"`), &decoded) != nil {
 		return charReading{}, false
 	}
 	return charReading{[]rune(decoded)[0], len(escape)}, true
@@ -198,7 +198,7 @@ func naiveOccurs(wanted, text string) bool {
 		return areTurkish || strings.EqualFold(string(a), string(b))
 	}
 
-	for _, form := range []string{wanted, norm.NFC.String(wanted), norm.NFD.String(wanted)} {
+	for _, form := range slices.Compact([]string{norm.NFC.String(wanted), wanted, norm.NFD.String(wanted)}) {
 		var chars []rune
 		for _, r := range strings.Join(strings.Fields(form), " ") {
 			chars = append(chars, naiveFold(r)...)
@@ -261,6 +261,15 @@ func checkPhrase(t *testing.T, random *rand.Rand, wanted, text string) (isFound 
 	return isFound
 }
 
+// randomRounds returns how many random inputs a test tries. These tests have one goroutine, so a tenth of the inputs is
+// enough for the race detector, which runs with -short.
+func randomRounds(all int) int {
+	if testing.Short() {
+		return all / 10
+	}
+	return all
+}
+
 func TestPhraseAgreesWithNaiveSearch(t *testing.T) {
 	alphabet := []rune("aAbnuUkK\u212AsſßẞfﬁᾳiİпПвᲀ北😀𐐀𐐨äÄ\u0308\uFFFD05c-\"/\\\\\b\n    ")
 	random := rand.New(rand.NewPCG(1, 2))
@@ -272,7 +281,7 @@ func TestPhraseAgreesWithNaiveSearch(t *testing.T) {
 		return chars
 	}
 
-	const rounds = 1500
+	rounds := randomRounds(1500)
 	found := 0
 	for range rounds {
 		wanted := randomText([]int{3, 8, 30}[random.IntN(3)])

@@ -96,7 +96,7 @@ func TestVocabularyRulesOutNoMatch(t *testing.T) {
 		return text
 	}
 
-	const rounds = 10_000
+	rounds := randomRounds(10_000)
 	found := 0
 	for range rounds {
 		history := randomText()
