@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
@@ -85,7 +87,10 @@ var clients = map[string]struct {
 
 // A Broker keeps no order, so a turn can arrive while only the first turns of other runs are known.
 func TestInterleavedRunsAreNotMerged(t *testing.T) {
-	const runs = 1000
+	runs := 1000
+	if testing.Short() {
+		runs = 100 // The race detector has nothing to find in one goroutine.
+	}
 	type arrival struct{ run, step int }
 	random := rand.New(rand.NewPCG(1, 2))
 	var shuffled []arrival
@@ -101,16 +106,18 @@ func TestInterleavedRunsAreNotMerged(t *testing.T) {
 	}
 
 	for name, client := range clients {
-		var turns [runs][]turn
+		turns := make([][]decodedTurn, runs)
 		for run := range turns {
-			turns[run] = client.run(run)
+			for _, tn := range client.run(run) {
+				turns[run] = append(turns[run], decodeTurn(tn))
+			}
 		}
 		for order, arrivals := range map[string][]arrival{"causal": causal, "shuffled": shuffled} {
 			t.Run(name+"/"+order, func(t *testing.T) {
 				pipeline := newFixture(t, PipelineOptions{}).pipeline
 				runByID := map[string]int{}
 				for i, a := range arrivals {
-					id := finalize(pipeline, turns[a.run][a.step], i, 0)
+					id := turns[a.run][a.step].arrive(pipeline, i)
 					if other, isKnown := runByID[id]; isKnown && other != a.run {
 						t.Fatalf("the runs %d and %d were merged", other, a.run)
 					}
@@ -125,17 +132,34 @@ func TestInterleavedRunsAreNotMerged(t *testing.T) {
 	}
 }
 
+// decodedTurn is a turn whose bodies are decoded once, for any number of pipelines.
+type decodedTurn struct {
+	row               table.Exchange
+	request, response payload.Payload
+}
+
+func decodeTurn(tn turn) decodedTurn {
+	x := &table.Exchange{Path: cmp.Or(tn.path, chatPath), Request: tn.request, Response: tn.response}
+	request, response := decode.Request(x), decode.Response(x)
+	return decodedTurn{row: *x, request: request, response: response}
+}
+
+// arrive returns the conversation of a turn whose events the pipeline has just seen.
+func (d decodedTurn) arrive(pipeline *Pipeline, n int) string {
+	x := &d.row
+	x.CorrelationID = fmt.Sprint(n)
+	pipeline.conversations.observeRequest(x, d.request)
+	pipeline.conversations.observeResponse(x, d.response)
+	pipeline.FinalizeRow(x)
+	return x.ConversationID
+}
+
 // finalize returns the conversation of a turn that began some time after the first.
 func finalize(pipeline *Pipeline, tn turn, n int, after time.Duration) string {
-	x := &table.Exchange{
-		CorrelationID: fmt.Sprint(n), Time: table.Timestamp(after.Microseconds()), Path: chatPath,
-		Request: tn.request, Response: tn.response,
-	}
-	if tn.path != "" {
-		x.Path = tn.path
-	}
-	decode.Bodies(x)
-	pipeline.FinalizeRow(x)
+	x := decodeTurn(tn).row
+	x.CorrelationID = fmt.Sprint(n)
+	x.Time = table.Timestamp(after.Microseconds())
+	pipeline.FinalizeRow(&x)
 	return x.ConversationID
 }
 

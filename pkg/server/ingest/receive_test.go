@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -102,12 +103,9 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func letters(n int64) io.Reader {
-	return io.LimitReader(readerFunc(func(p []byte) (int, error) {
-		for i := range p {
-			p[i] = 'a'
-		}
-		return len(p), nil
-	}), n)
+	// The race detector checks a copy as a whole, and a loop byte by byte.
+	chunk := strings.Repeat("a", 32<<10)
+	return io.LimitReader(readerFunc(func(p []byte) (int, error) { return copy(p, chunk), nil }), n)
 }
 
 // stallUntil returns an empty part of a body that blocks until a channel is ready.
