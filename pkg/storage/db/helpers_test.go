@@ -42,10 +42,14 @@ func check(t testing.TB, err error) {
 	}
 }
 
+// The shared zstd encoders for small and large pages have channels, so they must not be created inside a bubble.
+var createEncoders = sync.OnceValue(func() error {
+	return writeRows(table.Rows{{Time: table.NewTimestamp(noon), Request: strings.Repeat("-", 1<<20)}})(io.Discard)
+})
+
 // withSimulatedTime runs a test in a synctest bubble. It must not run in parallel with another test.
 func withSimulatedTime(t *testing.T, test func(*testing.T)) {
-	// The shared zstd encoders for small and large pages have channels, so they must not be created inside a bubble.
-	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon), Request: strings.Repeat("-", 1<<20)}})(io.Discard))
+	check(t, createEncoders())
 
 	// Pooled zstd codecs have channels, which must not cross the bubble's boundary. Two collections empty a sync.Pool.
 	emptyPools := func() {

@@ -102,7 +102,9 @@ func TestScripts(t *testing.T) {
 
 type script struct {
 	*machine
-	start, openedAt time.Time
+	start time.Time
+	// skipped is the time that has passed without a sleep, and openedAt the elapsed time at the last open.
+	skipped, openedAt time.Duration
 	// clockError is how far the wall clock is ahead, as a time.Duration.
 	clockError atomic.Int64
 	registry   *prometheus.Registry
@@ -141,12 +143,12 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 	case "erase":
 		return s.erase(ctx, table.EraseRequest{Filter: s.scanFilter(t, d)})
 	case "advance":
-		time.Sleep(scanDuration(t, d, "duration"))
+		s.advance(scanDuration(t, d, "duration"))
 	case "tick":
 		interval := cmp.Or(scanDuration(t, d, "every"), time.Minute)
 		for range scanDuration(t, d, "duration") / interval {
-			time.Sleep(interval)
-			check(t, s.db.Tick(ctx, time.Since(s.openedAt)))
+			s.advance(interval)
+			check(t, s.db.Tick(ctx, s.elapsed()-s.openedAt))
 		}
 	case "set-clock":
 		s.clockError.Store(0)
@@ -222,12 +224,25 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 	return nil
 }
 
+// advance sleeps only for the sake of background work, because datadriven logs a line for every 10 seconds of a command.
+func (s *script) advance(duration time.Duration) {
+	if s.cancelRun != nil {
+		time.Sleep(duration)
+	} else {
+		s.skipped += duration
+	}
+}
+
+func (s *script) elapsed() time.Duration {
+	return time.Since(s.start) + s.skipped
+}
+
 func (s *script) now() time.Time {
-	return noon.Add(time.Since(s.start) + time.Duration(s.clockError.Load()))
+	return noon.Add(s.elapsed() + time.Duration(s.clockError.Load()))
 }
 
 func (s *script) open(t *testing.T, d *datadriven.TestData) error {
-	s.openedAt = time.Now()
+	s.openedAt = s.elapsed()
 	s.registry = prometheus.NewPedanticRegistry()
 	options := Options{
 		TeamBy:        scanString(t, d, "team-by"),
