@@ -19,16 +19,20 @@ import (
 )
 
 func TestConformance(t *testing.T) {
-	checkConformance(t, func(*testing.T) objstore.Bucket { return nil })
+	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
+		return openDataset(t, data, nil)
+	}})
 }
 
 func TestConformanceWithoutIndex(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it has no concurrency that TestConformance lacks")
 	}
-	checkConformance(t, func(t *testing.T) objstore.Bucket {
-		return unindexedBucket{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})}
-	})
+	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
+		db := openDataset(t, data, unindexedBucket{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})})
+		// The other methods of a store never read the index.
+		return struct{ table.Querier }{db}
+	}})
 }
 
 // unindexedBucket hides the index of each new file.
@@ -47,22 +51,21 @@ func (b unindexedBucket) Create(ctx context.Context, name string, write func(io.
 	})
 }
 
-// The rows are in the blocks of two flushes, in a closed segment and in the open one, beside the pending events.
-func checkConformance(t *testing.T, newBucket func(*testing.T) objstore.Bucket) {
-	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
-		db := openTable(t, Options{
-			Bucket: newBucket(t),
-			TeamBy: storetest.TeamAttribute,
-			Now:    func() time.Time { return storetest.Now },
-		})
-		parts := data.Split(4)
-		for _, part := range parts[:2] {
-			part.AppendTo(t, db)
-			check(t, db.Flush(t.Context()))
-		}
-		parts[2].AppendTo(t, db)
-		check(t, db.head.CutSegment())
-		parts[3].AppendTo(t, db)
-		return db
-	}})
+// openDataset puts the rows in the blocks of two flushes, in a closed segment and in the open one, beside the pending
+// events. bucket may be nil.
+func openDataset(t *testing.T, data storetest.Dataset, bucket objstore.Bucket) *DB {
+	db := openTable(t, Options{
+		Bucket: bucket,
+		TeamBy: storetest.TeamAttribute,
+		Now:    func() time.Time { return storetest.Now },
+	})
+	parts := data.Split(4)
+	for _, part := range parts[:2] {
+		part.AppendTo(t, db)
+		check(t, db.Flush(t.Context()))
+	}
+	parts[2].AppendTo(t, db)
+	check(t, db.head.CutSegment())
+	parts[3].AppendTo(t, db)
+	return db
 }

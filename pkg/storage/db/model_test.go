@@ -32,7 +32,11 @@ var modelSeeds = flag.Int("model-seeds", 6, "number of random histories that Tes
 func TestModel(t *testing.T) {
 	const steps = 100
 	var merges uint64
-	for seed := range *modelSeeds {
+	seeds := *modelSeeds
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			s := &simulation{machine: newMachine(t), random: rand.New(rand.NewPCG(uint64(seed), 0)), oldestDay: 2}
 			defer func() {

@@ -120,7 +120,11 @@ func TestScoresSurviveACrashAtEachSync(t *testing.T) {
 }
 
 func TestJudgeReadsNoOldFiles(t *testing.T) {
-	const seconds, perSecond = 3, 1000
+	const seconds = 3
+	perSecond := 1000
+	if testing.Short() {
+		perSecond = 100
+	}
 	withSimulatedTime(t, func(t *testing.T) {
 		dir := t.TempDir()
 		start := time.Now()
@@ -149,7 +153,7 @@ func TestJudgeReadsNoOldFiles(t *testing.T) {
 					t.Error(err, addErr)
 				}
 			})
-			time.Sleep(time.Second / perSecond)
+			time.Sleep(time.Second / time.Duration(perSecond))
 		}
 		time.Sleep(10 * time.Second)
 		cancel()

@@ -72,7 +72,7 @@ var (
 	}
 )
 
-// Run tests an implementation. With -short, it tries one dataset.
+// Run tests an implementation. With -short, it tries one dataset, and fewer queries.
 func Run(t *testing.T, backend Backend) {
 	datasets := *seeds
 	if testing.Short() {
@@ -143,15 +143,25 @@ type suite struct {
 }
 
 // queriesPerCheck is how many random queries a check makes. Each can have several pages.
-const queriesPerCheck = 60
+const (
+	queriesPerCheck      = 60
+	shortQueriesPerCheck = 10
+)
 
 // repeat tries random queries. It also fails if they were too tame to prove anything.
 func repeat[Q any](s *suite, newQuery func() Q, try func(Q) error) error {
-	for range queriesPerCheck {
+	queries := queriesPerCheck
+	if testing.Short() {
+		queries = shortQueriesPerCheck
+	}
+	for range queries {
 		query := newQuery()
 		if err := try(query); err != nil {
 			return fmt.Errorf("query %s: %w", toJSON(query), err)
 		}
+	}
+	if testing.Short() {
+		return nil // So few queries do not meet every situation.
 	}
 	if count := s.covered[selective]; count < queriesPerCheck/3 {
 		return fmt.Errorf("weak test: only %d of %d queries had %s", count, queriesPerCheck, selective)
