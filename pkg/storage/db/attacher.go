@@ -11,11 +11,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -35,15 +38,41 @@ const (
 	catalogDelay = time.Minute
 	// maxParallelAppends is how many scores can share an fsync.
 	maxParallelAppends = 256
+	// allLookups is the weight of attacher.lookups.
+	allLookups = math.MaxInt64
 )
 
-// AddScores implements [table.Scorer]. The error matches [table.ErrBusy] if too many scores wait for their lookup.
-func (db *DB) AddScores(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
-	entries, err := newEntries(request, db.options.Now())
+// attacher finds the exchanges of waiting scores, and makes those scores rows. It is safe for concurrent use.
+type attacher struct {
+	options   *Options
+	exchanges table.Querier
+	scores    *scoreKeeper
+	clock     *clockGuard
+
+	// Each lookup holds one unit of lookups until its scores are attached. None begins while there are exclusions.
+	lookups    *semaphore.Weighted
+	exclusions atomic.Int64
+	// searchedAt and compactedAt are when attachDue last dealt with all waiting scores.
+	searchedAt, compactedAt time.Time
+}
+
+func newAttacher(options *Options, exchanges table.Querier, scores *scoreKeeper, clock *clockGuard) *attacher {
+	return &attacher{
+		options:   options,
+		exchanges: exchanges,
+		scores:    scores,
+		clock:     clock,
+		lookups:   semaphore.NewWeighted(allLookups),
+	}
+}
+
+// add is [DB.AddScores].
+func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
+	entries, err := newEntries(request, a.options.Now())
 	if err != nil {
 		return nil, err
 	}
-	store, err := db.scores.open()
+	store, err := a.scores.open()
 	if err != nil {
 		return nil, err
 	}
@@ -53,9 +82,9 @@ func (db *DB) AddScores(ctx context.Context, request table.ScoreRequest) ([]tabl
 
 	var found map[*waiting.Entry]table.ScoreState
 	if request.Await {
-		err = db.scores.unlessExcluded(func() (err error) {
-			invalidate(db.options.Bucket)
-			found, err = db.attach(ctx, store, entries, time.Time{})
+		err = a.unlessExcluded(func() (err error) {
+			invalidate(a.options.Bucket)
+			found, err = a.attach(ctx, store, entries, time.Time{})
 			return err
 		})
 		if err != nil {
@@ -92,35 +121,43 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 	return entries, nil
 }
 
-// onCommit is head.Options.OnCommit.
-func (db *DB) onCommit(x *table.Exchange) {
-	if store := db.scores.current(); store != nil {
-		store.waiting.Notify(x.ScorableIDs(), db.options.Now())
+// exclude waits for the running lookups, and lets no other begin until release is called. Any number of callers
+// can do so at a time. New scores wait meanwhile.
+func (a *attacher) exclude(ctx context.Context) (release func(), err error) {
+	a.exclusions.Add(1)
+	release = sync.OnceFunc(func() { a.exclusions.Add(-1) })
+	if err := a.lookups.Acquire(ctx, allLookups); err != nil {
+		release()
+		return nil, err
 	}
-	if db.options.OnCommit != nil {
-		db.options.OnCommit(x)
-	}
+	a.lookups.Release(allLookups)
+	return release, nil
 }
 
-// runScores does the background work for the scores, from the first one on. A search of the whole table can be slow, so
-// the scores of recent exchanges have a loop of their own.
-func (db *DB) runScores(ctx context.Context) {
-	select {
-	case <-db.scores.opened:
-	case <-ctx.Done():
-		return
+// unlessExcluded calls attach, or returns nil during an exclusion.
+func (a *attacher) unlessExcluded(attach func() error) error {
+	if !a.lookups.TryAcquire(1) {
+		return nil
 	}
-	store := db.scores.current()
+	defer a.lookups.Release(1)
+	if a.exclusions.Load() > 0 {
+		return nil
+	}
+	return attach()
+}
+
+// run attaches scores until ctx is done. A search of the whole table can be slow, so the scores of recent exchanges
+// have a loop of their own.
+func (a *attacher) run(ctx context.Context, store *scoreStore) {
 	var loops sync.WaitGroup
-	loops.Go(func() { store.table.Run(ctx) })
-	loops.Go(func() { db.repeat(ctx, lookupInterval, "failed to attach new scores", db.attachNew) })
+	loops.Go(func() { repeat(ctx, a.options.Logger, lookupInterval, "failed to attach new scores", a.attachNew) })
 	var pausedUntil time.Time
-	db.repeat(ctx, lookupInterval, "failed to attach waiting scores", func(ctx context.Context) error {
+	repeat(ctx, a.options.Logger, lookupInterval, "failed to attach waiting scores", func(ctx context.Context) error {
 		start := time.Now()
 		if start.Before(pausedUntil) && store.waiting.Stats().Unsearched < maxUnsearchedScores {
 			return nil
 		}
-		err := db.attachDue(ctx)
+		err := a.attachDue(ctx)
 		pausedUntil = time.Now().Add(searchPauseFactor * time.Since(start))
 		if err != nil {
 			pausedUntil = pausedUntil.Add(waiting.TwinDelay)
@@ -131,48 +168,43 @@ func (db *DB) runScores(ctx context.Context) {
 }
 
 // attachNew looks among the recent exchanges. What it leaves, also after an error, is for attachDue.
-func (db *DB) attachNew(ctx context.Context) error {
-	store := db.scores.current()
-	return db.scores.unlessExcluded(func() error {
-		_, err := db.attach(ctx, store, store.waiting.TakeNew(), db.options.Now().Add(-recentPeriod))
+func (a *attacher) attachNew(ctx context.Context) error {
+	store := a.scores.current()
+	return a.unlessExcluded(func() error {
+		_, err := a.attach(ctx, store, store.waiting.TakeNew(), a.options.Now().Add(-recentPeriod))
 		return err
 	})
-}
-
-// lookupSchedule has the times at which all waiting scores were last dealt with.
-type lookupSchedule struct {
-	searchedAt, compactedAt time.Time
 }
 
 // attachDue searches the whole table, and deletes the scores whose time is over. In each flush interval it searches for
 // all scores, because nothing announces the exchanges of other servers. Calls must not be concurrent.
-func (db *DB) attachDue(ctx context.Context) error {
-	store := db.scores.current()
-	now := db.options.Now()
+func (a *attacher) attachDue(ctx context.Context) error {
+	store := a.scores.current()
+	now := a.options.Now()
 	isOver := func(last time.Time, interval time.Duration) bool { return now.Sub(last).Abs() >= interval }
 
-	err := db.scores.unlessExcluded(func() error {
-		includeIdle := isOver(store.schedule.searchedAt, db.options.FlushInterval)
-		_, err := db.attach(ctx, store, store.waiting.TakeDue(now, includeIdle), time.Time{})
+	err := a.unlessExcluded(func() error {
+		includeIdle := isOver(a.searchedAt, a.options.FlushInterval)
+		_, err := a.attach(ctx, store, store.waiting.TakeDue(now, includeIdle), time.Time{})
 		if err != nil {
-			store.schedule.searchedAt = time.Time{}
+			a.searchedAt = time.Time{}
 		} else if includeIdle {
-			store.schedule.searchedAt = now
+			a.searchedAt = now
 		}
 		return err
 	})
 
-	if isOver(store.schedule.compactedAt, time.Hour) || store.waiting.IsBloated() {
-		store.schedule.compactedAt = now
-		store.waiting.Expire(db.clock.current().earliest().Add(-db.scoreWaitTime()))
+	if isOver(a.compactedAt, time.Hour) || store.waiting.IsBloated() {
+		a.compactedAt = now
+		store.waiting.Expire(a.clock.current().earliest().Add(-a.scoreWaitTime()))
 		err = errors.Join(err, store.waiting.Compact())
 	}
 	return err
 }
 
 // scoreWaitTime keeps an explanation no longer than its exchange would have been kept.
-func (db *DB) scoreWaitTime() time.Duration {
-	if days := db.options.RetentionDays; days > 0 {
+func (a *attacher) scoreWaitTime() time.Duration {
+	if days := a.options.RetentionDays; days > 0 {
 		return min(table.ScoreWaitTime, time.Duration(days)*24*time.Hour)
 	}
 	return table.ScoreWaitTime
@@ -180,13 +212,13 @@ func (db *DB) scoreWaitTime() time.Duration {
 
 // attach looks for the exchanges of scores since a time, and stores the scores that have one. Unless since is zero, it
 // cannot rule out a second exchange with an ID, and the result lacks the scores that remain open.
-func (db *DB) attach(
+func (a *attacher) attach(
 	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
 ) (map[*waiting.Entry]table.ScoreState, error) {
 	if len(entries) == 0 {
 		return nil, nil
 	}
-	lookups, err := db.lookUp(ctx, entries, since)
+	lookups, err := a.lookUp(ctx, entries, since)
 	if err != nil {
 		return nil, fmt.Errorf("look for the exchanges of scores: %w", err)
 	}
@@ -195,11 +227,11 @@ func (db *DB) attach(
 	var appends errgroup.Group
 	appends.SetLimit(maxParallelAppends)
 	for _, l := range lookups {
-		isOnlyMatch := since.IsZero() && l.matches == 1 && db.isSettled(l.exchange)
+		isOnlyMatch := since.IsZero() && l.matches == 1 && a.isSettled(l.exchange)
 		switch {
 		case l.isExact || isOnlyMatch:
 			states[l.entry] = table.ScoreAttached
-			appends.Go(func() error { return store.table.Append(ctx, db.newScoreEvent(l.exchange, l.entry.Score)) })
+			appends.Go(func() error { return store.table.head.Append(ctx, a.newScoreEvent(l.exchange, l.entry.Score)) })
 		case l.matches > 1:
 			states[l.entry] = table.ScoreAmbiguous
 		case since.IsZero():
@@ -215,16 +247,16 @@ func (db *DB) attach(
 
 // isSettled reports whether an exchange is old enough for the other servers to have flushed a twin, and is no pending
 // event, whose time can still change.
-func (db *DB) isSettled(x *table.Exchange) bool {
-	flushedBy := x.Time.Time().Add(db.options.FlushInterval + catalogDelay)
-	return !x.IsPending && (db.options.Servers == 1 || flushedBy.Before(db.options.Now()))
+func (a *attacher) isSettled(x *table.Exchange) bool {
+	flushedBy := x.Time.Time().Add(a.options.FlushInterval + catalogDelay)
+	return !x.IsPending && (a.options.Servers == 1 || flushedBy.Before(a.options.Now()))
 }
 
 // newScoreEvent gives equal scores the same ID, so that the head drops those that are attached twice.
-func (db *DB) newScoreEvent(x *table.Exchange, score table.Score) *table.Event {
-	row := scoring.Row(x, score, db.options.TeamBy)
+func (a *attacher) newScoreEvent(x *table.Exchange, score table.Score) *table.Event {
+	row := scoring.Row(x, score, a.options.TeamBy)
 	content, _ := json.Marshal(row) // It has only strings and a plausible time.
-	now := db.options.Now()
+	now := a.options.Now()
 	return &table.Event{
 		Kind: table.KindResponse, ID: table.NewDigest(string(content)), Time: now, ReceivedAt: now, IsUnpaired: true,
 		Exchange: *row,
@@ -274,7 +306,7 @@ func lookupScope(entries []*waiting.Entry) *table.Scope {
 
 // lookUp reads the table once for all entries, the newest exchanges first, and only until all are decided. Like any
 // query, it does not see the rows of an unreadable file.
-func (db *DB) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
+func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
 	var lookups []*lookup
 	undecided := make(map[string][]*lookup)
 	for _, entry := range entries {
@@ -284,7 +316,7 @@ func (db *DB) lookUp(ctx context.Context, entries []*waiting.Entry, since time.T
 	}
 
 	filter := table.Filter{IDs: slices.Collect(maps.Keys(undecided)), Since: since, Scope: lookupScope(entries)}
-	exchanges := db.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	exchanges := a.exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
 	for x, err := range table.SkipUnreadable(exchanges, new(table.UnreadableFiles)) {
 		if err != nil {
 			return nil, err

@@ -40,7 +40,8 @@ const (
 // A merge takes effect when its block is stored: from then on, readers ignore the inputs that the block names. Deleting
 // the inputs is only tidying, which the next round repeats after a crash.
 type compactor struct {
-	db *DB
+	tableParts
+
 	// sizes has the sizes of the listed blocks of each uncompacted day.
 	sizes map[string]map[objstore.Object]block.Size
 	// refused has the blocks that cannot be merged.
@@ -64,27 +65,25 @@ type retry struct {
 	delay, notBefore int
 }
 
-func newCompactor(db *DB) *compactor {
+func newCompactor(parts tableParts) *compactor {
 	return &compactor{
-		db:       db,
-		sizes:    make(map[string]map[objstore.Object]block.Size),
-		refused:  make(map[objstore.Object]bool),
-		retries:  make(map[block.Name]retry),
-		unpurged: make(map[string]time.Time),
+		tableParts: parts,
+		sizes:      make(map[string]map[objstore.Object]block.Size),
+		refused:    make(map[objstore.Object]bool),
+		retries:    make(map[block.Name]retry),
+		unpurged:   make(map[string]time.Time),
 	}
 }
 
-// Compact merges the blocks that this table has written, and purges the inputs. Each day that is over ends with as few
-// blocks as possible, without waiting for late rows or after a failure as [DB.Run] does. It must not be called while
-// Run is running, nor concurrently.
-func (db *DB) Compact(ctx context.Context) error {
-	clear(db.compactor.retries)
-	compactScores := func(store *scoreStore) error { return store.table.Compact(ctx) }
-	return errors.Join(db.compactor.runRound(ctx, time.Now()), db.compactor.purge(ctx, 0), db.scores.ifOpen(compactScores))
+// compactAll waits neither for late rows nor after a failure, and purges the inputs at once.
+func (c *compactor) compactAll(ctx context.Context) error {
+	clear(c.retries)
+	return errors.Join(c.runRound(ctx, time.Now()), c.purge(ctx, 0))
 }
 
-func (db *DB) compactDue(ctx context.Context) error {
-	return db.compactor.runRound(ctx, time.Now().Add(-quietFlushes*db.options.FlushInterval))
+// compactDue is one round of the background work.
+func (c *compactor) compactDue(ctx context.Context) error {
+	return c.runRound(ctx, time.Now().Add(-quietFlushes*c.options.FlushInterval))
 }
 
 // runRound compacts each uncompacted day. A day that is over is settled unless it had a flush after quietSince, which
@@ -92,14 +91,13 @@ func (db *DB) compactDue(ctx context.Context) error {
 func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	c.round++
 	var grace time.Duration
-	if _, isCatalog := c.db.options.Bucket.(objstore.Catalog); isCatalog {
+	if _, isCatalog := c.options.Bucket.(objstore.Catalog); isCatalog {
 		grace = objstore.MaxQueryDuration
 	}
 	errs := []error{c.purge(ctx, grace)}
-	days := c.db.flusher.days
-	for _, day := range days.list() {
-		isOver := block.DirectoryTimes(day).Max < table.NewTimestamp(c.db.options.Now())
-		err := c.compactDay(ctx, day, isOver && !days.hasFlushSince(day, quietSince))
+	for _, day := range c.days.list() {
+		isOver := block.DirectoryTimes(day).Max < table.NewTimestamp(c.options.Now())
+		err := c.compactDay(ctx, day, isOver && !c.days.hasFlushSince(day, quietSince))
 		if ctx.Err() != nil {
 			c.interruptedDay = day
 			return ctx.Err()
@@ -119,7 +117,7 @@ func (c *compactor) completeInterrupted(ctx context.Context) {
 		return
 	}
 	if _, err := c.listOwn(ctx, c.interruptedDay); err != nil {
-		c.db.options.Logger.Warn("the inputs of a merge may remain until the next start", zap.Error(err))
+		c.options.Logger.Warn("the inputs of a merge may remain until the next start", zap.Error(err))
 	}
 }
 
@@ -180,8 +178,8 @@ func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) 
 	if err != nil || !own.hasSuperseded {
 		return own, err
 	}
-	err = c.db.rewriteBucket(ctx, func() error {
-		listed, err := c.db.purger.completeMerges(ctx, c.db.files, block.DirectoryTimes(day))
+	err = c.lock.rewrite(ctx, func() error {
+		listed, err := c.purger.completeMerges(ctx, c.files, block.DirectoryTimes(day))
 		c.purgeLater(listed.superseded)
 		return err
 	})
@@ -189,12 +187,12 @@ func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) 
 }
 
 func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) {
-	listed, err := c.db.files.list(ctx, block.DirectoryTimes(day))
+	listed, err := c.files.list(ctx, block.DirectoryTimes(day))
 	if err != nil {
 		return ownBlocks{}, err
 	}
 	// The snapshot comes second: a listed block's segment that it lacks has left the head for good.
-	snapshot, err := c.db.head.Snapshot()
+	snapshot, err := c.head.Snapshot()
 	if err != nil {
 		return ownBlocks{}, err
 	}
@@ -203,7 +201,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	own := ownBlocks{hasSuperseded: len(listed.superseded) > 0}
 	for _, f := range listed.blocks {
 		switch segment := f.name.Segment(); {
-		case segment == uuid.Nil || !block.HaveSameOrigin(segment, c.db.resumedSegment):
+		case segment == uuid.Nil || !block.HaveSameOrigin(segment, c.resumedSegment):
 		case snapshot.Segment(segment) != nil:
 			own.isFlushing = true
 		default:
@@ -240,7 +238,7 @@ func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([
 
 // open bypasses the cache, so that it reads what is in the bucket now.
 func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
-	opened, err := block.Open(ctx, c.db.files.bucket, f.object)
+	opened, err := block.Open(ctx, c.files.bucket, f.object)
 	if err == nil && opened.HasUnknownColumns() {
 		_ = opened.Close() // Nothing was written.
 		return nil, &table.UnreadableError{File: f.object.Name, Reason: "it has columns that a merge would drop"}
@@ -259,7 +257,7 @@ func (c *compactor) refuseIfUnreadable(inputs []file, err error) error {
 		return err
 	}
 	c.refused[inputs[max(i, 0)].object] = true
-	c.db.options.Logger.Warn("leaving a file out of compaction", zap.Error(err))
+	c.options.Logger.Warn("leaving a file out of compaction", zap.Error(err))
 	return nil
 }
 
@@ -271,7 +269,7 @@ func (c *compactor) merge(ctx context.Context, inputs []file) error {
 			return err
 		}
 	}
-	err := c.db.rewriteBucket(ctx, func() error {
+	err := c.lock.rewrite(ctx, func() error {
 		blocks := make([]*block.Block, len(inputs))
 		for i, input := range inputs {
 			opened, err := c.open(ctx, input)
@@ -296,12 +294,12 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	}
 	// An upload that is interrupted or loses a race is a copy of the rows too, which retention would not find.
 	copies := append(slices.Clip(inputs), file{name: merge.Name(), object: objstore.Object{Name: merge.Name().String()}})
-	if err := c.db.purger.schedule(copies); err != nil {
+	if err := c.purger.schedule(copies); err != nil {
 		return err
 	}
 	defer c.purgeLater(copies)
 	write := func(w io.Writer) error { return merge.Write(ctx, w) }
-	if err := c.db.files.swap(ctx, inputs, merge.Name(), write); err != nil {
+	if err := c.files.swap(ctx, inputs, merge.Name(), write); err != nil {
 		return err
 	}
 	c.merges.Add(1)
@@ -310,22 +308,20 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 
 // finishDay stops looking at a settled day, unless a flush has touched it since its blocks were listed.
 func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks) error {
-	if err := c.db.writeLock.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer c.db.writeLock.Release(1)
-	own, err := c.readOwn(ctx, day)
-	if err != nil || own.isFlushing || !slices.Equal(own.mergeable, before.mergeable) {
-		return err
-	}
-	delete(c.sizes, day)
-	maps.DeleteFunc(c.retries, func(name block.Name, _ retry) bool { return name.Directory() == day })
-	return c.db.flusher.days.remove(day)
+	return c.lock.betweenFlushes(ctx, func() error {
+		own, err := c.readOwn(ctx, day)
+		if err != nil || own.isFlushing || !slices.Equal(own.mergeable, before.mergeable) {
+			return err
+		}
+		delete(c.sizes, day)
+		maps.DeleteFunc(c.retries, func(name block.Name, _ retry) bool { return name.Directory() == day })
+		return c.days.remove(day)
+	})
 }
 
 func (c *compactor) purgeLater(inputs []file) {
 	for _, input := range inputs {
-		c.unpurged[input.object.Name] = c.db.options.Now()
+		c.unpurged[input.object.Name] = c.options.Now()
 	}
 }
 
@@ -333,29 +329,29 @@ func (c *compactor) purgeLater(inputs []file) {
 // data. Those that remain, as under Object Lock, are left to the daily purge.
 func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.unpurged)), func(name string) bool {
-		return grace > 0 && c.db.options.Now().Sub(c.unpurged[name]) < grace
+		return grace > 0 && c.options.Now().Sub(c.unpurged[name]) < grace
 	})
 	if len(names) == 0 {
 		return nil
 	}
-	return c.db.rewriteBucket(ctx, func() error {
+	return c.lock.rewrite(ctx, func() error {
 		for _, name := range names {
 			delete(c.unpurged, name)
 		}
-		remains, err := c.db.purger.purgeNames(ctx, names, grace)
-		scheduled := c.db.purger.scheduled()
+		remains, err := c.purger.purgeNames(ctx, names, grace)
+		scheduled := c.purger.scheduled()
 		others := sortedDifference(scheduled, names)
 		if err != nil || len(others) == len(scheduled) {
 			return err
 		}
 
-		c.db.options.Logger.Warn(
+		c.options.Logger.Warn(
 			"old versions of merged files remain in the bucket; allow deleting versions, or add a lifecycle rule",
 			zap.Int("files", len(scheduled)-len(others)), zap.Strings("example", remains[:min(len(remains), 1)]))
 		if len(scheduled) <= maxUnpurged {
 			return nil
 		}
 		// Without the permission to purge, the list would grow with every merge. An erasure still reports the versions.
-		return c.db.purger.state.update(func(s *state) { s.Purges = sortedDifference(s.Purges, names) })
+		return c.purger.state.update(func(s *state) { s.Purges = sortedDifference(s.Purges, names) })
 	})
 }

@@ -247,7 +247,7 @@ func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
 	mergeAndCount := func(numbers ...int) int {
 		flushPast(t, db, numbers...)
 		check(t, db.Compact(t.Context()))
-		return len(db.purger.scheduled())
+		return len(db.exchanges.purger.scheduled())
 	}
 	if got := mergeAndCount(1, 2); got != 3 {
 		t.Fatalf("%d files wait for the daily purge, want both inputs and the merged file", got)
@@ -257,7 +257,7 @@ func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
 	for i := range earlier {
 		earlier[i].object.Name = fmt.Sprintf("day=2026-01-01/%d.parquet", i)
 	}
-	check(t, db.purger.schedule(earlier))
+	check(t, db.exchanges.purger.schedule(earlier))
 	if got, want := mergeAndCount(3), maxUnpurged+2; got != want {
 		t.Errorf("%d files wait for the daily purge, want %d that this merge has not touched", got, want)
 	}
@@ -309,7 +309,7 @@ func TestInterruptedMergeDoesNotKeepTheVolumeFull(t *testing.T) {
 			}
 			bucket.Before(nil)
 
-			db.state.syncer = fullVolume{}
+			db.exchanges.state.syncer = fullVolume{}
 			err := test.run(t.Context(), db)
 			if got := rowsPerFile(t, dir); got != test.want {
 				t.Errorf("got files with %s rows, want %s: %v", got, test.want, err)
@@ -371,7 +371,7 @@ func TestMergeInCatalogLetsRunningQueriesFinish(t *testing.T) {
 		{objstore.MaxQueryDuration, tierWidth + 1},
 	} {
 		now = noon.Add(step.elapsed)
-		check(t, db.compactDue(t.Context()))
+		check(t, db.exchanges.compactor.compactDue(t.Context()))
 		want := slices.Repeat([]time.Duration{objstore.MaxQueryDuration}, step.wantPurges)
 		if !slices.Equal(catalog.graces, want) {
 			t.Errorf("%s after the merge: got purges with the grace periods %v, want %v", step.elapsed, catalog.graces, want)

@@ -65,7 +65,7 @@ func openDataset(t *testing.T, data storetest.Dataset, bucket objstore.Bucket) *
 		check(t, db.Flush(t.Context()))
 	}
 	parts[2].AppendTo(t, db)
-	check(t, db.head.CutSegment())
+	check(t, db.exchanges.head.CutSegment())
 	parts[3].AppendTo(t, db)
 	return db
 }

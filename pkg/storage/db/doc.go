@@ -3,12 +3,25 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package db is the storage engine of the inference table. The head takes writes, blocks never change, and [DB]
-// coordinates the two:
+// Package db is the storage engine of the inference table. The head takes writes, and blocks never change:
 //
 //	Append -> head -> flush -> blocks in a bucket
 //	            \                /
 //	             +--- query ----+
+//
+// # Structure
+//
+// A [DB] holds two plain tables (plaintable.go): one of exchanges, and one of scores. It adds what concerns both, or
+// only exchanges: ownership of the bucket, tombstones, attaching scores, the day of retention (cleaner.go), and Trino
+// (router.go).
+//
+// A plain table has five parts. They share its storage (tableParts), and none knows its table or the DB:
+//
+//	flusher     flush, run; and eraseFromHead and listSettled for the eraser and retention
+//	compactor   compactDue, compactAll, completeInterrupted
+//	eraser      erase
+//	retention   deleteBefore
+//	expirer     expireDue, run
 //
 // # Files
 //
@@ -50,12 +63,12 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Scores
 //
-// A score waits until one exchange has its ID (attacher.go). It then becomes a row of a second DB, which is opened with
-// the first score (scores.go).
+// A score waits until one exchange has its ID (attacher.go). It then becomes a row of the second plain table, which is
+// opened with the first score (scores.go).
 //
 // # Concurrency
 //
 // Erasures, retention and merges exclude each other by the rewrite lock, and flushes by the write lock. Each first
-// checks that this table owns the bucket. The former take the write lock only to flush, and leave the files of a
-// segment alone until it has left the head. Appends and queries run concurrently with all of them.
+// checks that this table owns the bucket (lock.go). The former take the write lock only to flush, and leave the files
+// of a segment alone until it has left the head. Appends and queries run concurrently with all of them.
 package db

@@ -39,38 +39,48 @@ const (
 
 var errFilesChanging = fmt.Errorf("files keep changing during the erasure: %w", table.ErrConflict)
 
-// eraser carries out one erasure. It needs the rewrite lock. It removes all that was acknowledged before it began. Rows
-// that arrive meanwhile stay, unless their flush has ended when it lists the bucket.
-type eraser struct {
-	head    *head.Head
-	flusher *flusher
-	files   *fileStore
-	purger  *purger
-	// eraseFromHead is [DB.eraseFromHead].
-	eraseFromHead func(context.Context, *rowfilter.Matcher) (int, error)
+// settler is what erasures and retention need of the flusher, so that they have to deal with blocks only.
+type settler interface {
+	eraseFromHead(context.Context, *rowfilter.Matcher) (erased int, err error)
+	listSettled(context.Context, table.TimeRange) (fileList, error)
+}
 
-	// matcher rules out files, and selectRows picks the rows in the others.
+// eraser removes rows from a table, and purges their old copies.
+type eraser struct {
+	tableParts
+	settler settler
+}
+
+// eraseTarget describes the rows that have to go.
+type eraseTarget struct {
+	// matcher selects pending events and rules out files. selectRows picks the rows in the other files.
 	matcher    *rowfilter.Matcher
 	selectRows func(context.Context, table.RowSet, table.Selection) (table.Selection, error)
-	progress   func(table.EraseProgress)
+	// progress may be nil.
+	progress func(table.EraseProgress)
+}
+
+// erase needs the rewrite lock. It removes all that was acknowledged before it began. Rows that arrive meanwhile stay,
+// unless their flush has ended when it lists the bucket. The result counts what is done, also after an error.
+func (e *eraser) erase(ctx context.Context, target eraseTarget) (table.Erasure, error) {
+	if target.progress == nil {
+		target.progress = func(table.EraseProgress) {}
+	}
+	job := &eraseJob{eraser: e, eraseTarget: target}
+	err := job.run(ctx)
+	return job.result, err
+}
+
+// eraseJob is the state of one erasure.
+type eraseJob struct {
+	*eraser
+	eraseTarget
 
 	// unmatched has the files in which an earlier attempt has found no match, with their numbers of opaque bodies.
 	unmatched map[objstore.Object]int
 	// isStale is set if someone else has changed a file since it was listed. Its rows may now be in another.
 	isStale bool
-	// result counts what is done, also after an error.
-	result table.Erasure
-}
-
-func (db *DB) newEraser(matcher *rowfilter.Matcher, request table.EraseRequest) *eraser {
-	e := &eraser{
-		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, eraseFromHead: db.eraseFromHead,
-		matcher: matcher, selectRows: matcher.Select, progress: request.Progress,
-	}
-	if e.progress == nil {
-		e.progress = func(table.EraseProgress) {}
-	}
-	return e
+	result  table.Erasure
 }
 
 // removal is a file together with the rows that have to go.
@@ -88,9 +98,9 @@ type finding struct {
 }
 
 // run takes the steps in an order in which a second run finds all that the first has left.
-func (e *eraser) run(ctx context.Context) error {
+func (e *eraseJob) run(ctx context.Context) error {
 	var err error
-	if e.result.Exchanges, err = e.eraseFromHead(ctx, e.matcher); err != nil {
+	if e.result.Exchanges, err = e.settler.eraseFromHead(ctx, e.matcher); err != nil {
 		return err
 	}
 	if err := e.eraseFiles(ctx); err != nil {
@@ -108,23 +118,23 @@ func (e *eraser) run(ctx context.Context) error {
 
 // finishPurge reports the old data that the bucket still lists, because it may have matching rows. It follows the
 // purge, which has described the files that are still scheduled.
-func (e *eraser) finishPurge(ctx context.Context) error {
+func (e *eraseJob) finishPurge(ctx context.Context) error {
 	bucket, isVersioned := e.files.bucket.(objstore.Versioned)
 	if !isVersioned {
 		return nil
 	}
 	// An open view hides each file that a flush is uploading meanwhile.
-	v, err := e.flusher.openView()
+	v, err := e.viewer.openView()
 	if err != nil {
 		return err
 	}
-	defer e.flusher.closeView(v)
+	defer e.viewer.closeView(v)
 
 	scheduled := e.purger.scheduled()
 	mayMatch := func(text string) bool {
 		_, isScheduled := slices.BinarySearch(scheduled, text)
 		name, err := block.ParseName(text)
-		return !isScheduled && err == nil && name.MayMatch(e.matcher) && !e.flusher.isHidden(v, name)
+		return !isScheduled && err == nil && name.MayMatch(e.matcher) && !e.viewer.isHidden(v, name)
 	}
 	for _, err := range bucket.FinishPurge(ctx, mayMatch) {
 		if !slices.Contains(e.result.Remains, err.Error()) {
@@ -135,7 +145,7 @@ func (e *eraser) finishPurge(ctx context.Context) error {
 }
 
 // eraseFiles removes the matching rows from all blocks.
-func (e *eraser) eraseFiles(ctx context.Context) error {
+func (e *eraseJob) eraseFiles(ctx context.Context) error {
 	e.unmatched = make(map[objstore.Object]int)
 	for range maxEraseAttempts {
 		e.isStale = false
@@ -151,12 +161,12 @@ func (e *eraser) eraseFiles(ctx context.Context) error {
 }
 
 // findRemovals also counts the opaque bodies. The head comes first, so that no flush hides one from both counts.
-func (e *eraser) findRemovals(ctx context.Context) ([]removal, error) {
+func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	var err error
 	if e.result.OpaqueBodies, err = e.countOpaqueInHead(ctx); err != nil {
 		return nil, err
 	}
-	files, err := e.flusher.listSettled(ctx, e.matcher.TimeRange())
+	files, err := e.settler.listSettled(ctx, e.matcher.TimeRange())
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +200,7 @@ func (e *eraser) findRemovals(ctx context.Context) ([]removal, error) {
 }
 
 // searchFiles searches several files at a time. The error of a finding concerns only its file.
-func (e *eraser) searchFiles(ctx context.Context, files []file) ([]finding, error) {
+func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, error) {
 	progress := table.EraseProgress{Stage: table.StageSearching, Total: len(files)}
 	e.progress(progress)
 	var progressMu sync.Mutex
@@ -216,7 +226,7 @@ func (e *eraser) searchFiles(ctx context.Context, files []file) ([]finding, erro
 }
 
 // searchFile bypasses the cache and the index, so that it reads what is in the bucket now.
-func (e *eraser) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
+func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
 	opened, err := block.Open(ctx, e.files.bucket, f.object)
 	if err != nil {
 		return finding{err: err}
@@ -242,7 +252,7 @@ func (e *eraser) searchFile(ctx context.Context, f file, memory *semaphore.Weigh
 	return finding{rows: rows, opaqueBodies: opaqueBodies, err: err}
 }
 
-func (e *eraser) applyRemovals(ctx context.Context, removals []removal) error {
+func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error {
 	e.progress(table.EraseProgress{Stage: table.StageRewriting, Total: len(removals)})
 	if err := e.purger.schedule(affectedFiles(removals)); err != nil {
 		return err
@@ -273,7 +283,7 @@ func concernsOneFile(err error) bool {
 }
 
 // skipFile notes an error that concerns one file.
-func (e *eraser) skipFile(err error) {
+func (e *eraseJob) skipFile(err error) {
 	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 		e.result.AddUnreadable(unreadable)
 	} else {
@@ -282,7 +292,7 @@ func (e *eraser) skipFile(err error) {
 }
 
 // countOpaqueInHead counts in the pending events, and in the rows that they may have become since the erasure's flush.
-func (e *eraser) countOpaqueInHead(ctx context.Context) (total int, err error) {
+func (e *eraseJob) countOpaqueInHead(ctx context.Context) (total int, err error) {
 	snapshot, err := e.head.Snapshot()
 	if err != nil {
 		return 0, err
@@ -302,7 +312,7 @@ func (e *eraser) countOpaqueInHead(ctx context.Context) (total int, err error) {
 }
 
 // reportQuarantine names the corrupt data of the head, which may hold matching exchanges.
-func (e *eraser) reportQuarantine() error {
+func (e *eraseJob) reportQuarantine() error {
 	snapshot, err := e.head.Snapshot()
 	if err != nil {
 		return err

@@ -290,13 +290,13 @@ func TestPurgeKeepsWhatIsScheduledMeanwhile(t *testing.T) {
 	named := func(name string) []file { return []file{{object: objstore.Object{Name: name}}} }
 	bucket := faultyDirectory(t.TempDir())
 	db := openTable(t, Options{Bucket: bucket, Now: atNoon})
-	check(t, db.purger.schedule(named("day=2026-12-21/first.parquet")))
+	check(t, db.exchanges.purger.schedule(named("day=2026-12-21/first.parquet")))
 
 	bucket.Before(onCall(objstoretest.OpPurgeVersions, 1, func() {
-		check(t, db.purger.schedule(named("day=2026-12-21/second.parquet")))
+		check(t, db.exchanges.purger.schedule(named("day=2026-12-21/second.parquet")))
 	}))
 	eraseOddUser(t, db)
-	if diff := cmp.Diff([]string{"day=2026-12-21/second.parquet"}, db.purger.scheduled()); diff != "" {
+	if diff := cmp.Diff([]string{"day=2026-12-21/second.parquet"}, db.exchanges.purger.scheduled()); diff != "" {
 		t.Errorf("scheduled (-want +got):\n%s", diff)
 	}
 }

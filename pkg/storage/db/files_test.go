@@ -113,7 +113,7 @@ func TestErasurePurgesCachedResults(t *testing.T) {
 	db := openTable(t, Options{Dir: dir, Bucket: bucket})
 	flushEach(t, db, 1)
 	// No block stays open, so a query opens one unless its result is cached, under a key that contains the phrase.
-	db.files.cache.close()
+	db.exchanges.files.cache.close()
 	search := table.Filter{Text: "Erika"}
 	isCached := func() bool {
 		before := bucket.Calls(objstoretest.OpOpen)

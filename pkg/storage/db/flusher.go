@@ -12,8 +12,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 	"go.uber.org/zap"
@@ -22,60 +22,140 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// flusher moves rows from the head to the bucket, and gives queries a consistent view while it does.
+// A failed flush is retried after a delay that doubles from the first of these to the second.
+const (
+	minRetryDelay = time.Second
+	maxRetryDelay = time.Minute
+)
+
+// flusher moves rows from the head to the bucket. It is safe for concurrent use.
 type flusher struct {
-	head   *head.Head
-	files  *fileStore
-	purger *purger
-	days   *uncompactedDays
-	teamBy string
-	logger *zap.Logger
+	tableParts
+
+	// segmentClosed tells run that a segment is waiting for its flush.
+	segmentClosed <-chan struct{}
+	// hasResumedRows is true if the head had unflushed rows when it was opened.
+	hasResumedRows bool
 
 	// attempts has an entry for each segment that may have blocks already. It lists those that are known to be durable,
-	// which a retry must skip: another engine may have compacted them since. DB.writeLock guards it.
+	// which a retry must skip: another engine may have compacted them since. The write lock guards it.
 	attempts map[uuid.UUID]map[block.Name]bool
 	// recovered has the segments whose blocks, if there are any, come from after a backup. The write lock guards it.
 	recovered map[uuid.UUID]bool
 	// resumed has the segments that are from before the start, until wasFlushed has cleared them. It needs the write lock.
 	resumed map[uuid.UUID]bool
-	// flushes counts the flushed segments.
-	flushes atomic.Uint64
 
-	// mu guards openViews, and their laterSegments.
-	mu sync.Mutex
-	// openViews are the views that have their head snapshot, and wait for their list of blocks.
-	openViews map[*view]bool
+	// flushes counts the flushed segments, and failures the calls that have failed.
+	flushes, failures atomic.Uint64
 }
 
-func newFlusher(h *head.Head, files *fileStore, purger *purger, options *Options) *flusher {
+func newFlusher(parts tableParts, segmentClosed <-chan struct{}) *flusher {
 	f := &flusher{
-		head:      h,
-		files:     files,
-		purger:    purger,
-		days:      newUncompactedDays(purger.state, options.Logger),
-		teamBy:    options.TeamBy,
-		logger:    options.Logger,
-		recovered: make(map[uuid.UUID]bool),
-		resumed:   make(map[uuid.UUID]bool),
-		attempts:  make(map[uuid.UUID]map[block.Name]bool),
-		openViews: make(map[*view]bool),
+		tableParts:     parts,
+		segmentClosed:  segmentClosed,
+		hasResumedRows: parts.head.Stats().UnflushedRows > 0,
+		attempts:       make(map[uuid.UUID]map[block.Name]bool),
+		recovered:      make(map[uuid.UUID]bool),
+		resumed:        make(map[uuid.UUID]bool),
 	}
 	// The previous process may have been flushing these.
-	for _, id := range h.ClosedSegments() {
+	for _, id := range f.head.ClosedSegments() {
 		f.attempts[id] = make(map[block.Name]bool)
 		f.resumed[id] = true
 	}
-	for _, id := range h.RecoveredSegments() {
+	for _, id := range f.head.RecoveredSegments() {
 		f.recovered[id] = true
 		f.resumed[id] = true
 	}
 	return f
 }
 
-// flushClosed flushes the segments that are closed now. One that fails does not stop the others. It needs DB.writeLock.
+// flush writes all rows of the head to blocks.
+func (f *flusher) flush(ctx context.Context) error {
+	// If a full disk prevents the cut, flushing the closed segments is what makes room.
+	return f.countFailure(errors.Join(f.head.CutSegment(), f.flushClosed(ctx)))
+}
+
+// run flushes a segment as soon as it is full, and all rows within the flush interval. It begins with the rows that a
+// crash has left, so that repeated restarts cannot postpone them.
+func (f *flusher) run(ctx context.Context) {
+	// The margin is for writing the blocks.
+	margin := min(f.options.FlushInterval/10, time.Minute)
+	ticker := time.NewTicker(f.options.FlushInterval - margin)
+	defer ticker.Stop()
+
+	// Without such rows, a cut would only make a tiny block of those that have arrived since Open.
+	isCutDue := f.hasResumedRows
+	retryDelay := minRetryDelay
+	for {
+		var cutErr error
+		if isCutDue {
+			cutErr = f.head.CutSegment()
+			isCutDue = cutErr != nil
+		}
+		err := f.countFailure(errors.Join(cutErr, f.flushClosed(ctx)))
+		if ctx.Err() != nil {
+			return
+		}
+
+		// After a failure, a full segment does not shorten the delay.
+		var retry <-chan time.Time
+		var segmentClosed <-chan struct{}
+		if err == nil {
+			segmentClosed = f.segmentClosed
+			retryDelay = minRetryDelay
+		} else {
+			f.options.Logger.Error("failed to flush; the rows stay in the head",
+				zap.Duration("retryIn", retryDelay), zap.Error(err))
+			retry = time.After(retryDelay)
+			retryDelay = min(2*retryDelay, maxRetryDelay)
+		}
+
+		select {
+		case <-ticker.C:
+			isCutDue = true
+		case <-segmentClosed:
+		case <-retry:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 func (f *flusher) flushClosed(ctx context.Context) error {
+	if len(f.head.ClosedSegments()) == 0 {
+		return nil
+	}
+	if err := checkPlausible(f.options.Now()); err != nil {
+		return err
+	}
+	return f.lock.write(ctx, func() error { return f.flushSegments(ctx) })
+}
+
+func (f *flusher) countFailure(flushErr error) error {
+	if flushErr != nil && !errors.Is(flushErr, context.Canceled) {
+		f.failures.Add(1)
+	}
+	return flushErr
+}
+
+// eraseFromHead deletes and counts the matching pending events, and flushes all rows, so that what else matches is in
+// blocks. Both steps share the write lock, or another flush could take the segments and keep its error to itself.
+func (f *flusher) eraseFromHead(ctx context.Context, matcher *rowfilter.Matcher) (erased int, err error) {
+	err = f.lock.write(ctx, func() error {
+		// Pending events go first. One that is joined meanwhile is then a row in a closed segment.
+		erased, err = f.head.ErasePending(matcher)
+		// If a full disk has made that fail, the flush makes room.
+		return errors.Join(err, f.flushSegments(ctx))
+	})
+	return erased, err
+}
+
+// flushSegments flushes the closed segments. One that fails does not stop the others. It needs the write lock.
+func (f *flusher) flushSegments(ctx context.Context) error {
 	var errs []error
 	for _, id := range f.head.ClosedSegments() {
 		if err := f.flushSegment(ctx, id); err != nil {
@@ -107,7 +187,7 @@ func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
 	}
 	delete(f.resumed, id)
 	// This follows the adoption, so that no view takes the new blocks as a sign of a restore.
-	f.hideFromOpenViews(id)
+	f.viewer.hideFromOpenViews(id)
 
 	// The head has quarantined the corrupt row when it reports one, so each attempt gets further.
 	err := f.writeBlocks(ctx, id)
@@ -167,7 +247,7 @@ func (f *flusher) dropRestored(id uuid.UUID) error {
 	delete(f.recovered, id)
 	delete(f.resumed, id)
 	delete(f.attempts, id)
-	f.logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
+	f.options.Logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
 		zap.Stringer("segment", id))
 	return nil
 }
@@ -186,7 +266,7 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 		return nil // All its rows were corrupt.
 	}
 
-	plans, err := block.PlanFlush(ctx, rows, f.teamBy, id)
+	plans, err := block.PlanFlush(ctx, rows, f.options.TeamBy, id)
 	if err == nil {
 		f.days.add(plans)
 		err = f.writePlans(ctx, rows, plans)
@@ -290,67 +370,12 @@ func (f *flusher) deleteUnplanned(ctx context.Context, id uuid.UUID, plans []blo
 }
 
 // listSettled returns the blocks of a period that erasures and retention may change. Their segments have left the head,
-// so no flush will write them again. It needs DB.rewriteLock.
+// so no flush will write them again. It needs the rewrite lock.
 func (f *flusher) listSettled(ctx context.Context, period table.TimeRange) (fileList, error) {
 	listed, err := f.purger.completeMerges(ctx, f.files, period)
 	unflushed := f.head.ClosedSegments()
 	isUnflushed := func(b file) bool { return slices.Contains(unflushed, b.name.Segment()) }
 	return slices.DeleteFunc(listed.blocks, isUnflushed), err
-}
-
-// takeView returns the head and the blocks of a period. The order matters: a segment that is flushed between the two
-// steps is then in both, rather than in neither.
-func (f *flusher) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
-	v, err := f.openView()
-	if err != nil {
-		return nil, err
-	}
-	v.blocks, err = f.files.listBlocks(ctx, period)
-
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.openViews, v)
-	if err != nil {
-		v.head.Release()
-		return nil, err
-	}
-	v.findRestored(v.blocks, func(rows *head.RowSet) bool { return rows.IsRecovered && !v.laterSegments[rows.ID] })
-	return v, nil
-}
-
-func (f *flusher) openView() (*view, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	snapshot, err := f.head.Snapshot()
-	if err != nil {
-		return nil, err
-	}
-	v := &view{head: snapshot, laterSegments: make(map[uuid.UUID]bool)}
-	f.openViews[v] = true
-	return v, nil
-}
-
-// closeView ends a view that has no list of blocks.
-func (f *flusher) closeView(v *view) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.openViews, v)
-	v.head.Release()
-}
-
-// isHidden is [view.hides] for a view that is still open.
-func (f *flusher) isHidden(v *view, name block.Name) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return v.hides(file{name: name})
-}
-
-func (f *flusher) hideFromOpenViews(id uuid.UUID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for v := range f.openViews {
-		v.laterSegments[id] = true
-	}
 }
 
 // summarize joins errors. An outage causes one for each file, so it keeps only the first few.

@@ -148,25 +148,30 @@ func (db *DB) registerMetrics() error {
 }
 
 func (db *DB) takeSample() *sample {
-	s := &sample{
-		Stats:                 db.head.Stats(),
-		flushIntervalSeconds:  db.options.FlushInterval.Seconds(),
-		retentionDelaySeconds: time.Duration(db.retentionDelay.Load()).Seconds(),
-		flushes:               db.flusher.flushes.Load(),
-		trinoQueries:          db.router.queries.Load(),
-		trinoFailures:         db.router.failures.Load(),
-		flushFailures:         db.flushFailures.Load(),
-		merges:                db.compactor.merges.Load(),
-		compactionFailures:    db.compactor.failures.Load(),
+	s := db.exchanges.takeSample()
+	s.retentionDelaySeconds = time.Duration(db.cleaner.retentionDelay.Load()).Seconds()
+	s.trinoQueries = db.router.queries.Load()
+	s.trinoFailures = db.router.failures.Load()
+	if store := db.scores.current(); store != nil {
+		s.addScores(store)
 	}
-	if bucket, canDivert := db.options.Bucket.(objstore.Diverter); canDivert {
+	return s
+}
+
+func (t *plainTable) takeSample() *sample {
+	s := &sample{
+		Stats:                t.head.Stats(),
+		flushIntervalSeconds: t.options.FlushInterval.Seconds(),
+		flushes:              t.flusher.flushes.Load(),
+		flushFailures:        t.flusher.failures.Load(),
+		merges:               t.compactor.merges.Load(),
+		compactionFailures:   t.compactor.failures.Load(),
+	}
+	if bucket, canDivert := t.options.Bucket.(objstore.Diverter); canDivert {
 		s.divertedBlocks = bucket.Diverted()
 	}
 	if !s.OldestUnflushed.IsZero() {
-		s.oldestUnflushedSeconds = max(db.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)
-	}
-	if store := db.scores.current(); store != nil {
-		s.addScores(store)
+		s.oldestUnflushedSeconds = max(t.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)
 	}
 	return s
 }

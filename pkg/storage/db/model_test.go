@@ -289,8 +289,8 @@ func (s *simulation) appendOperation() operation {
 // compactOperation merges the files of the days before noon's.
 func (s *simulation) compactOperation() operation {
 	call := func() error {
-		before := s.db.compactor.merges.Load()
-		defer func() { s.merges += s.db.compactor.merges.Load() - before }()
+		before := s.db.exchanges.compactor.merges.Load()
+		defer func() { s.merges += s.db.exchanges.compactor.merges.Load() - before }()
 		return errors.Join(s.db.Flush(s.t.Context()), s.db.Compact(s.t.Context()))
 	}
 	verify := func() {
@@ -312,7 +312,9 @@ func (s *simulation) compactOperation() operation {
 func (s *simulation) retentionOperation() operation {
 	cutoff := noon.Add(-36 * time.Hour)
 	call := func() error {
-		return s.db.rewriteBucket(s.t.Context(), func() error { return s.db.retention.deleteBefore(s.t.Context(), cutoff) })
+		return s.db.exchanges.lock.rewrite(s.t.Context(), func() error {
+			return s.db.exchanges.retention.deleteBefore(s.t.Context(), cutoff)
+		})
 	}
 	s.firstSpec = len(s.specs)
 	want := s.model.erase(func(x modelExchange) bool { return x.Time < table.NewTimestamp(cutoff) })

@@ -71,14 +71,6 @@ type Options struct {
 	Logger *zap.Logger
 	// Registerer receives the metrics. It may be nil.
 	Registerer prometheus.Registerer
-
-	// parent is set for a table of scores. That leaves ownership and the time of retention to the table of its
-	// exchanges.
-	parent *DB
-}
-
-func (o *Options) isForScores() bool {
-	return o.parent != nil
 }
 
 func (o *Options) validate() error {
@@ -117,6 +109,9 @@ func (o *Options) applyDefaults() {
 	}
 	if o.Bucket == nil {
 		o.Bucket = objstore.NewDirectory(o.Dir, o.Syncer)
+	}
+	if o.OnCommit == nil {
+		o.OnCommit = func(*table.Exchange) {}
 	}
 	if o.OnErase == nil {
 		o.OnErase = func() {}

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -24,6 +26,7 @@ type purger struct {
 	head   *head.Head
 	bucket objstore.Bucket
 	state  *stateFile
+	logger *zap.Logger
 }
 
 // schedule durably records that files are about to change. After the change, nothing else would show that their old
@@ -70,6 +73,16 @@ func (p *purger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains
 		name, err := block.ParseName(text)
 		return err == nil && !name.MayMatch(matcher)
 	}), 0)
+}
+
+// purgeAll purges the old versions of all scheduled files. It needs the rewrite lock.
+func (p *purger) purgeAll(ctx context.Context) error {
+	remains, err := p.purgeNames(ctx, p.scheduled(), 0)
+	if len(remains) > 0 {
+		p.logger.Warn("old versions of deleted files remain in the bucket",
+			zap.Int("files", len(remains)), zap.String("first", remains[0]))
+	}
+	return err
 }
 
 // purgeNames purges scheduled files, and describes what remains. Those files stay scheduled. If the bucket cannot purge

@@ -121,7 +121,7 @@ func (r *Reader) checkExists(dir string) error {
 	return fmt.Errorf("inference table %w: %s has neither a head nor day=DATE/*.parquet files", table.ErrNotFound, dir)
 }
 
-// takeView is like flusher.takeView, but cannot be told which segments are flushed meanwhile. Those are the ones that
+// takeView is like viewer.takeView, but cannot be told which segments are flushed meanwhile. Those are the ones that
 // are younger than the snapshot's, and had no blocks just before it.
 func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if r.headDir == "" {

@@ -51,10 +51,10 @@ func lastSegment(h *head.Head) (uuid.UUID, error) {
 
 // dropFlushedEvents drops the pending events that are in a block. A restored head has those that were joined after its
 // backup, which would expire as duplicates. After an ordinary restart, hardly a block is new enough to be read.
-func (db *DB) dropFlushedEvents(ctx context.Context) error {
+func (e *expirer) dropFlushedEvents(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, backgroundInterval)
 	defer cancel()
-	snapshot, err := db.head.Snapshot()
+	snapshot, err := e.head.Snapshot()
 	if err != nil {
 		return err
 	}
@@ -68,18 +68,18 @@ func (db *DB) dropFlushedEvents(ctx context.Context) error {
 	// A row has the time of its request, so it is no later than either of its events.
 	period := snapshot.Pending.TimeRange
 	period.Min -= table.Timestamp(maxRequestDuration.Microseconds())
-	blocks, err := db.files.listBlocks(ctx, period)
+	blocks, err := e.files.listBlocks(ctx, period)
 	if err != nil {
 		return err
 	}
 
 	flushed := make(map[eventKey]bool)
 	for _, f := range blocks {
-		isNewer := block.CompareSegments(f.name.Segment(), db.resumedSegment) >= 0
+		isNewer := block.CompareSegments(f.name.Segment(), e.resumedSegment) >= 0
 		if !isNewer || !f.name.TimeRange().Overlaps(period) {
 			continue
 		}
-		err := db.visitBlockEvents(ctx, f, func(key eventKey) {
+		err := e.visitBlockEvents(ctx, f, func(key eventKey) {
 			if pending[key] {
 				flushed[key] = true
 			}
@@ -92,18 +92,18 @@ func (db *DB) dropFlushedEvents(ctx context.Context) error {
 		return nil
 	}
 
-	dropped, err := db.head.ErasePendingFunc(func(x *table.Exchange) bool {
+	dropped, err := e.head.ErasePendingFunc(func(x *table.Exchange) bool {
 		return slices.ContainsFunc(eventKeys(x), func(key eventKey) bool { return flushed[key] })
 	})
 	if dropped > 0 {
-		db.options.Logger.Warn("dropped pending events that are in the bucket already, as after a restore from a backup",
+		e.options.Logger.Warn("dropped pending events that are in the bucket already, as after a restore from a backup",
 			zap.Int("events", dropped))
 	}
 	return err
 }
 
-func (db *DB) visitBlockEvents(ctx context.Context, f file, visit func(eventKey)) error {
-	opened, err := block.Open(ctx, db.files.bucket, f.object)
+func (e *expirer) visitBlockEvents(ctx context.Context, f file, visit func(eventKey)) error {
+	opened, err := block.Open(ctx, e.files.bucket, f.object)
 	if err != nil {
 		return err
 	}

@@ -21,19 +21,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// retention deletes whole days. Its methods need the rewrite lock.
+// retention deletes whole days.
 type retention struct {
-	head    *head.Head
-	flusher *flusher
-	files   *fileStore
-	purger  *purger
-	logger  *zap.Logger
-	// eraseFromHead is [DB.eraseFromHead].
-	eraseFromHead func(context.Context, *rowfilter.Matcher) (int, error)
+	tableParts
+	settler settler
 }
 
-// deleteBefore deletes all data from before a midnight. Every step runs even if an earlier one fails, because a full
-// disk makes most of them fail until the files are deleted.
+// deleteBefore deletes all data from before a midnight, and needs the rewrite lock. Every step runs even if an earlier
+// one fails, because a full disk makes most of them fail until the files are deleted.
 func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 	isExpired, err := rowfilter.Compile(table.Filter{Until: cutoff})
 	if err != nil {
@@ -63,12 +58,12 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *rowfilter.Match
 		return nil
 	}
 
-	_, err = r.eraseFromHead(ctx, isExpired)
+	_, err = r.settler.eraseFromHead(ctx, isExpired)
 	return err
 }
 
 func (r *retention) deleteFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
-	files, err := r.flusher.listSettled(ctx, isExpired.TimeRange())
+	files, err := r.settler.listSettled(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
 	}
@@ -127,7 +122,7 @@ func isVolumeFull(err error) bool {
 // appendError only logs an unreadable file, because a retry cannot help.
 func (r *retention) appendError(errs []error, err error) []error {
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-		r.logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
+		r.options.Logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
 		return errs
 	}
 	if err != nil {

@@ -35,7 +35,9 @@ type Trino interface {
 type router struct {
 	// Querier is the embedded engine.
 	table.Querier
-	db *DB
+	options                   *Options
+	exchangeFiles, scoreFiles *fileStore
+	status                    *statusBoard
 
 	queries, failures atomic.Uint64
 }
@@ -54,7 +56,7 @@ func (r *router) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 	}
 	var result table.Aggregation
 	completeUntil, err := r.askTrino(ctx, query.Filter, query.HasScores(), func(exchanges, scores [][]string) (err error) {
-		result, err = r.db.options.Trino.Aggregate(ctx, query, exchanges, scores)
+		result, err = r.options.Trino.Aggregate(ctx, query, exchanges, scores)
 		return err
 	})
 	if err != nil {
@@ -74,7 +76,7 @@ func (r *router) MetadataKeys(ctx context.Context, filter table.Filter) (keys []
 		return r.Querier.MetadataKeys(ctx, filter)
 	}
 	_, err = r.askTrino(ctx, filter, false, func(exchanges, scores [][]string) (err error) {
-		keys, err = r.db.options.Trino.MetadataKeys(ctx, filter, exchanges, scores)
+		keys, err = r.options.Trino.MetadataKeys(ctx, filter, exchanges, scores)
 		return err
 	})
 	return keys, err
@@ -82,7 +84,7 @@ func (r *router) MetadataKeys(ctx context.Context, filter table.Filter) (keys []
 
 // chooseEngine is the rule of [table.EngineAuto].
 func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
-	hasTrino := r.db.options.Trino != nil
+	hasTrino := r.options.Trino != nil
 	switch {
 	case filter.Engine == table.EngineTrino && !hasTrino:
 		return 0, table.ErrNoTrino
@@ -91,8 +93,8 @@ func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.E
 	case !hasTrino || filter.HasWords():
 		return table.EngineEmbedded, nil
 	}
-	_, bytes, err := r.findTables(ctx, r.db.files, filter)
-	if bytes < r.db.options.TrinoMinBytes {
+	_, bytes, err := r.findTables(ctx, r.exchangeFiles, filter)
+	if bytes < r.options.TrinoMinBytes {
 		return table.EngineEmbedded, err
 	}
 	return table.EngineTrino, err
@@ -118,18 +120,18 @@ func (r *router) askTrino(
 		}
 	}()
 	// The statuses come first, so that the listings have all that they promise.
-	if completeUntil, err = r.db.checkStatuses(ctx, matcher.TimeRange()); err != nil {
+	if completeUntil, err = r.status.check(ctx, matcher.TimeRange()); err != nil {
 		return 0, err
 	}
 	var scores [][]string
 	if conditions := filter.ScoreConditions(); readsScores || len(conditions) > 0 {
-		scores, _, err = r.findTables(ctx, r.db.scores.files, filter)
+		scores, _, err = r.findTables(ctx, r.scoreFiles, filter)
 		needsScore := func(c table.Comparison) bool { return c.Operator != table.NotEqual }
 		if err != nil || len(scores) == 0 && slices.ContainsFunc(conditions, needsScore) {
 			return completeUntil, err
 		}
 	}
-	exchanges, _, err := r.findTables(ctx, r.db.files, filter)
+	exchanges, _, err := r.findTables(ctx, r.exchangeFiles, filter)
 	if err != nil {
 		return 0, err
 	}
@@ -150,7 +152,7 @@ func (r *router) findTables(
 	}
 	byName := make(map[string][]string)
 	for _, f := range blocks {
-		if !f.name.MayMatch(matcher) || f.name.IsOfOtherTeam(filter, r.db.options.TeamBy) {
+		if !f.name.MayMatch(matcher) || f.name.IsOfOtherTeam(filter, r.options.TeamBy) {
 			continue
 		}
 		if identifier := files.bucket.(objstore.Catalog).Identifier(f.object); identifier != nil {

@@ -20,7 +20,7 @@ import (
 
 // HoldScores implements [table.ScoreEraser].
 func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
-	return db.scores.excludeAttachers(ctx)
+	return db.attacher.exclude(ctx)
 }
 
 // FindScores implements [table.ScoreEraser].
@@ -55,7 +55,8 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			}
 		}
 		candidates := table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
-		for row, err := range store.table.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies}) {
+		rows := store.table.engine.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies})
+		for row, err := range rows {
 			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
 				err = withScoresPrefix(file)
 			} else if err == nil {
@@ -88,19 +89,19 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 		return table.Erasure{}, err
 	}
 
-	e := store.table.newEraser(matcher.Files(), table.EraseRequest{})
-	e.selectRows = matcher.Select
-	err = store.table.rewriteBucket(ctx, func() error {
-		defer db.engine.Purge()
+	var erased table.Erasure
+	err = store.table.lock.rewrite(ctx, func() (err error) {
+		defer db.exchanges.engine.Purge()
 		defer store.table.engine.Purge()
-		return e.run(ctx)
+		erased, err = store.table.eraser.erase(ctx, eraseTarget{matcher: matcher.Files(), selectRows: matcher.Select})
+		return err
 	})
 
-	result := table.Erasure{Scores: waited + e.result.Exchanges}
-	for _, place := range e.result.Remains {
+	result := table.Erasure{Scores: waited + erased.Exchanges}
+	for _, place := range erased.Remains {
 		result.Remains = append(result.Remains, "in "+objstore.ScoresName+"/: "+place)
 	}
-	for _, file := range e.result.Unreadable {
+	for _, file := range erased.Unreadable {
 		result.AddUnreadable(withScoresPrefix(file))
 	}
 	return result, err

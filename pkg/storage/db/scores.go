@@ -10,13 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sync/semaphore"
+	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
@@ -30,57 +29,53 @@ const (
 	maxWaitingBytes = 32 << 20
 	// scoreSegmentDivisor makes the segments of scores smaller, because many more of their rows fit into a MiB.
 	scoreSegmentDivisor = 4
-	allAttachers        = math.MaxInt64
 )
 
 // scoreKeeper opens the scores of a table when there are any. Until then it has no files. It is safe for concurrent use.
 type scoreKeeper struct {
-	db    *DB
-	files *fileStore
+	// options and acquireOwnership are those of the exchanges.
+	options          *Options
+	acquireOwnership func(context.Context) error
+	files            *fileStore
 	// source has the rows of the attached scores, including those that only the bucket has.
 	source *source
 
-	// openMu is held while the store is opened or closed.
-	openMu sync.Mutex
-	store  atomic.Pointer[scoreStore]
+	// openMu guards isStopped, and is held while the store is opened.
+	openMu    sync.Mutex
+	isStopped bool
+	store     atomic.Pointer[scoreStore]
 	// opened is closed once store is set.
 	opened chan struct{}
-
-	// Each lookup holds one unit of attachers until its scores are attached. None begins while there are exclusions.
-	attachers  *semaphore.Weighted
-	exclusions atomic.Int64
 }
 
 // scoreStore is the scores of a table.
 type scoreStore struct {
 	// table has a [scoring.Row] for each version of an attached score.
-	table   *DB
+	table   *plainTable
 	waiting *waiting.Set
-	// schedule belongs to DB.attachDue.
-	schedule lookupSchedule
 }
 
-func newScoreKeeper(db *DB) *scoreKeeper {
+func newScoreKeeper(options *Options, acquireOwnership func(context.Context) error) *scoreKeeper {
 	k := &scoreKeeper{
-		db:        db,
-		files:     newFileStore(db.options.Bucket.Scores(), maxReadOnlyBlocks),
-		opened:    make(chan struct{}),
-		attachers: semaphore.NewWeighted(allAttachers),
+		options:          options,
+		acquireOwnership: acquireOwnership,
+		files:            newFileStore(options.Bucket.Scores(), maxReadOnlyBlocks),
+		opened:           make(chan struct{}),
 	}
-	k.source = &source{files: k.files, takeView: k.takeView, teamBy: db.options.TeamBy}
+	k.source = &source{files: k.files, takeView: k.takeView, teamBy: options.TeamBy}
 	return k
 }
 
 func (k *scoreKeeper) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if store := k.store.Load(); store != nil {
-		return store.table.flusher.takeView(ctx, period)
+		return store.table.viewer.takeView(ctx, period)
 	}
 	blocks, err := k.files.listBlocks(ctx, period)
 	return &view{blocks: blocks}, err
 }
 
 func (k *scoreKeeper) dir() string {
-	return filepath.Join(k.db.options.Dir, objstore.ScoresName)
+	return filepath.Join(k.options.Dir, objstore.ScoresName)
 }
 
 // resume opens the store if the volume has ever had a score, each of which has waited first.
@@ -110,14 +105,14 @@ func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
 func (k *scoreKeeper) open() (*scoreStore, error) {
 	k.openMu.Lock()
 	defer k.openMu.Unlock()
-	if k.db.isClosed.Load() {
+	if k.isStopped {
 		return nil, head.ErrClosed
 	}
 	if store := k.store.Load(); store != nil {
 		return store, nil
 	}
 
-	options := k.db.options
+	options := k.options
 	logger := options.Logger.Named("scores")
 	set, err := waiting.Open(waiting.Options{
 		Path: filepath.Join(k.dir(), waitingName), Syncer: options.Syncer, MaxBytes: maxWaitingBytes, Logger: logger,
@@ -125,21 +120,7 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := Open(Options{
-		Dir:           k.dir(),
-		Bucket:        k.files.bucket,
-		Syncer:        options.Syncer,
-		TeamBy:        options.TeamBy,
-		FlushInterval: options.FlushInterval,
-		SegmentBytes:  options.SegmentBytes / scoreSegmentDivisor,
-		RetentionDays: options.RetentionDays,
-		Servers:       options.Servers,
-		Shard:         options.Shard,
-		OnErase:       k.purge,
-		Now:           options.Now,
-		Logger:        logger,
-		parent:        k.db,
-	})
+	rows, err := openPlainTable(k.tableConfig(logger))
 	if err != nil {
 		return nil, fmt.Errorf("open the scores: %w", err)
 	}
@@ -149,17 +130,39 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 	return store, nil
 }
 
-// purge drops what queries have kept of erased scores. An open file would keep their bytes on the disk.
-func (k *scoreKeeper) purge() {
-	k.files.cache.closeBlocks()
-	k.db.engine.Purge()
+// tableConfig leaves out the hooks, which are for exchanges.
+func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
+	options := Options{
+		Dir:           k.dir(),
+		Bucket:        k.files.bucket,
+		Syncer:        k.options.Syncer,
+		TeamBy:        k.options.TeamBy,
+		FlushInterval: k.options.FlushInterval,
+		SegmentBytes:  k.options.SegmentBytes / scoreSegmentDivisor,
+		RetentionDays: k.options.RetentionDays,
+		Now:           k.options.Now,
+		Logger:        logger,
+	}
+	options.applyDefaults()
+	acquireOwnership := func(ctx context.Context) error {
+		invalidate(k.files.bucket)
+		return k.acquireOwnership(ctx)
+	}
+	return tableConfig{options: options, files: k.files, acquireOwnership: acquireOwnership}
 }
 
-// current returns nil unless the volume has scores. A table of scores has no keeper, and so never has any.
-func (k *scoreKeeper) current() *scoreStore {
-	if k == nil {
+// await returns the store once it is open, or nil if ctx is done first.
+func (k *scoreKeeper) await(ctx context.Context) *scoreStore {
+	select {
+	case <-k.opened:
+		return k.current()
+	case <-ctx.Done():
 		return nil
 	}
+}
+
+// current returns nil unless the volume has scores.
+func (k *scoreKeeper) current() *scoreStore {
 	return k.store.Load()
 }
 
@@ -175,39 +178,11 @@ func (k *scoreKeeper) ifOpen(use func(*scoreStore) error) error {
 	return nil
 }
 
-// excludeAttachers waits for the running lookups, and lets no other begin until release is called. Any number of callers
-// can do so at a time. New scores wait meanwhile.
-func (k *scoreKeeper) excludeAttachers(ctx context.Context) (release func(), err error) {
-	k.exclusions.Add(1)
-	release = sync.OnceFunc(func() { k.exclusions.Add(-1) })
-	if err := k.attachers.Acquire(ctx, allAttachers); err != nil {
-		release()
-		return nil, err
-	}
-	k.attachers.Release(allAttachers)
-	return release, nil
-}
-
-// unlessExcluded calls attach, or returns nil during an exclusion.
-func (k *scoreKeeper) unlessExcluded(attach func() error) error {
-	if !k.attachers.TryAcquire(1) {
-		return nil
-	}
-	defer k.attachers.Release(1)
-	if k.exclusions.Load() > 0 {
-		return nil
-	}
-	return attach()
-}
-
-// close attaches the scores that have just arrived, so that a reader of the files finds them.
-func (k *scoreKeeper) close(ctx context.Context) error {
+// stop makes open fail from now on.
+func (k *scoreKeeper) stop() {
 	k.openMu.Lock()
 	defer k.openMu.Unlock()
-	defer k.files.cache.close()
-	return k.ifOpen(func(store *scoreStore) error {
-		return errors.Join(k.db.attachNew(ctx), store.waiting.Compact(), store.table.close(ctx))
-	})
+	k.isStopped = true
 }
 
 func invalidate(bucket objstore.Bucket) {

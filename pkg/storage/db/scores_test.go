@@ -169,7 +169,7 @@ func TestJudgeReadsNoOldFiles(t *testing.T) {
 func TestExclusionHoldsBackNewScores(t *testing.T) {
 	db := openTable(t, Options{Now: atNoon})
 	check(t, numberedExchange(1).appendTo(t.Context(), db))
-	release, err := db.scores.excludeAttachers(t.Context())
+	release, err := db.HoldScores(t.Context())
 	check(t, err)
 	request := scoreRequest("x000001")
 	request.Await = true

@@ -224,7 +224,7 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 	return nil
 }
 
-// advance sleeps only for the sake of background work, because datadriven logs a line for every 10 seconds of a command.
+// advance sleeps only for background work, because datadriven logs a line for every 10 seconds of a command.
 func (s *script) advance(duration time.Duration) {
 	if s.cancelRun != nil {
 		time.Sleep(duration)

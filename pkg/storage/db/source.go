@@ -9,53 +9,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
-
-// view is the table at one moment. Each row is either in the head or in a block that is not hidden.
-type view struct {
-	// head is nil for a bucket without a head.
-	head   *head.Snapshot
-	blocks fileList
-	// laterSegments were flushed after the head's snapshot. Their rows include events that are still pending in it.
-	laterSegments map[uuid.UUID]bool
-	// restoredSegments were flushed after the head's backup. Their blocks are visible instead of their rows.
-	restoredSegments []uuid.UUID
-}
-
-// findRestored notes the segments that have blocks, although this head cannot have begun to flush them.
-func (v *view) findRestored(blocks fileList, isUnflushed func(*head.RowSet) bool) {
-	for _, rows := range v.head.Segments {
-		if isUnflushed(rows) && blocks.hasSegment(rows.ID) {
-			v.restoredSegments = append(v.restoredSegments, rows.ID)
-		}
-	}
-}
-
-func (v *view) hiddenSegments() []uuid.UUID {
-	segments := slices.Collect(maps.Keys(v.laterSegments))
-	for _, rows := range v.head.Segments {
-		segments = append(segments, rows.ID)
-	}
-	return segments
-}
-
-func (v *view) hides(f file) bool {
-	segment := f.name.Segment()
-	if v.head == nil || slices.Contains(v.restoredSegments, segment) {
-		return false
-	}
-	return v.laterSegments[segment] || v.head.Segment(segment) != nil
-}
 
 // source implements [query.Source].
 type source struct {

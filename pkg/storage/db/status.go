@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -33,14 +34,22 @@ type serverStatus struct {
 	Outside []table.TimeRange `json:"outside,omitempty"`
 }
 
-// publishStatus writes the status to the catalog if it has changed. Calls must not be concurrent.
-func (db *DB) publishStatus(ctx context.Context) error {
-	if db.options.Trino == nil {
+// statusBoard exchanges the statuses of the servers through the catalog.
+type statusBoard struct {
+	options *Options
+	head    *head.Head
+	// published is what publish has written last.
+	published string
+}
+
+// publish writes the status to the catalog if it has changed. Calls must not be concurrent.
+func (b *statusBoard) publish(ctx context.Context) error {
+	if b.options.Trino == nil {
 		return nil
 	}
 	// The head comes first. A row that has left it is then in the catalog, or in the listing that follows.
-	flushedUntil := db.options.Now()
-	snapshot, err := db.head.Snapshot()
+	flushedUntil := b.options.Now()
+	snapshot, err := b.head.Snapshot()
 	if err != nil {
 		return err
 	}
@@ -51,25 +60,25 @@ func (db *DB) publishStatus(ctx context.Context) error {
 	}
 	snapshot.Release()
 
-	flushedUntil = flushedUntil.Truncate(db.options.FlushInterval / statusesPerFlush)
+	flushedUntil = flushedUntil.Truncate(b.options.FlushInterval / statusesPerFlush)
 	status := serverStatus{FlushedUntil: table.NewTimestamp(flushedUntil)}
-	if status.Outside, err = db.listOutsideDays(ctx); err != nil {
+	if status.Outside, err = b.listOutsideDays(ctx); err != nil {
 		return err
 	}
 	text, err := json.Marshal(status)
-	if err != nil || string(text) == db.publishedStatus {
+	if err != nil || string(text) == b.published {
 		return err
 	}
-	if err := db.options.Bucket.(objstore.Catalog).WriteStatus(ctx, db.options.Shard, string(text)); err != nil {
+	if err := b.options.Bucket.(objstore.Catalog).WriteStatus(ctx, b.options.Shard, string(text)); err != nil {
 		return err
 	}
-	db.publishedStatus = string(text)
+	b.published = string(text)
 	return nil
 }
 
-func (db *DB) listOutsideDays(ctx context.Context) ([]table.TimeRange, error) {
+func (b *statusBoard) listOutsideDays(ctx context.Context) ([]table.TimeRange, error) {
 	var directories []string
-	for _, bucket := range []objstore.Bucket{db.options.Bucket, db.options.Bucket.Scores()} {
+	for _, bucket := range []objstore.Bucket{b.options.Bucket, b.options.Bucket.Scores()} {
 		objects, err := bucket.(objstore.Catalog).ListOutside(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("list the files outside the catalog: %w", err)
@@ -95,12 +104,12 @@ func (db *DB) listOutsideDays(ctx context.Context) ([]table.TimeRange, error) {
 	return days, nil
 }
 
-// checkStatuses returns the time up to which the catalog has the rows of all servers. It fails if the catalog lacks
+// check returns the time up to which the catalog has the rows of all servers. It fails if the catalog lacks
 // flushed rows of a period, or if that is unknown.
-func (db *DB) checkStatuses(ctx context.Context, period table.TimeRange) (table.Timestamp, error) {
+func (b *statusBoard) check(ctx context.Context, period table.TimeRange) (table.Timestamp, error) {
 	completeUntil := table.Timestamp(math.MaxInt64)
-	for shard := range db.options.Servers {
-		text, err := db.options.Bucket.(objstore.Catalog).ReadStatus(ctx, shard)
+	for shard := range b.options.Servers {
+		text, err := b.options.Bucket.(objstore.Catalog).ReadStatus(ctx, shard)
 		if err != nil {
 			return 0, err
 		}

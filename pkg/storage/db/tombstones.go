@@ -128,15 +128,16 @@ func (s *tombstoneStore) use(content tombstoneFile) {
 
 // coverLateEvents makes an erasure by user or session apply to the events that have not arrived yet. It must precede
 // the other steps, or an event could arrive in between.
-func (db *DB) coverLateEvents(matcher *rowfilter.Matcher) (isCovered bool, remains []string, err error) {
+func (s *tombstoneStore) coverLateEvents(
+	matcher *rowfilter.Matcher, now time.Time,
+) (isCovered bool, remains []string, err error) {
 	if !matcher.NeedsTombstone() {
 		return false, nil, nil
 	}
-	now := db.options.Now()
 	if err := checkPlausible(now); err != nil {
 		return false, nil, err
 	}
-	err = db.tombstones.add(matcher, now)
+	err = s.add(matcher, now)
 	if errors.Is(err, errTooManyTombstones) {
 		return false, []string{err.Error()}, nil
 	}

@@ -1,0 +1,86 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// cleaner decides when old data is deleted, and up to which day. Calls of its methods must not be concurrent.
+type cleaner struct {
+	options *Options
+	clock   *clockGuard
+	files   *fileStore
+	// cleanUp deletes what has expired by the midnight that began a day.
+	cleanUp func(ctx context.Context, today time.Time) error
+
+	// cleanedDay is the last day on which cleanUp has succeeded.
+	cleanedDay time.Time
+	// retentionDelay is the time.Duration by which retention stays behind the clock.
+	retentionDelay atomic.Int64
+}
+
+// cleanUpDue cleans up after a start, and then once a day. Nothing brings deleted data back, so it does not follow a
+// clock that has jumped ahead.
+func (c *cleaner) cleanUpDue(ctx context.Context) error {
+	now := c.options.Now()
+	if err := checkPlausible(now); err != nil {
+		return err
+	}
+	if err := c.ensureTrustedTime(ctx, now); err != nil {
+		return err
+	}
+	clock := c.clock.current().advance(now, 0)
+	c.reportRetentionDelay(clock)
+
+	day := clock.safeDay()
+	if day.Equal(c.cleanedDay) {
+		return nil
+	}
+	if err := c.cleanUp(ctx, day); err != nil {
+		return err
+	}
+	c.cleanedDay = day
+	return nil
+}
+
+// ensureTrustedTime lets the newest day in the bucket vouch for the clock of a new volume, as after a restore or beside
+// other servers.
+func (c *cleaner) ensureTrustedTime(ctx context.Context, now time.Time) error {
+	if !c.clock.current().Trusted.IsZero() {
+		return nil
+	}
+	days, err := c.files.days(ctx)
+	if err != nil {
+		return err
+	}
+	trusted := now
+	if len(days) > 0 && days[len(days)-1].Max.Time().Before(now) {
+		trusted = days[len(days)-1].Max.Time()
+	}
+	c.clock.begin(trusted)
+	_ = c.clock.save() // This must not delay retention. expireDue tries again, and reports a failure.
+	return nil
+}
+
+// reportRetentionDelay sets the metric, and logs when a delay begins.
+func (c *cleaner) reportRetentionDelay(clock clockRecord) {
+	if c.options.RetentionDays == 0 {
+		return
+	}
+	delay := max(clock.jump(), 0)
+	if wasDelayed := c.retentionDelay.Swap(int64(delay)) > 0; delay > 0 && !wasDelayed {
+		c.options.Logger.Warn("retention is held back, because the clock has jumped ahead or the server was off: "+
+			"correct the clock if it is wrong, and otherwise wait, or delete the old days with sidenote erase --until",
+			zap.Time("clock", clock.Reading), zap.Time("trustedTime", clock.Trusted),
+			zap.String("retainedFrom", clock.safeDay().AddDate(0, 0, -c.options.RetentionDays).Format(time.DateOnly)),
+			zap.Stringer("resumesIn", clock.remainingDoubt().Round(time.Minute)))
+	}
+}

@@ -1,0 +1,68 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// expirer reads the clock, and ends the waits of the head. Calls of its methods must not be concurrent.
+type expirer struct {
+	tableParts
+
+	// clockSavedAt is the reading that expireDue has saved last.
+	clockSavedAt time.Time
+}
+
+// run calls expireDue until ctx is done.
+func (e *expirer) run(ctx context.Context) {
+	start := time.Now()
+	interval := min(backgroundInterval, e.options.FlushInterval, e.options.JoinWindow)
+	isReconciled := false
+	repeat(ctx, e.options.Logger, interval, "failed to expire pending events", func(ctx context.Context) error {
+		var err error
+		if !isReconciled {
+			// Events expire even if this fails: an unavailable bucket is far more likely than a restore.
+			if err = e.dropFlushedEvents(ctx); err != nil {
+				err = fmt.Errorf("look for pending events in the bucket: %w", err)
+			}
+			isReconciled = err == nil
+		}
+		return errors.Join(err, e.expireDue(time.Since(start)))
+	})
+}
+
+// expireDue reads the clock, and expires the pending events and the knowledge of duplicates whose time is over.
+func (e *expirer) expireDue(uptime time.Duration) error {
+	now := e.options.Now()
+	if err := checkPlausible(now); err != nil {
+		return err
+	}
+	previous := e.clock.observe(now, uptime)
+
+	var errs []error
+	// The clock can be read many times a second. A saved reading that is a little old does no harm.
+	if now.Round(0).Sub(e.clockSavedAt).Abs() >= backgroundInterval/2 {
+		e.clockSavedAt = now
+		if err := e.clock.save(); err != nil {
+			errs = append(errs, fmt.Errorf("save the clock reading: %w", err))
+		}
+	}
+	if !previous.Reading.IsZero() {
+		// One reading alone ends no wait.
+		confirmed := slices.MinFunc([]time.Time{previous.Reading, now}, time.Time.Compare)
+		before := confirmed.Add(-e.options.JoinWindow)
+		after := e.clock.current().latest().Add(table.MaxClockSkew)
+		errs = append(errs, e.head.ExpirePending(before, after), e.head.ExpireDuplicates(confirmed))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,170 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const headDirName = "head"
+
+// plainTable stores rows in a head and in the blocks of a bucket. It treats exchanges and scores alike.
+type plainTable struct {
+	tableParts
+	engine *query.Engine
+
+	flusher   *flusher
+	compactor *compactor
+	eraser    *eraser
+	retention *retention
+	expirer   *expirer
+}
+
+// tableParts is the storage on which the flusher, the compactor, the eraser, retention and the expirer work. Each of
+// these fields is safe for concurrent use.
+type tableParts struct {
+	options *Options
+	head    *head.Head
+	files   *fileStore
+	state   *stateFile
+	clock   *clockGuard
+	lock    *bucketLock
+	viewer  *viewer
+	purger  *purger
+	days    *uncompactedDays
+	// resumedSegment was the newest segment when the head was opened.
+	resumedSegment uuid.UUID
+}
+
+// tableConfig is what a plainTable is given by its DB.
+type tableConfig struct {
+	// options must have their defaults.
+	options Options
+	// files is for options.Bucket. The caller closes its cache.
+	files *fileStore
+	// acquireOwnership precedes each change of the bucket.
+	acquireOwnership func(context.Context) error
+	// isErased is head.Options.IsErased. It may be nil.
+	isErased func(*table.Exchange) bool
+}
+
+// openPlainTable opens or creates a table, and recovers its head. It does not contact the bucket.
+func openPlainTable(config tableConfig) (*plainTable, error) {
+	options := &config.options
+	// A directory in another format is refused before anything is created in it.
+	if _, err := loadState(options.Dir, options.Syncer); err != nil {
+		return nil, err
+	}
+	segmentClosed := make(chan struct{}, 1)
+	h, err := head.Open(head.Options{
+		Dir:          filepath.Join(options.Dir, headDirName),
+		Syncer:       options.Syncer,
+		SegmentBytes: options.SegmentBytes,
+		FinalizeRow:  options.FinalizeRow,
+		IsErased:     config.isErased,
+		TeamBy:       options.TeamBy,
+		OnCommit:     options.OnCommit,
+		OnCut:        func() { wake(segmentClosed) },
+		Now:          options.Now,
+		Logger:       options.Logger,
+	})
+	if err != nil {
+		return nil, err
+	}
+	parts, err := loadParts(&config, h)
+	if err != nil {
+		return nil, errors.Join(err, h.Close())
+	}
+
+	t := &plainTable{tableParts: parts}
+	t.engine = query.NewEngine(&source{files: parts.files, takeView: parts.viewer.takeView, teamBy: options.TeamBy})
+	t.engine.OnUnreadable = options.OnUnreadable
+	t.flusher = newFlusher(parts, segmentClosed)
+	t.compactor = newCompactor(parts)
+	t.eraser = &eraser{tableParts: parts, settler: t.flusher}
+	t.retention = &retention{tableParts: parts, settler: t.flusher}
+	t.expirer = &expirer{tableParts: parts}
+	return t, nil
+}
+
+// loadParts runs once the head has locked the directory.
+func loadParts(config *tableConfig, h *head.Head) (tableParts, error) {
+	options := &config.options
+	state, err := loadState(options.Dir, options.Syncer)
+	if err != nil {
+		return tableParts{}, err
+	}
+	if err := state.ensureOwner(options.Now()); err != nil {
+		return tableParts{}, err
+	}
+	resumedSegment, err := lastSegment(h)
+	if err != nil {
+		return tableParts{}, err
+	}
+	return tableParts{
+		options:        options,
+		head:           h,
+		files:          config.files,
+		state:          state,
+		clock:          loadClockGuard(options.Dir, options.Syncer),
+		lock:           newBucketLock(config.acquireOwnership),
+		viewer:         newViewer(h, config.files),
+		purger:         &purger{head: h, bucket: options.Bucket, state: state, logger: options.Logger},
+		days:           newUncompactedDays(state, options.Logger),
+		resumedSegment: resumedSegment,
+	}, nil
+}
+
+// wake does not block.
+func wake(waiter chan<- struct{}) {
+	select {
+	case waiter <- struct{}{}:
+	default:
+	}
+}
+
+// run flushes, expires and compacts until ctx is done. The loops are separate, so that a slow bucket does not delay
+// each expiry.
+func (t *plainTable) run(ctx context.Context) {
+	var loops sync.WaitGroup
+	loops.Go(func() { t.flusher.run(ctx) })
+	loops.Go(func() { t.expirer.run(ctx) })
+	interval := min(maxCompactionInterval, t.options.FlushInterval)
+	repeat(ctx, t.options.Logger, interval, "failed to merge files", t.compactor.compactDue)
+	loops.Wait()
+}
+
+// cleanUp applies retention, and retries the purges that have failed, as under Object Lock.
+func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
+	return t.lock.rewrite(ctx, func() error {
+		var retentionErr error
+		if days := t.options.RetentionDays; days > 0 {
+			retentionErr = t.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
+			t.engine.Purge()
+		}
+		return errors.Join(retentionErr, t.purger.purgeAll(ctx))
+	})
+}
+
+// drain is the last work before the head is closed. It leaves the files as other programs should find them.
+func (t *plainTable) drain(ctx context.Context) error {
+	if err := t.flusher.flush(ctx); err != nil {
+		return fmt.Errorf("unflushed rows stay in %s until the next start: %w", t.options.Dir, err)
+	}
+	t.compactor.completeInterrupted(ctx)
+	return nil
+}

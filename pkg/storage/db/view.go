@@ -1,0 +1,126 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// view is the table at one moment. Each row is either in the head or in a block that is not hidden.
+type view struct {
+	// head is nil for a bucket without a head.
+	head   *head.Snapshot
+	blocks fileList
+	// laterSegments were flushed after the head's snapshot. Their rows include events that are still pending in it.
+	laterSegments map[uuid.UUID]bool
+	// restoredSegments were flushed after the head's backup. Their blocks are visible instead of their rows.
+	restoredSegments []uuid.UUID
+}
+
+// findRestored notes the segments that have blocks, although this head cannot have begun to flush them.
+func (v *view) findRestored(blocks fileList, isUnflushed func(*head.RowSet) bool) {
+	for _, rows := range v.head.Segments {
+		if isUnflushed(rows) && blocks.hasSegment(rows.ID) {
+			v.restoredSegments = append(v.restoredSegments, rows.ID)
+		}
+	}
+}
+
+func (v *view) hiddenSegments() []uuid.UUID {
+	segments := slices.Collect(maps.Keys(v.laterSegments))
+	for _, rows := range v.head.Segments {
+		segments = append(segments, rows.ID)
+	}
+	return segments
+}
+
+func (v *view) hides(f file) bool {
+	segment := f.name.Segment()
+	if v.head == nil || slices.Contains(v.restoredSegments, segment) {
+		return false
+	}
+	return v.laterSegments[segment] || v.head.Segment(segment) != nil
+}
+
+// viewer gives queries a consistent view while rows move from the head to the bucket. It is safe for concurrent use.
+type viewer struct {
+	head  *head.Head
+	files *fileStore
+
+	// mu guards openViews, and their laterSegments.
+	mu sync.Mutex
+	// openViews are the views that have their head snapshot, and wait for their list of blocks.
+	openViews map[*view]bool
+}
+
+func newViewer(h *head.Head, files *fileStore) *viewer {
+	return &viewer{head: h, files: files, openViews: make(map[*view]bool)}
+}
+
+// takeView returns the head and the blocks of a period. The order matters: a segment that is flushed between the two
+// steps is then in both, rather than in neither.
+func (w *viewer) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
+	v, err := w.openView()
+	if err != nil {
+		return nil, err
+	}
+	v.blocks, err = w.files.listBlocks(ctx, period)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.openViews, v)
+	if err != nil {
+		v.head.Release()
+		return nil, err
+	}
+	v.findRestored(v.blocks, func(rows *head.RowSet) bool { return rows.IsRecovered && !v.laterSegments[rows.ID] })
+	return v, nil
+}
+
+func (w *viewer) openView() (*view, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	snapshot, err := w.head.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	v := &view{head: snapshot, laterSegments: make(map[uuid.UUID]bool)}
+	w.openViews[v] = true
+	return v, nil
+}
+
+// closeView ends a view that has no list of blocks.
+func (w *viewer) closeView(v *view) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.openViews, v)
+	v.head.Release()
+}
+
+// isHidden is [view.hides] for a view that is still open.
+func (w *viewer) isHidden(v *view, name block.Name) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return v.hides(file{name: name})
+}
+
+// hideFromOpenViews must precede the first block of a segment.
+func (w *viewer) hideFromOpenViews(id uuid.UUID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for v := range w.openViews {
+		v.laterSegments[id] = true
+	}
+}
