@@ -23,6 +23,10 @@ trap 'rm -rf "$tmp"' EXIT
 npm install --silent --prefix "$tmp" promptfoo@0.126.0 node@22.22.3
 export PATH=$tmp/node_modules/.bin:$PATH PROMPTFOO_CONFIG_DIR=$tmp/state
 export PROMPTFOO_DISABLE_TELEMETRY=1 PROMPTFOO_DISABLE_UPDATE=1
+# promptfoo may call home although its telemetry is off. Nothing listens on this port.
+dead_proxy=http://127.0.0.1:1
+export HTTP_PROXY=$dead_proxy HTTPS_PROXY=$dead_proxy http_proxy=$dead_proxy https_proxy=$dead_proxy
+unset NO_PROXY no_proxy
 
 cat >"$tmp/cases.jsonl" <<'EOF'
 {"vars": {"schema": {"properties": {"to": {"$ref": "#/$defs/Address"}}, "$defs": {"Address": {"type": "object"}}}}}

@@ -166,6 +166,8 @@ func newEvaluation(t *testing.T) *evaluation {
 		"OPENAI_BASE_URL=http://127.0.0.1:" + model.Port() + "/v1",
 		"OPENAI_API_KEY=unused",
 		"PROMPTFOO_DISABLE_TELEMETRY=1", "PROMPTFOO_DISABLE_UPDATE=1", "PROMPTFOO_CACHE_ENABLED=false",
+		// promptfoo may call home although its telemetry is off. Nothing listens on this port.
+		"HTTP_PROXY=http://127.0.0.1:1", "HTTPS_PROXY=http://127.0.0.1:1", "NO_PROXY=127.0.0.1",
 		"INSPECT_DISPLAY=plain",
 	}
 	return e
