@@ -71,6 +71,9 @@ func simulate(r *rand.Rand, periods ...traffic) *sample {
 }
 
 func TestSimulatedComparisons(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	type scenario struct {
 		baseline, candidate []traffic
 		verdict             Verdict
@@ -127,6 +130,9 @@ func TestSimulatedComparisons(t *testing.T) {
 }
 
 func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	r := rand.New(rand.NewPCG(1, 2))
 	c := &Comparison{Report: &usage.Report{}}
 	baseline := simulate(r, traffic{1e6, 0.01, narrow, 0})

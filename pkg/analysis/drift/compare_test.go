@@ -64,7 +64,11 @@ var (
 func summarizeColumn(rows, batchSize int, values generator) *drift.Summary {
 	var sample drift.Sample
 	for i := range rows {
-		sample.Add(strconv.Itoa(i/batchSize), []drift.Cell{{Column: drift.Column{Name: "x"}, Value: values(i)}})
+		request := "" // An independent row saves the sample a map entry.
+		if batchSize > 1 {
+			request = strconv.Itoa(i / batchSize)
+		}
+		sample.Add(request, []drift.Cell{{Column: drift.Column{Name: "x"}, Value: values(i)}})
 	}
 	return sample.Summarize()
 }
@@ -250,6 +254,9 @@ func summarizeDays(days, rows int, values generator) []*drift.Summary {
 }
 
 func TestCompareJudgesAllCategories(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const rows = 4000
 	random := rand.New(rand.NewPCG(1, 1))
 	for _, categories := range []int{25, 30, 60, 200, 5000} {
@@ -284,6 +291,9 @@ func TestCompareJudgesAllCategories(t *testing.T) {
 }
 
 func TestCompareJudgesRareClasses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	random := rand.New(rand.NewPCG(1, 1))
 	for _, values := range [][3]generator{
 		{always(0), always(1), always(0)},
@@ -322,6 +332,9 @@ func TestCompareJudgesRareClasses(t *testing.T) {
 }
 
 func TestCompareKeepsReportingLastingFault(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const rows = 1000
 	random := rand.New(rand.NewPCG(1, 1))
 	normal := func(int) drift.Value { return drift.Number(5 + random.NormFloat64()) }

@@ -137,6 +137,9 @@ func TestRedactedColumnsAreNotJudged(t *testing.T) {
 }
 
 func TestDetectorSamplesTheWholeDay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	for _, test := range []struct {
 		requests, rowsEach, maxBodies int
 		tolerance                     float64
@@ -318,6 +321,9 @@ func liveHeap() uint64 {
 }
 
 func TestDetectorBoundsInventedNames(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	rows := dayOfTraffic(0, 400, 1, calmRow)
 	for i, x := range rows {
 		x.Request = fmt.Sprintf(`{"inputs":{"%0250d":[[0%s]]}}`, i, strings.Repeat(",0", drift.MaxColumns-1))

@@ -323,6 +323,9 @@ func TestInvalidOptions(t *testing.T) {
 }
 
 func TestLargePromptIsSavedInFull(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	image := strings.Repeat("QUJD", 3<<20) // 12 MiB
 	prompt := `{"messages":[{"role":"user","content":[{"type":"text","text":"What is this?"},` +
 		`{"type":"image_url","image_url":{"url":"data:image/jpeg;base64,` + image + `"}}]}]}`

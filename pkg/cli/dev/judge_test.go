@@ -31,7 +31,8 @@ const judgeDir = "../../../samples/judge"
 func startJudge(t *testing.T, modelURL string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "judge")
-	if output, err := exec.Command("go", "build", "-o", binary, judgeDir).CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", binary, judgeDir)
+	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the judge: %v: %s", err, output)
 	}
 	log := new(agenttest.SyncBuffer)
@@ -47,6 +48,9 @@ func startJudge(t *testing.T, modelURL string) string {
 
 // TestSampleJudge follows docs/guides/judge.md. The judge asks the model that it judges, through the agent.
 func TestSampleJudge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("would compile the judge without the race detector, and so miss the build cache")
+	}
 	judged := new(agenttest.SyncBuffer)
 	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)

@@ -86,7 +86,7 @@ spec: {broker: default, subscriber: {uri: %q}}
 }
 
 func TestShutdownAfterBurstSavesEveryExchange(t *testing.T) {
-	const clientCount, requestsPerClient = 8, 500
+	const clientCount, requestsPerClient = 8, backlogExchanges / 2
 	dir := t.TempDir()
 	output, stop := startDev(t, dev.Options{SaveDir: dir})
 	predictURL := waitForMatch(t, output, agentURLPattern) + "/v1/models/model:predict"
