@@ -136,7 +136,7 @@ type aggregateScan struct {
 	// has none.
 	groups           []*partialGroup
 	numbers, weights []int64
-	// counted has each of the groups once.
+	// counted has each of the groups once, at its index.
 	counted []*partialGroup
 }
 
@@ -224,6 +224,7 @@ func (s *aggregateScan) count(ctx context.Context) error {
 				Sums:       make([]table.Sum, len(s.query.Sums)),
 				Histograms: make([]table.Histogram, len(s.query.Histograms)),
 			}
+			group.index = len(s.counted)
 			s.counted = append(s.counted, group)
 		}
 		group.totals.AddExchange(s.weight(i))
@@ -279,17 +280,16 @@ func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
 	if err != nil || slices.Max(s.numbers) == nullNumber {
 		return err
 	}
-	for _, group := range s.counted {
-		group.lastRow = noRow
-	}
+	lastRows := slices.Repeat([]int32{noRow}, len(s.counted))
 	previousRows := make([]int32, len(s.rows))
 	for i, group := range s.groups {
-		previousRows[i], group.lastRow = group.lastRow, int32(i)
+		previousRows[i] = lastRows[group.index]
+		lastRows[group.index] = int32(i)
 	}
 
 	var builder table.HistogramBuilder
 	for _, group := range s.counted {
-		for i := group.lastRow; i != noRow; i = previousRows[i] {
+		for i := lastRows[group.index]; i != noRow; i = previousRows[i] {
 			if s.numbers[i] != nullNumber {
 				builder.Add(s.numbers[i], s.weight(int(i)))
 			}

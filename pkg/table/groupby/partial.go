@@ -52,8 +52,8 @@ type partialGroup struct {
 	isOther bool
 	// totals is nil until rows are counted, and has neither Values nor Start.
 	totals *table.Group
-	// lastRow is used by aggregateScan.observe.
-	lastRow int32
+	// index numbers the groups that one scan has counted, from 0. It is set together with totals.
+	index int
 }
 
 func newPartial(limit int, cutoff *string) *Partial {
@@ -146,6 +146,7 @@ func (p *Partial) cut(values string) {
 			delete(p.groups, key)
 			p.size -= key.size()
 			p.other(key.start).add(group)
+			// A scan still points to the group for its rows. The copy has isOther, which leads the scan to the others.
 			*group = *p.other(key.start)
 		}
 	}
