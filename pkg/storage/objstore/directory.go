@@ -25,8 +25,6 @@ import (
 )
 
 const (
-	// headDir is where the head lives if it shares the directory. It contains no objects.
-	headDir = "head"
 	// tempPrefix begins with a dot, so that Parquet readers that are given the whole directory skip these files.
 	tempPrefix = ".tmp-"
 	// coarsestModTime is the resolution of modification times on FAT.
@@ -122,7 +120,6 @@ func (d *Directory) readDir(dir, prefix string) ([]string, error) {
 		name := dir + entry.Name()
 		matches := strings.HasPrefix(name, prefix)
 		switch {
-		case name == headDir:
 		case entry.IsDir() && (matches || strings.HasPrefix(prefix, name+"/")):
 			names = append(names, name+"/")
 		case !entry.IsDir() && matches && strings.HasSuffix(name, Extension):

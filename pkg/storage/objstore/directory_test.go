@@ -73,7 +73,7 @@ func TestDirectoryReadsChangeNothing(t *testing.T) {
 
 func TestDirectoryListsOnlyObjects(t *testing.T) {
 	root := t.TempDir()
-	for _, path := range []string{name, "head/a.parquet", "day=2026-12-21/notes.txt", ".tmp-A"} {
+	for _, path := range []string{name, "head/a.log", "day=2026-12-21/notes.txt", ".tmp-A"} {
 		writeFile(t, root, path)
 	}
 	objects, err := objstore.NewDirectory(root, fsync.None{}).List(t.Context(), "")
