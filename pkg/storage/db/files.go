@@ -195,12 +195,12 @@ func (s *fileStore) findMerged(ctx context.Context, blocks fileList, segments []
 
 // swap replaces the inputs of a merge with the merged block.
 func (s *fileStore) swap(ctx context.Context, inputs []file, merged block.Name, write func(io.Writer) error) error {
-	change := objstore.Change{Added: []objstore.Upload{{Name: merged.String(), Write: write}}}
+	var old []objstore.Object
 	for _, input := range inputs {
 		defer s.forget(input)
-		change.Removed = append(change.Removed, input.object)
+		old = append(old, input.object)
 	}
-	return objstore.Commit(ctx, s.bucket, change)
+	return objstore.Swap(ctx, s.bucket, old, merged.String(), write)
 }
 
 func (s *fileStore) replace(ctx context.Context, f file, write func(io.Writer) error) error {

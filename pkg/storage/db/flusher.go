@@ -327,16 +327,16 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 
 // upload stores as many blocks as it can, and adds their names to written.
 func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map[block.Name]bool) error {
-	var change objstore.Change
+	var uploads []objstore.Upload
 	for _, encoded := range blocks {
 		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
-		change.Added = append(change.Added, objstore.Upload{
+		uploads = append(uploads, objstore.Upload{
 			Name:     encoded.name.String(),
 			Write:    encoded.write,
 			OnStored: func() { written[encoded.name] = true },
 		})
 	}
-	err := objstore.Commit(ctx, f.files.bucket, change)
+	err := objstore.Add(ctx, f.files.bucket, uploads)
 	if joined, isJoined := err.(interface{ Unwrap() []error }); isJoined {
 		return summarize(joined.Unwrap())
 	}

@@ -14,24 +14,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Commit applies a change to any bucket. Unless that is a [Committer], it takes several steps: it stores the uploads,
-// and then deletes the removed objects. After an error, both can exist. Nobody else may be changing the removed objects
-// through this bucket.
-func Commit(ctx context.Context, bucket Bucket, change Change) error {
+// Add stores new objects, in one step for each table if the bucket is a [Committer]. An upload whose name is taken
+// counts as stored, because an earlier attempt has stored it. One upload's failure does not stop the others.
+func Add(ctx context.Context, bucket Bucket, uploads []Upload) error {
 	if committer, canCommit := bucket.(Committer); canCommit {
-		return committer.Commit(ctx, change)
+		return committer.Commit(ctx, Change{Added: uploads})
 	}
 
 	var errs []error
-	for _, upload := range change.Added {
-		err := bucket.Create(ctx, upload.Name, func(w io.Writer) error {
-			if err := upload.Write(w); err != nil {
-				return err
-			}
-			return checkUnchanged(ctx, bucket, change.Removed)
-		})
-		isRetry := len(change.Removed) == 0 && errors.Is(err, table.ErrConflict)
-		if err != nil && !isRetry {
+	for _, upload := range uploads {
+		err := bucket.Create(ctx, upload.Name, upload.Write)
+		if err != nil && !errors.Is(err, table.ErrConflict) {
 			errs = append(errs, fmt.Errorf("write %s: %w", upload.Name, err))
 		} else if upload.OnStored != nil {
 			upload.OnStored()
@@ -40,11 +33,32 @@ func Commit(ctx context.Context, bucket Bucket, change Change) error {
 			return errors.Join(append(errs, ctx.Err())...)
 		}
 	}
-	if len(errs) > 0 {
-		return errors.Join(errs...)
+	return errors.Join(errs...)
+}
+
+// Swap replaces one or more objects with a new one. The error matches table.ErrConflict if the name is taken, or if one
+// of the old objects has changed. Nobody else may be changing those through this bucket.
+//
+// Unless the bucket is a [Committer], Swap stores the new object and then deletes the old ones. After an error, both
+// can exist.
+func Swap(ctx context.Context, bucket Bucket, old []Object, name string, write func(io.Writer) error) error {
+	if committer, canCommit := bucket.(Committer); canCommit {
+		return committer.Commit(ctx, Change{Added: []Upload{{Name: name, Write: write}}, Removed: old})
 	}
 
-	for _, object := range change.Removed {
+	err := bucket.Create(ctx, name, func(w io.Writer) error {
+		if err := write(w); err != nil {
+			return err
+		}
+		return checkUnchanged(ctx, bucket, old)
+	})
+	if err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	for _, object := range old {
 		if err := bucket.Delete(ctx, object); err != nil {
 			return fmt.Errorf("delete %s: %w", object.Name, err)
 		}
