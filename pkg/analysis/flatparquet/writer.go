@@ -32,13 +32,21 @@ type Field struct {
 // Writer writes a file with the plain encoding, data pages of version 1 and Snappy, which every reader supports. It
 // holds one row group in memory.
 type Writer struct {
-	file   *parquet.GenericWriter[any]
+	file   fileWriter
 	fields []Field
 
 	batch  []parquet.Row
 	values []parquet.Value
 	// batchedBytes and groupBytes are the sizes of the values in the batch, and in the row group before the batch.
 	batchedBytes, groupBytes int
+}
+
+// fileWriter is the part of parquet.GenericWriter that a Writer uses. As an interface, it saves each importer from
+// compiling Parquet's generic types again.
+type fileWriter interface {
+	parquet.RowWriter
+	Flush() error
+	Close() error
 }
 
 // NewWriter starts a file. It needs at least one field, and their names must differ.

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -47,9 +48,15 @@ type conversations struct {
 	index  evidenceIndex
 
 	// links and answers are keyed by bodyKey.
-	links   *lru.Cache[uint64, link]
-	answers *lru.Cache[uint64, answer]
+	links   cache[uint64, link]
+	answers cache[uint64, answer]
 	seed    maphash.Seed
+}
+
+// cache is an lru.Cache. An interface saves each importer from compiling the generic type again.
+type cache[K comparable, V any] interface {
+	simplelru.LRUCache[K, V]
+	ContainsOrAdd(key K, value V) (contained, evicted bool)
 }
 
 func newConversations(teamBy string) *conversations {

@@ -25,7 +25,7 @@ const (
 // such as the ID of a tool call: one turn offers it in its response, and a later turn refers to it. The least recently
 // used evidence is forgotten.
 type evidenceIndex struct {
-	entries *lru.Cache[table.Digest, evidence]
+	entries cache[table.Digest, evidence]
 }
 
 type evidence struct {

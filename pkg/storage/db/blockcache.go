@@ -31,9 +31,10 @@ type blockCache struct {
 	bucket         objstore.Bucket
 	maxFilterBytes int64
 
-	mu          sync.Mutex
-	blocks      *simplelru.LRU[objstore.Object, *block.Block]
-	filters     *simplelru.LRU[objstore.Object, *block.ConversationFilter]
+	mu sync.Mutex
+	// An interface saves each importer from compiling the generic type again.
+	blocks      simplelru.LRUCache[objstore.Object, *block.Block]
+	filters     simplelru.LRUCache[objstore.Object, *block.ConversationFilter]
 	filterBytes int64
 	// generation counts the calls of evict. What was read before one of them is not cached, because it may be stale.
 	generation int

@@ -40,8 +40,9 @@ type cacheEntry struct {
 type resultCache struct {
 	maxBytes int
 
-	mu        sync.Mutex
-	entries   *simplelru.LRU[cacheKey, cacheEntry]
+	mu sync.Mutex
+	// An interface saves each importer from compiling the generic type again.
+	entries   simplelru.LRUCache[cacheKey, cacheEntry]
 	sizeBytes int
 	// purged is canceled and replaced by each purge.
 	purged context.Context

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -104,7 +105,8 @@ func (c *chunkData) index(record int, d decoder) {
 
 // chunkCache holds the most recently used chunks. It is safe for concurrent use.
 type chunkCache struct {
-	chunks *lru.Cache[*chunk, *chunkData]
+	// An interface saves each importer from compiling the generic type again.
+	chunks simplelru.LRUCache[*chunk, *chunkData]
 }
 
 func newChunkCache() chunkCache {
