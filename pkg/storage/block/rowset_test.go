@@ -34,6 +34,9 @@ func TestBlockAgreesWithRows(t *testing.T) {
 	}
 	for seed, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
+			if testing.Short() && test.numRows > 1000 {
+				t.Skip("too slow for the race detector")
+			}
 			random := newRandom(uint64(seed))
 			rows := randomRows(random, test.numRows)
 			b, _ := openBytes(t, appendRows(t, rows, test.maxGroupBytes))

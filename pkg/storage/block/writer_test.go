@@ -202,6 +202,9 @@ func TestLongFileIsWrittenInParts(t *testing.T) {
 
 // Open rejects a file with too many rows for its size, which must never be one of ours.
 func TestDensestFileIsReadable(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const numRows = 200_000
 	var file bytes.Buffer
 	writer := NewWriter(&file)
@@ -343,6 +346,9 @@ func TestRepeatedHistoryCompressesAway(t *testing.T) {
 }
 
 func TestPagesAreLargeOnlyIfBodiesRepeat(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	random := newRandom(1)
 	history := randomText(random, 1<<20)
 	tests := []struct {
