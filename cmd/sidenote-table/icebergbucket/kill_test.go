@@ -44,9 +44,9 @@ var (
 // either, and its successor starts from a copy of the directory as it was at that moment.
 type process struct {
 	*warehouse
-	server   server
-	options  db.Options
-	endpoint string
+	server  server
+	options db.Options
+	fileIO  icebergio.IO
 
 	mu sync.Mutex
 	// killIn counts down the requests. Zero means never.
@@ -68,7 +68,10 @@ func (w *warehouse) startProcess(dir string, shard int) *process {
 		proxy.ServeHTTP(response, request)
 	}))
 	w.t.Cleanup(front.Close)
-	p.endpoint = front.URL
+	properties := w.s3Properties("id")
+	properties["s3.endpoint"] = front.URL
+	p.fileIO, err = icebergio.LoadFS(context.Background(), properties, warehouseURL)
+	must(w.t, err)
 	p.server = w.openServer(p, p.options)
 	return p
 }
@@ -121,9 +124,7 @@ func (p *process) LoadTable(ctx context.Context, id icebergtable.Identifier) (*i
 	if err != nil {
 		return nil, err
 	}
-	properties := p.s3Properties("id")
-	properties["s3.endpoint"] = p.endpoint
-	fileIO := icebergio.LoadFSFunc(properties, loaded.Location())
+	fileIO := func(context.Context) (icebergio.IO, error) { return p.fileIO, nil }
 	return icebergtable.New(id, loaded.Metadata(), loaded.MetadataLocation(), fileIO, p), nil
 }
 

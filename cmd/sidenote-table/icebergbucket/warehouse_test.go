@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -22,11 +23,9 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
-	_ "github.com/apache/iceberg-go/catalog/sql"
 	icebergio "github.com/apache/iceberg-go/io"
 	_ "github.com/apache/iceberg-go/io/gocloud/s3" // s3://
 	icebergtable "github.com/apache/iceberg-go/table"
-	_ "github.com/uptrace/bun/driver/sqliteshim"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
@@ -42,6 +41,12 @@ var (
 	riskTable = []string{"sidenote", "risk"}
 	noon      = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 )
+
+func TestMain(m *testing.M) {
+	// The heap is small, so collections would take a fifth of the time.
+	debug.SetGCPercent(800)
+	m.Run()
+}
 
 // warehouse is a catalog with its S3 bucket. Its hooks must be set while no call is in progress.
 type warehouse struct {
@@ -65,17 +70,10 @@ type warehouse struct {
 func newWarehouse(t testing.TB) *warehouse {
 	t.Helper()
 	w := &warehouse{t: t, s3: s3test.Start(t)}
-	properties := w.s3Properties("id")
-	properties["type"] = "sql"
-	properties["uri"] = "file:" + t.TempDir() + "/catalog.db" +
-		"?_pragma=busy_timeout(60000)&_pragma=synchronous(off)&_txlock=immediate"
-	properties["sql.driver"] = "sqliteshim"
-	properties["sql.dialect"] = "sqlite"
-	properties["warehouse"] = "s3://" + s3test.BucketName
-
-	var err error
-	w.Catalog, err = catalog.Load(t.Context(), "company", properties)
+	// The client outlives t.Context(), because closing a server flushes it.
+	fileIO, err := icebergio.LoadFS(context.Background(), w.s3Properties("id"), warehouseURL)
 	must(t, err)
+	w.Catalog = newMemoryCatalog(w.s3, fileIO)
 	return w
 }
 
@@ -117,10 +115,6 @@ func (w *warehouse) CommitTable(
 	}
 	commit := func() (err error) {
 		metadata, location, err = w.Catalog.CommitTable(context.WithoutCancel(ctx), id, requirements, updates)
-		if err != nil && strings.Contains(strings.ToLower(err.Error()), "requirement failed") {
-			// A REST catalog responds with 409. iceberg-go capitalizes only some of these messages.
-			return errors.Join(icebergtable.ErrCommitFailed, err)
-		}
 		return err
 	}
 	if hook := w.aroundCommit; hook != nil {
