@@ -105,7 +105,7 @@ install-trino = ./hack/install-trino.sh bin/trino && go -C cmd/sidenote-table bu
 .PHONY: trino
 trino: ## Test with Trino, two workers, a catalog and two table servers. Needs Linux, Maven and micromamba.
 	$(install-trino)
-	$(call go-test,cmd/sidenote-table/trino) $(trino-flags)
+	$(call go-test,cmd/sidenote-table/internal/trino) $(trino-flags)
 
 .PHONY: llminferenceservice
 llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
@@ -216,8 +216,8 @@ bench-delay: ## Measure an event's delay against an API call for each event, and
 .PHONY: bench-table
 bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 519b0297. Needs 4 GB.
 	go run ./test/tablebench
-	go -C cmd/sidenote-table test -run='^$$' -bench='Erase$$' -benchtime=1x ./cloudbucket
-	go -C cmd/sidenote-table test -run='^$$' -bench='Commit$$' -benchtime=20x ./icebergbucket
+	go -C cmd/sidenote-table test -run='^$$' -bench='Erase$$' -benchtime=1x ./internal/cloudbucket
+	go -C cmd/sidenote-table test -run='^$$' -bench='Commit$$' -benchtime=20x ./internal/icebergbucket
 
 .PHONY: bench-usage
 bench-usage: ## Measure the CPU time of a month's usage report against DuckDB's, which it installs with pip.
@@ -228,7 +228,7 @@ bench-usage: ## Measure the CPU time of a month's usage report against DuckDB's,
 .PHONY: bench-trino
 bench-trino: ## Measure a month's usage report on Trino against the embedded engine. Needs what trino needs, and 16 GB.
 	$(install-trino)
-	go -C cmd/sidenote-table/trino test -run='^$$' -bench=Month -benchtime=1x $(trino-flags)
+	go -C cmd/sidenote-table/internal/trino test -run='^$$' -bench=Month -benchtime=1x $(trino-flags)
 
 .PHONY: bench-tail
 bench-tail: ## Measure the time from a response to its line in sidenote tail, through sidenote dev.

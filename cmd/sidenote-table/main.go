@@ -18,9 +18,9 @@ import (
 	_ "gocloud.dev/blob/gcsblob"                // gs://
 	_ "gocloud.dev/blob/s3blob"                 // s3://
 
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/trino"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/icebergbucket"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/trino"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"

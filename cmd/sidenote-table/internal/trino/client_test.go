@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/trino"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/trino"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )

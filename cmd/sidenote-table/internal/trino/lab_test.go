@@ -33,7 +33,7 @@ import (
 
 	_ "github.com/apache/iceberg-go/io/gocloud"
 
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/icebergbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/test/freeport"
@@ -100,7 +100,7 @@ func (e *environment) prepare() error {
 func (e *environment) startCatalog() error {
 	args := []string{
 		"weed", "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + filepath.Join(e.dir, "seaweedfs"),
-		"-s3.config=../../../samples/analysts/identities.json", "-admin.ui=false", "-webdav=false",
+		"-s3.config=../../../../samples/analysts/identities.json", "-admin.ui=false", "-webdav=false",
 		"-master.telemetry=false",
 	}
 	ports := map[string]string{"s3.port.iceberg": reservePort()}
