@@ -13,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -270,6 +271,28 @@ func TestErasureLeavesNoBytesOfScores(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUploadThatIsCommittedMeanwhileDoesNotRemain(t *testing.T) {
+	w := newWarehouse(t)
+	bucket := w.newBucket()
+	create(t, bucket, 1, "one")
+	var lateCommit func() error
+	w.aroundCommit = func(commit func() error) error {
+		lateCommit = sync.OnceValue(commit)
+		return errTimeout
+	}
+	wantMessage(t, w.newBucket().Create(t.Context(), blockName(2), writeBlock(t, "two")), "unknown")
+
+	errs := bucket.FinishPurge(t.Context(), func(name string) bool {
+		isUpload := name == blockName(2)
+		if isUpload {
+			must(t, lateCommit())
+		}
+		return isUpload
+	})
+	must(t, errors.Join(errs...))
+	w.wantRequests("risk", "one two")
 }
 
 func TestErasureReportsOldVersionsOfCurrentFiles(t *testing.T) {

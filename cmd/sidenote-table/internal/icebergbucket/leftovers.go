@@ -32,6 +32,9 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 		errs = append(errs, fmt.Errorf("cannot check the old snapshots of Iceberg table %s: it cannot be loaded", name))
 	}
 
+	// A table gets a second try after all others, because another server may have been about to commit an upload.
+	isClean := func(team *teamTable) bool { return b.finishTablePurge(ctx, team.name, mayMatch) == nil }
+	tables = slices.DeleteFunc(tables, isClean)
 	slices.SortFunc(tables, func(a, b *teamTable) int { return strings.Compare(a.name, b.name) })
 	for _, team := range tables {
 		switch err := b.finishTablePurge(ctx, team.name, mayMatch); {
