@@ -17,7 +17,8 @@ import (
 )
 
 // expireSnapshots stages the removal of the snapshots that were not current within maxAge, and have no tag or branch.
-// It leaves their files to deleteExpired, because iceberg-go would read all manifests of the table to find them.
+// It leaves their files to deleteExpired, because iceberg-go 0.7.0 reads all manifests and manifest lists to find them.
+// For a year's table with an hour of snapshots, each commit would take five to six times the CPU time.
 func expireSnapshots(team *teamTable, transaction *icebergtable.Transaction, maxAge time.Duration) error {
 	retained := len(team.recentSnapshots(maxAge))
 	return transaction.ExpireSnapshots(
