@@ -12,6 +12,7 @@ require (
 	github.com/cloudevents/sdk-go/v2 v2.16.2
 	github.com/cockroachdb/datadriven v1.0.3
 	github.com/duckdb/duckdb-go/v2 v2.20000.0
+	github.com/google/go-cmp v0.7.0
 	github.com/sidenote-dev/sidenote v0.0.0-00010101000000-000000000000
 )
 
