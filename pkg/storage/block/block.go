@@ -135,8 +135,8 @@ func (b *Block) checkFooter(src *source) error {
 	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
 }
 
-// mayHaveLongList returns false if no list has 16,384 elements. Such a list begins with 0xF0 plus its type, and a varint
-// of three or more bytes: https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md.
+// mayHaveLongList returns false if no list has 16,384 elements. Such a list begins with 0xF0 plus its type, and a
+// varint of three or more bytes: https://github.com/apache/thrift/blob/master/doc/specs/thrift-compact-protocol.md.
 func mayHaveLongList(encoded []byte) bool {
 	for i := 0; i+2 < len(encoded); i++ {
 		if encoded[i] >= 0xF0 && encoded[i+1] >= 0x80 && encoded[i+2] >= 0x80 {

@@ -52,8 +52,8 @@ func appendIDHash(list []byte, id string) []byte {
 	return binary.LittleEndian.AppendUint32(list, table.HashID(id))
 }
 
-// Indexed returns the rows with the file's index. It is for queries alone: whoever can write a file can forge its index,
-// so an erasure must read the block itself, which does not use it.
+// Indexed returns the rows with the file's index. It is for queries alone: whoever can write a file can forge its
+// index, so an erasure must read the block itself, which does not use it.
 func (b *Block) Indexed() table.IndexedRowSet {
 	return indexedRows{b}
 }
