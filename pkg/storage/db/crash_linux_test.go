@@ -16,6 +16,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,6 +42,8 @@ const (
 )
 
 func TestMain(m *testing.M) {
+	// Each of the thousands of tiny files takes buffers for all columns, and hardly any memory stays in use.
+	debug.SetGCPercent(400)
 	if encoded := os.Getenv(childVariable); encoded != "" {
 		var task childTask
 		exitIfFailed(json.Unmarshal([]byte(encoded), &task))

@@ -87,7 +87,11 @@ func scoreRequest(id string) table.ScoreRequest {
 
 func TestScoresSurviveACrashAtEachSync(t *testing.T) {
 	options := Options{Now: atNoon}
-	for crashAt, isCrashed := 1, true; isCrashed; crashAt++ {
+	step := 1
+	if testing.Short() {
+		step = 5
+	}
+	for crashAt, isCrashed := 1, true; isCrashed; crashAt += step {
 		m := newMachine(t)
 		check(t, m.start(options))
 		check(t, numberedExchange(1).appendTo(t.Context(), m.db))
