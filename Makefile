@@ -99,13 +99,11 @@ neighbours: ## Test with real model servers, query engines and trace backends. I
 	@./test/neighbours/install.sh bin/neighbours
 	$(call go-test,test/neighbours) -tags=neighbours -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
-trino-flags = -tags=trino -v -count=1 -timeout=1h . -installed=$(CURDIR)/bin/trino
-install-trino = ./hack/install-trino.sh bin/trino && go -C cmd/sidenote-table build -o $(CURDIR)/bin/trino .
-
 .PHONY: trino
 trino: ## Test with Trino, two workers, a catalog and two table servers. Needs Linux, Maven and micromamba.
-	$(install-trino)
-	$(call go-test,cmd/sidenote-table/internal/trino) $(trino-flags)
+	./hack/install-trino.sh bin/trino
+	go -C cmd/sidenote-table build -o $(CURDIR)/bin/trino .
+	$(call go-test,cmd/sidenote-table/internal/trino) -tags=trino -v -count=1 -timeout=1h . -installed=$(CURDIR)/bin/trino
 
 .PHONY: llminferenceservice
 llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
@@ -150,41 +148,17 @@ vulncheck: ## Run govulncheck on the shipped modules. VULNDB=latest uses the new
 
 ##@ Tests on a cluster
 
+e2e-suites := $(patsubst hack/e2e-%.sh,%,$(wildcard hack/e2e-*.sh))
+e2e-flags = -skip='^TestCheckSpeed$$' -run='$(subst $$ ^,$$|^,$(TESTS:%=^%$$))'
+
 .PHONY: e2e
-e2e: ## Run the end-to-end tests, or only the ones in TESTS, such as TESTS='TestGRPC TestCanary'.
-	@./hack/e2e.sh -skip='^TestCheckSpeed$$' -run='$(subst $$ ^,$$|^,$(TESTS:%=^%$$))'
+e2e: ## Run the end-to-end tests, or only TESTS='TestGRPC TestCanary', or another SUITE of test/README.md.
+	$(if $(filter-out $(e2e-suites),$(SUITE)),$(error unknown SUITE "$(SUITE)": choose from $(e2e-suites)))
+	@$(if $(SUITE),./hack/e2e-$(SUITE).sh,./hack/e2e.sh $(e2e-flags))
 
 .PHONY: conformance
 conformance: ## Test the event contract on your cluster, with the Sidenote that is installed there.
 	@./hack/conformance.sh
-
-.PHONY: e2e-kserve-page
-e2e-kserve-page: ## Follow the installation pages for KServe and Kubeflow, without Sidenote's control plane.
-	@./hack/e2e-kserve-page.sh
-
-.PHONY: e2e-kserve
-e2e-kserve: ## Run the end-to-end tests with KServe's controller.
-	@./hack/e2e-kserve.sh
-
-.PHONY: e2e-standard
-e2e-standard: ## Run the end-to-end tests with KServe in Standard mode, and without Knative.
-	@./hack/e2e-standard.sh
-
-.PHONY: e2e-llm
-e2e-llm: ## Run the end-to-end tests with KServe's LLMInferenceService controller.
-	@./hack/e2e-llm.sh
-
-.PHONY: e2e-tls
-e2e-tls: ## Run the end-to-end tests with strict TLS and OIDC. Restarts Knative Eventing.
-	@./hack/e2e-tls.sh
-
-.PHONY: e2e-conformance
-e2e-conformance: ## Run Knative Serving's conformance tests with both queue-proxies. Restarts all models.
-	@./hack/e2e-conformance.sh
-
-.PHONY: e2e-release
-e2e-release: ## Build a release. Install, upgrade and uninstall it with its files alone.
-	@./hack/e2e-release.sh
 
 .PHONY: up
 up: ## Build Kubernetes and Knative from source and start them, without Docker. Needs root.
@@ -205,57 +179,8 @@ down: ## Stop that cluster. Its binaries are kept.
 ##@ Benchmarks (run them on an idle machine)
 
 .PHONY: bench
-bench: ## Measure throughput, long connections, overload, CPU, latency and memory. BASELINE_AGENT=PATH adds another build.
-	@go run ./test/compare -throughput -connections -overload -cost -baseline-agent='$(BASELINE_AGENT)'
-
-.PHONY: bench-delay
-bench-delay: ## Measure an event's delay against an API call for each event, and KServe's agent (KSERVE_AGENT=PATH).
-	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build
-	go -C test/compare test -tags=e2e -count=1 -timeout=30m -kserve-agent='$(abspath $(KSERVE_AGENT))'
-
-.PHONY: bench-table
-bench-table: ## Measure the table server's disk, CPU, memory and queries against commit 519b0297. Needs 4 GB.
-	go run ./test/tablebench
-	go -C cmd/sidenote-table test -run='^$$' -bench='Erase$$' -benchtime=1x ./internal/cloudbucket
-	go -C cmd/sidenote-table test -run='^$$' -bench='Commit$$' -benchtime=20x ./internal/icebergbucket
-
-.PHONY: bench-usage
-bench-usage: ## Measure the CPU time of a month's usage report against DuckDB's, which it installs with pip.
-	python3 -m venv bin/duckdb
-	bin/duckdb/bin/pip install --quiet duckdb==2.0.1
-	PATH="$(CURDIR)/bin/duckdb/bin:$$PATH" go run ./test/tablebench -builds current -workloads usage -rounds 5 -reuse-tables
-
-.PHONY: bench-trino
-bench-trino: ## Measure a month's usage report on Trino against the embedded engine. Needs what trino needs, and 16 GB.
-	$(install-trino)
-	go -C cmd/sidenote-table/internal/trino test -run='^$$' -bench=Month -benchtime=1x $(trino-flags)
-
-.PHONY: bench-tail
-bench-tail: ## Measure the time from a response to its line in sidenote tail, through sidenote dev.
-	go test -run='^$$' -bench=TailLatency -benchtime=1000x ./pkg/cli
-
-.PHONY: bench-check
-bench-check: ## Measure sidenote check for 100 models against five kubectl get calls, on the cluster of make e2e.
-	@./hack/e2e.sh -v -run='^TestCheckSpeed$$' -measure-check
-
-.PHONY: bench-drift
-bench-drift: ## Measure false alarms and found faults of the drift rule on two real data sets, and Evidently's alarms.
-	@./test/driftrule/run.sh bin/driftrule
-
-.PHONY: bench-phoenix
-bench-phoenix: ## Measure the time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
-	CGO_ENABLED=1 go -C test/table test -v -run='^$$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
-	  -installed=$(CURDIR)/bin/neighbours
-
-.PHONY: compare-kserve
-compare-kserve: ## Compare the agent with KServe's during a sink outage.
-	@go run ./test/compare
-
-.PHONY: bench-vllm
-bench-vllm: ROUNDS ?= 60
-bench-vllm: ## Measure the latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
-	go test -tags=neighbours -v -run='^$$' -bench=VLLM -benchtime=$(ROUNDS)x -timeout=0 ./test/neighbours \
-	  -installed=$(CURDIR)/bin/neighbours
+bench: ## Run the benchmarks of one SUITE, such as agent or table. Without SUITE, list them.
+	@./hack/bench.sh $(SUITE)
 
 .PHONY: scale
 scale: ## Measure the controller with 10,000 Knative Services on a real API server.

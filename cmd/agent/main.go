@@ -34,7 +34,7 @@ import (
 
 const (
 	// smallContainerProcs is the GOMAXPROCS that the runtime chooses for a CPU limit of two or less. The agent lowers
-	// it to 1, and then does the same work in 20% less CPU time (see "make bench").
+	// it to 1, and then does the same work in 20% less CPU time (see "make bench SUITE=agent").
 	smallContainerProcs = 2
 
 	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.

@@ -29,25 +29,16 @@ const repoRoot = "../.."
 // notInCI has the make targets that neither script has to call, with the reason. A new target belongs here or in one of
 // the scripts.
 var notInCI = map[string]string{
-	"lint":           "make verify runs it",
-	"conformance":    "make e2e runs its test",
-	"codegen":        "writes files, which make verify compares",
-	"screenshots":    "writes files",
-	"release":        "make e2e-release runs it",
-	"manifests":      "make e2e-release runs it",
-	"bench":          "only measures",
-	"bench-delay":    "only measures",
-	"bench-drift":    "only measures",
-	"bench-phoenix":  "only measures",
-	"bench-table":    "only measures",
-	"bench-tail":     "only measures",
-	"bench-trino":    "only measures",
-	"bench-usage":    "only measures",
-	"bench-vllm":     "only measures",
-	"compare-kserve": "only measures",
+	"lint":        "make verify runs it",
+	"conformance": "make e2e runs its test",
+	"codegen":     "writes files, which make verify compares",
+	"screenshots": "writes files",
+	"release":     "make e2e SUITE=release runs it",
+	"manifests":   "make e2e SUITE=release runs it",
+	"bench":       "only measures",
 }
 
-// standIn records its call. As make, it fails for the targets in FAIL. For the target in LEAK or HANG, it starts a
+// standIn records its call. As make, it fails for the words in FAIL. For the target in LEAK or HANG, it starts a
 // process that would hold the script's output open forever.
 const standIn = `#!/usr/bin/env bash
 name=${0##*/}
@@ -56,7 +47,7 @@ case "$name $1" in
 "make $LEAK") sleep infinity & ;;
 "make $HANG") echo hanging; sleep infinity ;;
 esac
-[[ $CI == true && -z ${KUBECONFIG:-} && " $FAIL " != *" $1 "* ]]
+[[ $CI == true && -z ${KUBECONFIG:-} && " $FAIL " != *" $1 "* && " $FAIL " != *" ${2:-none} "* ]]
 `
 
 var (
@@ -185,6 +176,15 @@ func TestEveryJudgingTargetRuns(t *testing.T) {
 	slices.Sort(accounted)
 	slices.Sort(targets)
 	expectEqual(t, "the targets of the scripts and of notInCI, against the Makefile", accounted, targets)
+
+	scripts, err := filepath.Glob(filepath.Join(repoRoot, "hack/e2e-*.sh"))
+	if err != nil || len(scripts) == 0 {
+		t.Fatalf("got the e2e suites %v and the error %v, want at least one suite", scripts, err)
+	}
+	for _, script := range scripts {
+		suite := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(script), "e2e-"), ".sh")
+		expectEqual(t, "a script runs the e2e suite "+suite, slices.Contains(m.calls("make"), "e2e SUITE="+suite), true)
+	}
 }
 
 func TestWorkflowNamesEverySuite(t *testing.T) {
@@ -223,7 +223,7 @@ func TestNightly(t *testing.T) {
 	}{
 		{
 			name: "each suite has its own cluster", suites: "e2e-kserve fuzz e2e-llm e2e-tls",
-			wantMake:    "up-kserve e2e-kserve down fuzz up-standard e2e-llm down up e2e-tls down",
+			wantMake:    "up-kserve e2e SUITE=kserve down fuzz up-standard e2e SUITE=llm down up e2e SUITE=tls down",
 			wantSummary: "e2e-kserve passed, fuzz passed, e2e-llm passed, e2e-tls passed",
 		},
 		{
@@ -275,7 +275,7 @@ func TestRunStopsAtAFailure(t *testing.T) {
 	// verify runs in the background, and e2e-kserve-page on the cluster.
 	for target, wantDown := range map[string]bool{"race": false, "verify": true, "e2e-kserve-page": true} {
 		t.Run(target, func(t *testing.T) {
-			m := newMachine(t, "FAIL="+target)
+			m := newMachine(t, "FAIL="+strings.Replace(target, "e2e-", "SUITE=", 1))
 			got := m.run(".ci/run")
 
 			expectEqual(t, "status", got.status, 1)

@@ -15,7 +15,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // With -baseline-agent, an earlier build of Sidenote's agent takes turns with the current one in the first three.
 //
-// TestEventDelay, which "make bench-delay" runs, is a test because it needs the fixture of package apiserver.
+// TestEventDelay, which "make bench SUITE=delay" runs, is a test because it needs the fixture of package apiserver.
 //
 // Run the program from the repository root. It reads /proc, so it requires Linux.
 package main

@@ -23,7 +23,7 @@ var measureCheck = flag.Bool("measure-check", false, "run TestCheckSpeed, which 
 // Three models run, and the others have never had a pod.
 func TestCheckSpeed(t *testing.T) {
 	if !*measureCheck {
-		t.Skip("run make bench-check")
+		t.Skip("run make bench SUITE=check")
 	}
 	const models, running, rounds = 100, 3, 21
 	cli := filepath.Join(t.TempDir(), "sidenote")

@@ -48,7 +48,7 @@ const (
 // answer is on the page. Sidenote must have loaded all 200 turns.
 func BenchmarkOpenConversation(b *testing.B) {
 	if *installDir == "" {
-		b.Skip(`-installed is not set: run "make bench-phoenix"`)
+		b.Skip(`-installed is not set: run "make bench SUITE=phoenix"`)
 	}
 	server := newTestServer(b)
 	phoenix := startPhoenix(b)

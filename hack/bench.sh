@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# Copyright 2026 The Sidenote Authors
+# SPDX-License-Identifier: Apache-2.0
+
+# Runs one suite of benchmarks. Use an idle machine. Without a suite, it lists them.
+
+set -o errexit -o nounset -o pipefail
+
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+source hack/environment.sh
+
+usage() {
+  cat <<'END'
+Usage: make bench SUITE=NAME
+
+The sidecar:
+  agent    Throughput, long connections, overload, CPU, latency and memory. BASELINE_AGENT=PATH adds another build.
+  outage   Lost events and memory during a sink outage, against KServe's agent.
+  delay    An event's delay, against an API call for each event and KServe's agent (KSERVE_AGENT=PATH).
+  vllm     The latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
+
+The inference table:
+  table    The table server's disk, CPU, memory and queries, against commit 519b0297. Needs 4 GB.
+  usage    The CPU time of a month's usage report, against DuckDB's, which it installs with pip.
+  trino    A month's usage report on Trino, against the embedded engine. Needs what make trino needs, and 16 GB.
+  phoenix  The time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
+  drift    False alarms and found faults of the drift rule on two real data sets, and Evidently's alarms.
+
+The CLI:
+  tail     The time from a response to its line in sidenote tail, through sidenote dev.
+  check    sidenote check for 100 models, against five kubectl get calls, on the cluster of make e2e.
+END
+}
+
+case ${1:-} in
+agent)
+  go run ./test/compare -throughput -connections -overload -cost -baseline-agent="${BASELINE_AGENT:-}"
+  ;;
+outage)
+  go run ./test/compare
+  ;;
+delay)
+  [[ -n ${KUBEBUILDER_ASSETS:-} ]] || go -C hack/cluster run . build
+  go -C test/compare test -tags=e2e -count=1 -timeout=30m -kserve-agent="${KSERVE_AGENT:+$(realpath "$KSERVE_AGENT")}"
+  ;;
+vllm)
+  go test -tags=neighbours -v -run='^$' -bench=VLLM -benchtime="${ROUNDS:-60}x" -timeout=0 ./test/neighbours \
+    -installed="$PWD/bin/neighbours"
+  ;;
+table)
+  go run ./test/tablebench
+  go -C cmd/sidenote-table test -run='^$' -bench='Erase$' -benchtime=1x ./internal/cloudbucket
+  go -C cmd/sidenote-table test -run='^$' -bench='Commit$' -benchtime=20x ./internal/icebergbucket
+  ;;
+usage)
+  python3 -m venv bin/duckdb
+  bin/duckdb/bin/pip install --quiet duckdb==2.0.1
+  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/tablebench -builds current -workloads usage -rounds 5 -reuse-tables
+  ;;
+trino)
+  ./hack/install-trino.sh bin/trino
+  go -C cmd/sidenote-table build -o "$PWD/bin/trino" .
+  go -C cmd/sidenote-table/internal/trino test -tags=trino -v -run='^$' -bench=Month -benchtime=1x -timeout=1h . \
+    -installed="$PWD/bin/trino"
+  ;;
+phoenix)
+  CGO_ENABLED=1 go -C test/table test -v -run='^$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
+    -installed="$PWD/bin/neighbours"
+  ;;
+drift)
+  ./test/driftrule/run.sh bin/driftrule
+  ;;
+tail)
+  go test -run='^$' -bench=TailLatency -benchtime=1000x ./pkg/cli
+  ;;
+check)
+  ./hack/e2e.sh -v -run='^TestCheckSpeed$' -measure-check
+  ;;
+*)
+  usage >&2
+  exit 2
+  ;;
+esac
