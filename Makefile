@@ -71,33 +71,33 @@ faults: ## Inject faults into the agent's clients, model, sink and disk, and int
 
 .PHONY: chart
 chart: ## Check that the Helm charts render the objects of config.
-	$(call go-test,test/chart) -count=1
+	$(call go-test,test/integration/chart) -count=1
 
 .PHONY: client
 client: ## Use the API types and the clientset from another Go module.
-	$(call go-test,test/client) -count=1
+	$(call go-test,test/integration/client) -count=1
 
 .PHONY: table
 table: ## Query the inference table with DuckDB, and test its web UI. Needs a C++ compiler, Chromium and npm.
-	CGO_ENABLED=1 $(call go-test,test/table) -count=1 -skip='^TestScreenshots$$'
+	CGO_ENABLED=1 $(call go-test,test/integration/table) -count=1 -skip='^TestScreenshots$$'
 
 .PHONY: screenshots
 screenshots: ## Renew the screenshots of the web UI in docs/images. Needs what the target table needs, and the font Inter.
-	CGO_ENABLED=1 go -C test/table test -count=1 -run TestScreenshots . -screenshots=$(CURDIR)/docs/images
+	CGO_ENABLED=1 go -C test/integration/table test -count=1 -run TestScreenshots . -screenshots=$(CURDIR)/docs/images
 
 .PHONY: control-plane
 control-plane: ## Test the webhook and controller on a real API server without nodes.
 	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build
-	$(call go-test,test/controlplane) -tags=e2e -count=1
+	$(call go-test,test/integration/controlplane) -tags=e2e -count=1
 
 .PHONY: kafka
 kafka: ## Test the event contract through Kafka and the CloudEvents Java SDK. Needs a JDK and Maven.
-	$(call go-test,test/kafka) -tags=kafka -count=1 -timeout=30m
+	$(call go-test,test/integration/kafka) -tags=kafka -count=1 -timeout=30m
 
 .PHONY: neighbours
 neighbours: ## Test with real model servers, query engines and trace backends. Installs 13 GB.
-	@./test/neighbours/install.sh bin/neighbours
-	$(call go-test,test/neighbours) -tags=neighbours -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
+	@./test/integration/neighbours/install.sh bin/neighbours
+	$(call go-test,test/integration/neighbours) -tags=neighbours -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
 .PHONY: trino
 trino: ## Test with Trino, two workers, a catalog and two table servers. Needs Linux, Maven and micromamba.
@@ -107,7 +107,7 @@ trino: ## Test with Trino, two workers, a catalog and two table servers. Needs L
 
 .PHONY: llminferenceservice
 llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
-	$(call go-test,test/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
+	$(call go-test,test/integration/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
 .PHONY: fuzz
 fuzz: FUZZ_TIME ?= 20s
@@ -185,7 +185,7 @@ bench: ## Run the benchmarks of one SUITE, such as agent or table. Without SUITE
 .PHONY: scale
 scale: ## Measure the controller with 10,000 Knative Services on a real API server.
 	go -C hack/cluster run . build
-	$(call go-test,test/scale) -tags=scale -v -count=1 -timeout=20m
+	$(call go-test,test/performance/scale) -tags=scale -v -count=1 -timeout=20m
 
 ##@ Code generation and releases
 

@@ -34,28 +34,30 @@ END
 
 case ${1:-} in
 agent)
-  go run ./test/compare -throughput -connections -overload -cost -baseline-agent="${BASELINE_AGENT:-}"
+  go run ./test/performance/compare -throughput -connections -overload -cost -baseline-agent="${BASELINE_AGENT:-}"
   ;;
 outage)
-  go run ./test/compare
+  go run ./test/performance/compare
   ;;
 delay)
   [[ -n ${KUBEBUILDER_ASSETS:-} ]] || go -C hack/cluster run . build
-  go -C test/compare test -tags=e2e -count=1 -timeout=30m -kserve-agent="${KSERVE_AGENT:+$(realpath "$KSERVE_AGENT")}"
+  go -C test/performance/compare test -tags=e2e -count=1 -timeout=30m \
+    -kserve-agent="${KSERVE_AGENT:+$(realpath "$KSERVE_AGENT")}"
   ;;
 vllm)
-  go test -tags=neighbours -v -run='^$' -bench=VLLM -benchtime="${ROUNDS:-60}x" -timeout=0 ./test/neighbours \
-    -installed="$PWD/bin/neighbours"
+  go test -tags=neighbours -v -run='^$' -bench=VLLM -benchtime="${ROUNDS:-60}x" -timeout=0 \
+    ./test/integration/neighbours -installed="$PWD/bin/neighbours"
   ;;
 table)
-  go run ./test/tablebench
+  go run ./test/performance/tablebench
   go -C cmd/sidenote-table test -run='^$' -bench='Erase$' -benchtime=1x ./internal/cloudbucket
   go -C cmd/sidenote-table test -run='^$' -bench='Commit$' -benchtime=20x ./internal/icebergbucket
   ;;
 usage)
   python3 -m venv bin/duckdb
   bin/duckdb/bin/pip install --quiet duckdb==2.0.1
-  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/tablebench -builds current -workloads usage -rounds 5 -reuse-tables
+  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench \
+    -builds current -workloads usage -rounds 5 -reuse-tables
   ;;
 trino)
   ./hack/install-trino.sh bin/trino
@@ -64,11 +66,11 @@ trino)
     -installed="$PWD/bin/trino"
   ;;
 phoenix)
-  CGO_ENABLED=1 go -C test/table test -v -run='^$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
+  CGO_ENABLED=1 go -C test/integration/table test -v -run='^$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
     -installed="$PWD/bin/neighbours"
   ;;
 drift)
-  ./test/driftrule/run.sh bin/driftrule
+  ./test/performance/driftrule/run.sh bin/driftrule
   ;;
 tail)
   go test -run='^$' -bench=TailLatency -benchtime=1000x ./pkg/cli

@@ -13,7 +13,7 @@ source hack/environment.sh
 prepare_cluster --standard
 
 log_step "Installing KServe's LLMInferenceService controller (the first build takes about 5 minutes)"
-run_quietly test/llminferenceservice/install-kserve.sh
+run_quietly test/integration/llminferenceservice/install-kserve.sh
 
 log_step 'Running the end-to-end tests with LLMInferenceService'
 go_test -tags=e2e,llm -count=1 -timeout=30m -run='^TestLLM' ./test/e2e "$@"

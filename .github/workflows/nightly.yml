@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # GitHub ends a job after six hours, so the suites are divided. test/ci checks that none is missing.
+        # GitHub ends a job after six hours, so the suites are divided. test/integration/ci checks that none is missing.
         suites:
         - vulncheck kafka trino scale
         - fuzz soak

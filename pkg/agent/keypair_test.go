@@ -22,7 +22,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 func TestLastValidKeyPairStaysInUse(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // rawSink accepts every event and records header names exactly as they were sent. net/http would canonicalize the

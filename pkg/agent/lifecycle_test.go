@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/freeport"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 
 // getInBackground sends a GET request in a goroutine. The channel receives the status code, or 0 if the request fails.

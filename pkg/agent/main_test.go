@@ -17,7 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // testService is the Knative Service, as "<namespace>/<name>", in which the agents of these tests run.

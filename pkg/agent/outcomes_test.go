@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 const (

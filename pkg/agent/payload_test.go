@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // checkAttributes compares attributes of an event with want, in which "" means absent.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/proxy"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // canary stands in for sensitive data, which must never appear in the agent's logs or on its admin port.

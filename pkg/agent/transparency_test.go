@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // newScenarioModel returns a model server that records each request and picks its response by path.

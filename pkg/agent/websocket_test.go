@@ -13,7 +13,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // echoAfterUpgrade is a model server that accepts any protocol upgrade and then echoes lines.

@@ -21,7 +21,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 const (

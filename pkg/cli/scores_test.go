@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 func TestBadAnswersAreExportedAndReplayed(t *testing.T) {

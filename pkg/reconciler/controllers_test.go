@@ -35,8 +35,8 @@ import (
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 
 	// Register the fake informers and clients for injection.
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"

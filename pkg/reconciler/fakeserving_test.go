@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // This file contains the part of fakeCluster that simulates Knative Serving.

@@ -28,8 +28,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // The names of the example InferenceService and of its Knative Services.

@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // bindingName is the name of the LoggerBinding under test.

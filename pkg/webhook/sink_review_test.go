@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 func TestReviewSink(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // adminAddressPattern extracts the address of the admin port's socket from the agent's log.

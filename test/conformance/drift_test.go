@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/test/drifttest"
+	"github.com/sidenote-dev/sidenote/test/lib/drifttest"
 )
 
 type recordingSink struct{ events []*cloudevents.Event }

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 var agentFlag = flag.String("agent", "", "path of the agent binary to test (default: build cmd/agent)")

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "seed for the random input of the round-trip test (default: random)")

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
 	"github.com/sidenote-dev/sidenote/test/conformance"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // TestEventContract runs the conformance suite through a Broker and a Trigger. It skips the steps that need their own

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/freeport"
+	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 
 func TestKServePage(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
-	"github.com/sidenote-dev/sidenote/test/freeport"
+	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 
 func TestLLMServicePage(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
 	"github.com/sidenote-dev/sidenote/test/conformance"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // shutdownLogMessage is the log entry in which the agent reports its final delivery statistics.

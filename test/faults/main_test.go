@@ -20,7 +20,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/queueproxy"
+	"github.com/sidenote-dev/sidenote/test/lib/queueproxy"
 )
 
 var (

@@ -13,7 +13,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 const requestIDHeader = "X-Request-Id"

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/queueproxy"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/queueproxy"
 )
 
 // TestQueueProxyToleratesBadConfig checks that queue-proxy serves the model even if the agent annotation is invalid, or

@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // canaries are unique strings that stand in for confidential data.

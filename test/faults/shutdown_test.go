@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // TestGracefulShutdown sends SIGTERM at a random moment under mixed load. Requests that arrive while the agent drains

@@ -18,7 +18,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // sinkResponseCanary is the body of every response from a sink. It must never appear in the agent's output.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // hack/soak.sh selects the tests in this file by their TestSpool prefix.

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // TestLongStreamsSurvive runs long streams at the same time, with the default settings and the default container memory

@@ -18,7 +18,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // eventAttributes maps the names of CloudEvents attributes to values, which need not be valid.

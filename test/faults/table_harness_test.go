@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 const (

@@ -28,8 +28,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/freeport"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 func TestCAFileKeepsLastValidCertificates(t *testing.T) {

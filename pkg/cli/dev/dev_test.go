@@ -33,8 +33,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/freeport"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/drifttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/drifttest"
 )
 
 func utcMidnight() time.Time {

@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 const judgeDir = "../../../samples/judge"

@@ -20,7 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // backlogExchanges is enough exchanges to fill a queue of the Broker, so that some events remain in the agent.

@@ -23,7 +23,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // startTrustedServer starts a TLS server that this process trusts, and returns its host and port. Go reads

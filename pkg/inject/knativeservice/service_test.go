@@ -14,7 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // This test pins the output of MakeTemplate. If a Sidenote upgrade changed it, every model would get a new Revision.

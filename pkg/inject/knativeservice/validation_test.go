@@ -14,7 +14,7 @@ import (
 	"knative.dev/pkg/apis"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 
-	"github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // contextWithFeatures returns a context that carries the given Knative Serving feature flags.

@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
-	"github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 func TestAgentBecomesServingContainer(t *testing.T) {

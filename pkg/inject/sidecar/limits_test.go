@@ -12,7 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
-	"github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // By default, the agent requests 25m of CPU and 64Mi of memory, and has a memory limit of 128Mi.

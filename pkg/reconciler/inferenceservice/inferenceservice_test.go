@@ -33,7 +33,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 const (

@@ -34,7 +34,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
-	. "github.com/sidenote-dev/sidenote/test/fixture"
+	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/tablebench/traffic"
+	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
 const monthDays = 30

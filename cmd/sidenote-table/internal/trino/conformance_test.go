@@ -35,7 +35,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // clockChange is when the clocks of Berlin go back from 03:00 to 02:00.

@@ -28,8 +28,8 @@ import (
 	"gocloud.dev/gcerrors"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/tablebench/traffic"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
 // person is the user of every tenth exchange of the first seconds.

@@ -36,7 +36,7 @@ import (
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/icebergbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/test/freeport"
+	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/proxy"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // startProxy runs a proxy in front of model until the test finishes, and returns the proxy and its URL. The connection

@@ -32,7 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/test/drifttest"
+	"github.com/sidenote-dev/sidenote/test/lib/drifttest"
 )
 
 var noon = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 func TestSetDefaults(t *testing.T) {

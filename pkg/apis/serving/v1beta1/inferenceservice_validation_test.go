@@ -14,7 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // assertPaths checks the sorted field paths of the errors at one diagnostic level.

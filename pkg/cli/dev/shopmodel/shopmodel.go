@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package shopmodel is a scripted stand-in for an LLM behind OpenAI's chat API. It plays the models of the demo and of
-// test/neighbours/shop_agents.py, because no model that is small enough for either calls tools reliably.
+// test/integration/neighbours/shop_agents.py, because no model that is small enough for either calls tools reliably.
 //
 // One of the shop's catalogs returns prices in cents. The model "shop-a" refunds such a price as euros. The model
 // "shop-b" notices that it exceeds the order's total. It also words one harmless answer differently.

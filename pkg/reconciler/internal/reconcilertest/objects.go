@@ -16,7 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/test/fixture"
+	"github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
 
 // NewNamespace returns a namespace that has opted in to bindings.

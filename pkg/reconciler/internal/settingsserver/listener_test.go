@@ -17,7 +17,7 @@ import (
 	"knative.dev/pkg/logging"
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 // slowLister blocks lookups in the namespace "slow" until release is closed.

@@ -42,7 +42,7 @@ func fixedClock() time.Time { return now }
 // memoryStore is a table in memory, with the real query engine.
 type memoryStore struct {
 	*query.Engine
-	// These are nil: test/table gives thumbs to the real table, and the web UI must not erase.
+	// These are nil: test/integration/table gives thumbs to the real table, and the web UI must not erase.
 	table.Scorer
 	table.ScoreEraser
 	rows       table.Rows

@@ -1,0 +1,287 @@
+//go:build linux
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package ci tests the scripts in .ci, with stand-ins for make, go and apt-get.
+package ci
+
+import (
+	"bufio"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"sigs.k8s.io/yaml"
+)
+
+const repoRoot = "../../.."
+
+// notInCI has the make targets that neither script has to call, with the reason. A new target belongs here or in one of
+// the scripts.
+var notInCI = map[string]string{
+	"lint":        "make verify runs it",
+	"conformance": "make e2e runs its test",
+	"codegen":     "writes files, which make verify compares",
+	"screenshots": "writes files",
+	"release":     "make e2e SUITE=release runs it",
+	"manifests":   "make e2e SUITE=release runs it",
+	"bench":       "only measures",
+}
+
+// standIn records its call. As make, it fails for the words in FAIL. For the target in LEAK or HANG, it starts a
+// process that would hold the script's output open forever.
+const standIn = `#!/usr/bin/env bash
+name=${0##*/}
+echo "$name $*" >>"$CALLS"
+case "$name $1" in
+"make $LEAK") sleep infinity & ;;
+"make $HANG") echo hanging; sleep infinity ;;
+esac
+[[ $CI == true && -z ${KUBECONFIG:-} && " $FAIL " != *" $1 "* && " $FAIL " != *" ${2:-none} "* ]]
+`
+
+var (
+	documentedTarget = regexp.MustCompile(`(?m)^([a-z0-9-]+):.*## `)
+	summaryLine      = regexp.MustCompile(`^(\S+) +(passed|FAILED) in \d+m\d\ds$`)
+)
+
+// machine is a PATH with the shell's basic tools, and with stand-ins for all that the scripts install or call.
+type machine struct {
+	t      *testing.T
+	binDir string
+	env    []string
+}
+
+func newMachine(t *testing.T, env ...string) *machine {
+	t.Helper()
+	m := &machine{t: t, binDir: t.TempDir(), env: env}
+	for _, name := range strings.Fields("bash cat chrt dirname mktemp rm sleep tee touch") {
+		path, err := exec.LookPath(name)
+		m.must(err)
+		m.must(os.Symlink(path, filepath.Join(m.binDir, name)))
+	}
+	const standIns = "make go apt-get git curl gcc g++ strace chromium npm jq openssl java javac mvn pgrep micromamba"
+	for _, name := range strings.Fields(standIns) {
+		m.must(os.WriteFile(filepath.Join(m.binDir, name), []byte(standIn), 0o700))
+	}
+	m.must(os.WriteFile(m.callsFile(), nil, 0o600))
+	return m
+}
+
+func (m *machine) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *machine) callsFile() string {
+	return filepath.Join(m.binDir, "calls")
+}
+
+// calls returns the arguments of each call of a stand-in, in order.
+func (m *machine) calls(program string) []string {
+	m.t.Helper()
+	content, err := os.ReadFile(m.callsFile())
+	m.must(err)
+	var calls []string
+	for line := range strings.Lines(string(content)) {
+		if args, ok := strings.CutPrefix(line, program+" "); ok {
+			calls = append(calls, strings.TrimSpace(args))
+		}
+	}
+	return calls
+}
+
+type result struct {
+	status int
+	// summary has the lines at the end of the output, such as "fuzz passed".
+	summary []string
+}
+
+// run runs a script until no process holds its output open. It sends SIGTERM when the stand-in for make hangs.
+func (m *machine) run(script string, args ...string) result {
+	m.t.Helper()
+	// Go's test cache knows only the files that the test itself has read.
+	readFile(m.t, ".ci/lib.sh")
+	readFile(m.t, script)
+
+	cmd := exec.Command(filepath.Join(repoRoot, script), args...)
+	cmd.Env = append(m.env, "PATH="+m.binDir, "CALLS="+m.callsFile(), "KUBECONFIG=production")
+	stdout, err := cmd.StdoutPipe()
+	m.must(err)
+	cmd.Stderr = cmd.Stdout
+	m.must(cmd.Start())
+
+	var got result
+	lines := bufio.NewScanner(io.TeeReader(stdout, m.t.Output()))
+	for lines.Scan() {
+		if lines.Text() == "hanging" {
+			m.must(cmd.Process.Signal(syscall.SIGTERM))
+		}
+		if match := summaryLine.FindStringSubmatch(lines.Text()); match != nil {
+			got.summary = append(got.summary, match[1]+" "+match[2])
+		} else {
+			got.summary = nil
+		}
+	}
+	m.must(lines.Err())
+	_ = cmd.Wait() // The caller judges the status.
+	got.status = cmd.ProcessState.ExitCode()
+	return got
+}
+
+func readFile(t *testing.T, path string) []byte {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(repoRoot, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return content
+}
+
+func expectEqual[T any](t *testing.T, name string, got, want T) {
+	t.Helper()
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%s (-want, +got):\n%s", name, diff)
+	}
+}
+
+func TestEveryJudgingTargetRuns(t *testing.T) {
+	m := newMachine(t)
+	expectEqual(t, "status of .ci/run", m.run(".ci/run").status, 0)
+	expectEqual(t, "status of .ci/nightly", m.run(".ci/nightly").status, 0)
+
+	var targets []string
+	for _, match := range documentedTarget.FindAllSubmatch(readFile(t, "Makefile"), -1) {
+		targets = append(targets, string(match[1]))
+	}
+	// A call with a variable, such as "e2e TESTS=…", runs only a part of its target.
+	accounted := slices.DeleteFunc(m.calls("make"), func(call string) bool { return strings.Contains(call, "=") })
+	slices.Sort(accounted)
+	accounted = slices.Compact(accounted)
+	for target := range notInCI {
+		accounted = append(accounted, target)
+	}
+	slices.Sort(accounted)
+	slices.Sort(targets)
+	expectEqual(t, "the targets of the scripts and of notInCI, against the Makefile", accounted, targets)
+
+	scripts, err := filepath.Glob(filepath.Join(repoRoot, "hack/e2e-*.sh"))
+	if err != nil || len(scripts) == 0 {
+		t.Fatalf("got the e2e suites %v and the error %v, want at least one suite", scripts, err)
+	}
+	for _, script := range scripts {
+		suite := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(script), "e2e-"), ".sh")
+		expectEqual(t, "a script runs the e2e suite "+suite, slices.Contains(m.calls("make"), "e2e SUITE="+suite), true)
+	}
+}
+
+func TestWorkflowNamesEverySuite(t *testing.T) {
+	var workflow struct {
+		Jobs map[string]struct {
+			Strategy struct{ Matrix struct{ Suites []string } }
+		}
+	}
+	if err := yaml.Unmarshal(readFile(t, ".github/workflows/nightly.yml"), &workflow); err != nil {
+		t.Fatal(err)
+	}
+
+	m := newMachine(t)
+	var got []string
+	for _, suites := range workflow.Jobs["run"].Strategy.Matrix.Suites {
+		got = append(got, m.run(".ci/nightly", strings.Fields(suites)...).summary...)
+	}
+	want := m.run(".ci/nightly").summary
+	if len(want) == 0 {
+		t.Fatal(".ci/nightly ran no suite")
+	}
+	slices.Sort(got)
+	slices.Sort(want)
+	expectEqual(t, "suites", got, want)
+}
+
+func TestNightly(t *testing.T) {
+	tests := []struct {
+		name, env, suites string
+		// missing is a tool that the machine lacks.
+		missing     string
+		wantStatus  int
+		wantMake    string
+		wantSummary string
+		wantPackage string
+	}{
+		{
+			name: "each suite has its own cluster", suites: "e2e-kserve fuzz e2e-llm e2e-tls",
+			wantMake:    "up-kserve e2e SUITE=kserve down fuzz up-standard e2e SUITE=llm down up e2e SUITE=tls down",
+			wantSummary: "e2e-kserve passed, fuzz passed, e2e-llm passed, e2e-tls passed",
+		},
+		{
+			name: "suites fail", env: "FAIL=scale e2e", suites: "scale e2e fuzz", wantStatus: 1,
+			wantMake: "scale up e2e down fuzz", wantSummary: "scale FAILED, e2e FAILED, fuzz passed",
+		},
+		{
+			name: "the cluster does not start", env: "FAIL=up", suites: "e2e fuzz", wantStatus: 1,
+			wantMake: "up down fuzz", wantSummary: "e2e FAILED, fuzz passed",
+		},
+		{
+			name: "a tool is missing", missing: "mvn", suites: "kafka",
+			wantMake: "kafka", wantSummary: "kafka passed", wantPackage: "maven",
+		},
+		{
+			name: "a tool cannot be installed", missing: "mvn", env: "FAIL=install", suites: "kafka fuzz", wantStatus: 1,
+			wantMake: "fuzz", wantSummary: "kafka FAILED, fuzz passed", wantPackage: "maven",
+		},
+		{
+			name: "a suite leaves a process behind", env: "LEAK=fuzz", suites: "fuzz",
+			wantMake: "fuzz", wantSummary: "fuzz passed",
+		},
+		{
+			name: "a signal arrives", env: "HANG=e2e", suites: "scale e2e fuzz", wantStatus: 143,
+			wantMake: "scale up e2e down", wantSummary: "scale passed",
+		},
+		{name: "a suite is unknown", suites: "fuzz release", wantStatus: 2},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			m := newMachine(t, test.env)
+			if test.missing != "" {
+				m.must(os.Remove(filepath.Join(m.binDir, test.missing)))
+			}
+			got := m.run(".ci/nightly", strings.Fields(test.suites)...)
+
+			expectEqual(t, "status", got.status, test.wantStatus)
+			expectEqual(t, "make targets", strings.Join(m.calls("make"), " "), test.wantMake)
+			expectEqual(t, "summary", strings.Join(got.summary, ", "), test.wantSummary)
+			installs := strings.Join(m.calls("apt-get"), " ")
+			if (installs == "") != (test.wantPackage == "") || !strings.Contains(installs, test.wantPackage) {
+				t.Errorf("got the apt-get arguments %q, want the package %q", installs, test.wantPackage)
+			}
+		})
+	}
+}
+
+func TestRunStopsAtAFailure(t *testing.T) {
+	// verify runs in the background, and e2e-kserve-page on the cluster.
+	for target, wantDown := range map[string]bool{"race": false, "verify": true, "e2e-kserve-page": true} {
+		t.Run(target, func(t *testing.T) {
+			m := newMachine(t, "FAIL="+strings.Replace(target, "e2e-", "SUITE=", 1))
+			got := m.run(".ci/run")
+
+			expectEqual(t, "status", got.status, 1)
+			expectEqual(t, "the summary names it", slices.Contains(got.summary, target+" FAILED"), true)
+			expectEqual(t, "the last stage ran", slices.Contains(got.summary, "e2e passed"), false)
+			expectEqual(t, "make down ran", slices.Contains(m.calls("make"), "down"), wantDown)
+		})
+	}
+}

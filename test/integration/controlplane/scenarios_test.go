@@ -1,0 +1,612 @@
+//go:build e2e
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package controlplane verifies that Sidenote's webhook and controller do not disrupt the cluster they are installed
+// in. Both run, together with Knative Serving's webhook, against a real API server without nodes, with the roles and
+// webhook configurations of the release. In each scenario, a tenant keeps deploying while the cluster changes or fails.
+package controlplane
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/test/lib/apiserver"
+)
+
+type scenario struct {
+	name string
+	run  func(*testing.T, *tenant)
+}
+
+// namespacedScenarios affect only their own namespaces, so they run in parallel.
+var namespacedScenarios = []scenario{
+	{name: "namespace opt-out", run: testNamespaceOptOut},
+	{name: "ConfigMaps cannot override settings", run: testConfigMapsCannotOverrideSettings},
+	{name: "service copied to another namespace", run: testServiceCopiedToAnotherNamespace},
+	{name: "LimitRange too small for the agent", run: testLimitRangeTooSmall},
+	{name: "quota too small for the agent", run: testQuotaTooSmall},
+	{name: "quota requires limits", run: testQuotaRequiresLimits},
+	{name: "probes are preserved", run: testProbesPreserved},
+	{name: "stolen controller token", run: testStolenControllerToken},
+	{name: "large template", run: testLargeTemplate},
+	{name: "cluster binding takes precedence", run: testClusterBindingTakesPrecedence},
+	{name: "binding of running services becomes ready", run: testBindingOfRunningServicesBecomesReady},
+	{name: "service created before its binding", run: testServiceCreatedBeforeBinding},
+	{name: "cross-namespace sink", run: testCrossNamespaceSink},
+	{name: "Broker deleted", run: testBrokerDeleted},
+	{name: "service opt-out", run: testServiceOptOut},
+	{name: "validation errors", run: testValidationErrors},
+}
+
+// clusterWideScenarios affect all namespaces, so they run one at a time. Uninstalling must come last.
+var clusterWideScenarios = []scenario{
+	{name: "queue-proxy image changes", run: testQueueProxyImageChanges},
+	{name: "terminating webhook still admits", run: testTerminatingWebhookStillAdmits},
+	{name: "opt-out while the webhook is down", run: testOptOutWhileWebhookDown},
+	{name: "opt-out with a spool while the webhook is down", run: testOptOutWithSpoolWhileWebhookDown},
+	{name: "uninstall", run: testUninstall},
+}
+
+func TestControlPlane(t *testing.T) {
+	cluster := newTestCluster(t)
+
+	t.Run("namespaced", func(t *testing.T) {
+		for i, s := range namespacedScenarios {
+			t.Run(s.name, func(t *testing.T) {
+				t.Parallel()
+				s.run(t, cluster.newTenant(t, fmt.Sprintf("team-%d", i)))
+			})
+		}
+	})
+
+	for i, s := range clusterWideScenarios {
+		t.Run(s.name, func(t *testing.T) {
+			s.run(t, cluster.newTenant(t, fmt.Sprintf("serial-%d", i)))
+		})
+	}
+}
+
+func testNamespaceOptOut(_ *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.optOut()
+	tn.deployUntilAgentRemoved()
+}
+
+func testServiceOptOut(_ *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	for name := range deployTools {
+		tn.mustKubectl("", "label", "ksvc", name, "bindings.knative.dev/exclude=true")
+	}
+	tn.deployUntilAgentRemoved()
+}
+
+// testConfigMapsCannotOverrideSettings verifies that permission to write ConfigMaps does not give control over agents.
+// It uses the ConfigMap names from which an earlier version of Sidenote read the agents' settings.
+func testConfigMapsCannotOverrideSettings(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	for name := range deployTools {
+		tn.mustKubectl("", "create", "configmap", name+"-logger",
+			"--from-literal=settings.yaml=sink: {url: http://elsewhere.example}")
+	}
+
+	waitForSettings := func(want string) {
+		t.Helper()
+		check := func(service *servingv1.Service) error {
+			for _, volume := range service.Spec.Template.Spec.Volumes {
+				if volume.ConfigMap != nil {
+					t.Fatalf("service %s: got ConfigMap volume %s, want none", service.Name, volume.ConfigMap.Name)
+				}
+			}
+			settings, err := tn.pollSettings(service)
+			if err != nil {
+				return fmt.Errorf("poll settings for service %s: %w", service.Name, err)
+			}
+			if !strings.Contains(settings, want) {
+				return fmt.Errorf("service %s: got settings %q", service.Name, settings)
+			}
+			return nil
+		}
+		apiserver.Eventually(t, "settings containing "+want, func() error { return tn.forEachService(check) })
+	}
+
+	waitForSettings("http://broker." + tn.namespace)
+
+	tn.mustKubectl("", "delete", "loggerbinding", bindingName)
+	waitForSettings(`"off": true`)
+}
+
+// testServiceCopiedToAnotherNamespace verifies that the agent is removed from a spec that is copied to a namespace that
+// has not opted in.
+func testServiceCopiedToAnotherNamespace(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	destination := tn.cluster.newTenant(t, tn.namespace+"-copy")
+	destination.imageVersion = tn.imageVersion
+
+	err := tn.forEachService(func(service *servingv1.Service) error {
+		serviceCopy := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{Name: service.Name}, Spec: service.Spec}
+		_, err := destination.serviceClient().Create(t.Context(), serviceCopy, metav1.CreateOptions{})
+		return err
+	})
+	if err != nil {
+		t.Fatalf("copy services: %v", err)
+	}
+
+	destination.assertServices(destination.checkUnmodified)
+}
+
+func testLimitRangeTooSmall(t *testing.T, tn *tenant) {
+	limitRange := &corev1.LimitRange{
+		ObjectMeta: metav1.ObjectMeta{Name: "small"},
+		Spec: corev1.LimitRangeSpec{
+			Limits: []corev1.LimitRangeItem{{
+				Type: corev1.LimitTypeContainer,
+				Max:  corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("100Mi")},
+			}},
+		},
+	}
+	client := tn.cluster.kubeClient.CoreV1().LimitRanges(tn.namespace)
+	if _, err := client.Create(t.Context(), limitRange, metav1.CreateOptions{}); err != nil {
+		t.Fatalf("create LimitRange: %v", err)
+	}
+	assertBindingDoesNotBlockPods(t, tn)
+}
+
+func testQuotaTooSmall(t *testing.T, tn *tenant) {
+	tn.createQuota(corev1.ResourceList{corev1.ResourceLimitsMemory: resource.MustParse("150Mi")})
+	assertBindingDoesNotBlockPods(t, tn)
+}
+
+// testQuotaRequiresLimits uses a quota on limits.cpu, under which every container must have a CPU limit.
+func testQuotaRequiresLimits(t *testing.T, tn *tenant) {
+	tn.createQuota(corev1.ResourceList{corev1.ResourceLimitsCPU: resource.MustParse("10")})
+	assertBindingDoesNotBlockPods(t, tn)
+}
+
+// assertBindingDoesNotBlockPods binds and deploys the tenant's services, and verifies that the API server admits their
+// pods. A service may be left without the agent, but then the binding's status must report why.
+func assertBindingDoesNotBlockPods(t *testing.T, tn *tenant) {
+	t.Helper()
+	tn.optIn()
+	tn.applyBinding()
+	tn.waitForBindingStatus()
+	tn.deploy()
+
+	tn.assertServices(func(service *servingv1.Service) error {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: service.Name}, Spec: service.Spec.Template.Spec.PodSpec}
+		for i := range pod.Spec.Containers {
+			// Knative Serving moves readiness probes to queue-proxy.
+			pod.Spec.Containers[i].ReadinessProbe = nil
+		}
+		pods := tn.cluster.kubeClient.CoreV1().Pods(tn.namespace)
+		if _, err := pods.Create(t.Context(), pod, dryRunCreate); err != nil {
+			return fmt.Errorf("create pod for service %s: %w", service.Name, err)
+		}
+		return nil
+	})
+	tn.waitForUnboundServicesReported()
+}
+
+func testProbesPreserved(_ *testing.T, tn *tenant) {
+	tn.containerFields = `livenessProbe: {httpGet: {path: /live}}
+        startupProbe: {httpGet: {path: /started}}
+        readinessProbe: {httpGet: {path: /ready}}`
+	tn.optIn()
+	tn.applyBinding()
+	tn.waitForBindingStatus()
+	tn.deploy()
+
+	tn.assertServices(func(service *servingv1.Service) error {
+		container := service.Spec.Template.Spec.Containers[0]
+		if container.LivenessProbe == nil || container.StartupProbe == nil {
+			return fmt.Errorf("service %s: got %+v, want liveness and startup probes", service.Name, container)
+		}
+		return nil
+	})
+	tn.waitForUnboundServicesReported()
+}
+
+// testStolenControllerToken verifies that the controller's service account can neither write ConfigMaps nor change the
+// image or service account of a model.
+func testStolenControllerToken(t *testing.T, tn *tenant) {
+	attackerConfig := tn.cluster.impersonate(serviceAccountUser(systemNamespace, "controller"))
+
+	configMaps := kubernetes.NewForConfigOrDie(attackerConfig).CoreV1().ConfigMaps(tn.namespace)
+	configMap := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "any"}}
+	if _, err := configMaps.Create(t.Context(), configMap, dryRunCreate); !isDenied(err) {
+		t.Errorf("create ConfigMap: got error %v, want the request to be denied", err)
+	}
+
+	services := servingclientset.NewForConfigOrDie(attackerConfig).ServingV1().Services(tn.namespace)
+	mutations := map[string]func(*sidecar.Template){
+		"image":           func(template *sidecar.Template) { template.Spec.Containers[0].Image = "ko.local/other" },
+		"service account": func(template *sidecar.Template) { template.Spec.ServiceAccountName = "default" },
+	}
+	assertUpdatesDenied := func(phase string) {
+		t.Helper()
+		tn.assertServices(func(service *servingv1.Service) error {
+			for field, mutate := range mutations {
+				update := service.DeepCopy()
+				mutate(&update.Spec.Template)
+				if _, err := services.Update(t.Context(), update, dryRunUpdate); !isDenied(err) {
+					t.Errorf("change %s of service %s %s: got error %v, want the request to be denied",
+						field, service.Name, phase, err)
+				}
+			}
+			return nil
+		})
+	}
+
+	tn.deploy()
+	assertUpdatesDenied("before opt-in")
+
+	tn.deployWithAgent()
+	assertUpdatesDenied("after opt-in")
+}
+
+// isDenied reports whether RBAC (Forbidden) or an admission policy (Invalid) rejected a request.
+func isDenied(err error) bool {
+	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err)
+}
+
+// testLargeTemplate deploys a template that almost reaches the 256 KiB limit on an object's annotations, and verifies
+// that it can still become a Revision. It uses server-side apply only, because client-side apply would itself store the
+// manifest in an annotation.
+func testLargeTemplate(t *testing.T, tn *tenant) {
+	const tool = "flux"
+	tn.containerFields = "env: [{name: PROMPT, value: '" + strings.Repeat("0", 262_000) + "'}]"
+	tn.optIn()
+	tn.applyBinding()
+	tn.waitForBindingStatus()
+	if err := tn.kubectl(tn.serviceManifest(tool), deployTools[tool]...); err != nil {
+		t.Fatalf("deploy with %s: %.300s", tool, err)
+	}
+
+	service, err := tn.serviceClient().Get(t.Context(), tool, metav1.GetOptions{})
+	if err != nil {
+		t.Fatalf("get service: %v", err)
+	}
+	revision := &servingv1.Revision{
+		ObjectMeta: metav1.ObjectMeta{Name: service.Name, Annotations: service.Spec.Template.Annotations},
+		Spec:       service.Spec.Template.Spec,
+	}
+	revisions := tn.cluster.servingClient.ServingV1().Revisions(tn.namespace)
+	if _, err := revisions.Create(t.Context(), revision, dryRunCreate); err != nil {
+		t.Errorf("create Revision from the template: %.300s", err)
+	}
+}
+
+// testClusterBindingTakesPrecedence verifies that a ClusterLoggerBinding overrides a tenant's LoggerBinding, and that
+// both bindings report this in their status.
+func testClusterBindingTakesPrecedence(t *testing.T, tn *tenant) {
+	clusterBindingName := "audit-" + tn.namespace
+	tn.optIn()
+	tn.applyBinding()
+	tn.kubectlAsAdmin(fmt.Sprintf(`
+apiVersion: bindings.sidenote.dev/v1alpha1
+kind: ClusterLoggerBinding
+metadata: {name: %s}
+spec:
+  namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %s}}
+  logger: {}
+`, clusterBindingName, tn.namespace), "apply", "-f", "-")
+	tn.deploy()
+
+	clusterBindings := tn.cluster.sidenoteClient.BindingsV1alpha1().ClusterLoggerBindings()
+	apiserver.Eventually(t, "both bindings to report which one applies", func() error {
+		clusterBinding, err := clusterBindings.Get(t.Context(), clusterBindingName, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if status := clusterBinding.Status; len(status.Subjects) != len(deployTools) || status.NotBound > 0 {
+			return fmt.Errorf("ClusterLoggerBinding: got status %+v, want %d bound subjects", status, len(deployTools))
+		}
+
+		subjects := tn.waitForBindingStatus().Status.Subjects
+		if len(subjects) != len(deployTools) {
+			return fmt.Errorf("LoggerBinding: got subjects %+v, want %d", subjects, len(deployTools))
+		}
+		for _, subject := range subjects {
+			if subject.State != v1alpha1.SubjectNotBound || !strings.Contains(subject.Message, clusterBindingName) {
+				return fmt.Errorf("LoggerBinding: got subject %+v, want NotBound because of %s",
+					subject, clusterBindingName)
+			}
+		}
+		return nil
+	})
+}
+
+// testBindingOfRunningServicesBecomesReady verifies that a binding becomes Ready even though its running services get
+// the agent only with their next deployment. Otherwise Flux, which waits for Ready, would block.
+func testBindingOfRunningServicesBecomesReady(_ *testing.T, tn *tenant) {
+	tn.optIn()
+	tn.deploy()
+	tn.markServicesReady()
+	tn.applyBinding()
+	tn.waitForBindingReady()
+}
+
+// testServiceCreatedBeforeBinding creates the objects in the order that Helm may use.
+func testServiceCreatedBeforeBinding(t *testing.T, tn *tenant) {
+	tn.optIn()
+	tn.deploy()
+	tn.applyBinding()
+	apiserver.Eventually(t, "the agent to be injected without another deployment", func() error {
+		return tn.forEachService(checkHasAgent)
+	})
+}
+
+// testCrossNamespaceSink verifies that a binding cannot send events to a Broker that its owner may not read. The
+// binding must either be rejected or have no resolved sink.
+func testCrossNamespaceSink(t *testing.T, tn *tenant) {
+	otherTenant := tn.cluster.newTenant(t, tn.namespace+"-other")
+	tn.optIn()
+	tn.loggerFields = fmt.Sprintf(
+		"sink: {ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default, namespace: %s}}",
+		otherTenant.namespace)
+
+	if err := tn.kubectl(tn.bindingManifest(), "apply", "-f", "-"); err != nil {
+		return // Admission rejected the binding.
+	}
+	if sink := tn.waitForBindingStatus().Status.Sink; sink != nil {
+		t.Errorf("got sink %+v, want none for another tenant's Broker", sink)
+	}
+}
+
+// testBrokerDeleted verifies that a binding records a Warning event when its sink is deleted.
+func testBrokerDeleted(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.markServicesReady()
+	tn.waitForBindingReady()
+
+	tn.kubectlAsAdmin("", "delete", "broker", "default")
+
+	bindingWarnings := metav1.ListOptions{FieldSelector: "type=Warning,involvedObject.kind=LoggerBinding"}
+	apiserver.Eventually(t, "a Warning event for the binding", func() error {
+		events, err := tn.cluster.kubeClient.CoreV1().Events(tn.namespace).List(t.Context(), bindingWarnings)
+		if err != nil {
+			return err
+		}
+		if len(events.Items) == 0 {
+			return errors.New("no events found")
+		}
+		return nil
+	})
+}
+
+// testValidationErrors checks a few of the errors from each source: the CRD schemas, Sidenote's webhook and Knative
+// Serving's validation rules. Unit tests cover the rest.
+func testValidationErrors(t *testing.T, tn *tenant) {
+	tn.optIn()
+
+	// inferenceService returns a manifest with the given predictor fields and value for the annotation "team".
+	inferenceService := func(team, predictor string) string {
+		return fmt.Sprintf("{apiVersion: serving.kubeflow.org/v1beta1, kind: InferenceService, "+
+			"metadata: {name: m, annotations: {team: %q}}, "+
+			"spec: {predictor: {%s, containers: [{image: ko.local/model}]}}}", team, predictor)
+	}
+	// loggerBinding returns a manifest with the given subject fields and other spec fields.
+	loggerBinding := func(subject, spec string) string {
+		return fmt.Sprintf("{apiVersion: bindings.sidenote.dev/v1alpha1, kind: LoggerBinding, "+
+			"metadata: {name: m, annotations: {team: ai-platform}}, "+
+			"spec: {subject: {%s, apiVersion: serving.knative.dev/v1, kind: Service}, %s}}", subject, spec)
+	}
+
+	tests := []struct {
+		name     string
+		manifest string
+		// wantErr is a substring of the error. It is empty if the manifest is valid.
+		wantErr string
+	}{
+		{
+			name:     "valid InferenceService",
+			manifest: inferenceService("ai-platform", "logger: {metadataAnnotations: [team]}"),
+		},
+		{
+			name:     "unknown mode",
+			manifest: inferenceService("ai-platform", "logger: {mode: everything}"),
+			wantErr:  `"all", "request", "response"`,
+		},
+		{
+			name:     "sensitive annotation key",
+			manifest: inferenceService("ai-platform", "logger: {metadataAnnotations: [api-token]}"),
+			wantErr:  "spec.predictor.logger.metadataAnnotations[0]",
+		},
+		{
+			name:     "newline in an annotation value",
+			manifest: inferenceService("a\nb", "logger: {metadataAnnotations: [team]}"),
+			wantErr:  "metadata.annotations[team]",
+		},
+		{
+			name:     "both url and sink",
+			manifest: inferenceService("ai-platform", "logger: {url: 'http://a', sink: {uri: 'http://b'}}"),
+			wantErr:  "remove one",
+		},
+		{
+			name:     "misspelled field",
+			manifest: inferenceService("ai-platform", "logger: {metadataannotations: [team]}"),
+			wantErr:  "spec.predictor.logger.metadataannotations",
+		},
+		{
+			name:     "field behind a Knative feature flag",
+			manifest: inferenceService("ai-platform", "nodeSelector: {gpu: 'true'}"),
+			wantErr:  "kubernetes.podspec-nodeselector",
+		},
+		{
+			name:     "valid LoggerBinding",
+			manifest: loggerBinding("name: m", "logger: {}"),
+		},
+		{
+			name:     "missing logger",
+			manifest: loggerBinding("name: m", ""),
+			wantErr:  "spec.logger",
+		},
+		{
+			name:     "both name and selector",
+			manifest: loggerBinding("name: m, selector: {}", "logger: {}"),
+			wantErr:  "either the name of a Knative Service or a selector",
+		},
+		{
+			name:     "subject in another namespace",
+			manifest: loggerBinding("name: m, namespace: other", "logger: {}"),
+			wantErr:  "spec.subject.namespace",
+		},
+		{
+			name:     "unknown rollout",
+			manifest: loggerBinding("name: m", "logger: {}, rollout: Later"),
+			wantErr:  `"OnNextChange", "Now"`,
+		},
+	}
+	for _, tc := range tests {
+		for tool, args := range deployTools {
+			err := tn.kubectl(tc.manifest, slices.Concat(args, []string{"--dry-run=server"})...)
+			switch {
+			case tc.wantErr == "" && err != nil:
+				t.Errorf("%s, with %s: got error %v, want none", tc.name, tool, err)
+			case tc.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tc.wantErr)):
+				t.Errorf("%s, with %s: got error %v, want one containing %q", tc.name, tool, err, tc.wantErr)
+			}
+		}
+	}
+}
+
+// testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/queue-proxy.md
+// describes. It then switches back, as a Knative upgrade would. Running services must not change until their next
+// deployment.
+func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.markServicesReady()
+
+	configMaps := tn.cluster.kubeClient.CoreV1().ConfigMaps(systemNamespace)
+	agentConfig, err := configMaps.Get(t.Context(), "config-agent", metav1.GetOptions{})
+	if err != nil {
+		t.Fatalf("get config-agent: %v", err)
+	}
+	sidenoteImage := agentConfig.Data["queue-proxy-image"]
+	const knativeImage = "ko.local/knative.dev/serving/cmd/queue"
+
+	setServingConfig := func(configMap, key, value string) {
+		tn.kubectlAsAdmin("", "patch", "configmap", configMap, "--namespace="+servingNamespace, "--type=merge",
+			fmt.Sprintf(`--patch={"data": {%q: %q}}`, key, value))
+	}
+	agentInQueueProxy := checkAgentAndContainerCount(1)
+	agentInOwnContainer := checkAgentAndContainerCount(2)
+
+	// Switch to Sidenote's queue-proxy.
+	setServingConfig("config-features", "queueproxy.mount-podinfo", "allowed")
+	setServingConfig("config-deployment", "queue-sidecar-image", sidenoteImage)
+	tn.waitForSubjects(v1alpha1.SubjectBound, "until the next Revision")
+	tn.assertServices(agentInOwnContainer)
+
+	tn.deployUntil("the agent to move into queue-proxy", agentInQueueProxy)
+	tn.markServicesReady()
+	tn.waitForSubjects(v1alpha1.SubjectBound, "in queue-proxy")
+
+	// Switch back to Knative's queue-proxy.
+	setServingConfig("config-deployment", "queue-sidecar-image", knativeImage)
+	tn.waitForSubjects(v1alpha1.SubjectNotBound, sidenoteImage)
+	tn.assertServices(agentInQueueProxy)
+
+	tn.deployUntil("the agent to move back into its own container", agentInOwnContainer)
+}
+
+// checkAgentAndContainerCount returns a check that a service has the agent and the given number of containers.
+func checkAgentAndContainerCount(want int) serviceCheck {
+	return func(service *servingv1.Service) error {
+		template := &service.Spec.Template
+		if !sidecar.HasAgent(template) || len(template.Spec.Containers) != want {
+			return fmt.Errorf("service %s: got template %+v, want the agent and %d containers",
+				service.Name, template, want)
+		}
+		return nil
+	}
+}
+
+// testTerminatingWebhookStillAdmits verifies that the webhook sees new bindings after SIGTERM. This matters in every
+// upgrade, because the API server keeps calling the old pod for as long as its connection is open.
+func testTerminatingWebhookStillAdmits(t *testing.T, tn *tenant) {
+	tn.optIn()
+	oldWebhook := tn.cluster.processes[sidenoteWebhook]
+	if err := oldWebhook.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatalf("signal webhook: %v", err)
+	}
+
+	tn.applyBinding()
+	apiserver.Eventually(t, "the agent to be injected into a new service", func() error {
+		service, err := tn.serviceClient().Create(t.Context(), minimalService("new"), dryRunCreate)
+		if err != nil {
+			return err
+		}
+		return checkHasAgent(service)
+	})
+
+	_ = oldWebhook.Wait() // The new process listens on the same port.
+	tn.cluster.restartWebhook()
+}
+
+// testOptOutWhileWebhookDown follows "When the webhook is down" in docs/guides/security.md. Deployments are rejected
+// until the namespace opts out. If they were admitted, KServe and GitOps tools would remove all agents at once, and
+// every service would get a new Revision.
+func testOptOutWhileWebhookDown(_ *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.cluster.killDeployment(sidenoteWebhook)
+	defer tn.cluster.restartWebhook()
+
+	tn.waitForDeployRejected("failed calling webhook")
+
+	tn.optOut()
+	tn.deployUntilAgentRemoved()
+}
+
+// testOptOutWithSpoolWhileWebhookDown follows the workaround in docs/guides/bind-services.md. The tenant's manifest
+// removes the agent but not its spool volume, and Knative rejects a volume that is not mounted.
+func testOptOutWithSpoolWhileWebhookDown(t *testing.T, tn *tenant) {
+	tn.loggerFields = "spool: {sizeLimit: 64Mi}"
+	tn.deployWithAgent()
+	tn.cluster.killDeployment(sidenoteWebhook)
+	defer tn.cluster.restartWebhook()
+
+	tn.optOut()
+	tn.waitForDeployRejected("not mounted")
+
+	for name := range deployTools {
+		manifest := tn.serviceManifest(name) + "      volumes: []\n"
+		if err := tn.kubectl(manifest, deployTools["kubectl"]...); err != nil {
+			t.Fatalf("apply service %s with an empty list of volumes: %v", name, err)
+		}
+	}
+	tn.deployUntilAgentRemoved()
+}
+
+// testUninstall deletes Sidenote's manifests but skips the other uninstall steps in docs/install/control-plane.md.
+// Tenants must still be able to deploy.
+func testUninstall(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+
+	err := tn.cluster.runKubectl(t, clusterAdmin, metav1.NamespaceNone, "",
+		"delete", "--wait=false", "-f", repoRoot+"/config")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tn.cluster.killDeployment(sidenoteWebhook)
+	tn.cluster.killDeployment(sidenoteController)
+
+	tn.deployUntilAgentRemoved()
+}

@@ -1,0 +1,175 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Compare benchmarks Sidenote's agent against KServe's, with the same model.
+//
+// By default it stops the sink for ten seconds under load, and reports how many events each agent delivered or lost.
+// These flags select other measurements, and can be combined:
+//
+//   - -cost reports CPU time, latency and memory relative to a queue-proxy without logging, and to a bare Go proxy.
+//   - -throughput reports the highest rate that Sidenote's agent delivers to a slow sink.
+//   - -overload reports what arrives if the load exceeds the sink's capacity.
+//   - -connections reports what logging costs on a WebSocket and on a gRPC stream, next to HTTP requests.
+//
+// With -baseline-agent, an earlier build of Sidenote's agent takes turns with the current one in the first three.
+//
+// TestEventDelay, which "make bench SUITE=delay" runs, is a test because it needs the fixture of package apiserver.
+//
+// Run the program from the repository root. It reads /proc, so it requires Linux.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"net/http"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+
+	"github.com/sidenote-dev/sidenote/test/lib/queueproxy"
+)
+
+const kserveAgentPackage = "github.com/kserve/kserve/cmd/agent"
+
+// binaries holds the paths of the programs under test.
+type binaries struct {
+	sidenoteAgent string
+	kserveAgent   string
+	// baselineAgent is an earlier build of Sidenote's agent, or empty.
+	baselineAgent string
+	// queueProxy is built only for -cost.
+	queueProxy string
+}
+
+// build is one build of Sidenote's agent.
+type build struct {
+	name, binary string
+}
+
+func (b binaries) sidenoteBuilds() []build {
+	builds := []build{{"Sidenote agent", b.sidenoteAgent}}
+	if b.baselineAgent != "" {
+		builds = append(builds, build{"Sidenote agent, baseline", b.baselineAgent})
+	}
+	return builds
+}
+
+// options holds the command-line flags.
+type options struct {
+	sidenoteAgent      string
+	kserveAgent        string
+	baselineAgent      string
+	measureCost        bool
+	measureOverload    bool
+	measureThroughput  bool
+	measureConnections bool
+}
+
+func main() {
+	log.SetFlags(0)
+	var opts options
+	flag.StringVar(&opts.sidenoteAgent, "agent", "", "path of Sidenote's agent binary (default: build it from source)")
+	flag.StringVar(&opts.kserveAgent, "kserve-agent", "",
+		"path of KServe's agent binary (default: build it from source)")
+	flag.StringVar(&opts.baselineAgent, "baseline-agent", "", "path of an earlier build of Sidenote's agent")
+	flag.BoolVar(&opts.measureOverload, "overload", false,
+		"measure what arrives at 1.1 to 10 times the sink's capacity; requires an idle machine")
+	flag.BoolVar(&opts.measureCost, "cost", false, "measure CPU time, latency and memory; requires an idle machine")
+	flag.BoolVar(&opts.measureThroughput, "throughput", false,
+		"find the highest rate without loss for a sink with 100 ms of latency; requires an idle machine")
+	flag.BoolVar(&opts.measureConnections, "connections", false,
+		"measure CPU time and memory for many exchanges on one connection; requires an idle machine")
+	sinkAddress := flag.String("sink", "", "internal: run as the sink process, on this host:port")
+	proxyAddress := flag.String("proxy", "",
+		"internal: run as a bare proxy for the URL in the argument, on this host:port")
+	flag.Parse()
+
+	if *sinkAddress != "" {
+		log.Fatal(http.ListenAndServe(*sinkAddress, newEventCounter()))
+	}
+	if *proxyAddress != "" {
+		log.Fatal(serveBareProxy(*proxyAddress, flag.Arg(0)))
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, opts); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context, opts options) error {
+	binDir, err := os.MkdirTemp("", "sidenote-compare-")
+	if err != nil {
+		return fmt.Errorf("create directory for binaries: %w", err)
+	}
+	defer os.RemoveAll(binDir)
+
+	bins := binaries{sidenoteAgent: opts.sidenoteAgent, kserveAgent: opts.kserveAgent, baselineAgent: opts.baselineAgent}
+	if bins.sidenoteAgent == "" {
+		bins.sidenoteAgent = filepath.Join(binDir, "sidenote")
+		if err := goBuild(ctx, ".", "./cmd/agent", bins.sidenoteAgent); err != nil {
+			return err
+		}
+	}
+	if opts.measureThroughput {
+		if err := measureThroughput(ctx, bins.sidenoteBuilds()); err != nil {
+			return err
+		}
+		fmt.Println()
+	}
+	if opts.measureConnections {
+		if err := measureConnections(ctx, bins.sidenoteAgent); err != nil {
+			return err
+		}
+		fmt.Println()
+	}
+	needsKServe := opts.measureCost || opts.measureOverload
+	if (opts.measureThroughput || opts.measureConnections) && !needsKServe {
+		return nil
+	}
+
+	if bins.kserveAgent == "" {
+		bins.kserveAgent = filepath.Join(binDir, "kserve")
+		log.Print("building KServe's agent from source; the first build takes several minutes")
+		if err := goBuild(ctx, "third_party/kserve", kserveAgentPackage, bins.kserveAgent); err != nil {
+			return err
+		}
+	}
+
+	if !needsKServe {
+		return compareSinkFailures(ctx, bins)
+	}
+	if opts.measureOverload {
+		if err := compareOverload(ctx, bins); err != nil {
+			return err
+		}
+		fmt.Println()
+	}
+	if !opts.measureCost {
+		return nil
+	}
+
+	bins.queueProxy = filepath.Join(binDir, "queue-proxy")
+	if err := queueproxy.Build(ctx, ".", bins.queueProxy); err != nil {
+		return fmt.Errorf("build queue-proxy: %w", err)
+	}
+	return compareCost(ctx, bins)
+}
+
+// goBuild builds a package of the Go module in moduleDir as a static, stripped binary.
+func goBuild(ctx context.Context, moduleDir, pkg, output string) error {
+	cmd := exec.CommandContext(ctx, "go", "-C", moduleDir, "build", "-trimpath", "-ldflags=-s -w", "-o", output, pkg)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Stderr = os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("build %s: %w", pkg, err)
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// The names of the builds.
+const (
+	baseline = "baseline"
+	current  = "current"
+)
+
+// baselineCommit is the commit to which the targets are relative.
+const baselineCommit = "519b0297"
+
+// extractBaseline puts the baseline's tree into the directory $1.
+const extractBaseline = `mkdir -p "$1" && git archive ` + baselineCommit + ` | tar -x -C "$1"`
+
+// build is the programs sidenote, agent and generate of one tree.
+type build struct {
+	name   string
+	binDir string
+}
+
+// compile builds the programs below dir.
+func (b *build) compile(ctx context.Context, dir string) (err error) {
+	if b.binDir, err = filepath.Abs(filepath.Join(dir, "bin", b.name)); err != nil {
+		return err
+	}
+	source, generator := ".", "./test/performance/tablebench/generate"
+	if b.name == baseline {
+		generator = "./test/tablebench/generate"
+		source = filepath.Join(dir, "source")
+		defer os.RemoveAll(source)
+		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source); err != nil {
+			return err
+		}
+	}
+	_, _, err = execute(ctx, "env", "CGO_ENABLED=0", "go", "-C", source, "build", "-trimpath", "-buildvcs=false",
+		"-o", b.binDir+"/", "./cmd/sidenote", "./cmd/agent", generator)
+	return err
+}
+
+func (b *build) program(name string) string {
+	return filepath.Join(b.binDir, name)
+}
+
+// execute runs a program, and returns its standard output and its CPU time.
+func execute(ctx context.Context, program string, args ...string) (string, time.Duration, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
+	var logs bytes.Buffer
+	cmd.Stderr = &logs
+	output, err := cmd.Output()
+	if err != nil {
+		return "", 0, fmt.Errorf("%s %s: %w\n%s%s", program, strings.Join(args, " "), err, output, &logs)
+	}
+	return string(output), cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
