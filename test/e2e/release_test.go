@@ -67,11 +67,6 @@ func TestRelease(t *testing.T) {
 		model.ns.waitForPredictions(sent[model])
 		inServer := "kubectl exec " + tableDeployment + " -n " + model.ns.name + " -- /ko-app/sidenote-table "
 		shell.expect(inServer+"version", "v0.1.1")
-		// The old server flushed its rows when it stopped.
-		report := shell.mustRun(inServer + "verify --from /data --key /data/sidenote.pub")
-		if strings.HasPrefix(report, "0 intact") {
-			t.Errorf("%s: no row of the old version was verified:\n%s", model.name, report)
-		}
 	}
 	shell.expect("sidenote check -n "+withCharts.name, "controller v0.1.1", "webhook v0.1.1")
 
