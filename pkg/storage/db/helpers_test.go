@@ -224,19 +224,6 @@ func flushedRows(t testing.TB, dir string) []*table.Exchange {
 	return slices.Concat(slices.Collect(maps.Values(readFiles(t, dir, block.DayPrefix)))...)
 }
 
-// currentRows is like flushedRows, without the inputs of interrupted merges.
-func currentRows(t testing.TB, dir string) []*table.Exchange {
-	t.Helper()
-	store := newFileStore(objstore.NewDirectory(dir, fsync.None{}), 0)
-	listed, err := store.list(t.Context(), allTimes)
-	check(t, err)
-	files := readFiles(t, dir, block.DayPrefix)
-	for _, f := range listed.superseded {
-		delete(files, f.object.Name)
-	}
-	return slices.Concat(slices.Collect(maps.Values(files))...)
-}
-
 // readTree returns the content of every file under a directory, by its relative path.
 func readTree(t testing.TB, dir string) map[string][]byte {
 	t.Helper()
