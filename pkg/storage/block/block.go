@@ -245,6 +245,6 @@ func (b *Block) withSource(ctx context.Context, read func(*source) error) error 
 	}
 	defer b.Release()
 	src := &source{ctx: ctx, block: b, pageMemory: membudget.NewScope(ctx)}
-	defer src.pageMemory.Release()
+	defer src.release()
 	return read(src)
 }

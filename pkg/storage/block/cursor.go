@@ -258,16 +258,22 @@ func (c *cursor) reservePage(offset int64) error {
 		smallChunkBytes = 1 << 20
 		// A page is decompressed and then decoded, while parquet-go still holds the page before it.
 		pageCopies = 3
+		// largePageBytes exceeds the pages of Sidenote's files. DuckDB ends a page once it has 100 MiB.
+		largePageBytes = 48 << 20
 	)
 
 	stored, raw := c.chunk.metadata.TotalCompressedSize, c.chunk.metadata.TotalUncompressedSize
-	if c.src.pageMemory != nil && raw > smallChunkBytes && offset != 0 && !c.chunk.hasDictionary() {
+	sizeMatters := raw > largePageBytes || c.src.pageMemory != nil && raw > smallChunkBytes
+	if sizeMatters && offset != 0 && !c.chunk.hasDictionary() {
 		var header format.PageHeader
 		reader := bufio.NewReader(io.NewSectionReader(c.src, offset, c.src.block.size-offset))
 		if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(reader)).Decode(&header); err != nil {
 			return err
 		}
 		stored, raw = int64(header.CompressedPageSize), int64(header.UncompressedPageSize)
+	}
+	if raw > largePageBytes {
+		return c.src.reserveLargePage(stored + pageCopies*raw)
 	}
 	return c.src.pageMemory.ReserveAtLeast(c.src.ctx, stored+pageCopies*raw)
 }

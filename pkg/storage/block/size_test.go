@@ -7,11 +7,14 @@ package block
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
@@ -83,4 +86,31 @@ func TestOversizedFilesAreUnreadable(t *testing.T) {
 			t.Errorf("%s: allocated %d MiB", test.name, allocated>>20)
 		}
 	}
+}
+
+func TestLargePagesAreReadOneAtATime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
+	// The writer ends a page only after a batch of rows, so these share one.
+	row := olderRow{Request: new(strings.Repeat("a", 1<<20))}
+	large, _ := openBytes(t, largeFile(t, slices.Repeat([]olderRow{row}, 50)...))
+	small, _ := openBytes(t, largeFile(t, row))
+	column := table.Columns[slices.IndexFunc(table.Columns, func(c *table.Column) bool { return c.Name == "request" })]
+	scan := func(ctx context.Context, b *Block, visit func()) error {
+		return b.Scan(ctx, column, table.Selection{0}, func(int, table.Value) { visit() })
+	}
+
+	check(t, scan(t.Context(), large, func() {
+		check(t, scan(t.Context(), small, func() {}))
+
+		// Only the deadline can end this scan, because the outer one has not finished.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := scan(ctx, large, func() { t.Error("two large pages were read at the same time") })
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want the scan to wait", err)
+		}
+	}))
+	check(t, scan(t.Context(), large, func() {}))
 }

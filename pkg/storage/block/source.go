@@ -32,6 +32,38 @@ type source struct {
 	readErr error
 	// pageMemory accounts for the pages that the call holds. It is nil outside a request.
 	pageMemory *membudget.Scope
+	// isLargeReader is true while the call has the element of largeReader.
+	isLargeReader bool
+}
+
+// largeReader has an element while a call reads large pages. Callers read several files at a time, and cannot plan for
+// such pages, because only the file tells their size.
+var largeReader = make(chan struct{}, 1)
+
+// reserveLargePage reserves memory, and then waits until no other call of the process reads large pages.
+func (s *source) reserveLargePage(bytes int64) error {
+	if s.isLargeReader {
+		// The calls that wait for this one hold memory, so this one must not wait for more.
+		return nil
+	}
+	if err := s.pageMemory.ReserveAtLeast(s.ctx, bytes); err != nil {
+		return err
+	}
+	select {
+	case largeReader <- struct{}{}:
+		s.isLargeReader = true
+		return nil
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	}
+}
+
+// release ends the call's reservations.
+func (s *source) release() {
+	s.pageMemory.Release()
+	if s.isLargeReader {
+		<-largeReader
+	}
 }
 
 // ReadAt implements [io.ReaderAt].
