@@ -210,7 +210,7 @@ func TestErasureLeavesNoBytes(t *testing.T) {
 		{
 			name:        "in another engine's orphan",
 			prepare:     func(w *warehouse) { w.putObject(w.riskKey("data/0.parquet"), string(blockContent(w.t, secret))) },
-			wantRemains: "/data/0.parquet may contain it: delete them",
+			wantRemains: "/data/0.parquet may contain it: once no other engine is writing",
 			remedy:      func(w *warehouse) { w.damage("/data/0.parquet", "") },
 		},
 	}

@@ -99,7 +99,8 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 		case !isLeftover(file.Name):
 		case uploaded.IsZero():
 			// Another engine may yet commit a file of its own, however old.
-			remainsErr = fmt.Errorf("orphan files such as %s may contain it: delete them, and erase again", location)
+			remainsErr = fmt.Errorf("orphan files such as %s may contain it: "+
+				"once no other engine is writing to the table, delete them, and erase again", location)
 		case b.now().Sub(uploaded) < cloudbucket.WriteTimeout:
 			remainsErr = fmt.Errorf("the write of %s is interrupted or ongoing: erase again in ten minutes", location)
 		default:
