@@ -54,7 +54,10 @@ func (o *object) decodeStrict(path string, value json.RawMessage, target any, pa
 	}
 	var errs []error
 	for _, unknown := range unknownFields {
-		child, _, _ := strings.Cut(unknown.(kjson.FieldError).FieldPath(), ".")
+		var child string
+		if fieldErr, hasPath := errors.AsType[kjson.FieldError](unknown); hasPath {
+			child, _, _ = strings.Cut(fieldErr.FieldPath(), ".")
+		}
 		if !slices.Contains(partialFields, child) {
 			errs = append(errs, o.fieldError(path, unknown))
 		}
