@@ -142,7 +142,7 @@ spec:
 			readyISVC(withModelV2, withPatch("metadata: {deletionTimestamp: 2026-01-01T00:00:00Z}")),
 		},
 	}, {
-		// This object and those of the next three rows have bypassed the webhook.
+		// The objects in this row and the next three rows have bypassed the webhook.
 		Name:    "invalid mode leaves the agents' settings unchanged",
 		Key:     key,
 		Objects: []runtime.Object{namespace, broker, readyPredictor, readyISVC(withLogger("mode: everything"))},

@@ -33,7 +33,7 @@ const (
 
 // scoreKeeper opens the scores of a table when there are any. Until then it has no files. It is safe for concurrent use.
 type scoreKeeper struct {
-	// options and acquireOwnership are those of the exchanges.
+	// options and acquireOwnership are shared with the table of exchanges.
 	options          *Options
 	acquireOwnership func(context.Context) error
 	files            *fileStore

@@ -27,7 +27,7 @@ import (
 // loggedPair is what a subscriber of KServe's logger has after it has joined two events on their ID.
 type loggedPair struct {
 	Request, Response string
-	// Attributes are those of the response that identify the model and the client.
+	// Attributes holds the attributes of the response that identify the model and the client.
 	Attributes map[string]string
 }
 
