@@ -6,6 +6,7 @@ defaultEnv:
 - GOFLAGS=-buildvcs=false
 defaultFlags:
 - -trimpath
+- -gcflags=all=-dwarf=false
 defaultLdflags:
 - -s
 - -w

@@ -1,8 +1,9 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Match ko's build flags, so that images and tests share one build cache.
-export GOFLAGS := -trimpath -buildvcs=false
+# Match ko's build flags, so that images and tests share one build cache. Only a debugger reads DWARF, and
+# writing it takes a tenth of the compiler's time.
+export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w
 export CGO_ENABLED := 0
 # Use the toolchain of go.mod even if the local Go configuration pins another.
 export GOTOOLCHAIN := auto
@@ -22,11 +23,11 @@ help:
 
 ##@ Getting started
 
-# GOGC=400 shortens the compilation, and -w, which omits the debug information, the link.
+# GOGC=400 shortens the compilation.
 .PHONY: quickstart
 quickstart: ## Send one prediction and print its events. Needs only Go.
 	@echo 'Building the sidenote CLI. The first build takes a minute or two.'
-	@GOGC=400 go build -ldflags=-w -o bin/sidenote ./cmd/sidenote
+	@GOGC=400 go build -o bin/sidenote ./cmd/sidenote
 	@bin/sidenote dev -f samples/quickstart --once
 	@echo
 	@echo 'Next, explore the web UI with a week of made-up traffic:'

@@ -8,7 +8,7 @@
 # Otherwise, on a host without Docker, they start the local cluster from hack/cluster.
 
 # The same settings as in the Makefile, for scripts that are run directly.
-export GOFLAGS='-trimpath -buildvcs=false' CGO_ENABLED=0 GOTOOLCHAIN=auto
+export GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w' CGO_ENABLED=0 GOTOOLCHAIN=auto
 
 log_step() {
   printf '\n\033[1m==> %s\033[0m\n' "$*"

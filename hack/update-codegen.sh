@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 readonly module="github.com/sidenote-dev/sidenote"
 readonly header="$PWD/hack/boilerplate/boilerplate.go.txt"
 readonly serving="${module}/pkg/apis/serving/v1beta1" bindings="${module}/pkg/apis/bindings/v1alpha1"
-export CGO_ENABLED=0 GOFLAGS="-trimpath -buildvcs=false" GOTOOLCHAIN=auto
+export CGO_ENABLED=0 GOFLAGS="-trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w" GOTOOLCHAIN=auto
 
 echo "Generating deepcopy functions"
 go tool deepcopy-gen --go-header-file "${header}" --output-file zz_generated.deepcopy.go \

@@ -75,7 +75,7 @@ var goBuilds = []goBuild{
 // goEnv returns the environment for every go and ko invocation. It matches the flags that ko
 // compiles with, so all builds share the build cache and each package is compiled once.
 func goEnv() []string {
-	return []string{"CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=-trimpath -buildvcs=false"}
+	return []string{"CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w"}
 }
 
 // run builds the binaries unless they exist and their inputs are unchanged.
