@@ -273,6 +273,26 @@ func TestErasureLeavesNoBytesOfScores(t *testing.T) {
 	}
 }
 
+func TestErasureLeavesUnrelatedHistoryAlone(t *testing.T) {
+	w := newWarehouse(t)
+	s := w.startServer(t.TempDir(), 1)
+	s.add("risk", "kept")
+	s.flush()
+	w.tag()
+	s.add("risk", "other")
+	s.add("fraud", secret)
+	s.flush()
+	snapshots := len(w.load(riskTable).Metadata().Snapshots())
+
+	s.erase(secret, 1, 0)
+	if keys := w.findSecret(); len(keys) > 0 {
+		t.Errorf("the secret remains in %q", keys)
+	}
+	if got := len(w.load(riskTable).Metadata().Snapshots()); got != snapshots {
+		t.Errorf("the other team's table has %d snapshots, want %d", got, snapshots)
+	}
+}
+
 func TestUploadThatIsCommittedMeanwhileDoesNotRemain(t *testing.T) {
 	w := newWarehouse(t)
 	bucket := w.newBucket()

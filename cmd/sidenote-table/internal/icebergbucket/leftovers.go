@@ -18,7 +18,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// FinishPurge implements objstore.Versioned. It leaves each table with its current snapshot and the files of that.
+// FinishPurge implements objstore.Versioned. It leaves a table with only its current snapshot if an older one may have
+// a match.
 func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
 	var errs []error
 	if fallback, isVersioned := b.fallback.(objstore.Versioned); isVersioned {
@@ -54,12 +55,8 @@ func (b *Bucket) finishTablePurge(ctx context.Context, tableName string, mayMatc
 	if err != nil {
 		return err
 	}
-	team, keptID, err := b.dropHistory(ctx, team, 0)
-	if err != nil {
+	if team, err = b.dropMatchingHistory(ctx, team, mayMatch); err != nil {
 		return err
-	}
-	if old := team.oldSnapshots(keptID); len(old) > 0 {
-		return fmt.Errorf("%d old snapshots may contain it: remove old tags and branches, and erase again", len(old))
 	}
 
 	prefixes, err := team.keyPrefixes()
@@ -74,7 +71,37 @@ func (b *Bucket) finishTablePurge(ctx context.Context, tableName string, mayMatc
 	return nil
 }
 
-// purgeLeftovers deletes Sidenote's data files below a prefix that the current snapshot lacks, and the noncurrent
+// dropMatchingHistory expires the old snapshots of a table, unless they add nothing to the current snapshot that may
+// match. A team's time travel and tags are then no concern of the erasure. It returns the new state of the table.
+func (b *Bucket) dropMatchingHistory(
+	ctx context.Context, team *teamTable, mayMatch func(name string) bool,
+) (*teamTable, error) {
+	var removed, revealing []string
+	team, err := b.tables.read(ctx, team, func(team *teamTable) (err error) {
+		if removed, err = team.removedFiles(ctx, team.oldSnapshots(team.snapshotID()), allDays); err != nil {
+			return err
+		}
+		revealing, err = team.findRevealing(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(revealing) == 0 && !slices.ContainsFunc(removed, mayMatch) {
+		return team, nil
+	}
+
+	team, keptID, err := b.dropHistory(ctx, team, 0)
+	if err != nil {
+		return nil, err
+	}
+	if old := team.oldSnapshots(keptID); len(old) > 0 {
+		return nil, fmt.Errorf("%d old snapshots may contain it: remove old tags and branches, and erase again", len(old))
+	}
+	return team, nil
+}
+
+// purgeLeftovers deletes Sidenote's data files below a prefix that no snapshot has, and the noncurrent
 // versions of all such files. The error names what remains.
 func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix string, mayMatch func(string) bool) error {
 	// Listing comes first, so that a file that is committed meanwhile does not look abandoned.
@@ -118,7 +145,7 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 	})
 }
 
-// neededKeys asks the catalog for a table, and returns the keys of the files that its current snapshot needs.
+// neededKeys asks the catalog for a table, and returns the keys of the files that its snapshots need.
 func (b *Bucket) neededKeys(ctx context.Context, tableName string) (map[string]bool, error) {
 	team, err := b.tables.load(ctx, tableName)
 	if err != nil {
@@ -127,7 +154,11 @@ func (b *Bucket) neededKeys(ctx context.Context, tableName string) (map[string]b
 	var locations []string
 	_, err = b.tables.read(ctx, team, func(team *teamTable) error {
 		locations = team.metadataFiles()
-		for _, m := range team.manifests {
+		manifests, err := team.readManifestLists(ctx, team.manifests, team.Metadata().Snapshots()...)
+		if err != nil {
+			return err
+		}
+		for _, m := range manifests {
 			content, err := team.readManifest(ctx, m)
 			if err != nil {
 				return err

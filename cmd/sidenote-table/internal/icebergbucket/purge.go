@@ -102,17 +102,28 @@ func (t *teamTable) oldSnapshots(keptID int64) []icebergtable.Snapshot {
 // checkOldSnapshots fails if one of [teamTable.oldSnapshots] has a data file of some days that the current one lacks.
 func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days dayRange) error {
 	old := t.oldSnapshots(keptID)
+	removed, err := t.removedFiles(ctx, old, days)
+	if err == nil && len(removed) > 0 {
+		return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it",
+			len(old), t.name)
+	}
+	return err
+}
+
+// removedFiles returns the names of the data files of some days that old snapshots have, and the current one lacks.
+func (t *teamTable) removedFiles(ctx context.Context, old []icebergtable.Snapshot, days dayRange) ([]string, error) {
 	manifests, err := t.readManifestLists(ctx, t.manifests, old...)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	var names []string
 	for _, m := range manifests {
 		if !m.days.overlaps(days) || t.hasManifest(m.FilePath()) {
 			continue
 		}
 		content, err := t.readManifest(ctx, m)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, file := range content.files {
 			if !file.days.overlaps(days) {
@@ -120,15 +131,14 @@ func (t *teamTable) checkOldSnapshots(ctx context.Context, keptID int64, days da
 			}
 			current, err := t.list(ctx, file.name)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			if len(current) == 0 || current[0].location != file.location {
-				return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it",
-					len(old), t.name)
+				names = append(names, file.name)
 			}
 		}
 	}
-	return nil
+	return names, nil
 }
 
 // purgeDataFiles deletes the data files of a name that no snapshot refers to, and their noncurrent versions.
