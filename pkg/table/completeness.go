@@ -31,6 +31,10 @@ const (
 	LimitCorrupt ProofLimit = "corrupt"
 	// LimitDamaged means that a query could not read a file of the day.
 	LimitDamaged ProofLimit = "damaged"
+	// LimitOtherServers means that another table server has not flushed its events of the period yet.
+	LimitOtherServers ProofLimit = "other_servers"
+	// LimitVolume is the limit of the days in [RemovedWithVolume].
+	LimitVolume ProofLimit = "volume"
 )
 
 // String describes the limit to a user.
@@ -48,6 +52,10 @@ func (l ProofLimit) String() string {
 		return "a row that was lost in storage may belong to this service"
 	case LimitDamaged:
 		return "a file of this day is unreadable, missing or altered"
+	case LimitOtherServers:
+		return "another table server has not flushed its events yet"
+	case LimitVolume:
+		return "a table server's volume was lost, replaced or restored"
 	default:
 		return "none"
 	}
@@ -87,8 +95,8 @@ type Completeness struct {
 
 // NeedsAttention reports whether anything is known to be wrong, or whether there are signs of an uncounted loss.
 func (c Completeness) NeedsAttention() bool {
-	hasUncountedLoss := slices.Contains([]ProofLimit{LimitSilent, LimitGap, LimitCorrupt, LimitDamaged}, c.Limit)
-	return len(c.Findings()) > 0 || hasUncountedLoss
+	signsOfLoss := []ProofLimit{LimitSilent, LimitGap, LimitCorrupt, LimitDamaged, LimitVolume}
+	return len(c.Findings()) > 0 || slices.Contains(signsOfLoss, c.Limit)
 }
 
 // String returns the verdict in words, with times in UTC. It says "complete" only for the period that is proven.
