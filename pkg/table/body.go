@@ -59,6 +59,26 @@ func (x *Exchange) SetResponseBody(data []byte) {
 	x.Response, x.ResponseBinary = splitBody(data, x.ResponseJSONBytes)
 }
 
+// WithExpiredBodies returns what remains of an exchange after the body retention: its short columns, by which reports
+// group and erasures filter. A body that was stored becomes an omitted one, so it has a reason and no size.
+func (x *Exchange) WithExpiredBodies() *Exchange {
+	kept := ShortColumns.Apply(x)
+	if len(x.RequestBody().Data) > 0 || x.Input != "" {
+		kept.RequestOmitted = OmittedExpired
+		kept.RequestBytes = nil
+	}
+	if len(x.ResponseBody().Data) > 0 || x.Output != "" {
+		kept.ResponseOmitted = OmittedExpired
+		kept.ResponseBytes = nil
+	}
+	return kept
+}
+
+// HasExpiredBody reports whether the body retention has removed a body of the exchange.
+func (x *Exchange) HasExpiredBody() bool {
+	return x.RequestOmitted == OmittedExpired || x.ResponseOmitted == OmittedExpired
+}
+
 // joinBody is the inverse of splitBody.
 func joinBody(contentType string, jsonBytes *int64, text string, binary []byte) payload.Body {
 	body := payload.Body{ContentType: contentType, Data: binary}

@@ -85,8 +85,8 @@ var (
 	ParentConversationIDColumn = MustColumn("parent_conversation_id")
 )
 
-// SearchedColumns are all string columns. Bodies come last: they have most of the bytes, and what a person would
-// search for is often in a shorter column too. The list must not be modified.
+// SearchedColumns are the string columns, except those that the table makes up. Bodies come last: they have most of the
+// bytes, and what a person would search for is often in a shorter column too. The list must not be modified.
 var SearchedColumns = func() []*Column {
 	var columns []*Column
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
@@ -94,7 +94,9 @@ var SearchedColumns = func() []*Column {
 			hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
 			// The table makes these up, so a word such as "ada" would occur in them by chance.
 			isGenerated := column == ConversationIDColumn || column == ParentConversationIDColumn
-			if hasStrings && !isGenerated && column.Class == class {
+			// A search for "expired" must not find, nor an erasure delete, every row whose bodies have expired.
+			isReason := column.Name == "request_omitted" || column.Name == "response_omitted"
+			if hasStrings && !isGenerated && !isReason && column.Class == class {
 				columns = append(columns, column)
 			}
 		}

@@ -61,6 +61,8 @@ const (
 	OmittedSize = "size"
 	// OmittedRedaction means that the event had a body, which could not be redacted.
 	OmittedRedaction = "redaction"
+	// OmittedExpired means that the row had a body until it was older than the body retention.
+	OmittedExpired = "expired"
 )
 
 // Appender stores events.

@@ -118,8 +118,8 @@ type Exchange struct {
 	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. NULL if the body was
 	// omitted, and without a request event.
 	RequestBytes *int64 `json:"request_bytes,omitempty" column:"35,scalar"`
-	// RequestOmitted is why the request body is not stored: size, memory, encoding, policy, incomplete or redaction.
-	// NULL if it was not omitted.
+	// RequestOmitted is why the request body is not stored: size, memory, encoding, policy, incomplete, redaction or
+	// expired. NULL if it was not omitted.
 	RequestOmitted string `json:"request_omitted,omitempty" column:"36,label"`
 	// RequestJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference Protocol
 	// request, from the header Inference-Header-Content-Length. NULL without that header.
@@ -136,8 +136,8 @@ type Exchange struct {
 	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. NULL if the body
 	// was omitted, and without a response event.
 	ResponseBytes *int64 `json:"response_bytes,omitempty" column:"41,scalar"`
-	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket) or
-	// redaction. NULL if it was not omitted.
+	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket),
+	// redaction or expired. NULL if it was not omitted.
 	ResponseOmitted string `json:"response_omitted,omitempty" column:"42,label"`
 	// ResponseJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference
 	// Protocol response, from the header Inference-Header-Content-Length. NULL without that header.

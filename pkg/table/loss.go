@@ -30,7 +30,7 @@ const (
 // if no body is omitted, if one is omitted on purpose, and for the handshake of an upgrade, which has none.
 func BodyLoss(omitted string) LossReason {
 	switch reason := LossReason(omitted); reason {
-	case "", "policy", OmittedRedaction, "upgrade":
+	case "", "policy", OmittedRedaction, OmittedExpired, "upgrade":
 		return ""
 	case LossSize, LossMemory, LossEncoding, LossIncomplete:
 		return reason

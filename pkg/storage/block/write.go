@@ -29,6 +29,30 @@ func Write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 	return write(ctx, output, set, rows, segmentList)
 }
 
+// WriteExpired writes all rows of a block as [Write] does, the given ones [table.Exchange.WithExpiredBodies].
+func WriteExpired(ctx context.Context, output io.Writer, original *Block, expired table.Selection) error {
+	set := expiredRows{RowSet: original, expired: expired}
+	return write(ctx, output, set, table.AllRows(set), original.segmentList())
+}
+
+// expiredRows changes only what Read returns, which is what a file is written from.
+type expiredRows struct {
+	table.RowSet
+	expired table.Selection
+}
+
+func (e expiredRows) Read(
+	ctx context.Context, rows table.Selection, projection table.Projection,
+) ([]*table.Exchange, error) {
+	exchanges, err := e.RowSet.Read(ctx, rows, projection)
+	for i, x := range exchanges {
+		if _, isExpired := slices.BinarySearch(e.expired, rows[i]); isExpired {
+			exchanges[i] = x.WithExpiredBodies()
+		}
+	}
+	return exchanges, err
+}
+
 func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection, segmentList string) error {
 	ordered, err := sortRows(ctx, set, rows)
 	if err != nil {
@@ -39,11 +63,18 @@ func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 	if segmentList != "" {
 		writer.SetProperty(segmentsProperty, segmentList)
 	}
+	var hasExpiredBody, hasStoredBody bool
 	err = table.ReadEach(ctx, set, ordered, membudget.ThrottleRow, func(_ int, x *table.Exchange) error {
+		hasExpiredBody = hasExpiredBody || x.HasExpiredBody()
+		hasStoredBody = hasStoredBody || len(x.RequestBody().Data) > 0 || len(x.ResponseBody().Data) > 0
 		return writer.appendSanitized(x)
 	})
 	if err != nil {
 		return err
+	}
+	if hasExpiredBody && !hasStoredBody {
+		// The index would be a large part of such a file. This also holds when an erasure or a merge writes it again.
+		writer.index = nil
 	}
 	return writer.Close()
 }

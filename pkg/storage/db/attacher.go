@@ -197,6 +197,9 @@ func (a *attacher) attachDue(ctx context.Context) error {
 	if isOver(a.compactedAt, time.Hour) || store.waiting.IsBloated() {
 		a.compactedAt = now
 		store.waiting.Expire(a.clock.current().earliest().Add(-a.scoreWaitTime()))
+		if days := a.options.BodyRetentionDays; days > 0 {
+			store.waiting.ExpireExplanations(a.clock.current().earliest().AddDate(0, 0, -days))
+		}
 		err = errors.Join(err, store.waiting.Compact())
 	}
 	return err

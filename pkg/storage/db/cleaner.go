@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -72,7 +73,8 @@ func (c *cleaner) ensureTrustedTime(ctx context.Context, now time.Time) error {
 
 // reportRetentionDelay sets the metric, and logs when a delay begins.
 func (c *cleaner) reportRetentionDelay(clock clockRecord) {
-	if c.options.RetentionDays == 0 {
+	shortestDays := cmp.Or(c.options.BodyRetentionDays, c.options.RetentionDays)
+	if shortestDays == 0 {
 		return
 	}
 	delay := max(clock.jump(), 0)
@@ -80,7 +82,7 @@ func (c *cleaner) reportRetentionDelay(clock clockRecord) {
 		c.options.Logger.Warn("retention is held back, because the clock has jumped ahead or the server was off: "+
 			"correct the clock if it is wrong, and otherwise wait, or delete the old days with sidenote erase --until",
 			zap.Time("clock", clock.Reading), zap.Time("trustedTime", clock.Trusted),
-			zap.String("retainedFrom", clock.safeDay().AddDate(0, 0, -c.options.RetentionDays).Format(time.DateOnly)),
+			zap.String("retainedFrom", clock.safeDay().AddDate(0, 0, -shortestDays).Format(time.DateOnly)),
 			zap.Stringer("resumesIn", clock.remainingDoubt().Round(time.Minute)))
 	}
 }

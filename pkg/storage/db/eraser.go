@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -56,6 +57,10 @@ type eraseTarget struct {
 	// matcher selects pending events and rules out files. selectRows picks the rows in the other files.
 	matcher    *rowfilter.Matcher
 	selectRows func(context.Context, table.RowSet, table.Selection) (table.Selection, error)
+	// directory, unless it is empty, has the only files to search.
+	directory string
+	// onlyBodies keeps the rows, and removes their bodies.
+	onlyBodies bool
 	// progress may be nil.
 	progress func(table.EraseProgress)
 }
@@ -87,6 +92,8 @@ type eraseJob struct {
 type removal struct {
 	file file
 	rows table.Selection
+	// onlyBodies keeps the rows, and removes their bodies.
+	onlyBodies bool
 }
 
 // finding is the result of the search of one file.
@@ -175,7 +182,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	for _, f := range files {
 		if opaqueBodies, isKnown := e.unmatched[f.object]; isKnown {
 			e.result.OpaqueBodies += opaqueBodies
-		} else if f.name.MayMatch(e.matcher) {
+		} else if f.name.MayMatch(e.matcher) && strings.HasPrefix(f.object.Name, e.directory) {
 			unknown = append(unknown, f)
 		}
 	}
@@ -191,7 +198,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 		case found.err != nil:
 			e.skipFile(found.err)
 		case len(found.rows) > 0:
-			removals = append(removals, removal{file: unknown[i], rows: found.rows})
+			removals = append(removals, removal{file: unknown[i], rows: found.rows, onlyBodies: e.onlyBodies})
 		default:
 			e.unmatched[unknown[i].object] = found.opaqueBodies
 		}
@@ -234,7 +241,7 @@ func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Wei
 	defer opened.Close()
 
 	bytes := int64(opened.NumRows()) * searchBytesPerRow
-	if e.matcher.Filter().HasWords() {
+	if e.matcher.Filter().HasWords() || e.onlyBodies {
 		bytes += textSearchBytes
 	}
 	bytes = min(bytes, maxSearchBytes)
@@ -331,7 +338,10 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 	}
 	defer opened.Close()
 
-	if kept := table.AllRows(opened).Without(r.rows); len(kept) > 0 {
+	if r.onlyBodies {
+		write := func(w io.Writer) error { return block.WriteExpired(ctx, w, opened, r.rows) }
+		err = files.replace(ctx, r.file, write)
+	} else if kept := table.AllRows(opened).Without(r.rows); len(kept) > 0 {
 		write := func(w io.Writer) error { return block.Write(ctx, w, opened, kept) }
 		err = files.replace(ctx, r.file, write)
 	} else {

@@ -48,6 +48,8 @@ type Options struct {
 	SegmentBytes int64
 	// RetentionDays is how many UTC days before the current one are retained. Zero retains everything.
 	RetentionDays int
+	// BodyRetentionDays is how many of those days keep their bodies, and the explanations of their scores. Zero means all.
+	BodyRetentionDays int
 	// Servers is the number of table servers that share the bucket through a catalog. Zero means one.
 	Servers int
 	// Shard is the index of this server among them, from 0.
@@ -87,6 +89,9 @@ func (o *Options) validate() error {
 	case o.RetentionDays < 0 || o.RetentionDays > maxRetentionDays:
 		return table.Invalidf("invalid retention of %d days: must be from 1 to %d, or 0 to retain everything",
 			o.RetentionDays, maxRetentionDays)
+	case o.BodyRetentionDays < 0 || o.BodyRetentionDays >= cmp.Or(o.RetentionDays, maxRetentionDays):
+		return table.Invalidf("invalid body retention of %d days: must be positive, and shorter than the retention",
+			o.BodyRetentionDays)
 	case o.Servers < 0:
 		return table.Invalidf("invalid number of table servers %d: must be positive", o.Servers)
 	case o.Shard < 0 || o.Shard >= max(o.Servers, 1):

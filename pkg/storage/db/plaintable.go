@@ -148,9 +148,9 @@ func (t *plainTable) run(ctx context.Context) {
 	loops.Wait()
 }
 
-// cleanUp applies retention, and retries the purges that have failed, as under Object Lock.
+// cleanUp applies both retentions, and retries the purges that have failed, as under Object Lock.
 func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
-	return t.lock.rewrite(ctx, func() error {
+	err := t.lock.rewrite(ctx, func() error {
 		var retentionErr error
 		if days := t.options.RetentionDays; days > 0 {
 			retentionErr = t.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
@@ -158,6 +158,11 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 		}
 		return errors.Join(retentionErr, t.purger.purgeAll(ctx))
 	})
+	if days := t.options.BodyRetentionDays; days > 0 {
+		err = errors.Join(err, t.retention.expireBodiesBefore(ctx, today.AddDate(0, 0, -days)))
+		t.engine.Purge()
+	}
+	return err
 }
 
 // drain is the last work before the head is closed. It leaves the files as other programs should find them.

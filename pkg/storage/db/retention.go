@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// retention deletes whole days.
+// retention deletes whole days, or their bodies.
 type retention struct {
 	tableParts
 	settler settler
@@ -35,16 +35,16 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 		return err
 	}
 	return errors.Join(
-		r.flushExpired(ctx, isExpired),
+		r.flushExpired(ctx, isExpired, isExpired),
 		r.deleteFiles(ctx, isExpired),
 		r.head.ExpireQuarantine(cutoff),
 		r.head.ExpireAgents(cutoff),
 	)
 }
 
-// flushExpired drops the expired pending events of the head, and turns its expired rows into blocks. It seldom has any,
-// and is then left alone: each retry would otherwise cut a small segment.
-func (r *retention) flushExpired(ctx context.Context, isExpired *rowfilter.Matcher) error {
+// flushExpired turns the expired rows of the head into blocks, and drops the pending events that isDropped matches. It
+// seldom has anything expired, and is then left alone: each retry would otherwise cut a small segment.
+func (r *retention) flushExpired(ctx context.Context, isExpired, isDropped *rowfilter.Matcher) error {
 	snapshot, err := r.head.Snapshot()
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *rowfilter.Match
 		return nil
 	}
 
-	_, err = r.settler.eraseFromHead(ctx, isExpired)
+	_, err = r.settler.eraseFromHead(ctx, isDropped)
 	return err
 }
 

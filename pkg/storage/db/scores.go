@@ -133,15 +133,16 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 // tableConfig leaves out the hooks, which are for exchanges.
 func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 	options := Options{
-		Dir:           k.dir(),
-		Bucket:        k.files.bucket,
-		Syncer:        k.options.Syncer,
-		TeamBy:        k.options.TeamBy,
-		FlushInterval: k.options.FlushInterval,
-		SegmentBytes:  k.options.SegmentBytes / scoreSegmentDivisor,
-		RetentionDays: k.options.RetentionDays,
-		Now:           k.options.Now,
-		Logger:        logger,
+		Dir:               k.dir(),
+		Bucket:            k.files.bucket,
+		Syncer:            k.options.Syncer,
+		TeamBy:            k.options.TeamBy,
+		FlushInterval:     k.options.FlushInterval,
+		SegmentBytes:      k.options.SegmentBytes / scoreSegmentDivisor,
+		RetentionDays:     k.options.RetentionDays,
+		BodyRetentionDays: k.options.BodyRetentionDays,
+		Now:               k.options.Now,
+		Logger:            logger,
 	}
 	options.applyDefaults()
 	acquireOwnership := func(ctx context.Context) error {

@@ -38,7 +38,7 @@ import (
 // as "ID: REQUEST / RESPONSE", and the IDs of segments as S1, S2 and so on. These commands control the table:
 //
 //	open [run] [team-by=team] [flush-interval=1h] [join-window=1h] [segment-bytes=2000] [retention-days=2] [servers=4]
-//	    Open the table. With run, start its background work.
+//	    Open the table. With run, start its background work. It also takes body-retention-days.
 //	close, crash
 //	    Shut down cleanly, or cut the power.
 //	append
@@ -253,6 +253,7 @@ func (s *script) open(t *testing.T, d *datadriven.TestData) error {
 	}
 	d.MaybeScanArgs(t, "segment-bytes", &options.SegmentBytes)
 	d.MaybeScanArgs(t, "retention-days", &options.RetentionDays)
+	d.MaybeScanArgs(t, "body-retention-days", &options.BodyRetentionDays)
 	d.MaybeScanArgs(t, "servers", &options.Servers)
 	if err := s.machine.start(options); err != nil || !d.HasArg("run") {
 		return err

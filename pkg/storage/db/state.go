@@ -41,6 +41,8 @@ type state struct {
 	Models            []table.Model `json:"models,omitempty"`
 	// UncompactedDays has the sorted directories, such as "day=2026-12-21/", in which files may have to be merged.
 	UncompactedDays []string `json:"uncompacted_days,omitempty"`
+	// DaysWithoutBodies has a digest of the files of each day in which the body retention has found nothing to remove.
+	DaysWithoutBodies []string `json:"days_without_bodies,omitempty"`
 	// ErasedAttributes has the sorted names of the metadata attributes by which exchanges were erased, and no values.
 	ErasedAttributes []string `json:"erased_attributes,omitempty"`
 }

@@ -8,6 +8,7 @@ package rowfilter_test
 import (
 	"errors"
 	"net/url"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,7 +105,7 @@ func TestTextIsFoundInEveryStringColumnThatIsNotGenerated(t *testing.T) {
 		t.Fatalf("got %d columns", len(rows))
 	}
 	for name, x := range rows {
-		isGenerated := name == "conversation_id" || name == "parent_conversation_id"
+		isGenerated := name == "conversation_id" || name == "parent_conversation_id" || strings.HasSuffix(name, "_omitted")
 		if matches(t, table.Filter{Text: "ZÜRICH"}, x) == isGenerated || matches(t, table.Filter{Text: "Bern"}, x) {
 			t.Errorf("wrong result for %s", name)
 		}

@@ -361,6 +361,20 @@ func (s *Set) Expire(before time.Time) {
 	s.stats.Expired += s.remove(func(e *entryState) bool { return e.ReceivedAt.Before(before) })
 }
 
+// ExpireExplanations removes the explanations of the entries that were received before a time. The file has them until
+// [Set.Compact].
+func (s *Set) ExpireExplanations(before time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for e := range s.entries {
+		if e.ReceivedAt.Before(before) && e.Score.Explanation != "" {
+			// A lookup may be reading the entry.
+			e.Entry = new(*e.Entry)
+			e.Score.Explanation = ""
+		}
+	}
+}
+
 // Erase removes and counts the matching entries. If the error is nil, the file has neither them nor any that were
 // removed before. isErased must not call the set.
 func (s *Set) Erase(isErased func(*Entry) bool) (int, error) {

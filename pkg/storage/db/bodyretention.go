@@ -1,0 +1,159 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+)
+
+// expireBodiesBefore removes the bodies of the rows from before a midnight, and purges their old copies. Every step runs
+// even if an earlier one fails. The first call can rewrite a year, so it takes the rewrite lock for one day at a time.
+func (r *retention) expireBodiesBefore(ctx context.Context, cutoff time.Time) error {
+	isExpired, err := rowfilter.Compile(table.Filter{Until: cutoff})
+	if err != nil {
+		return err
+	}
+	// A pending event keeps waiting. Without it, or as a row by itself, its exchange would not be counted once.
+	matchesNothing, err := rowfilter.Compile(table.Filter{Scope: &table.Scope{}})
+	if err != nil {
+		return err
+	}
+	err = errors.Join(
+		r.lock.rewrite(ctx, func() error { return r.flushExpired(ctx, isExpired, matchesNothing) }),
+		r.expireBodiesInFiles(ctx, isExpired),
+		r.lock.rewrite(ctx, func() error { return r.purgeBodies(ctx, isExpired) }),
+		r.head.ExpireQuarantine(cutoff),
+	)
+	if err != nil {
+		return fmt.Errorf("expire bodies: %w", err)
+	}
+	return nil
+}
+
+// expireBodiesInFiles opens no file of a day that is as it was when it had no bodies. Anyone can change an old day: a
+// late row, a merge, another server or engine, or a restore. So this compares listings, instead of keeping a date.
+func (r *retention) expireBodiesInFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
+	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())
+	if err != nil {
+		return err
+	}
+	directories := make(map[string][]objstore.Object)
+	for _, f := range files {
+		directories[f.name.Directory()] = append(directories[f.name.Directory()], f.object)
+	}
+
+	known := r.state.get().DaysWithoutBodies
+	var digests []string
+	var errs []error
+	for _, directory := range slices.Sorted(maps.Keys(directories)) {
+		if digest := digestObjects(directories[directory]); slices.Contains(known, digest) {
+			digests = append(digests, digest)
+			continue
+		}
+		unchanged, err := r.expireBodiesInDirectory(ctx, directory, isExpired)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("rewrite %s: %w", directory, err))
+		}
+		// Files without a day can have rows that expire later.
+		if block.DirectoryTimes(directory) != allTimes {
+			digests = append(digests, digestObjects(unchanged))
+		}
+	}
+	if slices.Equal(digests, known) {
+		return summarize(errs)
+	}
+	return errors.Join(summarize(errs), r.state.update(func(s *state) { s.DaysWithoutBodies = digests }))
+}
+
+// expireBodiesInDirectory returns the files in which it has found nothing to remove, also after an error.
+func (r *retention) expireBodiesInDirectory(
+	ctx context.Context, directory string, isExpired *rowfilter.Matcher,
+) (unchanged []objstore.Object, err error) {
+	period := isExpired
+	if day := block.DirectoryTimes(directory); day != allTimes {
+		period, err = rowfilter.Compile(table.Filter{Since: day.Min.Time(), Until: (day.Max + 1).Time()})
+		if err != nil {
+			return nil, err
+		}
+	}
+	job := r.newEraseJob(period)
+	job.directory = directory
+	job.onlyBodies = true
+	job.selectRows = func(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+		expired, err := isExpired.Select(ctx, set, rows)
+		if err != nil {
+			return nil, err
+		}
+		if hasBodies, err := hasLongValues(ctx, set, expired); !hasBodies {
+			return nil, err
+		}
+		return expired, nil
+	}
+
+	err = r.lock.rewrite(ctx, func() error { return job.eraseFiles(ctx) })
+	for _, unreadable := range job.result.Unreadable {
+		r.options.Logger.Warn("cannot expire the bodies in a file; restore or delete it", zap.Error(unreadable))
+	}
+	return slices.Collect(maps.Keys(job.unmatched)), err
+}
+
+// purgeBodies needs the rewrite lock. It only logs what remains, as under Object Lock, and the next day tries again.
+func (r *retention) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) (err error) {
+	job := r.newEraseJob(isExpired)
+	if job.result.Remains, err = r.purger.purge(ctx, isExpired); err != nil {
+		return err
+	}
+	err = job.finishPurge(ctx)
+	if remains := job.result.Remains; len(remains) > 0 {
+		r.options.Logger.Warn("expired bodies may remain in old versions of files",
+			zap.Int("places", len(remains)), zap.String("first", remains[0]))
+	}
+	return err
+}
+
+func (r *retention) newEraseJob(matcher *rowfilter.Matcher) *eraseJob {
+	return &eraseJob{
+		eraser:      &eraser{tableParts: r.tableParts, settler: r.settler},
+		eraseTarget: eraseTarget{matcher: matcher, progress: func(table.EraseProgress) {}},
+	}
+}
+
+// hasLongValues reports whether one of the rows has a text or a body. If a block has none, its footer tells.
+func hasLongValues(ctx context.Context, set table.RowSet, rows table.Selection) (bool, error) {
+	for _, column := range table.Columns {
+		if column.IsShort() {
+			continue
+		}
+		matched, err := set.Match(ctx, column, rows, func(value table.Value) bool { return value.Text != "" })
+		if err != nil || len(matched) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// digestObjects identifies a set of versions of files.
+func digestObjects(objects []objstore.Object) string {
+	var versions []string
+	for _, object := range objects {
+		versions = append(versions, object.Name+" "+object.Version)
+	}
+	slices.Sort(versions)
+	digest := table.NewDigest(versions...)
+	return fmt.Sprintf("%x", digest[:])
+}

@@ -1,0 +1,51 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package traffic
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+type memoryFile struct {
+	*bytes.Reader
+}
+
+func (memoryFile) Close() error {
+	return nil
+}
+
+// The reference says what the body retention leaves of a file with these chats.
+func TestExpiredChatsTakeAFifth(t *testing.T) {
+	corpus, err := ReadCorpus(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := time.Date(2026, time.November, 1, 0, 0, 0, 0, time.UTC)
+	chats := Chats{Count: 1000, Start: start, Interval: time.Minute, Teams: 1}
+	rows := table.Rows(slices.Collect(chats.Exchanges(corpus)))
+
+	var whole, expired bytes.Buffer
+	if err := block.Write(t.Context(), &whole, rows, table.AllRows(rows)); err != nil {
+		t.Fatal(err)
+	}
+	opened, err := block.OpenReader(t.Context(), "chats.parquet", memoryFile{bytes.NewReader(whole.Bytes())})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer opened.Close()
+	if err := block.WriteExpired(t.Context(), &expired, opened, table.AllRows(opened)); err != nil {
+		t.Fatal(err)
+	}
+	if 5*expired.Len() > whole.Len() {
+		t.Errorf("got %d of %d bytes, want at most a fifth", expired.Len(), whole.Len())
+	}
+}
