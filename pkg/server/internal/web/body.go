@@ -217,3 +217,11 @@ func detectImageType(data []byte) string {
 		return ""
 	}
 }
+
+// describeOmission returns the sentence that stands in for a body. noun is body, request or response.
+func describeOmission(noun, reason string) string {
+	if reason == table.OmittedExpired {
+		return "The " + noun + " has expired."
+	}
+	return "The " + noun + " was omitted. Reason: " + reason + "."
+}

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -111,6 +112,17 @@ func TestRunNamesAWarmUp(t *testing.T) {
 	p := newClient(t, newStore(inSession("c", "", warmUp, first)...)).get("/conversation/c")
 
 	p.assertContains("A warm-up, which asks for no answer.", ">System prompt<", ">1 available tool<")
+}
+
+func TestPagesSayThatBodiesHaveExpired(t *testing.T) {
+	rows := newRun("One")
+	for i, x := range rows {
+		rows[i] = x.WithExpiredBodies()
+	}
+	c := newClient(t, newStore(rows...))
+
+	c.get("/conversation/c").assertContains("The request has expired.", "The response has expired.")
+	c.get("/exchange/" + url.PathEscape(rows[0].Key().String())).assertContains("The body has expired.")
 }
 
 func TestRunSaysWhatIsMissing(t *testing.T) {

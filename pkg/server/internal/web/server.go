@@ -225,6 +225,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"count":       strutil.Count[int],
 		"status":      newStatusBadge,
 		"unsplit":     table.ExplainUnsplit,
+		"omission":    describeOmission,
 		"bodyLoss":    table.BodyLoss,
 
 		"isDownload":  func() bool { return false },

@@ -399,7 +399,7 @@ func describeRequest(turn *transcript.Turn) []string {
 	case relation == transcript.Resumes:
 		addNote("Continues a history that the server has stored, and that is not shown here.")
 	case relation == transcript.Unknown && turn.Exchange.RequestOmitted != "":
-		addNote("The request was omitted. Reason: %s.", turn.Exchange.RequestOmitted)
+		addNote("%s", describeOmission("request", turn.Exchange.RequestOmitted))
 	case relation == transcript.Unknown:
 		addNote("No request event has arrived.")
 	}
@@ -418,7 +418,7 @@ func describeMissingOutput(turn *transcript.Turn) string {
 	case turn.Relation == transcript.Standalone && hasResult:
 		return ""
 	case x.ResponseOmitted != "":
-		return "The response was omitted. Reason: " + x.ResponseOmitted + "."
+		return describeOmission("response", x.ResponseOmitted)
 	case x.Failed == nil || x.HasFailed():
 		return newStatusBadge(x).Title + "."
 	case turn.IsWarmUp:
