@@ -21,8 +21,10 @@ import (
 	"github.com/apache/iceberg-go/puffin"
 	icebergtable "github.com/apache/iceberg-go/table"
 	"github.com/twmb/avro/ocf"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -340,4 +342,34 @@ func TestColumnCannotOptIntoBounds(t *testing.T) {
 	if keys := w.findSecret(); len(keys) != 1 || path.Ext(keys[0]) != ".parquet" {
 		t.Errorf("got the secret in %q, want it only in the data file", keys)
 	}
+}
+
+func TestServersExpireTheBodiesThatAnotherEngineCompacted(t *testing.T) {
+	w := newWarehouse(t)
+	writer := w.startServer(t.TempDir(), 1)
+	row := table.Exchange{
+		Time: table.NewTimestamp(rowTime.AddDate(0, 0, -3)), CorrelationID: "old", Namespace: "default", Request: secret,
+		Metadata: map[string]string{"team": "risk"},
+	}
+	event := table.Event{Kind: table.KindResponse, ID: table.NewDigest("old"), IsUnpaired: true, Exchange: row}
+	must(t, writer.Append(t.Context(), &event))
+	writer.flush()
+	w.compact()
+	writer.add("risk", "recent")
+	writer.flush()
+	if len(w.findSecret()) == 0 {
+		t.Fatal("the test cannot find the body")
+	}
+
+	var cleanUps errgroup.Group
+	for shard := range 2 {
+		cleanUps.Go(w.openServer(w, db.Options{Dir: t.TempDir(), Servers: 2, Shard: shard, BodyRetentionDays: 2}).cleanUp)
+	}
+	must(t, cleanUps.Wait())
+
+	if keys := w.findSecret(); len(keys) > 0 {
+		t.Errorf("the body remains in %q", keys)
+	}
+	w.wantRequests("risk", " recent")
+	w.wantDataFiles("risk", 2)
 }
