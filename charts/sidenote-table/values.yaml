@@ -27,6 +27,10 @@ tables: 1
 # forever.
 retention: ""
 
+# The period after which exchanges lose their bodies, such as 30d. Usage reports stay the same. It
+# must be shorter than retention. By default, bodies are kept as long as their exchanges.
+bodyRetention: ""
+
 # The namespaces whose events are stored, such as [team-a, team-b]. Defaults to the release
 # namespace.
 namespaces: []

@@ -28,7 +28,7 @@ and renders one copy per table server.
 {{- $hexDigits := splitList "" "0123456789abcdef" }}
 {{- $args := .Values.args }}
 {{- $drift := .Values.drift | default dict }}
-{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "trino" .Values.trino "team-by" .Values.teamBy "retention" .Values.retention "sink" .Values.sink "drift-interval" $drift.interval }}
+{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "trino" .Values.trino "team-by" .Values.teamBy "retention" .Values.retention "body-retention" .Values.bodyRetention "sink" .Values.sink "drift-interval" $drift.interval }}
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
 {{- if .Values.exchangeEvents }}{{ $args = append $args "--exchange-events" }}{{ end }}

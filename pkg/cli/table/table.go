@@ -55,11 +55,12 @@ const (
 type tableOptions struct {
 	server embedded.Options
 
-	bucketURL  string
-	catalogURL string
-	trinoURL   string
-	retention  string
-	sinkURL    string
+	bucketURL     string
+	catalogURL    string
+	trinoURL      string
+	retention     string
+	bodyRetention string
+	sinkURL       string
 
 	eventAddress string
 	routesPath   string
@@ -143,6 +144,9 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 			"The web UI shows exchanges immediately")
 	flags.StringVar(&o.retention, "retention", "",
 		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
+	flags.StringVar(&o.bodyRetention, "body-retention", "",
+		"number of `days` after which exchanges lose their bodies, and scores their explanations, such as 30d. "+
+			"Usage reports stay the same. It must be shorter than --retention")
 }
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {
@@ -202,8 +206,8 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	if err := o.validate(); err != nil {
 		return err
 	}
-	var err error
-	if o.server.DB.RetentionDays, err = parseRetention(o.retention); err != nil {
+	err := o.setRetentions()
+	if err != nil {
 		return err
 	}
 	if o.sinkURL != "" {
@@ -318,15 +322,30 @@ func readRoutes(path string) (*ingest.Routes, error) {
 	return routes, nil
 }
 
+func (o *tableOptions) setRetentions() (err error) {
+	options := &o.server.DB
+	if options.RetentionDays, err = parseRetention("--retention", o.retention); err != nil {
+		return err
+	}
+	if options.BodyRetentionDays, err = parseRetention("--body-retention", o.bodyRetention); err != nil {
+		return err
+	}
+	if options.RetentionDays > 0 && options.BodyRetentionDays >= options.RetentionDays {
+		return fmt.Errorf("invalid --body-retention %q: must be shorter than --retention, which deletes whole rows after %s",
+			o.bodyRetention, o.retention)
+	}
+	return nil
+}
+
 // parseRetention returns 0 for an empty value, which retains everything.
-func parseRetention(value string) (days int, err error) {
+func parseRetention(flag, value string) (days int, err error) {
 	if value == "" {
 		return 0, nil
 	}
 	number, hasUnit := strings.CutSuffix(value, "d")
 	days, err = strconv.Atoi(number)
 	if err != nil || !hasUnit || days < 1 || days > maxRetentionDays {
-		return 0, fmt.Errorf("invalid --retention %q: must be from 1d to %dd, such as 30d", value, maxRetentionDays)
+		return 0, fmt.Errorf("invalid %s %q: must be from 1d to %dd, such as 30d", flag, value, maxRetentionDays)
 	}
 	return days, nil
 }

@@ -25,6 +25,8 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		"--flush-interval=-1h":                 "invalid --flush-interval",
 		"--flush-interval=1ms":                 "invalid --flush-interval",
 		"--retention=30":                       "invalid --retention",
+		"--body-retention=30":                  "invalid --body-retention",
+		"--body-retention=9d --retention=9d":   "must be shorter than --retention",
 		"--retention=0d":                       "invalid --retention",
 		"--retention=9999999999d":              "invalid --retention",
 		"--tables=0":                           "invalid --tables",

@@ -1,0 +1,88 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cli_test
+
+import (
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+)
+
+func TestCommandsAfterTheBodyRetention(t *testing.T) {
+	var days atomic.Int64
+	tt := clitest.NewTableWith(t, func(options *db.Options) {
+		options.BodyRetentionDays = 1
+		options.Now = func() time.Time { return time.Now().AddDate(0, 0, int(days.Load())) }
+	})
+	const chat = `{"model":"llama","user":"%s","messages":[{"role":"user","content":"secret"}]} ` +
+		`{"choices":[{"message":{"content":"secret"}}]} statuscode=200 genairesponsemodel=llama genaifinishreasons=stop `
+	tt.AddPredictions(fmt.Sprintf(chat+"genaiinputtokens=101 genaicachedtokens=60 genaioutputtokens=7\n", "u1") +
+		fmt.Sprintf(chat+"team=risk sampledrate=3\n", "u2") +
+		`{"instances":[[1]]} {"predictions":[0]} team=risk statuscode=200 durationms=40`)
+	tt.AddRequest("image", "image/png", "\x89PNG\r\n\x1a\n\xff\x00")
+	score := table.Score{Exchange: "c1", Name: "helpful", ID: "1", Value: new(0.5), Label: "fair"}
+	score.Explanation = "secret"
+	if _, err := tt.AddScores(t.Context(), table.ScoreRequest{Scores: []table.Score{score}, Await: true}); err != nil {
+		t.Fatal(err)
+	}
+	if err := tt.ExpirePending(); err != nil {
+		t.Fatal(err)
+	}
+
+	execute := func(args string) string {
+		var output agenttest.SyncBuffer
+		err := runCLI(t.Context(), &output, &output, strings.Fields(args+" --from "+tt.URL)...)
+		return fmt.Sprint(output.String(), "error: ", err)
+	}
+	report := func() string {
+		period := " --since " + time.Now().AddDate(0, 0, -2).Format(time.DateOnly)
+		return execute("usage -o csv --by team,user_id,score.helpful"+period) +
+			execute("usage -o csv --by model --where finish_reason=stop"+period)
+	}
+	before := report()
+	if !strings.Contains(before, ",101,") {
+		t.Fatalf("the report lacks the tokens: %s", before)
+	}
+	for day := range 4 {
+		days.Store(int64(day))
+		if err := tt.Tick(t.Context(), time.Duration(day)*24*time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if after := report(); after != before {
+		t.Errorf("got the report\n%s\nwant\n%s", after, before)
+	}
+
+	model := clitest.ServeHTTP(t, func(http.ResponseWriter, *http.Request) { t.Error("an empty request was replayed") })
+	output := filepath.Join(t.TempDir(), "export")
+	for _, step := range []struct{ args, want string }{
+		{"show c1", "expired"},
+		{"show c1 -o json", `"fair"`},
+		{"find secret", "No exchange matches"},
+		{"find --where request_omitted=expired", "4 of 4 exchanges"},
+		{"replay --to " + model, "request body not stored"},
+		{"export --format chats --output " + output + ".jsonl", "not stored"},
+		{"export --format rows --output " + output + ".parquet", "4 exchanges: no body stored"},
+		{"drift --where service=my-model --since 24h", "no request to a predictive model"},
+		// The image is no longer an opaque body, which would make this fail.
+		{"erase --yes secret", "error: <nil>"},
+		{"erase --yes --where user_id=u1", "Erased 1 exchange"},
+	} {
+		got := execute(step.args)
+		if !strings.Contains(got, step.want) || strings.Contains(got, "secret") {
+			t.Errorf("%s: got %s, want %q and no text", step.args, got, step.want)
+		}
+	}
+}
