@@ -205,3 +205,22 @@ func TestIndexReportsAnUnavailableBucket(t *testing.T) {
 		t.Errorf("got %v, want the bucket's error", err)
 	}
 }
+
+// An erasure and a merge write such rows again.
+func TestFileOfExpiredRowsHasNoIndex(t *testing.T) {
+	stored := &table.Exchange{Time: noon, CorrelationID: "a", Request: "question"}
+	for _, test := range []struct {
+		name      string
+		rows      table.Rows
+		wantIndex bool
+	}{
+		{"expired", table.Rows{stored.WithExpiredBodies()}, false},
+		{"expired beside stored", table.Rows{stored.WithExpiredBodies(), stored}, true},
+		{"never stored", table.Rows{table.ShortColumns.Apply(stored)}, true},
+	} {
+		written, _ := openBytes(t, writeRows(t, test.rows))
+		if _, hasIndex := written.file.Lookup(indexProperty); hasIndex != test.wantIndex {
+			t.Errorf("%s: got an index: %t, want %t", test.name, hasIndex, test.wantIndex)
+		}
+	}
+}

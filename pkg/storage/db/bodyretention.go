@@ -21,8 +21,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// expireBodiesBefore removes the bodies of the rows from before a midnight, and purges their old copies. Every step runs
-// even if an earlier one fails. The first call can rewrite a year, so it takes the rewrite lock for one day at a time.
+// expireBodiesBefore removes the bodies of the rows from before a midnight, and purges their old copies. Every step
+// runs even if an earlier one fails. The first call can rewrite a year, so it takes the rewrite lock for one day at a
+// time.
 func (r *retention) expireBodiesBefore(ctx context.Context, cutoff time.Time) error {
 	isExpired, err := rowfilter.Compile(table.Filter{Until: cutoff})
 	if err != nil {
