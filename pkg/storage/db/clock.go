@@ -37,6 +37,22 @@ type clockRecord struct {
 	Trusted time.Time `json:"trusted,omitzero"`
 	// Doubt is how long the table has run with a clock that is in doubt.
 	Doubt time.Duration `json:"doubt_nanoseconds,omitempty"`
+	// Wait is kept by clockGuard.observe.
+	Wait waitRecord `json:"wait,omitzero"`
+}
+
+// waitRecord adds up running time across restarts. Each event that arrived before Since has waited at least for Elapsed.
+type waitRecord struct {
+	Since   time.Time     `json:"since"`
+	Elapsed time.Duration `json:"nanoseconds"`
+}
+
+// advance returns the record after a reading. It begins a new wait once the previous one has lasted for the window.
+func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRecord {
+	if r.Since.IsZero() || r.Elapsed >= window {
+		return waitRecord{Since: now.Round(0).UTC()}
+	}
+	return waitRecord{Since: r.Since, Elapsed: r.Elapsed + elapsed}
 }
 
 // advance returns the record after a reading, and the running time since the one before. A clock that is more than
@@ -120,11 +136,13 @@ func (g *clockGuard) begin(trusted time.Time) {
 }
 
 // observe records a reading of the wall clock, and of a monotonic clock. It returns the record from before.
-func (g *clockGuard) observe(now time.Time, uptime time.Duration) (previous clockRecord) {
+func (g *clockGuard) observe(now time.Time, uptime, joinWindow time.Duration) (previous clockRecord) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	previous = g.record
-	g.record = previous.advance(now, max(uptime-g.uptime, 0))
+	elapsed := max(uptime-g.uptime, 0)
+	g.record = previous.advance(now, elapsed)
+	g.record.Wait = previous.Wait.advance(now, elapsed, joinWindow)
 	g.uptime = uptime
 	return previous
 }

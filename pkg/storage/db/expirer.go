@@ -47,7 +47,7 @@ func (e *expirer) expireDue(uptime time.Duration) error {
 	if err := checkPlausible(now); err != nil {
 		return err
 	}
-	previous := e.clock.observe(now, uptime)
+	previous := e.clock.observe(now, uptime, e.options.JoinWindow)
 
 	var errs []error
 	// The clock can be read many times a second. A saved reading that is a little old does no harm.
@@ -60,9 +60,24 @@ func (e *expirer) expireDue(uptime time.Duration) error {
 	if !previous.Reading.IsZero() {
 		// One reading alone ends no wait.
 		confirmed := slices.MinFunc([]time.Time{previous.Reading, now}, time.Time.Compare)
-		before := confirmed.Add(-e.options.JoinWindow)
+		before := overdueBefore(confirmed, uptime, e.options.JoinWindow, e.clock.current().Wait)
 		after := e.clock.current().latest().Add(table.MaxClockSkew)
 		errs = append(errs, e.head.ExpirePending(before, after), e.head.ExpireDuplicates(confirmed))
 	}
 	return errors.Join(errs...)
+}
+
+// overdueBefore returns a time such that all events which arrived before it have waited for the window while the table
+// was running. No response can arrive during a downtime. However often the table restarts, an event is overdue after
+// two windows of running time.
+func overdueBefore(now time.Time, uptime, window time.Duration, wait waitRecord) time.Time {
+	windowStart := now.Add(-window)
+	switch {
+	case uptime >= window:
+		return windowStart
+	case wait.Elapsed >= window:
+		return slices.MinFunc([]time.Time{wait.Since, windowStart}, time.Time.Compare)
+	default:
+		return time.Time{}
+	}
 }
