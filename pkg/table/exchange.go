@@ -200,6 +200,9 @@ type Exchange struct {
 	// IsPending is true if a storage engine has read an event that still waits for the other event of its exchange. It is
 	// neither stored nor sent.
 	IsPending bool `json:"-" column:"-"`
+	// MergedConversationID is set on a new row whose later turns have overtaken it, and have got this ID instead of its
+	// ConversationID. It is neither stored nor sent.
+	MergedConversationID string `json:"-" column:"-"`
 }
 
 // Key returns the position of the exchange in the order of query results.

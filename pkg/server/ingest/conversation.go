@@ -40,6 +40,9 @@ const maxCachedBodies = 20_000
 //  2. a recent first turn whose question its request begins with, and whose answer it quotes;
 //  3. a later turn that has overtaken it, and refers to an ID in its response.
 //
+// In the order 1, 3, 2, the third turn has an ID of its own by the time that the second links it to the first. That ID
+// is then merged: see [table.Exchange.MergedConversationID].
+//
 // An event gets its ID on arrival if it suffices for one. The rest is left to assign, which runs under the head's lock
 // and so should not decode bodies. It finds what it needs of them in two caches, and decodes only after a miss, or to
 // look for a quote.
@@ -107,7 +110,8 @@ func (c *conversations) assign(x *table.Exchange) {
 	decoder := x.Decoder()
 	t := chatTurn{Exchange: x, scope: c.scope(x)}
 	// The IDs of other APIs cannot be continued, and would only displace those that can.
-	if x.ResponseID != "" && decoder.Protocol().StoresResponses() {
+	canBeContinued := x.ResponseID != "" && decoder.Protocol().StoresResponses()
+	if canBeContinued {
 		t.offers = append(t.offers, responseDigest(x.ResponseID))
 	}
 
@@ -118,10 +122,18 @@ func (c *conversations) assign(x *table.Exchange) {
 	case decoder.Operation() == payload.OperationChat:
 		link := c.decodeLink(x)
 		t.complete(link, c.decodeAnswer(x, link))
-		id = c.identify(&t)
+		id = c.index.resolve(c.identify(&t))
 		x.ConversationID = formatID(id)
 	default:
 		return
+	}
+
+	if canBeContinued {
+		later := c.index.get(combine(t.scope, responseDigest(x.ResponseID)))
+		if later.state == evidenceAwaited && later.conversation != id && later.isRecent(x.Time) {
+			c.index.merge(later.conversation, id)
+			x.MergedConversationID = formatID(later.conversation)
+		}
 	}
 
 	for _, reference := range t.references {

@@ -62,7 +62,31 @@ func (e evidence) isRecent(now table.Timestamp) bool {
 
 func (i evidenceIndex) get(key table.Digest) evidence {
 	entry, _ := i.entries.Get(key)
+	if entry.hasConversation() {
+		entry.conversation = i.resolve(entry.conversation)
+	}
 	return entry
+}
+
+// merge makes one conversation a part of another. Both IDs must be resolved and differ, so that there is no cycle.
+func (i evidenceIndex) merge(from, into table.Digest) {
+	i.entries.Add(mergeKey(from), evidence{conversation: into})
+}
+
+// resolve returns the conversation into which one was merged, or else that one.
+func (i evidenceIndex) resolve(conversation table.Digest) table.Digest {
+	for {
+		merged, isMerged := i.entries.Get(mergeKey(conversation))
+		if !isMerged {
+			return conversation
+		}
+		conversation = merged.conversation
+	}
+}
+
+// mergeKey differs from the ID, which can be the key of evidence.
+func mergeKey(conversation table.Digest) table.Digest {
+	return table.NewDigest("merged", string(conversation[:]))
 }
 
 // refer records that a conversation has referred to evidence, unless the evidence is known.

@@ -105,8 +105,13 @@ func (db *DB) assemble() error {
 	return db.scores.resume()
 }
 
-// onCommit wakes the scores that wait for a new exchange.
+// onCommit wakes the scores that wait for a new exchange, and joins it with the turns that have overtaken it.
 func (db *DB) onCommit(x *table.Exchange) {
+	if x.MergedConversationID != "" {
+		if err := db.exchanges.head.MergeConversation(x.MergedConversationID, x.ConversationID); err != nil {
+			db.options.Logger.Warn("a conversation stays split", zap.Error(err))
+		}
+	}
 	if store := db.scores.current(); store != nil {
 		store.waiting.Notify(x.ScorableIDs(), db.options.Now())
 	}
