@@ -16,6 +16,9 @@ type Event struct {
 	Kind EventKind
 	// ID is the same for all deliveries of one event.
 	ID Digest
+	// HasScopedID is true if ID already differs between senders with different rights. Any other ID counts only within
+	// the tenant of Exchange.
+	HasScopedID bool
 	// Sequence is the sequence number that Exchange.Agent gave the event, starting at 1. It is 0 if the event has none,
 	// and then Exchange.Agent is empty.
 	Sequence uint64

@@ -141,6 +141,8 @@ type ScoreRequest struct {
 	Where map[string]string `json:"where,omitempty"`
 	// Namespaces are the only ones whose exchanges the sender may score. Nil means all.
 	Namespaces []string `json:"-"`
+	// EventID is the same for all deliveries of the event that has brought the only score. It is zero without an event.
+	EventID Digest `json:"-"`
 	// Await looks for the exchanges before it returns. Otherwise all scores are reported as waiting.
 	Await bool `json:"-"`
 }

@@ -37,6 +37,7 @@ func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudeven
 	}
 
 	request.Scores = []table.Score{score}
+	request.EventID = table.NewDigest(event.Source(), event.ID(), event.Time().UTC().String(), string(event.Data()))
 	_, err = h.options.Scorer.AddScores(ctx, request)
 	if errors.Is(err, table.ErrInvalid) {
 		return err

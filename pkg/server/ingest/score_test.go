@@ -93,7 +93,8 @@ func TestScoreEvents(t *testing.T) {
 				t.Fatalf("got %d: %s", response.Code, response.Body)
 			}
 			want := []table.ScoreRequest{{Scores: []table.Score{test.score}, Where: test.where, Namespaces: test.namespaces}}
-			if diff := cmp.Diff(want, scorer.requests, cmpopts.EquateEmpty()); diff != "" {
+			ignoreID := cmpopts.IgnoreFields(table.ScoreRequest{}, "EventID")
+			if diff := cmp.Diff(want, scorer.requests, cmpopts.EquateEmpty(), ignoreID); diff != "" {
 				t.Errorf("requests (-want +got):\n%s", diff)
 			}
 			f.requireCounts(map[string]int{"accepted": 1})

@@ -76,6 +76,16 @@ func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table
 	if err != nil {
 		return nil, err
 	}
+	// The exchange of a redelivered score may be erased, and the score would then wait for it with its explanation.
+	if isEvent := request.EventID != (table.Digest{}); isEvent {
+		isDuplicate, err := store.table.head.HasReceived(a.newReceiptEvent(entries[0]))
+		if err != nil {
+			return nil, fmt.Errorf("look for an earlier delivery of a score: %w", err)
+		}
+		if isDuplicate {
+			return []table.ScoreState{table.ScoreWaiting}, nil
+		}
+	}
 	if err := store.waiting.Add(entries); err != nil {
 		return nil, err
 	}
@@ -116,9 +126,22 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 			score.Time = now
 		}
 		entry := &waiting.Entry{Score: score, Where: request.Where, Namespaces: request.Namespaces, ReceivedAt: now}
+		entry.ID = scoreID(request, score)
 		entries = append(entries, entry)
 	}
 	return entries, nil
+}
+
+// scoreID identifies a score by its event, because one without a time gets another with each delivery. Any other score
+// is identified by its content. Neither depends on the exchange, which may be unknown or erased.
+func scoreID(request table.ScoreRequest, score table.Score) table.Digest {
+	if isEvent := request.EventID != (table.Digest{}); isEvent {
+		score = table.Score{}
+	}
+	score.Time = score.Time.UTC()
+	// A valid score has a finite value, and a time that came from JSON or from the clock.
+	content, _ := json.Marshal([]any{request.EventID, score, request.Where, request.Namespaces})
+	return table.NewDigest(string(content))
 }
 
 // exclude waits for the running lookups, and lets no other begin until release is called. Any number of callers
@@ -234,7 +257,7 @@ func (a *attacher) attach(
 		switch {
 		case l.isExact || isOnlyMatch:
 			states[l.entry] = table.ScoreAttached
-			appends.Go(func() error { return store.table.head.Append(ctx, a.newScoreEvent(l.exchange, l.entry.Score)) })
+			appends.Go(func() error { return store.table.head.Append(ctx, a.newScoreEvent(l.exchange, l.entry)) })
 		case l.matches > 1:
 			states[l.entry] = table.ScoreAmbiguous
 		case since.IsZero():
@@ -255,15 +278,19 @@ func (a *attacher) isSettled(x *table.Exchange) bool {
 	return !x.IsPending && (a.options.Servers == 1 || flushedBy.Before(a.options.Now()))
 }
 
-// newScoreEvent gives equal scores the same ID, so that the head drops those that are attached twice.
-func (a *attacher) newScoreEvent(x *table.Exchange, score table.Score) *table.Event {
-	row := scoring.Row(x, score, a.options.TeamBy)
-	content, _ := json.Marshal(row) // It has only strings and a plausible time.
+// newReceiptEvent returns an event that makes no row. Once the head has it, the head drops the score as a duplicate.
+func (a *attacher) newReceiptEvent(entry *waiting.Entry) *table.Event {
 	now := a.options.Now()
-	return &table.Event{
-		Kind: table.KindResponse, ID: table.NewDigest(string(content)), Time: now, ReceivedAt: now, IsUnpaired: true,
-		Exchange: *row,
-	}
+	return &table.Event{Kind: table.KindReport, ID: entry.ID, HasScopedID: true, Time: now, ReceivedAt: now}
+}
+
+// newScoreEvent returns the event that makes a score a row.
+func (a *attacher) newScoreEvent(x *table.Exchange, entry *waiting.Entry) *table.Event {
+	event := a.newReceiptEvent(entry)
+	event.Kind = table.KindResponse
+	event.IsUnpaired = true
+	event.Exchange = *scoring.Row(x, entry.Score, a.options.TeamBy)
+	return event
 }
 
 // lookup is the search for the exchange of one score.

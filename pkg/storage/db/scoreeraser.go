@@ -11,6 +11,8 @@ import (
 	"iter"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -82,9 +84,7 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 	if err != nil || store == nil {
 		return table.Erasure{}, err
 	}
-	waited, err := store.waiting.Erase(func(entry *waiting.Entry) bool {
-		return matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
-	})
+	waited, err := db.eraseWaiting(ctx, store, matcher)
 	if err != nil {
 		return table.Erasure{}, err
 	}
@@ -105,6 +105,24 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 		result.AddUnreadable(withScoresPrefix(file))
 	}
 	return result, err
+}
+
+// eraseWaiting first tells the head of the scores, so that they stay erased if they are delivered again.
+func (db *DB) eraseWaiting(ctx context.Context, store *scoreStore, matcher *scoring.Matcher) (erased int, err error) {
+	matches := func(entry *waiting.Entry) bool {
+		return matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)
+	}
+	var appends errgroup.Group
+	appends.SetLimit(maxParallelAppends)
+	for _, entry := range store.waiting.All() {
+		if matches(entry) {
+			appends.Go(func() error { return store.table.head.Append(ctx, db.attacher.newReceiptEvent(entry)) })
+		}
+	}
+	if err := appends.Wait(); err != nil {
+		return 0, fmt.Errorf("record the erasure of waiting scores: %w", err)
+	}
+	return store.waiting.Erase(matches)
 }
 
 // withScoresPrefix names a file of scores as its user finds it. Otherwise it would look like a file of exchanges.

@@ -51,8 +51,12 @@ func (m *Matcher) Files() *rowfilter.Matcher {
 
 // HasText reports whether the filter has a text that occurs in the explanation, the label or the ID of a score.
 func (m *Matcher) HasText(score table.Score) bool {
-	texts := &table.Exchange{Output: score.Explanation, Input: score.Label, Reasoning: score.ID}
-	return m.text.Filter().HasWords() && m.text.Matches(texts)
+	if !m.text.Filter().HasWords() {
+		return false
+	}
+	return m.text.Matches(&table.Exchange{
+		Output: score.Explanation, Input: score.Label, Reasoning: score.ID, SearchText: searchText(score),
+	})
 }
 
 // Select narrows a selection of score rows to those that match.

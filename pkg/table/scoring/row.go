@@ -9,10 +9,13 @@ package scoring
 
 import (
 	"maps"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // The metadata attributes of a [Row]. The first three are from OpenTelemetry's gen_ai.evaluation.result.
@@ -54,8 +57,15 @@ func Row(x *table.Exchange, score table.Score, teamBy string) *table.Exchange {
 		Service:       x.Service,
 		Source:        x.Source,
 		Output:        score.Explanation,
+		SearchText:    searchText(score),
 		Metadata:      metadata,
 	}
+}
+
+// searchText returns the decoded form of the escapes and the base64 in a score, as an exchange has it for its bodies.
+func searchText(score table.Score) string {
+	lines := slices.Concat(search.Reveal(score.Explanation), search.Reveal(score.Label), search.Reveal(score.ID))
+	return strings.ToValidUTF8(strings.Join(lines, "\n"), "")
 }
 
 // ParseRow is the inverse of [Row], with the correlation ID as Score.Exchange. It returns false for a row that

@@ -89,3 +89,16 @@ func (l *ledger) expireOrphans(before table.Timestamp) error {
 	})
 	return l.deleteBefore(orphansBucket, before)
 }
+
+// HasReceived reports whether Append would take an event for a duplicate.
+func (h *Head) HasReceived(event *table.Event) (bool, error) {
+	arrival := newReceipt(event.Exchange.Tenant(h.options.TeamBy), event)
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.isClosed {
+		return false, ErrClosed
+	}
+	status, err := h.ledger.classify(arrival)
+	return status == statusDuplicate, err
+}

@@ -99,6 +99,9 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		bodyLoss:   table.BodyLoss(cmp.Or(x.RequestOmitted, x.ResponseOmitted)),
 		shedEvents: event.ShedEvents,
 	}
+	if event.HasScopedID {
+		r.eventID = event.ID
+	}
 	if event.Sequence == 0 {
 		r.sender = table.NewDigest("service", x.Namespace, x.Service)
 	} else {

@@ -39,6 +39,8 @@ const (
 
 // Entry is a score, with the exchanges that its sender may mean: see [table.ScoreRequest]. It must not be modified.
 type Entry struct {
+	// ID is the same for all deliveries of the score.
+	ID         table.Digest      `json:"id"`
 	Score      table.Score       `json:"score"`
 	Where      map[string]string `json:"where,omitempty"`
 	Namespaces []string          `json:"namespaces,omitzero"`
