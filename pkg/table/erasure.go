@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"unicode"
@@ -101,8 +102,18 @@ type Erasure struct {
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
 
-// AddScores adds the result of an erasure of scores. It names each place and file once.
-func (e *Erasure) AddScores(part Erasure) {
+// HalfEraser is the part that one server has in split.Erase.
+type HalfEraser interface {
+	// EraseOtherHalves takes the short columns of requests without a response, and of responses without a request. It
+	// permanently deletes the other half of each with its scores, or drops that event when it arrives.
+	// [MaxScoreTargetBytes] bounds the halves.
+	EraseOtherHalves(ctx context.Context, halves []*Exchange) (Erasure, error)
+}
+
+// Add adds the result of a step that precedes the erasure by the filter. It names each place and file once.
+func (e *Erasure) Add(part Erasure) {
+	e.Exchanges += part.Exchanges
+	e.Files += part.Files
 	e.Scores += part.Scores
 	for _, place := range part.Remains {
 		if !slices.Contains(e.Remains, place) {

@@ -170,13 +170,13 @@ func TestEraseAttachesNoScoreInBetween(t *testing.T) {
 	}
 }
 
-func TestEraseWithoutScoresReadsNoExchangeTwice(t *testing.T) {
+func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
 	a, b, dirs := newServers(t)
 	a.AddExchange(1, "/chat", "A parcel.")
-	var selects atomic.Int64 // The preview needs one.
+	var selects atomic.Int64 // The preview needs one, and the search for halves two.
 	from := intercept(t, a, func(r *http.Request) error {
 		isSelect := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/exchanges")
-		if isSelect && selects.Add(1) > 1 || strings.HasSuffix(r.URL.Path, "/scores/erase") {
+		if isSelect && selects.Add(1) > 3 || strings.HasSuffix(r.URL.Path, "/scores/erase") {
 			return errors.New("needless work")
 		}
 		return nil
@@ -220,4 +220,18 @@ func TestEraseNamesAnUnreadableFileOfScores(t *testing.T) {
 	for range 2 {
 		clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+source.URL), 1, "\n  scores/day=")
 	}
+}
+
+func TestEraseReachesHalvesOnOtherServers(t *testing.T) {
+	const chat = "/v1/chat/completions"
+	a, b, dirs := newServers(t)
+	a.AddEvent(1, "request", chat, `{"user":"erika","messages":[]}`)
+	b.AddEvent(1, "response", chat, "Aardvark")
+	b.AddEvent(2, "request", chat, `{"user":"erika","messages":[]}`)
+	b.AddEvent(3, "response", chat, "Chipmunk")
+
+	result := cli.Run(t, "erase --yes --where user_id=erika --from "+a.URL+" --from "+b.URL)
+	clitest.CheckResult(t, result, 0, "Erased 3 exchanges")
+	a.AddEvent(2, "response", chat, "Bluebird")
+	checkBytes(t, dirs, "erika Aardvark Bluebird Chipmunk", "Chipmunk")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
+	"github.com/sidenote-dev/sidenote/pkg/table/split"
 )
 
 // eraseTarget is one table of an erasure.
@@ -71,6 +72,14 @@ func (t *eraseTarget) scoreErasers() []table.ScoreEraser {
 	return erasers
 }
 
+func (t *eraseTarget) halfErasers() []table.HalfEraser {
+	var erasers []table.HalfEraser
+	for _, server := range t.servers {
+		erasers = append(erasers, server)
+	}
+	return erasers
+}
+
 // erase takes one server at a time, so that they do not rewrite the same files. Once the scores are gone, a server that
 // fails stops no other.
 func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, report *erasureReport) error {
@@ -90,6 +99,13 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 		stopProgress()
 		if err != nil {
 			return fmt.Errorf("no exchange was erased: %w", err)
+		}
+		report.add("the table", erasure)
+
+		// The same goes for the halves of an exchange.
+		erasure, err = split.Erase(ctx, split.Find(ctx, tableclient.Merge(t.servers), t.filter), t.halfErasers()...)
+		if err != nil {
+			return fmt.Errorf("no matching exchange was erased: %w", err)
 		}
 		report.add("the table", erasure)
 	}

@@ -87,6 +87,10 @@ func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, x []*tab
 	return table.Erasure{Scores: 3}, f.record(filter, x)
 }
 
+func (f *fakeStore) EraseOtherHalves(_ context.Context, halves []*table.Exchange) (table.Erasure, error) {
+	return table.Erasure{Exchanges: 1}, f.record(halves)
+}
+
 func (f *fakeStore) HoldScores(context.Context) (func(), error) {
 	return func() {}, f.err
 }
@@ -243,6 +247,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"FindScores": func(ctx context.Context, s fullStore) (any, error) { return collect(s.FindScores(ctx, sampleFilter)) },
 	"EraseScores": func(ctx context.Context, s fullStore) (any, error) {
 		return s.EraseScores(ctx, sampleFilter, []*table.Exchange{sampleExchange})
+	},
+	"EraseOtherHalves": func(ctx context.Context, s fullStore) (any, error) {
+		return s.EraseOtherHalves(ctx, []*table.Exchange{sampleExchange})
 	},
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {

@@ -47,26 +47,45 @@ func (s *Server) findScores(w http.ResponseWriter, r *http.Request, params param
 }
 
 func (s *Server) eraseScores(w http.ResponseWriter, r *http.Request, params parameters) error {
+	targets, err := readTargets(w, r)
+	if err != nil {
+		return err
+	}
+	return s.streamErasure(w, r, func(ctx context.Context, _ func(table.EraseProgress)) (table.Erasure, error) {
+		return s.store.EraseScores(ctx, params.filter, targets)
+	})
+}
+
+func (s *Server) eraseOtherHalves(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	targets, err := readTargets(w, r)
+	if err != nil {
+		return err
+	}
+	return s.streamErasure(w, r, func(ctx context.Context, _ func(table.EraseProgress)) (table.Erasure, error) {
+		return s.store.EraseOtherHalves(ctx, targets)
+	})
+}
+
+// readTargets reads a bounded stream of exchanges from the body.
+func readTargets(w http.ResponseWriter, r *http.Request) ([]*table.Exchange, error) {
 	if r.Header.Get("Content-Type") != cborMediaType {
-		return table.Invalidf("the Content-Type must be %s", cborMediaType)
+		return nil, table.Invalidf("the Content-Type must be %s", cborMediaType)
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
 	var targets []*table.Exchange
 	var size int64
 	for x, err := range newStreamReader(http.MaxBytesReader(w, r.Body, maxTargetsBodyBytes)).exchanges() {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if size >= table.MaxScoreTargetBytes {
-			return table.Invalidf("too many exchanges: send at most %d bytes at a time", table.MaxScoreTargetBytes)
+			return nil, table.Invalidf("too many exchanges: send at most %d bytes at a time", table.MaxScoreTargetBytes)
 		}
 		size += x.SizeBytes()
 		targets = append(targets, x)
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-	return s.streamErasure(w, r, func(ctx context.Context, _ func(table.EraseProgress)) (table.Erasure, error) {
-		return s.store.EraseScores(ctx, params.filter, targets)
-	})
+	return targets, nil
 }
 
 // holdScores sends heartbeats from when the scores are held until the client leaves.
@@ -158,13 +177,24 @@ func (c *Client) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[
 func (c *Client) EraseScores(
 	ctx context.Context, filter table.Filter, targets []*table.Exchange,
 ) (table.Erasure, error) {
+	return c.postTargets(ctx, "/scores/erase", filter, targets)
+}
+
+// EraseOtherHalves implements [table.HalfEraser].
+func (c *Client) EraseOtherHalves(ctx context.Context, halves []*table.Exchange) (table.Erasure, error) {
+	return c.postTargets(ctx, "/halves/erase", table.Filter{}, halves)
+}
+
+func (c *Client) postTargets(
+	ctx context.Context, path string, filter table.Filter, targets []*table.Exchange,
+) (table.Erasure, error) {
 	var body bytes.Buffer
 	encoder := newRecordEncoder(&body, cborMediaType)
 	for _, x := range targets {
 		_ = encoder.Encode(record{Exchange: x}) // A record always encodes.
 	}
 	_ = encoder.Encode(record{End: true})
-	req := request{method: http.MethodPost, path: "/scores/erase", filter: filter, body: &body, bodyType: cborMediaType}
+	req := request{method: http.MethodPost, path: path, filter: filter, body: &body, bodyType: cborMediaType}
 	return c.awaitErasure(ctx, req, nil)
 }
 

@@ -70,6 +70,22 @@ paths:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
 
+  /halves/erase:
+    post:
+      operationId: eraseOtherHalves
+      summary: Permanently delete the other half of exchanges whose request and response were not joined.
+      description: >-
+        The body is a stream of up to 16 MiB of such halves, which may be from another server. An other half that has
+        not arrived yet is dropped when it does. It responds like an erasure.
+      requestBody:
+        required: true
+        content:
+          application/cbor-seq:
+            schema: {$ref: '#/components/schemas/Record'}
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
   /scores/erase:
     post:
       operationId: eraseScores

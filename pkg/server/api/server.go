@@ -120,6 +120,7 @@ func (s *Server) routes() []route {
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
 		// An erasure is background work, which is never refused memory.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
+		{http.MethodPost, "/halves/erase", nil, s.eraseOtherHalves},
 		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
 		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
 		{http.MethodPost, "/scores/hold", nil, s.holdScores},

@@ -192,7 +192,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 	}
 
 	result, err := db.eraseExchanges(ctx, matcher, request.Progress)
-	result.AddScores(scores)
+	result.Add(scores)
 	if result.Exchanges > 0 {
 		db.attributes.remember(matcher.Filter())
 	}
@@ -220,8 +220,7 @@ func (db *DB) eraseExchanges(
 		if err != nil {
 			return err
 		}
-		target := eraseTarget{matcher: matcher, selectRows: matcher.Select, progress: progress}
-		result, err = db.exchanges.eraser.erase(ctx, target)
+		result, err = halfEraser{db: db}.eraseWhole(ctx, matcher, progress)
 		result.CoversLateEvents = isCovered
 		result.Remains = append(result.Remains, remains...)
 		return err

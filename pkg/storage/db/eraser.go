@@ -61,8 +61,9 @@ type eraseTarget struct {
 	directory string
 	// onlyBodies keeps the rows, and removes their bodies.
 	onlyBodies bool
-	// progress may be nil.
-	progress func(table.EraseProgress)
+	// beforeRemovals and progress may be nil. beforeRemovals may change the files.
+	beforeRemovals func(context.Context, []removal) error
+	progress       func(table.EraseProgress)
 }
 
 // erase needs the rewrite lock. It removes all that was acknowledged before it began. Rows that arrive meanwhile stay,
@@ -157,6 +158,9 @@ func (e *eraseJob) eraseFiles(ctx context.Context) error {
 	for range maxEraseAttempts {
 		e.isStale = false
 		removals, err := e.findRemovals(ctx)
+		if err == nil && e.beforeRemovals != nil {
+			err = e.beforeRemovals(ctx, removals)
+		}
 		if err == nil {
 			err = e.applyRemovals(ctx, removals)
 		}

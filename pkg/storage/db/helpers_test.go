@@ -138,6 +138,7 @@ func (s exchangeSpec) event(kind table.EventKind, receivedAt time.Time) *table.E
 	}
 	if kind == table.KindRequest {
 		event.Sequence = uint64(2*s.number - 1)
+		event.Exchange.RequestSequence = int64(event.Sequence)
 		event.Exchange.Request = s.request
 	} else {
 		event.Sequence = uint64(2 * s.number)

@@ -112,6 +112,18 @@ func (m model) erase(isErased func(modelExchange) bool) model {
 	return m
 }
 
+// eraseWhole also takes the other halves of the erased rows, whether they have arrived or not.
+func (m model) eraseWhole(isErased func(modelExchange) bool) model {
+	var ids []string
+	for _, x := range m.exchanges {
+		if isErased(x) {
+			ids = append(ids, x.CorrelationID)
+		}
+	}
+	m.orphaned = slices.Concat(m.orphaned, ids)
+	return m.erase(func(x modelExchange) bool { return slices.Contains(ids, x.CorrelationID) })
+}
+
 // duration returns -1 for NULL.
 func (x modelExchange) duration() int64 {
 	if x.DurationMS == nil {
@@ -327,7 +339,9 @@ func (s *simulation) eraseOperation() operation {
 	name, filter := "erase "+user, table.Filter{Where: map[string]string{"user_id": user}}
 	// An erasure with a comparison has no tombstone, so late events are stored.
 	isPartial := s.random.IntN(3) == 0
-	want := s.model.erase(func(x modelExchange) bool { return x.UserID == user && (!isPartial || x.duration() > 1000) })
+	want := s.model.eraseWhole(func(x modelExchange) bool {
+		return x.UserID == user && (!isPartial || x.duration() > 1000)
+	})
 	if isPartial {
 		name += " if slow"
 		filter.Comparisons = []table.Comparison{{Field: "duration_ms", Operator: table.Greater, Value: "1000"}}

@@ -294,9 +294,7 @@ func (s *script) append(t *testing.T, d *datadriven.TestData) error {
 		for _, kind := range kinds {
 			event := spec.event(kind, s.now())
 			event.IsUnpaired = slices.Contains(fields[2:], "unpaired=true")
-			if event.Kind == table.KindRequest {
-				event.Exchange.RequestSequence = int64(event.Sequence)
-			} else {
+			if event.Kind != table.KindRequest {
 				event.Exchange.ResponseSequence = int64(event.Sequence)
 			}
 			if err := s.db.Append(t.Context(), event); err != nil {

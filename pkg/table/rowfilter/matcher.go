@@ -23,6 +23,8 @@ type Matcher struct {
 	conditions []condition
 	// search is nil for a filter without words. Its terms are the last conditions.
 	search *Search
+	// accepts is nil unless the matcher is from Narrow.
+	accepts func(*table.Exchange) bool
 }
 
 // condition holds for a row if any of its columns has a value that satisfies the predicate.
@@ -65,6 +67,13 @@ func Compile(filter table.Filter) (*Matcher, error) {
 	return m, nil
 }
 
+// Narrow returns a matcher whose Select and Matches also ask a predicate, which gets the short columns of a row.
+func (m *Matcher) Narrow(accepts func(*table.Exchange) bool) *Matcher {
+	narrowed := *m
+	narrowed.accepts = accepts
+	return &narrowed
+}
+
 // Filter returns the filter that m was compiled from.
 func (m *Matcher) Filter() table.Filter {
 	return m.filter
@@ -99,7 +108,28 @@ func (m *Matcher) Select(ctx context.Context, set table.RowSet, rows table.Selec
 			return nil, err
 		}
 	}
-	return rows, nil
+	if m.accepts == nil {
+		return rows, nil
+	}
+	return m.selectAccepted(ctx, set, rows)
+}
+
+func (m *Matcher) selectAccepted(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+	const batchRows = 1024
+
+	var accepted table.Selection
+	for batch := range slices.Chunk(rows, batchRows) {
+		read, err := set.Read(ctx, batch, table.ShortColumns)
+		if err != nil {
+			return nil, err
+		}
+		for i, x := range read {
+			if m.accepts(x) {
+				accepted = append(accepted, batch[i])
+			}
+		}
+	}
+	return accepted, nil
 }
 
 // Matches reports whether one exchange matches.

@@ -28,7 +28,7 @@ func Erase(
 	eraseBatch := func() error {
 		for _, server := range servers {
 			erasure, err := server.EraseScores(ctx, request.Filter, batch)
-			result.AddScores(erasure)
+			result.Add(erasure)
 			if err != nil {
 				return fmt.Errorf("erase scores: %w", err)
 			}

@@ -6,14 +6,18 @@ SPDX-License-Identifier: Apache-2.0
 package head
 
 import (
+	"fmt"
 	"maps"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/split"
 )
 
 // An orphan is an event that has not arrived yet, and whose other event was erased. It may have nothing that the
 // erasure could match: a response does not name the user that the request's body does. So the ledger expects it, and it
-// is dropped when it arrives. The ledger expects it only once, because a client of KServe's logger can reuse an ID.
+// is dropped when it arrives. The ledger expects it only once, and at a time that fits, because a client of KServe's
+// logger can reuse an ID.
 
 func orphanKey(joinKey table.Digest, isRequest bool) table.Digest {
 	if isRequest {
@@ -28,22 +32,46 @@ func isRequestOnly(x *table.Exchange) bool {
 }
 
 // orphanEntry makes the ledger expect the other event of one that is erased.
-func orphanEntry(joinKey table.Digest, erased *table.Exchange, receivedAt table.Timestamp) entry {
+func orphanEntry(joinKey table.Digest, erased *table.Exchange) entry {
 	key := orphanKey(joinKey, !isRequestOnly(erased))
-	return entry{record: record{kind: recordOrphan, key: key, storedAt: max(receivedAt, 0)}}
+	return entry{record: record{kind: recordOrphan, key: key, storedAt: max(erased.Time, 0)}}
+}
+
+// ExpectOrphans durably makes the ledger expect the other event of each half of an exchange.
+func (h *Head) ExpectOrphans(halves []*table.Exchange) error {
+	oldest := table.NewTimestamp(h.options.Now().Add(-rowfilter.TombstoneLifetime))
+	var orphans []entry
+	for _, half := range halves {
+		if half.Time >= oldest {
+			orphans = append(orphans, orphanEntry(joinKey(half.Tenant(h.options.TeamBy), half), half))
+		}
+	}
+	err := h.update(func() error {
+		if err := h.write(orphans...); err != nil {
+			return err
+		}
+		if err := h.commitWrites(); err != nil {
+			return err
+		}
+		return h.cutIfFull()
+	})
+	if err != nil {
+		return fmt.Errorf("expect the other events of erased ones: %w", err)
+	}
+	return nil
 }
 
 // dropIfErased drops a new event that cannot be joined, if it is an orphan or matches an earlier erasure.
 func (h *Head) dropIfErased(x *table.Exchange, joinKey table.Digest, arrival *receipt) (isDropped bool, err error) {
 	key := orphanKey(joinKey, isRequestOnly(x))
-	isOrphan, err := h.ledger.expectsOrphan(key)
+	erasedTime, isExpected, err := h.ledger.expectsOrphan(key)
 	switch {
 	case err != nil:
 		return false, err
-	case isOrphan:
+	case isExpected && split.MayComplete(x, erasedTime):
 		return true, h.drop(arrival, entry{record: record{kind: recordOrphan, key: key, storedAt: hasArrived}})
 	case h.options.IsErased(x):
-		return true, h.drop(arrival, orphanEntry(joinKey, x, arrival.receivedAt))
+		return true, h.drop(arrival, orphanEntry(joinKey, x))
 	default:
 		return false, nil
 	}
@@ -67,15 +95,16 @@ func (h *Head) dropBackfill(update entry, arrival *receipt) error {
 	if update.kind == recordBackfill {
 		return h.drop(arrival, erasure)
 	}
-	return h.drop(arrival, orphanEntry(update.key, update.exchange, arrival.receivedAt), erasure)
+	return h.drop(arrival, orphanEntry(update.key, update.exchange), erasure)
 }
 
-func (l *ledger) expectsOrphan(key table.Digest) (bool, error) {
+// expectsOrphan also returns the time of the erased event.
+func (l *ledger) expectsOrphan(key table.Digest) (erasedTime table.Timestamp, isExpected bool, err error) {
 	if since, exists := l.orphans[key]; exists {
-		return since != hasArrived, nil
+		return since, since != hasArrived, nil
 	}
 	value, err := l.get(orphansBucket, key[:])
-	return value != nil, err
+	return table.Timestamp(decodeUint(value)), value != nil, err
 }
 
 func (l *ledger) setOrphan(key table.Digest, since table.Timestamp) {

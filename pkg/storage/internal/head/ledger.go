@@ -47,7 +47,7 @@ var (
 	pagesBucket   = []byte("pages")   // sender, sequence number / pageLength -> page
 	recentBucket  = []byte("recent")  // hour of arrival, event ID -> nothing
 	omittedBucket = []byte("omitted") // omittedKey -> time of the event
-	orphansBucket = []byte("orphans") // orphanKey -> arrival of the erased event
+	orphansBucket = []byte("orphans") // orphanKey -> time of the erased event
 	lostBucket    = []byte("lost")    // joinKey, or the digest of a position in the log -> lostRow as JSON
 
 	versionKey     = []byte("version")

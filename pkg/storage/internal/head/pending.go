@@ -165,7 +165,7 @@ func (h *Head) erasePending(matches func(*table.Exchange) bool, dropsOrphans boo
 			}
 			erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}})
 			if dropsOrphans {
-				orphans = append(orphans, orphanEntry(event.key, x, event.receivedAt))
+				orphans = append(orphans, orphanEntry(event.key, x))
 			}
 		}
 		if err := h.write(append(orphans, erasures...)...); err != nil {
