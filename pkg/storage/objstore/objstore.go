@@ -9,6 +9,7 @@ package objstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -59,7 +60,7 @@ type Bucket interface {
 	// the object has another version.
 	Delete(ctx context.Context, object Object) error
 	// PurgeVersions deletes all data of a name except its current version, such as noncurrent versions, old snapshots and
-	// interrupted writes. The error says what remains and why. It matches errors.ErrUnsupported if that cannot be known.
+	// interrupted writes. The error says what remains and why. It is an [UnsupportedPurgeError] if no retry can help.
 	PurgeVersions(ctx context.Context, name string) error
 	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
@@ -67,6 +68,14 @@ type Bucket interface {
 	// bucket has no scores of its own, and belongs to the owner of this one.
 	Scores() Bucket
 }
+
+// UnsupportedPurgeError is a lasting reason why [Bucket.PurgeVersions] fails, with the remedy. It names no file, so that
+// an erasure reports it only once. It matches errors.ErrUnsupported.
+type UnsupportedPurgeError string
+
+func (e UnsupportedPurgeError) Error() string { return string(e) }
+
+func (UnsupportedPurgeError) Unwrap() error { return errors.ErrUnsupported }
 
 // Committer is a [Bucket] that changes several objects in one step, as a catalog does for each of its tables.
 type Committer interface {

@@ -44,7 +44,6 @@ type Bucket struct {
 	name   string
 	prefix string
 	cache  *Cache
-	now    func() time.Time
 	scores *Bucket
 
 	// changeMu makes checking a version and replacing or deleting it one step.
@@ -56,28 +55,37 @@ var (
 	_ objstore.Versioned = (*Bucket)(nil)
 )
 
-// Open opens the bucket at a URL of gocloud.dev/blob, such as s3://my-bucket?region=eu-central-1&prefix=sidenote/. The
-// program must import the driver for the URL's scheme.
+// Open opens the bucket at a URL of gocloud.dev/blob, such as s3://my-bucket/sidenote?region=eu-central-1. It touches
+// no key outside the [objstore.KeyPrefix]. The program must import the driver for the URL's scheme.
 func Open(ctx context.Context, address string) (objstore.Bucket, error) {
 	location, err := url.Parse(address)
 	if err != nil {
 		return nil, fmt.Errorf("invalid bucket URL: %w", errors.Unwrap(err))
 	}
-	client, err := blob.OpenBucket(ctx, address)
+	b, err := openPrefix(ctx, *location, objstore.KeyPrefix(location), NewCache())
 	if err != nil {
 		return nil, err
 	}
-	b := New(client, location, NewCache())
-
-	scoresLocation := *location
-	parameters := location.Query()
-	parameters.Set("prefix", b.prefix+objstore.ScoresName+"/")
-	scoresLocation.RawQuery = parameters.Encode()
-	if client, err = blob.OpenBucket(ctx, scoresLocation.String()); err != nil {
+	if b.scores, err = openPrefix(ctx, *location, b.prefix+objstore.ScoresName+"/", b.cache); err != nil {
 		return nil, err
 	}
-	b.scores = New(client, &scoresLocation, b.cache)
 	return b, nil
+}
+
+func openPrefix(ctx context.Context, location url.URL, prefix string, cache *Cache) (*Bucket, error) {
+	parameters := location.Query()
+	parameters.Del("prefix")
+	if prefix != "" {
+		parameters.Set("prefix", prefix)
+	}
+	location.Path = ""
+	location.RawQuery = parameters.Encode()
+	// Google's client requests its tokens with this context, also for the flush during a shutdown.
+	client, err := blob.OpenBucket(context.WithoutCancel(ctx), location.String())
+	if err != nil {
+		return nil, err
+	}
+	return New(client, &location, cache), nil
 }
 
 // Scores implements objstore.Bucket.
@@ -87,7 +95,7 @@ func (b *Bucket) Scores() objstore.Bucket {
 
 // New returns the Bucket for a client that was opened for location. Unlike [Open], it provides no [Bucket.Scores].
 func New(client *blob.Bucket, location *url.URL, cache *Cache) *Bucket {
-	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache, now: time.Now}
+	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache}
 	b.client.Store(client)
 	return b
 }

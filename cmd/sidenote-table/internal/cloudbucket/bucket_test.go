@@ -10,7 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,6 +42,25 @@ func TestOtherClouds(t *testing.T) {
 		NewBucket:   func(t *testing.T) objstore.Bucket { return openBucket(t, "mem://?prefix=sidenote/") },
 		CannotPurge: true,
 	}.Run(t)
+}
+
+func TestURLNamesTheDirectory(t *testing.T) {
+	for _, test := range []struct{ path, parameter, want string }{
+		{path: "/"},
+		{path: "/ml/sidenote/", want: "ml/sidenote/"},
+		{path: "/ml/sidenote", want: "ml/sidenote/"},
+		{parameter: "&prefix=team-a", want: "team-a/"},
+		{path: "/ml", parameter: "&prefix=team-a/", want: "ml/team-a/"},
+	} {
+		server := s3test.Start(t)
+		bucket := openBucket(t, strings.Replace(server.URL(), "?", test.path+"?", 1)+test.parameter)
+		create(t, bucket, name, []byte("exchanges"))
+		create(t, bucket.Scores(), name, []byte("scores"))
+		got := slices.Sorted(maps.Keys(server.Objects("")))
+		if want := []string{test.want + name, test.want + "scores/" + name}; !slices.Equal(got, want) {
+			t.Errorf("%+v: got the keys %q, want %q", test, got, want)
+		}
+	}
 }
 
 func TestListHasAllPages(t *testing.T) {

@@ -6,12 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package cloudbucket_test
 
 import (
-	"net/http"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
@@ -50,6 +47,11 @@ func TestErasureReportsThatListingVersionsIsDenied(t *testing.T) {
 	server := s3test.Start(t)
 	database := openTable(t, t.TempDir(), openBucket(t, server.URL()))
 	server.HidesVersions.Store(true)
+	// Two files change, and the refusal is reported once.
+	for _, request := range []string{"one", "one more"} {
+		addRows(t, database, request)
+		must(t, database.Flush(t.Context()))
+	}
 	wantRemains(t, database, "one", "cannot list noncurrent versions: AccessDenied")
 }
 
@@ -75,18 +77,11 @@ func TestErasureOfScoresUnderObjectLock(t *testing.T) {
 	}
 }
 
-func TestErasureAbortsInterruptedUploads(t *testing.T) {
+func TestErasureInStoreWithoutVersions(t *testing.T) {
 	server := s3test.Start(t)
-	bucket := openBucket(t, server.URL()).(*cloudbucket.Bucket)
-	database := openTable(t, t.TempDir(), bucket)
-	response, err := http.Post(server.Endpoint+"/"+s3test.BucketName+"/"+name+"?uploads", "", nil)
-	must(t, err)
-	must(t, response.Body.Close())
-	wantRemains(t, database, "one", "erase again in ten minutes")
-
-	bucket.SetClock(func() time.Time { return time.Now().Add(time.Hour) })
-	wantRemains(t, database, "one", "")
-	bucket.SetClock(time.Now)
+	server.LacksVersions.Store(true)
+	database := openTable(t, t.TempDir(), openBucket(t, server.URL()))
+	addRows(t, database, "one", "two")
 	wantRemains(t, database, "one", "")
 }
 

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -16,8 +17,17 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+const (
+	errOtherCloud = objstore.UnsupportedPurgeError(
+		"cannot check the bucket for earlier and soft-deleted versions of files: delete them with your cloud's tools")
+	errListingDenied = objstore.UnsupportedPurgeError(
+		"cannot list noncurrent versions: AccessDenied: give the table server credentials with s3:ListBucketVersions")
 )
 
 // PurgeVersions implements objstore.Bucket. It is supported only for S3.
@@ -31,46 +41,24 @@ func (b *Bucket) PurgeVersions(ctx context.Context, name string) error {
 
 // PurgeMatching is like PurgeVersions for all names that begin with prefix and satisfy match.
 func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(name string) bool) error {
-	return b.PurgeSelected(ctx, prefix, match, match)
-}
-
-// PurgeSelected is like PurgeMatching, with one condition for noncurrent versions and another for incomplete uploads.
-func (b *Bucket) PurgeSelected(
-	ctx context.Context, prefix string, matchVersion, matchUpload func(name string) bool,
-) error {
 	purge := s3Purge{bucket: b.name}
 	if !b.client.Load().As(&purge.client) {
-		return unsupportedPurgeError{}
+		return errOtherCloud
 	}
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-	err := purge.run(ctx, b.prefix+prefix, func(key *string) bool { return matchVersion(b.trimKeyPrefix(key)) })
-	if err != nil {
-		return err
-	}
-	matchKey := func(key *string) bool { return matchUpload(b.trimKeyPrefix(key)) }
-	return purge.abortUploads(ctx, b.prefix+prefix, matchKey, b.now())
+	return purge.run(ctx, b.prefix+prefix, func(key *string) bool { return match(b.trimKeyPrefix(key)) })
 }
 
 // FinishPurge implements objstore.Versioned. It is supported only for S3. It deletes no noncurrent version, because
 // that may be the only copy of a file that someone has deleted or overwritten by mistake.
 func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error {
-	purge := s3Purge{bucket: b.name}
-	if !b.client.Load().As(&purge.client) {
-		return []error{unsupportedPurgeError{}}
-	}
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-
-	var errs []error
 	if err := b.CheckVersions(ctx, block.DayPrefix, mayMatch); err != nil {
-		errs = append(errs, err)
+		return []error{err}
 	}
-	matchKey := func(key *string) bool { return mayMatch(b.trimKeyPrefix(key)) }
-	if err := purge.abortUploads(ctx, b.prefix+block.DayPrefix, matchKey, b.now()); err != nil {
-		errs = append(errs, err)
-	}
-	return errs
+	return nil
 }
 
 // CheckVersions fails if a name that begins with prefix and satisfies match has a noncurrent version, or if that cannot
@@ -78,14 +66,14 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 func (b *Bucket) CheckVersions(ctx context.Context, prefix string, match func(name string) bool) error {
 	var client *s3.Client
 	if !b.client.Load().As(&client) {
-		return unsupportedPurgeError{}
+		return errOtherCloud
 	}
 	count, example := 0, ""
 	input := &s3.ListObjectVersionsInput{Bucket: &b.name, Prefix: new(b.prefix + prefix)}
 	for pages := s3.NewListObjectVersionsPaginator(client, input); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return fmt.Errorf("cannot list noncurrent versions: %w", shorten(err))
+			return classifyListError(err)
 		}
 		for _, version := range page.Versions {
 			if !aws.ToBool(version.IsLatest) && match(b.trimKeyPrefix(version.Key)) {
@@ -122,7 +110,7 @@ func (p *s3Purge) run(ctx context.Context, prefix string, match func(key *string
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return fmt.Errorf("cannot list noncurrent versions: %w", shorten(err))
+			return classifyListError(err)
 		}
 		for _, version := range page.Versions {
 			if match(version.Key) && !aws.ToBool(version.IsLatest) {
@@ -158,39 +146,19 @@ func (p *s3Purge) describeRemaining() error {
 	return fmt.Errorf("cannot delete %d noncurrent versions: %w%s", p.remaining, shorten(p.lastError), p.describeLock())
 }
 
-// abortUploads deletes the parts that an interrupted upload has left. They cannot be searched.
-func (p *s3Purge) abortUploads(ctx context.Context, prefix string, match func(key *string) bool, now time.Time) error {
-	var recentErr error
-	input := &s3.ListMultipartUploadsInput{Bucket: &p.bucket, Prefix: &prefix}
-	for pages := s3.NewListMultipartUploadsPaginator(p.client, input); pages.HasMorePages(); {
-		page, err := pages.NextPage(ctx)
-		if isNoSuchUpload(err) {
-			break
-		}
-		if err != nil {
-			return fmt.Errorf("cannot list incomplete uploads: %w", shorten(err))
-		}
-		for _, upload := range page.Uploads {
-			if !match(upload.Key) {
-				continue
-			}
-			if now.Sub(aws.ToTime(upload.Initiated)) < WriteTimeout {
-				recentErr = fmt.Errorf("the upload of %s is interrupted or ongoing: erase again in ten minutes",
-					aws.ToString(upload.Key))
-				continue
-			}
-			abort := &s3.AbortMultipartUploadInput{Bucket: &p.bucket, Key: upload.Key, UploadId: upload.UploadId}
-			if _, err := p.client.AbortMultipartUpload(ctx, abort); err != nil && !isNoSuchUpload(err) {
-				return fmt.Errorf("cannot abort the incomplete upload of %s: %w", aws.ToString(upload.Key), shorten(err))
-			}
-		}
-	}
-	return recentErr
-}
-
-func isNoSuchUpload(err error) bool {
+// classifyListError tells the lasting answers to a listing of versions from an outage. It returns nil for a store that
+// has no versions, such as Garage.
+func classifyListError(err error) error {
+	response, hasResponse := errors.AsType[*smithyhttp.ResponseError](err)
 	answer, isAnswer := errors.AsType[smithy.APIError](err)
-	return isAnswer && answer.ErrorCode() == "NoSuchUpload"
+	switch {
+	case hasResponse && response.HTTPStatusCode() == http.StatusNotImplemented:
+		return nil
+	case isAnswer && answer.ErrorCode() == "AccessDenied":
+		return errListingDenied
+	default:
+		return fmt.Errorf("cannot list noncurrent versions: %w", shorten(err))
+	}
 }
 
 func (p *s3Purge) deleteVersion(ctx context.Context, key, versionID *string) {
@@ -231,12 +199,3 @@ func shorten(err error) error {
 	}
 	return unavailable(err)
 }
-
-// unsupportedPurgeError names no file, so that an erasure reports it only once.
-type unsupportedPurgeError struct{}
-
-func (unsupportedPurgeError) Error() string {
-	return "cannot check the bucket for earlier and soft-deleted versions of files: delete them with your cloud's tools"
-}
-
-func (unsupportedPurgeError) Unwrap() error { return errors.ErrUnsupported }

@@ -31,11 +31,9 @@ import (
 	"time"
 
 	"github.com/apache/iceberg-go"
-	"github.com/apache/iceberg-go/catalog"
-	_ "github.com/apache/iceberg-go/catalog/rest" // http:// and https://
+	icebergio "github.com/apache/iceberg-go/io"
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -43,13 +41,15 @@ import (
 
 const (
 	defaultNamespace = "sidenote"
+	// delegationProperty sets the header with which a client asks a REST catalog for credentials.
+	delegationProperty = "header.X-Iceberg-Access-Delegation"
 	// versionPrefix marks the versions of objects in the catalog. Versions in the fallback bucket lack it.
 	versionPrefix = "iceberg:"
 )
 
 // Options configure a [Bucket].
 type Options struct {
-	Catalog   catalog.Catalog
+	Catalog   Catalog
 	Namespace []string
 	// Fallback stores the owner, and may have blocks from before the catalog was configured.
 	Fallback objstore.Bucket
@@ -61,7 +61,7 @@ type Options struct {
 
 // Bucket is an objstore.Bucket in an Iceberg catalog.
 type Bucket struct {
-	catalog  catalog.Catalog
+	catalog  Catalog
 	tables   *tableCache
 	fallback objstore.Bucket
 	// schema has the field IDs that blocks are written with.
@@ -89,13 +89,18 @@ var (
 	_ objstore.Invalidator = (*Bucket)(nil)
 )
 
-// Open connects to the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote.
+// Open returns the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote. It
+// does no I/O, so a server can start while the catalog or its identity provider is down.
+//
 // All parameters except namespace are catalog properties. The environment variable ICEBERG_CREDENTIAL can hold
 // ID:SECRET, and ICEBERG_TOKEN a bearer token. The program must import iceberg-go's driver for the warehouse's cloud.
-func Open(ctx context.Context, address string, fallback objstore.Bucket, logger *zap.Logger) (objstore.Bucket, error) {
+func Open(_ context.Context, address string, fallback objstore.Bucket, logger *zap.Logger) (objstore.Bucket, error) {
 	endpoint, err := url.Parse(address)
 	if err != nil {
 		return nil, fmt.Errorf("invalid catalog URL: %w", errors.Unwrap(err))
+	}
+	if endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
+		return nil, errors.New("invalid catalog URL: must begin with https://HOST or http://HOST")
 	}
 	properties := iceberg.Properties{}
 	for name, values := range endpoint.Query() {
@@ -106,17 +111,17 @@ func Open(ctx context.Context, address string, fallback objstore.Bucket, logger 
 			properties[name] = value
 		}
 	}
+	// iceberg-go asks for vended credentials and prefers them, but Polaris's and Nessie's cannot purge versions.
+	hasOwnKeys := os.Getenv("AWS_ACCESS_KEY_ID") != "" || properties[icebergio.S3AccessKeyID] != ""
+	if hasOwnKeys && properties[delegationProperty] == "" {
+		properties[delegationProperty] = "none"
+	}
 	namespace := cmp.Or(properties["namespace"], defaultNamespace)
 	delete(properties, "namespace")
 	endpoint.RawQuery = ""
 	properties["uri"] = endpoint.String()
 
-	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
-	defer cancel()
-	client, err := catalog.Load(ctx, "sidenote", properties)
-	if err != nil {
-		return nil, fmt.Errorf("open the catalog %s: %w", endpoint.Redacted(), err)
-	}
+	client := newRESTClient(properties)
 	return New(Options{Catalog: client, Namespace: strings.Split(namespace, "."), Fallback: fallback, Logger: logger}), nil
 }
 

@@ -14,7 +14,19 @@ import (
 
 	icebergtable "github.com/apache/iceberg-go/table"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
+
+const errDeletionDisabled = objstore.UnsupportedPurgeError(
+	"erasure and retention free nothing in Iceberg tables with gc.enabled=false, whose old files remain: " +
+		"on Nessie, delete old tags and branches and run its garbage collector, nessie-gc. Elsewhere, unset the property")
+
+// allowsDeletion is false in a catalog that manages history by itself, as Nessie does. Such a catalog need not show all
+// snapshots that it keeps, so a file that looks unused may belong to one of its tags.
+func (t *teamTable) allowsDeletion() bool {
+	return t.Properties().GetBool(icebergtable.GCEnabledKey, icebergtable.GCEnabledDefault)
+}
 
 // expireSnapshots stages the removal of the snapshots that were not current within maxAge, and have no tag or branch.
 // It leaves their files to deleteExpired, because iceberg-go 0.7.0 reads all manifests and manifest lists to find them.
@@ -41,6 +53,9 @@ func (t *teamTable) recentSnapshots(maxAge time.Duration) []int64 {
 
 // addExpiry makes a commit expire old snapshots too.
 func addExpiry(request *icebergtable.TableCommit, team *teamTable, maxAge time.Duration) error {
+	if !team.allowsDeletion() {
+		return nil
+	}
 	transaction := team.NewTransaction()
 	if err := expireSnapshots(team, transaction, maxAge); err != nil {
 		return err
@@ -65,8 +80,7 @@ func (b *Bucket) deleteExpired(ctx context.Context, before, after *teamTable) er
 }
 
 func findExpired(ctx context.Context, before, after *teamTable) ([]string, error) {
-	// A catalog that manages history by itself sets this, and need not show all snapshots that it keeps.
-	if !after.Properties().GetBool(icebergtable.GCEnabledKey, icebergtable.GCEnabledDefault) {
+	if !after.allowsDeletion() {
 		return nil, nil
 	}
 	expired := map[string]bool{}

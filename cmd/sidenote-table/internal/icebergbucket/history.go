@@ -25,6 +25,9 @@ import (
 func (b *Bucket) dropHistory(
 	ctx context.Context, team *teamTable, grace time.Duration,
 ) (_ *teamTable, keptID int64, err error) {
+	if !team.allowsDeletion() {
+		return nil, 0, errDeletionDisabled
+	}
 	if team, err = b.commitStaged(ctx, team, stageDeletedEntries); err != nil {
 		return nil, 0, fmt.Errorf("cannot clean up the manifests of its Iceberg table: %w", err)
 	}

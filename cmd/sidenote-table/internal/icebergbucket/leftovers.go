@@ -124,6 +124,8 @@ func (b *Bucket) purgeLeftovers(ctx context.Context, team *teamTable, prefix str
 		location := bucketURL + file.Name
 		switch _, uploaded := parseLocation(team.name, location, allDays); {
 		case !isLeftover(file.Name):
+		case !team.allowsDeletion():
+			return errDeletionDisabled
 		case uploaded.IsZero():
 			// Another engine may yet commit a file of its own, however old.
 			remainsErr = fmt.Errorf("orphan files such as %s may contain it: "+

@@ -53,6 +53,14 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name, grace time.Dur
 		return err
 	}
 
+	if !team.allowsDeletion() {
+		current, err := team.find(ctx, name)
+		if err != nil {
+			return err
+		}
+		return b.purgeDataFiles(ctx, team, name, current)
+	}
+
 	// The inputs of a merge are purged one after the other, and only the first needs the work on the whole table.
 	keptID := team.snapshotID()
 	purged, _ := b.purgedMetadata.Load(team.name)
@@ -166,6 +174,9 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		if !hasName(file.Name) || file.Name == objectKey(current.location) {
 			continue
 		}
+		if !team.allowsDeletion() {
+			return errDeletionDisabled
+		}
 		_, uploaded := parseLocation(team.name, bucketURL+file.Name, nameDays(name))
 		if b.now().Sub(uploaded) < cloudbucket.WriteTimeout {
 			recentErr = errors.New("an interrupted or ongoing write may still contain it: erase again in ten minutes")
@@ -180,7 +191,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		isDataFile := strings.HasPrefix(key, objectKey(team.Location()+"/")) && strings.HasSuffix(key, objstore.Extension)
 		return hasName(key) || name.Kind() == block.KindCompacted && isDataFile
 	}
-	err = team.storage.PurgeSelected(ctx, objectKey(prefix), mayHaveRows, hasName)
+	err = team.storage.PurgeMatching(ctx, objectKey(prefix), mayHaveRows)
 	if recentErr != nil {
 		return recentErr
 	}

@@ -32,7 +32,7 @@ func TestPurgeVersions(t *testing.T) {
 		{
 			name:    "garbage collection is disabled",
 			prepare: func(w *warehouse) { w.setProperty("gc.enabled", "false") },
-			wantErr: "cannot expire the old snapshots", wantDataFiles: 2,
+			wantErr: "run its garbage collector", wantDataFiles: 2,
 		},
 		{
 			name:    "an object lock",

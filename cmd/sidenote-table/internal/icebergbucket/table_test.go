@@ -284,7 +284,7 @@ func TestErasureWithOtherWriters(t *testing.T) {
 			name: "a tag keeps the old snapshot",
 			run: func(w *warehouse, first, _ server) {
 				w.tag()
-				first.erase("one", 1, 2) // The file and its table are named.
+				first.erase("one", 1, 1)
 			},
 			want: "three two",
 		},
@@ -294,7 +294,7 @@ func TestErasureWithOtherWriters(t *testing.T) {
 				w.setProperty("gc.enabled", "false")
 				first.add("risk", "four")
 				first.flush()
-				first.erase("one", 1, 2)
+				first.erase("one", 1, 1)
 			},
 			want: "four three two",
 		},

@@ -60,7 +60,7 @@ func (t *teamTable) snapshotID() int64 {
 
 // tableCache loads the tables of a namespace, and remembers the newest state of each.
 type tableCache struct {
-	catalog   catalog.Catalog
+	catalog   Catalog
 	namespace []string
 	chunks    *cloudbucket.Cache
 	now       func() time.Time
@@ -85,7 +85,7 @@ type cacheEntry struct {
 	fault error
 }
 
-func newTableCache(client catalog.Catalog, namespace []string, now func() time.Time) *tableCache {
+func newTableCache(client Catalog, namespace []string, now func() time.Time) *tableCache {
 	return &tableCache{
 		catalog:   client,
 		namespace: namespace,
@@ -356,7 +356,8 @@ func (c *tableCache) newTeamTable(
 
 // connect gives a table's storage the credentials that came with the table.
 func (c *tableCache) connect(ctx context.Context, team *teamTable) error {
-	fileIO, err := team.FS(ctx)
+	// The client outlives this call, and Google's requests its tokens with this context.
+	fileIO, err := team.FS(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,8 @@ type Server struct {
 	LegalHold atomic.Bool
 	// HidesVersions makes the server refuse to list versions.
 	HidesVersions atomic.Bool
+	// LacksVersions makes the server answer a listing of versions as Garage does.
+	LacksVersions atomic.Bool
 	// OnRequest, if set, is called before each request is served, also concurrently.
 	OnRequest atomic.Pointer[func()]
 	// Requests counts all requests.
@@ -74,11 +76,13 @@ func Start(t testing.TB) *Server {
 		switch {
 		case s.Down.Load():
 			// The client does not retry this, unlike a broken connection.
-			deny(w, "The server is down.")
+			refuse(w, http.StatusForbidden, "AllAccessDisabled", "The server is down.")
 		case key != nil && !strings.Contains(r.Header.Get("Authorization"), "Credential="+*key+"/"):
-			deny(w, "The credentials have expired.")
+			refuse(w, http.StatusBadRequest, "ExpiredToken", "The credentials have expired.")
 		case s.HidesVersions.Load() && r.URL.Query().Has("versions"):
 			deny(w, "Access Denied")
+		case s.LacksVersions.Load() && r.URL.Query().Has("versions"):
+			refuse(w, http.StatusNotImplemented, "NotImplemented", "Unimplemented action: ListObjectVersions")
 		case s.Locked.Load() && r.URL.Query().Has("versionId"):
 			s.serveLockedVersion(w, r)
 		default:
@@ -197,6 +201,10 @@ func isPurged(err error) bool {
 }
 
 func deny(w http.ResponseWriter, message string) {
-	w.WriteHeader(http.StatusForbidden)
-	_, _ = io.WriteString(w, "<Error><Code>AccessDenied</Code><Message>"+message+"</Message></Error>")
+	refuse(w, http.StatusForbidden, "AccessDenied", message)
+}
+
+func refuse(w http.ResponseWriter, status int, code, message string) {
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, "<Error><Code>"+code+"</Code><Message>"+message+"</Message></Error>")
 }

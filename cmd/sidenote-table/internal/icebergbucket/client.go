@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"sync/atomic"
+
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
+	"github.com/apache/iceberg-go/catalog/rest"
+	icebergtable "github.com/apache/iceberg-go/table"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
+)
+
+// Catalog is the part of catalog.Catalog that a [Bucket] uses.
+type Catalog interface {
+	icebergtable.CatalogIO
+	ListTables(ctx context.Context, namespace icebergtable.Identifier) iter.Seq2[icebergtable.Identifier, error]
+	CreateNamespace(ctx context.Context, namespace icebergtable.Identifier, properties iceberg.Properties) error
+	CreateTable(
+		ctx context.Context, id icebergtable.Identifier, schema *iceberg.Schema, options ...catalog.CreateTableOpt,
+	) (*icebergtable.Table, error)
+}
+
+// restClient is a [Catalog] that connects when it is first used, and again once the catalog has refused its token.
+// iceberg-go 0.7.0 connects when a client is created, and keeps a token until it expires.
+type restClient struct {
+	properties iceberg.Properties
+	connecting *semaphore.Weighted
+	// session is nil while there is no connection.
+	session atomic.Pointer[session]
+}
+
+// session is a connection with its token.
+type session struct{ Catalog }
+
+func newRESTClient(properties iceberg.Properties) *restClient {
+	return &restClient{properties: properties, connecting: semaphore.NewWeighted(1)}
+}
+
+func (c *restClient) connect(ctx context.Context) (*session, error) {
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
+	defer cancel()
+	if err := c.connecting.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer c.connecting.Release(1)
+	if current := c.session.Load(); current != nil {
+		return current, nil
+	}
+	client, err := catalog.Load(ctx, "sidenote", c.properties)
+	if err != nil {
+		return nil, err
+	}
+	current := &session{Catalog: client}
+	c.session.Store(current)
+	return current, nil
+}
+
+// do repeats a request that was refused for its token, and so has had no effect.
+func (c *restClient) do(ctx context.Context, request func(Catalog) error) error {
+	err := c.doOnce(ctx, request)
+	if errors.Is(err, rest.ErrUnauthorized) || errors.Is(err, rest.ErrAuthorizationExpired) {
+		return c.doOnce(ctx, request)
+	}
+	return err
+}
+
+func (c *restClient) doOnce(ctx context.Context, request func(Catalog) error) error {
+	current, err := c.connect(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to the catalog: %w", err)
+	}
+	err = request(current)
+	// iceberg-go hides the status of a response that is not JSON, such as the 401 of a gateway.
+	isTokenAccepted := errors.Is(err, rest.ErrForbidden) || errors.Is(err, icebergtable.ErrCommitFailed)
+	if errors.Is(err, rest.ErrRESTError) && !isTokenAccepted && c.session.CompareAndSwap(current, nil) {
+		if closer, canClose := current.Catalog.(io.Closer); canClose {
+			_ = closer.Close() // It only has idle connections to release.
+		}
+	}
+	return err
+}
+
+func (c *restClient) ListTables(
+	ctx context.Context, namespace icebergtable.Identifier,
+) iter.Seq2[icebergtable.Identifier, error] {
+	return func(yield func(icebergtable.Identifier, error) bool) {
+		var ids []icebergtable.Identifier
+		err := c.do(ctx, func(client Catalog) error {
+			ids = nil
+			for id, err := range client.ListTables(ctx, namespace) {
+				if err != nil {
+					return err
+				}
+				ids = append(ids, id)
+			}
+			return nil
+		})
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		for _, id := range ids {
+			if !yield(id, nil) {
+				return
+			}
+		}
+	}
+}
+
+func (c *restClient) CreateNamespace(
+	ctx context.Context, namespace icebergtable.Identifier, properties iceberg.Properties,
+) error {
+	return c.do(ctx, func(client Catalog) error { return client.CreateNamespace(ctx, namespace, properties) })
+}
+
+func (c *restClient) CreateTable(
+	ctx context.Context, id icebergtable.Identifier, schema *iceberg.Schema, options ...catalog.CreateTableOpt,
+) (created *icebergtable.Table, err error) {
+	err = c.do(ctx, func(client Catalog) (err error) {
+		created, err = client.CreateTable(ctx, id, schema, options...)
+		return err
+	})
+	return created, err
+}
+
+func (c *restClient) LoadTable(ctx context.Context, id icebergtable.Identifier) (loaded *icebergtable.Table, err error) {
+	err = c.do(ctx, func(client Catalog) (err error) {
+		loaded, err = client.LoadTable(ctx, id)
+		return err
+	})
+	return loaded, err
+}
+
+func (c *restClient) CommitTable(
+	ctx context.Context, id icebergtable.Identifier,
+	requirements []icebergtable.Requirement, updates []icebergtable.Update,
+) (metadata icebergtable.Metadata, location string, err error) {
+	err = c.do(ctx, func(client Catalog) (err error) {
+		metadata, location, err = client.CommitTable(ctx, id, requirements, updates)
+		return err
+	})
+	return metadata, location, err
+}
