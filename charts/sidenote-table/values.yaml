@@ -3,7 +3,8 @@
 bucket: ""
 
 # The URL of an Apache Iceberg REST catalog, in which one table per team is created, such as
-# https://catalog.example.com/api?warehouse=company. Mutually exclusive with bucket.
+# https://catalog.example.com/api?warehouse=company. Set bucket too, to one that analysts cannot
+# read. It then records what was flushed and erased, which a lost volume would otherwise forget.
 catalog: ""
 
 # The URL of a Trino that answers charts and reports over many rows, such as

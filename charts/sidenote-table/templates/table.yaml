@@ -8,9 +8,6 @@ and renders one copy per table server.
 {{- if and .Values.trino (not .Values.catalog) }}
 {{- fail "trino requires a catalog: set catalog, or remove trino" }}
 {{- end }}
-{{- if and .Values.catalog .Values.bucket }}
-{{- fail "bucket and catalog are mutually exclusive: remove bucket, because a catalog has its own storage" }}
-{{- end }}
 {{- if and (gt (int .Values.tables) 1) (not .Values.broker) }}
 {{- fail "tables greater than 1 requires a Broker, whose Triggers shard the events: set broker, or set tables=1" }}
 {{- end }}

@@ -118,7 +118,7 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 	if backends.OpenBucket != nil {
 		flags.StringVar(&o.bucketURL, "bucket", "",
 			"`URL` of a bucket in which to store the Parquet files instead of --dir: "+
-				"s3://NAME?region=REGION, gs://NAME or azblob://NAME")
+				"s3://NAME/PATH?region=REGION, gs://NAME/PATH or azblob://NAME/PATH. The servers of a --catalog share one")
 	}
 	if backends.OpenCatalog != nil {
 		flags.StringVar(&o.catalogURL, "catalog", "",
@@ -217,6 +217,9 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	}
 	if o.server.Logger, err = newLogger(os.Stderr, terminal.IsTerminal(os.Stderr)); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
+	}
+	if o.server.DB.Location, err = objstore.NewLocation(o.bucketURL, o.catalogURL); err != nil {
+		return err
 	}
 	if o.server.DB.Bucket, err = o.openBucket(ctx, backends); err != nil {
 		return err
@@ -362,6 +365,9 @@ func (o *tableOptions) openBucket(ctx context.Context, backends tableclient.Back
 		if bucket, err = backends.OpenCatalog(ctx, o.catalogURL, bucket, o.server.Logger); err != nil {
 			return nil, fmt.Errorf("open --catalog: %w", err)
 		}
+	}
+	if o.catalogURL != "" && o.bucketURL == "" {
+		o.server.Logger.Warn("a lost or restored volume will forget what was flushed and erased; add --bucket to --catalog")
 	}
 	return bucket, nil
 }

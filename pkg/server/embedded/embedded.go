@@ -27,6 +27,9 @@ import (
 // damageLifetime is how long a file counts as damaged after a query has last skipped it. Nothing reports its repair.
 const damageLifetime = 24 * time.Hour
 
+// ownerCheckTimeout bounds how long a store that does not answer delays ingestion. Each flush repeats the check.
+const ownerCheckTimeout = 5 * time.Second
+
 // Options configures a Server. Only DB.Dir is required.
 type Options struct {
 	// Options configures the server. Open takes its TeamBy, DriftLag and Now from DB.
@@ -44,7 +47,7 @@ type Server struct {
 	logger *zap.Logger
 }
 
-// Open opens or creates a table. It does not contact the bucket.
+// Open opens or creates a table. It contacts the bucket only if the location has changed.
 func Open(options Options) (*Server, error) {
 	s := new(Server)
 	var err error
@@ -78,7 +81,9 @@ func (o Options) serverOptions() server.Options {
 // Serve is [server.Server.Serve], but fails first if the bucket belongs to another table. A bucket that is unavailable
 // will come back, and until then the head takes the events.
 func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
-	err := s.DB.AcquireOwnership(ctx)
+	checkCtx, cancel := context.WithTimeout(ctx, ownerCheckTimeout)
+	err := s.DB.AcquireOwnership(checkCtx)
+	cancel()
 	if errors.Is(err, db.ErrOwned) {
 		return err
 	}

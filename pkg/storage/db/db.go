@@ -14,7 +14,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
@@ -23,9 +22,6 @@ import (
 
 // closeTimeout bounds the last flush. It must fit in terminationGracePeriodSeconds of config/table.
 const closeTimeout = 20 * time.Second
-
-// ErrOwned means that the bucket belongs to another table.
-var ErrOwned = errors.New("the files are owned by another table server")
 
 // DB is an inference table: a plain table of exchanges, one of scores, and what connects the two. It is safe for
 // concurrent use.
@@ -52,7 +48,8 @@ var (
 	_ table.Appender = (*DB)(nil)
 )
 
-// Open opens or creates a table, and recovers its head. It does not contact the bucket. Call [DB.Run] next.
+// Open opens or creates a table, and recovers its head. It contacts the bucket only if [Options.Location] has
+// changed. Call [DB.Run] next.
 func Open(options Options) (*DB, error) {
 	if err := options.validate(); err != nil {
 		return nil, err
@@ -96,6 +93,9 @@ func (db *DB) assemble() error {
 	}
 	db.Querier = db.router
 
+	if err := db.checkLocation(); err != nil {
+		return err
+	}
 	if err := db.tombstones.load(); err != nil {
 		return err
 	}
@@ -246,19 +246,4 @@ func (db *DB) Completeness(ctx context.Context, since time.Time) ([]table.Comple
 // has gone back, it returns the trusted time instead. It is zero for a new table.
 func (db *DB) LatestTime() time.Time {
 	return db.exchanges.clock.current().latest()
-}
-
-// AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table is. Of two
-// owners, one would flush what the other has erased.
-func (db *DB) AcquireOwnership(ctx context.Context) error {
-	candidate := db.exchanges.state.get().Owner
-	owner, err := db.options.Bucket.AcquireOwnership(ctx, candidate)
-	if err != nil {
-		return fmt.Errorf("acquire ownership of the bucket: %w", err)
-	}
-	if owner != candidate {
-		return fmt.Errorf("%w (%.200s): give each table server its own bucket or prefix. "+
-			"If the other one no longer exists, delete the object %s", ErrOwned, owner, objstore.OwnerName)
-	}
-	return nil
 }

@@ -26,7 +26,7 @@ SPDX-License-Identifier: Apache-2.0
 // # Files
 //
 //	DIR/head/         the write-ahead log: see package head
-//	DIR/state.json    the owner's name, unfinished work, and the URLs of models
+//	DIR/state.json    the owner's name, the location, unfinished work, and the URLs of models
 //	DIR/clock.json    the last clock reading, and the trusted time
 //	BUCKET/day=…/     the blocks: see package block
 //	DIR/scores/, BUCKET/scores/

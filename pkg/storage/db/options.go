@@ -34,6 +34,8 @@ type Options struct {
 	Dir string
 	// Bucket holds the blocks. It defaults to the directory Dir.
 	Bucket objstore.Bucket
+	// Location identifies Bucket. [Open] fails if the rows that were flushed from Dir are elsewhere.
+	Location objstore.Location
 	// Syncer defaults to fsync.Disk.
 	Syncer fsync.Syncer
 

@@ -32,8 +32,10 @@ const (
 // state is what a table remembers across restarts, apart from its events. It holds no payloads.
 type state struct {
 	FormatVersion int `json:"format_version"`
-	// Owner is the name under which this table owns its bucket.
+	// Owner is the name of this volume, under which it owns a bucket that it does not share.
 	Owner string `json:"owner"`
+	// Location is where the flushed rows are.
+	Location objstore.Location `json:"location,omitzero"`
 	// Purges has the sorted names of the files whose old versions may still be in the bucket.
 	Purges []string `json:"purges,omitempty"`
 	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.

@@ -120,7 +120,7 @@ func (b *statusBoard) check(ctx context.Context, period table.TimeRange) (table.
 		}
 		if i := slices.IndexFunc(status.Outside, period.Overlaps); i >= 0 {
 			day := status.Outside[i].Intersect(period).Min.Time().Format(time.DateOnly)
-			return 0, fmt.Errorf("%w: Trino cannot see the files of %s that the table server with --shard=%d has stored "+
+			return 0, fmt.Errorf("%w: Trino cannot see the files of %s that the table server with --shard=%d has found "+
 				"outside the catalog: choose a period without that day", table.ErrUnavailable, day, shard)
 		}
 		completeUntil = min(completeUntil, status.FlushedUntil)

@@ -225,6 +225,22 @@ func (d *Directory) AcquireOwnership(_ context.Context, candidate string) (strin
 	return string(owner), err
 }
 
+// TransferOwnership implements [Bucket].
+func (d *Directory) TransferOwnership(_ context.Context, from, to string) (string, error) {
+	path := d.path(OwnerName)
+	owner, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil || string(owner) != from {
+		return string(owner), err
+	}
+	return to, fsync.WriteFile(d.syncer, path, path+".tmp", func(w io.Writer) error {
+		_, err := io.WriteString(w, to)
+		return err
+	})
+}
+
 // put stores a file in place of the expected one. An empty version expects that there is none.
 func (d *Directory) put(expected Object, write func(io.Writer) error) error {
 	temp, err := d.createTemp()

@@ -64,6 +64,8 @@ type Bucket interface {
 	PurgeVersions(ctx context.Context, name string) error
 	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
+	// TransferOwnership replaces the owner if it is from, and returns the owner. That is empty if the bucket has none.
+	TransferOwnership(ctx context.Context, from, to string) (owner string, err error)
 	// Scores returns the bucket for the scores of this bucket's exchanges, the same one in each call. It does no I/O. That
 	// bucket has no scores of its own, and belongs to the owner of this one.
 	Scores() Bucket
@@ -123,7 +125,7 @@ type Catalog interface {
 	// Identifier returns the levels of the namespace and the name of the table that has a listed block. It returns nil
 	// for a block that is stored outside the tables.
 	Identifier(object Object) []string
-	// ListOutside returns the blocks that this process has stored outside the tables. Other processes cannot see them.
+	// ListOutside returns the blocks that are stored outside the tables, where other engines cannot see them.
 	ListOutside(ctx context.Context) ([]Object, error)
 	// PurgeVersionsAfter is [Bucket.PurgeVersions] for a name that has not changed for a grace period. It keeps the
 	// snapshots that were current within that period, so the queries that other engines have begun since can finish.

@@ -166,6 +166,18 @@ func TestTableSharding(t *testing.T) {
 	}
 }
 
+func TestTableServersShareCatalogAndBucket(t *testing.T) {
+	objects := renderTable(t, "{bucket: 's3://journal', catalog: 'https://catalog', tables: 2}")
+
+	for _, name := range []string{"sidenote-table", "sidenote-table-1"} {
+		container := nestedField(objects["Deployment /"+name], "spec", "template", "spec", "containers").([]any)[0]
+		args := fmt.Sprint(nestedField(container, "args"))
+		if !strings.Contains(args, "--bucket=s3://journal --catalog=https://catalog") {
+			t.Errorf("%s: got args %s, want the bucket and the catalog", name, args)
+		}
+	}
+}
+
 func TestEveryTableServerGetsTrino(t *testing.T) {
 	const trino = "https://sidenote@trino.example.com:8443/company"
 	objects := renderTable(t, fmt.Sprintf("{trino: %q, catalog: 'https://catalog', tables: 2, secret: login}", trino))
@@ -211,7 +223,6 @@ func TestTableChartRejectsInvalidValues(t *testing.T) {
 		"sink without a scheme":     "sink: broker",
 		"drift interval in days":    "drift: {interval: 1d}",
 		"unknown key":               "table: 1",
-		"both bucket and catalog":   "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
 	}
 	for name, values := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -6,8 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 // Package cloudbucket implements objstore.Bucket for Amazon S3, Google Cloud Storage, Azure Blob Storage and compatible
 // services, through gocloud.dev/blob.
 //
-// Create uses the service's conditional write. Replace and Delete compare versions in this process, which suffices
-// because a bucket has one owner. Reads are range requests for chunks of 1 MiB, which are cached.
+// Create uses the service's conditional write. Replace and Delete compare versions in this process. The servers of a
+// catalog share a bucket, so on S3, Replace is a conditional write too. Reads are range requests for chunks of 1 MiB,
+// which are cached.
 package cloudbucket
 
 import (
@@ -21,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"gocloud.dev/blob"
 	"gocloud.dev/gcerrors"
 
@@ -224,10 +226,17 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	if err := objstore.ValidateName(object.Name); err != nil {
 		return err
 	}
+	options := &blob.WriterOptions{ContentType: parquetContentType, BeforeWrite: func(as func(any) bool) error {
+		var input *transfermanager.UploadObjectInput
+		if listed, hasETag := parseVersion(object.Version); hasETag && as(&input) {
+			input.IfMatch = &listed.etag
+		}
+		return nil
+	}}
 	// The lock is taken once the content is written, and held until the upload has completed.
 	unlock := func() {}
 	defer func() { unlock() }()
-	return b.Put(ctx, object.Name, func(w io.Writer) error {
+	return b.upload(ctx, object.Name, options, func(w io.Writer) error {
 		if err := write(w); err != nil {
 			return err
 		}
@@ -286,6 +295,21 @@ func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string
 		return "", unavailable(err)
 	}
 	return string(owner), nil
+}
+
+// TransferOwnership implements objstore.Bucket.
+func (b *Bucket) TransferOwnership(ctx context.Context, from, to string) (string, error) {
+	owner, err := b.ReadAll(ctx, objstore.OwnerName)
+	if errors.Is(err, table.ErrNotFound) {
+		return "", nil
+	}
+	if err != nil || string(owner) != from {
+		return string(owner), err
+	}
+	return to, b.upload(ctx, objstore.OwnerName, &blob.WriterOptions{ContentType: "text/plain"}, func(w io.Writer) error {
+		_, err := io.WriteString(w, to)
+		return err
+	})
 }
 
 // upload stores nothing if write fails.

@@ -112,6 +112,25 @@ func TestSmallObjectTakesOneRequest(t *testing.T) {
 	}
 }
 
+func TestReplaceLosesRaceWithAnotherServer(t *testing.T) {
+	server := s3test.Start(t)
+	first, second := openBucket(t, server.URL()), openBucket(t, server.URL())
+	object := create(t, first, name, []byte("old"))
+	// The first request checks the version, and the second is the upload.
+	upload := server.Requests.Load() + 2
+	server.OnRequest.Store(new(func() {
+		if server.Requests.Load() == upload {
+			if err := second.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("second"))); err != nil {
+				t.Error(err)
+			}
+		}
+	}))
+	err := first.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("first")))
+	if content := server.Objects(name)[name]; !errors.Is(err, table.ErrConflict) || string(content) != "second" {
+		t.Errorf("got error %v and the content %q, want ErrConflict and the second server's", err, content)
+	}
+}
+
 func TestReadBeyondShorterReplacement(t *testing.T) {
 	bucket := openBucket(t, s3test.Start(t).URL())
 	object := create(t, bucket, name, make([]byte, 2<<20))

@@ -40,7 +40,6 @@ import (
 )
 
 const (
-	defaultNamespace = "sidenote"
 	// delegationProperty sets the header with which a client asks a REST catalog for credentials.
 	delegationProperty = "header.X-Iceberg-Access-Delegation"
 	// versionPrefix marks the versions of objects in the catalog. Versions in the fallback bucket lack it.
@@ -116,7 +115,7 @@ func Open(_ context.Context, address string, fallback objstore.Bucket, logger *z
 	if hasOwnKeys && properties[delegationProperty] == "" {
 		properties[delegationProperty] = "none"
 	}
-	namespace := cmp.Or(properties["namespace"], defaultNamespace)
+	namespace := cmp.Or(properties["namespace"], objstore.DefaultNamespace)
 	delete(properties, "namespace")
 	endpoint.RawQuery = ""
 	properties["uri"] = endpoint.String()
@@ -267,6 +266,11 @@ func (b *Bucket) findCurrent(ctx context.Context, name block.Name) (team *teamTa
 func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
 	b.tables.invalidate()
 	return b.fallback.AcquireOwnership(ctx, candidate)
+}
+
+// TransferOwnership implements objstore.Bucket.
+func (b *Bucket) TransferOwnership(ctx context.Context, from, to string) (string, error) {
+	return b.fallback.TransferOwnership(ctx, from, to)
 }
 
 // Invalidate implements objstore.Invalidator.

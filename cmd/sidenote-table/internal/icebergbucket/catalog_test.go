@@ -13,7 +13,10 @@ import (
 
 	icebergtable "github.com/apache/iceberg-go/table"
 
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -96,6 +99,48 @@ func TestSizeOfFilesDecidesEngineAndScopeDecidesTables(t *testing.T) {
 	_, err = s.aggregate(table.Filter{})
 	wantError(t, err, table.ErrUnavailable)
 	s.wantCount(table.Filter{}, 5)
+}
+
+func TestServersShareDivertedBlocks(t *testing.T) {
+	w := newWarehouse(t)
+	now := rowTime.Add(30 * time.Minute)
+	start := func(shard int) server {
+		shared, err := cloudbucket.Open(t.Context(), w.s3.URL()+"&prefix=shared")
+		must(t, err)
+		database, err := db.Open(db.Options{
+			Dir: t.TempDir(), Syncer: fsync.None{}, TeamBy: "team", RetentionDays: 2,
+			Bucket: w.connect(w, shared), Location: objstore.Location{Bucket: "shared", Catalog: "catalog"},
+			Servers: 2, Shard: shard, Trino: &recordingTrino{}, TrinoMinBytes: 1, Now: func() time.Time { return now },
+		})
+		must(t, err)
+		t.Cleanup(func() { database.Close() })
+		return server{DB: database, t: t}
+	}
+	first, second := start(0), start(1)
+	first.add("sales", "one")
+	first.add("risk", "two")
+	first.flush()
+
+	w.alter(func(tx *icebergtable.Transaction) error {
+		return tx.UpdateSchema(true, false).RenameColumn([]string{"user_id"}, "customer").Commit()
+	})
+	second.add("risk", "three", "four")
+	second.addAt(rowTime.AddDate(0, 0, -5), "risk", "expired")
+	wantMessage(t, second.Flush(t.Context()), "restore the schema")
+	w.advance(5 * time.Minute)
+	second.flush()
+	first.wantCount(table.Filter{}, 5)
+
+	// The first server expires and erases what the second has diverted, and keeps Trino from missing the rest.
+	must(t, first.cleanUp())
+	erasure, err := first.tryErase("three")
+	if erasure.Exchanges != 1 || err != nil {
+		t.Errorf("got %+v, %v, want one erased exchange", erasure, err)
+	}
+	second.wantCount(table.Filter{}, 3)
+	second.publishStatus()
+	_, err = first.aggregate(table.Filter{})
+	wantMessage(t, err, "cannot see the files of "+rowTime.Format(time.DateOnly))
 }
 
 func TestTrinoKnowsWhatOtherServersHaveNotFlushed(t *testing.T) {

@@ -172,6 +172,15 @@ func (b *FaultyBucket) AcquireOwnership(ctx context.Context, candidate string) (
 	return owner, nil
 }
 
+// TransferOwnership implements objstore.Bucket. Hooks see it as [OpAcquireOwnership].
+func (b *FaultyBucket) TransferOwnership(ctx context.Context, from, to string) (owner string, err error) {
+	err = b.intercept(OpAcquireOwnership, to, func() (err error) {
+		owner, err = b.bucket.TransferOwnership(ctx, from, to)
+		return err
+	})
+	return owner, err
+}
+
 func (b *FaultyBucket) intercept(op Op, name string, call func() error) error {
 	b.mu.Lock()
 	b.calls[op]++

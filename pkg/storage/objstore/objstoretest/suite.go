@@ -62,6 +62,7 @@ func (s Suite) Run(t *testing.T) {
 		{"PurgeVersionsKeepsCurrentVersion", testPurgeVersionsKeepsCurrentVersion},
 		{"InvalidNames", testInvalidNames},
 		{"AcquireOwnership", testAcquireOwnership},
+		{"TransferOwnership", testTransferOwnership},
 		{"ScoresAreApart", testScoresAreApart},
 	}
 	for _, tc := range tests {
@@ -242,6 +243,22 @@ func testAcquireOwnership(f *fixture) {
 		}
 	}
 	f.wantNames("")
+}
+
+func testTransferOwnership(f *fixture) {
+	transfer := func(from, to, want string) {
+		f.Helper()
+		if owner, err := f.bucket.TransferOwnership(f.Context(), from, to); owner != want || err != nil {
+			f.Errorf("from %s to %s: got owner %q, %v, want %q", from, to, owner, err, want)
+		}
+	}
+	transfer("first", "second", "")
+	if _, err := f.bucket.AcquireOwnership(f.Context(), "first"); err != nil {
+		f.Fatal(err)
+	}
+	transfer("other", "second", "first")
+	transfer("first", "second", "second")
+	transfer("first", "third", "second")
 }
 
 func testScoresAreApart(f *fixture) {

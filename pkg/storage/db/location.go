@@ -1,0 +1,139 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+// movedFiles names what an operator has to move, as the errors do.
+const movedFiles = "day=*, scores/day=* and _journal"
+
+var (
+	// ErrOwned means that the bucket belongs to another table.
+	ErrOwned = errors.New("the files are owned by another table server")
+	// ErrMoved means that [Options.Location] lacks rows that the volume has flushed.
+	ErrMoved = errors.New("this storage would hide flushed rows from queries, retention and erasure")
+)
+
+// ownerName returns the owner of the bucket at a location. The servers of a catalog share a bucket under its name.
+func (s state) ownerName(location objstore.Location) string {
+	if location.Catalog != "" && location.Bucket != "" {
+		return "the servers of the catalog " + location.Catalog
+	}
+	return s.Owner
+}
+
+// checkLocation returns [ErrMoved] unless the rows of the recorded location are also at the configured one. It must
+// precede the first flush.
+func (db *DB) checkLocation() error {
+	ctx := context.Background() // A bucket has its own deadlines.
+	saved := db.exchanges.state.get()
+	from, to := saved.Location, db.options.Location
+	override := fmt.Sprintf(`delete "location" from %s`, db.exchanges.state.path)
+
+	switch {
+	case from.Catalog != "" && from.Catalog != to.Catalog:
+		return fmt.Errorf("%w: they are in the catalog %s. Start with that --catalog. "+
+			"If only its URL has changed, or to leave the rows behind, %s", ErrMoved, from.Catalog, override)
+	case from.Bucket == to.Bucket:
+		return nil
+	case from.Bucket == "":
+		return db.checkVolumeHasNoBlocks(ctx)
+	}
+
+	// The old bucket may be gone, and its credentials are not recorded. So the copy of its owner vouches for the files.
+	owner, err := db.options.Bucket.TransferOwnership(ctx, saved.ownerName(from), saved.ownerName(to))
+	if err != nil {
+		return fmt.Errorf("check that the files of %s have been moved: %w", from.Bucket, err)
+	}
+	// An earlier start may have left only its owner here.
+	days, err := db.exchanges.files.days(ctx)
+	if err != nil {
+		return err
+	}
+	if owner != saved.ownerName(to) || len(days) == 0 {
+		return fmt.Errorf("%w: they are in %s. Start with that --bucket, or move %s, and then %s, from there to %s. "+
+			"To leave the rows behind, %s",
+			ErrMoved, from.Bucket, movedFiles, objstore.OwnerName, cmp.Or(to.Bucket, db.options.Dir), override)
+	}
+	return db.recordLocation()
+}
+
+// checkVolumeHasNoBlocks also refuses blocks that were copied, because no erasure would reach the originals.
+func (db *DB) checkVolumeHasNoBlocks(ctx context.Context) error {
+	volume := objstore.NewDirectory(db.options.Dir, db.options.Syncer)
+	for _, directory := range []objstore.Bucket{volume, volume.Scores()} {
+		blocks, err := directory.List(ctx, block.DayPrefix)
+		if err != nil {
+			return fmt.Errorf("list the files in %s: %w", db.options.Dir, err)
+		}
+		if len(blocks) > 0 {
+			return fmt.Errorf("%w: they are in %s. Start without --bucket, or copy %s from there to %s, "+
+				"and then delete the originals", ErrMoved, db.options.Dir, movedFiles, db.options.Location.Bucket)
+		}
+	}
+	return nil
+}
+
+func (db *DB) recordLocation() error {
+	if db.options.Location.Bucket != "" {
+		// This file would vouch for a move back to the volume.
+		err := os.Remove(filepath.Join(db.options.Dir, objstore.OwnerName))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("release the volume: %w", err)
+		}
+	}
+	return db.exchanges.state.update(func(s *state) { s.Location = db.options.Location })
+}
+
+// AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table is. Of two
+// owners, one would flush what the other has erased.
+//
+// It records a new location once that answers and there are rows for it. Until then, a mistyped URL can be corrected.
+func (db *DB) AcquireOwnership(ctx context.Context) error {
+	saved := db.exchanges.state.get()
+	if saved.Location == db.options.Location {
+		return db.acquireBucket(ctx, saved)
+	}
+	days, err := db.exchanges.files.days(ctx)
+	if err != nil {
+		return err
+	}
+	if err := db.acquireBucket(ctx, saved); err != nil {
+		return err
+	}
+	if len(days) == 0 && db.exchanges.head.Stats().UnflushedRows == 0 {
+		return nil
+	}
+	return db.recordLocation()
+}
+
+func (db *DB) acquireBucket(ctx context.Context, saved state) error {
+	candidate := saved.ownerName(db.options.Location)
+	owner, err := db.options.Bucket.AcquireOwnership(ctx, candidate)
+	if err == nil && owner != candidate && owner == saved.Owner {
+		// A catalog has been added to the bucket of this volume.
+		owner, err = db.options.Bucket.TransferOwnership(ctx, owner, candidate)
+	}
+	if err != nil {
+		return fmt.Errorf("acquire ownership of the bucket: %w", err)
+	}
+	if owner != candidate {
+		return fmt.Errorf("%w (%.200s): give each table server its own bucket or prefix. "+
+			"If the other one no longer exists, delete the object %s", ErrOwned, owner, objstore.OwnerName)
+	}
+	return nil
+}
