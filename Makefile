@@ -106,6 +106,12 @@ trino: ## Test with Trino, two workers, a catalog and two table servers. Needs L
 	go -C cmd/sidenote-table build -o $(CURDIR)/bin/trino .
 	$(call go-test,cmd/sidenote-table/internal/trino) -tags=trino -v -count=1 -timeout=1h . -installed=$(CURDIR)/bin/trino
 
+.PHONY: stores
+stores: ## Test with MinIO, Garage and Iceberg's REST fixture. Needs Linux, Java, Maven and micromamba.
+	go -C cmd/sidenote-table build -o $(CURDIR)/bin/stores/ .
+	$(call go-test,cmd/sidenote-table/internal/stores) -tags=stores -v -count=1 -timeout=30m \
+		-exec='./run.sh $(CURDIR)/bin/stores' . -installed=$(CURDIR)/bin/stores
+
 .PHONY: llminferenceservice
 llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
 	$(call go-test,test/integration/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours

@@ -1,0 +1,318 @@
+//go:build stores
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package stores_test runs the table server's binary on the real stores that run.sh starts.
+package stores_test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/parquet-go/parquet-go"
+	"gocloud.dev/blob"
+	_ "gocloud.dev/blob/s3blob" // s3://
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+)
+
+// These are the URLs of docs/install/inference-table.md and docs/guides/iceberg-catalog.md.
+const (
+	minioQuery  = "?region=us-east-1&use_path_style=true&endpoint=http://127.0.0.1:9000"
+	garageQuery = "?region=garage&use_path_style=true&endpoint=http://127.0.0.1:3900"
+	fixtureURL  = "http://127.0.0.1:8181?s3.endpoint=http://127.0.0.1:9000"
+)
+
+// Each user's name is also in the body of their requests.
+const expiredUser, erasedUser, keptUser = "user-to-expire", "user-to-erase", "user-to-keep"
+
+// foreignKey belongs to another data set in the bucket, and looks expired.
+const foreignKey = "day=2020-01-01/orders"
+
+var installDir = flag.String("installed", "", "absolute `directory` into which make stores has installed the programs")
+
+func TestLifecycle(t *testing.T) {
+	for name, test := range map[string]struct {
+		query, catalog string
+		hasVersions    bool
+		servers        int
+	}{
+		"minio-versions": {query: minioQuery, hasVersions: true, servers: 1},
+		"garage":         {query: garageQuery, servers: 1},
+		"fixture":        {query: minioQuery, hasVersions: true, catalog: fixtureURL, servers: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bucket := createBucket(t, name, test.query, test.hasVersions)
+			var servers []*server
+			for shard := range test.servers {
+				servers = append(servers, newServer(t, name, shard, fmt.Sprint("--tables=", test.servers),
+					"--bucket=s3://"+name+"/ml/sidenote"+test.query, "--catalog="+test.catalog))
+			}
+			runLifecycle(t, bucket, servers)
+		})
+	}
+}
+
+func runLifecycle(t *testing.T, bucket *bucket, servers []*server) {
+	const flushes = 3
+	rowsPerUser := flushes * len(servers)
+	waitForUsers := func(users int) {
+		t.Helper()
+		for _, s := range servers {
+			agenttest.Eventually(t, fmt.Sprint("the rows of ", users, " users"), func() bool {
+				return s.count() == users*rowsPerUser
+			})
+		}
+	}
+
+	t.Log("flushing")
+	for _, s := range servers {
+		s.start()
+	}
+	now := time.Now()
+	for range flushes {
+		for _, s := range servers {
+			s.send(expiredUser, now.AddDate(0, 0, -10))
+			s.send(erasedUser, now.AddDate(0, 0, -1))
+			s.send(keptUser, now.AddDate(0, 0, -1))
+		}
+		for _, s := range servers {
+			agenttest.Eventually(t, "a flush", func() bool {
+				return strings.Contains(s.get(s.eventsAddress+"/metrics"), "\nsidenote_table_head_rows 0\n")
+			})
+		}
+	}
+
+	t.Log("compacting")
+	for _, user := range []string{expiredUser, erasedUser} {
+		agenttest.Eventually(t, "a merged file with all flushes of each server", func() bool {
+			merged := 0
+			for _, rows := range bucket.find(user) {
+				if rows == flushes {
+					merged++
+				}
+			}
+			return merged == len(servers)
+		})
+	}
+
+	t.Log("restarting")
+	for _, s := range servers {
+		s.stop()
+		s.start()
+	}
+	waitForUsers(3)
+
+	t.Log("expiring")
+	for _, s := range servers {
+		s.stop()
+		s.start("--retention=5d")
+	}
+	waitForUsers(2)
+	agenttest.Eventually(t, "a purge of the expired day", func() bool { return len(bucket.find(expiredUser)) == 0 })
+
+	t.Log("erasing")
+	args := []string{"erase", "--yes", "--where=user_id=" + erasedUser}
+	for _, s := range servers {
+		args = append(args, "--from=http://"+s.uiAddress)
+	}
+	if output, err := command(t, args...).CombinedOutput(); err != nil {
+		t.Fatalf("erase: %v: %s", err, output)
+	}
+	if remains := bucket.find(erasedUser); len(remains) > 0 {
+		t.Errorf("the erased user is still in %v", remains)
+	}
+	waitForUsers(1)
+	if len(bucket.find(foreignKey)) != 1 {
+		t.Error("the file of another data set is gone")
+	}
+}
+
+// server is a process of the real binary. The network namespace keeps its ports free.
+type server struct {
+	t                        *testing.T
+	eventsAddress, uiAddress string
+	args                     []string
+	log                      *os.File
+	process                  *exec.Cmd
+}
+
+func newServer(t *testing.T, name string, shard int, flags ...string) *server {
+	log, err := os.Create(filepath.Join(*installDir, "run", fmt.Sprintf("table-%s-%d.log", name, shard)))
+	check(t, err)
+	s := &server{
+		t: t, log: log,
+		eventsAddress: fmt.Sprint("127.0.0.1:", 8080+shard), uiAddress: fmt.Sprint("127.0.0.1:", 9080+shard),
+	}
+	s.args = append([]string{
+		"table", "--dir=" + t.TempDir(), fmt.Sprint("--shard=", shard), "--flush-interval=1s", "--drift-interval=0",
+		"--listen=" + s.eventsAddress, "--ui-address=" + s.uiAddress, "--ui-token=false",
+	}, flags...)
+	t.Cleanup(func() {
+		if s.process != nil {
+			_ = s.process.Wait() // The test's context has killed it.
+		}
+		log.Close()
+	})
+	return s
+}
+
+func command(t *testing.T, args ...string) *exec.Cmd {
+	return exec.CommandContext(t.Context(), filepath.Join(*installDir, "sidenote-table"), args...)
+}
+
+func (s *server) start(flags ...string) {
+	s.process = command(s.t, append(s.args, flags...)...)
+	s.process.Stderr = s.log
+	check(s.t, s.process.Start())
+	agenttest.Eventually(s.t, "a start: see "+s.log.Name(), func() bool { return s.count() >= 0 })
+}
+
+func (s *server) stop() {
+	check(s.t, errors.Join(s.process.Process.Signal(syscall.SIGTERM), s.process.Wait()))
+}
+
+// get returns the body, or the text of an error.
+func (s *server) get(target string) string {
+	response, err := http.Get("http://" + target)
+	if err != nil {
+		return err.Error()
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	check(s.t, err)
+	return string(body)
+}
+
+// count returns -1 if the server cannot count its exchanges.
+func (s *server) count() int {
+	result := struct{ Exchanges int }{Exchanges: -1}
+	_ = json.Unmarshal([]byte(s.get(s.uiAddress+"/api/v1/count")), &result)
+	return result.Exchanges
+}
+
+func (s *server) send(user string, at time.Time) {
+	id := rand.Text()
+	for _, kind := range []table.EventKind{table.KindRequest, table.KindResponse} {
+		body := strings.NewReader(fmt.Sprintf(`{"instances": [%q]}`, user))
+		request, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, "http://"+s.eventsAddress, body)
+		check(s.t, err)
+		request.Header.Set("Content-Type", "application/json")
+		for name, value := range map[string]string{
+			"specversion": "1.0", "id": id + string(kind), "type": "io.kubeflow.serving.inference." + string(kind),
+			"source": "model", "time": at.Format(time.RFC3339), "correlationid": id, "namespace": "team-a", "userid": user,
+		} {
+			request.Header.Set("Ce-"+name, value)
+		}
+		response, err := http.DefaultClient.Do(request)
+		check(s.t, err)
+		response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			s.t.Fatalf("got status %s for an event", response.Status)
+		}
+	}
+}
+
+// bucket reads a store without Sidenote's code.
+type bucket struct {
+	t           *testing.T
+	client      *s3.Client
+	name        *string
+	hasVersions bool
+}
+
+func createBucket(t *testing.T, name, query string, hasVersions bool) *bucket {
+	opened, err := blob.OpenBucket(t.Context(), "s3://"+name+query+"&response_checksum_validation=when_required")
+	check(t, err)
+	b := &bucket{t: t, name: &name, hasVersions: hasVersions}
+	opened.As(&b.client)
+	_, err = b.client.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: b.name})
+	check(t, err)
+	if hasVersions {
+		_, err = b.client.PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{
+			Bucket: b.name, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"},
+		})
+		check(t, err)
+	}
+	check(t, opened.WriteAll(t.Context(), foreignKey+".parquet", []byte(foreignKey), nil))
+	return b
+}
+
+// list returns every version of every object.
+func (b *bucket) list() (objects []*s3.GetObjectInput) {
+	if b.hasVersions {
+		pages := s3.NewListObjectVersionsPaginator(b.client, &s3.ListObjectVersionsInput{Bucket: b.name})
+		for pages.HasMorePages() {
+			page, err := pages.NextPage(b.t.Context())
+			check(b.t, err)
+			for _, version := range page.Versions {
+				objects = append(objects, &s3.GetObjectInput{Bucket: b.name, Key: version.Key, VersionId: version.VersionId})
+			}
+		}
+		return objects
+	}
+	for pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{Bucket: b.name}); pages.HasMorePages(); {
+		page, err := pages.NextPage(b.t.Context())
+		check(b.t, err)
+		for _, object := range page.Contents {
+			objects = append(objects, &s3.GetObjectInput{Bucket: b.name, Key: object.Key})
+		}
+	}
+	return objects
+}
+
+// find returns the versions that have a text, and how often. In Parquet it counts the requests with the text.
+func (b *bucket) find(text string) map[string]int {
+	type row struct {
+		Request string `parquet:"request,optional"`
+	}
+	found := map[string]int{}
+	for _, input := range b.list() {
+		object, err := b.client.GetObject(b.t.Context(), input)
+		if response, isResponse := errors.AsType[*awshttp.ResponseError](err); isResponse {
+			if response.HTTPStatusCode() == http.StatusNotFound {
+				continue // It has been deleted since the listing.
+			}
+		}
+		check(b.t, err)
+		content, err := io.ReadAll(object.Body)
+		check(b.t, errors.Join(err, object.Body.Close()))
+		if bytes.HasPrefix(content, []byte("PAR1")) {
+			rows, err := parquet.Read[row](bytes.NewReader(content), int64(len(content)))
+			check(b.t, err)
+			content = fmt.Append(nil, rows)
+		}
+		if count := bytes.Count(content, []byte(text)); count > 0 {
+			found[*input.Key+" "+aws.ToString(input.VersionId)] = count
+		}
+	}
+	return found
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
