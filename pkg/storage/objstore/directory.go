@@ -34,9 +34,10 @@ const (
 // Directory is a [Bucket] in a local directory. Only the owner of its files can read them, because they contain
 // payloads. Any number of processes may read it, but only one Directory at a time may write to it.
 type Directory struct {
-	root   string
-	syncer fsync.Syncer
-	scores func() *Directory
+	root    string
+	syncer  fsync.Syncer
+	scores  func() *Directory
+	journal func() *directoryJournal
 
 	// mu makes checking a version and changing a name one step. It is not held while content is written.
 	mu sync.RWMutex
@@ -51,7 +52,17 @@ var _ Bucket = (*Directory)(nil)
 // NewDirectory returns the bucket at path. Nothing is created or modified before the first write.
 func NewDirectory(path string, syncer fsync.Syncer) *Directory {
 	scores := sync.OnceValue(func() *Directory { return NewDirectory(filepath.Join(path, ScoresName), syncer) })
-	return &Directory{root: filepath.Clean(path), syncer: syncer, scores: scores, writing: map[string]bool{}}
+	journal := sync.OnceValue(func() *directoryJournal {
+		return &directoryJournal{files: NewDirectory(filepath.Join(path, JournalName), syncer)}
+	})
+	return &Directory{
+		root: filepath.Clean(path), syncer: syncer, scores: scores, journal: journal, writing: map[string]bool{},
+	}
+}
+
+// Journal implements [Bucket].
+func (d *Directory) Journal() Journal {
+	return d.journal()
 }
 
 // Scores implements [Bucket].

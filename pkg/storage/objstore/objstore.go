@@ -69,6 +69,8 @@ type Bucket interface {
 	// Scores returns the bucket for the scores of this bucket's exchanges, the same one in each call. It does no I/O. That
 	// bucket has no scores of its own, and belongs to the owner of this one.
 	Scores() Bucket
+	// Journal returns the journal of the table, the same one in each call. It does no I/O.
+	Journal() Journal
 }
 
 // UnsupportedPurgeError is a lasting reason why [Bucket.PurgeVersions] fails, with the remedy. It names no file, so that

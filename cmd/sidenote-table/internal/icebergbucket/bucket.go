@@ -273,6 +273,11 @@ func (b *Bucket) TransferOwnership(ctx context.Context, from, to string) (string
 	return b.fallback.TransferOwnership(ctx, from, to)
 }
 
+// Journal implements objstore.Bucket. It is in the fallback bucket, because analysts can read the catalog.
+func (b *Bucket) Journal() objstore.Journal {
+	return b.fallback.Journal()
+}
+
 // Invalidate implements objstore.Invalidator.
 func (b *Bucket) Invalidate() {
 	b.tables.invalidate()

@@ -57,6 +57,7 @@ func (s Suite) Run(t *testing.T) {
 		{"Replace", testReplace},
 		{"StaleVersion", testStaleVersion},
 		{"Delete", testDelete},
+		{"Journal", testJournal},
 		{"ReaderNeverSeesNewBytes", testReaderNeverSeesNewBytes},
 		{"ConcurrentWritersHaveOneWinner", testConcurrentWritersHaveOneWinner},
 		{"PurgeVersionsKeepsCurrentVersion", testPurgeVersionsKeepsCurrentVersion},
