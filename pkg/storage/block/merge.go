@@ -8,6 +8,7 @@ package block
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"io"
 	"slices"
 	"strings"
@@ -86,6 +87,23 @@ const originOffset = 12
 func WithOrigin(id, earlier uuid.UUID) uuid.UUID {
 	copy(id[originOffset:], earlier[originOffset:])
 	return id
+}
+
+// checksumOffset is where the ID of a segment has the 4 bytes that [WithChecksum] sets.
+const checksumOffset = 8
+
+// WithChecksum returns the ID under which a segment is flushed, given a checksum of its rows. The copies of a volume
+// have the same segments with different rows, and the blocks of one copy must not be taken for the blocks of another.
+func WithChecksum(id uuid.UUID, checksum uint32) uuid.UUID {
+	const variantBits, variantMask = 0x8000_0000, 0xc000_0000 // RFC 9562, section 4.1.
+
+	binary.BigEndian.PutUint32(id[checksumOffset:], checksum&^variantMask|variantBits)
+	return id
+}
+
+// IsSameSegment reports whether two IDs differ at most in their checksums.
+func IsSameSegment(a, b uuid.UUID) bool {
+	return WithChecksum(a, 0) == WithChecksum(b, 0)
 }
 
 // HaveSameOrigin reports whether one head has created both segments.

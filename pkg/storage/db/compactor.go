@@ -201,7 +201,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	own := ownBlocks{hasSuperseded: len(listed.superseded) > 0}
 	for _, f := range listed.blocks {
 		switch segment := f.name.Segment(); {
-		case segment == uuid.Nil || !block.HaveSameOrigin(segment, c.resumedSegment):
+		case segment == uuid.Nil || !block.HaveSameOrigin(segment, c.origin):
 		case snapshot.Segment(segment) != nil:
 			own.isFlushing = true
 		default:

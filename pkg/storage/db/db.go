@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -35,6 +37,8 @@ type DB struct {
 	attacher   *attacher
 	cleaner    *cleaner
 	tombstones *tombstoneStore
+	removals   *removalLog
+	volumes    *volumeTracker
 	attributes erasedAttributes
 	models     *modelRegistry
 	router     *router
@@ -55,7 +59,8 @@ func Open(options Options) (*DB, error) {
 		return nil, err
 	}
 	options.applyDefaults()
-	db := &DB{options: options, tombstones: newTombstoneStore(options.Dir, options.Syncer)}
+	db := &DB{options: options, removals: newRemovalLog(options.Bucket.Journal())}
+	db.tombstones = newTombstoneStore(&db.options)
 	db.scores = newScoreKeeper(&db.options, db.AcquireOwnership)
 
 	config := tableConfig{
@@ -63,6 +68,10 @@ func Open(options Options) (*DB, error) {
 		files:            newFileStore(options.Bucket, maxOpenBlocks),
 		acquireOwnership: db.AcquireOwnership,
 		isErased:         db.tombstones.matches,
+		importErasures:   db.importErasures,
+		journal:          options.Bucket.Journal(),
+		journalPrefix:    "exchanges/",
+		recordExpiry:     db.recordExpiry,
 	}
 	config.options.OnCommit = db.onCommit
 	var err error
@@ -84,6 +93,13 @@ func (db *DB) assemble() error {
 	db.attributes = erasedAttributes{state: exchanges.state, logger: options.Logger}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.status = &statusBoard{options: options, head: exchanges.head}
+	db.volumes = &volumeTracker{
+		options:  options,
+		table:    exchanges,
+		journal:  options.Bucket.Journal(),
+		removals: db.removals,
+		lock:     semaphore.NewWeighted(1),
+	}
 	db.router = &router{
 		Querier:       exchanges.engine,
 		options:       options,
@@ -103,6 +119,21 @@ func (db *DB) assemble() error {
 		return err
 	}
 	return db.scores.resume()
+}
+
+// importErasures drops what has arrived here although another server, or another volume, had erased it.
+func (db *DB) importErasures(ctx context.Context) error {
+	return db.tombstones.importJournal(ctx, func() error {
+		dropped, err := db.exchanges.head.DropErased()
+		if dropped > 0 {
+			db.options.OnErase()
+		}
+		return err
+	})
+}
+
+func (db *DB) recordExpiry(ctx context.Context, days []string) error {
+	return db.removals.addDays(ctx, &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByRetention}, days)
 }
 
 // onCommit wakes the scores that wait for a new exchange, and joins it with the turns that have overtaken it.
@@ -136,7 +167,14 @@ func (db *DB) Close() error {
 		)
 	}
 	db.scores.stop()
-	return errors.Join(db.exchanges.drain(ctx), db.scores.ifOpen(closeScores), db.exchanges.head.Close())
+	err := errors.Join(db.exchanges.drain(ctx), db.scores.ifOpen(closeScores))
+	if err == nil {
+		// Without this status, a new volume only reports more as unknown.
+		if err := db.volumes.publish(ctx, true); err != nil {
+			db.options.Logger.Warn("failed to tell the journal that the server has stopped", zap.Error(err))
+		}
+	}
+	return errors.Join(err, db.exchanges.head.Close())
 }
 
 // Append implements [table.Appender].
@@ -181,6 +219,23 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return table.Erasure{}, err
 	}
 
+	entry := &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByErasure, Reason: request.Reason}
+	result, err := db.erase(ctx, request, matcher, entry)
+	recordErr := db.removals.update(ctx, entry, func() {
+		isComplete := err == nil && len(result.Remains)+len(result.Unreadable) == 0
+		entry.Outcome = &erasureOutcome{Exchanges: result.Exchanges, Scores: result.Scores, IsComplete: isComplete}
+	})
+	if err = cmp.Or(err, recordErr); err != nil {
+		return result, fmt.Errorf("erase: %w", err)
+	}
+	db.options.Logger.Info("erased exchanges",
+		zap.Int("exchanges", result.Exchanges), zap.String("reason", request.Reason))
+	return result, nil
+}
+
+func (db *DB) erase(
+	ctx context.Context, request table.EraseRequest, matcher *rowfilter.Matcher, entry *removalEntry,
+) (table.Erasure, error) {
 	release, err := db.HoldScores(ctx)
 	if err != nil {
 		return table.Erasure{}, err
@@ -191,7 +246,12 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return scores, err
 	}
 
-	result, err := db.eraseExchanges(ctx, matcher, request.Progress)
+	result, err := db.eraseExchanges(ctx, eraseTarget{
+		matcher:    matcher,
+		selectRows: matcher.Select,
+		progress:   request.Progress,
+		recordDays: func(ctx context.Context, days []string) error { return db.removals.addDays(ctx, entry, days) },
+	})
 	result.Add(scores)
 	if result.Exchanges > 0 {
 		db.attributes.remember(matcher.Filter())
@@ -201,26 +261,19 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		result.Remains = append(result.Remains,
 			fmt.Sprintf("the unflushed exchanges of the other table servers (%d): run erase against each", others))
 	}
-	if err != nil {
-		return result, fmt.Errorf("erase: %w", err)
-	}
-	db.options.Logger.Info("erased exchanges",
-		zap.Int("exchanges", result.Exchanges), zap.String("reason", request.Reason))
-	return result, nil
+	return result, err
 }
 
-func (db *DB) eraseExchanges(
-	ctx context.Context, matcher *rowfilter.Matcher, progress func(table.EraseProgress),
-) (result table.Erasure, err error) {
+func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result table.Erasure, err error) {
 	err = db.exchanges.lock.rewrite(ctx, func() error {
 		defer db.options.OnErase()
 		defer db.exchanges.engine.Purge()
 
-		isCovered, remains, err := db.tombstones.coverLateEvents(matcher, db.options.Now())
+		isCovered, remains, err := db.tombstones.coverLateEvents(ctx, target.matcher, db.options.Now())
 		if err != nil {
 			return err
 		}
-		result, err = halfEraser{db: db}.eraseWhole(ctx, matcher, progress)
+		result, err = halfEraser{db: db}.eraseWhole(ctx, target)
 		result.CoversLateEvents = isCovered
 		result.Remains = append(result.Remains, remains...)
 		return err
@@ -239,7 +292,15 @@ func (db *DB) Completeness(ctx context.Context, since time.Time) ([]table.Comple
 	if err := membudget.Reserve(ctx, db.exchanges.head.CompletenessBytes()); err != nil {
 		return nil, err
 	}
-	return db.exchanges.head.Completeness(since, db.options.Now())
+	return db.volumes.completeness(ctx, since)
+}
+
+// Removals implements [table.Store].
+func (db *DB) Removals(ctx context.Context) (table.Removals, error) {
+	if err := db.volumes.ensureComplete(ctx); err != nil {
+		return nil, err
+	}
+	return db.removals.read(ctx)
 }
 
 // LatestTime returns the last reading of the clock, also from before a restart. While the clock is in doubt because it

@@ -29,6 +29,7 @@ SPDX-License-Identifier: Apache-2.0
 //	DIR/state.json    the owner's name, the location, unfinished work, and the URLs of models
 //	DIR/clock.json    the last clock reading, and the trusted time
 //	BUCKET/day=…/     the blocks: see package block
+//	BUCKET/_journal/  see below
 //	DIR/scores/, BUCKET/scores/
 //	                  the same for the scores, with waiting.jsonl: see package waiting
 //
@@ -37,17 +38,24 @@ SPDX-License-Identifier: Apache-2.0
 // # Flush
 //
 // A flush (flusher.go) writes each closed segment of the head as one block for each day, namespace and team, and then
-// removes the segment. Block names contain the segment's ID, so a flush can be repeated after a crash at any point.
+// removes the segment. Block names contain the segment's ID with a checksum of its rows, so equal names mean equal rows.
 //
 // # Compaction
 //
 // A merge (compactor.go) replaces blocks of one day, namespace and team with one block that names their segments.
 // Listings leave out the inputs from then on (files.go), so it does not matter when those are deleted.
 //
-// # Restore
+// # Journal
 //
-// A segment that was open at a restart gets no more rows. If it has blocks before its flush has begun, the head is from
-// a backup, and the blocks win. Pending events that are in a block are dropped (restore.go).
+// What must outlive a volume is in the journal. Each process writes only its own objects, and reads those of the others:
+//
+//	exchanges/, scores/   which events each flush has stored (receipts.go)
+//	tombstones/           the recent erasures by user or session (tombstones.go)
+//	removals/             the list of erasures, and the days that retention has deleted (removals.go)
+//	servers/              up to which time each server has flushed (servers.go)
+//
+// Before a flush, the head imports the receipts and the tombstones that it lacks, and drops its copies of those events.
+// That one rule covers a crash during a flush, a restored, copied or new volume, and another server.
 //
 // # Query
 //

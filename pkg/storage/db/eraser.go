@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -42,7 +43,7 @@ var errFilesChanging = fmt.Errorf("files keep changing during the erasure: %w", 
 
 // settler is what erasures and retention need of the flusher, so that they have to deal with blocks only.
 type settler interface {
-	eraseFromHead(context.Context, *rowfilter.Matcher) (erased int, err error)
+	eraseFromHead(ctx context.Context, matches func(*table.Exchange) bool) (erased int, err error)
 	listSettled(context.Context, table.TimeRange) (fileList, error)
 }
 
@@ -64,6 +65,8 @@ type eraseTarget struct {
 	// beforeRemovals and progress may be nil. beforeRemovals may change the files.
 	beforeRemovals func(context.Context, []removal) error
 	progress       func(table.EraseProgress)
+	// recordDays is called with days whose rows are removed. For blocks, that is before they change. It may be nil.
+	recordDays dayRecorder
 }
 
 // erase needs the rewrite lock. It removes all that was acknowledged before it began. Rows that arrive meanwhile stay,
@@ -107,8 +110,19 @@ type finding struct {
 
 // run takes the steps in an order in which a second run finds all that the first has left.
 func (e *eraseJob) run(ctx context.Context) error {
+	days := make(map[string]bool)
 	var err error
-	if e.result.Exchanges, err = e.settler.eraseFromHead(ctx, e.matcher); err != nil {
+	e.result.Exchanges, err = e.settler.eraseFromHead(ctx, func(x *table.Exchange) bool {
+		isMatch := e.matcher.Matches(x)
+		if isMatch {
+			days[formatDay(x.Time.Time())] = true
+		}
+		return isMatch
+	})
+	if e.recordDays != nil {
+		err = errors.Join(err, e.recordDays(ctx, slices.Collect(maps.Keys(days))))
+	}
+	if err != nil {
 		return err
 	}
 	if err := e.eraseFiles(ctx); err != nil {
@@ -266,6 +280,9 @@ func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Wei
 func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error {
 	e.progress(table.EraseProgress{Stage: table.StageRewriting, Total: len(removals)})
 	if err := e.purger.schedule(affectedFiles(removals)); err != nil {
+		return err
+	}
+	if err := e.recordDays.recordRemovals(ctx, e.files, removals); err != nil {
 		return err
 	}
 	for i, r := range removals {

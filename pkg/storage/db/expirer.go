@@ -27,17 +27,8 @@ type expirer struct {
 func (e *expirer) run(ctx context.Context) {
 	start := time.Now()
 	interval := min(backgroundInterval, e.options.FlushInterval, e.options.JoinWindow)
-	isReconciled := false
-	repeat(ctx, e.options.Logger, interval, "failed to expire pending events", func(ctx context.Context) error {
-		var err error
-		if !isReconciled {
-			// Events expire even if this fails: an unavailable bucket is far more likely than a restore.
-			if err = e.dropFlushedEvents(ctx); err != nil {
-				err = fmt.Errorf("look for pending events in the bucket: %w", err)
-			}
-			isReconciled = err == nil
-		}
-		return errors.Join(err, e.expireDue(time.Since(start)))
+	repeat(ctx, e.options.Logger, interval, "failed to expire pending events", func(context.Context) error {
+		return e.expireDue(time.Since(start))
 	})
 }
 

@@ -51,10 +51,6 @@ func (l fileList) find(name string) (file, bool) {
 	return l[index], true
 }
 
-func (l fileList) hasSegment(id uuid.UUID) bool {
-	return slices.ContainsFunc(l, func(f file) bool { return f.name.Segment() == id })
-}
-
 // fileStore is the bucket with a cache of open blocks. All changes go through it, which keeps the cache valid. It is
 // safe for concurrent use.
 type fileStore struct {
@@ -175,11 +171,14 @@ func (s *fileStore) readSegments(ctx context.Context, f file) ([]uuid.UUID, erro
 
 // findMerged returns those of the segments that are in one of the merged blocks, in their order. A segment is merged
 // only after it has left its head, so all its blocks had been written by then.
-func (s *fileStore) findMerged(ctx context.Context, blocks fileList, segments []uuid.UUID) ([]uuid.UUID, error) {
+func (s *fileStore) findMerged(
+	ctx context.Context, blocks fileList, segments []uuid.UUID, isEqual func(a, b uuid.UUID) bool,
+) ([]uuid.UUID, error) {
 	var merged []uuid.UUID
 	for _, f := range blocks {
 		mayHave := func(id uuid.UUID) bool {
-			return block.HaveSameOrigin(id, f.name.Segment()) && block.CompareSegments(id, f.name.Segment()) <= 0
+			newest := f.name.Segment()
+			return block.HaveSameOrigin(id, newest) && block.CompareSegments(id, newest) <= 0 || isEqual(id, newest)
 		}
 		if f.name.Kind() != block.KindMerged || !slices.ContainsFunc(segments, mayHave) {
 			continue
@@ -190,7 +189,9 @@ func (s *fileStore) findMerged(ctx context.Context, blocks fileList, segments []
 		}
 		merged = append(merged, inputs...)
 	}
-	return slices.DeleteFunc(slices.Clone(segments), func(id uuid.UUID) bool { return !slices.Contains(merged, id) }), nil
+	return slices.DeleteFunc(slices.Clone(segments), func(id uuid.UUID) bool {
+		return !slices.ContainsFunc(merged, func(input uuid.UUID) bool { return isEqual(id, input) })
+	}), nil
 }
 
 // swap replaces the inputs of a merge with the merged block.

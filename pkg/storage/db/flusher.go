@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -22,7 +23,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // A failed flush is retried after a delay that doubles from the first of these to the second.
@@ -40,37 +40,89 @@ type flusher struct {
 	// hasResumedRows is true if the head had unflushed rows when it was opened.
 	hasResumedRows bool
 
-	// attempts has an entry for each segment that may have blocks already. It lists those that are known to be durable,
-	// which a retry must skip: another engine may have compacted them since. The write lock guards it.
+	// importErasures applies the erasures of other servers and volumes to the head. It may be nil.
+	importErasures func(context.Context) error
+
+	// attempts has an entry for each segment that this process may have written blocks of. It lists those that are known
+	// to be durable, which a retry must skip: another engine may have compacted them since. The write lock guards it.
 	attempts map[uuid.UUID]map[block.Name]bool
-	// recovered has the segments whose blocks, if there are any, come from after a backup. The write lock guards it.
-	recovered map[uuid.UUID]bool
-	// resumed has the segments that are from before the start, until wasFlushed has cleared them. It needs the write lock.
-	resumed map[uuid.UUID]bool
+	// hasImported and hasSettled say that importJournal and catchUp have succeeded once.
+	hasImported, hasSettled atomic.Bool
 
 	// flushes counts the flushed segments, and failures the calls that have failed.
 	flushes, failures atomic.Uint64
 }
 
-func newFlusher(parts tableParts, segmentClosed <-chan struct{}) *flusher {
-	f := &flusher{
+func newFlusher(parts tableParts, segmentClosed <-chan struct{}, importErasures func(context.Context) error) *flusher {
+	return &flusher{
 		tableParts:     parts,
 		segmentClosed:  segmentClosed,
 		hasResumedRows: parts.head.Stats().UnflushedRows > 0,
+		importErasures: importErasures,
 		attempts:       make(map[uuid.UUID]map[block.Name]bool),
-		recovered:      make(map[uuid.UUID]bool),
-		resumed:        make(map[uuid.UUID]bool),
 	}
-	// The previous process may have been flushing these.
-	for _, id := range f.head.ClosedSegments() {
-		f.attempts[id] = make(map[block.Name]bool)
-		f.resumed[id] = true
+}
+
+// importJournal drops from the head what other heads have flushed or erased. It needs the write lock.
+func (f *flusher) importJournal(ctx context.Context) error {
+	err := f.receipts.importRecent(ctx)
+	if err == nil && f.importErasures != nil {
+		err = f.importErasures(ctx)
 	}
-	for _, id := range f.head.RecoveredSegments() {
-		f.recovered[id] = true
-		f.resumed[id] = true
+	if err != nil {
+		return fmt.Errorf("read the journal: %w", err)
 	}
-	return f
+	f.hasImported.Store(true)
+	return nil
+}
+
+// refresh calls importJournal between flushes.
+func (f *flusher) refresh(ctx context.Context) error {
+	return f.lock.betweenFlushes(ctx, func() error { return ignoreFullVolume(f.importJournal(ctx)) })
+}
+
+// ensureImported calls refresh unless that has succeeded before.
+func (f *flusher) ensureImported(ctx context.Context) error {
+	if f.hasImported.Load() {
+		return nil
+	}
+	return f.refresh(ctx)
+}
+
+// catchUp leaves the head with only the rows that the bucket lacks, apart from the rows of an attempt that this process
+// can resume. It needs the write lock, and ownership.
+func (f *flusher) catchUp(ctx context.Context) error {
+	if err := f.importJournal(ctx); err != nil {
+		return ignoreFullVolume(err)
+	}
+	closed := f.head.ClosedSegments()
+	maps.DeleteFunc(f.attempts, func(id uuid.UUID, _ map[block.Name]bool) bool { return !slices.Contains(closed, id) })
+	isResumed := func(segment string) bool {
+		id, err := uuid.Parse(segment)
+		return err == nil && f.attempts[id] != nil
+	}
+	if err := f.receipts.settle(ctx, isResumed); err != nil {
+		return ignoreFullVolume(err)
+	}
+	f.hasSettled.Store(true)
+	return nil
+}
+
+// ensureSettled must precede each change to existing blocks, because settling looks for them by name.
+func (f *flusher) ensureSettled(ctx context.Context) error {
+	if f.hasSettled.Load() {
+		return nil
+	}
+	return f.lock.write(ctx, func() error { return f.catchUp(ctx) })
+}
+
+// ignoreFullVolume lets flushes and retention go on, which make room. An interrupted flush is then repeated under the
+// same names.
+func ignoreFullVolume(err error) error {
+	if isVolumeFull(err) {
+		return nil
+	}
+	return err
 }
 
 // flush writes all rows of the head to blocks.
@@ -132,7 +184,12 @@ func (f *flusher) flushClosed(ctx context.Context) error {
 	if err := checkPlausible(f.options.Now()); err != nil {
 		return err
 	}
-	return f.lock.write(ctx, func() error { return f.flushSegments(ctx) })
+	return f.lock.write(ctx, func() error {
+		if err := f.catchUp(ctx); err != nil {
+			return err
+		}
+		return f.flushSegments(ctx)
+	})
 }
 
 func (f *flusher) countFailure(flushErr error) error {
@@ -144,10 +201,13 @@ func (f *flusher) countFailure(flushErr error) error {
 
 // eraseFromHead deletes and counts the matching pending events, and flushes all rows, so that what else matches is in
 // blocks. Both steps share the write lock, or another flush could take the segments and keep its error to itself.
-func (f *flusher) eraseFromHead(ctx context.Context, matcher *rowfilter.Matcher) (erased int, err error) {
+func (f *flusher) eraseFromHead(ctx context.Context, matches func(*table.Exchange) bool) (erased int, err error) {
 	err = f.lock.write(ctx, func() error {
+		if err := f.catchUp(ctx); err != nil {
+			return err
+		}
 		// Pending events go first. One that is joined meanwhile is then a row in a closed segment.
-		erased, err = f.head.ErasePending(matcher)
+		erased, err = f.head.ErasePending(matches)
 		// If a full disk has made that fail, the flush makes room.
 		return errors.Join(err, f.flushSegments(ctx))
 	})
@@ -172,90 +232,20 @@ func (f *flusher) flushSegments(ctx context.Context) error {
 }
 
 func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
-	if f.resumed[id] {
-		if isFlushed, err := f.wasFlushed(ctx, id); err != nil {
-			return err
-		} else if isFlushed {
-			return f.dropRestored(id)
-		}
-	}
-	if f.recovered[id] {
-		if err := f.head.AdoptSegment(id); err != nil {
-			return err
-		}
-		delete(f.recovered, id)
-	}
-	delete(f.resumed, id)
-	// This follows the adoption, so that no view takes the new blocks as a sign of a restore.
-	f.viewer.hideFromOpenViews(id)
-
 	// The head has quarantined the corrupt row when it reports one, so each attempt gets further.
-	err := f.writeBlocks(ctx, id)
+	err := f.writeSegment(ctx, id)
 	for errors.Is(err, errCorruptRow) {
-		err = f.writeBlocks(ctx, id)
+		if err = f.catchUp(ctx); err == nil {
+			err = f.writeSegment(ctx, id)
+		}
 	}
-	if err != nil {
-		return err
-	}
-
-	if err := f.head.RemoveSegment(id); err != nil {
-		return err
-	}
-	delete(f.attempts, id)
-	f.flushes.Add(1)
-	return nil
-}
-
-// wasFlushed reports whether the bucket proves that a segment from before the start has left the head once, which
-// means that the head is from a backup.
-func (f *flusher) wasFlushed(ctx context.Context, id uuid.UUID) (bool, error) {
-	blocks, err := f.listSince(ctx, id)
-	if err != nil {
-		return false, err
-	}
-	if f.recovered[id] && blocks.hasSegment(id) {
-		return true, nil
-	}
-	merged, err := f.files.findMerged(ctx, blocks, []uuid.UUID{id})
-	return len(merged) > 0, err
-}
-
-// listSince lists the days on which a segment can have blocks. That includes the days of rows that have become corrupt
-// since an earlier attempt, which are still uncompacted, and of rows that arrived after a backup.
-func (f *flusher) listSince(ctx context.Context, id uuid.UUID) (fileList, error) {
-	snapshot, err := f.head.Snapshot()
-	if err != nil {
-		return nil, err
-	}
-	defer snapshot.Release()
-	period := table.TimeRange{Min: allTimes.Max, Max: allTimes.Max}
-	if rows := snapshot.Segment(id); rows != nil && rows.NumRows() > 0 {
-		period.Min = rows.TimeRange.Min
-	}
-	if days := f.days.list(); len(days) > 0 {
-		period.Min = min(period.Min, block.DirectoryTimes(days[0]).Min)
-	}
-	return f.files.listBlocks(ctx, period)
-}
-
-// dropRestored removes a segment that was flushed after the head's backup. Its blocks have the rows that were added
-// since, and lack those that were erased.
-func (f *flusher) dropRestored(id uuid.UUID) error {
-	if err := f.head.RemoveSegment(id); err != nil {
-		return err
-	}
-	delete(f.recovered, id)
-	delete(f.resumed, id)
-	delete(f.attempts, id)
-	f.options.Logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
-		zap.Stringer("segment", id))
-	return nil
+	return err
 }
 
 var errCorruptRow = errors.New("the segment has a corrupt row")
 
-// writeBlocks makes the bucket hold exactly the blocks of a segment's current rows.
-func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
+// writeSegment moves the current rows of a segment to blocks, and its receipts to the journal.
+func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 	snapshot, err := f.head.Snapshot()
 	if err != nil {
 		return err
@@ -263,10 +253,11 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 	defer snapshot.Release()
 	rows := snapshot.Segment(id)
 	if rows == nil {
-		return nil // All its rows were corrupt.
+		return f.head.RemoveSegment(id) // All its rows were corrupt.
 	}
+	f.viewer.hideFromOpenViews(rows.ID)
 
-	plans, err := block.PlanFlush(ctx, rows, f.options.TeamBy, id)
+	plans, err := block.PlanFlush(ctx, rows, f.options.TeamBy, rows.ID)
 	if err == nil {
 		f.days.add(plans)
 		err = f.writePlans(ctx, rows, plans)
@@ -274,18 +265,15 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && f.hasLostRows(rows) {
 		return errCorruptRow
 	}
+	if err == nil && rows.NumRows() > 0 {
+		f.flushes.Add(1)
+	}
 	return err
 }
 
 // hasLostRows reports whether the head has quarantined a row of a segment since its snapshot.
 func (f *flusher) hasLostRows(before *head.RowSet) bool {
-	snapshot, err := f.head.Snapshot()
-	if err != nil {
-		return false
-	}
-	defer snapshot.Release()
-	after := snapshot.Segment(before.ID)
-	return after == nil || after.NumRows() < before.NumRows()
+	return !slices.Contains(f.head.ClosedSegments(), before.ID)
 }
 
 // encodedBlock is a file that is not in the bucket yet.
@@ -302,6 +290,10 @@ func (b encodedBlock) write(w io.Writer) error {
 // writePlans encodes all files before it stores any, so that a corrupt row is found first. Together they are smaller
 // than the segment.
 func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
+	record, err := newFlushRecord(rows, plans)
+	if err != nil {
+		return err
+	}
 	written, isRetry := f.attempts[rows.ID]
 	var blocks []encodedBlock
 	for _, plan := range plans {
@@ -315,21 +307,24 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		blocks = append(blocks, encodedBlock{name: plan.Name, content: content.Bytes()})
 	}
 
-	var deleteErr error
 	if !isRetry {
+		if err := f.receipts.begin(ctx, rows.ID, record); err != nil {
+			return err
+		}
 		written = make(map[block.Name]bool)
 		f.attempts[rows.ID] = written
-	} else if err := f.deleteUnplanned(ctx, rows.ID, plans); err != nil {
-		deleteErr = fmt.Errorf("delete the blocks of an earlier attempt: %w", err)
 	}
-	return errors.Join(deleteErr, f.upload(ctx, blocks, written))
+	if err := f.upload(ctx, blocks, written); err != nil {
+		return err
+	}
+	return f.receipts.commit(ctx, rows.ID, record)
 }
 
 // upload stores as many blocks as it can, and adds their names to written.
 func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map[block.Name]bool) error {
 	var uploads []objstore.Upload
 	for _, encoded := range blocks {
-		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
+		// A block that has the name already has the same rows, because the segment's ID has their checksum.
 		uploads = append(uploads, objstore.Upload{
 			Name:     encoded.name.String(),
 			Write:    encoded.write,
@@ -341,32 +336,6 @@ func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map
 		return summarize(joined.Unwrap())
 	}
 	return err
-}
-
-// deleteUnplanned deletes the blocks that an earlier attempt has written under other names, which would duplicate rows.
-// Names change with the team attribute, and if a row has become corrupt.
-func (f *flusher) deleteUnplanned(ctx context.Context, id uuid.UUID, plans []block.Plan) error {
-	blocks, err := f.listSince(ctx, id)
-	if err != nil {
-		return err
-	}
-	var unplanned []file
-	for _, existing := range blocks {
-		hasName := func(plan block.Plan) bool { return plan.Name == existing.name }
-		if existing.name.Segment() == id && !slices.ContainsFunc(plans, hasName) {
-			unplanned = append(unplanned, existing)
-		}
-	}
-
-	if err := f.purger.schedule(unplanned); err != nil {
-		return err
-	}
-	for _, existing := range unplanned {
-		if err := f.files.delete(ctx, existing); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // listSettled returns the blocks of a period that erasures and retention may change. Their segments have left the head,

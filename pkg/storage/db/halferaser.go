@@ -36,21 +36,17 @@ type halfEraser struct {
 
 // eraseWhole erases the matching rows and pending events. The other half of each goes first, so that a second run
 // finds what the first has left.
-func (e halfEraser) eraseWhole(
-	ctx context.Context, matcher *rowfilter.Matcher, progress func(table.EraseProgress),
-) (table.Erasure, error) {
-	others, err := e.eraseOthersOfPending(ctx, matcher)
+func (e halfEraser) eraseWhole(ctx context.Context, target eraseTarget) (table.Erasure, error) {
+	others, err := e.eraseOthersOfPending(ctx, target.matcher)
 	if err != nil {
 		return others, err
 	}
-	eraseOthersOfRows := func(ctx context.Context, removals []removal) error {
+	target.beforeRemovals = func(ctx context.Context, removals []removal) error {
 		erased, err := split.Erase(ctx, e.readHalves(ctx, removals), e)
 		others.Add(erased)
 		return err
 	}
-	result, err := e.db.exchanges.eraser.erase(ctx, eraseTarget{
-		matcher: matcher, selectRows: matcher.Select, beforeRemovals: eraseOthersOfRows, progress: progress,
-	})
+	result, err := e.db.exchanges.eraser.erase(ctx, target)
 	result.Add(others)
 	return result, err
 }

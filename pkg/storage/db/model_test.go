@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -21,6 +23,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -28,7 +31,8 @@ import (
 var modelSeeds = flag.Int("model-seeds", 6, "number of random histories that TestModel tries")
 
 // TestModel compares the table with a slice in memory, under random operations. Any operation can meet a failing
-// bucket, a failing fsync or a power failure. It is then repeated, as a sender or an operator would.
+// bucket, a failing fsync or a power failure. It is then repeated, as a sender or an operator would. In between, the
+// volume is lost, restored or copied, and all events are delivered again.
 func TestModel(t *testing.T) {
 	const steps = 100
 	var merges uint64
@@ -47,6 +51,9 @@ func TestModel(t *testing.T) {
 			s.restart()
 			for range steps {
 				s.step()
+				if s.random.IntN(10) == 0 {
+					s.operateVolume()
+				}
 			}
 			merges += s.merges
 		})
@@ -166,11 +173,16 @@ type simulation struct {
 	// oldestDay is how many days before noon new exchanges can be.
 	oldestDay int
 
-	teamBy string
-	// firstSpec is the first exchange since teamBy has changed, and isAppending keeps it from changing. The team is part
-	// of an event's identity, so the events from before a change are neither joined nor recognized after it.
-	firstSpec   int
-	isAppending bool
+	// firstSpec is the first exchange whose events are still sent.
+	firstSpec int
+	// delivered has all events in the order in which the table has first acknowledged them.
+	delivered []func() *table.Event
+	// isAgentForgotten means that retention has deleted all that the ledger had, which then counts as missing.
+	isAgentForgotten bool
+	// backup is a copy of the volume, or empty.
+	backup string
+	// hasOtherVolumes means that the bucket has been used with another volume.
+	hasOtherVolumes bool
 }
 
 // operation is a call to the table, with the model after it.
@@ -183,7 +195,6 @@ type operation struct {
 }
 
 func (s *simulation) step() {
-	s.isAppending = false
 	op := s.chooseOperation()
 	s.history = append(s.history, op.name)
 	for {
@@ -267,9 +278,13 @@ func (s *simulation) chooseOperation() operation {
 	case choice < 86:
 		return operation{name: "shut down", call: s.shutDown, want: s.model, verify: verifyFlushed}
 	case choice < 90:
-		return operation{name: "expire", call: func() error { return s.db.ExpirePending() }, want: s.model.expire()}
+		// Without the flush, a redelivery to another volume could join what has expired.
+		expire := func() error { return errors.Join(s.db.ExpirePending(), s.db.Flush(s.t.Context())) }
+		return operation{name: "expire", call: expire, want: s.model.expire()}
 	case choice < 92:
 		return s.retentionOperation()
+	case choice < 94:
+		return s.bodyRetentionOperation()
 	default:
 		return s.eraseOperation()
 	}
@@ -277,7 +292,6 @@ func (s *simulation) chooseOperation() operation {
 
 // appendOperation sends an event of a recent exchange, so that some are joined and some are duplicates.
 func (s *simulation) appendOperation() operation {
-	s.isAppending = true
 	if len(s.specs) == s.firstSpec || s.random.IntN(3) == 0 {
 		spec := numberedExchange(len(s.specs) + 1)
 		spec.time = spec.time.AddDate(0, 0, -s.random.IntN(s.oldestDay+1))
@@ -291,6 +305,9 @@ func (s *simulation) appendOperation() operation {
 	}
 	spec := s.specs[max(len(s.specs)-1-int(2*s.random.ExpFloat64()), s.firstSpec)]
 	kind := bothKinds[s.random.IntN(2)]
+	if !slices.Contains(s.model.seen, spec.event(kind, noon).ID) {
+		s.delivered = append(s.delivered, func() *table.Event { return spec.event(kind, noon) })
+	}
 	return operation{
 		name: fmt.Sprint("append ", kind, " ", spec.id, " of ", spec.user),
 		call: func() error { return s.db.Append(s.t.Context(), spec.event(kind, noon)) },
@@ -307,6 +324,10 @@ func (s *simulation) compactOperation() operation {
 	}
 	verify := func() {
 		s.checkEqual("files", s.model.describe(false), flushedRows(s.t, s.dir))
+		// A volume merges only the files that it knows it has written.
+		if s.hasOtherVolumes {
+			return
+		}
 		var partitions []string
 		for text := range readFiles(s.t, s.dir, block.DayPrefix) {
 			name, err := block.ParseName(text)
@@ -329,9 +350,30 @@ func (s *simulation) retentionOperation() operation {
 		})
 	}
 	s.firstSpec = len(s.specs)
+	if !slices.ContainsFunc(s.delivered, func(event func() *table.Event) bool { return !event().Time.Before(cutoff) }) {
+		s.isAgentForgotten = s.isAgentForgotten || len(s.delivered) > 0
+		s.delivered = nil
+	}
 	want := s.model.erase(func(x modelExchange) bool { return x.Time < table.NewTimestamp(cutoff) })
 	s.oldestDay = 1
 	return operation{name: "retention", call: call, want: want}
+}
+
+// bodyRetentionOperation removes the bodies of the rows before noon's day.
+func (s *simulation) bodyRetentionOperation() operation {
+	cutoff := noon.Add(-12 * time.Hour)
+	call := func() error {
+		defer s.db.exchanges.engine.Purge()
+		return s.db.exchanges.retention.expireBodiesBefore(s.t.Context(), cutoff)
+	}
+	want := s.model
+	want.exchanges = slices.Clone(want.exchanges)
+	for i, x := range want.exchanges {
+		if !x.isPending && x.Time < table.NewTimestamp(cutoff) {
+			want.exchanges[i].Request, want.exchanges[i].Response = "", ""
+		}
+	}
+	return operation{name: "body retention", call: call, want: want}
 }
 
 func (s *simulation) eraseOperation() operation {
@@ -378,6 +420,110 @@ func (s *simulation) eraseOperation() operation {
 	return operation{name: name, call: call, want: want, verify: verify}
 }
 
+// operateVolume does one of the things that an operator or an accident does to a volume.
+func (s *simulation) operateVolume() {
+	switch choice := s.random.IntN(5); {
+	case choice == 0:
+		s.history = append(s.history, "lose the volume")
+		s.replaceVolume("")
+	case choice == 1 || s.backup == "":
+		s.history = append(s.history, "back up")
+		s.backup = s.t.TempDir()
+		copyVolume(s.t, s.dir, s.backup)
+	case choice == 2:
+		s.history = append(s.history, "start and stop a copy of the backup")
+		s.runCopy()
+	default:
+		s.history = append(s.history, "restore")
+		s.replaceVolume(s.backup)
+	}
+	s.checkEqual("rows and pending events", s.model.describe(true), selectAll(s.t, s.db))
+
+	var highest uint64
+	for _, event := range s.delivered {
+		highest = max(highest, event().Sequence)
+	}
+	if got, want := s.countMissing(), highest-uint64(len(s.delivered)); got != want && !s.isAgentForgotten {
+		s.t.Fatalf("got %d missing events, want %d", got, want)
+	}
+}
+
+// replaceVolume kills the server, sometimes during a flush. It continues with a backup or, if that is empty, with a
+// new volume, and then delivers all events again.
+func (s *simulation) replaceVolume(backup string) {
+	if s.random.IntN(2) == 0 {
+		s.injectFault()
+		s.history = append(s.history, fmt.Sprint("  last flush: ", s.db.Flush(s.t.Context())))
+		s.heal()
+	}
+	s.cutPower(s.crashRandom())
+	flushed := describeAll(flushedRows(s.t, s.dir))
+	copyVolume(s.t, backup, s.dir)
+	s.hasOtherVolumes = true
+	// The list of due purges is gone. A real bucket makes the next erasure name these versions.
+	s.versions.names.Clear()
+	check(s.t, os.Remove(filepath.Join(s.dir, objstore.OwnerName)))
+	s.mount(s.dir)
+	s.restart()
+
+	got := describeAll(selectAll(s.t, s.db))
+	for _, row := range flushed {
+		if !slices.Contains(got, row) {
+			s.t.Fatalf("lost the flushed row %q", row)
+		}
+	}
+	exchangeID := func(row string) string { return row[:strings.Index(row, ":")] }
+	for i, row := range got {
+		hasID := func(x modelExchange) bool { return x.CorrelationID == exchangeID(row) }
+		if i > 0 && got[i-1] == row && !s.isSplit(row) || !slices.ContainsFunc(s.model.exchanges, hasID) {
+			s.t.Fatalf("got %q, which is a duplicate or was erased", row)
+		}
+	}
+	removals, err := s.db.Removals(s.t.Context())
+	check(s.t, err)
+	if backup == "" && !slices.Contains(removals[table.RemovedWithVolume], formatDay(noon)) {
+		s.t.Fatalf("got the removals %v, want the day of the lost volume", removals)
+	}
+
+	check(s.t, s.db.importJournal(s.t.Context()))
+	for _, event := range s.delivered {
+		check(s.t, s.db.Append(s.t.Context(), event()))
+	}
+}
+
+// runCopy lets a second server flush from a copy of the backup, while the first is running.
+func (s *simulation) runCopy() {
+	dir := s.t.TempDir()
+	copyVolume(s.t, s.backup, dir)
+	s.hasOtherVolumes = true
+	copied := openTable(s.t, Options{Dir: dir, Bucket: s.bucket, Now: atNoon})
+	// After the loss of a volume, the backup no longer owns the bucket.
+	if err := copied.Close(); !errors.Is(err, ErrOwned) {
+		check(s.t, err)
+	}
+	if s.random.IntN(2) == 0 {
+		s.cutPower(s.crashRandom())
+		s.restart()
+	} else {
+		check(s.t, s.db.exchanges.flusher.refresh(s.t.Context()))
+	}
+}
+
+// isSplit reports whether the events of a row's exchange have expired separately. Without bodies, both rows look alike.
+func (s *simulation) isSplit(row string) bool {
+	isOther := func(x modelExchange) bool { return !strings.HasPrefix(row, x.CorrelationID) }
+	return len(slices.DeleteFunc(slices.Clone(s.model.exchanges), isOther)) > 1
+}
+
+func (s *simulation) countMissing() (missing uint64) {
+	verdicts, err := s.db.Completeness(s.t.Context(), time.Time{})
+	check(s.t, err)
+	for _, verdict := range verdicts {
+		missing += verdict.Missing + verdict.MissingAtStart + verdict.Losses.Rows() + verdict.Conflicts
+	}
+	return missing
+}
+
 func (s *simulation) injectFault() {
 	// Most operations have few syncs and calls, but an erasure has dozens.
 	nth := 1 + s.random.IntN(1<<s.random.IntN(6))
@@ -416,17 +562,14 @@ func (s *simulation) crashRandom() *rand.Rand {
 }
 
 func (s *simulation) restart() {
-	if teamBy := s.choose("", "team"); teamBy != s.teamBy && !s.isAppending {
-		s.teamBy = teamBy
-		s.firstSpec = len(s.specs)
-	}
 	options := Options{
-		TeamBy:       s.teamBy,
+		TeamBy:       s.choose("", "team"),
 		SegmentBytes: int64(200 << s.random.IntN(5)),
 		Now:          atNoon,
 	}
 	s.history = append(s.history, fmt.Sprintf("  open team-by=%s segment-bytes=%d", options.TeamBy, options.SegmentBytes))
 	check(s.t, s.start(options))
+	check(s.t, s.db.publishStatus(s.t.Context()))
 }
 
 func (s *simulation) choose(values ...string) string {
@@ -453,7 +596,7 @@ func (s *simulation) checkBetween(before, after model) {
 	got := describeAll(selectAll(s.t, s.db))
 	rowsBefore, rowsAfter := before.describe(true), after.describe(true)
 	for i, row := range got {
-		isDuplicate := i > 0 && got[i-1] == row
+		isDuplicate := i > 0 && got[i-1] == row && !s.isSplit(row)
 		if isDuplicate || !slices.Contains(rowsBefore, row) && !slices.Contains(rowsAfter, row) {
 			s.t.Fatalf("got %q, which is a duplicate or was never stored", row)
 		}

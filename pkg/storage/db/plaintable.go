@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -37,17 +38,18 @@ type plainTable struct {
 // tableParts is the storage on which the flusher, the compactor, the eraser, retention and the expirer work. Each of
 // these fields is safe for concurrent use.
 type tableParts struct {
-	options *Options
-	head    *head.Head
-	files   *fileStore
-	state   *stateFile
-	clock   *clockGuard
-	lock    *bucketLock
-	viewer  *viewer
-	purger  *purger
-	days    *uncompactedDays
-	// resumedSegment was the newest segment when the head was opened.
-	resumedSegment uuid.UUID
+	options  *Options
+	head     *head.Head
+	files    *fileStore
+	state    *stateFile
+	clock    *clockGuard
+	lock     *bucketLock
+	viewer   *viewer
+	purger   *purger
+	days     *uncompactedDays
+	receipts *receiptLog
+	// origin is the ID of one of the head's segments. See block.HaveSameOrigin.
+	origin uuid.UUID
 }
 
 // tableConfig is what a plainTable is given by its DB.
@@ -60,6 +62,15 @@ type tableConfig struct {
 	acquireOwnership func(context.Context) error
 	// isErased is head.Options.IsErased. It may be nil.
 	isErased func(*table.Exchange) bool
+	// importErasures is called after each import of receipts, with the write lock. It may be nil.
+	importErasures func(context.Context) error
+	// journal has the table's receipts under journalPrefix.
+	journal       objstore.Journal
+	journalPrefix string
+	// duplicateWindow is head.Options.DuplicateWindow.
+	duplicateWindow time.Duration
+	// recordExpiry is called before retention deletes rows of some days. It may be nil.
+	recordExpiry dayRecorder
 }
 
 // openPlainTable opens or creates a table, and recovers its head. It does not contact the bucket.
@@ -71,16 +82,17 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 	}
 	segmentClosed := make(chan struct{}, 1)
 	h, err := head.Open(head.Options{
-		Dir:          filepath.Join(options.Dir, headDirName),
-		Syncer:       options.Syncer,
-		SegmentBytes: options.SegmentBytes,
-		FinalizeRow:  options.FinalizeRow,
-		IsErased:     config.isErased,
-		TeamBy:       options.TeamBy,
-		OnCommit:     options.OnCommit,
-		OnCut:        func() { wake(segmentClosed) },
-		Now:          options.Now,
-		Logger:       options.Logger,
+		Dir:             filepath.Join(options.Dir, headDirName),
+		Syncer:          options.Syncer,
+		SegmentBytes:    options.SegmentBytes,
+		FinalizeRow:     options.FinalizeRow,
+		IsErased:        config.isErased,
+		DuplicateWindow: config.duplicateWindow,
+		TeamBy:          options.TeamBy,
+		OnCommit:        options.OnCommit,
+		OnCut:           func() { wake(segmentClosed) },
+		Now:             options.Now,
+		Logger:          options.Logger,
 	})
 	if err != nil {
 		return nil, err
@@ -91,12 +103,13 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 	}
 
 	t := &plainTable{tableParts: parts}
-	t.engine = query.NewEngine(&source{files: parts.files, takeView: parts.viewer.takeView, teamBy: options.TeamBy})
+	t.engine = query.NewEngine(&source{files: parts.files, takeView: t.takeView, teamBy: options.TeamBy})
 	t.engine.OnUnreadable = options.OnUnreadable
-	t.flusher = newFlusher(parts, segmentClosed)
+	t.flusher = newFlusher(parts, segmentClosed, config.importErasures)
+	t.lock.beforeRewrite = t.flusher.ensureSettled
 	t.compactor = newCompactor(parts)
 	t.eraser = &eraser{tableParts: parts, settler: t.flusher}
-	t.retention = &retention{tableParts: parts, settler: t.flusher}
+	t.retention = &retention{tableParts: parts, settler: t.flusher, recordExpiry: config.recordExpiry}
 	t.expirer = &expirer{tableParts: parts}
 	return t, nil
 }
@@ -111,22 +124,43 @@ func loadParts(config *tableConfig, h *head.Head) (tableParts, error) {
 	if err := state.ensureOwner(options.Now()); err != nil {
 		return tableParts{}, err
 	}
-	resumedSegment, err := lastSegment(h)
+	snapshot, err := h.Snapshot()
 	if err != nil {
 		return tableParts{}, err
 	}
+	defer snapshot.Release()
 	return tableParts{
-		options:        options,
-		head:           h,
-		files:          config.files,
-		state:          state,
-		clock:          loadClockGuard(options.Dir, options.Syncer),
-		lock:           newBucketLock(config.acquireOwnership),
-		viewer:         newViewer(h, config.files),
-		purger:         &purger{head: h, bucket: options.Bucket, state: state, logger: options.Logger},
-		days:           newUncompactedDays(state, options.Logger),
-		resumedSegment: resumedSegment,
+		options: options,
+		head:    h,
+		files:   config.files,
+		state:   state,
+		clock:   loadClockGuard(options.Dir, options.Syncer),
+		lock:    newBucketLock(config.acquireOwnership),
+		viewer:  newViewer(h, config.files),
+		purger:  &purger{head: h, bucket: options.Bucket, state: state, logger: options.Logger},
+		days:    newUncompactedDays(state, options.Logger),
+		receipts: &receiptLog{
+			options: options, head: h, files: config.files, journal: config.journal, prefix: config.journalPrefix,
+		},
+		origin: snapshot.Segments[len(snapshot.Segments)-1].ID,
 	}, nil
+}
+
+// takeView is viewer.takeView after the head has dropped the rows that another head has flushed.
+func (t *plainTable) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
+	if err := t.flusher.ensureImported(ctx); err != nil {
+		return nil, err
+	}
+	v, err := t.viewer.takeView(ctx, period)
+	if err != nil || len(v.findCopied(v.blocks)) == 0 {
+		return v, err
+	}
+	// A copy of the volume has been started.
+	v.head.Release()
+	if err := t.flusher.refresh(ctx); err != nil {
+		return nil, err
+	}
+	return t.viewer.takeView(ctx, period)
 }
 
 // wake does not block.
@@ -156,7 +190,7 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 			retentionErr = t.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
 			t.engine.Purge()
 		}
-		return errors.Join(retentionErr, t.purger.purgeAll(ctx))
+		return errors.Join(retentionErr, t.purger.purgeAll(ctx), t.receipts.expire(ctx, today))
 	})
 	if days := t.options.BodyRetentionDays; days > 0 {
 		err = errors.Join(err, t.retention.expireBodiesBefore(ctx, today.AddDate(0, 0, -days)))

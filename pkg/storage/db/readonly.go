@@ -27,8 +27,9 @@ import (
 type Reader struct {
 	table.Querier
 
-	files  *fileStore
-	models *modelRegistry
+	files    *fileStore
+	models   *modelRegistry
+	removals *removalLog
 	// headDir is empty if there is no head.
 	headDir string
 	// scores reads the rows of the attached scores.
@@ -66,6 +67,7 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 	engine.Scores = r.scores.source()
 	r.Querier = engine
 	r.models = &modelRegistry{state: saved}
+	r.removals = newRemovalLog(options.Bucket.Journal())
 	return r, nil
 }
 
@@ -88,6 +90,11 @@ func (r *Reader) source() *source {
 // Models is like [table.Store.Models].
 func (r *Reader) Models(context.Context) ([]table.Model, error) {
 	return r.models.list(), nil
+}
+
+// Removals is like [table.Store.Removals]. It fails for a caller who may not read the journal.
+func (r *Reader) Removals(ctx context.Context) (table.Removals, error) {
+	return r.removals.read(ctx)
 }
 
 // Close closes the files. It can be called repeatedly, and never fails.
@@ -145,11 +152,25 @@ func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, e
 		return v, nil
 	}
 
-	v.findRestored(earlierBlocks, func(rows *head.RowSet) bool { return rows.IsRecovered || !rows.IsClosed })
+	// Unlike a server, a reader cannot let the head drop single rows.
+	v.restoredSegments = v.findCopied(earlierBlocks)
+	for _, rows := range v.head.Segments {
+		if rows.HasDiscards {
+			continue
+		}
+		merged, err := r.files.findMerged(ctx, earlierBlocks, []uuid.UUID{rows.ID}, block.IsSameSegment)
+		if err != nil && !errors.Is(err, table.ErrNotFound) {
+			v.head.Release()
+			return nil, err
+		}
+		v.restoredSegments = append(v.restoredSegments, merged...)
+	}
 
 	lastID := v.head.Segments[len(v.head.Segments)-1].ID
 	for _, f := range v.blocks {
-		if id := f.name.Segment(); block.HaveSameOrigin(id, lastID) && block.CompareSegments(id, lastID) > 0 {
+		id := f.name.Segment()
+		isYounger := block.HaveSameOrigin(id, lastID) && block.CompareSegments(id, lastID) > 0
+		if isYounger || v.head.Segment(id) != nil {
 			v.laterSegments[id] = true
 		}
 	}

@@ -25,6 +25,8 @@ import (
 type retention struct {
 	tableParts
 	settler settler
+	// recordExpiry is tableConfig.recordExpiry.
+	recordExpiry dayRecorder
 }
 
 // deleteBefore deletes all data from before a midnight, and needs the rewrite lock. Every step runs even if an earlier
@@ -58,7 +60,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired, isDropped *rowf
 		return nil
 	}
 
-	_, err = r.settler.eraseFromHead(ctx, isDropped)
+	_, err = r.settler.eraseFromHead(ctx, isDropped.Matches)
 	return err
 }
 
@@ -87,7 +89,14 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *rowfilter.Matche
 		}
 	}
 
-	changing := append(affectedFiles(removals), expired...)
+	all := slices.Clone(removals)
+	for _, f := range expired {
+		all = append(all, removal{file: f})
+	}
+	if err := r.recordExpiry.recordRemovals(ctx, r.files, all); err != nil {
+		return err
+	}
+	changing := affectedFiles(all)
 	scheduleErr := r.purger.schedule(changing)
 	for _, f := range expired {
 		if err := r.files.delete(ctx, f); err != nil {

@@ -30,6 +30,8 @@ func (db *DB) Run(ctx context.Context) {
 	loops.Go(func() {
 		repeat(ctx, logger, statusInterval, "failed to tell the catalog what is flushed", db.status.publish)
 	})
+	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to read the journal", db.importJournal) })
+	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to write to the journal", db.publishStatus) })
 	if store := db.scores.await(ctx); store != nil {
 		loops.Go(func() { store.table.run(ctx) })
 		loops.Go(func() { db.attacher.run(ctx, store) })
@@ -49,12 +51,32 @@ func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
 		db.cleaner.cleanUpDue(ctx),
 		db.scores.ifOpen(tickScores),
 		db.status.publish(ctx),
+		db.importJournal(ctx),
+		db.publishStatus(ctx),
 	)
+}
+
+// importJournal continues from the earlier volumes, and then follows the other servers.
+func (db *DB) importJournal(ctx context.Context) error {
+	if err := db.exchanges.flusher.ensureSettled(ctx); err != nil {
+		return err
+	}
+	if err := db.volumes.ensureComplete(ctx); err != nil || db.options.Servers == 1 {
+		return err
+	}
+	refreshScores := func(store *scoreStore) error { return store.table.flusher.refresh(ctx) }
+	return errors.Join(db.volumes.importOthers(ctx), db.scores.ifOpen(refreshScores))
+}
+
+func (db *DB) publishStatus(ctx context.Context) error {
+	return db.volumes.publish(ctx, false)
 }
 
 // cleanUp deletes the tombstones, the exchanges and the scores that have expired by a day.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
-	return errors.Join(db.tombstones.expire(today), db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today))
+	// These versions only take space, so a bucket need not allow their deletion.
+	_ = db.options.Bucket.Journal().PurgeVersions(ctx, serversDir)
+	return errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
 }
 
 // cleanUpScores relies on scores being in the days of their exchanges.

@@ -68,7 +68,7 @@ func newScoreKeeper(options *Options, acquireOwnership func(context.Context) err
 
 func (k *scoreKeeper) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if store := k.store.Load(); store != nil {
-		return store.table.viewer.takeView(ctx, period)
+		return store.table.takeView(ctx, period)
 	}
 	blocks, err := k.files.listBlocks(ctx, period)
 	return &view{blocks: blocks}, err
@@ -143,13 +143,23 @@ func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 		BodyRetentionDays: k.options.BodyRetentionDays,
 		Now:               k.options.Now,
 		Logger:            logger,
+		Servers:           k.options.Servers,
+		Shard:             k.options.Shard,
 	}
 	options.applyDefaults()
 	acquireOwnership := func(ctx context.Context) error {
 		invalidate(k.files.bucket)
 		return k.acquireOwnership(ctx)
 	}
-	return tableConfig{options: options, files: k.files, acquireOwnership: acquireOwnership}
+	return tableConfig{
+		options:          options,
+		files:            k.files,
+		acquireOwnership: acquireOwnership,
+		journal:          k.options.Bucket.Journal(),
+		journalPrefix:    objstore.ScoresName + "/",
+		// Scores have no sequence numbers.
+		duplicateWindow: redeliveryWindow,
+	}
 }
 
 // await returns the store once it is open, or nil if ctx is done first.

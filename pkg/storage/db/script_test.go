@@ -69,7 +69,11 @@ import (
 //	compact [name=PART]
 //	    Merge blocks into one file without a day, as another engine would.
 //	back-up, restore
-//	    Copy the head and state.json, or replace them with that copy while the table is closed. The blocks stay.
+//	    Copy the volume, or replace it with that copy while the table is closed. The bucket stays.
+//	lose-volume
+//	    Delete the volume and the bucket's owner while the table is closed.
+//	run-copy
+//	    Open and close a second table on the copy, with the same bucket.
 //	corrupt text=TEXT
 //	    Damage the last record of the head that contains a text.
 //
@@ -78,7 +82,9 @@ import (
 //	select [FILTER] [read-only]
 //	scores [read-only]
 //	    List the rows of the attached scores.
-//	files, names, old-versions, completeness, latest-time
+//	files, names, old-versions, completeness [limits] [since=], removals, latest-time
+//	journal prefix=tombstones/
+//	    Count the objects of the journal.
 //	grep text=TEXT
 //	    List the files that contain a text.
 //	metrics names=(head_rows,flushes_total)
@@ -172,6 +178,12 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 	case "restore":
 		copyVolume(t, s.backup, s.dir)
 		s.mount(s.dir)
+	case "lose-volume":
+		copyVolume(t, "", s.dir)
+		check(t, os.Remove(filepath.Join(s.dir, objstore.OwnerName)))
+		s.mount(s.dir)
+	case "run-copy":
+		return openTable(t, Options{Dir: s.backup, Bucket: s.bucket, Now: s.now}).Close()
 	case "corrupt":
 		s.corrupt(t, scanString(t, d, "text"))
 	default:
@@ -209,10 +221,23 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 	case "grep":
 		s.printLines("", findOnDisk(t, s.dir, scanString(t, d, "text")))
 	case "completeness":
-		verdicts, err := s.db.Completeness(ctx, time.Time{})
+		verdicts, err := s.db.Completeness(ctx, s.scanFilter(t, d).Since)
 		for _, verdict := range verdicts {
 			s.println(verdict.Day.Format(time.DateOnly), "missing:", verdict.Missing)
+			if d.HasArg("limits") {
+				s.println("  limit:", verdict.Limit)
+			}
 		}
+		return err
+	case "removals":
+		removals, err := s.db.Removals(ctx)
+		for _, cause := range slices.Sorted(maps.Keys(removals)) {
+			s.println(cause, removals[cause])
+		}
+		return err
+	case "journal":
+		objects, err := s.bucket.Journal().List(ctx, scanString(t, d, "prefix"))
+		s.println(len(objects), "objects")
 		return err
 	case "latest-time":
 		s.println(s.db.LatestTime().UTC().Format(time.DateOnly))
@@ -373,13 +398,20 @@ func (s *script) injectFailure(t *testing.T, d *datadriven.TestData) {
 	}
 }
 
-// copyVolume replaces the files of a table that are not in its bucket.
+// copyVolume replaces the files of a table that are not in its bucket. With an empty from, it only deletes them.
 func copyVolume(t *testing.T, from, to string) {
-	check(t, os.RemoveAll(filepath.Join(to, headDirName)))
+	for _, name := range []string{headDirName, stateName, tombstonesName} {
+		check(t, os.RemoveAll(filepath.Join(to, name)))
+	}
+	if from == "" {
+		return
+	}
 	check(t, os.CopyFS(filepath.Join(to, headDirName), os.DirFS(filepath.Join(from, headDirName))))
-	content, err := os.ReadFile(filepath.Join(from, stateName))
-	check(t, err)
-	check(t, os.WriteFile(filepath.Join(to, stateName), content, 0o600))
+	for _, name := range []string{stateName, tombstonesName} {
+		if content, err := os.ReadFile(filepath.Join(from, name)); err == nil {
+			check(t, os.WriteFile(filepath.Join(to, name), content, 0o600))
+		}
+	}
 }
 
 // compact merges the blocks whose names contain part.
@@ -453,8 +485,8 @@ func (s *script) printLines(prefix string, lines []string) {
 
 var (
 	segmentPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	// randomPattern matches the hash of a compacted file and the offset of a corrupt record.
-	randomPattern = regexp.MustCompile(`((?:models|\*)\.)[0-9a-f]{32}|(quarantine.S\d+-)\d+`)
+	// randomPattern matches the hash of a compacted file, the offset of a corrupt record, and the name of a process.
+	randomPattern = regexp.MustCompile(`((?:models|\*)\.)[0-9a-f]{32}|(quarantine.S\d+-)\d+|[A-Z2-7]{26}`)
 )
 
 func (s *script) normalize(output string) string {

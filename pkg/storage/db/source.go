@@ -80,7 +80,7 @@ func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (
 		if err != nil || v.head == nil {
 			return v, err
 		}
-		merged, err := s.files.findMerged(ctx, v.blocks, v.hiddenSegments())
+		merged, err := s.files.findMerged(ctx, v.blocks, v.hiddenSegments(), func(a, b uuid.UUID) bool { return a == b })
 		if err == nil && (len(merged) == 0 || slices.Equal(merged, previous)) {
 			v.restoredSegments = append(v.restoredSegments, merged...)
 			return v, nil

@@ -36,6 +36,8 @@ type state struct {
 	Owner string `json:"owner"`
 	// Location is where the flushed rows are.
 	Location objstore.Location `json:"location,omitzero"`
+	// StatusNumber is the number of the last volumeStatus.
+	StatusNumber uint64 `json:"status_number,omitempty"`
 	// Purges has the sorted names of the files whose old versions may still be in the bucket.
 	Purges []string `json:"purges,omitempty"`
 	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.

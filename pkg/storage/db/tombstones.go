@@ -6,27 +6,36 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
+	// tombstonesName is the volume's copy of tombstonesDir, which covers the time until the journal has been read.
 	tombstonesName = "tombstones.json"
-	// maxTombstones bounds the file, which each erasure rewrites, to a few megabytes.
+	// tombstonesDir has DAY/PROCESS.json in the journal: the tombstoneGroup of one process that expires on a UTC day.
+	tombstonesDir = "tombstones/"
+	// maxTombstones for each server bounds the file, which each erasure rewrites, to a few megabytes.
 	maxTombstones     = 20_000
 	tombstoneKeyBytes = 32
 )
@@ -34,102 +43,196 @@ const (
 var errTooManyTombstones = errors.New("late events, because too many erasures apply to them already: " +
 	"run erase again when earlier ones have expired")
 
-// tombstoneFile is the content of tombstonesName. It has a new key whenever all tombstones have expired.
-type tombstoneFile struct {
-	Key        []byte                `json:"key,omitempty"`
-	Tombstones []rowfilter.Tombstone `json:"tombstones,omitempty"`
+// tombstoneGroup is some tombstones with the key of their hashes.
+type tombstoneGroup struct {
+	Key        []byte                `json:"key"`
+	Tombstones []rowfilter.Tombstone `json:"tombstones"`
 }
 
-// tombstoneStore keeps the tombstones of recent erasures, in memory and on disk. It is safe for concurrent use.
+// tombstoneStore keeps the tombstones of all servers' recent erasures, in memory, on the volume and in the journal. It
+// is safe for concurrent use.
 type tombstoneStore struct {
-	path   string
-	syncer fsync.Syncer
-	limit  int
+	options *Options
+	journal objstore.Journal
+	// process names the objects that this store writes.
+	process string
+	limit   int
 
-	// mu guards content, and is held while the file is written. Appends use only set, and so never wait for it.
-	mu      sync.Mutex
-	content tombstoneFile
-	set     atomic.Pointer[rowfilter.TombstoneSet]
+	// mu guards groups and versions, and is held during I/O. Appends use only sets, and so never wait for it.
+	mu sync.Mutex
+	// groups has the objects of the journal by name, and versions says which of them have been applied to the head.
+	groups   map[string]tombstoneGroup
+	versions map[string]string
+	// sets has an element for each key.
+	sets atomic.Pointer[[]*rowfilter.TombstoneSet]
 }
 
-func newTombstoneStore(dir string, syncer fsync.Syncer) *tombstoneStore {
-	return &tombstoneStore{path: filepath.Join(dir, tombstonesName), syncer: syncer, limit: maxTombstones}
+func newTombstoneStore(options *Options) *tombstoneStore {
+	return &tombstoneStore{
+		options:  options,
+		journal:  options.Bucket.Journal(),
+		process:  rand.Text(),
+		limit:    maxTombstones * options.Servers,
+		groups:   make(map[string]tombstoneGroup),
+		versions: make(map[string]string),
+	}
 }
 
-// load must be called first.
+func (s *tombstoneStore) path() string {
+	return filepath.Join(s.options.Dir, tombstonesName)
+}
+
+// load reads the volume's copy, and must be called first.
 func (s *tombstoneStore) load() error {
-	encoded, err := os.ReadFile(s.path)
+	encoded, err := os.ReadFile(s.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	var content tombstoneFile
 	if err == nil {
-		if err := json.Unmarshal(encoded, &content); err != nil {
-			return fmt.Errorf("%s is corrupt: delete it, and repeat the recent erasures: %w", s.path, err)
+		if err := json.Unmarshal(encoded, &s.groups); err != nil {
+			return fmt.Errorf("%s is corrupt: delete it, and the journal refills it: %w", s.path(), err)
 		}
 	}
-	s.use(content)
+	s.index()
 	return nil
 }
 
 func (s *tombstoneStore) matches(x *table.Exchange) bool {
-	return s.set.Load().Matches(x)
+	return slices.ContainsFunc(*s.sets.Load(), func(set *rowfilter.TombstoneSet) bool { return set.Matches(x) })
 }
 
-// add durably records an erasure, for which matcher.NeedsTombstone must be true.
-func (s *tombstoneStore) add(matcher *rowfilter.Matcher, now time.Time) error {
+// importJournal reads the objects that have changed. If there are any, it calls apply once they are in effect.
+func (s *tombstoneStore) importJournal(ctx context.Context, apply func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-
-	key := s.content.Key
-	if len(key) == 0 {
-		key = make([]byte, tombstoneKeyBytes)
-		_, _ = rand.Read(key) // It never fails.
-	}
-	added := matcher.NewTombstone(key, now)
-	kept := slices.DeleteFunc(slices.Clone(s.content.Tombstones), added.Covers)
-	if len(kept) >= s.limit {
-		return errTooManyTombstones
-	}
-	return s.save(tombstoneFile{Key: key, Tombstones: append(kept, added)})
-}
-
-// expire deletes the tombstones that have expired before a time.
-func (s *tombstoneStore) expire(before time.Time) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	isExpired := func(t rowfilter.Tombstone) bool { return t.ExpiresAt.Before(before) }
-	switch kept := slices.DeleteFunc(slices.Clone(s.content.Tombstones), isExpired); len(kept) {
-	case len(s.content.Tombstones):
-		return nil
-	case 0:
-		return s.save(tombstoneFile{})
-	default:
-		return s.save(tombstoneFile{Key: s.content.Key, Tombstones: kept})
-	}
-}
-
-func (s *tombstoneStore) save(content tombstoneFile) error {
-	err := fsync.WriteFile(s.syncer, s.path, s.path+".tmp", func(w io.Writer) error {
-		return json.NewEncoder(w).Encode(content)
-	})
+	objects, err := s.journal.List(ctx, tombstonesDir)
 	if err != nil {
-		return fmt.Errorf("save %s: %w", s.path, err)
+		return err
 	}
-	s.use(content)
+	objects = slices.DeleteFunc(objects, func(object objstore.Object) bool {
+		return s.versions[object.Name] == object.Version || path.Base(object.Name) == s.process+".json"
+	})
+	if len(objects) == 0 {
+		return nil
+	}
+
+	for _, object := range objects {
+		var group tombstoneGroup
+		if err := getJSON(ctx, s.journal, object.Name, &group); err != nil {
+			return err
+		}
+		s.groups[object.Name] = group
+	}
+	s.index()
+	if err := errors.Join(apply(), s.save()); err != nil {
+		return err
+	}
+	for _, object := range objects {
+		s.versions[object.Name] = object.Version
+	}
 	return nil
 }
 
-func (s *tombstoneStore) use(content tombstoneFile) {
-	s.content = content
-	s.set.Store(rowfilter.NewTombstoneSet(content.Key, content.Tombstones))
+// add durably records an erasure, for which matcher.NeedsTombstone must be true.
+func (s *tombstoneStore) add(ctx context.Context, matcher *rowfilter.Matcher, now time.Time) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	name := tombstonesDir + formatDay(now.Add(rowfilter.TombstoneLifetime)) + "/" + s.process + ".json"
+	group := s.groups[name]
+	if len(group.Key) == 0 {
+		group.Key = s.chooseKey()
+	}
+	added := matcher.NewTombstone(group.Key, now)
+	kept := slices.DeleteFunc(slices.Clone(group.Tombstones), added.Covers)
+	if covered := len(group.Tombstones) - len(kept); s.count()-covered >= s.limit {
+		return errTooManyTombstones
+	}
+	group.Tombstones = append(kept, added)
+
+	content, err := json.Marshal(group)
+	if err == nil {
+		err = s.journal.Put(ctx, name, content)
+	}
+	if err != nil {
+		return fmt.Errorf("write a tombstone to the journal: %w", err)
+	}
+	s.groups[name] = group
+	s.index()
+	return s.save()
+}
+
+// chooseKey reuses the newest key, because each key costs each event some hashes.
+func (s *tombstoneStore) chooseKey() []byte {
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(s.groups))) {
+		if key := s.groups[name].Key; len(key) > 0 {
+			return key
+		}
+	}
+	key := make([]byte, tombstoneKeyBytes)
+	_, _ = rand.Read(key) // It never fails.
+	return key
+}
+
+func (s *tombstoneStore) count() (count int) {
+	for _, group := range s.groups {
+		count += len(group.Tombstones)
+	}
+	return count
+}
+
+// expire deletes the tombstones of all servers that have expired before a day, with their old versions.
+func (s *tombstoneStore) expire(ctx context.Context, today time.Time) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	cutoff := tombstonesDir + formatDay(today)
+	numGroups := len(s.groups)
+	maps.DeleteFunc(s.groups, func(name string, _ tombstoneGroup) bool { return name < cutoff })
+	maps.DeleteFunc(s.versions, func(name, _ string) bool { return name < cutoff })
+	var saveErr error
+	if len(s.groups) < numGroups {
+		s.index()
+		saveErr = s.save()
+	}
+
+	if err := deleteBefore(ctx, s.journal, tombstonesDir, cutoff); err != nil {
+		return errors.Join(saveErr, err)
+	}
+	// The next day tries again. Until then, a retry of the whole cleanup would not help.
+	if err := s.journal.PurgeVersions(ctx, tombstonesDir); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		s.options.Logger.Warn("old versions of tombstones remain in the bucket", zap.Error(err))
+	}
+	return saveErr
+}
+
+func (s *tombstoneStore) save() error {
+	err := fsync.WriteFile(s.options.Syncer, s.path(), s.path()+".tmp", func(w io.Writer) error {
+		return json.NewEncoder(w).Encode(s.groups)
+	})
+	if err != nil {
+		return fmt.Errorf("save %s: %w", s.path(), err)
+	}
+	return nil
+}
+
+// index puts the groups into effect.
+func (s *tombstoneStore) index() {
+	byKey := make(map[string][]rowfilter.Tombstone)
+	for _, group := range s.groups {
+		byKey[string(group.Key)] = append(byKey[string(group.Key)], group.Tombstones...)
+	}
+	var sets []*rowfilter.TombstoneSet
+	for key, tombstones := range byKey {
+		sets = append(sets, rowfilter.NewTombstoneSet([]byte(key), tombstones))
+	}
+	s.sets.Store(&sets)
 }
 
 // coverLateEvents makes an erasure by user or session apply to the events that have not arrived yet. It must precede
 // the other steps, or an event could arrive in between.
 func (s *tombstoneStore) coverLateEvents(
-	matcher *rowfilter.Matcher, now time.Time,
+	ctx context.Context, matcher *rowfilter.Matcher, now time.Time,
 ) (isCovered bool, remains []string, err error) {
 	if !matcher.NeedsTombstone() {
 		return false, nil, nil
@@ -137,7 +240,7 @@ func (s *tombstoneStore) coverLateEvents(
 	if err := checkPlausible(now); err != nil {
 		return false, nil, err
 	}
-	err = s.add(matcher, now)
+	err = s.add(ctx, matcher, now)
 	if errors.Is(err, errTooManyTombstones) {
 		return false, []string{err.Error()}, nil
 	}

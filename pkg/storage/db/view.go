@@ -25,17 +25,25 @@ type view struct {
 	blocks fileList
 	// laterSegments were flushed after the head's snapshot. Their rows include events that are still pending in it.
 	laterSegments map[uuid.UUID]bool
-	// restoredSegments were flushed after the head's backup. Their blocks are visible instead of their rows.
+	// restoredSegments were flushed from another copy of the volume, and the head does not know it yet. Their blocks are
+	// visible instead of their rows.
 	restoredSegments []uuid.UUID
 }
 
-// findRestored notes the segments that have blocks, although this head cannot have begun to flush them.
-func (v *view) findRestored(blocks fileList, isUnflushed func(*head.RowSet) bool) {
+// findCopied returns the segments of which another copy of the volume has written blocks, unless the head has dropped
+// the rows of those.
+func (v *view) findCopied(blocks fileList) []uuid.UUID {
+	var copied []uuid.UUID
 	for _, rows := range v.head.Segments {
-		if isUnflushed(rows) && blocks.hasSegment(rows.ID) {
-			v.restoredSegments = append(v.restoredSegments, rows.ID)
+		isCopy := func(f file) bool {
+			id := f.name.Segment()
+			return id != rows.ID && block.IsSameSegment(id, rows.ID) && !v.laterSegments[id]
+		}
+		if rows.NumRows() > 0 && !rows.HasDiscards && slices.ContainsFunc(blocks, isCopy) {
+			copied = append(copied, rows.ID)
 		}
 	}
+	return copied
 }
 
 func (v *view) hiddenSegments() []uuid.UUID {
@@ -51,7 +59,8 @@ func (v *view) hides(f file) bool {
 	if v.head == nil || slices.Contains(v.restoredSegments, segment) {
 		return false
 	}
-	return v.laterSegments[segment] || v.head.Segment(segment) != nil
+	rows := v.head.Segment(segment)
+	return v.laterSegments[segment] || rows != nil && rows.ID == segment
 }
 
 // viewer gives queries a consistent view while rows move from the head to the bucket. It is safe for concurrent use.
@@ -85,7 +94,6 @@ func (w *viewer) takeView(ctx context.Context, period table.TimeRange) (*view, e
 		v.head.Release()
 		return nil, err
 	}
-	v.findRestored(v.blocks, func(rows *head.RowSet) bool { return rows.IsRecovered && !v.laterSegments[rows.ID] })
 	return v, nil
 }
 

@@ -33,14 +33,14 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	key := joinKey(event.Exchange.Tenant(h.options.TeamBy), &event.Exchange)
+	key := joinKey(h.tenant(&event.Exchange), &event.Exchange)
 	if err := h.reserveJoin(ctx, key); err != nil {
 		return err
 	}
 	result, err := h.stage(event)
-	if errors.Is(err, errNeedsRollback) || errors.Is(err, errNotDurable) {
-		// update commits or rolls back the earlier write before it calls the function.
-		if err = h.update(h.closeRecovered); err == nil {
+	if errors.Is(err, errNeedsRollback) {
+		// update rolls back the earlier write before it calls the function.
+		if err = h.update(func() error { return nil }); err == nil {
 			result, err = h.stage(event)
 		}
 	}
@@ -77,14 +77,20 @@ func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
 	return membudget.Reserve(ctx, size)
 }
 
-var (
-	errNeedsRollback = errors.New("an earlier write has failed")
-	errNotDurable    = errors.New("an earlier write is not durable yet")
-)
+var errNeedsRollback = errors.New("an earlier write has failed")
+
+// tenant confines the IDs of an event, which its sender chooses. The tenant of a numbered event is its agent, so that
+// a change of Options.TeamBy leaves its identity as it is. Only the team of an exchange sees the agent's random IDs.
+func (h *Head) tenant(x *table.Exchange) table.Digest {
+	if x.Agent == "" {
+		return x.Tenant(h.options.TeamBy)
+	}
+	return table.NewDigest("agent", x.Namespace, x.Agent)
+}
 
 // stage deduplicates an event and writes it to the log, without waiting for an fsync.
 func (h *Head) stage(event *table.Event) (result staged, err error) {
-	tenant := event.Exchange.Tenant(h.options.TeamBy)
+	tenant := h.tenant(&event.Exchange)
 	arrival := newReceipt(tenant, event)
 	key := joinKey(tenant, &event.Exchange)
 
@@ -125,7 +131,7 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 		return nil, err
 	}
 	isRequest := event.Kind == table.KindRequest
-	canJoin := other != nil && isRequestOnly(other) != isRequest
+	canJoin := other != nil && isRequestOnly(other.exchange) != isRequest
 	if !canJoin {
 		if isDropped, err := h.dropIfErased(&event.Exchange, key, arrival); isDropped || err != nil {
 			return nil, err
@@ -146,15 +152,15 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 	}
 	if !canJoin {
 		// A client of KServe's logger gave two exchanges the same ID. The earlier event becomes a row of its own.
-		return other, h.write(h.rowEntry(key, other), waiting)
+		return other.exchange, h.write(h.rowEntry(key, other.exchange).carrying(other), waiting)
 	}
-	request, response := other, &event.Exchange
+	request, response := other.exchange, &event.Exchange
 	if isRequest {
 		request, response = response, request
 	}
-	row := h.rowEntry(key, join(request, response))
+	row := h.rowEntry(key, join(request, response)).carrying(other)
 	if h.options.IsErased(row.exchange) {
-		return nil, h.drop(arrival, entry{record: record{kind: recordErasure, key: key}})
+		return nil, h.drop(arrival, entry{record: record{kind: recordErasure, key: key, carried: row.carried}})
 	}
 	row.receipt = arrival
 	return row.exchange, h.write(row)
@@ -181,6 +187,7 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	arrival.isLateCopy = true
 	arrival.sentAt = sentAt // The loss was counted on that day.
 	arrival.bodyLoss = repaired
+	update.carried = withoutBodyLoss(update.carried, arrival)
 	if update.exchange != nil && h.options.IsErased(update.exchange) {
 		return h.dropBackfill(update, arrival)
 	}
@@ -197,13 +204,13 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 // backfillEntry returns the pending event or the row with the body added, or a recordReceipt if it is too late. It
 // also returns the loss that the body repairs, if any.
 func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, table.LossReason, error) {
-	x, err := h.readPending(key)
+	stored, err := h.readPending(key)
 	if err != nil {
 		return entry{}, "", err
 	}
-	if x != nil {
-		if repaired, isAdded := addBody(x, duplicate); isAdded {
-			return pendingEntry(key, x, h.pending[key].receivedAt), repaired, nil
+	if stored != nil {
+		if repaired, isAdded := addBody(stored.exchange, duplicate); isAdded {
+			return pendingEntry(key, stored.exchange, h.pending[key].receivedAt).carrying(stored), repaired, nil
 		}
 	}
 
@@ -213,21 +220,34 @@ func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, t
 		if !exists {
 			continue
 		}
-		x, err := h.readOrDiscard(open.rows[index])
+		stored, err := h.readOrDiscard(open.rows[index], bodySection)
 		if err != nil {
 			return entry{}, "", err
 		}
-		if x == nil {
+		if stored == nil {
 			continue
 		}
-		if repaired, isAdded := addBody(x, duplicate); isAdded {
-			row := h.rowEntry(key, x)
+		if repaired, isAdded := addBody(stored.exchange, duplicate); isAdded {
+			row := h.rowEntry(key, stored.exchange).carrying(stored)
 			row.kind = recordBackfill
 			row.replaces = offset
 			return row, repaired, nil
 		}
 	}
 	return entry{record: record{kind: recordReceipt, key: key}}, "", nil
+}
+
+// withoutBodyLoss returns encoded receipts in which the original of a late copy has not lost its body.
+func withoutBodyLoss(encoded string, lateCopy *receipt) string {
+	receipts, _ := decodeReceipts(encoded) // The record's checksum is valid.
+	var buf []byte
+	for _, r := range receipts {
+		if r.identity() == lateCopy.identity() {
+			r.bodyLoss = ""
+		}
+		buf = appendReceipt(buf, r)
+	}
+	return string(buf)
 }
 
 func pendingEntry(key table.Digest, x *table.Exchange, receivedAt table.Timestamp) entry {
@@ -241,20 +261,23 @@ func (h *Head) rowEntry(key table.Digest, x *table.Exchange) entry {
 }
 
 // readPending returns nil if no event with the key is pending, or if its record is corrupt.
-func (h *Head) readPending(key table.Digest) (*table.Exchange, error) {
+func (h *Head) readPending(key table.Digest) (*entry, error) {
 	event, exists := h.pending[key]
 	if !exists {
 		return nil, nil
 	}
-	return h.readOrDiscard(event.location)
+	return h.readOrDiscard(event.location, bodySection)
 }
 
 // readOrDiscard returns nil for a corrupt record, which is quarantined so that it blocks nothing else.
-func (h *Head) readOrDiscard(at location) (*table.Exchange, error) {
-	x, err := at.readExchange(bodySection)
+func (h *Head) readOrDiscard(at location, lastSection int) (*entry, error) {
+	stored, err := at.read(lastSection)
 	if errors.Is(err, errCorrupt) {
 		_ = h.discardCorrupt(at) // Snapshots report it.
 		return nil, nil
 	}
-	return x, err
+	if err != nil {
+		return nil, err
+	}
+	return &stored, nil
 }

@@ -34,8 +34,8 @@ const (
 	reserveDivisor = 8
 )
 
-// CutSegment closes the open segment, unless it is empty, and starts a new one. A closed segment without rows needs no
-// flush, and is deleted as soon as possible.
+// CutSegment closes the open segment, unless it is empty, and starts a new one. A closed segment that has only pending
+// events needs no flush.
 func (h *Head) CutSegment() error {
 	return h.update(func() error {
 		if err := h.cut(); err != nil {
@@ -53,7 +53,7 @@ func (h *Head) ClosedSegments() []uuid.UUID {
 	var ids []uuid.UUID
 	for _, s := range h.closedSegments() {
 		if s.needsFlush() {
-			ids = append(ids, s.id)
+			ids = append(ids, s.flushID())
 		}
 	}
 	return ids
@@ -63,7 +63,7 @@ func (h *Head) ClosedSegments() []uuid.UUID {
 // It does not fail for a segment that was removed before.
 func (h *Head) RemoveSegment(id uuid.UUID) error {
 	err := h.update(func() error {
-		index := slices.IndexFunc(h.segments, func(s *segment) bool { return s.id == id })
+		index := slices.IndexFunc(h.segments, func(s *segment) bool { return block.IsSameSegment(s.id, id) })
 		if index == len(h.segments)-1 {
 			return table.Invalidf("it is still open")
 		}
@@ -172,7 +172,7 @@ func (h *Head) markFlushed(s *segment) error {
 		return err
 	}
 	s.isFlushed = true
-	s.rows = nil
+	s.rows, s.notes = nil, nil
 	h.cache.evict(s)
 	return nil
 }
@@ -227,9 +227,9 @@ func sparsePrefix(closed []*segment) []*segment {
 // copyPending durably moves the pending events of a segment to the open one.
 func (h *Head) copyPending(s *segment) error {
 	for _, event := range h.selectPending(func(event pendingEvent) bool { return event.segment() == s }) {
-		x, err := h.readPending(event.key)
-		if err == nil && x != nil {
-			err = h.write(pendingEntry(event.key, x, event.receivedAt))
+		stored, err := h.readPending(event.key)
+		if err == nil && stored != nil {
+			err = h.write(pendingEntry(event.key, stored.exchange, event.receivedAt).carrying(stored))
 		}
 		if err != nil {
 			return err

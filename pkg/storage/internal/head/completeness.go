@@ -20,7 +20,9 @@ import (
 
 // Completeness returns a verdict for each service and UTC day since a time, the latest day first. It fails if
 // that takes more than Options.MaxCompletenessBytes.
-func (h *Head) Completeness(since, now time.Time) ([]table.Completeness, error) {
+//
+// The events that other servers have received are imported up to sharedUntil, which is now if there are none.
+func (h *Head) Completeness(since, sharedUntil, now time.Time) ([]table.Completeness, error) {
 	if h.CompletenessBytes() > h.options.MaxCompletenessBytes {
 		return nil, errors.New("check completeness: too many agents and services have sent events: " +
 			"raise the memory limit, or restrict the senders with --routes")
@@ -43,7 +45,7 @@ func (h *Head) Completeness(since, now time.Time) ([]table.Completeness, error) 
 	if err != nil {
 		return nil, fmt.Errorf("check completeness: %w", err)
 	}
-	return judge(senders, lost, since, now), nil
+	return judge(senders, lost, since, sharedUntil, now), nil
 }
 
 // CompletenessBytes estimates the memory of [Head.Completeness], which grows with every agent that has sent an event.

@@ -19,7 +19,7 @@ import (
 // verdicts returns the verdicts since December 20, each after its day of the month.
 func verdicts(t *testing.T, h *head.Head, now time.Time) []string {
 	t.Helper()
-	all, err := h.Completeness(noon.AddDate(0, 0, -1), now)
+	all, err := h.Completeness(noon.AddDate(0, 0, -1), now, now)
 	check(t, err)
 	var lines []string
 	for _, c := range all {

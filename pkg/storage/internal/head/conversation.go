@@ -22,7 +22,7 @@ func (h *Head) MergeConversation(from, into string) error {
 		rows := h.openSegment().rows
 		for _, at := range slices.Clone(rows[max(len(rows)-maxMergeDistance, 0):]) {
 			// A corrupt record is left to the flush, which quarantines it.
-			if x, err := at.readExchange(shortSection); err != nil || x.ConversationID != from {
+			if stored, err := at.read(shortSection); err != nil || stored.exchange.ConversationID != from {
 				continue
 			}
 			if err := h.replaceConversationID(at, into); err != nil {
@@ -38,16 +38,16 @@ func (h *Head) MergeConversation(from, into string) error {
 }
 
 func (h *Head) replaceConversationID(at location, id string) error {
-	x, err := h.readOrDiscard(at)
-	if x == nil {
+	stored, err := h.readOrDiscard(at, bodySection)
+	if stored == nil {
 		return err
 	}
-	x.ConversationID = id
+	stored.exchange.ConversationID = id
 	replacement := record{
 		kind:     recordBackfill,
-		key:      joinKey(x.Tenant(h.options.TeamBy), x),
+		key:      stored.key,
 		storedAt: table.NewTimestamp(h.options.Now()),
 		replaces: at.offset,
 	}
-	return h.write(entry{record: replacement, exchange: x})
+	return h.write(entry{record: replacement, exchange: stored.exchange}.carrying(stored))
 }

@@ -10,8 +10,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 //	0000000007-UUID.flushed     a segment whose rows are in blocks, kept for the pending events in it
 //	0000000008-UUID.log         a closed segment, waiting to be flushed
-//	0000000009-UUID.recovered   a segment that was open before a restart, and gets no more events or rows
-//	0000000010-UUID.log         the open segment: always the last one
+//	0000000009-UUID.log         the open segment: always the last one
 //	checkpoint.db               the ledger as of the last closed segment, and the writer's lock (bbolt)
 //	reserve                     disk space that is set aside while flushes lag behind
 //	quarantine/UUID-OFFSET      a copy of corrupt bytes
@@ -26,9 +25,15 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Life of a segment
 //
-// A segment is closed when it is full, or by [Head.CutSegment]. Its rows never change after that. The caller reads them
-// from a [Snapshot], writes them to blocks, and calls [Head.RemoveSegment]. Flushed segments are deleted oldest first,
+// A segment is closed when it is full, or by [Head.CutSegment]. It gets no rows after that. The caller reads them from
+// a [Snapshot], writes them to blocks, and calls [Head.RemoveSegment]. Flushed segments are deleted oldest first,
 // because a later one can supersede records of an earlier one. Events that are still pending are copied forward first.
+//
+// # Other heads
+//
+// The caller also stores the [Receipts] of what it flushes, and gives them to the other heads of the table: on another
+// server, on a new volume, or on a copy of this one. After [Head.Import], those heads know the events as if they had
+// flushed them, and have dropped their own copies.
 //
 // # Failures
 //

@@ -43,7 +43,7 @@ func (h *Head) ExpectOrphans(halves []*table.Exchange) error {
 	var orphans []entry
 	for _, half := range halves {
 		if half.Time >= oldest {
-			orphans = append(orphans, orphanEntry(joinKey(half.Tenant(h.options.TeamBy), half), half))
+			orphans = append(orphans, orphanEntry(joinKey(h.tenant(half), half), half))
 		}
 	}
 	err := h.update(func() error {
@@ -91,7 +91,7 @@ func (h *Head) drop(arrival *receipt, entries ...entry) error {
 
 // dropBackfill erases the pending event or the row that a late body has shown to match an earlier erasure.
 func (h *Head) dropBackfill(update entry, arrival *receipt) error {
-	erasure := entry{record: record{kind: recordErasure, key: update.key, replaces: update.replaces}}
+	erasure := entry{record: record{kind: recordErasure, key: update.key, replaces: update.replaces}}.carrying(&update)
 	if update.kind == recordBackfill {
 		return h.drop(arrival, erasure)
 	}
@@ -121,7 +121,7 @@ func (l *ledger) expireOrphans(before table.Timestamp) error {
 
 // HasReceived reports whether Append would take an event for a duplicate.
 func (h *Head) HasReceived(event *table.Event) (bool, error) {
-	arrival := newReceipt(event.Exchange.Tenant(h.options.TeamBy), event)
+	arrival := newReceipt(h.tenant(&event.Exchange), event)
 
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -22,8 +22,9 @@ import (
 
 // Defaults of [Options].
 const (
-	DefaultSegmentBytes = 64 << 20
-	DefaultMaxPending   = 250_000
+	DefaultSegmentBytes    = 64 << 20
+	DefaultMaxPending      = 250_000
+	DefaultDuplicateWindow = time.Hour
 )
 
 var (
@@ -51,8 +52,11 @@ type Options struct {
 	MaxPending int
 	// MaxCompletenessBytes bounds the memory of [Head.Completeness]. The default is a third of GOMEMLIMIT.
 	MaxCompletenessBytes int64
-	// TeamBy is the metadata attribute that names the team of an event. See table.Exchange.Team. Events of different
-	// teams or namespaces are never joined, and are never duplicates of each other.
+	// DuplicateWindow is the shortest time for which an unnumbered event is known as a duplicate. The longest is twice
+	// as long. It must be the same each time that a directory is opened.
+	DuplicateWindow time.Duration
+	// TeamBy is the metadata attribute that names the team of an event. See table.Exchange.Team. Unnumbered events of
+	// different teams or namespaces are never joined, and are never duplicates of each other.
 	TeamBy string
 	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill. It must not call
 	// the head.
@@ -62,9 +66,9 @@ type Options struct {
 	IsErased func(*table.Exchange) bool
 	// OnCommit is called once for each new row after it is durable, but not for a backfill. Calls can be concurrent.
 	OnCommit func(*table.Exchange)
-	// OnCut is called when a segment with rows has been closed. It must not block or call the head.
+	// OnCut is called when a segment that needs a flush has been closed. It must not block or call the head.
 	OnCut func()
-	// Now supplies the creation times of rows for [Stats]. The head bases no decision on it.
+	// Now supplies the creation times of rows for [Stats], and the age of imported events.
 	Now    func() time.Time
 	Logger *zap.Logger
 }
@@ -72,6 +76,7 @@ type Options struct {
 func (o *Options) applyDefaults() {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, DefaultSegmentBytes)
 	o.MaxPending = cmp.Or(o.MaxPending, DefaultMaxPending)
+	o.DuplicateWindow = cmp.Or(o.DuplicateWindow, DefaultDuplicateWindow)
 	o.MaxCompletenessBytes = cmp.Or(o.MaxCompletenessBytes, debug.SetMemoryLimit(-1)/3)
 	if o.Syncer == nil {
 		o.Syncer = fsync.Disk{}
@@ -236,7 +241,7 @@ func (h *Head) Stats() Stats {
 	}
 	for _, s := range h.segments {
 		stats.DiskBytes += s.size
-		if !s.needsFlush() {
+		if len(s.rows) == 0 {
 			continue
 		}
 		if stats.UnflushedRows == 0 {

@@ -320,18 +320,6 @@ func TestMisuse(t *testing.T) {
 	}
 }
 
-func TestErasePendingFuncKeepsTheOtherEvent(t *testing.T) {
-	h := openHead(t, head.Options{Dir: t.TempDir()})
-	check(t, h.Append(t.Context(), newEvent("request c1 seq=1", noon)))
-	_, err := h.ErasePendingFunc(func(*table.Exchange) bool { return true })
-	check(t, err)
-	check(t, h.Append(t.Context(), newEvent("response c1 seq=2", noon)))
-
-	if stats := h.Stats(); stats.PendingEvents != 1 || stats.ErasedEvents != 0 {
-		t.Errorf("got %+v, want the response to be pending", stats)
-	}
-}
-
 func TestCompletenessOfTooManySendersIsRefused(t *testing.T) {
 	h := openHead(t, head.Options{MaxCompletenessBytes: 64 << 10})
 	for i := range 200 {
@@ -339,15 +327,15 @@ func TestCompletenessOfTooManySendersIsRefused(t *testing.T) {
 		event.Exchange.Service = fmt.Sprint("service-", i)
 		check(t, h.Append(t.Context(), event))
 		if i == 10 {
-			_, err := h.Completeness(noon, noon)
+			_, err := h.Completeness(noon, noon, noon)
 			check(t, err)
 		}
 	}
 	for _, stage := range []string{"in memory", "in the checkpoint"} {
-		if _, err := h.Completeness(noon, noon); err == nil || !strings.Contains(err.Error(), "too many") {
+		if _, err := h.Completeness(noon, noon, noon); err == nil || !strings.Contains(err.Error(), "too many") {
 			t.Errorf("error for senders %s = %v", stage, err)
 		}
-		_, err := h.ErasePendingFunc(func(*table.Exchange) bool { return false }) // It writes a checkpoint.
+		_, err := h.ErasePending(func(*table.Exchange) bool { return false }) // It writes a checkpoint.
 		check(t, err)
 	}
 }

@@ -160,11 +160,11 @@ func readAll(t testing.TB, h *head.Head) []*table.Exchange {
 	return append(readRows(t, snapshot.Segments...), readRows(t, snapshot.Pending)...)
 }
 
-func matchUser(t testing.TB, user string) *rowfilter.Matcher {
+func matchUser(t testing.TB, user string) func(*table.Exchange) bool {
 	t.Helper()
 	matcher, err := rowfilter.Compile(table.Filter{Where: map[string]string{"user_id": user}})
 	check(t, err)
-	return matcher
+	return matcher.Matches
 }
 
 // requireEachOnce fails unless the rows are the exchanges 1 to count of exchangeEvents, each with both events.

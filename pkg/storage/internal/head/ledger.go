@@ -16,6 +16,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -42,13 +43,14 @@ const (
 
 // The buckets of the checkpoint. Integers are big-endian, so that keys sort by them.
 var (
-	metaBucket    = []byte("meta")    // versionKey, lastSegmentKey -> integer
-	sendersBucket = []byte("senders") // sender -> senderHistory as JSON
-	pagesBucket   = []byte("pages")   // sender, sequence number / pageLength -> page
-	recentBucket  = []byte("recent")  // hour of arrival, event ID -> nothing
-	omittedBucket = []byte("omitted") // omittedKey -> time of the event
-	orphansBucket = []byte("orphans") // orphanKey -> time of the erased event
-	lostBucket    = []byte("lost")    // joinKey, or the digest of a position in the log -> lostRow as JSON
+	metaBucket     = []byte("meta")     // versionKey, lastSegmentKey -> integer
+	sendersBucket  = []byte("senders")  // sender -> senderHistory as JSON
+	pagesBucket    = []byte("pages")    // sender, sequence number / pageLength -> page
+	recentBucket   = []byte("recent")   // window of arrival, event ID -> nothing
+	omittedBucket  = []byte("omitted")  // omittedKey -> time of the event
+	orphansBucket  = []byte("orphans")  // orphanKey -> time of the erased event
+	lostBucket     = []byte("lost")     // joinKey, or the digest of a position in the log -> lostRow as JSON
+	importedBucket = []byte("imported") // name of imported receipts -> nothing
 
 	versionKey     = []byte("version")
 	lastSegmentKey = []byte("last_segment")
@@ -81,6 +83,24 @@ type receipt struct {
 	shedEvents uint64
 	// isCorrupt means that the receipt is from a corrupt record. It is not stored.
 	isCorrupt bool
+	// isImported means that the receipt is from the journal. It is not stored.
+	isImported bool
+}
+
+// eventIdentity is equal for the copies of an event.
+type eventIdentity struct {
+	sender   table.Digest
+	sequence uint64
+	id       table.Digest
+}
+
+// identity has only the start of a numbered event's ID, as the pages do.
+func (r *receipt) identity() eventIdentity {
+	identity := eventIdentity{sender: r.sender, sequence: r.sequence, id: r.eventID}
+	if r.sequence != 0 {
+		clear(identity.id[fingerprintBytes:])
+	}
+	return identity
 }
 
 func newReceipt(tenant table.Digest, event *table.Event) *receipt {
@@ -143,18 +163,20 @@ func pageKey(sender table.Digest, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(sender[:], number)
 }
 
-// recentKey identifies an event that its sequence number does not identify, by the hour in which it arrived.
+// recentKey identifies an event that its sequence number does not identify, by the window in which it arrived.
 type recentKey [8 + len(table.Digest{})]byte
 
-func newRecentKey(receivedAt time.Time, eventID table.Digest) recentKey {
-	hour := max(receivedAt.Unix(), 0) / int64(time.Hour/time.Second)
-	return recentKey(append(binary.BigEndian.AppendUint64(nil, uint64(hour)), eventID[:]...))
+func (l *ledger) recentKey(receivedAt time.Time, eventID table.Digest) recentKey {
+	window := max(receivedAt.Unix(), 0) / int64(l.window/time.Second)
+	return recentKey(append(binary.BigEndian.AppendUint64(nil, uint64(window)), eventID[:]...))
 }
 
 // ledger knows which events have arrived. It consists of a checkpoint on disk, and an overlay in memory that has the
 // receipts of all later segments. Head.mu guards it.
 type ledger struct {
 	db *bolt.DB
+	// window is Options.DuplicateWindow.
+	window time.Duration
 	// lastSegment is the number of the last segment that the checkpoint includes.
 	lastSegment uint64
 	fileBytes   int64
@@ -178,17 +200,17 @@ type senderOverlay struct {
 	pages   map[uint64]*page
 }
 
-const checkpointRemedy = "if it is corrupt, delete it, which loses no rows but resets completeness and deduplication"
+const checkpointRemedy = "if it is corrupt, delete it, which loses no rows, and the journal refills it"
 
 // openLedger also locks the directory.
-func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
-	l := &ledger{lost: make(map[table.Digest]lostRow)}
+func openLedger(options *Options) (*ledger, error) {
+	l := &ledger{window: options.DuplicateWindow, lost: make(map[table.Digest]lostRow)}
 	l.resetOverlay()
 	// bbolt syncs by itself, because it must order the writes within a transaction.
-	_, skipsSync := syncer.(fsync.None)
+	_, skipsSync := options.Syncer.(fsync.None)
 
 	var err error
-	l.db, err = bolt.Open(filepath.Join(dir, checkpointName), 0o600, &bolt.Options{
+	l.db, err = bolt.Open(filepath.Join(options.Dir, checkpointName), 0o600, &bolt.Options{
 		Timeout:      lockTimeout,
 		FreelistType: bolt.FreelistMapType,
 		NoSync:       skipsSync,
@@ -207,7 +229,9 @@ func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 }
 
 func (l *ledger) initialize(tx *bolt.Tx) error {
-	buckets := [][]byte{metaBucket, sendersBucket, pagesBucket, recentBucket, omittedBucket, orphansBucket, lostBucket}
+	buckets := [][]byte{
+		metaBucket, sendersBucket, pagesBucket, recentBucket, omittedBucket, orphansBucket, lostBucket, importedBucket,
+	}
 	for _, name := range buckets {
 		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 			return err
@@ -296,9 +320,9 @@ func (l *ledger) classify(r *receipt) (arrivalStatus, error) {
 	}
 
 	receivedAt := r.receivedAt.Time()
-	// A concurrent delivery can be stamped with the next hour, and yet be stored first.
-	for _, shift := range []time.Duration{0, -time.Hour, time.Hour} {
-		key := newRecentKey(receivedAt.Add(shift), r.eventID)
+	// A concurrent delivery can be stamped with the next window, and yet be stored first.
+	for _, shift := range []time.Duration{0, -l.window, l.window} {
+		key := l.recentKey(receivedAt.Add(shift), r.eventID)
 		if _, exists := l.recent[key]; exists {
 			return statusDuplicate, nil
 		}
@@ -350,7 +374,7 @@ func (l *ledger) add(r *receipt, joinKey table.Digest) error {
 		l.overlayBytes += overlayEntryBytes
 	}
 	if r.sequence == 0 || r.isConflict {
-		l.recent[newRecentKey(r.receivedAt.Time(), r.eventID)] = struct{}{}
+		l.recent[l.recentKey(r.receivedAt.Time(), r.eventID)] = struct{}{}
 		l.overlayBytes += overlayEntryBytes
 		return nil
 	}
@@ -372,8 +396,11 @@ func (l *ledger) senderOverlay(r *receipt) (*senderOverlay, error) {
 		return overlay, nil
 	}
 	overlay := &senderOverlay{
-		history: senderHistory{Namespace: r.namespace, Service: r.service, IsUnnumbered: r.sequence == 0},
-		pages:   make(map[uint64]*page),
+		history: senderHistory{
+			// The strings of a receipt can share memory with all that was decoded with it.
+			Namespace: strings.Clone(r.namespace), Service: strings.Clone(r.service), IsUnnumbered: r.sequence == 0,
+		},
+		pages: make(map[uint64]*page),
 	}
 	stored, err := l.get(sendersBucket, r.sender[:])
 	if err == nil && stored != nil {
@@ -401,13 +428,7 @@ func (l *ledger) checkpoint(lastSegment uint64) error {
 		return nil
 	}
 	err := l.update(func(tx *bolt.Tx) error {
-		return errors.Join(
-			l.storeSenders(tx),
-			l.storeRecent(tx.Bucket(recentBucket)),
-			storeTimes(tx.Bucket(omittedBucket), l.omitted),
-			storeTimes(tx.Bucket(orphansBucket), l.orphans),
-			tx.Bucket(metaBucket).Put(lastSegmentKey, encodeUint(lastSegment)),
-		)
+		return errors.Join(l.storeOverlay(tx), tx.Bucket(metaBucket).Put(lastSegmentKey, encodeUint(lastSegment)))
 	})
 	if err != nil {
 		return err
@@ -418,6 +439,15 @@ func (l *ledger) checkpoint(lastSegment uint64) error {
 }
 
 // The store functions insert in the order of keys. In any other order, a bbolt transaction takes quadratic time.
+
+func (l *ledger) storeOverlay(tx *bolt.Tx) error {
+	return errors.Join(
+		l.storeSenders(tx),
+		l.storeRecent(tx.Bucket(recentBucket)),
+		storeTimes(tx.Bucket(omittedBucket), l.omitted),
+		storeTimes(tx.Bucket(orphansBucket), l.orphans),
+	)
+}
 
 func (l *ledger) storeSenders(tx *bolt.Tx) error {
 	pages := tx.Bucket(pagesBucket)

@@ -7,7 +7,6 @@ package head
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -22,11 +21,10 @@ type entry struct {
 	exchange *table.Exchange
 }
 
-// needsNewSegment reports whether a recovered segment must not take the entry. A backfill has to be in the segment of
-// its row, and if that has blocks, the body is as late as after any flush.
-func (e entry) needsNewSegment() bool {
-	isEmpty := e.kind == recordReceipt && e.receipt == nil
-	return !isEmpty && e.kind != recordBackfill
+// carrying returns the entry with the receipts of the record that it supersedes.
+func (e entry) carrying(superseded *entry) entry {
+	e.carried = superseded.receipts()
+	return e
 }
 
 // commit is the outcome of one fsync, which all writes since the previous one share.
@@ -47,11 +45,6 @@ func (c *commit) finish(err error) {
 // write appends records to the open segment and applies them: all of them, or none. They are durable once h.lastCommit
 // has succeeded. It needs h.mu.
 func (h *Head) write(entries ...entry) error {
-	if slices.ContainsFunc(entries, entry.needsNewSegment) {
-		if err := h.closeRecovered(); err != nil {
-			return err
-		}
-	}
 	s := h.openSegment()
 	buf := h.buffer[:0]
 	sizes := make([]sectionSizes, len(entries))
@@ -83,25 +76,6 @@ func (h *Head) write(entries ...entry) error {
 	return nil
 }
 
-// closeRecovered keeps new events and rows out of a recovered segment, whose ID may be taken in the bucket. It needs
-// h.mu, and returns errNotDurable if a backfill still waits for its fsync.
-func (h *Head) closeRecovered() error {
-	s := h.openSegment()
-	if !s.isRecovered() {
-		return nil
-	}
-	if s.durableSize < s.size {
-		return errNotDurable
-	}
-	if err := h.createSegment(); err != nil {
-		return err
-	}
-	if s.needsFlush() {
-		h.options.OnCut()
-	}
-	return nil
-}
-
 // apply updates the state in memory with a record that was just written or is being replayed.
 func (h *Head) apply(s *segment, r *record, offset int64, sizes sectionSizes) error {
 	switch r.kind {
@@ -122,7 +96,17 @@ func (h *Head) apply(s *segment, r *record, offset int64, sizes sectionSizes) er
 			h.removePending(r.key)
 		}
 		s.hasErasure = true
+		s.addNote(r, offset, sizes)
+	case recordDiscard:
+		for _, target := range h.segments {
+			if target.number == uint64(r.replaces) {
+				target.discardRows(r.offsets)
+			}
+		}
+		s.hasErasure = true
+		s.addNote(r, offset, sizes)
 	case recordReceipt, recordOrphan:
+		s.addNote(r, offset, sizes)
 	}
 
 	// Applying a receipt that the checkpoint includes would count its conflict twice.

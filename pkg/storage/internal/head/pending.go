@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // expiryBatchBytes bounds the rows that an expiry holds in memory, and how long it blocks appends.
@@ -113,13 +112,13 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 		if h.pending[event.key].receivedAt != event.receivedAt {
 			continue // It was joined meanwhile, and another event may have its key.
 		}
-		x, err := h.readPending(event.key)
+		stored, err := h.readPending(event.key)
 		if err != nil {
 			return nil, nil, err
 		}
-		if x != nil {
-			rows = append(rows, h.rowEntry(event.key, x))
-			size += x.SizeBytes()
+		if stored != nil {
+			rows = append(rows, h.rowEntry(event.key, stored.exchange).carrying(stored))
+			size += stored.exchange.SizeBytes()
 		}
 	}
 
@@ -134,38 +133,25 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 
 // ErasePending deletes the pending events that match, and returns their number. If they are delivered again, they are
 // duplicates, and their other events are dropped when they arrive. It blocks appends while it reads all pending
-// events.
+// events. matches must not call the head.
 //
 // It also closes the open segment. Once all segments that are closed by then have been flushed, before or after this
 // call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go
 // on, call it before the flush: otherwise a matching event can be joined in between, and escapes the erasure.
-func (h *Head) ErasePending(matcher *rowfilter.Matcher) (erased int, err error) {
-	return h.erasePending(matcher.Matches, true)
-}
-
-// ErasePendingFunc is [Head.ErasePending] with a predicate, which must not call the head. It is for events that are
-// stored elsewhere, so their other events are kept.
-func (h *Head) ErasePendingFunc(matches func(*table.Exchange) bool) (erased int, err error) {
-	return h.erasePending(matches, false)
-}
-
-func (h *Head) erasePending(matches func(*table.Exchange) bool, dropsOrphans bool) (erased int, err error) {
+func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err error) {
 	err = h.update(func() error {
 		// This record forces the compaction even if no event matches.
 		erasures := []entry{{record: record{kind: recordErasure}}}
 		// These are written first, so that no torn write erases an event without them.
 		var orphans []entry
 		for _, event := range h.selectPending(anyEvent) {
-			x, err := h.readPending(event.key)
+			stored, err := h.readPending(event.key)
 			if err != nil {
 				return err
 			}
-			if x == nil || !matches(x) {
-				continue
-			}
-			erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}})
-			if dropsOrphans {
-				orphans = append(orphans, orphanEntry(event.key, x))
+			if stored != nil && matches(stored.exchange) {
+				erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}}.carrying(stored))
+				orphans = append(orphans, orphanEntry(event.key, stored.exchange))
 			}
 		}
 		if err := h.write(append(orphans, erasures...)...); err != nil {

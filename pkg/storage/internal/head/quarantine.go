@@ -48,7 +48,7 @@ func (h *Head) discardCorrupt(at location) *table.UnreadableError {
 		}
 		h.quarantineOrLog(s)
 		isLastRecord := s == h.openSegment() && at.offset+at.sizes.recordBytes() == s.size
-		if isLastRecord && !s.isRecovered() && h.failure == nil {
+		if isLastRecord && h.failure == nil {
 			h.endWithEmptyRecord()
 		}
 	}

@@ -75,6 +75,8 @@ const (
 	recordErasure
 	// recordOrphan makes the ledger expect the event whose orphanKey it has, or stop if storedAt is hasArrived.
 	recordOrphan
+	// recordDiscard is like recordErasure for the rows at some offsets of the segment whose number is in replaces.
+	recordDiscard
 )
 
 // record is what a replay needs to know about an entry of the log.
@@ -88,6 +90,11 @@ type record struct {
 	replaces int64
 	// receipt is nil unless the record was caused by the arrival of an event.
 	receipt *receipt
+	// carried has the encoded receipts of the earlier events that this record holds or erases. The ledger has them
+	// already, but the journal learns of an event only when it leaves the head.
+	carried string
+	// offsets is set for a recordDiscard, in ascending order.
+	offsets []int64
 
 	// The remaining fields summarize the exchange, and are set by appendRecord.
 	time      table.Timestamp
@@ -223,11 +230,28 @@ func (r *record) appendFields(buf []byte) []byte {
 	buf = binary.AppendVarint(buf, int64(r.storedAt))
 	buf = binary.AppendVarint(buf, int64(r.time))
 	buf = binary.AppendVarint(buf, r.replaces)
+	buf = appendString(buf, r.carried)
+	if r.kind == recordDiscard {
+		buf = binary.AppendUvarint(buf, uint64(len(r.offsets)))
+		for _, offset := range r.offsets {
+			buf = binary.AppendVarint(buf, offset)
+		}
+	}
 	if r.receipt == nil {
 		return buf
 	}
+	return appendReceipt(buf, r.receipt)
+}
 
-	c := r.receipt
+// receipts returns the encoded receipts of all events of the record. A late copy is no event of its own.
+func (r *record) receipts() string {
+	if r.receipt == nil || r.receipt.isLateCopy {
+		return r.carried
+	}
+	return string(appendReceipt([]byte(r.carried), r.receipt))
+}
+
+func appendReceipt(buf []byte, c *receipt) []byte {
 	hasBodyLoss := c.bodyLoss != ""
 	hasShedEvents := c.shedEvents > 0
 	buf = append(buf, packFlags(
@@ -287,11 +311,15 @@ type decoder struct {
 	err  error
 }
 
-// newColumnDecoder verifies a section and skips to its columns. Their values share memory with the section, because
-// bodies are too large to copy.
-func newColumnDecoder(encoded []byte, section int) decoder {
+// newSectionDecoder verifies a section. The values share memory with the section, because bodies are too large to copy.
+func newSectionDecoder(encoded []byte) decoder {
 	content, err := verifySection(encoded)
-	d := decoder{rest: unsafe.String(unsafe.SliceData(content), len(content)), err: err}
+	return decoder{rest: unsafe.String(unsafe.SliceData(content), len(content)), err: err}
+}
+
+// newColumnDecoder is like newSectionDecoder, and skips to the columns.
+func newColumnDecoder(encoded []byte, section int) decoder {
+	d := newSectionDecoder(encoded)
 	if section == shortSection {
 		d.record()
 	}
@@ -360,13 +388,31 @@ func (d *decoder) record() (r record) {
 	r.storedAt = table.Timestamp(d.int())
 	r.time = table.Timestamp(d.int())
 	r.replaces = d.int()
-	if r.kind < recordReceipt || r.kind > recordOrphan {
+	r.carried = d.string()
+	if r.kind < recordReceipt || r.kind > recordDiscard {
 		d.fail()
 	}
-	if !hasReceipt {
-		return r
+	if r.kind == recordDiscard {
+		for count := d.uint(); count > 0 && d.err == nil; count-- {
+			r.offsets = append(r.offsets, d.int())
+		}
 	}
+	if hasReceipt {
+		r.receipt = d.receipt()
+	}
+	return r
+}
 
+// decodeReceipts is the inverse of a series of calls of appendReceipt.
+func decodeReceipts(encoded string) (receipts []*receipt, err error) {
+	d := decoder{rest: encoded}
+	for d.rest != "" {
+		receipts = append(receipts, d.receipt())
+	}
+	return receipts, d.err
+}
+
+func (d *decoder) receipt() *receipt {
 	c := new(receipt)
 	var hasBodyLoss, hasShedEvents bool
 	d.flags(
@@ -384,8 +430,7 @@ func (d *decoder) record() (r record) {
 	c.receivedAt = table.Timestamp(d.int())
 	c.namespace = d.string()
 	c.service = d.string()
-	r.receipt = c
-	return r
+	return c
 }
 
 // column reads the next value. The entries of a map are adjacent values with the same ID.

@@ -11,9 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strings"
 
-	"github.com/google/uuid"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
@@ -33,7 +31,7 @@ func (h *Head) open() (err error) {
 		return h.openReadOnly()
 	}
 
-	if h.ledger, err = openLedger(h.options.Dir, h.options.Syncer); err != nil {
+	if h.ledger, err = openLedger(&h.options); err != nil {
 		return err
 	}
 	if info, err := h.dir.Stat(reserveName); err == nil {
@@ -115,11 +113,6 @@ func (h *Head) replay(names []segmentName) error {
 	for _, s := range segments {
 		err := s.replay(found, func(r *record, offset int64, sizes sectionSizes) error {
 			found.supersede(s, r)
-			if r.receipt != nil {
-				// The ledger keeps these strings, which must not keep the record's columns in memory.
-				r.receipt.namespace = strings.Clone(r.receipt.namespace)
-				r.receipt.service = strings.Clone(r.receipt.service)
-			}
 			return h.apply(s, r, offset, sizes)
 		})
 		if err != nil {
@@ -133,7 +126,7 @@ func (h *Head) replay(names []segmentName) error {
 		}
 		s.durableSize = s.size
 		if s.isFlushed {
-			s.rows = nil
+			s.rows, s.notes = nil, nil
 		}
 	}
 
@@ -167,48 +160,13 @@ func (h *Head) resumeLog() error {
 		return err
 	}
 
-	wasOpen := !last.isFlushed && last.size >= segmentHeaderBytes && last.number > h.ledger.lastSegment
-	if wasOpen {
-		// The next segment is created only by the first write, so that a head on a full disk can be opened and flushed.
-		return h.renameSegment(last, recoveredExtension)
-	}
 	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
 		return err
 	}
-	return h.createSegment()
-}
-
-// RecoveredSegments returns the IDs of the segments with rows that were open when this or an earlier process opened
-// the head, and have not been adopted. No flush of this head has written their rows. If one has blocks all the same,
-// the head was restored from a backup, and the blocks are newer.
-func (h *Head) RecoveredSegments() []uuid.UUID {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-
-	var ids []uuid.UUID
-	for _, s := range h.segments {
-		if s.isRecovered() && s.needsFlush() {
-			ids = append(ids, s.id)
-		}
-	}
-	return ids
-}
-
-// AdoptSegment durably makes a closed, recovered segment an ordinary one. It must succeed before the segment's first
-// block is written.
-func (h *Head) AdoptSegment(id uuid.UUID) error {
-	err := h.update(func() error {
-		for _, s := range h.closedSegments() {
-			if s.id == id && s.needsFlush() {
-				return h.renameSegment(s, logExtension)
-			}
-		}
+	if isOpen := !last.isFlushed && last.size >= segmentHeaderBytes && last.number > h.ledger.lastSegment; isOpen {
 		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("adopt segment %s: %w", id, err)
 	}
-	return nil
+	return h.createSegment()
 }
 
 // rollBack discards everything that was written after the last successful fsync. It needs both locks.

@@ -21,12 +21,12 @@ import (
 // lateBodyWindow is how long after an event a late copy of its body is recognized. It is Kafka's default retention.
 const lateBodyWindow = 7 * 24 * time.Hour
 
-// ExpireDuplicates forgets the unnumbered events that arrived before the previous hour of the clock, and stops counting
+// ExpireDuplicates forgets the unnumbered events that arrived before the previous duplicate window, and stops counting
 // the late bodies of events that are older than seven days. It stops expecting the other event of an erased one after
 // rowfilter.TombstoneLifetime. Call it regularly, with a time that is not in the future.
 func (h *Head) ExpireDuplicates(now time.Time) error {
 	return h.update(func() error {
-		if err := h.ledger.expireRecent(now.Add(-time.Hour)); err != nil {
+		if err := h.ledger.expireRecent(now.Add(-h.options.DuplicateWindow)); err != nil {
 			return err
 		}
 		if err := h.ledger.expireOrphans(table.NewTimestamp(now.Add(-rowfilter.TombstoneLifetime))); err != nil {
@@ -59,9 +59,9 @@ func (h *Head) ExpireAgents(before time.Time) error {
 	return nil
 }
 
-// expireRecent deletes the IDs of all hours that have ended by a time. At 12:30, the IDs from 12:00 on stay.
+// expireRecent deletes the IDs of all windows that have ended by a time. At 12:30, the IDs from 12:00 on stay.
 func (l *ledger) expireRecent(before time.Time) error {
-	limit := newRecentKey(before, table.Digest{})
+	limit := l.recentKey(before, table.Digest{})
 	isExpired := func(key []byte) bool { return bytes.Compare(key, limit[:]) < 0 }
 	maps.DeleteFunc(l.recent, func(key recentKey, _ struct{}) bool { return isExpired(key[:]) })
 

@@ -167,8 +167,8 @@ func (s *script) show(t *testing.T, isReadOnly bool) {
 		h = openHead(t, head.Options{Dir: s.options.Dir, ReadOnly: true})
 	}
 	snapshot := takeSnapshot(t, h)
-	for _, rows := range snapshot.Segments {
-		s.printRows(t, map[bool]string{true: "closed", false: "open"}[rows.IsClosed], rows)
+	for i, rows := range snapshot.Segments {
+		s.printRows(t, map[bool]string{true: "closed", false: "open"}[i < len(snapshot.Segments)-1], rows)
 	}
 	s.printRows(t, "pending", snapshot.Pending)
 	for _, unreadable := range snapshot.Unreadable {

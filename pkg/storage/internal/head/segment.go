@@ -12,7 +12,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -21,6 +23,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -34,11 +37,9 @@ const (
 
 	logExtension     = "log"
 	flushedExtension = "flushed"
-	// recoveredExtension marks a segment that was open when the head was opened, until it is adopted or removed.
-	recoveredExtension = "recovered"
 )
 
-var segmentNamePattern = regexp.MustCompile(`^(\d{10})-([0-9a-f-]{36})\.(log|flushed|recovered)$`)
+var segmentNamePattern = regexp.MustCompile(`^(\d{10})-([0-9a-f-]{36})\.(log|flushed)$`)
 
 // segmentName is the parsed name of a segment's file.
 type segmentName struct {
@@ -60,10 +61,6 @@ func parseSegmentName(name string) (parsed segmentName, isSegment bool) {
 
 func (n segmentName) fileName() string {
 	return fmt.Sprintf("%010d-%s.%s", n.number, n.id, n.extension)
-}
-
-func (n segmentName) isRecovered() bool {
-	return n.extension == recoveredExtension
 }
 
 func (n segmentName) header() []byte {
@@ -90,9 +87,17 @@ type segment struct {
 	// rows is in the order of offsets. Snapshots share it, so it is copied before a row is removed.
 	rows []location
 	// rowBytes includes superseded rows, and so is zero only if no row was ever written.
-	rowBytes   int64
-	times      table.TimeRange
-	firstRowAt table.Timestamp
+	rowBytes int64
+	// checksum covers each addition and removal of a row.
+	checksum uint32
+	// hasDiscards means that rows were removed by a recordDiscard.
+	hasDiscards bool
+	// notes has the records that tell the journal something, but are no rows: reports, erased events and orphans.
+	notes []note
+	// firstNoteAt is the earliest time of the events in notes. It is valid if there are any.
+	firstNoteAt table.Timestamp
+	times       table.TimeRange
+	firstRowAt  table.Timestamp
 	// eventTimes includes the times of the pending events too. It is nil until there is a row or a pending event.
 	eventTimes *table.TimeRange
 	// backfillable maps join keys to the offsets of rows that lack a body. It is nil once the segment is closed.
@@ -103,6 +108,12 @@ type segment struct {
 	// rowChunk and pendingChunk receive the next record of their kind.
 	rowChunk     *chunk
 	pendingChunk *chunk
+}
+
+// note locates a record without columns.
+type note struct {
+	offset int64
+	sizes  sectionSizes
 }
 
 // extent is a range of bytes in a segment.
@@ -141,7 +152,43 @@ func (s *segment) isEmpty() bool {
 }
 
 func (s *segment) needsFlush() bool {
-	return !s.isFlushed && len(s.rows) > 0
+	return !s.isFlushed && len(s.rows)+len(s.notes) > 0
+}
+
+// flushID is the ID by which callers know the segment. It changes with the rows.
+func (s *segment) flushID() uuid.UUID {
+	return block.WithChecksum(s.id, s.checksum)
+}
+
+func (s *segment) addToChecksum(key table.Digest, value int64) {
+	s.checksum = crc32.Update(s.checksum, castagnoli, binary.AppendVarint(key[:], value))
+}
+
+// addNote ignores a record that has neither events nor an orphan.
+func (s *segment) addNote(r *record, offset int64, sizes sectionSizes) {
+	receipts, _ := decodeReceipts(r.receipts()) // The record's checksum is valid.
+	if len(receipts) == 0 && r.kind != recordOrphan {
+		return
+	}
+	if len(s.notes) == 0 {
+		s.firstNoteAt = math.MaxInt64
+	}
+	s.notes = append(s.notes, note{offset: offset, sizes: sizes})
+	for _, arrival := range receipts {
+		s.firstNoteAt = min(s.firstNoteAt, arrival.sentAt)
+	}
+}
+
+// discardRows removes the rows at some offsets, which must be in ascending order.
+func (s *segment) discardRows(offsets []int64) {
+	s.rows = slices.DeleteFunc(slices.Clone(s.rows), func(at location) bool {
+		_, isDiscarded := slices.BinarySearch(offsets, at.offset)
+		return isDiscarded
+	})
+	for _, offset := range offsets {
+		s.addToChecksum(table.Digest{}, offset)
+	}
+	s.hasDiscards = true
 }
 
 // replay calls visit for each valid record, lists invalid bytes in s.corrupt and in found, and sets the size.
@@ -280,6 +327,7 @@ func (s *segment) addRow(r *record, at location) {
 	}
 	s.times = table.TimeRange{Min: min(s.times.Min, r.time), Max: max(s.times.Max, r.time)}
 	s.rows = append(s.rows, at)
+	s.addToChecksum(r.key, int64(r.storedAt)+at.offset)
 	s.rowBytes += at.sizes.recordBytes()
 	if r.lacksBody {
 		s.backfillable[r.key] = append(s.backfillable[r.key], at.offset)
@@ -296,6 +344,7 @@ func (s *segment) removeRow(offset int64) (existed bool) {
 	index, exists := s.findRow(offset)
 	if exists {
 		s.rows = slices.Concat(s.rows[:index], s.rows[index+1:])
+		s.addToChecksum(table.Digest{}, offset)
 	}
 	return exists
 }
@@ -327,27 +376,34 @@ func (l location) compare(other location) int {
 	return cmp.Or(cmp.Compare(l.segment().number, other.segment().number), cmp.Compare(l.offset, other.offset))
 }
 
-// readExchange decodes the record's sections up to and including lastSection.
-func (l location) readExchange(lastSection int) (*table.Exchange, error) {
-	encoded := make([]byte, l.sizes.start(lastSection+1))
-	if err := l.segment().read(encoded, l.offset); err != nil {
-		return nil, err
+// read decodes the record's sections up to and including lastSection.
+func (l location) read(lastSection int) (entry, error) {
+	return l.segment().readEntry(l.offset, l.sizes, lastSection)
+}
+
+func (s *segment) readEntry(offset int64, sizes sectionSizes, lastSection int) (entry, error) {
+	encoded := make([]byte, sizes.start(lastSection+1))
+	if err := s.read(encoded, offset); err != nil {
+		return entry{}, err
 	}
-	if sizes, isValid := parseRecordHeader(encoded, l.segment().id, l.offset); !isValid || sizes != l.sizes {
-		return nil, errCorrupt
+	if stored, isValid := parseRecordHeader(encoded, s.id, offset); !isValid || stored != sizes {
+		return entry{}, errCorrupt
 	}
 
-	x := new(table.Exchange)
+	result := entry{exchange: new(table.Exchange)}
 	for section := range lastSection + 1 {
-		content := encoded[l.sizes.start(section):l.sizes.start(section+1)]
+		content := encoded[sizes.start(section):sizes.start(section+1)]
 		if section == shortSection && lastSection != shortSection {
 			// Whoever keeps an ID must not keep the bodies in memory with it.
 			content = bytes.Clone(content)
 		}
-		d := newColumnDecoder(content, section)
-		if err := d.exchange(x); err != nil {
-			return nil, err
+		d := newSectionDecoder(content)
+		if section == shortSection {
+			result.record = d.record()
+		}
+		if err := d.exchange(result.exchange); err != nil {
+			return entry{}, err
 		}
 	}
-	return x, nil
+	return result, nil
 }

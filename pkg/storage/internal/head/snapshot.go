@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -36,10 +37,10 @@ func (s *Snapshot) Release() {
 	s.release()
 }
 
-// Segment returns the rows of a segment, or nil if it is not in the snapshot.
+// Segment returns the rows of a segment, or nil if it is not in the snapshot. Their ID can have another checksum.
 func (s *Snapshot) Segment(id uuid.UUID) *RowSet {
 	for _, rows := range s.Segments {
-		if rows.ID == id {
+		if block.IsSameSegment(rows.ID, id) {
 			return rows
 		}
 	}
@@ -61,9 +62,10 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 			s.references.Add(1)
 			isOpen := s == h.openSegment()
 			if s.needsFlush() || isOpen && !s.isFlushed {
-				rows := &RowSet{ID: s.id, TimeRange: s.times, IsClosed: !isOpen, head: h, rows: s.rows}
-				rows.IsRecovered = s.isRecovered()
-				snapshot.Segments = append(snapshot.Segments, rows)
+				snapshot.Segments = append(snapshot.Segments, &RowSet{
+					ID: s.flushID(), TimeRange: s.times, HasDiscards: s.hasDiscards,
+					head: h, rows: s.rows, segment: s, notes: s.notes,
+				})
 			}
 		}
 		snapshot.release = sync.OnceFunc(func() { releaseAll(segments) })
@@ -93,17 +95,19 @@ func (h *Head) pendingRows() *RowSet {
 // RowSet is a [table.RowSet] of the rows of one segment, or of the pending events. If it finds a corrupt record, it
 // returns a [table.UnreadableError]. Later snapshots have all other rows, and list that record as unreadable.
 type RowSet struct {
-	// ID is the segment's UUIDv7. It is zero for the pending events.
+	// ID is the segment's UUIDv7, with the checksum of these rows: see block.WithChecksum. It is zero for the pending
+	// events.
 	ID uuid.UUID
 	// TimeRange includes the time of every row.
 	TimeRange table.TimeRange
-	// IsClosed is true for a segment that gets no more rows.
-	IsClosed bool
-	// IsRecovered is explained at [Head.RecoveredSegments].
-	IsRecovered bool
+	// HasDiscards is true if the segment has lost rows to [Head.Import] or [Head.DropErased].
+	HasDiscards bool
 
 	head *Head
 	rows []location
+	// segment and notes are nil for the pending events.
+	segment *segment
+	notes   []note
 }
 
 var _ table.RowSet = (*RowSet)(nil)
@@ -173,10 +177,11 @@ func (r *RowSet) Read(
 		if err := membudget.Reserve(ctx, r.rows[row].sizes.start(lastSection+1)); err != nil {
 			return nil, err
 		}
-		x, err := r.rows[row].readExchange(lastSection)
+		stored, err := r.rows[row].read(lastSection)
 		if err != nil {
 			return nil, r.readError(r.rows[row], err)
 		}
+		x := stored.exchange
 		x.IsPending = r.ID == uuid.Nil
 		if err := membudget.Reserve(ctx, int64(len(x.Metadata))*table.MetadataEntryBytes); err != nil {
 			return nil, err

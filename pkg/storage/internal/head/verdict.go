@@ -47,6 +47,8 @@ type senderDay struct {
 	Shed uint64 `json:"shed,omitempty"`
 	// Losses counts the events that have lost their body.
 	Losses table.Losses `json:"losses,omitempty"`
+	// IsShared means that some of the events arrived at another volume.
+	IsShared bool `json:"shared,omitempty"`
 }
 
 func startOfDay(t time.Time) time.Time {
@@ -69,6 +71,7 @@ func (h *senderHistory) add(r *receipt) {
 	day.Highest = max(day.Highest, r.sequence)
 	day.First = min(day.First, r.sentAt)
 	day.Last = max(day.Last, r.sentAt)
+	day.IsShared = day.IsShared || r.isImported
 	if r.isConflict {
 		day.Conflicts++
 	}
@@ -121,12 +124,19 @@ type verdictKey struct {
 type verdicts struct {
 	since time.Time
 	now   time.Time
-	byDay map[verdictKey]*table.Completeness
+	// sharedUntil is the argument of [Head.Completeness].
+	sharedUntil time.Time
+	byDay       map[verdictKey]*table.Completeness
 }
 
 // judge returns a verdict for each service and day since a time, the latest day first. It is a pure function.
-func judge(senders []sender, lost map[table.Digest]lostRow, since, now time.Time) []table.Completeness {
-	v := verdicts{since: startOfDay(since), now: now.UTC(), byDay: make(map[verdictKey]*table.Completeness)}
+func judge(senders []sender, lost map[table.Digest]lostRow, since, sharedUntil, now time.Time) []table.Completeness {
+	v := verdicts{
+		since:       startOfDay(since),
+		now:         now.UTC(),
+		sharedUntil: sharedUntil.UTC(),
+		byDay:       make(map[verdictKey]*table.Completeness),
+	}
 	for i := range senders {
 		v.addSender(&senders[i])
 	}
@@ -137,6 +147,9 @@ func judge(senders []sender, lost map[table.Digest]lostRow, since, now time.Time
 
 	var result []table.Completeness
 	for _, verdict := range v.byDay {
+		if v.sharedUntil.Before(v.now) && v.sharedUntil.Before(verdict.Day.Add(oneDay)) {
+			verdict.AddProof(v.sharedUntil, table.LimitOtherServers)
+		}
 		if verdict.ProvenUntil.After(v.now) { // An agent's clock is ahead.
 			verdict.ProvenUntil = v.now
 			verdict.Limit = table.LimitRunning
@@ -199,13 +212,22 @@ func (v *verdicts) addSender(s *sender) {
 	firstVerdict.MissingAtStart = table.SaturatingAdd(firstVerdict.MissingAtStart, counted)
 
 	for i, day := range s.Days {
-		v.addLosses(s, day, counted)
+		if v.awaitsOtherServers(day, day.Last.Time()) {
+			v.at(s, day.First.Time())
+		} else {
+			v.addLosses(s, day, counted)
+		}
 		counted = max(counted, day.Highest)
 		if i+1 < len(s.Days) {
 			v.addMidnight(s, day, s.Days[i+1], counted)
 		}
 	}
 	v.addTail(s)
+}
+
+// awaitsOtherServers reports whether another server may hold a day's events up to a time, which then look like gaps.
+func (v *verdicts) awaitsOtherServers(day senderDay, until time.Time) bool {
+	return day.IsShared && v.sharedUntil.Before(v.now) && !until.Before(v.sharedUntil)
 }
 
 // addLosses counts the conflicts of a day, and its gaps above the sequence numbers that earlier days have counted.
@@ -254,6 +276,8 @@ func (v *verdicts) addTail(s *sender) {
 	switch {
 	case s.IsFinal && s.LastReport == s.lastEvent():
 		v.at(s, last).AddProof(last, table.LimitStopped)
+	case v.awaitsOtherServers(s.Days[len(s.Days)-1], last.Add(silenceTimeout)):
+		v.at(s, last).AddProof(last, table.LimitOtherServers)
 	case v.now.Sub(last) < silenceTimeout:
 		v.at(s, last).AddProof(last, table.LimitRunning)
 		v.at(s, v.now).AddProof(last, table.LimitRunning) // A new day may have begun.
