@@ -5,6 +5,12 @@ SPDX-License-Identifier: Apache-2.0
 
 package table
 
+import (
+	"context"
+	"slices"
+	"time"
+)
+
 // RemovalCause says why a table lacks rows that it once had.
 type RemovalCause string
 
@@ -18,3 +24,30 @@ const (
 
 // Removals has the sorted UTC days, such as "2026-12-21", whose rows each cause has removed in whole or in part.
 type Removals map[RemovalCause][]string
+
+// RemovalLister is the part of a table that knows which rows it has removed.
+type RemovalLister interface {
+	Removals(ctx context.Context) (Removals, error)
+}
+
+// Add adds the days of other. r must not be nil.
+func (r Removals) Add(other Removals) {
+	for cause, days := range other {
+		r[cause] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r[cause], days))))
+	}
+}
+
+// Between returns the days that a period touches, without the causes that have none. The bounds are as in a [Filter].
+func (r Removals) Between(since, until time.Time) Removals {
+	touched := Removals{}
+	for cause, days := range r {
+		for _, day := range days {
+			isBefore := day < since.UTC().Format(time.DateOnly)
+			isAfter := !until.IsZero() && day > until.Add(-time.Nanosecond).UTC().Format(time.DateOnly)
+			if !isBefore && !isAfter {
+				touched[cause] = append(touched[cause], day)
+			}
+		}
+	}
+	return touched
+}

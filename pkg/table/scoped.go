@@ -69,6 +69,16 @@ func (s scopedQuerier) MetadataKeys(ctx context.Context, filter Filter) ([]strin
 	return keys, hideDetails(err)
 }
 
+// Removals has only the days of retention, which is the same for all teams. An erasure may concern another team.
+func (s scopedQuerier) Removals(ctx context.Context) (Removals, error) {
+	lister, isLister := s.inner.(RemovalLister)
+	if !isLister {
+		return Removals{}, nil
+	}
+	all, err := lister.Removals(ctx)
+	return Removals{RemovedByRetention: all[RemovedByRetention]}, hideDetails(err)
+}
+
 func (s scopedQuerier) restrict(filter Filter) Filter {
 	requested := filter.Scope
 	filter.Scope = &Scope{TeamBy: s.scope.TeamBy}

@@ -38,6 +38,7 @@ type Store interface {
 	Scorer
 	ScoreEraser
 	HalfEraser
+	RemovalLister
 	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
 	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
 	// Erase permanently deletes the matching exchanges, and this server's part of what scoring.Erase and split.Erase

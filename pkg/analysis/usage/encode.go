@@ -169,6 +169,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		Rows          []map[string]any `json:"rows"`
 		Total         map[string]any   `json:"total"`
 		LostEvents    *uint64          `json:"lost_events"`
+		RemovedDays   table.Removals   `json:"removed_days,omitempty"`
 		Warnings      []string         `json:"warnings"`
 	}{
 		Since:         r.Filter.Since,
@@ -178,6 +179,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		Currency:      r.Currency(),
 		Rows:          rows,
 		Total:         r.Total.jsonFields(scores),
+		RemovedDays:   r.Removals,
 		Warnings:      append([]string{}, r.Warnings()...),
 	}
 	if count, isKnown := r.LostEvents(); isKnown {

@@ -48,10 +48,17 @@ type Report struct {
 	// Completeness sums up the UTC days that the period touches. Of the other conditions of the filter, only those for
 	// one namespace or service apply. It is nil if it is unknown.
 	Completeness *table.Completeness
+	// Removals has the UTC days of the period from which the table has removed rows, of any team.
+	Removals table.Removals
 	// Unreadable lists the files whose rows the report lacks.
 	Unreadable table.UnreadableFiles
 	// CompleteUntil is zero unless Trino has answered: see [table.Aggregation]. Filter.Engine says which engine has.
 	CompleteUntil time.Time
+
+	// uncounted says why Completeness may lack a day or a server. It is empty if it lacks none.
+	uncounted string
+	// signOfLoss is the limit of a verdict that may hide a loss, or table.LimitNone.
+	signOfLoss table.ProofLimit
 
 	// scores has the names of the scores that are summed up, and omittedScores the other names.
 	scores        []string
@@ -76,8 +83,8 @@ type Row struct {
 	Totals
 }
 
-// NewReport computes a report. It also asks for lost events, if the querier has [table.Store.Completeness]. The error
-// matches [table.ErrInvalid] if the query is invalid or has too many rows.
+// NewReport computes a report. It also asks for lost events and removed rows, if the querier has these methods of
+// [table.Store]. The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
 func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {
 	if len(query.aggregation(query.Filter).GroupBy) > table.MaxGroupFields {
 		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
@@ -123,7 +130,7 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	slices.SortFunc(r.Rows, func(a, b Row) int {
 		return cmp.Or(a.Start.Compare(b.Start), slices.Compare(a.Values, b.Values))
 	})
-	r.Completeness = sumCompleteness(ctx, querier, query.Filter)
+	r.checkCompleteness(ctx, querier)
 	return r, nil
 }
 

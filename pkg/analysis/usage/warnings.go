@@ -7,7 +7,6 @@ package usage
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -58,19 +57,7 @@ func (r *Report) Warnings() []string {
 			"keep only one, with a filter such as %s!=%s.",
 			field, listNames(values), field, slices.Min(slices.Collect(maps.Keys(values))))
 	}
-
-	switch c := r.unweightedLosses(); {
-	case c == nil && len(r.Rows) > 0:
-		warn("Whether events were lost is unknown.")
-	case c == nil:
-	case len(c.Findings()) > 0:
-		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
-	case c.Unnumbered:
-		warn("Whether events were lost is unknown: KServe's logger does not number its events.")
-	case c.NeedsAttention():
-		warn("Whether events were lost is unknown: %s.", c.Limit)
-	}
-	return warnings
+	return append(warnings, r.completenessWarnings()...)
 }
 
 // MayLackUnflushed reports whether Trino has answered for a period that ends after CompleteUntil.
@@ -86,29 +73,6 @@ func (r *Report) EngineNote() string {
 	return fmt.Sprintf("Trino has answered. Its rows are complete until %s.", r.CompleteUntil.In(r.zone).Format(time.RFC3339))
 }
 
-// unweightedLosses returns Completeness without the shed events, which the totals include by their weights.
-func (r *Report) unweightedLosses() *table.Completeness {
-	if r.Completeness == nil {
-		return nil
-	}
-	c := *r.Completeness
-	c.Missing -= c.Shed
-	c.Shed = 0
-	return &c
-}
-
-// LostEvents returns the number of events that are known to be lost, and that the totals therefore lack. Shed events
-// for which logged requests stand do not count. isKnown is false if no loss could be seen.
-func (r *Report) LostEvents() (count uint64, isKnown bool) {
-	c := r.unweightedLosses()
-	if c == nil {
-		return 0, false
-	}
-	count = table.SaturatingAdd(c.Missing, c.Losses.Rows())
-	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || table.Completeness{Limit: c.Limit}.NeedsAttention()
-	return count, count > 0 || !mayHideLoss
-}
-
 func listNames(set map[string]bool) string {
 	const maxNames = 5
 	var names []string
@@ -119,34 +83,6 @@ func listNames(set map[string]bool) string {
 		names = append(names, cmp.Or(name, NullLabel))
 	}
 	return strings.Join(names, ", ")
-}
-
-// sumCompleteness returns nil if the querier cannot tell. A report is still useful then, and says so.
-func sumCompleteness(ctx context.Context, querier table.Querier, filter table.Filter) *table.Completeness {
-	store, isStore := querier.(interface {
-		Completeness(context.Context, time.Time) ([]table.Completeness, error)
-	})
-	// The verdicts cover all teams.
-	if !isStore || filter.Scope != nil {
-		return nil
-	}
-	verdicts, err := store.Completeness(ctx, filter.Since)
-	if err != nil {
-		return nil
-	}
-	admits := func(field, value string) bool { return cmp.Or(filter.Where[field], value) == value }
-	var total *table.Completeness
-	for _, verdict := range verdicts {
-		isInPeriod := filter.Until.IsZero() || verdict.Day.Before(filter.Until)
-		switch {
-		case !isInPeriod || !admits("namespace", verdict.Namespace) || !admits("service", verdict.Service):
-		case total == nil:
-			total = &verdict
-		default:
-			total.Merge(verdict)
-		}
-	}
-	return total
 }
 
 func (r *Report) recordLogger(model, service, component string) {

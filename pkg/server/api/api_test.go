@@ -159,6 +159,10 @@ func (f *fakeStore) AddScores(_ context.Context, request table.ScoreRequest) ([]
 	return []table.ScoreState{table.ScoreAttached, table.ScoreAmbiguous}, f.record(request)
 }
 
+func (f *fakeStore) Removals(context.Context) (table.Removals, error) {
+	return table.Removals{table.RemovedByRetention: {"2026-11-20", "2026-11-21"}}, f.record()
+}
+
 func (f *fakeStore) ServerInfo(context.Context) (table.ServerInfo, error) {
 	return table.ServerInfo{ID: "my-server", Shard: 1, Servers: 4}, f.record()
 }
@@ -251,6 +255,7 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"EraseOtherHalves": func(ctx context.Context, s fullStore) (any, error) {
 		return s.EraseOtherHalves(ctx, []*table.Exchange{sampleExchange})
 	},
+	"Removals":   func(ctx context.Context, s fullStore) (any, error) { return s.Removals(ctx) },
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {
 		return s.SaveReplay(ctx, oneResult, sampleReport)

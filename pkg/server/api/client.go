@@ -127,6 +127,11 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 	return response.Verdicts, err
 }
 
+// Removals implements [table.Store].
+func (c *Client) Removals(ctx context.Context) (table.Removals, error) {
+	return callJSON[table.Removals](ctx, c, request{path: "/removals"})
+}
+
 // Prices returns the prices that the server was started with, or nil if it has none.
 func (c *Client) Prices(ctx context.Context) (*usage.Prices, error) {
 	response, err := callJSON[json.RawMessage](ctx, c, request{path: "/prices"})

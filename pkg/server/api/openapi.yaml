@@ -326,6 +326,25 @@ paths:
                     items: {$ref: '#/components/schemas/Completeness'}
         default: {$ref: '#/components/responses/Error'}
 
+  /removals:
+    get:
+      operationId: getRemovals
+      summary: List the UTC days from which the table has removed rows.
+      responses:
+        '200':
+          description: >-
+            The sorted days for each cause that has any. `volume` means that a server's volume was lost, replaced or
+            restored while it may have had events.
+          content:
+            application/json:
+              schema:
+                type: object
+                propertyNames: {enum: [erasure, retention, volume]}
+                additionalProperties:
+                  type: array
+                  items: {type: string, format: date}
+        default: {$ref: '#/components/responses/Error'}
+
   /scores:
     post:
       operationId: addScores
@@ -749,7 +768,7 @@ components:
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}
         limit:
           description: Why the proof ends before the day does. Empty if it does not.
-          enum: ['', stopped, running, silent, gap, corrupt, damaged]
+          enum: ['', stopped, running, silent, gap, corrupt, damaged, other_servers, volume]
     Erasure:
       description: What was deleted, and where copies may remain.
       type: object

@@ -131,6 +131,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/conversations", conversationOptions, s.admit(s.conversations)},
 		{http.MethodGet, "/metadata-keys", []string{engineParameter}, s.admit(s.metadataKeys)},
 		{http.MethodGet, "/completeness", nil, s.admit(s.completeness)},
+		{http.MethodGet, "/removals", nil, s.admit(s.removals)},
 		{http.MethodPost, "/scores", nil, s.admit(s.addScores)},
 		{http.MethodPost, "/replays", nil, s.admit(s.saveReplay)},
 		{http.MethodGet, "/models", nil, s.models},
@@ -249,6 +250,15 @@ func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params par
 		return err
 	}
 	return writeJSON(w, http.StatusOK, completenessResponse{Verdicts: emptyIfNil(verdicts)})
+}
+
+func (s *Server) removals(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	removals, err := s.store.Removals(r.Context())
+	if err != nil {
+		return err
+	}
+	// This leaves out the causes without days, which JSON would have as null.
+	return writeJSON(w, http.StatusOK, removals.Between(time.Time{}, time.Time{}))
 }
 
 func (s *Server) servePrices(w http.ResponseWriter, _ *http.Request, _ parameters) error {

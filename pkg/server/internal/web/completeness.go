@@ -28,15 +28,23 @@ type completenessView struct {
 	Now      time.Time
 	Days     int
 	Verdicts []table.Completeness
+	// VolumeDays may lack events of services that have no verdict.
+	VolumeDays []string
 }
 
 func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
 	now := s.now().UTC()
-	verdicts, err := s.store.Completeness(r.Context(), now.AddDate(0, 0, -completenessDays))
+	since := now.AddDate(0, 0, -completenessDays)
+	verdicts, err := s.store.Completeness(r.Context(), since)
 	if err != nil {
 		return fmt.Errorf("check completeness: %w", err)
 	}
+	removals, err := s.store.Removals(r.Context())
+	if err != nil {
+		return fmt.Errorf("list removals: %w", err)
+	}
 	view := completenessView{Now: now, Days: completenessDays, Verdicts: verdicts}
+	view.VolumeDays = removals.Between(since, time.Time{})[table.RemovedWithVolume]
 	s.render(w, http.StatusOK, "completeness.html", view)
 	return nil
 }

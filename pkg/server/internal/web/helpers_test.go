@@ -51,6 +51,7 @@ type memoryStore struct {
 	// err fails every query.
 	err      error
 	verdicts []table.Completeness
+	removals table.Removals
 	models   []table.Model
 	replays  *replaycache.Cache
 	// queries has the argument of each call to Select.
@@ -77,6 +78,10 @@ func (s *memoryStore) Completeness(context.Context, time.Time) ([]table.Complete
 
 func (s *memoryStore) Erase(context.Context, table.EraseRequest) (table.Erasure, error) {
 	panic("the web UI must not erase")
+}
+
+func (s *memoryStore) Removals(context.Context) (table.Removals, error) {
+	return s.removals, nil
 }
 
 func (s *memoryStore) ServerInfo(context.Context) (table.ServerInfo, error) {

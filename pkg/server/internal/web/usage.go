@@ -97,6 +97,9 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	if report.MayLackUnflushed() {
 		name += "-complete-until-" + report.CompleteUntil.UTC().Format("20060102T150405Z")
 	}
+	if len(report.Removals) > 0 {
+		name += "-rows-removed"
+	}
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`.csv"`)
 	if err := report.WriteCSV(w); err != nil {

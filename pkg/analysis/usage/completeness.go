@@ -1,0 +1,181 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const oneDay = 24 * time.Hour
+
+// LostEvents returns the number of events that are known to be lost, and that the totals therefore lack. Shed events
+// for which logged requests stand do not count. isKnown is false if a loss could not have been seen, and if the table
+// lacks the counts of a day or of a server.
+func (r *Report) LostEvents() (count uint64, isKnown bool) {
+	c := r.unweightedLosses()
+	if c == nil || r.uncounted != "" {
+		return 0, false
+	}
+	count = table.SaturatingAdd(c.Missing, c.Losses.Rows())
+	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || r.signOfLoss != table.LimitNone
+	return count, count > 0 || !mayHideLoss
+}
+
+// unweightedLosses returns Completeness without the shed events, which the totals include by their weights.
+func (r *Report) unweightedLosses() *table.Completeness {
+	if r.Completeness == nil {
+		return nil
+	}
+	c := *r.Completeness
+	c.Missing -= c.Shed
+	c.Shed = 0
+	return &c
+}
+
+func (r *Report) completenessWarnings() []string {
+	var warnings []string
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+
+	if days := r.Removals[table.RemovedByRetention]; len(days) > 0 {
+		warn("The report may be too low. Retention has removed the rows of %s.", describeDays(days))
+	}
+	if days := r.Removals[table.RemovedByErasure]; len(days) > 0 {
+		warn("The report may be too low. An erasure has removed rows, of any team, of %s.", describeDays(days))
+	}
+	c := r.unweightedLosses()
+	hasFindings := c != nil && len(c.Findings()) > 0
+	if hasFindings {
+		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
+	}
+	switch {
+	case r.uncounted != "":
+		warn("Whether events were lost is unknown: %s.", r.uncounted)
+	case c == nil && len(r.Rows) > 0:
+		warn("Whether events were lost is unknown.")
+	case c == nil || hasFindings:
+	case c.Unnumbered:
+		warn("Whether events were lost is unknown: KServe's logger does not number its events.")
+	case r.signOfLoss != table.LimitNone:
+		warn("Whether events were lost is unknown: %s.", r.signOfLoss)
+	}
+	return warnings
+}
+
+// describeDays takes at least one day.
+func describeDays(days []string) string {
+	if len(days) == 1 {
+		return days[0] + " (UTC)"
+	}
+	return fmt.Sprintf("%d days from %s to %s (UTC)", len(days), days[0], days[len(days)-1])
+}
+
+// checkCompleteness records what the querier knows of lost events and removed rows. If it cannot tell, a report is
+// still useful, and says so.
+func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
+	if verdicts := listVerdicts(ctx, querier, r.Filter); len(verdicts) > 0 {
+		r.sumVerdicts(verdicts)
+		if hasRowsWithoutVerdict(ctx, querier, r.Filter, verdicts) {
+			r.uncounted = "the table has no count of the events of a day with requests"
+		}
+	}
+
+	r.Removals = table.Removals{}
+	lister, isLister := querier.(table.RemovalLister)
+	if !isLister {
+		return
+	}
+	removals, err := lister.Removals(ctx)
+	if err != nil {
+		r.uncounted = "the table cannot tell which rows it has removed"
+		return
+	}
+	r.Removals = removals.Between(r.Filter.Since, r.Filter.Until)
+	if days := r.Removals[table.RemovedWithVolume]; len(days) > 0 {
+		r.uncounted = fmt.Sprintf("%s, which concerns %s", table.LimitVolume, describeDays(days))
+	}
+}
+
+// listVerdicts returns the verdicts that apply to a filter, or none if the querier cannot tell.
+func listVerdicts(ctx context.Context, querier table.Querier, filter table.Filter) []table.Completeness {
+	store, isStore := querier.(interface {
+		Completeness(context.Context, time.Time) ([]table.Completeness, error)
+	})
+	// The verdicts cover all teams.
+	if !isStore || filter.Scope != nil {
+		return nil
+	}
+	verdicts, err := store.Completeness(ctx, filter.Since)
+	if err != nil {
+		return nil
+	}
+	admits := func(field, value string) bool { return cmp.Or(filter.Where[field], value) == value }
+	return slices.DeleteFunc(slices.Clone(verdicts), func(verdict table.Completeness) bool {
+		isInPeriod := filter.Until.IsZero() || verdict.Day.Before(filter.Until)
+		return !isInPeriod || !admits("namespace", verdict.Namespace) || !admits("service", verdict.Service)
+	})
+}
+
+// sumVerdicts looks at the limit of each verdict, because their sum keeps only the earliest, which may be harmless.
+func (r *Report) sumVerdicts(verdicts []table.Completeness) {
+	r.Completeness = new(table.Completeness)
+	for _, verdict := range verdicts {
+		r.Completeness.Merge(verdict)
+		endsTooEarly := r.Filter.Until.IsZero() || verdict.ProvenUntil.Before(r.Filter.Until)
+		switch {
+		case verdict.Limit == table.LimitVolume, verdict.Limit == table.LimitOtherServers && endsTooEarly:
+			r.uncounted = verdict.Limit.String()
+		case (table.Completeness{Limit: verdict.Limit}).NeedsAttention():
+			r.signOfLoss = verdict.Limit
+		}
+	}
+}
+
+// hasRowsWithoutVerdict searches the parts of the period before, between and after the days of the verdicts. It returns
+// true unless it can rule such a row out.
+func hasRowsWithoutVerdict(
+	ctx context.Context, querier table.Querier, filter table.Filter, verdicts []table.Completeness,
+) bool {
+	mayHaveRows := func(since, until time.Time) bool {
+		if !until.IsZero() && !since.Before(until) {
+			return false
+		}
+		query := table.Query{Filter: filter, Projection: table.ShortColumns}
+		query.Filter.Since, query.Filter.Until = since, until
+		for x, err := range querier.Select(ctx, query) {
+			if err != nil || !lastsUntil(x, until) {
+				return true
+			}
+		}
+		return false
+	}
+
+	byDay := func(a, b table.Completeness) int { return a.Day.Compare(b.Day) }
+	since := filter.Since
+	for _, verdict := range slices.SortedFunc(slices.Values(verdicts), byDay) {
+		if mayHaveRows(since, verdict.Day) {
+			return true
+		}
+		if end := verdict.Day.Add(oneDay); end.After(since) {
+			since = end
+		}
+	}
+	return mayHaveRows(since, filter.Until)
+}
+
+// lastsUntil reports whether an exchange was still running at a time. Its events may then count on the next day.
+func lastsUntil(x *table.Exchange, until time.Time) bool {
+	if until.IsZero() || x.DurationMS == nil {
+		return false
+	}
+	return until.Sub(x.Time.Time()).Milliseconds() <= *x.DurationMS
+}

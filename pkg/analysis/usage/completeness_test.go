@@ -1,0 +1,112 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// countingTable knows of lost events and removed rows.
+type countingTable struct {
+	table.Querier
+	verdicts []table.Completeness
+	removals table.Removals
+}
+
+func (c countingTable) Completeness(context.Context, time.Time) ([]table.Completeness, error) {
+	return c.verdicts, nil
+}
+
+func (c countingTable) Removals(context.Context) (table.Removals, error) {
+	return c.removals, nil
+}
+
+func december(day, hour int) time.Time {
+	return time.Date(2026, 12, day, hour, 0, 0, 0, time.UTC)
+}
+
+func TestReportSaysWhatItLacks(t *testing.T) {
+	complete := func(day int) table.Completeness {
+		return table.Completeness{Day: december(day, 0), ProvenUntil: december(day+1, 0)}
+	}
+	limited := func(hour int, limit table.ProofLimit) table.Completeness {
+		return table.Completeness{Day: december(14, 0), ProvenUntil: december(14, hour), Limit: limit}
+	}
+	type verdicts = []table.Completeness
+	all := verdicts{complete(14), complete(12), complete(10)}
+	removals := table.Removals{table.RemovedByRetention: {"2026-12-08", "2026-12-09"}, table.RemovedByErasure: {"2026-12-12"}}
+
+	// The period is from the 9th to noon on the 14th. The 10th, the 12th and the 14th have a request.
+	for name, test := range map[string]struct {
+		verdicts       verdicts
+		removals       table.Removals
+		isTeam         bool
+		lost, warnings string
+	}{
+		"complete":             {verdicts: all, lost: "0"},
+		"first day uncounted":  {verdicts: all[:2], lost: "unknown", warnings: "no count"},
+		"middle day uncounted": {verdicts: verdicts{complete(14), complete(10)}, lost: "unknown", warnings: "no count"},
+		"last day uncounted":   {verdicts: all[1:], lost: "unknown", warnings: "no count"},
+		"other server is behind": {
+			verdicts: append(verdicts{limited(11, table.LimitOtherServers)}, all[1:]...),
+			lost:     "unknown", warnings: "another table server",
+		},
+		"other server has flushed": {verdicts: append(verdicts{limited(12, table.LimitOtherServers)}, all[1:]...), lost: "0"},
+		"silent beside running": {
+			verdicts: append(verdicts{limited(1, table.LimitRunning), limited(2, table.LimitSilent)}, all[1:]...),
+			lost:     "unknown", warnings: "went silent",
+		},
+		"volume": {
+			verdicts: all, removals: table.Removals{table.RemovedWithVolume: {"2026-12-11"}},
+			lost: "unknown", warnings: "restored, which concerns 2026-12-11",
+		},
+		"other days": {verdicts: all, removals: table.Removals{table.RemovedWithVolume: {"2026-12-08", "2026-12-15"}}, lost: "0"},
+		"removed rows": {
+			verdicts: all, removals: removals,
+			lost: "0", warnings: "Retention has removed the rows of 2026-12-09 (UTC)|An erasure has removed",
+		},
+		"team": {verdicts: all, removals: removals, isTeam: true, lost: "unknown", warnings: "Retention|is unknown."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var rows table.Rows
+			for _, day := range []int{10, 12, 14} {
+				rows = append(rows, &table.Exchange{Time: table.NewTimestamp(december(day, 1)), Namespace: "a", Failed: new(true)})
+			}
+			var querier table.Querier = countingTable{query.NewEngine(querytest.RowsSource(rows)), test.verdicts, test.removals}
+			if test.isTeam {
+				querier = table.Scoped(querier, table.Scope{Teams: []string{"a"}})
+			}
+			period := table.Filter{Since: december(9, 0), Until: december(14, 12)}
+			report, err := usage.NewReport(t.Context(), querier, usage.Query{Filter: period})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			lost := "unknown"
+			if count, isKnown := report.LostEvents(); isKnown {
+				lost = fmt.Sprint(count)
+			}
+			got, want := report.Warnings(), strings.FieldsFunc(test.warnings, func(r rune) bool { return r == '|' })
+			if lost != test.lost || len(got) != len(want) {
+				t.Fatalf("got lost: %s and %q, want %s and %q", lost, got, test.lost, want)
+			}
+			for i := range want {
+				if !strings.Contains(got[i], want[i]) {
+					t.Errorf("got the warning %q, want %q", got[i], want[i])
+				}
+			}
+		})
+	}
+}
