@@ -38,7 +38,7 @@ import (
 // as "ID: REQUEST / RESPONSE", and the IDs of segments as S1, S2 and so on. These commands control the table:
 //
 //	open [run] [team-by=team] [flush-interval=1h] [join-window=1h] [segment-bytes=2000] [retention-days=2] [servers=4]
-//	    Open the table. With run, start its background work. It also takes body-retention-days.
+//	    Open the table. With run, start its background work. It also takes body-retention-days and shard.
 //	close, crash
 //	    Shut down cleanly, or cut the power.
 //	append
@@ -68,7 +68,7 @@ import (
 //	    Write the input to a file.
 //	compact [name=PART]
 //	    Merge blocks into one file without a day, as another engine would.
-//	back-up, restore
+//	back-up [name=], restore [name=]
 //	    Copy the volume, or replace it with that copy while the table is closed. The bucket stays.
 //	lose-volume
 //	    Delete the volume and the bucket's owner while the table is closed.
@@ -92,6 +92,7 @@ func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		withSimulatedTime(t, func(t *testing.T) {
 			s := &script{machine: newMachine(t), start: time.Now(), exchanges: make(map[string]exchangeSpec)}
+			s.backups = t.TempDir()
 			defer s.stopRun()
 
 			datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -119,7 +120,7 @@ type script struct {
 
 	exchanges map[string]exchangeSpec
 	segments  []string
-	backup    string
+	backups   string
 	output    strings.Builder
 }
 
@@ -173,17 +174,16 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 	case "compact":
 		compact(t, s.dir, scanString(t, d, "name"))
 	case "back-up":
-		s.backup = t.TempDir()
-		copyVolume(t, s.dir, s.backup)
+		copyVolume(t, s.dir, s.backupDir(t, d))
 	case "restore":
-		copyVolume(t, s.backup, s.dir)
+		copyVolume(t, s.backupDir(t, d), s.dir)
 		s.mount(s.dir)
 	case "lose-volume":
 		copyVolume(t, "", s.dir)
 		check(t, os.Remove(filepath.Join(s.dir, objstore.OwnerName)))
 		s.mount(s.dir)
 	case "run-copy":
-		return openTable(t, Options{Dir: s.backup, Bucket: s.bucket, Now: s.now}).Close()
+		return openTable(t, Options{Dir: s.backupDir(t, d), Bucket: s.bucket, Now: s.now}).Close()
 	case "corrupt":
 		s.corrupt(t, scanString(t, d, "text"))
 	default:
@@ -249,6 +249,10 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 	return nil
 }
 
+func (s *script) backupDir(t *testing.T, d *datadriven.TestData) string {
+	return filepath.Join(s.backups, scanString(t, d, "name"))
+}
+
 // advance sleeps only for background work, because datadriven logs a line for every 10 seconds of a command.
 func (s *script) advance(duration time.Duration) {
 	if s.cancelRun != nil {
@@ -280,6 +284,7 @@ func (s *script) open(t *testing.T, d *datadriven.TestData) error {
 	d.MaybeScanArgs(t, "retention-days", &options.RetentionDays)
 	d.MaybeScanArgs(t, "body-retention-days", &options.BodyRetentionDays)
 	d.MaybeScanArgs(t, "servers", &options.Servers)
+	d.MaybeScanArgs(t, "shard", &options.Shard)
 	if err := s.machine.start(options); err != nil || !d.HasArg("run") {
 		return err
 	}

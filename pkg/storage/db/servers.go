@@ -29,6 +29,9 @@ const (
 
 // volumeStatus tells the other servers, and a shard's next volume, which events are only on the shard's volume.
 type volumeStatus struct {
+	Shard int `json:"shard"`
+	// Time is when the status was written.
+	Time time.Time `json:"time"`
 	// Owner and Number identify the status. The volume has Number before the journal does, so a volume with a lower
 	// one is from a backup.
 	Owner  string `json:"owner"`
@@ -53,8 +56,9 @@ type volumeTracker struct {
 
 	// lock guards the remaining fields.
 	lock *semaphore.Weighted
-	// hasChecked is set once the predecessor has been checked.
-	hasChecked bool
+	// hasChecked is set once checkPredecessors has succeeded, and previousNumber is the Number that it has found.
+	hasChecked     bool
+	previousNumber uint64
 	// publishedAt is when the status was last written, and published is its FlushedUntil.
 	publishedAt, published time.Time
 }
@@ -63,32 +67,67 @@ func statusName(shard int) string {
 	return fmt.Sprintf("%s%d.json", serversDir, shard)
 }
 
-// checkPredecessor records the days for which the shard's previous volume may have had events. It needs the lock.
-func (v *volumeTracker) checkPredecessor(ctx context.Context) error {
+// checkPredecessors records the days for which the shard's previous volume, or a server that was removed, may have had
+// events. It needs the lock.
+func (v *volumeTracker) checkPredecessors(ctx context.Context) error {
 	if v.hasChecked {
 		return nil
 	}
-	var status volumeStatus
-	if err := getJSON(ctx, v.journal, statusName(v.options.Shard), &status); err != nil {
+	objects, err := v.journal.List(ctx, serversDir)
+	if err != nil {
 		return err
 	}
 	saved := v.table.state.get()
-	isOwn := status.Owner == saved.Owner && status.Number <= saved.StatusNumber
-	if status.Owner != "" && !isOwn && !status.IsDrained {
-		now := v.options.Now().UTC()
-		days := []string{formatDay(now)}
-		for day := status.FlushedUntil; day.Before(now) && len(days) < maxVolumeDays; day = day.Add(oneDay) {
-			days = append(days, formatDay(day))
+	for _, object := range objects {
+		var status volumeStatus
+		if err := getJSON(ctx, v.journal, object.Name, &status); err != nil {
+			return err
 		}
-		v.options.Logger.Warn("this volume is new or from a backup, and lacks the events that were not flushed: "+
-			"deliver them again if the Broker still has them", zap.Time("since", status.FlushedUntil))
-		entry := &removalEntry{Time: now, Cause: table.RemovedWithVolume}
-		if err := v.removals.addDays(ctx, entry, days); err != nil {
+		switch {
+		case status.Shard == v.options.Shard:
+			v.previousNumber = status.Number
+			if isOwn := status.Owner == saved.Owner && status.Number <= saved.StatusNumber; !isOwn {
+				err = v.recordLoss(ctx, status, v.options.Now())
+			}
+		case status.Shard >= v.options.Servers:
+			err = v.recordLoss(ctx, status, status.Time.Add(v.options.FlushInterval))
+		}
+		if err != nil {
 			return err
 		}
 	}
 	v.hasChecked = true
 	return nil
+}
+
+// recordLoss records the days of the events that a volume may have had, from its last status until a time.
+func (v *volumeTracker) recordLoss(ctx context.Context, status volumeStatus, until time.Time) error {
+	if status.IsDrained {
+		return nil
+	}
+	now := v.options.Now().UTC()
+	if err := checkPlausible(now); err != nil {
+		return err
+	}
+	known, err := v.removals.read(ctx)
+	if err != nil {
+		return err
+	}
+	if until.Before(status.Time) { // One of the clocks is wrong.
+		until = status.Time
+	}
+	var days []string
+	first := status.FlushedUntil.Truncate(oneDay)
+	for day := until; !day.Before(first) && len(days) < maxVolumeDays; day = day.Add(-oneDay) {
+		days = append(days, formatDay(day))
+	}
+	days = slices.DeleteFunc(days, func(day string) bool { return slices.Contains(known[table.RemovedWithVolume], day) })
+	if len(days) > 0 {
+		v.options.Logger.Warn("a volume was replaced, restored or removed with events that were not flushed: "+
+			"deliver them again if the Broker still has them",
+			zap.Int("shard", status.Shard), zap.Time("since", status.FlushedUntil))
+	}
+	return v.removals.addDays(ctx, &removalEntry{Time: now, Cause: table.RemovedWithVolume}, days)
 }
 
 // publish writes the status if it is due. isLast means that no more events will arrive.
@@ -98,7 +137,7 @@ func (v *volumeTracker) publish(ctx context.Context, isLast bool) error {
 		if err := checkPlausible(now); err != nil {
 			return err
 		}
-		status := volumeStatus{FlushedUntil: now.UTC(), IsDrained: isLast}
+		status := volumeStatus{Shard: v.options.Shard, Time: now.UTC(), FlushedUntil: now.UTC(), IsDrained: isLast}
 		if oldest, exists := v.table.head.OldestEvent(); exists {
 			status.IsDrained = false
 			if oldest.Before(now) {
@@ -121,14 +160,15 @@ func (v *volumeTracker) publish(ctx context.Context, isLast bool) error {
 
 func (v *volumeTracker) write(ctx context.Context, status volumeStatus) error {
 	// The new status replaces the only sign of a lost volume.
-	if err := v.checkPredecessor(ctx); err != nil {
+	if err := v.checkPredecessors(ctx); err != nil {
 		return err
 	}
 	if err := v.removals.save(ctx); err != nil {
 		return err
 	}
 	err := v.table.state.update(func(s *state) {
-		s.StatusNumber++
+		// A restored volume must not repeat numbers, or a later backup would pass for the current volume.
+		s.StatusNumber = max(s.StatusNumber, v.previousNumber) + 1
 		status.Owner, status.Number = s.Owner, s.StatusNumber
 	})
 	if err != nil {
@@ -160,9 +200,11 @@ func (v *volumeTracker) importOthers(ctx context.Context) error {
 	if err := v.table.flusher.refresh(ctx); err != nil {
 		return err
 	}
+	if _, err := v.removals.read(ctx); err != nil {
+		return err
+	}
 	v.sharedUntil.Store(int64(table.NewTimestamp(sharedUntil)))
-	_, err := v.removals.read(ctx)
-	return err
+	return nil
 }
 
 // ensureComplete imports the whole journal, unless that has succeeded before. On a new volume it can take minutes.
@@ -170,7 +212,7 @@ func (v *volumeTracker) ensureComplete(ctx context.Context) error {
 	if v.isComplete.Load() {
 		return nil
 	}
-	if err := hold(ctx, v.lock, func() error { return v.checkPredecessor(ctx) }); err != nil {
+	if err := hold(ctx, v.lock, func() error { return v.checkPredecessors(ctx) }); err != nil {
 		return err
 	}
 	if err := v.importOthers(ctx); err != nil {
