@@ -13,6 +13,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -51,7 +53,7 @@ func (db *DB) checkLocation() error {
 	case from.Bucket == to.Bucket:
 		return nil
 	case from.Bucket == "":
-		return db.checkVolumeHasNoBlocks(ctx)
+		return db.checkVolumeIsMoved(ctx)
 	}
 
 	// The old bucket may be gone, and its credentials are not recorded. So the copy of its owner vouches for the files.
@@ -72,18 +74,20 @@ func (db *DB) checkLocation() error {
 	return db.recordLocation()
 }
 
-// checkVolumeHasNoBlocks also refuses blocks that were copied, because no erasure would reach the originals.
-func (db *DB) checkVolumeHasNoBlocks(ctx context.Context) error {
+// checkVolumeIsMoved also refuses files that were copied, because no erasure or expiry would reach the originals.
+func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 	volume := objstore.NewDirectory(db.options.Dir, db.options.Syncer)
-	for _, directory := range []objstore.Bucket{volume, volume.Scores()} {
-		blocks, err := directory.List(ctx, block.DayPrefix)
-		if err != nil {
-			return fmt.Errorf("list the files in %s: %w", db.options.Dir, err)
-		}
-		if len(blocks) > 0 {
-			return fmt.Errorf("%w: they are in %s. Start without --bucket, or copy %s from there to %s, "+
-				"and then delete the originals", ErrMoved, db.options.Dir, movedFiles, db.options.Location.Bucket)
-		}
+	blocks, blocksErr := volume.List(ctx, block.DayPrefix)
+	scores, scoresErr := volume.Scores().List(ctx, block.DayPrefix)
+	journal, journalErr := volume.Journal().List(ctx, "")
+	if err := errors.Join(blocksErr, scoresErr, journalErr); err != nil {
+		return fmt.Errorf("list the files in %s: %w", db.options.Dir, err)
+	}
+	// Even a table that has never had an event has a status.
+	journal = slices.DeleteFunc(journal, func(o objstore.Object) bool { return strings.HasPrefix(o.Name, serversDir) })
+	if len(blocks)+len(scores)+len(journal) > 0 {
+		return fmt.Errorf("%w: they are in %s. Start without --bucket, or copy %s from there to %s, "+
+			"and then delete the originals", ErrMoved, db.options.Dir, movedFiles, db.options.Location.Bucket)
 	}
 	return nil
 }

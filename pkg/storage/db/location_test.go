@@ -77,7 +77,7 @@ func TestVolumeKnowsItsStorage(t *testing.T) {
 		"from the volume to a bucket and back": func(s *site) {
 			s.want(nil, "", "", 1)
 			s.want(ErrMoved, "a", "", 0)
-			s.move("", "a", "day=*")
+			s.move("", "a", "day=*", objstore.JournalName)
 			s.want(nil, "a", "", 0)
 			s.want(ErrMoved, "", "", 0)
 			s.move("a", "", "day=*", objstore.OwnerName)
@@ -102,6 +102,8 @@ func TestVolumeKnowsItsStorage(t *testing.T) {
 		"a catalog gets a bucket": func(s *site) {
 			s.want(nil, "", "prod", 1)
 			s.move("", "a", "day=*")
+			s.want(ErrMoved, "a", "prod", 0)
+			s.move("", "a", objstore.JournalName)
 			s.want(nil, "a", "prod", 1)
 		},
 		"only the servers of the catalog share its bucket": func(s *site) {
