@@ -274,21 +274,17 @@ func (l *receiptLog) read(ctx context.Context, name string) (flushRecord, error)
 	return record, nil
 }
 
-// expire deletes the flushes whose rows retention has deleted, and the old versions of the objects in flushingDir. It
-// needs no lock.
+// expire deletes the flushes whose rows retention has deleted. It needs no lock.
 func (l *receiptLog) expire(ctx context.Context, today time.Time) error {
-	if days := l.options.RetentionDays; days > 0 {
-		cutoff := l.flushedPrefix(today.Add(-max(time.Duration(days)*oneDay, redeliveryWindow) - oneDay))
-		if err := deleteBefore(ctx, l.journal, l.prefix+flushedDir, cutoff); err != nil {
-			return err
-		}
-		if err := l.head.ForgetImported(cutoff); err != nil {
-			return err
-		}
+	days := l.options.RetentionDays
+	if days == 0 {
+		return nil
 	}
-	// These versions only take space, so a bucket need not allow their deletion.
-	_ = l.journal.PurgeVersions(ctx, l.prefix)
-	return nil
+	cutoff := l.flushedPrefix(today.Add(-max(time.Duration(days)*oneDay, redeliveryWindow) - oneDay))
+	if err := deleteBefore(ctx, l.journal, l.prefix+flushedDir, cutoff); err != nil {
+		return err
+	}
+	return l.head.ForgetImported(cutoff)
 }
 
 // deleteBefore deletes the objects with a prefix whose names sort before a name.
