@@ -149,6 +149,10 @@ func judge(senders []sender, lost map[table.Digest]lostRow, since, sharedUntil, 
 	for _, verdict := range v.byDay {
 		if v.sharedUntil.Before(v.now) && v.sharedUntil.Before(verdict.Day.Add(oneDay)) {
 			verdict.AddProof(v.sharedUntil, table.LimitOtherServers)
+			// Another server can hold an event of exactly that time, which looks like a gap here.
+			if verdict.Limit == table.LimitRunning && verdict.ProvenUntil.Equal(v.sharedUntil) {
+				verdict.Limit = table.LimitOtherServers
+			}
 		}
 		if verdict.ProvenUntil.After(v.now) { // An agent's clock is ahead.
 			verdict.ProvenUntil = v.now
