@@ -261,6 +261,11 @@ func (db *DB) erase(
 		result.Remains = append(result.Remains,
 			fmt.Sprintf("the unflushed exchanges of the other table servers (%d): run erase against each", others))
 	}
+	if err != nil {
+		return result, err
+	}
+	removed, err := db.volumes.describeRemoved(ctx)
+	result.Remains = append(result.Remains, removed...)
 	return result, err
 }
 

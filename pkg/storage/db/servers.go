@@ -125,7 +125,7 @@ func (v *volumeTracker) recordLoss(ctx context.Context, status volumeStatus, unt
 	if len(days) > 0 {
 		v.options.Logger.Warn("a volume was replaced, restored or removed with events that were not flushed: "+
 			"deliver them again if the Broker still has them",
-			zap.Int("shard", status.Shard), zap.Time("since", status.FlushedUntil))
+			zap.Int("shard", status.Shard), zap.String("since", status.FlushedUntil.Format(time.RFC3339)))
 	}
 	return v.removals.addDays(ctx, &removalEntry{Time: now, Cause: table.RemovedWithVolume}, days)
 }
@@ -179,6 +179,25 @@ func (v *volumeTracker) write(ctx context.Context, status volumeStatus) error {
 		return err
 	}
 	return v.journal.Put(ctx, statusName(v.options.Shard), content)
+}
+
+// describeRemoved names the volumes that removed servers have left with events, which no erasure reaches.
+func (v *volumeTracker) describeRemoved(ctx context.Context) (remains []string, err error) {
+	objects, err := v.journal.List(ctx, serversDir)
+	if err != nil {
+		return nil, fmt.Errorf("list the servers in the journal: %w", err)
+	}
+	for _, object := range objects {
+		var status volumeStatus
+		if err := getJSON(ctx, v.journal, object.Name, &status); err != nil {
+			return nil, err
+		}
+		if status.Shard >= v.options.Servers && !status.IsDrained {
+			remains = append(remains, fmt.Sprintf("the unflushed exchanges of the removed table server %d: "+
+				"drain it, or delete its volume and %s/%s", status.Shard, objstore.JournalName, object.Name))
+		}
+	}
+	return remains, nil
 }
 
 // importOthers imports what the other servers have flushed and erased.
