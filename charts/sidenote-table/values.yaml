@@ -24,6 +24,10 @@ teamBy: ""
 # each server would store all events.
 tables: 1
 
+# The number of further table servers that keep running without a Trigger, so that they can flush
+# all their events before they are removed (docs/guides/operate.md).
+drainingTables: 0
+
 # The retention period, such as 30d. Data is deleted a day at a time. By default, it is kept
 # forever.
 retention: ""

@@ -2,13 +2,14 @@
 The chart bundles the unmodified release manifests in its manifests directory. This template applies the values to them
 and renders one copy per table server.
 */}}
-{{- if and (gt (int .Values.tables) 1) (not .Values.catalog) }}
+{{- $servers := int (add .Values.tables .Values.drainingTables) }}
+{{- if and (gt $servers 1) (not .Values.catalog) }}
 {{- fail "tables greater than 1 requires a catalog: set catalog, or set tables=1" }}
 {{- end }}
 {{- if and .Values.trino (not .Values.catalog) }}
 {{- fail "trino requires a catalog: set catalog, or remove trino" }}
 {{- end }}
-{{- if and (gt (int .Values.tables) 1) (not .Values.broker) }}
+{{- if and (gt $servers 1) (not .Values.broker) }}
 {{- fail "tables greater than 1 requires a Broker, whose Triggers shard the events: set broker, or set tables=1" }}
 {{- end }}
 {{- $manifestFile := ternary "manifests/table-direct.yaml" "manifests/table.yaml" (empty .Values.broker) }}
@@ -29,7 +30,7 @@ and renders one copy per table server.
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
 {{- if .Values.exchangeEvents }}{{ $args = append $args "--exchange-events" }}{{ end }}
-{{- if gt (int .Values.tables) 1 }}{{ $args = append $args (printf "--tables=%d" (int .Values.tables)) }}{{ end }}
+{{- if gt $servers 1 }}{{ $args = append $args (printf "--tables=%d" $servers) }}{{ end }}
 {{- $routesSecret := "sidenote-table-routes" }}
 {{- $routePaths := dict }}
 {{- $routesFile := "" }}
@@ -65,7 +66,7 @@ metadata:
 data:
   prices.yaml: {{ toYaml . | quote }}
 {{- end }}
-{{- range $shard := until (int .Values.tables) }}
+{{- range $shard := until $servers }}
 {{- /* The first shard has no suffix, so that it keeps its name and volume when shards are added. */}}
 {{- $name := ternary "sidenote-table" (printf "sidenote-table-%d" $shard) (eq $shard 0) }}
 {{- /*
@@ -92,7 +93,7 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- /* OpenShift assigns a group from the namespace's range, and refuses any other. */}}
 {{- $_ := unset $object.spec.template.spec.securityContext "fsGroup" }}
 {{- end }}
-{{- $shardArgs := ternary (list (printf "--shard=%d" $shard)) (list) (gt (int $.Values.tables) 1) }}
+{{- $shardArgs := ternary (list (printf "--shard=%d" $shard)) (list) (gt $servers 1) }}
 {{- $_ := set $container "args" (concat $container.args $args $shardArgs) }}
 {{- $_ := mergeOverwrite $container.resources $.Values.resources }}
 {{- $_ := set $object.spec.template.spec "containers" (concat $object.spec.template.spec.containers $.Values.containers) }}
@@ -120,6 +121,9 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- $expression := dict "key" "kubernetes.io/metadata.name" "operator" "In" "values" $.Values.namespaces }}
 {{- $peer := dict "namespaceSelector" (dict "matchExpressions" (list $expression)) }}
 {{- $_ := set (first $object.spec.ingress) "from" (list $peer) }}
+{{- else if and (eq $object.kind "Trigger") (ge $shard (int $.Values.tables)) }}
+{{- /* A draining server gets no events. */}}
+{{- continue }}
 {{- else if eq $object.kind "Trigger" }}
 {{- $_ := set $object.spec "broker" $.Values.broker }}
 {{- with $deadLetterSink }}{{ $_ := set $object.spec.delivery "deadLetterSink" . }}{{ end }}

@@ -178,6 +178,27 @@ func TestTableServersShareCatalogAndBucket(t *testing.T) {
 	}
 }
 
+func TestDrainingServerOnlyLosesItsTrigger(t *testing.T) {
+	render := func(counts string) objectSet {
+		return renderTable(t, "{catalog: 'https://catalog', routes: {enabled: false}, "+counts+"}")
+	}
+	want := render("tables: 3")
+	isTrigger := func(key string) bool { return strings.HasPrefix(key, "Trigger ") }
+	for key := range want {
+		if isTrigger(key) {
+			delete(want, key)
+		}
+	}
+	for key, object := range render("tables: 2") {
+		if isTrigger(key) {
+			want[key] = object
+		}
+	}
+	if diff := cmp.Diff(want, render("tables: 2, drainingTables: 1")); diff != "" {
+		t.Errorf("objects differ (-want, +got): %s", diff)
+	}
+}
+
 func TestEveryTableServerGetsTrino(t *testing.T) {
 	const trino = "https://sidenote@trino.example.com:8443/company"
 	objects := renderTable(t, fmt.Sprintf("{trino: %q, catalog: 'https://catalog', tables: 2, secret: login}", trino))
