@@ -177,18 +177,23 @@ func (w *warehouse) tableNames() []string {
 // scanRequests returns the sorted values of the column "request" that a reader of Iceberg finds in a team's table.
 func (w *warehouse) scanRequests(team string) []string {
 	w.t.Helper()
-	scan := w.load([]string{"sidenote", team}).Scan(icebergtable.WithSelectedFields("request"))
+	return w.scanColumn(team, "request")
+}
+
+func (w *warehouse) scanColumn(team, column string) []string {
+	w.t.Helper()
+	scan := w.load([]string{"sidenote", team}).Scan(icebergtable.WithSelectedFields(column))
 	_, batches, err := scan.ToArrowRecords(w.t.Context())
 	must(w.t, err)
-	var requests []string
+	var values []string
 	for batch, err := range batches {
 		must(w.t, err)
 		for row := range int(batch.NumRows()) {
-			requests = append(requests, batch.Column(0).(*array.String).Value(row))
+			values = append(values, batch.Column(0).(*array.String).Value(row))
 		}
 	}
-	slices.Sort(requests)
-	return requests
+	slices.Sort(values)
+	return values
 }
 
 func (w *warehouse) wantRequests(team, want string) {

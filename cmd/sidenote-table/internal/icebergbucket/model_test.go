@@ -1,0 +1,297 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+var modelSeeds = flag.Int("model-seeds", 2, "number of random histories that TestModel tries")
+
+// TestModel goes from one server to two and back. Meanwhile one agent's events reach any server, are lost, are delivered
+// again and are erased. A ledger of the events judges the table.
+func TestModel(t *testing.T) {
+	for seed := range *modelSeeds {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			s := &simulation{
+				warehouse: newWarehouse(t),
+				t:         t,
+				random:    rand.New(rand.NewPCG(uint64(seed), 0)),
+				now:       noon,
+				dirs:      [2]string{t.TempDir(), t.TempDir()},
+			}
+			s.restart(1)
+			s.sendExchange(0, 0)
+			s.settle()
+			s.run(s.servers)
+
+			t.Log("add a server")
+			s.restart(2)
+			s.sendExchange(1, 0)
+			s.checkCounts()
+			s.run(s.servers)
+			s.settle()
+			s.run(s.servers)
+
+			t.Log("drain and remove it")
+			s.sendExchange(1, 0)
+			s.run(s.servers[:1])
+			s.settle()
+			s.restart(1)
+			s.run(s.servers)
+			s.settle()
+			s.servers[0].erase("nobody", 0, 0)
+			if _, isKnown := s.countLost(s.servers[0]); !isKnown {
+				t.Error("the count of lost events is still unknown")
+			}
+
+			t.Log("add it again, and remove it with a pending event")
+			s.restart(2)
+			s.sendExchange(1, 0)
+			s.restart(1)
+			s.checkCounts()
+			s.servers[0].erase("nobody", 0, 1)
+		})
+	}
+}
+
+// ledgerEvent is what the test knows of one event.
+type ledgerEvent struct {
+	sequence uint64
+	time     time.Time
+	user     string
+
+	isDelivered, isFlushed, isErased bool
+}
+
+func (e *ledgerEvent) body() string {
+	return fmt.Sprintf("body-%d-of-%s", e.sequence, e.user)
+}
+
+func (e *ledgerEvent) event(receivedAt time.Time) *table.Event {
+	x := table.Exchange{
+		Time:          table.NewTimestamp(e.time),
+		CorrelationID: fmt.Sprint("exchange-", (e.sequence+1)/2),
+		Namespace:     "risk",
+		Service:       "fraud",
+		Agent:         "agent",
+		UserID:        e.user,
+	}
+	kind := table.KindRequest
+	if e.sequence%2 == 1 {
+		x.Request, x.RequestSequence = e.body(), int64(e.sequence)
+	} else {
+		kind = table.KindResponse
+		x.Response, x.Failed = e.body(), new(false)
+	}
+	return &table.Event{
+		Kind: kind, ID: table.NewDigest(e.body()), Sequence: e.sequence, Time: e.time, ReceivedAt: receivedAt, Exchange: x,
+	}
+}
+
+type simulation struct {
+	*warehouse
+	t      *testing.T
+	random *rand.Rand
+	now    time.Time
+	dirs   [2]string
+	// servers are those that run.
+	servers []server
+	ledger  []*ledgerEvent
+	// erasures also names the two users who send now: an erased user never returns.
+	erasures int
+}
+
+// restart stops all servers, and starts a number of them on their old volumes.
+func (s *simulation) restart(servers int) {
+	for _, server := range s.servers {
+		must(s.t, server.Close())
+	}
+	s.servers = nil
+	for shard := range servers {
+		s.servers = append(s.servers, s.start(shard, servers))
+	}
+}
+
+func (s *simulation) start(shard, servers int) server {
+	shared, err := cloudbucket.Open(s.t.Context(), s.s3.URL()+"&prefix=shared")
+	must(s.t, err)
+	database, err := db.Open(db.Options{
+		Dir: s.dirs[shard], Syncer: fsync.None{}, Servers: servers, Shard: shard, FlushInterval: 10 * time.Second,
+		Bucket: s.connect(s.warehouse, shared), Location: objstore.Location{Bucket: "shared", Catalog: "catalog"},
+		Now: func() time.Time { return s.now },
+	})
+	must(s.t, err)
+	s.t.Cleanup(func() { database.Close() })
+	started := server{DB: database, t: s.t}
+	must(s.t, started.Tick(s.t.Context(), 0))
+	return started
+}
+
+// run does random operations. Only the receivers get events.
+func (s *simulation) run(receivers []server) {
+	const steps = 10
+	choose := func() server { return receivers[s.random.IntN(len(receivers))] }
+	for range steps {
+		switch choice := s.random.IntN(12); {
+		case choice < 7:
+			request, response := s.newExchange()
+			for _, event := range []*ledgerEvent{request, response} {
+				if s.random.IntN(8) > 0 {
+					s.deliver(choose(), event)
+				}
+			}
+		case choice < 9:
+			s.t.Log("flush")
+			choose().flush()
+			s.checkFiles()
+		case choice < 10:
+			s.erase()
+		default:
+			s.t.Log("deliver all again")
+			receiver := choose()
+			for _, event := range s.ledger {
+				if event.isDelivered {
+					must(s.t, receiver.Append(s.t.Context(), event.event(s.now)))
+				}
+			}
+			s.checkCounts()
+		}
+	}
+}
+
+func (s *simulation) newExchange() (request, response *ledgerEvent) {
+	s.now = s.now.Add(time.Second)
+	user := fmt.Sprintf("user%03d", s.erasures+s.random.IntN(2))
+	for range 2 {
+		s.ledger = append(s.ledger, &ledgerEvent{sequence: uint64(len(s.ledger) + 1), time: s.now, user: user})
+	}
+	return s.ledger[len(s.ledger)-2], s.ledger[len(s.ledger)-1]
+}
+
+func (s *simulation) sendExchange(requestShard, responseShard int) {
+	request, response := s.newExchange()
+	s.deliver(s.servers[requestShard], request)
+	s.deliver(s.servers[responseShard], response)
+}
+
+func (s *simulation) deliver(receiver server, event *ledgerEvent) {
+	s.t.Log("deliver", event.body(), "to", slices.Index(s.servers, receiver))
+	must(s.t, receiver.Append(s.t.Context(), event.event(s.now)))
+	event.isDelivered = true
+}
+
+func (s *simulation) erase() {
+	user := fmt.Sprintf("user%03d", s.erasures)
+	s.t.Log("erase", user)
+	s.erasures++
+	s.now = s.now.Add(time.Second)
+	request := table.EraseRequest{Filter: table.Filter{Where: map[string]string{"user_id": user}}, AllServers: true}
+	for _, server := range s.servers {
+		_, err := server.Erase(s.t.Context(), request)
+		must(s.t, err)
+	}
+	for _, event := range s.ledger {
+		event.isErased = event.isErased || event.user == user
+	}
+	s.checkFiles()
+}
+
+// tick lets a moment pass in which each server writes its status, and then reads the others'.
+func (s *simulation) tick() {
+	s.now = s.now.Add(time.Second)
+	for _, server := range slices.Concat(s.servers, s.servers[:len(s.servers)-1]) {
+		must(s.t, server.Tick(s.t.Context(), 0))
+	}
+}
+
+// settle stands for an hour without events, after which all of them must be in the catalog.
+func (s *simulation) settle() {
+	s.t.Log("settle")
+	for _, server := range s.servers {
+		server.flush()
+	}
+	for _, server := range s.servers {
+		s.tick()
+		must(s.t, server.ExpirePending())
+		server.flush()
+	}
+	s.checkFiles()
+	for _, event := range s.ledger {
+		if event.isDelivered && !event.isErased && !event.isFlushed {
+			s.t.Fatalf("%s was never flushed", event.body())
+		}
+	}
+	s.tick()
+	for _, server := range s.servers {
+		if got, _ := s.countLost(server); got != s.wantLost() {
+			s.t.Fatalf("got %d lost events, want %d", got, s.wantLost())
+		}
+	}
+}
+
+// checkFiles reads the catalog as an analyst does.
+func (s *simulation) checkFiles() {
+	copies := make(map[string]int)
+	for _, body := range slices.Concat(s.scanColumn("risk", "request"), s.scanColumn("risk", "response")) {
+		copies[body]++
+	}
+	for _, event := range s.ledger {
+		switch got := copies[event.body()]; {
+		case got > 1:
+			s.t.Fatalf("%s is stored %d times", event.body(), got)
+		case got == 1 && event.isErased:
+			s.t.Fatalf("%s is stored after its erasure", event.body())
+		case got == 0 && event.isFlushed && !event.isErased:
+			s.t.Fatalf("%s is lost after its flush", event.body())
+		case got == 1:
+			event.isFlushed = true
+		}
+	}
+}
+
+func (s *simulation) checkCounts() {
+	s.tick()
+	for shard, server := range s.servers {
+		if got, isKnown := s.countLost(server); isKnown && got != s.wantLost() {
+			s.t.Fatalf("server %d knows of %d lost events, want %d or unknown", shard, got, s.wantLost())
+		}
+	}
+}
+
+// wantLost counts the events that a later one proves to be lost.
+func (s *simulation) wantLost() (lost uint64) {
+	var delivered uint64
+	for _, event := range s.ledger {
+		if event.isDelivered {
+			delivered++
+			lost = event.sequence - delivered
+		}
+	}
+	return lost
+}
+
+func (s *simulation) countLost(server server) (lost uint64, isKnown bool) {
+	verdicts, err := server.Completeness(s.t.Context(), time.Time{})
+	must(s.t, err)
+	isKnown = len(verdicts) > 0
+	for _, verdict := range verdicts {
+		lost += verdict.Missing + verdict.MissingAtStart + verdict.Losses.Rows() + verdict.Conflicts
+		isKnown = isKnown && verdict.Limit != table.LimitOtherServers && verdict.Limit != table.LimitVolume
+	}
+	return lost, isKnown
+}
