@@ -75,8 +75,8 @@ func (b *build) withServer(ctx context.Context, dir string, use func(*server) er
 	}
 
 	// wait(2) can report the peak memory of this process before the exec, so read the peak from /proc. The server
-	// flushes during its shutdown, which counts too.
-	var used usage
+	// flushes during its shutdown, which counts too. On a busy machine, that can be over before the first poll.
+	used := usage{peakMemoryBytes: s.peakMemoryBytes()}
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	err = poll(ctx, func() bool {
 		peak := s.peakMemoryBytes()
