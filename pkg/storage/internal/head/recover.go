@@ -163,10 +163,15 @@ func (h *Head) resumeLog() error {
 	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
 		return err
 	}
-	if isOpen := !last.isFlushed && last.size >= segmentHeaderBytes && last.number > h.ledger.lastSegment; isOpen {
-		return nil
+	if isOpen := !last.isFlushed && last.size >= segmentHeaderBytes && last.number > h.ledger.lastSegment; !isOpen {
+		return h.createSegment()
 	}
-	return h.createSegment()
+	if !last.needsFlush() {
+		// After a restore, the bucket can have blocks of this segment. Without a row to drop, nothing would tell a
+		// reader that new rows are not in those. A head on a full disk must open all the same.
+		_ = h.createSegment()
+	}
+	return nil
 }
 
 // rollBack discards everything that was written after the last successful fsync. It needs both locks.
