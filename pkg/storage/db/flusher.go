@@ -290,7 +290,7 @@ func (b encodedBlock) write(w io.Writer) error {
 // writePlans encodes all files before it stores any, so that a corrupt row is found first. Together they are smaller
 // than the segment.
 func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
-	record, err := newFlushRecord(rows, plans)
+	record, err := encodeFlushRecord(rows, plans)
 	if err != nil {
 		return err
 	}

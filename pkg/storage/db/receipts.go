@@ -87,18 +87,15 @@ func (l *receiptLog) flushedPrefix(day time.Time) string {
 }
 
 // begin must precede the first block of a flush. If the flush is interrupted, settle then knows what the blocks have.
-func (l *receiptLog) begin(ctx context.Context, segment uuid.UUID, record flushRecord) error {
-	if len(record.Blocks) == 0 {
-		return nil
-	}
-	if err := l.journal.Put(ctx, l.flushingPrefix()+segment.String(), record.encode()); err != nil {
+func (l *receiptLog) begin(ctx context.Context, segment uuid.UUID, record []byte) error {
+	if err := l.journal.Put(ctx, l.flushingPrefix()+segment.String(), record); err != nil {
 		return fmt.Errorf("write to the journal: %w", err)
 	}
 	return nil
 }
 
 // commit ends a flush all of whose blocks are stored, and removes the segment from the head.
-func (l *receiptLog) commit(ctx context.Context, segment uuid.UUID, record flushRecord) error {
+func (l *receiptLog) commit(ctx context.Context, segment uuid.UUID, record []byte) error {
 	name, err := l.putFlushed(ctx, segment.String(), record)
 	if err != nil {
 		return err
@@ -107,19 +104,16 @@ func (l *receiptLog) commit(ctx context.Context, segment uuid.UUID, record flush
 		return err
 	}
 	// The flush is complete whatever fails here, and the next import or settle does the rest.
-	err = l.head.MarkImported(name)
-	if len(record.Blocks) > 0 {
-		err = errors.Join(err, l.journal.Delete(ctx, l.flushingPrefix()+segment.String()))
-	}
+	err = errors.Join(l.head.MarkImported(name), l.journal.Delete(ctx, l.flushingPrefix()+segment.String()))
 	if err != nil && ctx.Err() == nil {
 		l.options.Logger.Warn("failed to tidy up after a flush", zap.Error(err))
 	}
 	return nil
 }
 
-func (l *receiptLog) putFlushed(ctx context.Context, segment string, record flushRecord) (name string, err error) {
+func (l *receiptLog) putFlushed(ctx context.Context, segment string, record []byte) (name string, err error) {
 	name = fmt.Sprintf("%s%s-%s", l.flushedPrefix(l.options.Now()), segment, rand.Text()[:8])
-	if err := l.journal.Put(ctx, name, record.encode()); err != nil {
+	if err := l.journal.Put(ctx, name, record); err != nil {
 		return "", fmt.Errorf("write to the journal: %w", err)
 	}
 	return name, nil
@@ -159,7 +153,7 @@ func (l *receiptLog) settleFlush(ctx context.Context, name string) error {
 	}
 
 	if len(record.Blocks) > 0 || len(record.WithoutRows) > 0 {
-		flushedName, err := l.putFlushed(ctx, path.Base(name), record)
+		flushedName, err := l.putFlushed(ctx, path.Base(name), record.encode())
 		if err != nil {
 			return err
 		}
@@ -304,14 +298,16 @@ func deleteBefore(ctx context.Context, journal objstore.Journal, prefix, before 
 	return nil
 }
 
-// newFlushRecord describes a segment that is about to be written as some blocks.
-func newFlushRecord(rows *head.RowSet, plans []block.Plan) (record flushRecord, err error) {
-	record.Blocks = make(map[string]head.Receipts, len(plans))
+// encodeFlushRecord describes a segment that is about to be written as some blocks.
+func encodeFlushRecord(rows *head.RowSet, plans []block.Plan) (_ []byte, err error) {
+	record := flushRecord{Blocks: make(map[string]head.Receipts, len(plans))}
 	for _, plan := range plans {
 		if record.Blocks[plan.Name.String()], err = rows.Receipts(plan.Rows); err != nil {
-			return flushRecord{}, err
+			return nil, err
 		}
 	}
-	record.WithoutRows, err = rows.ReceiptsWithoutRows()
-	return record, err
+	if record.WithoutRows, err = rows.ReceiptsWithoutRows(); err != nil {
+		return nil, err
+	}
+	return record.encode(), nil
 }

@@ -304,9 +304,14 @@ const (
 
 // classify changes nothing.
 func (l *ledger) classify(r *receipt) (arrivalStatus, error) {
+	return l.classifyWith(r, l.page)
+}
+
+// classifyWith gets its page from a function that can cache the results of ledger.page.
+func (l *ledger) classifyWith(r *receipt, readPage func(table.Digest, uint64) (*page, error)) (arrivalStatus, error) {
 	status := statusNew
 	if r.sequence != 0 {
-		p, err := l.page(r.sender, r.sequence/pageLength)
+		p, err := readPage(r.sender, r.sequence/pageLength)
 		if err != nil {
 			return 0, err
 		}

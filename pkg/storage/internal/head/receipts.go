@@ -63,11 +63,12 @@ func (r Receipts) decode() (receipts []*receipt, orphans map[table.Digest]table.
 func (r *RowSet) Receipts(rows table.Selection) (Receipts, error) {
 	var receipts Receipts
 	for _, row := range rows {
-		stored, err := r.rows[row].read(shortSection)
+		at := r.rows[row]
+		stored, err := at.segment().readRecord(at.offset, at.sizes)
 		if err != nil {
-			return nil, r.readError(r.rows[row], err)
+			return nil, r.readError(at, err)
 		}
-		receipts = receipts.with(&stored.record)
+		receipts = receipts.with(&stored)
 	}
 	return receipts, nil
 }
@@ -77,11 +78,14 @@ func (r *RowSet) Receipts(rows table.Selection) (Receipts, error) {
 func (r *RowSet) ReceiptsWithoutRows() (Receipts, error) {
 	var receipts Receipts
 	for _, n := range r.notes {
-		stored, err := r.segment.readEntry(n.offset, n.sizes, shortSection)
-		if err != nil && !errors.Is(err, errCorrupt) {
+		stored, err := r.segment.readRecord(n.offset, n.sizes)
+		if errors.Is(err, errCorrupt) {
+			continue
+		}
+		if err != nil {
 			return nil, fmt.Errorf("read the head: %w", err)
 		}
-		receipts = receipts.with(&stored.record)
+		receipts = receipts.with(&stored)
 	}
 	return receipts, nil
 }
@@ -247,10 +251,20 @@ func (h *Head) dropIf(decide func(*entry) (isDropped, expectsOther bool)) (dropp
 
 // selectUnknown returns the receipts of the events that have not arrived, each once.
 func (l *ledger) selectUnknown(receipts []*receipt) ([]*receipt, error) {
+	// Without this, each event would take a transaction.
+	pages := make(map[eventIdentity]*page)
+	readPage := func(sender table.Digest, number uint64) (_ *page, err error) {
+		key := eventIdentity{sender: sender, sequence: number}
+		if pages[key] == nil {
+			pages[key], err = l.page(sender, number)
+		}
+		return pages[key], err
+	}
+
 	var unknown []*receipt
 	isSelected := make(map[eventIdentity]bool, len(receipts))
 	for _, r := range receipts {
-		status, err := l.classify(r)
+		status, err := l.classifyWith(r, readPage)
 		if err != nil {
 			return nil, err
 		}

@@ -376,18 +376,35 @@ func (l location) compare(other location) int {
 	return cmp.Or(cmp.Compare(l.segment().number, other.segment().number), cmp.Compare(l.offset, other.offset))
 }
 
-// read decodes the record's sections up to and including lastSection.
-func (l location) read(lastSection int) (entry, error) {
-	return l.segment().readEntry(l.offset, l.sizes, lastSection)
-}
-
-func (s *segment) readEntry(offset int64, sizes sectionSizes, lastSection int) (entry, error) {
+// readSections returns the bytes of a record up to the end of lastSection.
+func (s *segment) readSections(offset int64, sizes sectionSizes, lastSection int) ([]byte, error) {
 	encoded := make([]byte, sizes.start(lastSection+1))
 	if err := s.read(encoded, offset); err != nil {
-		return entry{}, err
+		return nil, err
 	}
 	if stored, isValid := parseRecordHeader(encoded, s.id, offset); !isValid || stored != sizes {
-		return entry{}, errCorrupt
+		return nil, errCorrupt
+	}
+	return encoded, nil
+}
+
+// readRecord decodes no columns.
+func (s *segment) readRecord(offset int64, sizes sectionSizes) (record, error) {
+	encoded, err := s.readSections(offset, sizes, shortSection)
+	if err != nil {
+		return record{}, err
+	}
+	d := newSectionDecoder(encoded[recordHeaderBytes:])
+	r := d.record()
+	return r, d.err
+}
+
+// read decodes the record's sections up to and including lastSection.
+func (l location) read(lastSection int) (entry, error) {
+	sizes := l.sizes
+	encoded, err := l.segment().readSections(l.offset, sizes, lastSection)
+	if err != nil {
+		return entry{}, err
 	}
 
 	result := entry{exchange: new(table.Exchange)}
