@@ -75,6 +75,10 @@ func (c *Client) WithTransport(name string, transport http.RoundTripper) *Client
 // Select implements [table.Querier].
 func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	req := request{path: "/exchanges", filter: query.Filter, options: encodeQueryOptions(query)}
+	if len(query.Filter.IDs) > 0 {
+		req.options[idParameter] = query.Filter.IDs
+		req.filter.IDs = nil
+	}
 	return table.Exchanges(c.getStream(ctx, req))
 }
 

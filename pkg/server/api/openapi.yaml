@@ -30,6 +30,7 @@ paths:
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
         - $ref: '#/components/parameters/Sample'
+        - $ref: '#/components/parameters/IDs'
         - $ref: '#/components/parameters/Scores'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
@@ -133,6 +134,7 @@ paths:
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
         - $ref: '#/components/parameters/Sample'
+        - $ref: '#/components/parameters/IDs'
         - $ref: '#/components/parameters/Scores'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
@@ -545,6 +547,13 @@ components:
       in: query
       description: Omit the raw bodies, the readable texts, or both. By default all columns are returned.
       schema: {type: string, enum: [without_bodies, without_texts, short]}
+    IDs:
+      name: _id
+      in: query
+      description: >-
+        Returns the exchanges that have one of these as their correlation ID, request ID, client request ID or response
+        ID. Repeat the parameter for each ID.
+      schema: {type: array, items: {type: string}}
     Sample:
       name: _sample
       in: query

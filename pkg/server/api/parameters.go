@@ -36,6 +36,9 @@ func parseParameters(rawQuery string, allowedOptions []string) (parameters, erro
 		switch {
 		case !isOption && table.IsComparisonParameter(name):
 			// It can be repeated, and ParseFilter ignores none.
+		case name == idParameter && slices.Contains(allowedOptions, name):
+			parsed.options[name] = list
+			delete(values, name)
 		case name == "" || len(list) != 1 || strings.TrimSpace(list[0]) == "":
 			return parameters{}, table.Invalidf("invalid parameter %q: must appear once, with a value", name)
 		case isOption && !slices.Contains(allowedOptions, name):
@@ -87,7 +90,7 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 // queryOptions are the options of a table.Query.
 var queryOptions = []string{
 	afterParameter, limitParameter, oldestFirstParameter, projectionParameter, sampleParameter, skipPendingParameter,
-	sortParameter, scoresParameter,
+	sortParameter, scoresParameter, idParameter,
 }
 
 func encodeQueryOptions(query table.Query) url.Values {
@@ -121,6 +124,7 @@ func (p parameters) query() (table.Query, error) {
 			projectionParameter, query.Projection, table.WithoutBodies, table.WithoutTexts, table.ShortColumns)
 	}
 
+	query.Filter.IDs = p.options[idParameter]
 	var err error
 	if query.Limit, err = p.limit(0); err != nil {
 		return table.Query{}, err

@@ -34,6 +34,7 @@ const (
 	oldestFirstParameter   = "_oldest_first"
 	projectionParameter    = "_projection"
 	reasonParameter        = "_reason"
+	idParameter            = "_id"
 	sampleParameter        = "_sample"
 	scoresParameter        = "_scores"
 	skipPendingParameter   = "_skip_pending"
