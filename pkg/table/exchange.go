@@ -153,8 +153,11 @@ type Exchange struct {
 	// no longer has what the model received. NULL otherwise.
 	RequestRedacted bool `json:"request_redacted,omitempty" column:"62,scalar"`
 
-	// RequestID is the client's X-Request-Id header. NULL if the client sent no valid one.
+	// RequestID is the X-Request-Id header, which a gateway may have replaced. NULL if the request had no valid one.
 	RequestID string `json:"request_id,omitempty" column:"45,scalar"`
+	// ClientRequestID is the X-Client-Request-Id header, which Envoy does not replace. NULL if the request had no valid
+	// one.
+	ClientRequestID string `json:"client_request_id,omitempty" column:"65,scalar"`
 	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which
 	// a client can choose and so may not be unique. Never NULL.
 	CorrelationID string `json:"correlation_id,omitempty" column:"46,scalar"`

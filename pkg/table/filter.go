@@ -34,8 +34,8 @@ type Filter struct {
 	Since, Until time.Time
 	// Scope limits the result to some teams. Nil means all teams.
 	Scope *Scope
-	// IDs limits the result to the exchanges that have one of them as their correlation ID, response ID or request ID.
-	// Nil means all exchanges, and an empty list none. It is set by the server, and is never part of a URL.
+	// IDs limits the result to the exchanges that have one of them in one of [ExchangeIDColumns]. Nil means all
+	// exchanges, and an empty list none. A table server accepts it only for [Querier.Select].
 	IDs []string
 	// Engine applies only to aggregations and to the names of attributes. [Filter.Values] omits it.
 	Engine Engine
@@ -212,7 +212,7 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 }
 
 // Field is something to filter or group by: a short column, a metadata attribute, a score (see [ScoresColumn]), or "id",
-// which stands for any of the four ID columns. Its name is the same in URLs, in the web UI and in --where.
+// which stands for any of [IDColumns]. Its name is the same in URLs, in the web UI and in --where.
 type Field struct {
 	// Columns hold the field's value. A filter needs a match in only one of them.
 	Columns []*Column
@@ -226,10 +226,14 @@ const (
 	MetadataPrefix = "metadata."
 )
 
-// IDColumns are the columns that the field "id" stands for. Blocks index them, so a change needs a new index version.
-var IDColumns = []*Column{
-	CorrelationIDColumn, MustColumn("request_id"), MustColumn("response_id"), MustColumn("trace_id"),
+// ExchangeIDColumns are the columns that name one request, unlike a trace ID.
+var ExchangeIDColumns = []*Column{
+	CorrelationIDColumn, MustColumn("request_id"), MustColumn("client_request_id"), MustColumn("response_id"),
 }
+
+// IDColumns are the columns that the field "id" stands for. Blocks index them, so adding a column that existing files
+// have needs a new index version.
+var IDColumns = append(slices.Clip(ExchangeIDColumns), MustColumn("trace_id"))
 
 // ParseField returns the field with the given name. Any name that is neither one of [ColumnFields] nor score.NAME is a
 // metadata attribute.

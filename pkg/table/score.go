@@ -127,7 +127,7 @@ func (s Score) FormatResult() string {
 
 // ScorableIDs returns the IDs by which a score can name the exchange, each once.
 func (x *Exchange) ScorableIDs() []string {
-	ids := []string{x.CorrelationID, x.ResponseID, x.RequestID}
+	ids := []string{x.CorrelationID, x.ResponseID, x.RequestID, x.ClientRequestID}
 	slices.Sort(ids)
 	return slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id == "" })
 }

@@ -82,7 +82,7 @@ func (f *Fixture) callAndAwait(exchange Exchange, eventCount int) Events {
 	events := make(Events)
 	f.Await(f.T, "the events of the exchange", func() error {
 		for _, event := range f.Received() {
-			if event.Attribute("clientrequestid") == requestID {
+			if event.Attribute("requestid") == requestID {
 				events[event.Kind()] = event
 			}
 		}

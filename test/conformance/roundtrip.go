@@ -243,7 +243,7 @@ func checkTrigger(t *testing.T, env RoutedEnvironment, trigger int, want map[str
 	description := fmt.Sprintf("Trigger %d has delivered the events of %d exchanges", trigger, len(want))
 	env.Await(t, description, func() error {
 		for _, event := range env.ReceivedBy(trigger) {
-			if strings.HasPrefix(event.Attribute("clientrequestid"), requestIDPrefix) {
+			if strings.HasPrefix(event.Attribute("requestid"), requestIDPrefix) {
 				events[event.ID()] = event
 			}
 		}
@@ -254,7 +254,7 @@ func checkTrigger(t *testing.T, env RoutedEnvironment, trigger int, want map[str
 	})
 
 	for _, event := range events {
-		requestID := event.Attribute("clientrequestid")
+		requestID := event.Attribute("requestid")
 		exchange, ok := want[requestID]
 		if !ok {
 			t.Errorf("%s: Trigger %d delivered an event that does not match its filter", requestID, trigger)

@@ -59,7 +59,8 @@ var Steps = []Step{
 	{Row: "genaioperation", Check: checkGenAIOperation},
 	{Row: "mcpmethod, genaitool", Check: checkMCPToolCall},
 	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
-	{Row: "clientrequestid, traceparent, clienttraceparent", Check: checkTraceContext},
+	{Row: "clientrequestid", Check: checkClientRequestID},
+	{Row: "requestid, traceparent, clienttraceparent", Check: checkTraceContext},
 	{Row: "sessionid, threadid, parentthreadid", Check: checkSessionID},
 	{Row: "sampledrate, shedevents", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
@@ -334,7 +335,13 @@ func checkInferenceHeaderLength(f *Fixture) {
 	})
 }
 
-// checkTraceContext covers clientrequestid implicitly, because Call finds the events by that attribute.
+func checkClientRequestID(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"clientrequestid": ""})
+	events := f.Call(Exchange{Header: http.Header{"X-Client-Request-Id": {"question-17"}}})
+	f.ExpectAll(events, map[string]string{"clientrequestid": "question-17"})
+}
+
+// checkTraceContext covers requestid implicitly, because Call finds the events by that attribute.
 func checkTraceContext(f *Fixture) {
 	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	events := f.Call(Exchange{Header: http.Header{"Traceparent": {traceparent}}})

@@ -216,7 +216,7 @@ func (ns *testNamespace) waitForExchanges(subscriber string, requestIDs []string
 	}
 	ns.waitFor("both events of every request", func() error {
 		for _, event := range ns.receivedEvents(subscriber) {
-			if exchange, isKnown := exchanges[event.Attribute("clientrequestid")]; isKnown {
+			if exchange, isKnown := exchanges[event.Attribute("requestid")]; isKnown {
 				exchange[event.Kind()] = event
 			}
 		}

@@ -212,7 +212,7 @@ func (m *testModel) sendUntilReceived(subscriber string, kinds []string, send fu
 		exchanges[requestID] = make(eventsByKind)
 
 		for _, event := range m.ns.receivedEvents(subscriber) {
-			exchange, ok := exchanges[event.Attribute("clientrequestid")]
+			exchange, ok := exchanges[event.Attribute("requestid")]
 			if !ok || event.Source() != m.serviceName {
 				continue
 			}

@@ -45,7 +45,7 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 	for _, attributes := range deployment.Filters {
 		filter := ""
 		if len(attributes) > 0 {
-			const format = "{any: [{exact: {%s}}, {prefix: {clientrequestid: %s}}]}"
+			const format = "{any: [{exact: {%s}}, {prefix: {requestid: %s}}]}"
 			filter = fmt.Sprintf(format, yamlPairs("", attributes), warmUpPrefix)
 		}
 		filters = append(filters, filter)

@@ -263,7 +263,7 @@ func TestSpoolSurvivesAgentCrash(t *testing.T) {
 	ns.createSubscriber(subscriber)
 	ns.waitFor("the events from before the crash", func() error {
 		for _, event := range ns.receivedEvents(subscriber) {
-			delete(undeliveredIDs, event.Attribute("clientrequestid"))
+			delete(undeliveredIDs, event.Attribute("requestid"))
 		}
 		if len(undeliveredIDs) > 0 {
 			return fmt.Errorf("no events for requests %v", undeliveredIDs)
@@ -383,7 +383,7 @@ func TestStreamSurvivesPodTermination(t *testing.T) {
 
 	ns.waitFor("the response event of the stream", func() error {
 		for _, event := range ns.receivedEvents("all") {
-			if event.Attribute("clientrequestid") == requestID && event.Kind() == "response" {
+			if event.Attribute("requestid") == requestID && event.Kind() == "response" {
 				return nil
 			}
 		}

@@ -95,7 +95,7 @@ func (s *verifyingSink) recordEvent(event agenttest.Event) {
 		source:         event.Source(),
 		id:             event.ID(),
 		kind:           event.Kind(),
-		exchangeID:     event.Attribute("clientrequestid"),
+		exchangeID:     event.Attribute("requestid"),
 		agentInstance:  event.Attribute("agentinstance"),
 		sequenceNumber: sequenceNumber,
 	}

@@ -182,7 +182,7 @@ func (h *tableHarness) newValidEvent(attributes eventAttributes, data []byte) ta
 // tableAttributeNames are the attributes that the table server interprets, followed by two custom attributes.
 var tableAttributeNames = []string{
 	"id", "source", "type", "subject", "time", "datacontenttype",
-	"correlationid", "clientrequestid", "namespace", "inferenceservicename", "component", "revision",
+	"correlationid", "requestid", "namespace", "inferenceservicename", "component", "revision",
 	"agentinstance", "agentsequence", "statuscode", "durationms", "grpcstatus", "sampledrate", "shedevents",
 	"traceparent", "omitted", "annotations",
 	"genairequestmodel", "genairesponsemodel", "genaiinputtokens", "genaifirstchunkms", "genaifinishreasons",

@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
-func TestClientRequestID(t *testing.T) {
+func TestRequestIDs(t *testing.T) {
 	builder := event.NewBuilder(agentconfig.Settings{}, "", "")
 	wantAttribute := map[string]bool{
 		"a/b:1":                  true,
@@ -30,13 +30,15 @@ func TestClientRequestID(t *testing.T) {
 		"a b":                    false,
 		"":                       false,
 	}
-	for id, want := range wantAttribute {
-		request := httptest.NewRequest(http.MethodPost, "/", nil)
-		request.Header.Set("X-Request-Id", id)
+	for header, name := range map[string]string{"X-Request-Id": "requestid", "X-Client-Request-Id": "clientrequestid"} {
+		for id, want := range wantAttribute {
+			request := httptest.NewRequest(http.MethodPost, "/", nil)
+			request.Header.Set(header, id)
 
-		e, _ := builder.Request(builder.NewExchange(request, "x", time.Now()), &event.Body{Complete: true})
-		if got := e.Extensions()["clientrequestid"] == id; got != want {
-			t.Errorf("ID %q: got clientrequestid attribute %t, want %t", id, got, want)
+			e, _ := builder.Request(builder.NewExchange(request, "x", time.Now()), &event.Body{Complete: true})
+			if got := e.Extensions()[name] == id; got != want {
+				t.Errorf("ID %q: got %s attribute %t, want %t", id, name, got, want)
+			}
 		}
 	}
 }

@@ -159,6 +159,10 @@ func (x *Exchange) MayDecode(body *Body, head []byte) bool {
 // size limit.
 func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []Attribute, omitted []string) {
 	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
+		attributes = appendAttribute(attributes, "requestid", requestID)
+	}
+	// Envoy replaces X-Request-Id at the edge, and passes this header on.
+	if requestID := request.Header.Get("X-Client-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, "clientrequestid", requestID)
 	}
 	if traceParent := request.Header.Get("Traceparent"); metadata.IsValidTraceParent(traceParent) {

@@ -19,9 +19,9 @@ var (
 		"id", "time", "datacontenttype", "revision", "agentinstance", sequenceAttribute, metadata.EncodedAttributes,
 	}
 	varyingInExchanges = []string{
-		"subject", "correlationid", "clientrequestid", "traceparent", "sampledrate", "inferenceheaderlen", "omitted",
+		"subject", "correlationid", "requestid", "traceparent", "sampledrate", "inferenceheaderlen", "omitted",
 		metadata.OmittedAttributes, HopsAttribute, ChainAttribute, "genaioperation", "genaitool", "mcpmethod",
-		metadata.Unsplit, metadata.ClientTraceParent, metadata.ShedEvents,
+		metadata.Unsplit, "clientrequestid", metadata.ClientTraceParent, metadata.ShedEvents,
 	}
 	varyingInRequests  = []string{"httpmethod", "urlquery", "urlquerypartial", "genairequestmodel"}
 	varyingInResponses = []string{

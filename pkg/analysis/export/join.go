@@ -178,13 +178,13 @@ func (c keyColumn) normalize(field string) string {
 }
 
 // rowKey returns the normalized key of a row whose features are in values.
-func (j *labelJoin) rowKey(values []flatparquet.Value, b *batch) string {
+func (j *labelJoin) rowKey(values []flatparquet.Value, b *batch, requestID string) string {
 	return j.joinKey(func(c keyColumn) string {
 		switch name := j.labels.header[c.source]; {
 		case name == correlationIDName:
 			return trimZeroFraction(b.correlationID)
 		case name == requestIDName:
-			return trimZeroFraction(b.requestID)
+			return trimZeroFraction(requestID)
 		case name == responseIDName:
 			return trimZeroFraction(b.responseID)
 		case values[c.feature.position].Kind == flatparquet.Number:
@@ -197,11 +197,17 @@ func (j *labelJoin) rowKey(values []flatparquet.Value, b *batch) string {
 
 // fillRow adds the labels of a row to its values.
 func (j *labelJoin) fillRow(values []flatparquet.Value, b *batch, row int) {
-	wanted := labelEntry{key: j.rowKey(values, b)}
-	if j.labels.rows != nil {
-		wanted.row = int32(row)
+	find := func(requestID string) (index int, isFound bool) {
+		wanted := labelEntry{key: j.rowKey(values, b, requestID)}
+		if j.labels.rows != nil {
+			wanted.row = int32(row)
+		}
+		return slices.BinarySearchFunc(j.entries, wanted, compareEntries)
 	}
-	index, isFound := slices.BinarySearchFunc(j.entries, wanted, compareEntries)
+	index, isFound := find(cmp.Or(b.clientRequestID, b.requestID))
+	if hasBothIDs := b.clientRequestID != "" && b.requestID != ""; hasBothIDs && !isFound {
+		index, isFound = find(b.requestID)
+	}
 	if !isFound {
 		j.summary.UnlabeledRows++
 		return

@@ -120,15 +120,16 @@ func (r *rowExport) add(x *table.Exchange) error {
 	}
 
 	r.batch = batch{
-		time:          x.Time,
-		correlationID: x.CorrelationID,
-		requestID:     x.RequestID,
-		responseID:    x.ResponseID,
-		revision:      x.Revision,
-		sampledRate:   *cmp.Or(x.SampledRate, new(int64(1))),
-		rows:          read.Count,
-		columns:       ids,
-		cells:         r.batch.cells[:0],
+		time:            x.Time,
+		correlationID:   x.CorrelationID,
+		requestID:       x.RequestID,
+		clientRequestID: x.ClientRequestID,
+		responseID:      x.ResponseID,
+		revision:        x.Revision,
+		sampledRate:     *cmp.Or(x.SampledRate, new(int64(1))),
+		rows:            read.Count,
+		columns:         ids,
+		cells:           r.batch.cells[:0],
 	}
 	for row := range read.Count {
 		r.batch.cells = append(r.batch.cells, read.Features.Row(row)...)

@@ -21,6 +21,7 @@ import (
 // batch is the rows of one exchange.
 type batch struct {
 	time                                           table.Timestamp
+	clientRequestID                                string
 	correlationID, requestID, responseID, revision string
 	sampledRate                                    int64
 	rows                                           int
@@ -60,7 +61,7 @@ func (s *spillFile) write(b *batch) error {
 	for _, number := range []int64{int64(b.time), b.sampledRate, int64(b.rows), int64(len(b.columns))} {
 		record = binary.AppendVarint(record, number)
 	}
-	for _, text := range []string{b.correlationID, b.requestID, b.responseID, b.revision} {
+	for _, text := range []string{b.correlationID, b.requestID, b.clientRequestID, b.responseID, b.revision} {
 		record = appendText(record, text)
 	}
 	for _, id := range b.columns {
@@ -111,7 +112,7 @@ func (s *spillFile) read(b *batch) error {
 	b.sampledRate = record.integer()
 	b.rows = int(record.integer())
 	width := int(record.integer())
-	for _, text := range []*string{&b.correlationID, &b.requestID, &b.responseID, &b.revision} {
+	for _, text := range []*string{&b.correlationID, &b.requestID, &b.clientRequestID, &b.responseID, &b.revision} {
 		*text = record.text()
 	}
 	b.columns, b.cells = b.columns[:0], b.cells[:0]

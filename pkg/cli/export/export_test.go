@@ -64,9 +64,9 @@ func trimLines(text string) string {
 
 func TestExportRows(t *testing.T) {
 	const orders = `
-		{"instances":[{"customer":17},{"customer":2.5}]} {"predictions":[1,0]} clientrequestid=a
-		{"instances":[{"customer":17}]} {"predictions":[1]} clientrequestid=42
-		{"instances":[{"customer":8}]} {"id":"1.1","predictions":[0]} clientrequestid=42`
+		{"instances":[{"customer":17},{"customer":2.5}]} {"predictions":[1,0]} requestid=a
+		{"instances":[{"customer":17}]} {"predictions":[1]} requestid=42 clientrequestid=other
+		{"instances":[{"customer":8}]} {"id":"1.1","predictions":[0]} requestid=42`
 	const orderColumns = "customer: 17 2.5 17 8\nprediction: 1 0 1 0\n"
 	const wroteOrders = "Wrote 4 rows from 3 exchanges to rows.parquet\n"
 
@@ -78,7 +78,7 @@ func TestExportRows(t *testing.T) {
 	}{{
 		name: "fixed columns, names and skipped exchanges",
 		exchanges: `
-			{"instances":[[1,2],[3,null]]} {"predictions":[0.5,1]} clientrequestid=a revision=v1 sampledrate=10
+			{"instances":[[1,2],[3,null]]} {"predictions":[0.5,1]} requestid=a revision=v1 sampledrate=10
 			{"other":[ {}
 			{"instances":[[5,6]]} -`,
 		flags:           "--feature-names age,income",

@@ -46,10 +46,10 @@ var reservedNames = toSet(
 	"genaifirsttokenms", "genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",
 	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "merged", "namespace",
-	"omitted", OmittedAttributes, "partial", "revision", ShedEvents, "statuscode", Unpaired, Unsplit,
+	"omitted", OmittedAttributes, "partial", "requestid", "revision", ShedEvents, "statuscode", Unpaired, Unsplit,
 	"urlquery", "urlquerypartial",
 	// Attributes that other payload loggers set. Reusing them would confuse a subscriber that receives both.
-	"annotations", "endpoint", "metadata", "modelid", "protocol", "requestid",
+	"annotations", "endpoint", "metadata", "modelid", "protocol",
 )
 
 // IsReserved reports whether name is unavailable for metadata because CloudEvents, Knative, Sidenote or another

@@ -117,7 +117,8 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 	x.UserID = x.Metadata["userid"]
 	x.SessionID = cmp.Or(x.Metadata[metadata.SessionID], x.Metadata[metadata.ThreadID])
 
-	x.RequestID = attributes.text("clientrequestid")
+	x.RequestID = attributes.text("requestid")
+	x.ClientRequestID = attributes.text("clientrequestid")
 	// KServe's logger gives both events the same ID instead.
 	x.CorrelationID = cmp.Or(attributes.text("correlationid"), cloudEvent.ID())
 	traceParent := cmp.Or(attributes.text(metadata.ClientTraceParent), attributes.text("traceparent"))

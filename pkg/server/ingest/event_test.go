@@ -22,7 +22,8 @@ import (
 func TestAttributesBecomeColumns(t *testing.T) {
 	const traceID, spanID = "aa4148e9cc651050305149022643e945", "1123566d87cbc270"
 	common := []string{
-		"component", "predictor", "revision", "fraud-00001", "clientrequestid", "r-1", "sampledrate", "10",
+		"component", "predictor", "revision", "fraud-00001", "requestid", "r-1", "sampledrate", "10",
+		"clientrequestid", "c-1",
 		"traceparent", "00-" + traceID + "-" + spanID + "-01", "userid", "ada",
 	}
 	request := newEvent(table.KindRequest, 1, "/predict", "[1]", append(common,
@@ -45,7 +46,7 @@ func TestAttributesBecomeColumns(t *testing.T) {
 		OutputTokens: new(int64(4)), ReasoningTokens: new(int64(5)),
 		Input: "[1]", Request: "[1]", RequestType: "application/json", RequestBytes: new(int64(3)),
 		Output: `{"id":"a"}`, Response: `{"id":"a"}`, ResponseType: "application/json", ResponseBytes: new(int64(10)),
-		RequestID: "r-1", CorrelationID: "00000000-0000-4000-8000-000000000001", ResponseID: "a",
+		RequestID: "r-1", ClientRequestID: "c-1", CorrelationID: "00000000-0000-4000-8000-000000000001", ResponseID: "a",
 		TraceID: traceID, SpanID: spanID, SampledRate: new(int64(10)),
 		Agent: "agent-1", RequestSequence: 1, ResponseSequence: 2,
 		Metadata: map[string]string{"team": "risk", "userid": "ada"},

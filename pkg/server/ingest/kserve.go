@@ -100,6 +100,8 @@ func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy strin
 		switch {
 		case name == "X-Request-Id" && metadata.IsValidClientID(value):
 			x.RequestID = value
+		case name == "X-Client-Request-Id" && metadata.IsValidClientID(value):
+			x.ClientRequestID = value
 		case name == "Traceparent" && metadata.IsValidTraceParent(value):
 			x.TraceID, x.SpanID = parseTraceParent(value)
 		case key != teamBy && !isTaken:

@@ -215,9 +215,7 @@ func idsCondition(ids []string) condition {
 		isWanted[id] = true
 	}
 	return condition{
-		columns: []*table.Column{
-			table.CorrelationIDColumn, table.MustColumn("request_id"), table.MustColumn("response_id"),
-		},
+		columns:   table.ExchangeIDColumns,
 		predicate: func(v table.Value) bool { return isWanted[v.Text] },
 		lookup:    new(table.NewIDLookup(ids...)),
 	}

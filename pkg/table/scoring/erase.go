@@ -54,7 +54,8 @@ func Erase(
 		}
 		batch = append(batch, &table.Exchange{
 			Time: x.Time, Namespace: x.Namespace, Service: x.Service, Component: x.Component, Metadata: x.Metadata,
-			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ResponseID: x.ResponseID,
+			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ClientRequestID: x.ClientRequestID,
+			ResponseID: x.ResponseID,
 		})
 		if batchBytes += x.SizeBytes(); batchBytes >= table.MaxScoreTargetBytes {
 			if err := eraseBatch(); err != nil {

@@ -264,6 +264,9 @@ func (g *generator) addPrediction() {
 func (g *generator) identify(x *table.Exchange) {
 	g.exchanges++
 	x.RequestID = fmt.Sprint("request-", g.exchanges)
+	if g.exchanges%3 == 0 {
+		x.ClientRequestID = fmt.Sprint("client-", g.exchanges)
+	}
 	x.SampledRate = []*int64{nil, nil, new(int64(0)), new(int64(1)), new(int64(100))}[g.exchanges%5]
 	x.CorrelationID = fmt.Sprintf("%d-%d", g.random.IntN(100), g.exchanges)
 	x.TraceID = pick(g.random, "", fmt.Sprintf("ada%029d", g.random.IntN(20)))

@@ -130,7 +130,7 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 	case operator == table.NotEqual:
 		return !r.satisfies(field, table.Equal, operand)
 	case field == "id":
-		return slices.Contains([]string{r.CorrelationID, r.RequestID, r.ResponseID, r.TraceID}, operand)
+		return slices.Contains([]string{r.CorrelationID, r.RequestID, r.ClientRequestID, r.ResponseID, r.TraceID}, operand)
 	case operand == table.AnyValue:
 		return value != nil || r.labels[field] != ""
 	case operand == "polite" || operand == "rude":

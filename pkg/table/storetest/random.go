@@ -57,7 +57,7 @@ func (s *suite) randomFilter() table.Filter {
 // operand returns the value of a field in an exchange, or in another if it is NULL there.
 func (s *suite) operand(field string, anchor *row) string {
 	if field == "id" {
-		id := pick(s.random, anchor.CorrelationID, anchor.ResponseID, anchor.TraceID)
+		id := pick(s.random, anchor.CorrelationID, anchor.ClientRequestID, anchor.ResponseID, anchor.TraceID)
 		return cmp.Or(id, anchor.RequestID)
 	}
 	if anchor.value(field) == nil {

@@ -22,9 +22,9 @@ func TestExportedRows(t *testing.T) {
 	start := time.Date(2026, 12, 21, 14, 2, 0, 123456000, time.UTC)
 	server.addEvents(
 		newEvent("request", 1, start, `{"instances":[{"Time":1,"city":"Zürich"},{"Time":null,"city":"Oslo"}]}`,
-			"clientrequestid", "order-1"),
+			"requestid", "order-1"),
 		newEvent("response", 1, start, `{"predictions":[1,1]}`),
-		newEvent("request", 2, start.AddDate(0, 0, 1), `{"instances":[{"Time":2.5}]}`, "clientrequestid", "order-2"),
+		newEvent("request", 2, start.AddDate(0, 0, 1), `{"instances":[{"Time":2.5}]}`, "requestid", "order-2"),
 		newEvent("response", 2, start.AddDate(0, 0, 1), `{"predictions":[1]}`),
 	)
 	server.flush()

@@ -92,7 +92,7 @@ func xssEvents(now time.Time) []*cloudevents.Event {
 
 	attributes := []string{"subject", "/" + payload, "correlationid", "javascript:owned=1//" + payload}
 	attributeNames := []string{
-		"inferenceservicename", "namespace", "component", "revision", "userid", "sessionid", "clientrequestid", "team",
+		"inferenceservicename", "namespace", "component", "revision", "userid", "sessionid", "requestid", "team",
 		"genairequestmodel", "genairesponsemodel", "genaifinishreasons", "statuscode", "durationms",
 	}
 	for _, name := range attributeNames {

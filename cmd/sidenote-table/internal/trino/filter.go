@@ -31,8 +31,9 @@ func filterCondition(filter table.Filter) (fragment, error) {
 		conditions = append(conditions, isAmong(team, scope.Teams))
 	}
 	if ids := filter.IDs; ids != nil {
-		conditions = append(conditions, build("(? OR ? OR ?)",
-			isAmong(named("correlation_id"), ids), isAmong(named("request_id"), ids), isAmong(named("response_id"), ids)))
+		conditions = append(conditions, build("(? OR ? OR ? OR ?)",
+			isAmong(named("correlation_id"), ids), isAmong(named("request_id"), ids),
+			isAmong(named("client_request_id"), ids), isAmong(named("response_id"), ids)))
 	}
 	for _, comparison := range filter.Conditions() {
 		condition, err := compare(comparison)
