@@ -1,0 +1,116 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package hop
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxDuration is how long before a row its outer hop is looked for. A longer row counts as ending then.
+	maxDuration = time.Hour
+	// maxRounds bounds the links between a row and its farthest hop.
+	maxRounds = 8
+	// maxFitsPerOrigin bounds the memory for a client that sends the same ID in all requests.
+	maxFitsPerOrigin = 100
+	// batchRows keeps a query with typical IDs below 8 KiB, which proxies allow for a URL.
+	batchRows = 50
+)
+
+// Find returns the chain of each row. The rows need their short columns, and the other hops have only those. A chain
+// has up to 100 candidates of one origin for each hop. Find reads only what querier shows, so [table.Scoped] confines
+// it to some teams. Files that cannot be read are added to unreadable, unless that is nil.
+//
+// Each query is for 50 rows, and reads only their period. Memory grows with the number of rows.
+func Find(
+	ctx context.Context, querier table.Querier, rows []*table.Exchange, unreadable *table.UnreadableFiles,
+) ([]Chain, error) {
+	fitting := make(map[Ref][]*table.Exchange)
+	// Whether a row is linked also depends on what fits the other row, which can have further IDs.
+	unread := rows
+	for range maxRounds {
+		unread = slices.DeleteFunc(slices.SortedFunc(slices.Values(unread), compareKeys), func(x *table.Exchange) bool {
+			_, isKnown := fitting[NewRef(x)]
+			if !isKnown {
+				fitting[NewRef(x)] = nil
+			}
+			return isKnown || len(sharedIDs(x)) == 0
+		})
+		for batch := range slices.Chunk(unread, batchRows) {
+			if err := readFitting(ctx, querier, batch, fitting, unreadable); err != nil {
+				return nil, fmt.Errorf("look for hops: %w", err)
+			}
+		}
+		unread = onlyFits(unread, fitting)
+	}
+
+	chains := make([]Chain, len(rows))
+	for i, x := range rows {
+		chains[i] = Link(x, fitting)
+	}
+	return chains, nil
+}
+
+// readFitting adds the rows that fit each row of a batch, which is in the order of time.
+func readFitting(
+	ctx context.Context, querier table.Querier, batch []*table.Exchange, fitting map[Ref][]*table.Exchange,
+	unreadable *table.UnreadableFiles,
+) error {
+	filter := table.Filter{Since: batch[0].Time.Time().Add(-maxDuration - MaxSkew)}
+	rowsByID := make(map[string][]*table.Exchange)
+	for _, x := range batch {
+		for _, id := range sharedIDs(x) {
+			rowsByID[id] = append(rowsByID[id], x)
+		}
+		if until := endTime(x).Add(MaxSkew + time.Microsecond); until.After(filter.Until) {
+			filter.Until = until
+		}
+	}
+	filter.IDs = slices.Sorted(maps.Keys(rowsByID))
+
+	found := querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	for other, err := range table.SkipUnreadable(found, unreadable) {
+		if err != nil {
+			return err
+		}
+		for _, id := range sharedIDs(other) {
+			for _, x := range rowsByID[id] {
+				known := fitting[NewRef(x)]
+				if Fit(x, other) && countOrigin(known, other) < maxFitsPerOrigin && !contains(known, other) {
+					fitting[NewRef(x)] = append(known, other)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// onlyFits returns the rows that are the only one of their origin to fit one of rows.
+func onlyFits(rows []*table.Exchange, fitting map[Ref][]*table.Exchange) []*table.Exchange {
+	var only []*table.Exchange
+	for _, x := range rows {
+		others := fitting[NewRef(x)]
+		for _, other := range others {
+			if countOrigin(others, other) == 1 {
+				only = append(only, other)
+			}
+		}
+	}
+	return only
+}
+
+// sharedIDs returns the IDs that a row can have in common with another hop.
+func sharedIDs(x *table.Exchange) []string {
+	return slices.DeleteFunc([]string{x.RequestID, x.ClientRequestID, x.ResponseID}, func(id string) bool {
+		return id == ""
+	})
+}

@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package hop links the rows that one request leaves on its way through a gateway, a transformer and a model. [Link]
+// decides, and [Find] reads the rows that it needs. No link is stored.
+package hop
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// MaxSkew is how far the clocks of two hops may differ. A larger value would make more unrelated rows fit, such as the
+// cache hits of a gateway, which repeat a response ID.
+const MaxSkew = time.Second
+
+// Origin is what has logged a row. The hops of one request have different origins.
+type Origin struct {
+	Namespace, Service, Component string
+}
+
+// NewOrigin returns the origin of a row.
+func NewOrigin(x *table.Exchange) Origin {
+	return Origin{Namespace: x.Namespace, Service: x.Service, Component: x.Component}
+}
+
+// Ref identifies a row. A key alone does not, because a client of KServe's logger can choose the correlation ID.
+type Ref struct {
+	Origin Origin
+	Key    table.Key
+}
+
+// NewRef returns the identity of a row.
+func NewRef(x *table.Exchange) Ref {
+	return Ref{Origin: NewOrigin(x), Key: x.Key()}
+}
+
+// Chain is what is known about the request of one row.
+type Chain struct {
+	// Hops has the row and all that are linked to it, directly or through another hop, from the outermost to the
+	// innermost.
+	Hops []*table.Exchange
+	// Index is the position of the row itself in Hops.
+	Index int
+	// Candidates fit one of the hops, but are not linked because other rows fit too. The oldest is first.
+	Candidates []*table.Exchange
+}
+
+// Outer returns the hops outside the row, the outermost first.
+func (c Chain) Outer() []*table.Exchange {
+	return c.Hops[:c.Index]
+}
+
+// Inner returns the hops inside the row, the innermost last.
+func (c Chain) Inner() []*table.Exchange {
+	return c.Hops[c.Index+1:]
+}
+
+// Has reports whether a row is one of the hops.
+func (c Chain) Has(x *table.Exchange) bool {
+	return contains(c.Hops, x)
+}
+
+// Link returns the chain of a row. Two rows are linked if they [Fit], and neither fits a second row of the other's
+// origin: clients choose the IDs, and Ollama's have three digits. fitting has, for each row, all rows that fit it. A
+// row without an entry is linked to nothing.
+func Link(x *table.Exchange, fitting map[Ref][]*table.Exchange) Chain {
+	chain := Chain{Hops: []*table.Exchange{x}}
+	for i := 0; i < len(chain.Hops); i++ {
+		known := chain.Hops[i]
+		others := fitting[NewRef(known)]
+		for _, other := range others {
+			isLinked := countOrigin(others, other) == 1 && countOrigin(fitting[NewRef(other)], known) == 1
+			switch {
+			case chain.Has(other):
+			case isLinked:
+				chain.Hops = append(chain.Hops, other)
+			case !contains(chain.Candidates, other):
+				chain.Candidates = append(chain.Candidates, other)
+			}
+		}
+	}
+
+	chain.Candidates = slices.DeleteFunc(chain.Candidates, chain.Has)
+	slices.SortFunc(chain.Candidates, compareKeys)
+	// The first sort makes the order the same from whichever hop it was found.
+	slices.SortFunc(chain.Hops, compareKeys)
+	slices.SortStableFunc(chain.Hops, compareDepth)
+	chain.Index = slices.Index(chain.Hops, x)
+	return chain
+}
+
+// Fit reports whether two rows have different origins, share a request ID or a response ID, and the time of one
+// encloses the other's, give or take [MaxSkew]. A row without a duration counts as an instant.
+func Fit(a, b *table.Exchange) bool {
+	isRequestID := func(id string) bool { return id != "" && (id == b.RequestID || id == b.ClientRequestID) }
+	isSameResponse := a.ResponseID != "" && a.ResponseID == b.ResponseID
+	sharesID := isRequestID(a.RequestID) || isRequestID(a.ClientRequestID) || isSameResponse
+	return sharesID && NewOrigin(a) != NewOrigin(b) && (encloses(a, b) || encloses(b, a))
+}
+
+func encloses(outer, inner *table.Exchange) bool {
+	return !inner.Time.Time().Before(outer.Time.Time().Add(-MaxSkew)) && !endTime(inner).After(endTime(outer).Add(MaxSkew))
+}
+
+func endTime(x *table.Exchange) time.Time {
+	if x.DurationMS == nil {
+		return x.Time.Time()
+	}
+	return x.Time.Time().Add(time.Duration(min(*x.DurationMS, maxDuration.Milliseconds())) * time.Millisecond)
+}
+
+// compareDepth puts the outer hop first: a transformer before its predictor, and otherwise the longer row. It returns 0
+// if a duration is unknown.
+func compareDepth(a, b *table.Exchange) int {
+	switch {
+	case isTransformerOf(a, b):
+		return -1
+	case isTransformerOf(b, a):
+		return 1
+	case a.DurationMS == nil || b.DurationMS == nil:
+		return 0
+	default:
+		return cmp.Compare(*b.DurationMS, *a.DurationMS)
+	}
+}
+
+func isTransformerOf(a, b *table.Exchange) bool {
+	isSameService := a.Namespace == b.Namespace && a.Service == b.Service
+	return isSameService && a.Component == "transformer" && b.Component == "predictor"
+}
+
+func compareKeys(a, b *table.Exchange) int {
+	return a.Key().Compare(b.Key())
+}
+
+func contains(rows []*table.Exchange, x *table.Exchange) bool {
+	return slices.ContainsFunc(rows, func(row *table.Exchange) bool { return NewRef(row) == NewRef(x) })
+}
+
+// countOrigin counts the rows that have the origin of x.
+func countOrigin(rows []*table.Exchange, x *table.Exchange) int {
+	count := 0
+	for _, row := range rows {
+		if NewOrigin(row) == NewOrigin(x) {
+			count++
+		}
+	}
+	return count
+}
