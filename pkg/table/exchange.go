@@ -64,7 +64,7 @@ type Exchange struct {
 	SessionID string `json:"session_id,omitempty" column:"17,label" attribute:"sessionid"`
 	// ConversationID is a hash that all turns of one conversation share. It derives from the namespace, the team, the
 	// user, and the session or else the opening turn with its answer. A turn that refers to another one takes its hash.
-	// NULL for an exchange without a session that is not a chat.
+	// NULL for an exchange without a session that is not a chat, and for one that has derived_from.
 	ConversationID string `json:"conversation_id,omitempty" column:"18,scalar"`
 	// ParentConversationID is the conversation_id of the caller of a sub-agent, as the client names it. The caller has
 	// the same namespace, team and user, but may have no rows. NULL if the exchange names no caller.
@@ -164,6 +164,9 @@ type Exchange struct {
 	// ResponseID is the ID of the response itself, which is usually the top-level JSON field id. LLM servers generate
 	// this ID, and the Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `json:"response_id,omitempty" column:"47,scalar"`
+	// DerivedFrom is the correlation_id of the exchange that this one replays or judges, from the header
+	// X-Sidenote-Derived-From. It is the client's claim. NULL if the client sent no valid one.
+	DerivedFrom string `json:"derived_from,omitempty" column:"66,scalar"`
 	// TraceID is the trace ID from the request's W3C traceparent header, or else from the trace context in an MCP
 	// request, in hexadecimal. NULL if there is none.
 	TraceID string `json:"trace_id,omitempty" column:"48,scalar"`
@@ -207,6 +210,9 @@ type Exchange struct {
 	// ConversationID. It is neither stored nor sent.
 	MergedConversationID string `json:"-" column:"-"`
 }
+
+// DerivedSummary says in a few words why an export or a replay skips an exchange that has the column derived_from.
+const DerivedSummary = "sent by a replay or a judge"
 
 // Key returns the position of the exchange in the order of query results.
 func (x *Exchange) Key() Key {

@@ -11,7 +11,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"log"
@@ -19,6 +18,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,30 +27,48 @@ import (
 
 const prompt = "Is the answer correct and helpful? Begin with YES or NO, and then give your reason in one sentence."
 
-// mark tells the judge's own requests from others. Clients that know it can escape the judge.
+// mark begins each prompt, and so tells the judge's own requests from others. Clients that know it can escape the
+// judge.
 var mark = cmp.Or(os.Getenv("JUDGE_MARK"), "sidenote-judge")
 
-var firstWord = regexp.MustCompile(`\pL+`)
+var (
+	firstWord = regexp.MustCompile(`\pL+`)
+	// thoughts needs no opening tag, because some chat templates put that into the prompt.
+	thoughts = regexp.MustCompile(`(?s)^.*</think(ing)?>\s*`)
+	// trailingCall is a tool call as the column output has it. Ollama and Gemini have no finish reason for one.
+	trailingCall = regexp.MustCompile(`(?s)(^|\n)[\w.-]+\(\{.*\}\)$`)
+)
+
+// exchange has the columns that the judge reads.
+type exchange struct {
+	ID               string `json:"correlation_id"`
+	FinishReason     string `json:"finish_reason"`
+	Input, Output    string
+	Failed, Redacted bool
+	Metadata         map[string]string
+}
+
+// mayBeOwn reports whether the judge may have sent the request. If its model is logged, judging its own requests would
+// never end. Only the prompt passes every gateway, and redaction by name can replace all of it.
+func (x exchange) mayBeOwn() bool {
+	return strings.HasPrefix(x.Input, mark) || x.Redacted && x.Input == "***"
+}
+
+func (x exchange) isToolCall() bool {
+	endsInCall := slices.Contains([]string{"tool_calls", "tool_use", "function_call"}, x.FinishReason)
+	return endsInCall || trailingCall.MatchString(x.Output) || x.Metadata["mcpmethod"] != ""
+}
 
 func judge(ctx context.Context, event cloudevents.Event) (*cloudevents.Event, error) {
-	var x struct {
-		ID            string `json:"correlation_id"`
-		RequestID     string `json:"request_id"`
-		UserID        string `json:"user_id"`
-		Input, Output string
-		Failed        bool
-	}
+	var x exchange
 	if event.Type() != "io.kubeflow.serving.inference.exchange" || event.DataAs(&x) != nil {
 		return nil, nil
 	}
-	// If the judge's model is logged, judging its own requests would never end. A gateway can replace the request ID, and
-	// redaction the user, so both have the mark.
-	isOwn := x.UserID == mark || strings.HasPrefix(x.RequestID, mark)
-	if isOwn || x.Failed || x.Input == "" || x.Output == "" {
+	if x.mayBeOwn() || x.isToolCall() || x.Failed || x.Input == "" || x.Output == "" {
 		return nil, nil
 	}
 
-	verdict, err := ask(ctx, fmt.Sprintf("%s\n\nQuestion: %q\n\nAnswer: %q", prompt, x.Input, x.Output))
+	verdict, err := ask(ctx, x.ID, fmt.Sprintf("%s\n%s\n\nQuestion: %q\n\nAnswer: %q", mark, prompt, x.Input, x.Output))
 	if err != nil {
 		log.Printf("cannot judge %s: %v", x.ID, err)
 		return nil, cloudevents.NewHTTPResult(http.StatusBadGateway, "the model gave no verdict")
@@ -71,11 +89,12 @@ func judge(ctx context.Context, event cloudevents.Event) (*cloudevents.Event, er
 	})
 }
 
-func ask(ctx context.Context, question string) (string, error) {
+// ask returns the reply of the model without its thoughts. origin is the ID of the exchange that the question quotes.
+func ask(ctx context.Context, origin, question string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 50*time.Second)
 	defer cancel()
 	body, _ := json.Marshal(map[string]any{
-		"model": os.Getenv("JUDGE_MODEL"), "user": mark, "temperature": 0,
+		"model": os.Getenv("JUDGE_MODEL"), "temperature": 0,
 		"messages": []map[string]string{{"role": "user", "content": question}},
 	})
 	url := strings.TrimSuffix(os.Getenv("OPENAI_BASE_URL"), "/") + "/chat/completions"
@@ -85,7 +104,8 @@ func ask(ctx context.Context, question string) (string, error) {
 	}
 	request.Header.Set("Content-Type", "application/json")
 	request.Header.Set("Authorization", "Bearer "+cmp.Or(os.Getenv("OPENAI_API_KEY"), "none"))
-	request.Header.Set("X-Request-Id", mark+rand.Text())
+	// If the model is logged, an erasure of the exchange follows this header to the copy in the question.
+	request.Header.Set("X-Sidenote-Derived-From", origin)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return "", err
@@ -98,7 +118,7 @@ func ask(ctx context.Context, question string) (string, error) {
 	if json.NewDecoder(response.Body).Decode(&completion) != nil || len(completion.Choices) == 0 {
 		return "", fmt.Errorf("no completion in the response with status %d", response.StatusCode)
 	}
-	return completion.Choices[0].Message.Content, nil
+	return thoughts.ReplaceAllString(completion.Choices[0].Message.Content, ""), nil
 }
 
 func main() {

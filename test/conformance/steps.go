@@ -61,6 +61,7 @@ var Steps = []Step{
 	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
 	{Row: "clientrequestid", Check: checkClientRequestID},
 	{Row: "requestid, traceparent, clienttraceparent", Check: checkTraceContext},
+	{Row: "derivedfrom", Check: checkDerivedFrom},
 	{Row: "sessionid, threadid, parentthreadid", Check: checkSessionID},
 	{Row: "sampledrate, shedevents", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
@@ -346,6 +347,11 @@ func checkTraceContext(f *Fixture) {
 	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	events := f.Call(Exchange{Header: http.Header{"Traceparent": {traceparent}}})
 	f.ExpectAll(events, map[string]string{"traceparent": traceparent, "clienttraceparent": traceparent})
+}
+
+func checkDerivedFrom(f *Fixture) {
+	events := f.Call(Exchange{Header: http.Header{"X-Sidenote-Derived-From": {"c-1"}}})
+	f.ExpectAll(events, map[string]string{"derivedfrom": "c-1"})
 }
 
 func checkSessionID(f *Fixture) {

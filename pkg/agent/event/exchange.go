@@ -165,6 +165,9 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 	if requestID := request.Header.Get("X-Client-Request-Id"); metadata.IsValidClientID(requestID) {
 		attributes = appendAttribute(attributes, "clientrequestid", requestID)
 	}
+	if origin := request.Header.Get(metadata.DerivedFromHeader); metadata.IsValidEventID(origin) {
+		attributes = appendAttribute(attributes, metadata.DerivedFrom, origin)
+	}
 	if traceParent := request.Header.Get("Traceparent"); metadata.IsValidTraceParent(traceParent) {
 		attributes = appendAttribute(attributes, "traceparent", traceParent)
 		attributes = appendAttribute(attributes, metadata.ClientTraceParent, traceParent)

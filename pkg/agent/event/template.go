@@ -21,7 +21,7 @@ var (
 	varyingInExchanges = []string{
 		"subject", "correlationid", "requestid", "traceparent", "sampledrate", "inferenceheaderlen", "omitted",
 		metadata.OmittedAttributes, HopsAttribute, ChainAttribute, "genaioperation", "genaitool", "mcpmethod",
-		metadata.Unsplit, "clientrequestid", metadata.ClientTraceParent, metadata.ShedEvents,
+		metadata.Unsplit, "clientrequestid", metadata.ClientTraceParent, metadata.ShedEvents, metadata.DerivedFrom,
 	}
 	varyingInRequests  = []string{"httpmethod", "urlquery", "urlquerypartial", "genairequestmodel"}
 	varyingInResponses = []string{

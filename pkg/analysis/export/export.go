@@ -44,13 +44,17 @@ func (s *Summary) skip(reason string, exchanges int) {
 	s.Skipped[reason] += exchanges
 }
 
-// read yields the result of a query, reports the progress, and adds unreadable files to the summary. Any error that it
-// yields is the last element.
+// read yields the result of a query, reports the progress, and adds unreadable files to the summary. It skips and
+// counts derived exchanges. Any error that it yields is the last element.
 func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		for x, err := range table.SkipUnreadable(e.Querier.Select(ctx, query), &summary.Unreadable) {
 			if err == nil && e.Progress != nil {
 				e.Progress()
+			}
+			if err == nil && x.DerivedFrom != "" {
+				summary.skip(table.DerivedSummary, 1)
+				continue
 			}
 			if !yield(x, err) || err != nil {
 				return

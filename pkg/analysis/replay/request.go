@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -34,7 +35,8 @@ type Request struct {
 	Body []byte
 }
 
-// NewRequest rebuilds a recorded request for an endpoint.
+// NewRequest rebuilds a recorded request for an endpoint. The request names the recorded exchange as its origin, so
+// that an erasure finds the copy that a logged endpoint stores.
 func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 	path := recorded.Path
 	body := payload.HTTPBody(recorded.RequestBody().Data)
@@ -52,6 +54,9 @@ func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 	}
 	if recorded.RequestJSONBytes != nil {
 		header.Set(jsonLengthHeader, strconv.FormatInt(*recorded.RequestJSONBytes, 10))
+	}
+	if metadata.IsValidEventID(recorded.CorrelationID) {
+		header.Set(metadata.DerivedFromHeader, recorded.CorrelationID)
 	}
 	for name, values := range endpoint.Header {
 		header[http.CanonicalHeaderKey(name)] = values

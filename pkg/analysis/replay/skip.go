@@ -31,6 +31,8 @@ var refusedStatuses = []int64{
 // POST is sent, to a known inference path or to one of allowedPaths, which are compared byte for byte.
 func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 	switch {
+	case x.DerivedFrom != "":
+		return table.DerivedSummary
 	case isGRPC(x):
 		return "gRPC"
 	case x.Unsplit != "":

@@ -40,6 +40,10 @@ func TestSkipReason(t *testing.T) {
 			path: "/shop", want: agentCall,
 			modify: func(x *table.Exchange) { x.Metadata = map[string]string{"mcpmethod": "tools/call"} },
 		},
+		"replayed before": {
+			path: chatPath, body: `{"messages":[]}`, want: table.DerivedSummary,
+			modify: func(x *table.Exchange) { x.DerivedFrom = "original" },
+		},
 		"partial query": {
 			path: "/", want: "query parameters not recorded",
 			modify: func(x *table.Exchange) { x.QueryPartial = true },

@@ -57,9 +57,14 @@ func TestSampleJudge(t *testing.T) {
 		answer := "Lyon."
 		if strings.Contains(string(body), "YES or NO") {
 			fmt.Fprintf(judged, "%s\n", body)
-			answer = "**No**, it is Paris."
+			answer = "Yes, that could be. Or not?</think>\n**No**, it is Paris."
 		}
 		w.Header().Set("Content-Type", "application/json")
+		if strings.Contains(string(body), `"tools"`) {
+			fmt.Fprint(w, `{"choices": [{"finish_reason": "stop", "message": {"role": "assistant",
+				"tool_calls": [{"id": "1", "type": "function", "function": {"name": "atlas", "arguments": "{}"}}]}}]}`)
+			return
+		}
 		fmt.Fprintf(w, `{"choices": [{"message": {"role": "assistant", "content": %q}, "finish_reason": "stop"}]}`, answer)
 	}))
 	t.Cleanup(model.Close)
@@ -88,6 +93,8 @@ func TestSampleJudge(t *testing.T) {
 	agent.Store(agentURL)
 
 	postJSON(t, agentURL.String()+"/v1/chat/completions",
+		`{"model": "tiny", "tools": [], "messages": [{"role": "user", "content": "Capital of Spain?"}]}`)
+	postJSON(t, agentURL.String()+"/v1/chat/completions",
 		`{"model": "tiny", "messages": [{"role": "user", "content": "I am ann@example.com. Capital of France?"}]}`)
 	waitForMatch(t, output, `score of \S+\n  score     judge=0\n  because   \*\*No\*\*, it is Paris.`)
 	// The shutdown delivers the exchange event of the judge's own request, and fails if the judge then calls the agent.
@@ -96,16 +103,23 @@ func TestSampleJudge(t *testing.T) {
 	if got := judged.String(); strings.Count(got, "\n") != 1 || strings.Contains(got, "ann@") {
 		t.Errorf("the judge asked %q, want one question, after redaction", got)
 	}
+	saved := openSavedTable(t, dir)
 	var outputs []string
+	var judgedID string
 	isBad := table.Comparison{Field: "score.judge", Operator: table.Less, Value: "0.5"}
 	query := table.Query{Filter: table.Filter{Comparisons: []table.Comparison{isBad}}}
-	for x, err := range openSavedTable(t, dir).Select(t.Context(), query) {
+	for x, err := range saved.Select(t.Context(), query) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		outputs = append(outputs, x.Output)
+		judgedID = x.CorrelationID
 	}
 	if len(outputs) != 1 || outputs[0] != "Lyon." {
 		t.Errorf("got the bad answers %q, want only Lyon", outputs)
+	}
+	query = table.Query{Filter: table.Filter{Where: map[string]string{"derived_from": judgedID}}}
+	if own, err := table.First(t.Context(), saved, query); err != nil || own.ConversationID != "" {
+		t.Errorf("got the judge's request %+v and the error %v, want one that is in no conversation", own, err)
 	}
 }

@@ -18,6 +18,13 @@ const (
 	maxClientIDBytes = 128
 )
 
+// A replay or a judge sends the correlation ID of the original exchange in DerivedFromHeader. The agent logs a value
+// that passes [IsValidEventID] as the attribute DerivedFrom.
+const (
+	DerivedFromHeader = "X-Sidenote-Derived-From"
+	DerivedFrom       = "derivedfrom"
+)
+
 var (
 	clientIDPattern    = regexp.MustCompile(`^[0-9A-Za-z._:/-]+$`)
 	traceParentPattern = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)

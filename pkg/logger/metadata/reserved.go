@@ -42,6 +42,7 @@ var reservedNames = toSet(
 	// Attributes that the agent sets (docs/reference/events.md).
 	"agentchain", "agenthops", "agentinstance", "agentsequence",
 	"clientrequestid", ClientTraceParent, "component", "durationms", EncodedAttributes, "grpcstatus",
+	DerivedFrom,
 	"genaicachedtokens", "genaicachewritetokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms",
 	"genaifirsttokenms", "genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",

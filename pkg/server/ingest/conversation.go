@@ -77,6 +77,9 @@ func newConversations(teamBy string) *conversations {
 
 // observeRequest takes a request event, after redaction, with its decoded body.
 func (c *conversations) observeRequest(x *table.Exchange, request payload.Payload) {
+	if x.DerivedFrom != "" {
+		return
+	}
 	if x.SessionID != "" {
 		c.assignThread(x)
 		return
@@ -98,6 +101,8 @@ func (c *conversations) observeRequest(x *table.Exchange, request payload.Payloa
 // observeResponse takes a response or failure event, after redaction, with its decoded body.
 func (c *conversations) observeResponse(x *table.Exchange, response payload.Payload) {
 	switch {
+	case x.DerivedFrom != "":
+		return
 	case x.SessionID != "":
 		c.assignThread(x)
 	case response.Operation == payload.OperationChat:
@@ -107,6 +112,11 @@ func (c *conversations) observeResponse(x *table.Exchange, response payload.Payl
 
 // assign settles the ConversationID of a row, and records its evidence.
 func (c *conversations) assign(x *table.Exchange) {
+	// A replay or a judgment is not a turn. KServe's logger may name the origin in only one of the two events.
+	if x.DerivedFrom != "" {
+		x.ConversationID, x.ParentConversationID = "", ""
+		return
+	}
 	decoder := x.Decoder()
 	t := chatTurn{Exchange: x, scope: c.scope(x)}
 	// The IDs of other APIs cannot be continued, and would only displace those that can.

@@ -119,6 +119,7 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 
 	x.RequestID = attributes.text("requestid")
 	x.ClientRequestID = attributes.text("clientrequestid")
+	x.DerivedFrom = attributes.text(metadata.DerivedFrom)
 	// KServe's logger gives both events the same ID instead.
 	x.CorrelationID = cmp.Or(attributes.text("correlationid"), cloudEvent.ID())
 	traceParent := cmp.Or(attributes.text(metadata.ClientTraceParent), attributes.text("traceparent"))

@@ -102,6 +102,8 @@ func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy strin
 			x.RequestID = value
 		case name == "X-Client-Request-Id" && metadata.IsValidClientID(value):
 			x.ClientRequestID = value
+		case name == metadata.DerivedFromHeader && metadata.IsValidEventID(value):
+			x.DerivedFrom = value
 		case name == "Traceparent" && metadata.IsValidTraceParent(value):
 			x.TraceID, x.SpanID = parseTraceParent(value)
 		case key != teamBy && !isTaken:
