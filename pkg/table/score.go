@@ -31,8 +31,10 @@ const (
 	MaxExplanationBytes = 16 << 10
 	// ScoreWaitTime is how long a score is kept while it matches no exchange, or several.
 	ScoreWaitTime = 14 * 24 * time.Hour
-	// MaxScoreTextBytes bounds the Exchange, the Label and the ID of a [Score].
+	// MaxScoreTextBytes bounds the Label and the ID of a [Score].
 	MaxScoreTextBytes = 256
+	// MaxScoreExchangeBytes bounds Score.Exchange. It is the length of the longest response ID that is stored.
+	MaxScoreExchangeBytes = 1 << 10
 )
 
 var scoreNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
@@ -70,7 +72,7 @@ const (
 // Validate returns an error that names the field and the remedy, and matches [ErrInvalid].
 func (s Score) Validate() error {
 	switch {
-	case s.Exchange == "" || !isScoreText(s.Exchange):
+	case s.Exchange == "" || len(s.Exchange) > MaxScoreExchangeBytes || !utf8.ValidString(s.Exchange):
 		return Invalidf("invalid exchange: give the correlation ID, the response ID or the request ID of the exchange")
 	case !scoreNamePattern.MatchString(s.Name):
 		return Invalidf("invalid name %.100q: use a letter and up to 62 letters, digits, dots, dashes or underscores", s.Name)

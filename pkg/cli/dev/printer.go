@@ -27,6 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // maxIncompleteExchanges limits the exchanges that wait for their second event. When the limit is exceeded, the oldest
@@ -220,8 +221,10 @@ func (p *eventPrinter) printExchange(x exchange) {
 //	  score     correct=0
 //	  because   The capital is Paris.
 func (p *eventPrinter) printScore(event *cloudevents.Event) {
-	var score table.Score
-	_ = json.Unmarshal(event.Data(), &score) // The table reports a malformed score.
+	score, err := scoring.Parse(event.Data())
+	if err != nil {
+		return // The table reports a malformed score.
+	}
 
 	var summary strings.Builder
 	writeRow(&summary, "score", strutil.Preview(score.Name+"="+score.FormatResult()))

@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -58,7 +57,7 @@ func (l *scoreList) addArguments(exchange string, assignments []string) error {
 			return fmt.Errorf("invalid score %q: must be NAME=VALUE, such as helpful=1 or topic=billing", assignment)
 		}
 		score := table.Score{Exchange: exchange, Name: name}
-		if value, err := strconv.ParseFloat(text, 64); err == nil {
+		if value, isValue := scoring.ParseValue(text); isValue {
 			score.Value = &value
 		} else {
 			score.Label = text
@@ -162,9 +161,9 @@ func parseRecord(header, record []string) (table.Score, error) {
 	}
 
 	if value != "" {
-		number, err := strconv.ParseFloat(value, 64)
-		if err != nil {
-			return score, fmt.Errorf("invalid value %.100q: must be a number; give a text as label", value)
+		number, isValue := scoring.ParseValue(value)
+		if !isValue {
+			return score, fmt.Errorf("invalid value %.100q: must be a number or a boolean; give a text as label", value)
 		}
 		score.Value = &number
 	}

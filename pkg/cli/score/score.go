@@ -39,9 +39,10 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "score {ID NAME=VALUE... | --file FILE}",
 		Short: "Say how good exchanges were",
-		Long: `Store scores in a running table server. VALUE is a number, or else a label. ID is
-the first word that find prints for an exchange, or its correlation, response or
-request ID. A score replaces an earlier one with the same exchange, name and --id.
+		Long: `Store scores in a running table server. VALUE is a number, true for 1, false for 0,
+or else a label. ID is the first word that find prints for an exchange, or its
+correlation, response or request ID. A score replaces an earlier one with the same
+exchange, name and --id.
 
 A file is CSV with a header, or JSON lines. Its fields are exchange, name, value or
 label, and optionally explanation, source, id and time. exchange is a correlation,

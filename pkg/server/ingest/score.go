@@ -11,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
+	"unicode/utf8"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
@@ -20,7 +22,7 @@ import (
 
 // storeScore passes the score in an event to the Scorer. The error matches [table.ErrInvalid] if the score is malformed.
 func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudevents.Event) error {
-	request, err := scoreScope(sender, newAttributes(event), h.options.Pipeline.teamBy)
+	request, err := scoreScope(sender, unescapeAttributes(newAttributes(event)), h.options.Pipeline.teamBy)
 	if err != nil {
 		return err
 	}
@@ -48,6 +50,20 @@ func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudeven
 	}
 	h.metrics.recordAccepted(h.options.Now())
 	return nil
+}
+
+// unescapeAttributes undoes the percent-encoding that some SDKs apply to headers (CloudEvents' HTTP binding, section
+// 3.1.3.2). Others send a value as it is, so one that is no valid encoding, such as "100%", stays.
+func unescapeAttributes(escaped attributes) attributes {
+	values := make(map[string]any, len(escaped.values))
+	for name, value := range escaped.values {
+		text, isString := value.(string)
+		if unescaped, err := url.PathUnescape(text); isString && err == nil && utf8.ValidString(unescaped) {
+			value = unescaped
+		}
+		values[name] = value
+	}
+	return attributes{values: values, decoded: escaped.decoded}
 }
 
 // scoreScope returns a request, without scores, for the exchanges that a sender may score and that the attributes of

@@ -53,6 +53,10 @@ func TestScoreEvents(t *testing.T) {
 	plain := table.Score{Exchange: "r-1", Name: "helpful", Value: new(0.0), ID: "event-1", Time: noon}
 	earlier := plain
 	earlier.Time = noon.Add(-time.Hour)
+	passed := plain
+	passed.Value = new(1.0)
+	long := plain
+	long.Exchange = strings.Repeat("r", 1<<10)
 	structured := structuredRequest(`{"specversion":"1.0","id":"event-1","source":"my-app","type":"` +
 		table.ScoreEventType + `","data":` + thumbsDown + `}`)
 	structured.URL.Path = openRoute
@@ -70,6 +74,19 @@ func TestScoreEvents(t *testing.T) {
 		"one namespace":    {event: scoreEvent(ownRoute, thumbsDown), score: plain, namespaces: []string{"team-a"}},
 		"two namespaces": {
 			event: scoreEvent(sharedRoute, thumbsDown), score: plain, namespaces: []string{"team-a", "team-b"},
+		},
+		"true":    {event: scoreEvent(openRoute, strings.Replace(thumbsDown, "0", "true", 1)), score: passed},
+		"false":   {event: scoreEvent(openRoute, strings.Replace(thumbsDown, "0", "false", 1)), score: plain},
+		"long ID": {event: scoreEvent(openRoute, strings.Replace(thumbsDown, "r-1", long.Exchange, 1)), score: long},
+		"percent-encoded": {
+			event: scoreEvent(openRoute, thumbsDown, "team", "R+D%20%E6%9D%B1", "component", "100%"),
+			score: plain,
+			where: map[string]string{"team": "R+D 東", "component": "100%"},
+		},
+		"percent-encoded annotations": {
+			event: scoreEvent(openRoute, thumbsDown, "annotations", "{%22team%22:%22Data%20Science%22}"),
+			score: plain,
+			where: map[string]string{"team": "Data Science"},
 		},
 		"all fields": {
 			event: scoreEvent(openRoute, `{"exchange":"r-1","name":"tone","label":"rude","explanation":"Why","source":"llm",`+

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -22,8 +23,9 @@ const (
 	JSONFields = "exchange, name, value, label, explanation, source, id and time"
 )
 
-// Parse decodes one JSON object, and refuses unknown fields. The caller fills in its defaults, and then calls
-// [table.Score.Validate]. The error names the field and the remedy, and matches [table.ErrInvalid].
+// Parse decodes one JSON object, and refuses unknown fields. A boolean value becomes 1 or 0. The caller fills in its
+// defaults, and then calls [table.Score.Validate]. The error names the field and the remedy, and matches
+// [table.ErrInvalid].
 func Parse(data []byte) (table.Score, error) {
 	if len(data) > MaxJSONBytes {
 		return table.Score{}, table.Invalidf("the score exceeds %d bytes: shorten its explanation to %d",
@@ -34,23 +36,47 @@ func Parse(data []byte) (table.Score, error) {
 			`a score must be one JSON object, such as {"exchange":"ID","name":"helpful","value":1}`)
 	}
 
-	var score table.Score
+	var fields struct {
+		table.Score
+		Value json.RawMessage `json:"value"`
+	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
-	err := decoder.Decode(&score)
-	if err == nil {
-		return score, nil
+	if err := decoder.Decode(&fields); err != nil {
+		return table.Score{}, explainDecodeError(err)
 	}
+	score := fields.Score
+	if text := string(fields.Value); text != "" && text != "null" {
+		value, isValue := ParseValue(text)
+		if !isValue {
+			return table.Score{}, table.Invalidf(
+				"invalid value: must be a number, such as 1 or 0.5, or a boolean; give a text as label")
+		}
+		score.Value = &value
+	}
+	return score, nil
+}
+
+// ParseValue reads a number, or true as 1 and false as 0, in any case.
+func ParseValue(text string) (value float64, isValue bool) {
+	switch strings.ToLower(text) {
+	case "true":
+		return 1, true
+	case "false":
+		return 0, true
+	}
+	value, err := strconv.ParseFloat(text, 64)
+	return value, err == nil
+}
+
+func explainDecodeError(err error) error {
 	if field, isUnknown := strings.CutPrefix(err.Error(), "json: unknown field "); isUnknown {
-		return table.Score{}, table.Invalidf("unknown field %.100s: a score has %s", field, JSONFields)
+		return table.Invalidf("unknown field %.100s: a score has %s", field, JSONFields)
 	}
 	mismatch, isMismatch := errors.AsType[*json.UnmarshalTypeError](err)
-	switch {
-	case isMismatch && mismatch.Field == "value":
-		return table.Score{}, table.Invalidf("invalid value: must be a number, such as 1 or 0.5; give a text as label")
-	case isMismatch && mismatch.Type.Kind() == reflect.String:
-		return table.Score{}, table.Invalidf("invalid %s: must be a string", mismatch.Field)
-	default: // Only the time has a decoder of its own.
-		return table.Score{}, table.Invalidf("invalid time: must be an RFC 3339 timestamp, such as 2026-12-21T14:00:00Z")
+	if isMismatch && mismatch.Type.Kind() == reflect.String {
+		return table.Invalidf("invalid %s: must be a string", strings.TrimPrefix(mismatch.Field, "Score."))
 	}
+	// Only the time has a decoder of its own.
+	return table.Invalidf("invalid time: must be an RFC 3339 timestamp, such as 2026-12-21T14:00:00Z")
 }
