@@ -74,7 +74,7 @@ const (
 
 // Usage has token counts with the same meaning for every server. A count is 0 if it was not reported.
 type Usage struct {
-	// InputTokens includes CachedTokens, which were read from a cache, and CacheWriteTokens.
+	// InputTokens includes CachedTokens, which were read from a cache, and CacheWriteTokens. These two can overlap.
 	InputTokens, CachedTokens, CacheWriteTokens int64
 	// OutputTokens includes ReasoningTokens.
 	OutputTokens, ReasoningTokens int64

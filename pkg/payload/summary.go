@@ -136,8 +136,9 @@ func (c *tokenCounts) normalize() Usage {
 	default:
 		usage.OutputTokens += missing // xAI, and Gemini's compatible API.
 	}
-	if cacheTokens := usage.CachedTokens + usage.CacheWriteTokens; cacheTokens > usage.InputTokens {
-		usage.InputTokens += cacheTokens
+	// Reads and writes can be the same tokens, as with Gemini through OpenRouter. Anthropic's never are.
+	if max(usage.CachedTokens, usage.CacheWriteTokens, separateInput) > usage.InputTokens {
+		usage.InputTokens += usage.CachedTokens + usage.CacheWriteTokens
 	}
 	usage.OutputTokens = max(usage.OutputTokens, usage.ReasoningTokens)
 	return usage
