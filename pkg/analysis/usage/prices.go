@@ -7,6 +7,7 @@ package usage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,9 +30,11 @@ type Prices struct {
 	Models []Price `json:"models"`
 }
 
-// Price is what a model costs from one day on, until its next price starts.
+// Price is what a model or a service costs from one day on, until its next price starts.
 type Price struct {
-	Model string `json:"model"`
+	// A price has a Model, a Service or both.
+	Model   string `json:"model,omitempty"`
+	Service string `json:"service,omitempty"`
 	// From is a date in UTC, such as 2026-12-01. If it is empty, the price has no start.
 	From string `json:"from,omitempty"`
 	// These are per million tokens. Either all or none of them are valid.
@@ -43,6 +46,13 @@ type Price struct {
 	Request decimal.NullDecimal `json:"request,omitzero"`
 
 	start time.Time
+}
+
+// priceKey is what a price applies to.
+type priceKey struct{ service, model string }
+
+func (p Price) key() priceKey {
+	return priceKey{service: p.Service, model: p.Model}
 }
 
 // ParsePrices reads a price list in YAML. An error names the line.
@@ -71,9 +81,10 @@ func ParsePrices(data []byte) (*Prices, error) {
 		if err != nil {
 			return nil, err
 		}
-		isDuplicate := func(other Price) bool { return other.Model == price.Model && other.From == price.From }
+		isDuplicate := func(other Price) bool { return other.key() == price.key() && other.From == price.From }
 		if slices.ContainsFunc(prices.Models, isDuplicate) {
-			return nil, fmt.Errorf("line %d: %q has a price already: set a different date in from", node.Line, price.Model)
+			return nil, fmt.Errorf("line %d: %q has a price already: set a different date in from",
+				node.Line, cmp.Or(price.Model, price.Service))
 		}
 		prices.Models = append(prices.Models, price)
 	}
@@ -115,7 +126,7 @@ var amountPattern = regexp.MustCompile(`^\d*\.?\d+([eE][-+]?\d\d?)?$`)
 
 func parsePrice(node *yaml.Node) (Price, error) {
 	var fields map[string]yaml.Node
-	err := decodeFields(node, &fields, "model", "from", "input", "cached", "cache_write", "output", "request")
+	err := decodeFields(node, &fields, "model", "service", "from", "input", "cached", "cache_write", "output", "request")
 	if err != nil {
 		return Price{}, err
 	}
@@ -138,7 +149,7 @@ func parsePrice(node *yaml.Node) (Price, error) {
 	}
 
 	var none decimal.NullDecimal
-	price := Price{Model: fields["model"].Value, From: fields["from"].Value}
+	price := Price{Model: fields["model"].Value, Service: fields["service"].Value, From: fields["from"].Value}
 	price.Input = parseAmount("input", none)
 	price.Cached = parseAmount("cached", price.Input)
 	price.CacheWrite = parseAmount("cache_write", price.Input)
@@ -155,8 +166,8 @@ func parsePrice(node *yaml.Node) (Price, error) {
 
 	hasTokenPrice := price.Cached.Valid || price.CacheWrite.Valid || price.Output.Valid
 	switch {
-	case price.Model == "":
-		return Price{}, fmt.Errorf("line %d: missing model", node.Line)
+	case price.Model == "" && price.Service == "":
+		return Price{}, fmt.Errorf("line %d: missing model or service", node.Line)
 	case hasTokenPrice && !(price.Input.Valid && price.Output.Valid):
 		return Price{}, fmt.Errorf("line %d: a price for tokens needs input and output: write 0 if free", node.Line)
 	case !hasTokenPrice && !price.Request.Valid:
@@ -168,7 +179,7 @@ func parsePrice(node *yaml.Node) (Price, error) {
 // Cost returns the cost of one exchange, without its sampling weight. It is invalid if the model has no price, or if
 // the exchange has nothing that the price applies to.
 func (p *Prices) Cost(x *table.Exchange) decimal.NullDecimal {
-	price, isFound := p.lookup(x.Model, x.RequestModel, x.Time.Time())
+	price, isFound := p.lookup(x.Service, x.Model, x.RequestModel, x.Time.Time())
 	if !isFound {
 		return decimal.NullDecimal{}
 	}
@@ -192,14 +203,21 @@ func (p *Prices) Cost(x *table.Exchange) decimal.NullDecimal {
 }
 
 // lookup returns the price of the model that answered, or else of the model that was asked for. So a price for gpt-4o
-// also covers its answers as gpt-4o-2024-08-06.
-func (p *Prices) lookup(model, requestModel string, at time.Time) (Price, bool) {
+// also covers its answers as gpt-4o-2024-08-06. A model's price for this service comes first, and the service's price
+// for any model comes last.
+func (p *Prices) lookup(service, model, requestModel string, at time.Time) (Price, bool) {
 	if p == nil {
 		return Price{}, false
 	}
-	for _, name := range []string{model, requestModel} {
+	var keys []priceKey
+	for _, key := range []priceKey{{service, model}, {service, requestModel}, {"", model}, {"", requestModel}} {
+		if key.model != "" {
+			keys = append(keys, key)
+		}
+	}
+	for _, key := range append(keys, priceKey{service: service}) {
 		for _, price := range slices.Backward(p.Models) {
-			if price.Model == name && !price.start.After(at) {
+			if price.key() == key && !price.start.After(at) {
 				return price, true
 			}
 		}
@@ -234,8 +252,13 @@ func (p Price) cost(t Totals) decimal.NullDecimal {
 	addTokens := func(perMillion decimal.NullDecimal, tokens int64) {
 		cost = decimal.NewNullDecimal(cost.Decimal.Add(perMillion.Decimal.Mul(decimal.New(tokens, -6))))
 	}
-	uncached := max(t.InputTokens.Total-t.CachedTokens.Total, 0)
-	addTokens(p.Input, max(uncached-t.CacheWriteTokens.Total, 0))
+	// A token can be both written to a cache and read from it. That makes the rest negative, so that the write costs only
+	// its surcharge, and the cost of a sum is the sum of the costs. A discount must not make a cost negative.
+	rest := max(t.InputTokens.Total-t.CachedTokens.Total, 0) - t.CacheWriteTokens.Total
+	if p.CacheWrite.Decimal.LessThan(p.Input.Decimal) {
+		rest = max(rest, 0)
+	}
+	addTokens(p.Input, rest)
 	addTokens(p.Cached, t.CachedTokens.Total)
 	addTokens(p.CacheWrite, t.CacheWriteTokens.Total)
 	addTokens(p.Output, t.OutputTokens.Total)

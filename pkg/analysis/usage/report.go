@@ -261,7 +261,7 @@ func (r *Report) addPeriod(
 func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed"), r.scores)
-	price, hasPrice := r.Prices.lookup(value("model"), value("request_model"), query.Filter.Since)
+	price, hasPrice := r.Prices.lookup(value("service"), value("model"), value("request_model"), query.Filter.Since)
 	if totals.hasTokens() || price.Request.Valid {
 		r.recordLogger(value("model"), value("service"), value("component"))
 	}

@@ -103,6 +103,44 @@ func TestCost(t *testing.T) {
 	}
 }
 
+func TestPriceOfAService(t *testing.T) {
+	prices := mustParse(t, `
+models:
+- {service: s, request: 1}
+- {model: a, request: 2}
+- {model: b, request: 3}
+- {model: b, service: s, request: 4}
+`)
+	for _, test := range []struct{ service, model, requestModel, want string }{
+		{"s", "", "", "1"},
+		{"s", "c", "c", "1"},
+		{"s", "a", "", "2"},
+		{"t", "b", "", "3"},
+		{"s", "b-2026", "b", "4"},
+		{"t", "", "", "0"},
+	} {
+		x := &table.Exchange{
+			Service: test.service, Model: test.model, RequestModel: test.requestModel, Time: table.NewTimestamp(start),
+		}
+		if got := prices.Cost(x).Decimal.String(); got != test.want {
+			t.Errorf("%+v: got %s", test, got)
+		}
+	}
+}
+
+func TestCostOfTokensThatAreWrittenAndRead(t *testing.T) {
+	x := &table.Exchange{
+		Model: "a", Time: table.NewTimestamp(start),
+		InputTokens: new(int64(3e6)), CachedTokens: new(int64(2e6)), CacheWriteTokens: new(int64(2e6)),
+	}
+	for writePrice, want := range map[string]string{"10": "12", "12": "16", "0": "2"} {
+		prices := mustParse(t, "models: [{model: a, input: 10, cached: 1, output: 0, cache_write: "+writePrice+"}]")
+		if got := prices.Cost(x).Decimal.String(); got != want {
+			t.Errorf("cache_write %s: got %s, want %s", writePrice, got, want)
+		}
+	}
+}
+
 func TestFormatCost(t *testing.T) {
 	for amount, want := range map[string]string{
 		"0.000000": "0.00", "0.00001234": "0.0000123", "0.05": "0.0500", "0.125": "0.13", "1e3": "1000.00",
