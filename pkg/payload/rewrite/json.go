@@ -21,6 +21,9 @@ import (
 // maxDepth is the number of levels of JSON that are read. Each level scans its value again.
 const maxDepth = 32
 
+// stringBytes is the memory of a string, without its text.
+const stringBytes = 16
+
 var pathSeed = maphash.MakeSeed()
 
 // walker finds the edits for JSON: a body, or a string within one.
@@ -183,17 +186,32 @@ func (w *walker) walkArray(array gjson.Result, s scope) {
 }
 
 // listStrings returns the elements of a list that has only strings, and otherwise nil.
-func (w *walker) listStrings(list gjson.Result) []string {
-	const stringBytes = 16
-
+func (p *pass) listStrings(list gjson.Result) []string {
 	var texts []string
 	for _, element := range rawjson.Elements(list) {
-		if element.Type != gjson.String || !w.spend(stringBytes) {
+		if element.Type != gjson.String || !p.spend(stringBytes) {
 			return nil
 		}
 		texts = append(texts, element.Str)
 	}
 	return texts
+}
+
+// findListedColumns returns the columns of feature_names in the parameters of a request or a tensor, or else fallback.
+// The names are a list, or one string with commas, because the Open Inference Protocol allows only scalars there.
+func (p *pass) findListedColumns(parameters gjson.Result, fallback columns) columns {
+	list := parameters.Get("feature_names")
+	if !list.Exists() {
+		return fallback
+	}
+	names := p.listStrings(list)
+	if list.Type == gjson.String && p.spend(stringBytes*strings.Count(list.Str, ",")) {
+		names = strings.Split(list.Str, ",")
+	}
+	if found := p.findColumns(names); found != nil {
+		return found
+	}
+	return fallback
 }
 
 // extendPath returns the hash of a path with one more step. The position of an object in a list is no step, because
@@ -228,6 +246,7 @@ type outline struct {
 
 func (w *walker) readOutline(object gjson.Result, s scope) outline {
 	o := outline{pathHash: s.pathHash}
+	var parameters gjson.Result
 	for key, value := range rawjson.Fields(object) {
 		if value.IsArray() {
 			o.lists++
@@ -241,6 +260,8 @@ func (w *walker) readOutline(object gjson.Result, s scope) outline {
 			o.hasShape = true
 		case "datatype":
 			o.hasDatatype = true
+		case "parameters":
+			parameters = value
 		case "columns", "names", "headers", "feature_names":
 			names := w.listStrings(value)
 			o.columns, o.hasNames = w.findColumns(names), len(names) > 0 && names[0] != "0"
@@ -249,6 +270,9 @@ func (w *walker) readOutline(object gjson.Result, s scope) outline {
 		if key == "index" && s.depth > 0 || strings.HasSuffix(key, "_index") {
 			o.pathHash = w.extendPath(o.pathHash, key, int(value.Int()))
 		}
+	}
+	if listed := w.findListedColumns(parameters, nil); listed != nil {
+		o.columns, o.hasNames = listed, true
 	}
 	if o.isTensor() {
 		o.pathHash = w.extendPath(o.pathHash, o.label, 0)
@@ -292,7 +316,7 @@ func (w *walker) walkObject(object gjson.Result, s scope) {
 
 // walkTensors is walkArray for the inputs of a model that has a sensitive feature name.
 func (w *walker) walkTensors(list gjson.Result, s scope) {
-	features := w.tensorFeatures(tensor.FromJSON(list, nil))
+	features := w.tensorFeatures(s.columns, tensor.FromJSON(list, nil))
 	s.depth++
 	for _, object := range rawjson.Elements(list) {
 		s.columns = features(tensor.FromJSONObject(object, nil))
@@ -303,7 +327,7 @@ func (w *walker) walkTensors(list gjson.Result, s scope) {
 // isValueField reports whether a field has the values that a label or a list of column names describes.
 func isValueField(name string) bool {
 	switch name {
-	case "data", "value", "values", "rows", "ndarray", "tensor", "instances", "inputs", "dataframe_split":
+	case "data", "value", "values", "rows", "ndarray", "tensor", "instances", "inputs", "features", "dataframe_split":
 		return true
 	}
 	return false

@@ -40,10 +40,11 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 	}
 	list := gjson.Get(rawjson.View(header), field)
 	e := editor{pass: p, text: rawjson.View(header)}
-	features := p.tensorFeatures(tensor.FromJSON(list, data))
+	named := p.findListedColumns(gjson.Get(e.text, "parameters"), p.features)
+	features := p.tensorFeatures(named, tensor.FromJSON(list, data))
 	for _, object := range rawjson.Elements(list) {
 		t := tensor.FromJSONObject(object, data)
-		sensitive := features(t)
+		sensitive := p.findListedColumns(object.Get("parameters"), features(t))
 		if !t.IsBinary {
 			continue
 		}
@@ -67,21 +68,21 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 // tensorFeatures returns a function that gives the sensitive columns of each tensor, in the order of the tensors. The
 // feature names count through their columns, unless a tensor has a sensitive name itself. If their number is wrong,
 // the sensitive feature can be in any tensor.
-func (p *pass) tensorFeatures(tensors iter.Seq[tensor.Tensor]) func(tensor.Tensor) columns {
+func (p *pass) tensorFeatures(features columns, tensors iter.Seq[tensor.Tensor]) func(tensor.Tensor) columns {
 	count, width, hasName := 0, int64(0), false
 	for t := range tensors {
 		count++
-		width += min(columnCount(t), int64(len(p.features))+1)
-		hasName = hasName || p.features != nil && p.isSensitive("", t.Name)
+		width += min(columnCount(t), int64(len(features))+1)
+		hasName = hasName || features != nil && p.isSensitive("", t.Name)
 	}
-	rest := p.features
+	rest := features
 	return func(t tensor.Tensor) (own columns) {
 		switch {
-		case p.features == nil, hasName:
+		case features == nil, hasName:
 			return nil
-		case count == 1, columnCount(t) == int64(len(p.features)):
-			return p.features
-		case width != int64(len(p.features)):
+		case count == 1, columnCount(t) == int64(len(features)):
+			return features
+		case width != int64(len(features)):
 			return columns{true}
 		}
 		own, rest = rest[:columnCount(t)], rest[columnCount(t):]
@@ -236,11 +237,12 @@ func (p *pass) rewriteMessage(data []byte, rewrite func(element, string) string)
 		}
 		// These are rare, so no code rewrites them.
 		for name, text := range message.Parameters() {
-			if p.isSensitive("", name) || len(p.findInText(text, maxNesting)) > 0 {
+			listsColumn := name == "feature_names" && p.rules.HasName(text)
+			if listsColumn || p.isSensitive("", name) || len(p.findInText(text, maxNesting)) > 0 {
 				p.fail()
 			}
 		}
-		features := p.tensorFeatures(message.Tensors())
+		features := p.tensorFeatures(p.features, message.Tensors())
 		return message.Replace(func(t tensor.Tensor) (tensor.Contents, bool) {
 			return p.rewriteTensor(t, features(t), func(index int, text string) string {
 				return rewrite(element{tensor: clipName(t.Name), index: index}, text)

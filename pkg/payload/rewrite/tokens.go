@@ -43,7 +43,8 @@ func (w *walker) hasTokens(object gjson.Result, o outline, parent, name string, 
 	case value.Type == gjson.Number && name == "id":
 		isTokens = parent == "token" || isTokenObject(object) // TGI streams its text in these. The last may be cut off.
 	case value.Type == gjson.Number:
-		isTokens = strings.ContainsAny(value.Raw, ".-") && isLogProbability(name)
+		isMean := strings.HasPrefix(name, "avg") // One number for a whole answer spells nothing.
+		isTokens = strings.ContainsAny(value.Raw, ".-") && isLogProbability(name) && !isMean
 	case value.Type != gjson.JSON, len(value.Raw) == len("[]"):
 	case name == "__verbose", name == "input_messages", name == "output_messages":
 		isTokens = isLLM // llama.cpp and vLLM show in these what the model has read and written.

@@ -10,6 +10,7 @@ package redact
 import (
 	"bytes"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -26,8 +27,18 @@ type Redactor struct {
 	rules     rules
 }
 
+// secretNames belong to the kind secret, because many secrets have no form of their own. The name token alone would
+// also match the settings and the counts of an LLM.
+var secretNames = []string{
+	"password", "passwd", "passphrase", "secret", "api_key", "private_key",
+	"api_token", "access_token", "auth_token", "refresh_token", "session_token",
+}
+
 // New returns an error that names the flag if an option is invalid.
 func New(options Options) (*Redactor, error) {
+	if slices.Contains(options.Values, "secret") {
+		options.Names = slices.Concat(options.Names, secretNames)
+	}
 	names, err := parseSensitiveNames(options.Names)
 	if err != nil {
 		return nil, err

@@ -231,6 +231,34 @@ func TestFeatureNames(t *testing.T) {
 	s.checkResponses(t, map[string]string{"outputs": `{"predictions":[[0.1,0.9]]}`})
 }
 
+func TestFeatureNamesInTheBody(t *testing.T) {
+	const (
+		names  = `"feature_names":["age","ssn"]`
+		row    = `[41,«9→"***"»]`
+		tensor = `"name":"x","datatype":"FP32","shape":[1,2],"data":` + row
+		binary = `"name":"x","datatype":"BYTES","shape":[1,2],"parameters":{"binary_data_size":«10→12»`
+		data   = "\x01\x00\x00\x00a«\x01→\x03»\x00\x00\x00«9»"
+	)
+	setup{options: allRules, path: inferPath}.checkRequests(t, map[string]string{
+		"of the request":        `{"parameters":{` + names + `},"inputs":[{` + tensor + `}]}`,
+		"of the tensor":         `{"inputs":[{` + tensor + `,"parameters":{` + names + `}}]}`,
+		"beside the inputs":     `{` + names + `,"inputs":[{` + tensor + `}]}`,
+		"one string":            `{"inputs":[{` + tensor + `}],"parameters":{"feature_names":"age,ssn"}}`,
+		"instances":             `{"instances":[` + row + `],"parameters":{` + names + `}}`,
+		"features":              `{` + names + `,"features":[` + row + `]}`,
+		"binary, of the tensor": `{"inputs":[{` + binary + `,` + names + `}}]}` + data,
+		"binary":                `{"parameters":{` + names + `},"inputs":[{` + binary + `}}]}` + data,
+	})
+}
+
+func TestSecretsUnderTheUsualNames(t *testing.T) {
+	setup{options: redact.Options{Values: []string{"secret"}}, path: "/generate"}.checkRequests(t, map[string]string{
+		"environment": `{"inputs":"AWS_SECRET_ACCESS_KEY=«made/Up1»\nPGPASSWORD=«x»\nREGION=eu"}`,
+		"fields":      `{"apiKey":"«x»","client_secret":"«x»","refreshToken":"«x»"}`,
+		"no secrets":  `{"inputs":"Secretary: Ada. Next token: cat","parameters":{"max_new_tokens":5}}`,
+	})
+}
+
 func TestStructureOfAProtocolStays(t *testing.T) {
 	options := redact.Options{Names: []string{"name", "token", "password", "id", "type"}, Values: []string{"email"}}
 	const tool = `{"name":"set_password","parameters":{"properties":{"password":{"type":"string"}}}}`
@@ -268,7 +296,7 @@ func TestTokensAreNeverStored(t *testing.T) {
 			"vLLM":      `{"count":2,"tokens":` + ids + `,"token_strs":«["a"]→null»,"prompt_token_ids":` + ids + `}`,
 			"OpenAI":    `{"choices":[{"message":{"content":"a"},"logprobs":«{"content":[]}→null»,"token_ids":` + ids + `}]}`,
 			"SGLang":    `{"text":"a","output_ids":` + ids + `,"meta_info":{"input_token_logprobs":` + ids + `}}`,
-			"Gemini":    `{"candidates":[{"avgLogprobs":«-0.1→null»,"logprobsResult":«{"a":1}→null»}]}`,
+			"Gemini":    `{"candidates":[{"avgLogprobs":-0.1,"logprobsResult":«{"a":1}→null»}]}`,
 			"llama.cpp": `{"content":"a","completion_probabilities":«[{"token":"a"}]→null»}`,
 			"TGI":       `[«{"id":1,"text":"a","start":0,"stop":1}→null»]`,
 			"TGI stream": `data:{"token":{"id":«1→null»,"text":"a","logprob":«-0.1→null»,"special":false}}` +
