@@ -84,8 +84,7 @@ func (d Decoder) DecodeAnswers(body Body) []llm.Answer {
 	var answers []llm.Answer
 	var p Payload
 	for reason := range chat.collectAnswers(&collector{isVerbatim: true}, response, &p) {
-		isFinished := reason == "" || slices.Contains(naturalEnds, strings.ToLower(reason))
-		answers = append(answers, llm.Answer{Messages: p.Messages, IsFinished: isFinished})
+		answers = append(answers, llm.Answer{Messages: p.Messages, IsFinished: !IsCutOff(reason)})
 		p.Messages = nil
 	}
 	switch {
@@ -95,6 +94,12 @@ func (d Decoder) DecodeAnswers(body Body) []llm.Answer {
 		return []llm.Answer{{IsFinished: true}}
 	}
 	return answers
+}
+
+// IsCutOff reports whether a finish reason says that a limit or a filter ended an answer, rather than the model.
+func IsCutOff(finishReason string) bool {
+	const stopWord = "word" // The native API of llama.cpp, which has no chats.
+	return finishReason != "" && finishReason != stopWord && !slices.Contains(naturalEnds, strings.ToLower(finishReason))
 }
 
 // parseWhole parses a copy of a body that must not be truncated.

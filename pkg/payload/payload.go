@@ -55,8 +55,8 @@ const (
 	CompletionUnknown Completion = iota
 	// Complete means that the whole output is there, even if the connection broke afterwards. Usage may still follow.
 	Complete
-	// Incomplete means that a stream has neither a finish reason nor its final event, or that the server abandoned
-	// the answer.
+	// Incomplete means that a stream has neither its final event nor a finish reason that no text follows, or that the
+	// server abandoned the answer.
 	Incomplete
 )
 
@@ -226,23 +226,38 @@ func (p Payload) Input() string {
 // Output returns the texts and the tool calls of a response, or else Text, and then its error message, one per
 // line.
 func (p Payload) Output() string {
-	generated := strings.Join(p.partLines(llm.PartText, llm.PartToolCall), "\n")
-	return joinLines(cmp.Or(generated, p.Text), p.ErrorMessage)
+	// A citation divides an answer into parts, also inside a sentence. The texts of a Responses API are whole messages.
+	joinsTexts := p.Operation == OperationChat && p.Protocol != ProtocolOpenAIResponses
+	var generated strings.Builder
+	for _, message := range p.Messages {
+		followsText := false
+		for _, part := range message.Parts {
+			if part.Kind != llm.PartText && part.Kind != llm.PartToolCall {
+				// A source may stand inside a sentence, but the result of a tool does not.
+				followsText = followsText && part.Kind != llm.PartToolResult
+				continue
+			}
+			isText := part.Kind == llm.PartText && part.Inexact == llm.Exact
+			continuesText := joinsTexts && followsText && isText
+			if generated.Len() > 0 && !continuesText {
+				generated.WriteByte('\n')
+			}
+			generated.WriteString(part.String())
+			followsText = isText
+		}
+	}
+	return joinLines(cmp.Or(generated.String(), p.Text), p.ErrorMessage)
 }
 
 // Reasoning returns how the model arrived at a response: its thoughts, sources, and results of server-side tools.
 func (p Payload) Reasoning() string {
-	return strings.Join(p.partLines(llm.PartReasoning, llm.PartToolResult), "\n")
-}
-
-func (p Payload) partLines(kinds ...llm.PartKind) []string {
 	var lines []string
 	for _, message := range p.Messages {
 		for _, part := range message.Parts {
-			if slices.Contains(kinds, part.Kind) {
+			if part.Kind == llm.PartReasoning || part.Kind == llm.PartToolResult {
 				lines = append(lines, part.String())
 			}
 		}
 	}
-	return lines
+	return strings.Join(lines, "\n")
 }

@@ -128,6 +128,9 @@ func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
 				s.observeUsage(value) // Moonshot
 			}
 		}
+		if s.hasFinishReason(index) && (choice.Get("delta.content").Str != "" || choice.Get("text").Str != "") {
+			s.hasTextAfterFinish = true
+		}
 		s.observeChoice(index, reason)
 		isRunning = isRunning || reason == ""
 	}
@@ -198,8 +201,12 @@ func collectChoices(c *collector, choices gjson.Result) {
 		if index := choice.Get("index"); index.Exists() {
 			at.choice = int(index.Int())
 		}
-		for _, name := range [...]string{"message", "delta", "text"} {
-			c.read(at, choice.Get(name))
+		message, delta := choice.Get("message"), choice.Get("delta")
+		c.read(at, message)
+		c.read(at, delta)
+		// Together repeats the content of a chat in the field of a text completion.
+		if isEmpty(message) && isEmpty(delta) {
+			c.read(at, choice.Get("text"))
 		}
 	}
 }

@@ -79,6 +79,22 @@ func ClassifyRoute(method, requestPath string) RouteKind {
 	return RouteInference
 }
 
+// auxiliarySuffixes end the paths of the calls that only tokenize, render or count. Gateways add prefixes.
+var auxiliarySuffixes = []string{
+	"/tokenize", "/detokenize", "/chat_tokenize", // vLLM, SGLang, llama.cpp and TGI
+	"/completions/render", "/responses/render", "/messages/render", "/apply-template", // vLLM and llama.cpp
+	"/count_tokens", "/responses/input_tokens", // Anthropic and OpenAI
+	":countTokens", ":computeTokens", "/utils/token_counter", // Gemini and LiteLLM
+}
+
+// IsAuxiliary reports whether a path belongs to a call that only tokenizes, renders or counts a prompt. Unlike
+// [Routes], such a call has a user's text, and so is logged.
+func IsAuxiliary(requestPath string) bool {
+	// The last segment of such a path can be the name of a model.
+	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
+	return hasAnySuffix(requestPath, auxiliarySuffixes...) && !slices.ContainsFunc(generic{}.inferencePaths(), matches)
+}
+
 func matchRoute(pattern, requestPath string) bool {
 	prefix, _, hasWildcard := strings.Cut(pattern, "*")
 	if !hasWildcard || !strings.HasPrefix(requestPath, prefix) {

@@ -56,8 +56,8 @@ type splitter struct {
 	abridger *rawjson.Abridger
 
 	// What the body had besides frames.
-	hasEvents, hasRetry, hasOtherText bool
-	isArray, isArrayOpen              bool
+	hasEvents, hasErrorEvent, hasRetry, hasOtherText bool
+	isArray, isArrayOpen                             bool
 }
 
 func (s *splitter) write(chunk []byte, isLast bool) {
@@ -194,6 +194,8 @@ func (s *splitter) deliverLine(line string, state frameState) {
 	case lineError:
 		s.hasEvents = true
 		data = errorPrefix + data + "}"
+	case lineErrorEvent:
+		s.hasErrorEvent = true
 	case lineRetry:
 		s.hasRetry = true
 	case lineOther:
@@ -230,9 +232,11 @@ const (
 	lineData
 	// lineError is how llama.cpp reported errors until late 2025.
 	lineError
+	// lineErrorEvent names an event "error". Its data can have any form.
+	lineErrorEvent
 	lineJSON
 	lineRetry
-	// lineIgnored is a blank line, a comment, or the name or ID of an event.
+	// lineIgnored is a blank line, a comment, the ID of an event, or any other name.
 	lineIgnored
 )
 
@@ -256,7 +260,12 @@ func parseLine(line string) (kind lineKind, data string) {
 		}
 	case "retry":
 		return lineRetry, ""
-	case "", "event", "id":
+	case "event":
+		if value == "error" {
+			return lineErrorEvent, ""
+		}
+		return lineIgnored, ""
+	case "", "id":
 		return lineIgnored, ""
 	}
 	return lineOther, ""

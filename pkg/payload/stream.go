@@ -156,6 +156,9 @@ func (s *Stream) Metadata() Metadata {
 		ErrorType: s.summary.errorType,
 		IsStream:  s.isStream(),
 	}
+	if metadata.ErrorType == "" && s.splitter.hasErrorEvent {
+		metadata.ErrorType = ErrorTypeOther
+	}
 	metadata.Completion = s.completion(metadata.IsStream)
 	if !s.hasDefinedEnd() {
 		return metadata

@@ -471,6 +471,8 @@ func TestFailureOfUnknownFormats(t *testing.T) {
 		{"/predict", events, `data: {"error":"out of memory"}` + "\n\n", false},
 		{"/predict", events, `data: {"choices":[]}` + "\n\n" + `data: {"error":"out of memory"}` + "\n\n", true},
 		{"/v2/models/m/generate_stream", events, `data: {"error":"out of memory"}` + "\n\n", true},
+		{"/predict", events, "data: It is\n\nevent: error\ndata: out of memory\n\n", true},
+		{"/predict", events, "event: token\ndata: error\n\n", false},
 		{"/api/generate", "application/json", `{"error":0,"text":"Hi"}`, false},
 		{"/api/generate", "application/json", `{"job":1,"done":false}`, false},
 		{"/api/generate", "application/json", `{"model":"m","done":false}`, true},
@@ -479,6 +481,37 @@ func TestFailureOfUnknownFormats(t *testing.T) {
 		metadata := payload.ForPath(test.path).ResponseMetadata(body)
 		if got := metadata.Failure(); (got != "") != test.isFailure {
 			t.Errorf("%s %q: got failure %q, want one: %t", test.path, test.body, got, test.isFailure)
+		}
+	}
+}
+
+func TestFinishReasonAsEnd(t *testing.T) {
+	const done = "data: [DONE]\n\n"
+	chunk := func(text, reason string) string {
+		return `data: {"choices":[{"delta":{"content":"` + text + `"},"finish_reason":"` + reason + `"}]}` + "\n\n"
+	}
+	for stream, want := range map[string]string{
+		chunk("A", "") + chunk("B", "stop"):                               "",
+		chunk("A", "stop") + chunk("", "stop"):                            "",
+		chunk("A", "length") + chunk("B", "length") + done:                "",
+		chunk("A", "length") + chunk("B", "length") + chunk("", "length"): "incomplete",
+		chunk("A", "") + chunk("", "overloaded_error") + done:             "overloaded_error",
+	} {
+		body := payload.Body{ContentType: "text/event-stream", Data: []byte(stream)}
+		if got := payload.ForPath("/v1/chat/completions").ResponseMetadata(body).Failure(); got != want {
+			t.Errorf("%q: got failure %q, want %q", stream, got, want)
+		}
+	}
+}
+
+func TestOutputIsOnlyTheAnswer(t *testing.T) {
+	for _, test := range []struct{ path, body string }{
+		{"/v1/chat/completions", `data: {"choices":[{"text":"At 9.","delta":{"content":"At 9."}}]}`},
+		{"/v1/messages", `{"type":"message","content":[{"type":"text","text":"At ","citations":[{"cited_text":"Hours"}]},` +
+			`{"type":"text","text":"9."}]}`},
+	} {
+		if got := payload.ForPath(test.path).DecodeResponse(payload.Body{Data: []byte(test.body)}).Output(); got != "At 9." {
+			t.Errorf("%s: got output %q", test.body, got)
 		}
 	}
 }

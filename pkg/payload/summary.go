@@ -41,6 +41,9 @@ type summary struct {
 	perChoice choiceOutput
 
 	hasFinalEvent bool
+	// hasTextAfterFinish shows that the server's finish reasons mark no end. KServe's Hugging Face runtime has one in
+	// every chunk.
+	hasTextAfterFinish bool
 	// needsFinishReason reports whether the answer has ended in an API that always says why.
 	needsFinishReason bool
 	// expectsMore reports whether the latest frame announced another one.
@@ -244,8 +247,9 @@ func (s *summary) observeChoice(index int64, reason string) {
 	}
 	reason = strings.Clone(strutil.Clip(reason, maxFinishReasonBytes))
 	s.finishReasons[index] = reason
-	// The stream may still end regularly, as vLLM's does.
-	if s.errorType == "" && (reason == "abort" || reason == "error" || reason == "failed") {
+	// The stream may still end regularly, as vLLM's does. Portkey passes on a provider's error, such as overloaded_error.
+	isError := reason == "abort" || reason == "error" || reason == "failed" || strings.HasSuffix(reason, "_error")
+	if s.errorType == "" && isError {
 		s.errorType = reason
 	}
 }
@@ -260,8 +264,13 @@ func (s *summary) finishedChoices() int {
 	return count
 }
 
+func (s *summary) hasFinishReason(index int64) bool {
+	return index < int64(len(s.finishReasons)) && s.finishReasons[index] != ""
+}
+
 func (s *summary) hasEnded() bool {
-	return s.hasFinalEvent || len(s.finishReasons) > 0 && !slices.Contains(s.finishReasons, "")
+	hasAllFinishReasons := len(s.finishReasons) > 0 && !slices.Contains(s.finishReasons, "")
+	return s.hasFinalEvent || hasAllFinishReasons && !s.hasTextAfterFinish
 }
 
 // isAbandoned recognises an answer that the server gave up. It has no finish reason, which is the only sign in vLLM's

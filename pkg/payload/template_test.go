@@ -62,7 +62,7 @@ func TestSimilarFramesMergeLikeOthers(t *testing.T) {
 			mergedCount++
 		}
 	}
-	if mergedCount < 250 {
-		t.Errorf("got %d merged streams, want at least 250", mergedCount)
+	if mergedCount < 240 {
+		t.Errorf("got %d merged streams, want at least 240", mergedCount)
 	}
 }

@@ -192,7 +192,7 @@ func responseAttributes(exchange *Exchange, response *Response, decoded *payload
 	attributes = appendAttribute(attributes, "grpcstatus", response.GRPCStatus)
 
 	isLLM := decoded.IsLLM()
-	if !isLLM && !exchange.decoder.HasMetadata() {
+	if !isLLM && !exchange.decoder.HasMetadata() && decoded.ErrorType == "" {
 		return attributes
 	}
 
