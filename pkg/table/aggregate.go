@@ -21,12 +21,11 @@ const (
 
 	// MaxGroupFields bounds [AggregateQuery.GroupBy].
 	MaxGroupFields = 8
-	// MissingTokens can be summed like a column. It is 1 if an LLM has answered without token counts, and otherwise NULL:
+	// MissingTokens can be summed like a column. It is 1 for a generation that the model did not reject, and that has no
+	// final token counts. Otherwise it is NULL:
 	//
-	//	status BETWEEN 200 AND 299 AND NOT coalesce(input_tokens > 0 OR output_tokens > 0, false)
-	//	AND (request_model IS NOT NULL OR model IS NOT NULL AND finish_reason IS NOT NULL)
-	//
-	// A predictive model has only a model, and MCP only a finish reason.
+	//	inference_status = 'interrupted'
+	//	OR inference_status <> 'auxiliary' AND NOT coalesce(input_tokens > 0 OR output_tokens > 0, false)
 	MissingTokens = "missing_tokens"
 )
 

@@ -82,6 +82,7 @@ var (
 	NamespaceColumn      = MustColumn("namespace")
 	MetadataColumn       = MustColumn("metadata")
 
+	InferenceStatusColumn      = MustColumn("inference_status")
 	ParentConversationIDColumn = MustColumn("parent_conversation_id")
 )
 
@@ -95,7 +96,8 @@ var SearchedColumns = func() []*Column {
 			// The table makes these up, so a word such as "ada" would occur in them by chance.
 			isGenerated := column == ConversationIDColumn || column == ParentConversationIDColumn
 			// A search for "expired" must not find, nor an erasure delete, every row whose bodies have expired.
-			isReason := column.Name == "request_omitted" || column.Name == "response_omitted"
+			isReason := column.Name == "request_omitted" || column.Name == "response_omitted" ||
+				column == InferenceStatusColumn
 			if hasStrings && !isGenerated && !isReason && column.Class == class {
 				columns = append(columns, column)
 			}

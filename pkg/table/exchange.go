@@ -90,9 +90,13 @@ type Exchange struct {
 	// FinishReason is why the LLM stopped generating, such as stop or length. The reasons of several choices are
 	// separated by commas. NULL if the response has no choices.
 	FinishReason string `json:"finish_reason,omitempty" column:"26,label"`
-	// ErrorType is the type or code of an error in the response of an LLM or an MCP tool, which can occur with status
-	// 200. It is _OTHER for an error without a type. NULL if the response contains no error.
+	// ErrorType is the type or code of an error in a stream, or in the response of an LLM or an MCP tool, which can occur
+	// with status 200. It is _OTHER for an error without a type. NULL if the response contains no error.
 	ErrorType string `json:"error_type,omitempty" column:"27,label"`
+	// InferenceStatus is auxiliary for a call that only tokenizes, renders or counts, and so is no inference. Otherwise it
+	// says how the generation of an LLM ended: finished, cut_off by a limit or a filter, empty, interrupted before its
+	// final token counts, or unanswered without a response event. NULL for other failures, and for other models.
+	InferenceStatus string `json:"inference_status,omitempty" column:"67,label"`
 
 	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
 	// a known client inserted. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if

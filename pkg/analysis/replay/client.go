@@ -178,6 +178,7 @@ func setResponse(x *table.Exchange, response *response, start time.Time) *Failur
 
 	hasFailed := response.status/100 != 2 || x.ErrorType != ""
 	x.Failed = &hasFailed
+	x.InferenceStatus = decode.InferenceStatus(x)
 	if hasFailed {
 		return &Failure{Kind: strconv.Itoa(response.status), Message: table.Excerpt(x.Output)}
 	}

@@ -31,7 +31,8 @@ func (r *Report) LostEvents() (count uint64, isKnown bool) {
 	return count, count > 0 || !mayHideLoss
 }
 
-// unweightedLosses returns Completeness without the shed events, which the totals include by their weights.
+// unweightedLosses returns Completeness without the shed events, which the totals include by their weights, and
+// without omitted bodies, whose events still have their token counts.
 func (r *Report) unweightedLosses() *table.Completeness {
 	if r.Completeness == nil {
 		return nil
@@ -39,6 +40,7 @@ func (r *Report) unweightedLosses() *table.Completeness {
 	c := *r.Completeness
 	c.Missing -= c.Shed
 	c.Shed = 0
+	c.Losses = table.Losses{}.With(table.LossStorage, c.Losses.Rows())
 	return &c
 }
 

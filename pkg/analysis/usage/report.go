@@ -83,8 +83,10 @@ type Row struct {
 	Totals
 }
 
-// NewReport computes a report. It also asks for lost events and removed rows, if the querier has these methods of
-// [table.Store]. The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
+// NewReport computes a report of the inferences that match. It also asks for lost events and removed rows, if the
+// querier has these methods of [table.Store].
+//
+// The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
 func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {
 	if len(query.aggregation(query.Filter).GroupBy) > table.MaxGroupFields {
 		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
@@ -174,7 +176,7 @@ func findFirstDay(ctx context.Context, querier table.Querier, filter table.Filte
 // aggregation returns the query for a part of the period.
 func (q Query) aggregation(period table.Filter) table.AggregateQuery {
 	aggregation := table.AggregateQuery{
-		Filter:     period,
+		Filter:     period.OnlyInferences(),
 		GroupBy:    slices.Clone(q.By),
 		Step:       q.Step,
 		Sums:       slices.Clone(sums),
@@ -265,10 +267,6 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 	if totals.hasTokens() || price.Request.Valid {
 		r.recordLogger(value("model"), value("service"), value("component"))
 	}
-	if price.Input.Valid && value("failed") == "false" {
-		counted := max(totals.InputTokens.Count, totals.OutputTokens.Count)
-		totals.WithoutTokens = max(totals.WithoutTokens, totals.Requests-counted)
-	}
 	if hasPrice {
 		totals.Cost = price.cost(totals)
 		return totals
@@ -282,7 +280,7 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 
 // RowFilter returns the filter that selects exactly the requests of a row.
 func (r *Report) RowFilter(row Row) table.Filter {
-	filter := r.Filter
+	filter := r.Filter.OnlyInferences()
 	filter.Where = map[string]string{}
 	maps.Copy(filter.Where, r.Filter.Where)
 	for i, name := range r.By {

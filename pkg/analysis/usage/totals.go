@@ -25,8 +25,7 @@ type Totals struct {
 	// WithoutResponse counts the requests whose response is pending, lost or not logged. Whether they failed is unknown,
 	// and so are their tokens.
 	WithoutResponse int64
-	// WithoutTokens counts the requests that were answered without token counts, by an LLM (see [table.MissingTokens])
-	// or by a model whose tokens have a price.
+	// WithoutTokens counts the generations without final token counts: see [table.MissingTokens].
 	WithoutTokens int64
 	// WithoutPrice counts the requests whose model has no price, except for failures without tokens.
 	WithoutPrice int64

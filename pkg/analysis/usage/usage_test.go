@@ -251,7 +251,7 @@ func TestDoubleCounting(t *testing.T) {
 func TestMissingCostHasAWarning(t *testing.T) {
 	for want, x := range map[string]*table.Exchange{
 		"Failures and tokens are unknown for 1 request":   {Model: "a", RequestModel: "a"},
-		"Tokens and their cost are unknown for 1 request": {Model: "a", Status: 200, Failed: new(false)},
+		"Tokens and their cost are unknown for 1 request": {Model: "a", InferenceStatus: "finished", Failed: new(false)},
 		"The cost omits 1 request without a price":        {Model: "c", Status: 200, Failed: new(false)},
 	} {
 		x.Time = table.NewTimestamp(start)

@@ -42,8 +42,9 @@ func (r *Report) Warnings() []string {
 			"Only a price per request is charged for those.", strutil.Count(count, "request"))
 	}
 	if count := r.Total.WithoutTokens; count > 0 {
-		warn("Tokens and their cost are unknown for %s. A stream has no token counts unless the client sets "+
-			"stream_options.include_usage, or vLLM runs with --enable-force-include-usage.", strutil.Count(count, "request"))
+		warn("Tokens and their cost are unknown for %s without final counts. A stream has them only at its end, and only "+
+			"if the client sets stream_options.include_usage, or vLLM runs with --enable-force-include-usage.",
+			strutil.Count(count, "request"))
 	}
 	if count := r.Total.WithoutPrice; count > 0 && r.Prices != nil {
 		warn("The cost omits %s without a price, for the model %s.",

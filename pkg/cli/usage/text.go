@@ -101,7 +101,7 @@ func formatTotals(t usage.Totals, scores []string) []string {
 	}
 	cells := []string{
 		mark + count(t.Requests), failures, sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),
-		latency(0.5), latency(0.95), cost, count(t.WithoutTokens + t.WithoutResponse), count(t.WithoutPrice),
+		latency(0.5), latency(0.95), cost, count(t.WithoutTokens), count(t.WithoutPrice),
 	}
 	for _, name := range scores {
 		if mean, isKnown := t.MeanScore(name); isKnown {

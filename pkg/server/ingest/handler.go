@@ -193,6 +193,7 @@ func (h *Handler) storeEvent(
 	switch kind {
 	case table.KindRequest:
 		request := decode.Request(x)
+		x.InferenceStatus = decode.InferenceStatus(x)
 		pipeline.conversations.observeRequest(x, request)
 	case table.KindResponse, table.KindFailure:
 		response := decode.Response(x)

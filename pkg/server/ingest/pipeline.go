@@ -43,8 +43,8 @@ func NewPipeline(options PipelineOptions) (*Pipeline, error) {
 }
 
 // FinalizeRow completes a row whose events came from a Handler: it omits a failure that may repeat a redacted
-// value, and sets ConversationID. Call it after a join or an expiry, and again after a backfill. Until
-// then, an event has a ConversationID only if one can be derived from that event alone.
+// value, and sets InferenceStatus and ConversationID. Call it after a join or an expiry, and again after a backfill.
+// Until then, an event has a ConversationID only if one can be derived from that event alone.
 func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	if hasUnrecognizedAnswer(x) {
 		setResponseMetadata(x)
@@ -54,6 +54,7 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 		decode.Bodies(x)
 	}
 	decode.Reconcile(x)
+	x.InferenceStatus = decode.InferenceStatus(x)
 	p.conversations.assign(x)
 }
 

@@ -70,8 +70,11 @@ func NewCollector(teamBy string, now func() time.Time) *Collector {
 	return &Collector{teamBy: teamBy, now: now, totals: make(map[labelSet]*totals), scopeSizes: make(map[scope]int)}
 }
 
-// Observe counts a finished row. Every row is counted, under the label value _OTHER if need be.
+// Observe counts a finished row. Every inference is counted, under the label value _OTHER if need be.
 func (c *Collector) Observe(x *table.Exchange) {
+	if x.InferenceStatus == table.InferenceAuxiliary {
+		return
+	}
 	labels := labelSet{x.Namespace, x.Service, x.Component, x.Team(c.teamBy), x.Model}
 	for i, value := range labels {
 		if len(value) > maxValueBytes || !utf8.ValidString(value) {

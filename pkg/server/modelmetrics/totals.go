@@ -15,7 +15,7 @@ import (
 
 var (
 	requestsDesc = prometheus.NewDesc("sidenote_table_model_requests_total",
-		"Total number of requests to a model, by result: success, failure, or unknown without a response event.",
+		"Total number of inference requests to a model, by result: success, failure, or unknown without a response event.",
 		append(labelNames[:], "result"), nil)
 	tokensDesc = prometheus.NewDesc("sidenote_table_model_tokens_total",
 		"Total number of tokens that a model reported, by type: input, cached, cache_write or output. "+

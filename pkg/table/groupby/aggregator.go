@@ -21,13 +21,7 @@ import (
 // nullNumber stands for NULL among the results of [table.ReadNumbers], which are never negative.
 const nullNumber = -1
 
-var (
-	sampledRateColumn  = table.MustColumn("sampled_rate")
-	statusColumn       = table.MustColumn("status")
-	modelColumn        = table.MustColumn("model")
-	requestModelColumn = table.MustColumn("request_model")
-	finishReasonColumn = table.MustColumn("finish_reason")
-)
+var sampledRateColumn = table.MustColumn("sampled_rate")
 
 // Aggregator is a compiled [table.AggregateQuery], and aggregates the rows that its filter has selected. It reads one
 // column at a time. It is safe for concurrent use.
@@ -305,13 +299,7 @@ func (s *aggregateScan) readMeasure(ctx context.Context, name string) error {
 		fillWithNull(s.numbers)
 		return table.ReadNumbers(ctx, s.set, table.MustColumn(name), s.rows, s.numbers)
 	}
-	missing, err := s.selectMissingTokens(ctx)
-	fillWithNull(s.numbers)
-	for _, row := range missing {
-		i, _ := slices.BinarySearch(s.rows, row)
-		s.numbers[i] = 1
-	}
-	return err
+	return s.readMissingTokens(ctx)
 }
 
 func fillWithNull(numbers []int64) {
@@ -320,51 +308,22 @@ func fillWithNull(numbers []int64) {
 	}
 }
 
-// selectMissingTokens returns the rows that have [table.MissingTokens], in no particular order. It overwrites
-// s.numbers.
-func (s *aggregateScan) selectMissingTokens(ctx context.Context) ([]int, error) {
-	rows := s.rows
+// readMissingTokens reads [table.MissingTokens] into s.numbers.
+func (s *aggregateScan) readMissingTokens(ctx context.Context) error {
+	hasCounts := make([]bool, len(s.rows))
 	for _, column := range table.TokenColumns {
 		clear(s.numbers)
-		if err := table.ReadNumbers(ctx, s.set, column, rows, s.numbers); err != nil {
-			return nil, err
+		if err := table.ReadNumbers(ctx, s.set, column, s.rows, s.numbers); err != nil {
+			return err
 		}
-		var uncounted table.Selection
-		for i, row := range rows {
-			if s.numbers[i] == 0 {
-				uncounted = append(uncounted, row)
-			}
-		}
-		rows = uncounted
-	}
-	if len(rows) == 0 {
-		return nil, nil
-	}
-
-	answered, err := s.set.Match(ctx, statusColumn, rows, func(v table.Value) bool { return v.Int/100 == 2 })
-	if err != nil {
-		return nil, err
-	}
-	byRequest, err := s.selectNotNull(ctx, answered, requestModelColumn)
-	if err != nil {
-		return nil, err
-	}
-	byResponse, err := s.selectNotNull(ctx, answered.Without(byRequest), modelColumn, finishReasonColumn)
-	return slices.Concat(byRequest, byResponse), err
-}
-
-// selectNotNull narrows a selection to the rows that have a value in each of the columns.
-func (s *aggregateScan) selectNotNull(
-	ctx context.Context, rows table.Selection, columns ...*table.Column,
-) (table.Selection, error) {
-	for _, column := range columns {
-		if len(rows) == 0 {
-			break
-		}
-		var err error
-		if rows, err = s.set.Match(ctx, column, rows, func(table.Value) bool { return true }); err != nil {
-			return nil, err
+		for i, count := range s.numbers {
+			hasCounts[i] = hasCounts[i] || count > 0
 		}
 	}
-	return rows, nil
+	fillWithNull(s.numbers)
+	return table.ScanIndexed(ctx, s.set, table.InferenceStatusColumn, s.rows, func(i int, status table.Value) {
+		if table.IsMissingTokens(status.Text, hasCounts[i]) {
+			s.numbers[i] = 1
+		}
+	})
 }

@@ -105,7 +105,8 @@ func TestTextIsFoundInEveryStringColumnThatIsNotGenerated(t *testing.T) {
 		t.Fatalf("got %d columns", len(rows))
 	}
 	for name, x := range rows {
-		isGenerated := name == "conversation_id" || name == "parent_conversation_id" || strings.HasSuffix(name, "_omitted")
+		isGenerated := name == "conversation_id" || name == "parent_conversation_id" || name == "inference_status" ||
+			strings.HasSuffix(name, "_omitted")
 		if matches(t, table.Filter{Text: "ZÜRICH"}, x) == isGenerated || matches(t, table.Filter{Text: "Bern"}, x) {
 			t.Errorf("wrong result for %s", name)
 		}

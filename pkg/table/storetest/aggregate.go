@@ -223,8 +223,9 @@ func (m model) measure(query table.AggregateQuery, name string) (sum table.Sum, 
 
 func (r *row) measureValue(name string) (value int64, isSet bool) {
 	if name == table.MissingTokens {
-		isLLM := r.RequestModel != "" || r.Model != "" && r.FinishReason != ""
-		return 1, isLLM && r.Status == 200 && orZero(r.InputTokens)+orZero(r.OutputTokens) == 0
+		isAnswered := r.InferenceStatus == table.InferenceFinished || r.InferenceStatus == table.InferenceCutOff
+		isUncounted := isAnswered && orZero(r.InputTokens)+orZero(r.OutputTokens) == 0
+		return 1, isUncounted || r.InferenceStatus == table.InferenceInterrupted
 	}
 	if r.value(name) == true {
 		return 1, true

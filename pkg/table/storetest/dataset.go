@@ -221,6 +221,9 @@ func (g *generator) answerChat(x *table.Exchange) {
 	x.Model = fmt.Sprint("m", g.random.IntN(7))
 	x.RequestModel = []string{"", "", "m"}[g.exchanges%3]
 	x.FinishReason = []string{"", "stop"}[g.exchanges%2]
+	x.InferenceStatus = []string{
+		"", table.InferenceAuxiliary, table.InferenceFinished, table.InferenceCutOff, table.InferenceInterrupted,
+	}[g.exchanges%5]
 	x.ResponseID = fmt.Sprint("response-", g.exchanges)
 	x.InputTokens = pick(g.random, nil, new(g.random.Int64N(20)), new(g.random.Int64N(20)))
 	x.OutputTokens = pick(g.random, nil, new(g.random.Int64N(5)))
@@ -303,7 +306,7 @@ func requestEvent(x table.Exchange) table.Event {
 	x.Status, x.GRPCStatus, x.Failed, x.DurationMS = 0, nil, nil, nil
 	x.Model, x.FinishReason, x.InputTokens, x.OutputTokens = "", "", nil, nil
 	x.Output, x.Reasoning, x.Response = "", "", ""
-	x.ResponseID, x.ResponseSequence = "", 0
+	x.InferenceStatus, x.ResponseID, x.ResponseSequence = "", "", 0
 	return newEvent(table.KindRequest, x, x.RequestSequence)
 }
 

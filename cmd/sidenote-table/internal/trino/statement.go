@@ -123,10 +123,10 @@ func measure(name string) fragment {
 	case table.IsScore(name):
 		return scoreNumber(name)
 	case name == table.MissingTokens:
-		return build(`if(? BETWEEN 200 AND 299 AND NOT coalesce(? > 0 OR ? > 0, false)
-	AND (? IS NOT NULL OR ? IS NOT NULL AND ? IS NOT NULL), BIGINT '1')`,
-			named("status"), named("input_tokens"), named("output_tokens"),
-			named("request_model"), named("model"), named("finish_reason"))
+		status := column(table.InferenceStatusColumn)
+		return build("if(? = ? OR ? <> ? AND NOT coalesce(? > 0 OR ? > 0, false), BIGINT '1')",
+			status, table.InferenceInterrupted, status, table.InferenceAuxiliary,
+			named("input_tokens"), named("output_tokens"))
 	default:
 		return build("greatest(CAST(? AS BIGINT), 0)", named(name))
 	}

@@ -219,7 +219,7 @@ func (c *conversationReader) readOutline(ctx context.Context, firstTurn int, pri
 			elapsedMS = max(elapsedMS, x.Time.Time().Sub(c.totals.Start.Time()).Milliseconds()+*x.DurationMS)
 			o.ElapsedMS, o.ModelMS = &elapsedMS, &modelMS
 		}
-		if x.InputTokens == nil && x.OutputTokens == nil {
+		if table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts()) {
 			o.WithoutTokens++
 		}
 		if cost := prices.Cost(x); cost.Valid {

@@ -269,11 +269,14 @@ func TestTooManyValuesLeaveTotalsWhole(t *testing.T) {
 
 func TestChartsSayWhatTheyLeaveOut(t *testing.T) {
 	counted, uncounted, prediction := newTurn(1, "", "a", "b"), newChat(2, "a", "b"), newChat(3, "a", "b")
-	counted.RequestModel, uncounted.RequestModel, prediction.Model = "llama", "llama", "iris"
+	counted.InferenceStatus, uncounted.InferenceStatus = table.InferenceFinished, table.InferenceFinished
+	prediction.Model = "iris"
+	render := newChat(4, "a", "b")
+	render.InferenceStatus = table.InferenceAuxiliary
 	prediction.SampledRate = new(int64(10))
 
-	charts := newClient(t, newStore(counted, uncounted, prediction)).get("/charts")
-	charts.assertContains("1 LLM request had no token counts", "gave 1 request a weight")
+	charts := newClient(t, newStore(counted, uncounted, prediction, render)).get("/charts")
+	charts.assertContains("1 LLM request had no token counts", "gave 1 request a weight", `Requests <span class="total">3<`)
 
 	charts = newClient(t, newStore(uncounted)).get("/charts")
 	assertEqual(t, "totals without counts", charts.findAll(`class="total">([^<]*)`), []string{"1", "Unknown"})

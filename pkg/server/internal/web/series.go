@@ -67,7 +67,7 @@ func querySeries(
 ) (timeSeries, error) {
 	length := chooseStepLength(filter.Until.Unix() - filter.Since.Unix())
 	query := table.AggregateQuery{
-		Filter:     filter,
+		Filter:     filter.OnlyInferences(),
 		GroupBy:    []string{tokensBy},
 		Step:       table.Step(length.String()),
 		TimeZone:   zone.String(),

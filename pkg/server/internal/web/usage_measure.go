@@ -121,8 +121,8 @@ func (s *Server) usageColumns(total usage.Totals) []usageMeasure {
 		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.Scores[name].Count, Count: 1} }
 		columns = append(columns, newScoreMeasure(name), newCountMeasure("", "Scored", count))
 	}
-	if total.WithoutTokens+total.WithoutResponse > 0 {
-		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.WithoutTokens + t.WithoutResponse, Count: 1} }
+	if total.WithoutTokens > 0 {
+		count := func(t usage.Totals) table.Sum { return table.Sum{Total: t.WithoutTokens, Count: 1} }
 		columns = append(columns, newCountMeasure("", "Without tokens", count))
 	}
 	if total.WithoutPrice > 0 && s.prices != nil {

@@ -78,10 +78,12 @@ func TestUsageSaysWhatIsUnknown(t *testing.T) {
 	store := newStore()
 	store.addUsage("counted", time.Hour).SampledRate = new(int64(10))
 	stream := store.addUsage("stream", time.Hour)
-	stream.InputTokens, stream.OutputTokens = nil, nil
+	stream.InputTokens, stream.OutputTokens, stream.InferenceStatus = nil, nil, table.InferenceFinished
+	store.addUsage("router", time.Hour).InferenceStatus = table.InferenceAuxiliary
 
 	p := newPricedClient(t, store).get("/usage?_compare=true")
 	p.assertContains("<td>~10</td>", "<td>unknown</td>", "Without tokens")
+	p.assertLacks("router")
 	assertEqual(t, "warnings of estimates", strings.Count(p.body, "Totals are estimates"), 1)
 	newClient(t, store).get("/usage?_measure=cost").assertContains("Cost <b>unknown</b>", "--prices")
 

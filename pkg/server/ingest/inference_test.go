@@ -1,0 +1,66 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"cmp"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestInferenceStatus(t *testing.T) {
+	const (
+		request = `{"model":"m","messages":[{"role":"user","content":"Hello"}]}`
+		answer  = `{"choices":[{"message":{"role":"assistant","content":"Hi"}}]}`
+		blank   = `{"choices":[{"message":{"role":"assistant","content":" "}}]}`
+		chunk   = `data: {"choices":[{"delta":{"content":"Hi"}}]}` + "\n\n"
+		failure = `data: {"error":{"type":"overloaded"}}` + "\n\n"
+	)
+	const response, failed = table.KindResponse, table.KindFailure
+	const code, reason, tokens, errorType = "statuscode", "genaifinishreasons", "genaioutputtokens", "genaierrortype"
+	for name, test := range map[string]struct {
+		path       string
+		kind       table.EventKind
+		body       string
+		attributes []string
+		want       string
+		isMissing  bool
+	}{
+		"counted":         {"", response, answer, []string{reason, "stop", tokens, "1"}, "finished", false},
+		"not counted":     {"", response, answer, []string{reason, "stop"}, "finished", true},
+		"body omitted":    {"", response, "", []string{"omitted", "size", tokens, "1"}, "finished", false},
+		"limit":           {"", response, answer, []string{reason, "stop,length", tokens, "1"}, "cut_off", false},
+		"no reason":       {"", response, chunk + "data: [DONE]\n\n", []string{"genaifirstchunkms", "1"}, "cut_off", true},
+		"blank":           {"", response, blank, []string{reason, "stop", tokens, "1"}, "empty", false},
+		"stopped":         {"", failed, chunk, []string{code, "200", tokens, "1"}, "interrupted", true},
+		"timeout":         {"", failed, "", []string{code, "0"}, "interrupted", true},
+		"gateway timeout": {"", failed, "", []string{code, "504"}, "interrupted", true},
+		"late error":      {"", failed, chunk + failure, []string{code, "200", errorType, "e"}, "interrupted", true},
+		"early error":     {"", failed, failure, []string{code, "200", errorType, "e"}, "", false},
+		"rejected":        {"", failed, "", []string{code, "429"}, "", false},
+		"aborted":         {"", failed, chunk, []string{code, "200", reason, "abort", tokens, "1"}, "", false},
+		"render":          {chatPath + "/render", failed, "", []string{code, "403"}, "auxiliary", false},
+		"count":           {"/v1/messages/count_tokens", response, `{"input_tokens":3}`, nil, "auxiliary", false},
+		"model's name":    {"/predictions/tokenize", response, answer, nil, "", false},
+	} {
+		path := cmp.Or(test.path, chatPath)
+		x := newFixture(t, PipelineOptions{}).row(
+			newEvent(table.KindRequest, 1, path, request), newEvent(test.kind, 1, path, test.body, test.attributes...))
+		isMissing := table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts())
+		if x.InferenceStatus != test.want || isMissing != test.isMissing {
+			t.Errorf("%s: got %q and missing tokens = %t, want %q and %t",
+				name, x.InferenceStatus, isMissing, test.want, test.isMissing)
+		}
+	}
+}
+
+func TestFetchOfStoredResponseIsNoGeneration(t *testing.T) {
+	events := newExchange(1, "/v1/responses/resp_1", "", `{"object":"response","output":[]}`, "httpmethod", "GET")
+	if x := newFixture(t, PipelineOptions{}).row(events...); x.InferenceStatus != "" {
+		t.Errorf("got the status %q, want none", x.InferenceStatus)
+	}
+}

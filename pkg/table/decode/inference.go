@@ -1,0 +1,86 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package decode
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// statusClientClosedRequest is what nginx and LiteLLM record for a client that has left.
+const statusClientClosedRequest = 499
+
+// InferenceStatus returns [table.Exchange.InferenceStatus] for a row or a request event whose bodies are decoded.
+func InferenceStatus(x *table.Exchange) string {
+	hasOutputTokens := x.OutputTokens != nil && *x.OutputTokens > 0
+	// A client chooses the path, which therefore must not hide generated tokens from the bill.
+	if payload.IsAuxiliary(x.Path) && !hasOutputTokens {
+		return table.InferenceAuxiliary
+	}
+
+	// This runs while the head is locked, so bodies are read only if the short columns leave a doubt.
+	operation := payload.ForPath(x.Path).Operation()
+	if operation == payload.OperationNone && (x.RequestModel != "" || x.FinishReason != "") {
+		operation = x.Decoder().Operation()
+	}
+	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
+	// Another method fetches or deletes a stored response.
+	isPost := x.Method == http.MethodPost || x.Method == ""
+	isGeneration := x.RequestModel != "" || operation != payload.OperationNone && isPost
+	switch {
+	case !isGeneration:
+		return ""
+	case x.Failed == nil:
+		return table.InferenceUnanswered
+	case *x.Failed && (hasFinalCounts || isRejected(x)):
+		return ""
+	case *x.Failed:
+		return table.InferenceInterrupted
+	case operation.GeneratesText() && isCutOff(x):
+		return table.InferenceCutOff
+	case operation.GeneratesText() && isEmptyAnswer(x):
+		return table.InferenceEmpty
+	default:
+		return table.InferenceFinished
+	}
+}
+
+// isRejected reports whether a failed request got an error before the model had generated anything.
+func isRejected(x *table.Exchange) bool {
+	if x.Status >= http.StatusMultipleChoices {
+		return x.Status != http.StatusGatewayTimeout && x.Status != statusClientClosedRequest
+	}
+	hasError := x.ErrorType != "" && x.ErrorType != payload.ErrorTypeIncomplete
+	hasBegun := x.FirstTokenMS != nil || x.HasTokenCounts()
+	return hasError && !hasBegun && len(x.Decoder().DecodeResponse(x.ResponseBody()).Messages) == 0
+}
+
+// isCutOff agrees with what an export skips as unfinished.
+func isCutOff(x *table.Exchange) bool {
+	if x.FinishReason != "" {
+		return slices.ContainsFunc(strings.Split(x.FinishReason, ","), payload.IsCutOff)
+	}
+	// A gateway sends [DONE] also after a stream that broke off.
+	isStream := x.FirstChunkMS != nil && x.Response != ""
+	isUnfinished := func(answer llm.Answer) bool { return !answer.IsFinished }
+	return isStream && slices.ContainsFunc(x.Decoder().DecodeAnswers(x.ResponseBody()), isUnfinished)
+}
+
+func isEmptyAnswer(x *table.Exchange) bool {
+	if x.ResponseOmitted != "" {
+		return x.HasTokenCounts() && (x.OutputTokens == nil || *x.OutputTokens == 0)
+	}
+	if strings.TrimSpace(x.Output) != "" {
+		return false
+	}
+	response := x.Decoder().DecodeResponse(x.ResponseBody())
+	return !response.HasMedia && response.BackgroundID == ""
+}

@@ -1,0 +1,38 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import "slices"
+
+// The values of [Exchange.InferenceStatus]. Package decode assigns them at ingest, so they outlive the bodies.
+const (
+	InferenceAuxiliary   = "auxiliary"
+	InferenceFinished    = "finished"
+	InferenceCutOff      = "cut_off"
+	InferenceEmpty       = "empty"
+	InferenceInterrupted = "interrupted"
+	InferenceUnanswered  = "unanswered"
+)
+
+// OnlyInferences returns the filter without the calls that only tokenize, render or count.
+func (f Filter) OnlyInferences() Filter {
+	isInference := Comparison{Field: InferenceStatusColumn.Name, Operator: NotEqual, Value: InferenceAuxiliary}
+	if !slices.Contains(f.Comparisons, isInference) {
+		f.Comparisons = append(slices.Clip(f.Comparisons), isInference)
+	}
+	return f
+}
+
+// IsMissingTokens decides [MissingTokens]. hasCounts says whether input_tokens or output_tokens is above 0.
+func IsMissingTokens(inferenceStatus string, hasCounts bool) bool {
+	isGeneration := inferenceStatus != "" && inferenceStatus != InferenceAuxiliary
+	return inferenceStatus == InferenceInterrupted || isGeneration && !hasCounts
+}
+
+// HasTokenCounts reports whether the response has counted tokens. Some servers report 0 for those that they have not.
+func (x *Exchange) HasTokenCounts() bool {
+	return x.InputTokens != nil && *x.InputTokens > 0 || x.OutputTokens != nil && *x.OutputTokens > 0
+}
