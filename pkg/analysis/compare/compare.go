@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -72,7 +73,8 @@ type scope struct {
 
 // New compares the values of the last field of query.By, among the requests that agree in the other fields. Revisions
 // must also agree in namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it
-// compares each value with the one that has the most requests. The error matches [table.ErrInvalid] for a bad query.
+// compares each Revision with the oldest one, and each value of another field with the one that has the most requests.
+// The error matches [table.ErrInvalid] for a bad query.
 func New(
 	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string,
 ) (*Comparison, error) {
@@ -104,7 +106,13 @@ func New(
 	}
 	var matches []match
 	for _, s := range scopes {
-		reference, candidates := s.choose(baseline, candidate)
+		reference, candidates := s.findNamed(baseline, candidate)
+		if !isNamed {
+			if reference, err = c.chooseBaseline(ctx, querier, s); err != nil {
+				return nil, err
+			}
+			candidates = slices.DeleteFunc(s.samples, func(other *sample) bool { return other == reference })
+		}
 		if len(candidates) == 0 {
 			c.unpaired++
 		}
@@ -121,24 +129,19 @@ func New(
 
 // readScopes counts the requests again, without weights: a row that stands for 100 requests is the evidence of one.
 func (c *Comparison) readScopes(ctx context.Context, querier table.Querier) ([]*scope, error) {
-	result, err := querier.Aggregate(ctx, table.AggregateQuery{
-		Filter:     c.Report.Filter,
-		GroupBy:    slices.Concat(c.Report.By, []string{"failed", "sampled_rate"}),
-		Histograms: []string{"duration_ms"},
-		Limit:      table.MaxGroups,
-	})
+	results, err := c.countBy(ctx, querier, "failed", "duration_ms", "first_token_ms")
 	if err != nil {
-		return nil, fmt.Errorf("count logged requests: %w", err)
+		return nil, err
 	}
-	if len(result.Others) > 0 {
-		return nil, table.Invalidf("too many values of %s to compare: add a filter", c.Field)
+	answers, err := c.countBy(ctx, querier, table.InferenceStatusColumn.Name)
+	if err != nil {
+		return nil, err
 	}
-	c.unreadable = max(len(result.Unreadable), len(c.Report.Unreadable))
 
 	var scopes []*scope
 	var current *scope
 	last := len(c.Report.By) - 1
-	for _, group := range result.Groups {
+	for _, group := range results {
 		values, value := group.Values[:last], group.Values[last]
 		if value == "" {
 			continue
@@ -151,9 +154,35 @@ func (c *Comparison) readScopes(ctx context.Context, querier table.Querier) ([]*
 			totals := c.findTotals(group.Values[:last+1])
 			current.samples = append(current.samples, &sample{value: value, totals: totals})
 		}
-		current.samples[len(current.samples)-1].add(group)
+		current.samples[len(current.samples)-1].addResults(group)
+	}
+	for _, group := range answers {
+		compareScope := func(s *scope, values []string) int { return slices.Compare(s.values, values) }
+		if i, isFound := slices.BinarySearchFunc(scopes, group.Values[:last], compareScope); isFound {
+			scopes[i].find(group.Values[last]).addAnswers(group)
+		}
 	}
 	return scopes, nil
+}
+
+// countBy divides each row of the report by one more field, and by sampled_rate.
+func (c *Comparison) countBy(
+	ctx context.Context, querier table.Querier, field string, histograms ...string,
+) ([]table.Group, error) {
+	result, err := querier.Aggregate(ctx, table.AggregateQuery{
+		Filter:     c.Report.Filter.OnlyInferences(),
+		GroupBy:    slices.Concat(c.Report.By, []string{field, "sampled_rate"}),
+		Histograms: histograms,
+		Limit:      table.MaxGroups,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("count logged requests: %w", err)
+	}
+	if len(result.Others) > 0 {
+		return nil, table.Invalidf("too many values of %s to compare: add a filter", c.Field)
+	}
+	c.unreadable = max(c.unreadable, len(result.Unreadable), len(c.Report.Unreadable))
+	return result.Groups, nil
 }
 
 func (c *Comparison) findTotals(values []string) usage.Totals {
@@ -164,36 +193,60 @@ func (c *Comparison) findTotals(values []string) usage.Totals {
 	return usage.Totals{}
 }
 
-// choose returns the baseline and its candidates. If only one of two named values has requests, the other has an empty
-// sample, so that a canary that logs nothing is not overlooked.
-func (s *scope) choose(baseline, candidate string) (*sample, []*sample) {
-	if baseline == "" {
-		busiest := slices.MaxFunc(s.samples, func(a, b *sample) int { return cmp.Compare(a.requests(), b.requests()) })
-		return busiest, slices.DeleteFunc(slices.Clone(s.samples), func(other *sample) bool { return other == busiest })
+// find returns an empty sample for a value without requests.
+func (s *scope) find(value string) *sample {
+	compareValue := func(other *sample, value string) int { return strings.Compare(other.value, value) }
+	if i, isFound := slices.BinarySearchFunc(s.samples, value, compareValue); isFound {
+		return s.samples[i]
 	}
-	find := func(value string) *sample {
-		if i := slices.IndexFunc(s.samples, func(other *sample) bool { return other.value == value }); i >= 0 {
-			return s.samples[i]
+	return &sample{value: value}
+}
+
+// chooseBaseline returns the oldest Revision: by Knative's numbers, or else by the first request in the period. The
+// values of other fields have no age, so it returns the busiest.
+func (c *Comparison) chooseBaseline(ctx context.Context, querier table.Querier, s *scope) (*sample, error) {
+	if c.Field != revisionField || len(s.samples) == 1 {
+		return slices.MaxFunc(s.samples, func(a, b *sample) int { return cmp.Compare(a.requests(), b.requests()) }), nil
+	}
+	byNumber := func(a, b *sample) int { return cmp.Compare(revisionNumber(a.value), revisionNumber(b.value)) }
+	if oldest := slices.MinFunc(s.samples, byNumber); revisionNumber(oldest.value) > 0 {
+		return oldest, nil
+	}
+
+	firstRequests := map[*sample]time.Time{}
+	for _, revision := range s.samples {
+		filter := c.side(s.values, revision).Filter
+		filter.Engine = table.EngineEmbedded // The period may have no end, which a search through Trino needs.
+		first, err := usage.FindFirstRequest(ctx, querier, filter)
+		if err != nil {
+			return nil, err
 		}
-		return &sample{value: value}
+		firstRequests[revision] = first
 	}
-	before, after := find(baseline), find(candidate)
+	return slices.MinFunc(s.samples, func(a, b *sample) int { return firstRequests[a].Compare(firstRequests[b]) }), nil
+}
+
+// findNamed returns the baseline and the candidate. If only one of them has requests, the other has an empty sample, so
+// that a canary that logs nothing is not overlooked.
+func (s *scope) findNamed(baseline, candidate string) (*sample, []*sample) {
+	before, after := s.find(baseline), s.find(candidate)
 	if before.requests()+after.requests() == 0 {
 		return nil, nil
 	}
 	return before, []*sample{after}
 }
 
+func (c *Comparison) side(scope []string, s *sample) Side {
+	row := usage.Row{Values: slices.Concat(scope, []string{s.value})}
+	return Side{Value: s.value, Filter: c.Report.RowFilter(row)}
+}
+
 func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs int) Pair {
-	side := func(s *sample) Side {
-		row := usage.Row{Values: slices.Concat(scope, []string{s.value})}
-		return Side{Value: s.value, Filter: c.Report.RowFilter(row)}
-	}
 	isNull := func(value string) bool { return value == "" }
 	pair := Pair{
 		Scope:     strings.Join(slices.DeleteFunc(slices.Clone(scope), isNull), "/"),
-		Baseline:  side(baseline),
-		Candidate: side(candidate),
+		Baseline:  c.side(scope, baseline),
+		Candidate: c.side(scope, candidate),
 		Verdict:   NoDifference,
 	}
 	for _, m := range measures {
@@ -201,6 +254,8 @@ func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs in
 		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
 		if m.judge != nil {
 			measure.Verdict = m.judge(baseline, candidate, float64(pairs))
+		}
+		if measure.Verdict != "" {
 			pair.Verdict = slices.MinFunc([]Verdict{pair.Verdict, measure.Verdict}, comparePrecedence)
 		}
 		pair.Measures = append(pair.Measures, measure)
@@ -227,8 +282,8 @@ func (c *Comparison) Notes() []string {
 	if len(c.Pairs) == 0 {
 		return []string{fmt.Sprintf("There is nothing to compare: the requests lack two such values of %s.", c.Field)}
 	}
-	notes := []string{"The verdicts treat the turns of one conversation as independent, " +
-		"so a few long conversations can cause a false one."}
+	notes := []string{"The verdicts treat requests as independent, " +
+		"so a batch that fails together or a few long conversations can cause a false one."}
 	if len(c.Report.Total.Scores) > 0 {
 		notes = append(notes, "The verdicts ignore scores: compare their means yourself.")
 	}
@@ -253,7 +308,7 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 		return false, fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
 			c.Pairs[0].Candidate.Value, c.Pairs[0].Baseline.Value)
 	}
-	// A canary with most of the traffic becomes the baseline. If it is worse, its predecessor is "better".
+	// Only Knative's numbers prove which value is the canary. If it is worse, its predecessor is "better".
 	for _, pair := range c.Pairs {
 		if pair.Verdict == Better && !c.isNamed && !c.hasLatestRevision(pair) {
 			return false, fmt.Errorf("%q is better than %q, but may be the older one: name the old and the new value",

@@ -7,14 +7,18 @@ package compare
 
 import (
 	"context"
+	"iter"
 	"math"
 	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
@@ -63,9 +67,9 @@ func simulate(r *rand.Rand, periods ...traffic) *sample {
 			}
 		}
 		isEmpty := func(bucket table.Bucket) bool { return bucket.Count == 0 }
-		successes.Histograms = []table.Histogram{slices.DeleteFunc(buckets[:], isEmpty)}
-		s.add(failures)
-		s.add(successes)
+		successes.Histograms = []table.Histogram{slices.DeleteFunc(buckets[:], isEmpty), nil}
+		s.addResults(failures)
+		s.addResults(successes)
 	}
 	return s
 }
@@ -174,9 +178,14 @@ func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (
 	return result, nil
 }
 
+func (q rowQuerier) Select(ctx context.Context, selection table.Query) iter.Seq2[*table.Exchange, error] {
+	return query.NewEngine(querytest.RowsSource(q.rows)).Select(ctx, selection)
+}
+
 // revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response.
 func revision(name string, succeeded, failed, unanswered int, changes ...func(*table.Exchange)) table.Rows {
-	base := table.Exchange{Namespace: "ns", Service: name[:len(name)-2], Revision: name}
+	base := table.Exchange{Namespace: "ns", Service: name[:strings.Index(name, "-")], Revision: name}
+	base.Time = table.Timestamp(len(name)) // A longer name is a later Revision.
 	success, failure := base, base
 	success.Failed, success.DurationMS = new(false), new(int64(0))
 	failure.Failed = new(true)
@@ -193,6 +202,13 @@ func TestGate(t *testing.T) {
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	transformer := func(x *table.Exchange) { x.Component = "transformer" }
 	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
+	status := func(value string) func(*table.Exchange) { return func(x *table.Exchange) { x.InferenceStatus = value } }
+	finished, auxiliary := status(table.InferenceFinished), status(table.InferenceAuxiliary)
+	chats := func(change func(*table.Exchange)) table.Rows {
+		streamed := func(x *table.Exchange) { x.FirstTokenMS = new(int64(100)) }
+		return slices.Concat(revision("chat-1", 200, 0, 0, finished, streamed),
+			revision("chat-2", 200, 0, 0, finished, streamed, change))
+	}
 	var others table.Rows
 	for i := range 30 {
 		name := "other" + strconv.Itoa(i)
@@ -221,8 +237,16 @@ func TestGate(t *testing.T) {
 		"suspicious alone":         {rows: revision("shop-2", 485, 15, 0), want: worse},
 		"suspicious among many":    {rows: slices.Concat(others, revision("shop-2", 485, 15, 0)), want: pass},
 		"bad among many":           {rows: slices.Concat(others, revision("shop-2", 450, 50, 0)), want: worse},
-		"worse and busier":         {rows: revision("shop-2", 1800, 200, 0), want: unknown},
-		"worse and busier, with a name that sorts first": {rows: revision("shop--", 1800, 200, 0), want: unknown},
+		"worse and busier":         {rows: revision("shop-2", 1800, 200, 0), want: worse},
+		"worse and busier, with a name that sorts first": {rows: revision("shop--new", 1800, 200, 0), want: worse},
+		"better, and perhaps older":                      {rows: revision("shop-blue", 1800, 0, 0), want: unknown},
+		"equal answers":                                  {rows: chats(finished), want: pass},
+		"cut-off answers":                                {rows: chats(status(table.InferenceCutOff)), want: worse},
+		"empty answers":                                  {rows: chats(status(table.InferenceEmpty)), want: worse},
+		"later first token":                              {rows: chats(func(x *table.Exchange) { x.FirstTokenMS = new(int64(800)) }), want: worse},
+		"slow auxiliary calls": {
+			rows: slices.Concat(revision("shop-2", 198, 2, 0), revision("shop-2", 200, 0, 0, slow, auxiliary)), want: pass,
+		},
 		"worse than a better predecessor": {
 			rows: slices.Concat(revision("shop-2", 900, 0, 0), revision("shop-3", 495, 5, 0)), want: unknown,
 		},

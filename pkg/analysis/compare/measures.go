@@ -17,8 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The significance levels add up to 3.3 %, which leaves room below the promise of at most 5 % false alarms.
-const failureAlpha, latencyAlpha, tailAlpha = 0.02, 0.01, 0.003
+// The significance levels add up to 4.1 %, which leaves room below the promise of at most 5 % false alarms.
+const failureAlpha, latencyAlpha, tailAlpha, firstTokenAlpha, cutOffAlpha = 0.02, 0.01, 0.003, 0.004, 0.004
 
 // Verdict says how a candidate does against its baseline.
 type Verdict string
@@ -80,7 +80,7 @@ type Measure struct {
 	// Baseline and Candidate are nil if they are unknown.
 	Baseline  *float64 `json:"baseline"`
 	Candidate *float64 `json:"candidate"`
-	// Verdict is empty for a measure that is only shown.
+	// Verdict is empty for a measure that is only shown, or that does not apply to these requests.
 	Verdict Verdict `json:"verdict,omitempty"`
 }
 
@@ -90,33 +90,57 @@ type sample struct {
 	totals usage.Totals
 	// A request that is in flight, that hangs, or whose response was lost is unanswered.
 	failed, succeeded, unanswered count
-	durations                     durations
+	durations, firstTokens        durations
+	// answers divides the successful generations into those that are cut off or empty, and the others.
+	answers share
 }
 
-// add adds an unweighted group whose last values are failed and sampled_rate, with a histogram of duration_ms.
-func (s *sample) add(group table.Group) {
-	failed, sampledRate := group.Values[len(group.Values)-2], group.Values[len(group.Values)-1]
-	// NULL gives 0. The upper limit keeps a forged rate from overflowing a histogram.
-	weight, _ := strconv.ParseInt(sampledRate, 10, 64)
-	weight = min(max(weight, 1), math.MaxInt32)
-	weigh := func(logged int64) count {
-		return count{float64(logged * weight), float64(logged*weight) * float64(weight)}
-	}
-
-	switch requests := weigh(int64(group.Exchanges)); failed {
+// addResults adds an unweighted group whose last values are failed and sampled_rate, with histograms of duration_ms
+// and first_token_ms.
+func (s *sample) addResults(group table.Group) {
+	failed, weight := splitGroup(group)
+	switch requests := weigh(int64(group.Exchanges), weight); failed {
 	case "true":
 		s.failed = s.failed.plus(requests)
 	case "false":
 		s.succeeded = s.succeeded.plus(requests)
-		weighted := slices.Clone(group.Histograms[0])
-		for i, bucket := range weighted {
-			s.durations.count = s.durations.plus(weigh(bucket.Count))
-			weighted[i].Count *= weight
-		}
-		s.durations.histogram.Merge(weighted)
+		s.durations.add(group.Histograms[0], weight)
+		s.firstTokens.add(group.Histograms[1], weight)
 	default:
 		s.unanswered = s.unanswered.plus(requests)
 	}
+}
+
+// addAnswers adds an unweighted group whose last values are inference_status and sampled_rate.
+func (s *sample) addAnswers(group table.Group) {
+	status, weight := splitGroup(group)
+	switch requests := weigh(int64(group.Exchanges), weight); status {
+	case table.InferenceCutOff, table.InferenceEmpty:
+		s.answers.bad = s.answers.bad.plus(requests)
+	case table.InferenceFinished:
+		s.answers.good = s.answers.good.plus(requests)
+	}
+}
+
+// splitGroup returns the last two values of a group, of which the second is sampled_rate.
+func splitGroup(group table.Group) (value string, weight int64) {
+	// NULL gives 0. The upper limit keeps a forged rate from overflowing a histogram.
+	weight, _ = strconv.ParseInt(group.Values[len(group.Values)-1], 10, 64)
+	return group.Values[len(group.Values)-2], min(max(weight, 1), math.MaxInt32)
+}
+
+func weigh(logged, weight int64) count {
+	return count{float64(logged * weight), float64(logged*weight) * float64(weight)}
+}
+
+// add adds an unweighted histogram of requests that have the same weight.
+func (d *durations) add(logged table.Histogram, weight int64) {
+	weighted := slices.Clone(logged)
+	for i, bucket := range weighted {
+		d.count = d.plus(weigh(bucket.Count, weight))
+		weighted[i].Count *= weight
+	}
+	d.histogram.Merge(weighted)
 }
 
 func (s *sample) requests() float64 {
@@ -142,6 +166,17 @@ var measures = []struct {
 		value: func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
 		judge: judgeFailures,
 	}, {
+		name: "cut_off_rate", label: "Cut-off or empty answers", unit: Ratio,
+		value: func(s *sample) *float64 {
+			return divide(s.answers.bad.weight, s.answers.bad.weight+s.answers.good.weight)
+		},
+		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+			if baseline.answers == (share{}) && candidate.answers == (share{}) {
+				return "" // It is no language model.
+			}
+			return judgeShares(baseline.answers, candidate.answers, cutOffAlpha/pairs, cutOffTolerance)
+		},
+	}, {
 		name: "duration_p50_ms", label: "Latency, median", unit: Milliseconds,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
 		judge: func(baseline, candidate *sample, pairs float64) Verdict {
@@ -155,7 +190,13 @@ var measures = []struct {
 		},
 	}, {
 		name: "first_token_p50_ms", label: "Time to first token, median", unit: Milliseconds,
-		value: func(s *sample) *float64 { return quantile(s.totals.FirstToken, 0.5) },
+		value: func(s *sample) *float64 { return quantile(s.firstTokens.histogram, 0.5) },
+		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+			if max(baseline.firstTokens.size(), candidate.firstTokens.size()) < minDurations {
+				return "" // Clients hardly stream, so waiting would not help.
+			}
+			return judgeLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha/pairs)
+		},
 	}, {
 		name: "input_tokens_per_request", label: "Input tokens per request", unit: Number,
 		value: func(s *sample) *float64 { return mean(s.totals.InputTokens) },

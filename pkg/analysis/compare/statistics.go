@@ -16,8 +16,8 @@ const (
 	// A difference below these is none, however many requests prove it: a tenth, and for a share 0.1 points more.
 	minRelativeChange, minShareChange = 0.1, 0.001
 	// "No difference" needs evidence that the candidate is not worse by this much: a share of the latency, and
-	// differences in the shares of failed and of slow requests.
-	latencyTolerance, failureTolerance, slowTolerance = 0.35, 0.04, 0.1
+	// differences in the shares of failed requests, of slow ones, and of cut-off or empty answers.
+	latencyTolerance, failureTolerance, slowTolerance, cutOffTolerance = 0.35, 0.04, 0.1, 0.1
 	// confidenceZ is the 95th percentile of the normal distribution, and so the strength of that evidence.
 	confidenceZ = 1.645
 	// minDurations is the least sample for which the normal approximation of the rank test is used.

@@ -35,7 +35,7 @@ type compareFlags struct {
 func (f *compareFlags) addTo(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&f.values, "compare", "", "compare the values `OLD,NEW` of the last field of --by, "+
-		"which then defaults to revision. Without them, compare all values with the busiest one")
+		"which then defaults to revision. Without them, the baseline is the oldest Revision, or else the busiest value")
 	flags.Lookup("compare").NoOptDefVal = allValues
 	flags.BoolVar(&f.failIfWorse, "fail-if-worse", false,
 		"with --compare, exit with 1 if a candidate is worse, and with 2 if there are too few requests to tell")

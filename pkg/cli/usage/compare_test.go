@@ -22,10 +22,10 @@ func TestCompare(t *testing.T) {
 		t.Fatal(err)
 	}
 	blocks := regexp.MustCompile("(?s)```\\w*\n(?:sidenote )?(.*?)```").FindAllStringSubmatch(string(guide), -1)
-	if len(blocks) != 3 {
-		t.Fatalf("got the blocks %q, want 3", blocks)
+	if len(blocks) != 4 {
+		t.Fatalf("got the blocks %q, want 4", blocks)
 	}
-	gate, output, byVersion := blocks[0][1], blocks[1][1], blocks[2][1]
+	gate, output, byVersion, versionGate := blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1]
 
 	tt := clitest.NewTable(t)
 	const shop = chat + "namespace=default inferenceservicename=shop "
@@ -44,7 +44,8 @@ func TestCompare(t *testing.T) {
 		status  int
 		want    string
 	}{
-		{gate, 1, "turns of one conversation"},
+		{gate, 1, "requests as independent"},
+		{versionGate, 1, `is worse than "v1".`},
 		{byVersion, 0, `"scope":"shop","baseline":"v1","candidate":"v2","verdict":"worse"`},
 		{"usage --compare", 0, `is worse than "shop-00001".`},
 		{"usage --compare --fail-if-worse", 1, `to compare the revision "shop-00003"`},
