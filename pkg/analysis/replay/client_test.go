@@ -86,6 +86,20 @@ func TestRequestsAreSentAsRecorded(t *testing.T) {
 	}
 }
 
+func TestEachRequestHasANewID(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get("X-Request-Id")) })
+	replayer := New(Options{Target: server})
+	recorded := &table.Exchange{CorrelationID: "c-1", RequestID: "r-1", Path: "/a", Request: "{}"}
+	seen := map[string]bool{"": true, recorded.RequestID: true}
+	for range 2 {
+		id := replayer.Send(t.Context(), recorded).Replayed.Response
+		if seen[id] {
+			t.Errorf("got the request ID %q, want a new one", id)
+		}
+		seen[id] = true
+	}
+}
+
 func TestPathsAreSentByteForByte(t *testing.T) {
 	server := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) })
 	replayer := New(Options{Target: server})

@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"io"
 	"net/http"
 	"net/url"
@@ -75,6 +76,10 @@ func requestMethod(recorded *table.Exchange) string {
 // newHTTPRequest does without [http.NewRequestWithContext], which would parse the URL again.
 func newHTTPRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
 	r := NewRequest(endpoint, recorded)
+	// KServe's transformer drops the origin, so only a request ID leads an erasure to the predictor's copy.
+	if r.Header.Get(metadata.DerivedFromHeader) != "" && r.Header.Get("X-Request-Id") == "" {
+		r.Header.Set("X-Request-Id", "replay-"+rand.Text())
+	}
 	request := &http.Request{Method: r.Method, URL: r.URL, Header: r.Header, ContentLength: int64(len(r.Body))}
 	if len(r.Body) > 0 {
 		request.Body = io.NopCloser(bytes.NewReader(r.Body))
