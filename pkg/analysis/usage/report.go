@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
 // detailFields are what a report groups by besides [Query.By]. So each group has one price, one logger, and either
@@ -37,6 +38,8 @@ type Query struct {
 	TimeZone string
 	// Prices can be nil.
 	Prices *Prices
+	// IgnoresHops saves the queries for the warning that a selection mixes hops.
+	IgnoresHops bool
 }
 
 // Report is the usage in a period, together with what it is known to lack.
@@ -69,9 +72,9 @@ type Report struct {
 	steps []table.Timestamp
 	// unpricedModels has the models of the requests that Total.WithoutPrice counts.
 	unpricedModels map[string]bool
-	// components has the components that logged tokens or costs, and services the services that did so for each model.
-	components map[string]bool
-	services   map[string]map[string]bool
+	// origins counts the requests of each service and component.
+	origins map[hop.Origin]int64
+	mix     hop.Mix
 }
 
 // Row is the usage of the requests that have the same values and step.
@@ -100,8 +103,7 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 		Query:          query,
 		omittedScores:  map[string]bool{},
 		unpricedModels: map[string]bool{},
-		components:     map[string]bool{},
-		services:       map[string]map[string]bool{},
+		origins:        map[hop.Origin]int64{},
 	}
 	var err error
 	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
@@ -132,8 +134,23 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	slices.SortFunc(r.Rows, func(a, b Row) int {
 		return cmp.Or(a.Start.Compare(b.Start), slices.Compare(a.Values, b.Values))
 	})
+	if !query.IgnoresHops {
+		if r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins); err != nil {
+			return nil, err
+		}
+	}
 	r.checkCompleteness(ctx, querier)
 	return r, nil
+}
+
+// sampleFilter returns where to look for hops. If Trino has answered, the table server reads only the last day.
+func (r *Report) sampleFilter() table.Filter {
+	filter := r.Filter
+	lastDay := cmp.Or(filter.Until, r.CompleteUntil).Add(-24 * time.Hour)
+	if filter.Engine == table.EngineTrino && lastDay.After(filter.Since) {
+		filter.Since = lastDay
+	}
+	return filter
 }
 
 // FindFirstRequest returns the time of the oldest readable exchange that matches a filter, or else the zero time. A
@@ -264,9 +281,7 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed"), r.scores)
 	price, hasPrice := r.Prices.lookup(value("service"), value("model"), value("request_model"), query.Filter.Since)
-	if totals.hasTokens() || price.Request.Valid {
-		r.recordLogger(value("model"), value("service"), value("component"))
-	}
+	r.origins[hop.Origin{Service: value("service"), Component: value("component")}] += totals.Requests
 	if hasPrice {
 		totals.Cost = price.cost(totals)
 		return totals

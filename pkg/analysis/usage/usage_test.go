@@ -219,31 +219,37 @@ func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 }
 
 func TestDoubleCounting(t *testing.T) {
-	// Each logger is SERVICE/COMPONENT/MODEL. The model p has a price per request, and no tokens.
-	for loggers, want := range map[string]string{
-		"gateway//a vllm//a":            "service!=gateway",
-		"s/predictor/a s/transformer/b": "component!=predictor",
-		"s//a t//b":                     "",
-		"s/predictor/a t/predictor/b":   "",
-		"s/predictor/p s/transformer/p": "component!=predictor",
+	// Each row is SERVICE/COMPONENT/RESPONSE_ID, and is shorter than the one before it.
+	for _, test := range []struct{ rows, service, want string }{
+		{rows: "gateway//1 vllm//1", want: "service=gateway (the outermost), or service=vllm."},
+		{rows: "gateway//1 vllm//1", service: "gateway"},
+		{rows: "s/predictor/1 s/transformer/1", want: "component=transformer (the outermost), or component=predictor."},
+		{rows: "g//1 s//1 s/predictor/1", want: "service=s and component!=(any), or service=s and component=predictor."},
+		{rows: "s/predictor/1 t/transformer/2"},
 	} {
 		var rows table.Rows
-		for logger := range strings.FieldsSeq(loggers) {
-			names := strings.Split(logger, "/")
-			x := &table.Exchange{Time: table.NewTimestamp(start), Service: names[0], Component: names[1], Model: names[2]}
-			if x.Model != "p" {
-				x.InputTokens = new(int64(1))
-			}
-			rows = append(rows, x)
+		for i, row := range strings.Fields(test.rows) {
+			names := strings.Split(row, "/")
+			rows = append(rows, &table.Exchange{
+				Time: table.NewTimestamp(start), DurationMS: new(int64(100 - i)), Model: "a",
+				Service: names[0], Component: names[1], ResponseID: names[2],
+			})
 		}
-		q := usage.Query{Prices: mustParse(t, "models: [{model: p, request: 1}]")}
+		// The newest rows are those of a busy service without hops.
+		for i := range 1000 {
+			rows = append(rows, &table.Exchange{Time: table.NewTimestamp(start) + table.Timestamp(i+1), Service: "busy"})
+		}
+		var q usage.Query
+		if test.service != "" {
+			q.Filter.Where = map[string]string{"service": test.service}
+		}
 		report, err := usage.NewReport(t.Context(), query.NewEngine(querytest.RowsSource(rows)), q)
 		if err != nil {
 			t.Fatal(err)
 		}
 		got := strings.Join(report.Warnings(), "\n")
-		if strings.Contains(got, "twice") != (want != "") || !strings.Contains(got, want) {
-			t.Errorf("%s: got warnings %q, want %q", loggers, got, want)
+		if strings.Contains(got, "twice") != (test.want != "") || !strings.Contains(got, test.want) {
+			t.Errorf("%s: got warnings %q, want %q", test.rows, got, test.want)
 		}
 	}
 }

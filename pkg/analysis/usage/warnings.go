@@ -53,10 +53,8 @@ func (r *Report) Warnings() []string {
 	if len(r.omittedScores) > 0 {
 		warn("A report has at most %d scores, and omits %s. Add a filter.", maxScores, listNames(r.omittedScores))
 	}
-	if field, values := r.findOverlap(); len(values) > 1 {
-		warn("Usage may be counted twice, because several %ss log it: %s. If one passes requests to another, "+
-			"keep only one, with a filter such as %s!=%s.",
-			field, listNames(values), field, slices.Min(slices.Collect(maps.Keys(values))))
+	if len(r.mix) > 0 {
+		warn("%s", r.mix.Warning())
 	}
 	return append(warnings, r.completenessWarnings()...)
 }
@@ -84,25 +82,4 @@ func listNames(set map[string]bool) string {
 		names = append(names, cmp.Or(name, NullLabel))
 	}
 	return strings.Join(names, ", ")
-}
-
-func (r *Report) recordLogger(model, service, component string) {
-	if component != "" {
-		r.components[component] = true
-	}
-	if r.services[model] == nil {
-		r.services[model] = map[string]bool{}
-	}
-	r.services[model][service] = true
-}
-
-// findOverlap returns the loggers that may have logged the same tokens: the components if there are several, or else
-// the services that share a model. Only the operator knows whether they are a gateway and its model, or independent.
-func (r *Report) findOverlap() (field string, values map[string]bool) {
-	for _, model := range slices.Sorted(maps.Keys(r.services)) {
-		if len(r.services[model]) > 1 && len(r.components) <= 1 {
-			return "service", r.services[model]
-		}
-	}
-	return "component", r.components
 }

@@ -184,6 +184,10 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return fmt.Errorf("invalid --output: %w", err)
 	}
 	defer file.discard()
+	// An interrupt is reported below.
+	if err := tableclient.WarnOfMixedHops(ctx, stderr, source, filter); err != nil && ctx.Err() == nil {
+		return err
+	}
 
 	progress, stopProgress := progress.Start(ctx, source, filter, 0)
 	summary, err := o.write(ctx, &export.Exporter{

@@ -81,6 +81,9 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 		return err
 	}
 	defer source.Close()
+	if err := tableclient.WarnOfMixedHops(ctx, command.ErrOrStderr(), source, config.filter); err != nil {
+		return err
+	}
 
 	options := config.options
 	options.OnRefusal = newRefusalPrinter(command.ErrOrStderr())

@@ -64,8 +64,8 @@ func TestGuide(t *testing.T) {
 			commands = append(commands, strings.ReplaceAll(command, "'", ""))
 		}
 	}
-	if len(commands) != 4 {
-		t.Fatalf("got the commands %q, want 4", commands)
+	if len(commands) != 3 {
+		t.Fatalf("got the commands %q, want 3", commands)
 	}
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("prices.yaml", []byte(blocks["yaml"]), 0o600); err != nil {
@@ -90,8 +90,9 @@ func TestGuide(t *testing.T) {
 	clitest.CheckResult(t, got, 0, "--enable-force-include-usage", "estimates", "2 missing")
 	clitest.CheckResult(t, cli.Run(t, commands[1]+" --from "+tt.Dir), 0, "~0.055", "lost: unknown")
 
-	addResponses(tt, at.Add(time.Second), chat+"team=risk inferenceservicename=gateway")
-	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "service!=gateway", "set --prices")
+	addResponses(tt, at.Add(time.Second), chat+"team=risk requestid=q inferenceservicename=gateway",
+		chat+"team=risk requestid=q durationms=30")
+	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "service=gateway (the outermost)", "set --prices")
 	if got := cli.Run(t, commands[2]+" --from "+tt.URL); got.Err != nil || strings.Contains(got.Stderr, "twice") {
 		t.Errorf("got %s", got)
 	}
@@ -100,7 +101,8 @@ func TestGuide(t *testing.T) {
 	tt = clitest.NewTable(t)
 	addResponses(tt, time.Date(2025, 10, 31, 23, 30, 0, 0, time.UTC), chat+"team=first")
 	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=second")
-	got = cli.Run(t, strings.ReplaceAll(commands[3], "2026", "2025")+" --from "+tt.URL)
+	got = cli.Run(t, "usage --by team,model --since 2025-11-01 --until 2025-12-01 --time-zone Europe/Berlin -o csv "+
+		"--from "+tt.URL)
 	if !strings.HasSuffix(got.Stdout, "currency\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,0,1,false,\n") {
 		t.Errorf("got %s", got)
 	}

@@ -34,6 +34,14 @@ const (
 func Find(
 	ctx context.Context, querier table.Querier, rows []*table.Exchange, unreadable *table.UnreadableFiles,
 ) ([]Chain, error) {
+	return findAmong(ctx, querier, table.Filter{}, rows, unreadable)
+}
+
+// findAmong is Find among the rows that match a filter without IDs.
+func findAmong(
+	ctx context.Context, querier table.Querier, among table.Filter, rows []*table.Exchange,
+	unreadable *table.UnreadableFiles,
+) ([]Chain, error) {
 	fitting := make(map[Ref][]*table.Exchange)
 	// Whether a row is linked also depends on what fits the other row, which can have further IDs.
 	unread := rows
@@ -46,7 +54,7 @@ func Find(
 			return isKnown || len(sharedIDs(x)) == 0
 		})
 		for batch := range slices.Chunk(unread, batchRows) {
-			if err := readFitting(ctx, querier, batch, fitting, unreadable); err != nil {
+			if err := readFitting(ctx, querier, among, batch, fitting, unreadable); err != nil {
 				return nil, fmt.Errorf("look for hops: %w", err)
 			}
 		}
@@ -62,18 +70,24 @@ func Find(
 
 // readFitting adds the rows that fit each row of a batch, which is in the order of time.
 func readFitting(
-	ctx context.Context, querier table.Querier, batch []*table.Exchange, fitting map[Ref][]*table.Exchange,
-	unreadable *table.UnreadableFiles,
+	ctx context.Context, querier table.Querier, filter table.Filter, batch []*table.Exchange,
+	fitting map[Ref][]*table.Exchange, unreadable *table.UnreadableFiles,
 ) error {
-	filter := table.Filter{Since: batch[0].Time.Time().Add(-maxDuration - MaxSkew)}
+	var end time.Time
 	rowsByID := make(map[string][]*table.Exchange)
 	for _, x := range batch {
 		for _, id := range sharedIDs(x) {
 			rowsByID[id] = append(rowsByID[id], x)
 		}
-		if until := endTime(x).Add(MaxSkew + time.Microsecond); until.After(filter.Until) {
-			filter.Until = until
+		if endTime(x).After(end) {
+			end = endTime(x)
 		}
+	}
+	if since := batch[0].Time.Time().Add(-maxDuration - MaxSkew); since.After(filter.Since) {
+		filter.Since = since
+	}
+	if until := end.Add(MaxSkew + time.Microsecond); filter.Until.IsZero() || until.Before(filter.Until) {
+		filter.Until = until
 	}
 	filter.IDs = slices.Sorted(maps.Keys(rowsByID))
 

@@ -29,6 +29,14 @@ func NewOrigin(x *table.Exchange) Origin {
 	return Origin{Namespace: x.Namespace, Service: x.Service, Component: x.Component}
 }
 
+// Name returns SERVICE/COMPONENT, or the service of an origin without a component.
+func (o Origin) Name() string {
+	if o.Component == "" {
+		return o.Service
+	}
+	return o.Service + "/" + o.Component
+}
+
 // Ref identifies a row. A key alone does not, because a client of KServe's logger can choose the correlation ID.
 type Ref struct {
 	Origin Origin
@@ -105,7 +113,8 @@ func Fit(a, b *table.Exchange) bool {
 }
 
 func encloses(outer, inner *table.Exchange) bool {
-	return !inner.Time.Time().Before(outer.Time.Time().Add(-MaxSkew)) && !endTime(inner).After(endTime(outer).Add(MaxSkew))
+	beginsInside := !inner.Time.Time().Before(outer.Time.Time().Add(-MaxSkew))
+	return beginsInside && !endTime(inner).After(endTime(outer).Add(MaxSkew))
 }
 
 func endTime(x *table.Exchange) time.Time {

@@ -165,7 +165,11 @@ func (tt *Table) AddPredictions(lines string) {
 			event.SetExtension("correlationid", fmt.Sprint("c", i+1))
 			for _, attribute := range fields[2:] {
 				name, value, _ := strings.Cut(attribute, "=")
-				event.SetExtension(name, value)
+				if name == "subject" {
+					event.SetSubject(value)
+				} else {
+					event.SetExtension(name, value)
+				}
 			}
 			event.SetDataContentType("application/json")
 			event.DataEncoded = []byte(fields[j])

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"testing"
@@ -45,7 +46,7 @@ func (s *trinoStore) MetadataKeys(ctx context.Context, filter table.Filter) ([]s
 }
 
 func (s *trinoStore) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
-	if len(query.Filter.Where) > 0 && now.Sub(query.Filter.Since) > 7*24*time.Hour {
+	if len(query.Filter.Where) > 0 && cmp.Or(query.Filter.Until, now).Sub(query.Filter.Since) > 7*24*time.Hour {
 		s.longScans++
 	}
 	return s.memoryStore.Select(ctx, query)

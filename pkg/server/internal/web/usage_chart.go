@@ -158,6 +158,7 @@ func queryUsageSeries(
 	}
 	for n, query := range queries {
 		// The wrapper hides Completeness, which the report of the table has asked for.
+		query.IgnoresHops = true
 		steps, err := usage.NewReport(ctx, struct{ table.Querier }{querier}, query)
 		if err != nil {
 			return usageSeries{}, err
