@@ -61,7 +61,7 @@ type conversationReader struct {
 	// day is the value of dayParameter, and period names the days that were searched. Both are empty for all days.
 	day, period string
 	// unreadable grows with each query.
-	unreadable []*table.UnreadableError
+	unreadable table.UnreadableFiles
 }
 
 // openConversationAround searches the days around one on which a conversation has a turn. It widens the period until

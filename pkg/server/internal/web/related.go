@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
 const (
@@ -142,13 +143,16 @@ func turnDuration(turn *turnView) time.Duration {
 	return time.Duration(milliseconds) * time.Millisecond
 }
 
-// contextView places an exchange in its conversation and its trace.
+// contextView places an exchange in its conversation and its trace, and among its hops.
 type contextView struct {
 	// ConversationURL is empty for an exchange without a conversation.
 	ConversationURL string
 	// Turn is "Turn 3 of 7", or empty if the exchange is the only one. Period names the days that it counts.
 	Turn, Period         string
 	PreviousURL, NextURL string
+
+	// Hops has the hops from the outermost to the innermost, including this one, or none if there are no others.
+	Hops, HopCandidates []relatedView
 
 	TraceURL string
 	// Trace has the nearest requests of the trace, including this one, or none if there are no others.
@@ -176,6 +180,9 @@ func (s *Server) readContext(r *request, x *table.Exchange, matchesResult bool) 
 			c = opened
 			err = view.readNeighbours(ctx, c, x, r.filter, matchesResult)
 		}
+	}
+	if err == nil {
+		err = view.readHops(ctx, c, x, r.filter)
 	}
 	if err == nil && x.TraceID != "" {
 		err = view.readTrace(ctx, c, x, r.filter)
@@ -223,6 +230,29 @@ func (v *contextView) readNeighbours(
 		number--
 	}
 	v.ConversationURL = fmt.Sprintf("%s#turn-%d", c.pageURL(filter, turnPage(number)), number)
+	return nil
+}
+
+func (v *contextView) readHops(ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter) error {
+	const maxCandidates = 10
+
+	chains, err := hop.Find(ctx, c.querier, []*table.Exchange{x}, &c.unreadable)
+	if err != nil {
+		return err
+	}
+	newViews := func(rows []*table.Exchange) (views []relatedView) {
+		for _, row := range rows {
+			view := newRelatedView(table.ShortColumns.Apply(row), filter)
+			view.Label, view.IsCurrent = table.Excerpt(hop.NewOrigin(row).Name()), row == x
+			views = append(views, view)
+		}
+		return views
+	}
+	chain := chains[0]
+	if len(chain.Hops) > 1 {
+		v.Hops = newViews(chain.Hops)
+	}
+	v.HopCandidates = newViews(chain.Candidates[:min(len(chain.Candidates), maxCandidates)])
 	return nil
 }
 
