@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
@@ -122,10 +123,12 @@ func markSnippet(snippet table.Snippet) string {
 	return marked.String() + snippet.Text[position:]
 }
 
-// FormatHeading returns one line with the short ID, time, outcome, service, model and path of an exchange.
+// FormatHeading returns one line with the short ID, time, outcome, service, component, model and path of an exchange.
 func FormatHeading(x *table.Exchange) string {
 	fields := []string{ShortID(x), x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
-	for _, name := range slices.Compact([]string{x.Service, x.Model, x.Path}) {
+	names := slices.Compact([]string{x.Service, x.Model, x.Path})
+	names[0] = hop.NewOrigin(x).Name()
+	for _, name := range names {
 		if name != "" {
 			fields = append(fields, strutil.Preview(name))
 		}
