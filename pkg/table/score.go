@@ -138,8 +138,8 @@ func (x *Exchange) ScorableIDs() []string {
 type ScoreRequest struct {
 	// Scores has 1 to [MaxScoresPerRequest] valid scores. A zero Time stands for now.
 	Scores []Score `json:"scores"`
-	// Where narrows down the exchanges that the scores can name, as Filter.Where does. It tells a transformer from its
-	// predictor, which log the same IDs.
+	// Where narrows down the exchanges that the scores can name, as Filter.Where does. It picks another hop than the
+	// outermost.
 	Where map[string]string `json:"where,omitempty"`
 	// Namespaces are the only ones whose exchanges the sender may score. Nil means all.
 	Namespaces []string `json:"-"`
@@ -160,7 +160,7 @@ const (
 	ScoreAttached ScoreState = "attached"
 	// ScoreWaiting means that no exchange has the ID yet.
 	ScoreWaiting ScoreState = "waiting"
-	// ScoreAmbiguous means that several exchanges have the ID.
+	// ScoreAmbiguous means that several requests have the ID on the newest day with a match.
 	ScoreAmbiguous ScoreState = "ambiguous"
 )
 

@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -199,7 +198,7 @@ func (a *attacher) attachNew(ctx context.Context) error {
 	})
 }
 
-// attachDue searches the whole table, and deletes the scores whose time is over. In each flush interval it searches for
+// attachDue searches among all days, and deletes the scores whose time is over. In each flush interval it searches for
 // all scores, because nothing announces the exchanges of other servers. Calls must not be concurrent.
 func (a *attacher) attachDue(ctx context.Context) error {
 	store := a.scores.current()
@@ -237,7 +236,7 @@ func (a *attacher) scoreWaitTime() time.Duration {
 }
 
 // attach looks for the exchanges of scores since a time, and stores the scores that have one. Unless since is zero, it
-// cannot rule out a second exchange with an ID, and the result lacks the scores that remain open.
+// attaches only by the correlation IDs of agents, and the result lacks the other scores.
 func (a *attacher) attach(
 	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
 ) (map[*waiting.Entry]table.ScoreState, error) {
@@ -253,12 +252,12 @@ func (a *attacher) attach(
 	var appends errgroup.Group
 	appends.SetLimit(maxParallelAppends)
 	for _, l := range lookups {
-		isOnlyMatch := since.IsZero() && l.matches == 1 && a.isSettled(l.exchange)
+		isSettled := l.exchange != nil && len(l.matches) > 0 && a.isSettled(l.exchange) && a.isSettled(l.matches[0])
 		switch {
-		case l.isExact || isOnlyMatch:
+		case l.isExact || isSettled:
 			states[l.entry] = table.ScoreAttached
 			appends.Go(func() error { return store.table.head.Append(ctx, a.newScoreEvent(l.exchange, l.entry)) })
-		case l.matches > 1:
+		case l.isAmbiguous:
 			states[l.entry] = table.ScoreAmbiguous
 		case since.IsZero():
 			states[l.entry] = table.ScoreWaiting
@@ -291,75 +290,4 @@ func (a *attacher) newScoreEvent(x *table.Exchange, entry *waiting.Entry) *table
 	event.IsUnpaired = true
 	event.Exchange = *scoring.Row(x, entry.Score, a.options.TeamBy)
 	return event
-}
-
-// lookup is the search for the exchange of one score.
-type lookup struct {
-	entry    *waiting.Entry
-	matches  int
-	exchange *table.Exchange
-	// isExact means that the ID is a correlation ID that an agent has generated, which no other exchange has.
-	isExact bool
-}
-
-// observe takes an exchange that has the ID, and reports whether further ones make no difference.
-func (l *lookup) observe(x *table.Exchange) (isDecided bool) {
-	if l.entry.Namespaces != nil && !slices.Contains(l.entry.Namespaces, x.Namespace) {
-		return false
-	}
-	if matcher, err := rowfilter.Compile(table.Filter{Where: l.entry.Where}); err != nil || !matcher.Matches(x) {
-		return false
-	}
-	l.matches++
-	l.exchange = x
-	l.isExact = x.Agent != "" && x.CorrelationID == l.entry.Score.Exchange && !x.IsPending
-	return l.isExact || l.matches > 1
-}
-
-// lookupScope returns the namespaces in which the entries can have their exchanges, so that no other files are read.
-func lookupScope(entries []*waiting.Entry) *table.Scope {
-	namespaces := make(map[string]bool)
-	for _, entry := range entries {
-		allowed := entry.Namespaces
-		if named := entry.Where["namespace"]; named != "" && named != table.AnyValue {
-			allowed = []string{named}
-		}
-		if allowed == nil {
-			return nil
-		}
-		for _, namespace := range allowed {
-			namespaces[namespace] = true
-		}
-	}
-	return &table.Scope{Teams: slices.Collect(maps.Keys(namespaces))}
-}
-
-// lookUp reads the table once for all entries, the newest exchanges first, and only until all are decided. Like any
-// query, it does not see the rows of an unreadable file.
-func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
-	var lookups []*lookup
-	undecided := make(map[string][]*lookup)
-	for _, entry := range entries {
-		l := &lookup{entry: entry}
-		lookups = append(lookups, l)
-		undecided[entry.Score.Exchange] = append(undecided[entry.Score.Exchange], l)
-	}
-
-	filter := table.Filter{IDs: slices.Collect(maps.Keys(undecided)), Since: since, Scope: lookupScope(entries)}
-	exchanges := a.exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
-	for x, err := range table.SkipUnreadable(exchanges, new(table.UnreadableFiles)) {
-		if err != nil {
-			return nil, err
-		}
-		for _, id := range x.ScorableIDs() {
-			undecided[id] = slices.DeleteFunc(undecided[id], func(l *lookup) bool { return l.observe(x) })
-			if len(undecided[id]) == 0 {
-				delete(undecided, id)
-			}
-		}
-		if len(undecided) == 0 {
-			break
-		}
-	}
-	return lookups, nil
 }

@@ -7,6 +7,7 @@ package db
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -81,8 +82,10 @@ type exchangeSpec struct {
 	number          int
 	time            time.Time
 	namespace, team string
-	user, agent     string
-	conversation    string
+	// service is "fraud" if it is empty.
+	service      string
+	user, agent  string
+	conversation string
 	// requestID is in both events.
 	requestID         string
 	request, response string
@@ -127,7 +130,7 @@ func (s exchangeSpec) event(kind table.EventKind, receivedAt time.Time) *table.E
 			ConversationID: s.conversation,
 			RequestID:      s.requestID,
 			Namespace:      s.namespace,
-			Service:        "fraud",
+			Service:        cmp.Or(s.service, "fraud"),
 			Source:         "fraud-predictor",
 			UserID:         s.user,
 			Agent:          s.agent,

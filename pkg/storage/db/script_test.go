@@ -46,7 +46,7 @@ import (
 //	    A line with a known ID is a redelivery, or the other event of that exchange. With user-in-body=true, only the
 //	    body of the request names the user. The kind request-without-body has a body that was omitted for its size.
 //	score [await] [namespaces=(a,b)] [where=(team,red)]
-//	    Each line is "EXCHANGE NAME=VALUE [id=] [explanation=]". A line of append can have a request-id.
+//	    Each line is "EXCHANGE NAME=VALUE [id=] [explanation=]". A line of append can have a request-id and a service.
 //	flush, expire, merge
 //	    Call Flush, ExpirePending or Compact.
 //	flush-many count=16
@@ -354,6 +354,7 @@ func (s *script) newExchange(t *testing.T, id string, attributes []string) excha
 	spec := numberedExchange(len(s.exchanges) + 1)
 	spec.id = id
 	spec.requestID = values.Get("request-id")
+	spec.service = values.Get("service")
 	spec.user = values.Get("user")
 	spec.isUserInBody = values.Has("user-in-body")
 	spec.team = values.Get("team")

@@ -197,7 +197,17 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 		return result, err
 	}
 	result[yearSearch], result[yearSearchMemory] = used.cpu.Seconds(), used.peakMebibytes()
-	return result, nil
+
+	var responseID string
+	for x := range now.Exchanges(b.corpus) {
+		responseID = x.ResponseID
+	}
+	used, err = b.measureQuery(ctx, dir, func(s *server) error {
+		_, _, err := execute(ctx, b.program("sidenote"), "score", responseID, "helpful=1", "--from", s.uiURL)
+		return err
+	})
+	result[yearScore] = used.cpu.Seconds()
+	return result, err
 }
 
 // linkYear fills the 365 days before firstDay with the days of another table, in turns.

@@ -46,6 +46,7 @@ const (
 	yearFiles        = "year: files"
 	yearMemory       = "year: peak memory of a flush and a query of 5 minutes, MiB"
 	yearSearch       = "year: start and search of all days, s"
+	yearScore        = "year: score for a recent exchange by its response ID, s"
 	yearSearchMemory = "year: peak memory of that search, MiB"
 
 	usageCommand = "usage report: from the directory, s"
@@ -92,6 +93,7 @@ var reportRows = []reportRow{
 	{name: yearMemory, maxValue: 300},
 	{name: yearSearch},
 	{name: yearSearchMemory},
+	{name: yearScore},
 	{name: usageCommand},
 	{name: usageDuckDB},
 	{name: usageRatio, maxValue: 1},

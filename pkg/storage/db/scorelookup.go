@@ -1,0 +1,187 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+)
+
+// lookup is the search for the exchange of one score.
+type lookup struct {
+	entry *waiting.Entry
+	// day is the start of the newest day in UTC with a match, or zero.
+	day time.Time
+	// matches are the exchanges of that day that have the ID, the newest first.
+	matches []*table.Exchange
+
+	// exchange gets the score. It is nil if none is known.
+	exchange *table.Exchange
+	// isExact means that the ID is a correlation ID that an agent has generated, which no other exchange has.
+	isExact bool
+	// isAmbiguous means that the matches belong to several requests.
+	isAmbiguous bool
+}
+
+func (l *lookup) mayScore(x *table.Exchange) bool {
+	if l.entry.Namespaces != nil && !slices.Contains(l.entry.Namespaces, x.Namespace) {
+		return false
+	}
+	matcher, err := rowfilter.Compile(table.Filter{Where: l.entry.Where})
+	return err == nil && matcher.Matches(x)
+}
+
+func (l *lookup) hasCorrelationID(x *table.Exchange) bool {
+	return x.CorrelationID == l.entry.Score.Exchange
+}
+
+// observeExact takes a match, and reports whether it is the exact one.
+func (l *lookup) observeExact(x *table.Exchange) bool {
+	if x.Agent != "" && l.hasCorrelationID(x) && !x.IsPending {
+		l.exchange, l.isExact = x, true
+	}
+	return l.isExact
+}
+
+// observeNewest takes the newest match.
+func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
+	l.day = x.Time.Time().Truncate(24 * time.Hour)
+	l.observeExact(x)
+	return true
+}
+
+// observeDay takes each match of the day.
+func (l *lookup) observeDay(x *table.Exchange) (isDone bool) {
+	hasSameOrigin := func(match *table.Exchange) bool { return hop.NewOrigin(match) == hop.NewOrigin(x) }
+	if slices.ContainsFunc(l.matches, hasSameOrigin) {
+		l.isAmbiguous = true
+	} else {
+		l.matches = append(l.matches, x)
+	}
+	return l.observeExact(x)
+}
+
+// choose takes the chain of the first match, and picks the outermost hop that the sender may score.
+func (l *lookup) choose(chain hop.Chain) {
+	// Without its duration, a pending event may not fit its hops yet.
+	if slices.ContainsFunc(l.matches, func(x *table.Exchange) bool { return x.IsPending }) {
+		return
+	}
+	if slices.ContainsFunc(l.matches, func(x *table.Exchange) bool { return !chain.Has(x) }) {
+		l.isAmbiguous = true
+		return
+	}
+	namesRow := slices.ContainsFunc(l.matches, l.hasCorrelationID)
+	for _, x := range chain.Hops {
+		if l.mayScore(x) && (!namesRow || l.hasCorrelationID(x)) {
+			l.exchange = x
+			return
+		}
+	}
+}
+
+// lookUp reads the table from the newest exchange back to the day on which each entry has a match. Unless since is
+// zero, it finds only exact matches. Like any query, it does not see the rows of an unreadable file.
+func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
+	var lookups []*lookup
+	for _, entry := range entries {
+		lookups = append(lookups, &lookup{entry: entry})
+	}
+	err := a.readMatches(ctx, lookups, table.Filter{Since: since}, (*lookup).observeNewest)
+	if err != nil || !since.IsZero() {
+		return lookups, err
+	}
+
+	// A query does not tell when it has passed a day, so the rest of each day needs one of its own.
+	lookupsByDay := make(map[time.Time][]*lookup)
+	for _, l := range lookups {
+		if !l.day.IsZero() && !l.isExact {
+			lookupsByDay[l.day] = append(lookupsByDay[l.day], l)
+		}
+	}
+	for day, dayLookups := range lookupsByDay {
+		period := table.Filter{Since: day, Until: day.AddDate(0, 0, 1)}
+		if err := a.readMatches(ctx, dayLookups, period, (*lookup).observeDay); err != nil {
+			return nil, err
+		}
+		if err := a.chooseHops(ctx, dayLookups); err != nil {
+			return nil, err
+		}
+	}
+	return lookups, nil
+}
+
+// chooseHops decides the lookups whose matches may belong to one request.
+func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
+	var undecided []*lookup
+	var rows []*table.Exchange
+	for _, l := range lookups {
+		if len(l.matches) > 0 && !l.isExact && !l.isAmbiguous {
+			undecided = append(undecided, l)
+			rows = append(rows, l.matches[0])
+		}
+	}
+	chains, err := hop.Find(ctx, a.exchanges, rows, nil)
+	for i, chain := range chains {
+		undecided[i].choose(chain)
+	}
+	return err
+}
+
+// readMatches passes the exchanges of a period to the lookups that may score them by their ID, the newest first. It
+// reads only until all lookups are done.
+func (a *attacher) readMatches(
+	ctx context.Context, lookups []*lookup, period table.Filter, observe func(*lookup, *table.Exchange) (isDone bool),
+) error {
+	undone := make(map[string][]*lookup)
+	for _, l := range lookups {
+		undone[l.entry.Score.Exchange] = append(undone[l.entry.Score.Exchange], l)
+	}
+
+	filter := period
+	filter.IDs, filter.Scope = slices.Collect(maps.Keys(undone)), lookupScope(lookups)
+	exchanges := a.exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
+	for x, err := range table.SkipUnreadable(exchanges, nil) {
+		if err != nil {
+			return err
+		}
+		for _, id := range x.ScorableIDs() {
+			undone[id] = slices.DeleteFunc(undone[id], func(l *lookup) bool { return l.mayScore(x) && observe(l, x) })
+			if len(undone[id]) == 0 {
+				delete(undone, id)
+			}
+		}
+		if len(undone) == 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// lookupScope returns the namespaces in which the scores can have their exchanges, so that no other files are read.
+func lookupScope(lookups []*lookup) *table.Scope {
+	namespaces := make(map[string]bool)
+	for _, l := range lookups {
+		allowed := l.entry.Namespaces
+		if named := l.entry.Where["namespace"]; named != "" && named != table.AnyValue {
+			allowed = []string{named}
+		}
+		if allowed == nil {
+			return nil
+		}
+		for _, namespace := range allowed {
+			namespaces[namespace] = true
+		}
+	}
+	return &table.Scope{Teams: slices.Collect(maps.Keys(namespaces))}
+}
