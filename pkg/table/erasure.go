@@ -26,6 +26,9 @@ type EraseRequest struct {
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Erasure.Remains.
 	AllServers bool
+	// SkipsCascade declares that the caller has erased what goes with the matching exchanges, on all servers: see
+	// package cascade. One server alone does not see the links to the heads of the others.
+	SkipsCascade bool
 	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
 	Progress func(EraseProgress)
 }
@@ -74,8 +77,13 @@ func (r EraseRequest) Validate() error {
 	if len(r.Filter.ScoreConditions()) > 0 {
 		return Invalidf("refusing to erase by a score: list the exchanges with find, and erase them by id")
 	}
-	isOneLine := utf8.ValidString(r.Reason) && !strings.ContainsFunc(r.Reason, unicode.IsControl)
-	if !isOneLine || len(r.Reason) > maxReasonBytes {
+	return ValidateReason(r.Reason)
+}
+
+// ValidateReason checks the reason for an erasure. The error matches [ErrInvalid].
+func ValidateReason(reason string) error {
+	isOneLine := utf8.ValidString(reason) && !strings.ContainsFunc(reason, unicode.IsControl)
+	if !isOneLine || len(reason) > maxReasonBytes {
 		return Invalidf("invalid reason: must be one line of at most %d bytes of UTF-8", maxReasonBytes)
 	}
 	return nil
@@ -90,6 +98,9 @@ type Erasure struct {
 	Scores int `json:"scores,omitempty"`
 	// Remains describes the places where copies may still exist, such as locked object versions.
 	Remains []string `json:"remains,omitempty"`
+	// Kept lists the exchanges that are linked to erased ones and were not erased, the oldest first. A repeated erasure
+	// no longer finds them.
+	Kept []KeptExchange `json:"kept,omitempty"`
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
@@ -102,12 +113,38 @@ type Erasure struct {
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
 
-// HalfEraser is the part that one server has in split.Erase.
-type HalfEraser interface {
-	// EraseOtherHalves takes the short columns of requests without a response, and of responses without a request. It
-	// permanently deletes the other half of each with its scores, or drops that event when it arrives.
-	// [MaxScoreTargetBytes] bounds the halves.
-	EraseOtherHalves(ctx context.Context, halves []*Exchange) (Erasure, error)
+// KeptExchange is an exchange that may have the same content as an erased one.
+type KeptExchange struct {
+	Namespace     string     `json:"namespace,omitempty"`
+	Service       string     `json:"service,omitempty"`
+	Component     string     `json:"component,omitempty"`
+	CorrelationID string     `json:"correlation_id"`
+	Time          Timestamp  `json:"time"`
+	Reason        KeptReason `json:"reason"`
+}
+
+// KeptReason says why an erasure did not follow a link.
+type KeptReason string
+
+// Values of KeptReason.
+const (
+	KeptOuterHop  KeptReason = "an outer hop"
+	KeptCandidate KeptReason = "a candidate for a hop"
+	KeptOtherTeam KeptReason = "a hop or a copy in another namespace or team"
+	KeptOtherUser KeptReason = "a hop that names another user"
+	// KeptIndirect is for an exchange that only a kept one leads to, or too many links.
+	KeptIndirect KeptReason = "linked only indirectly"
+)
+
+// RowEraser erases exchanges that the caller has found, perhaps on another server. Its methods take their short
+// columns, within [MaxScoreTargetBytes].
+type RowEraser interface {
+	// DropOtherEvents takes requests without a response, and responses without a request. It drops the other event of
+	// each when that arrives.
+	DropOtherEvents(ctx context.Context, halves []*Exchange) error
+	// EraseRows permanently deletes exchanges, but neither their scores nor what is linked to them. The reason is as in
+	// an [EraseRequest].
+	EraseRows(ctx context.Context, rows []*Exchange, reason string) (Erasure, error)
 }
 
 // Add adds the result of a step that precedes the erasure by the filter. It names each place and file once.
@@ -115,6 +152,7 @@ func (e *Erasure) Add(part Erasure) {
 	e.Exchanges += part.Exchanges
 	e.Files += part.Files
 	e.Scores += part.Scores
+	e.Kept = append(e.Kept, part.Kept...)
 	for _, place := range part.Remains {
 		if !slices.Contains(e.Remains, place) {
 			e.Remains = append(e.Remains, place)
@@ -140,4 +178,6 @@ type ServerInfo struct {
 	// Shard is the index of this server, from 0 to Servers - 1.
 	Shard   int `json:"shard"`
 	Servers int `json:"servers"`
+	// TeamBy is as in a [Scope].
+	TeamBy string `json:"team_by,omitempty"`
 }

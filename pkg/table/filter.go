@@ -37,6 +37,8 @@ type Filter struct {
 	// IDs limits the result to the exchanges that have one of them in one of [ExchangeIDColumns]. Nil means all
 	// exchanges, and an empty list none. A table server accepts it only for [Querier.Select].
 	IDs []string
+	// DerivedFrom is like IDs for the column derived_from, which has no index.
+	DerivedFrom []string
 	// Engine applies only to aggregations and to the names of attributes. [Filter.Values] omits it.
 	Engine Engine
 }
@@ -134,7 +136,7 @@ func (f Filter) Validate() error {
 	return nil
 }
 
-// Values returns the filter as URL parameters, without its scope and IDs.
+// Values returns the filter as URL parameters, without its scope and its lists of IDs.
 func (f Filter) Values() url.Values {
 	values := make(url.Values)
 	for name, value := range f.Where {
@@ -165,6 +167,11 @@ func (f Filter) Conditions() []Comparison {
 		conditions = append(conditions, Comparison{Field: name, Operator: Equal, Value: f.Where[name]})
 	}
 	return append(conditions, f.Comparisons...)
+}
+
+// HasIDs reports whether the filter has a list in IDs or DerivedFrom.
+func (f Filter) HasIDs() bool {
+	return f.IDs != nil || f.DerivedFrom != nil
 }
 
 // HasWords reports whether the filter has a Text or a Search, and so reads the bodies.

@@ -173,7 +173,7 @@ type Scorer interface {
 // MaxScoreTargetBytes bounds the sum of [Exchange.SizeBytes] of the targets that are passed at once, without the last.
 const MaxScoreTargetBytes = 16 << 20
 
-// ScoreEraser is the part that one server has in scoring.Erase.
+// ScoreEraser is the part that one server has in the erasure of scores.
 type ScoreEraser interface {
 	// FindScores returns a scoring.Row, without the explanation, for each version of a score in the filter's period that
 	// has the filter's text. The row of a waiting score has no time. The sequence ends at once with [ErrNotFound] if the

@@ -37,12 +37,12 @@ type Store interface {
 	Querier
 	Scorer
 	ScoreEraser
-	HalfEraser
+	RowEraser
 	RemovalLister
 	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
 	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
-	// Erase permanently deletes the matching exchanges, and this server's part of what scoring.Erase and split.Erase
-	// delete. The filter must have a condition. After an error or a crash, the same call finishes the work.
+	// Erase permanently deletes the matching exchanges, and what goes with them on this server: see package cascade.
+	// The filter must have a condition. After an error or a crash, the same call finishes the work.
 	Erase(ctx context.Context, request EraseRequest) (Erasure, error)
 	// ServerInfo says which server this is, and how many an erasure has to reach.
 	ServerInfo(ctx context.Context) (ServerInfo, error)

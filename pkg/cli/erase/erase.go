@@ -23,7 +23,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 const outsideCopiesNote = `Note: copies outside the table are not erased. They can be in the Broker and its
@@ -59,7 +58,11 @@ turns that resend the phrase in their history. It shows where the phrase occurs
 and the number of all matches, and then asks for confirmation.
 
 The scores of the exchanges are deleted too, and so are the scores that have TEXT
-in their explanation, label or ID.
+in their explanation, label or ID. So are the copies that replays and judges have
+sent to a logged model, with their inner hops. An erasure by user_id or session_id
+also deletes the inner hops of each match, unless they name another user. No link
+is followed into another namespace or team. The command lists the linked exchanges
+that it keeps, and then exits with status 1.
 
 An erasure by user_id or session_id, without TEXT or a comparison, also drops the
 matching events from before it that arrive within 14 days. A filter with != is
@@ -152,21 +155,14 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 func (o *eraseOptions) countMatches(ctx context.Context, out io.Writer, targets []*eraseTarget) (int, error) {
 	total := 0
 	for _, target := range targets {
-		querier := tableclient.Merge(target.servers)
-		count, err := table.Count(ctx, querier, target.filter)
-		if err != nil {
+		if err := target.count(ctx); err != nil {
 			return 0, err
 		}
-		target.matches = count.Exchanges
 		total += target.matches
-		target.scores, target.scoresWithText, err = scoring.Count(ctx, querier, target.scoreErasers(), target.filter)
-		if err != nil {
-			return 0, err
-		}
 
 		// The output of a script often ends up in a log, where nobody would erase the snippets.
 		if !o.isConfirmed && target.matches > 0 && target.filter.HasWords() {
-			if err := printPreview(ctx, out, querier, target.filter); err != nil {
+			if err := printPreview(ctx, out, target.whole.Querier, target.filter); err != nil {
 				return 0, err
 			}
 		}
@@ -177,8 +173,10 @@ func (o *eraseOptions) countMatches(ctx context.Context, out io.Writer, targets 
 // erasureQuestion returns what the user has to confirm.
 func erasureQuestion(targets []*eraseTarget, count int) string {
 	object := "them"
-	hasScores := slices.ContainsFunc(targets, func(t *eraseTarget) bool { return t.scores+t.scoresWithText > 0 })
-	if count == 1 && !hasScores {
+	takesMore := slices.ContainsFunc(targets, func(t *eraseTarget) bool {
+		return t.preview.Linked+t.preview.Scores+t.preview.ScoresWithText > 0
+	})
+	if count == 1 && !takesMore {
 		object = "it"
 	}
 	if cluster := targets[0].cluster; cluster != nil {
@@ -229,6 +227,10 @@ func (o *eraseOptions) eraseAll(
 	if report.hasResults {
 		report.print(out)
 	}
+	if len(report.kept) > 0 {
+		fmt.Fprintln(out, "These linked exchanges were kept, and may have the same content. To erase them:")
+		fmt.Fprintf(out, "  %s\n", strings.Join(report.kept, "\n  "))
+	}
 	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
 }
 
@@ -238,6 +240,8 @@ type erasureReport struct {
 	exchanges, files, scores int
 	remains                  []string
 	unreadable               []*table.UnreadableError
+	// kept describes the linked exchanges that were not erased.
+	kept []string
 	// opaque has a line for each server with opaque bodies. A sum would count those in a shared catalog several times.
 	opaque          []string
 	keepsLateEvents bool
@@ -294,6 +298,9 @@ func (r *erasureReport) check(allowsOpaque bool) error {
 	errs := []error{tableclient.UnreadableFilesError(r.unreadable)}
 	if len(r.remains) > 0 {
 		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
+	}
+	if len(r.kept) > 0 {
+		errs = append(errs, errors.New("the linked exchanges above were kept: a second run does not list them again"))
 	}
 	if len(r.opaque) > 0 && !allowsOpaque {
 		errs = append(errs, errors.New("bodies that could not be read may still contain the text: "+

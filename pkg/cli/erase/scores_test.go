@@ -137,7 +137,7 @@ func TestEraseReachesScoresOnOtherServers(t *testing.T) {
 		}
 		return nil
 	})
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 2, "no exchange was erased", "out of order")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 2, "no matching exchange was erased", "out of order")
 
 	isBroken.Store(false)
 	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 0, "Erased 2 exchanges", "Erased 2 scores")
@@ -173,10 +173,10 @@ func TestEraseAttachesNoScoreInBetween(t *testing.T) {
 func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
 	a, b, dirs := newServers(t)
 	a.AddExchange(1, "/chat", "A parcel.")
-	var selects atomic.Int64 // The preview needs one, and the search for halves two.
+	var selects atomic.Int64 // The count needs one. The preview and the erasure each read the matches and their copies.
 	from := intercept(t, a, func(r *http.Request) error {
 		isSelect := r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/exchanges")
-		if isSelect && selects.Add(1) > 3 || strings.HasSuffix(r.URL.Path, "/scores/erase") {
+		if isSelect && selects.Add(1) > 5 || strings.HasSuffix(r.URL.Path, "/scores/erase") {
 			return errors.New("needless work")
 		}
 		return nil

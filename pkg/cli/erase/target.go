@@ -10,14 +10,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
+	"strings"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
-	"github.com/sidenote-dev/sidenote/pkg/table/split"
+	"github.com/sidenote-dev/sidenote/pkg/table/cascade"
 )
 
 // eraseTarget is one table of an erasure.
@@ -27,8 +29,10 @@ type eraseTarget struct {
 	filter table.Filter
 	// cluster is nil unless the table is in one.
 	cluster *tableclient.ClusterTable
-	// The counts are for the preview.
-	matches, scores, scoresWithText int
+	// The remaining fields are set by count.
+	whole   cascade.Table
+	matches int
+	preview cascade.Preview
 }
 
 func collectServers(targets []*eraseTarget) []*tableclient.Server {
@@ -45,8 +49,8 @@ func (t *eraseTarget) summary() string {
 		subject, verb = fmt.Sprintf("The %d table servers", len(t.servers)), "have"
 	}
 	matches := strutil.Count(t.matches, "matching exchange")
-	if t.scores > 0 {
-		matches += " with " + strutil.Count(t.scores, "score")
+	if t.preview.Scores > 0 {
+		matches += " with " + strutil.Count(t.preview.Scores, "score")
 	}
 
 	switch {
@@ -58,34 +62,88 @@ func (t *eraseTarget) summary() string {
 	case len(t.servers) == 1:
 		subject += " at " + t.servers[0].Name
 	}
-	if t.scoresWithText > 0 {
-		matches += ". The text is in " + strutil.Count(t.scoresWithText, "score")
+	if t.preview.ScoresWithText > 0 {
+		matches += ". The text is in " + strutil.Count(t.preview.ScoresWithText, "score")
 	}
-	return fmt.Sprintf("%s %s %s.", subject, verb, matches)
+	summary := fmt.Sprintf("%s %s %s.", subject, verb, matches)
+	if t.preview.Linked > 0 {
+		summary += fmt.Sprintf("\nThe erasure also takes %s: inner hops, replays, judgments or other halves.",
+			strutil.Count(t.preview.Linked, "linked exchange"))
+	}
+	if len(t.preview.Kept) > 0 {
+		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked exchange"))
+	}
+	return summary
 }
 
-func (t *eraseTarget) scoreErasers() []table.ScoreEraser {
-	var erasers []table.ScoreEraser
+// count finds what the erasure would delete.
+func (t *eraseTarget) count(ctx context.Context) error {
+	info, err := tableclient.Identify(ctx, t.servers[0])
+	if err != nil {
+		return err
+	}
+	t.whole = cascade.Table{Querier: tableclient.Merge(t.servers), TeamBy: info.TeamBy}
 	for _, server := range t.servers {
-		erasers = append(erasers, server)
+		t.whole.Servers = append(t.whole.Servers, server)
 	}
-	return erasers
+	count, err := table.Count(ctx, t.whole.Querier, t.filter)
+	if err != nil {
+		return err
+	}
+	t.matches = count.Exchanges
+	t.preview, err = t.whole.Preview(ctx, t.filter)
+	return err
 }
 
-func (t *eraseTarget) halfErasers() []table.HalfEraser {
-	var erasers []table.HalfEraser
+// describeKept returns a comment about an exchange, and on a second line the command that erases it.
+func (t *eraseTarget) describeKept(x table.KeptExchange) string {
+	words := []string{"sidenote", "erase"}
+	if t.cluster != nil {
+		namespace := t.cluster.ServerNamespace
+		if x.Namespace == t.cluster.Namespace {
+			namespace = x.Namespace
+		}
+		words = append(words, "--context", t.cluster.Context, "-n", namespace)
+	}
 	for _, server := range t.servers {
-		erasers = append(erasers, server)
+		if server.URL != nil {
+			withoutCredentials := url.URL{Scheme: server.URL.Scheme, Host: server.URL.Host, Path: server.URL.Path}
+			words = append(words, "--from", withoutCredentials.String())
+		}
 	}
-	return erasers
+	// A client of KServe's logger can give any number of exchanges the same ID.
+	conditions := [][2]string{
+		{"namespace", x.Namespace}, {"service", x.Service}, {"component", x.Component},
+		{"correlation_id", x.CorrelationID}, {"time", x.Time.Time().UTC().Format(time.RFC3339Nano)},
+	}
+	for _, condition := range conditions {
+		if name, value := condition[0], condition[1]; value != "" {
+			words = append(words, "--where", name+"="+value)
+		}
+	}
+	for i, word := range words {
+		words[i] = strutil.ShellWord(word)
+	}
+	return fmt.Sprintf("# %s\n  %s", x.Reason, strings.Join(words, " "))
 }
 
-// erase takes one server at a time, so that they do not rewrite the same files. Once the scores are gone, a server that
-// fails stops no other.
-func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, report *erasureReport) error {
+// erase takes one server at a time, so that they do not rewrite the same files. Once all that depends on the matches is
+// gone, a server that fails stops no other.
+func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, report *erasureReport) (err error) {
+	var kept []table.KeptExchange
+	defer func() {
+		// A second run does not find what was linked to the matches that are gone.
+		if err != nil && len(kept) == 0 {
+			kept = t.preview.Kept
+		}
+		for _, x := range kept {
+			report.kept = append(report.kept, t.describeKept(x))
+		}
+	}()
+
 	request.Filter = t.filter
 	var stopProgress func()
-	// Each server erases the scores of the exchanges that it sees, but another's head can have either of the two.
+	// A server follows the links that it sees, but another's head can have either end of one.
 	if len(t.servers) > 1 {
 		for _, server := range t.servers {
 			release, err := server.HoldScores(ctx)
@@ -95,19 +153,14 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 			defer release()
 		}
 		request.Progress, stopProgress = progress.StartErasure()
-		erasure, err := scoring.Erase(ctx, tableclient.Merge(t.servers), t.scoreErasers(), request)
+		erasure, err := t.whole.Erase(ctx, request)
 		stopProgress()
-		if err != nil {
-			return fmt.Errorf("no exchange was erased: %w", err)
-		}
-		report.add("the table", erasure)
-
-		// The same goes for the halves of an exchange.
-		erasure, err = split.Erase(ctx, split.Find(ctx, tableclient.Merge(t.servers), t.filter), t.halfErasers()...)
 		if err != nil {
 			return fmt.Errorf("no matching exchange was erased: %w", err)
 		}
 		report.add("the table", erasure)
+		kept = erasure.Kept
+		request.SkipsCascade = true
 	}
 
 	var errs []error
@@ -120,6 +173,7 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 			continue
 		}
 		report.add(server.Name, erasure)
+		kept = append(kept, erasure.Kept...)
 		report.hasResults = true
 		report.keepsLateEvents = report.keepsLateEvents || !erasure.CoversLateEvents
 	}

@@ -87,8 +87,12 @@ func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, x []*tab
 	return table.Erasure{Scores: 3}, f.record(filter, x)
 }
 
-func (f *fakeStore) EraseOtherHalves(_ context.Context, halves []*table.Exchange) (table.Erasure, error) {
-	return table.Erasure{Exchanges: 1}, f.record(halves)
+func (f *fakeStore) DropOtherEvents(_ context.Context, halves []*table.Exchange) error {
+	return f.record(halves)
+}
+
+func (f *fakeStore) EraseRows(_ context.Context, rows []*table.Exchange, reason string) (table.Erasure, error) {
+	return table.Erasure{Exchanges: 1}, f.record(rows, reason)
 }
 
 func (f *fakeStore) HoldScores(context.Context) (func(), error) {
@@ -238,7 +242,7 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
 		return s.Erase(ctx, table.EraseRequest{
-			Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true,
+			Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true, SkipsCascade: true,
 		})
 	},
 	"AddScores": func(ctx context.Context, s fullStore) (any, error) {
@@ -252,8 +256,15 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"EraseScores": func(ctx context.Context, s fullStore) (any, error) {
 		return s.EraseScores(ctx, sampleFilter, []*table.Exchange{sampleExchange})
 	},
-	"EraseOtherHalves": func(ctx context.Context, s fullStore) (any, error) {
-		return s.EraseOtherHalves(ctx, []*table.Exchange{sampleExchange})
+	"DropOtherEvents": func(ctx context.Context, s fullStore) (any, error) {
+		return nil, s.DropOtherEvents(ctx, []*table.Exchange{sampleExchange})
+	},
+	"EraseRows": func(ctx context.Context, s fullStore) (any, error) {
+		return s.EraseRows(ctx, []*table.Exchange{sampleExchange}, "Ticket 7")
+	},
+	"Select with long lists": func(ctx context.Context, s fullStore) (any, error) {
+		ids := strings.Fields(strings.Repeat("c-1 c&2 ", 500))
+		return collect(s.Select(ctx, table.Query{Filter: table.Filter{IDs: ids, DerivedFrom: ids}}))
 	},
 	"Removals":   func(ctx context.Context, s fullStore) (any, error) { return s.Removals(ctx) },
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },

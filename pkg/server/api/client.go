@@ -79,6 +79,16 @@ func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 		req.options[idParameter] = query.Filter.IDs
 		req.filter.IDs = nil
 	}
+	if len(query.Filter.DerivedFrom) > 0 {
+		req.options[derivedFromParameter] = query.Filter.DerivedFrom
+		req.filter.DerivedFrom = nil
+	}
+	if values, err := req.encode(); err == nil && len(values) > maxQueryBytes {
+		req = request{
+			method: http.MethodPost, path: "/exchanges/select",
+			body: strings.NewReader(values), bodyType: "application/x-www-form-urlencoded",
+		}
+	}
 	return table.Exchanges(c.getStream(ctx, req))
 }
 
@@ -207,6 +217,16 @@ type request struct {
 	bodyType string
 }
 
+// encode returns the filter and the options as a query string.
+func (r request) encode() (string, error) {
+	values, err := encodeFilter(r.filter)
+	if err != nil {
+		return "", err
+	}
+	maps.Copy(values, r.options)
+	return values.Encode(), nil
+}
+
 func callJSON[T any](ctx context.Context, c *Client, req request) (T, error) {
 	var response T
 	body, err := c.call(ctx, req, jsonMediaType)
@@ -281,13 +301,12 @@ func (c *Client) do(request *http.Request) (*http.Response, error) {
 }
 
 func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request, error) {
-	values, err := encodeFilter(req.filter)
+	query, err := req.encode()
 	if err != nil {
 		return nil, err
 	}
-	maps.Copy(values, req.options)
 
-	httpRequest, err := http.NewRequestWithContext(ctx, req.method, c.baseURL+req.path+"?"+values.Encode(), req.body)
+	httpRequest, err := http.NewRequestWithContext(ctx, req.method, c.baseURL+req.path+"?"+query, req.body)
 	if err != nil {
 		return nil, err
 	}

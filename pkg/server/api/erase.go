@@ -56,13 +56,23 @@ func (s *Server) eraseScores(w http.ResponseWriter, r *http.Request, params para
 	})
 }
 
-func (s *Server) eraseOtherHalves(w http.ResponseWriter, r *http.Request, _ parameters) error {
+func (s *Server) dropOtherEvents(w http.ResponseWriter, r *http.Request, _ parameters) error {
 	targets, err := readTargets(w, r)
 	if err != nil {
 		return err
 	}
 	return s.streamErasure(w, r, func(ctx context.Context, _ func(table.EraseProgress)) (table.Erasure, error) {
-		return s.store.EraseOtherHalves(ctx, targets)
+		return table.Erasure{}, s.store.DropOtherEvents(ctx, targets)
+	})
+}
+
+func (s *Server) eraseRows(w http.ResponseWriter, r *http.Request, params parameters) error {
+	targets, err := readTargets(w, r)
+	if err != nil {
+		return err
+	}
+	return s.streamErasure(w, r, func(ctx context.Context, _ func(table.EraseProgress)) (table.Erasure, error) {
+		return s.store.EraseRows(ctx, targets, params.options.Get(reasonParameter))
 	})
 }
 
@@ -159,13 +169,20 @@ func (s *Server) streamErasure(
 
 // Erase implements [table.Store]. It reports the progress once a second.
 func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Erasure, error) {
-	options := make(url.Values)
+	options := reasonOption(erase.Reason)
 	options.Set(allServersParameter, strconv.FormatBool(erase.AllServers))
-	if strings.TrimSpace(erase.Reason) != "" {
-		options.Set(reasonParameter, erase.Reason)
+	if erase.SkipsCascade {
+		options.Set(skipCascadeParameter, "true")
 	}
 	req := request{method: http.MethodDelete, path: "/exchanges", filter: erase.Filter, options: options}
 	return c.awaitErasure(ctx, req, erase.Progress)
+}
+
+func reasonOption(reason string) url.Values {
+	if strings.TrimSpace(reason) == "" {
+		return url.Values{}
+	}
+	return url.Values{reasonParameter: {reason}}
 }
 
 // FindScores implements [table.ScoreEraser].
@@ -177,24 +194,28 @@ func (c *Client) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[
 func (c *Client) EraseScores(
 	ctx context.Context, filter table.Filter, targets []*table.Exchange,
 ) (table.Erasure, error) {
-	return c.postTargets(ctx, "/scores/erase", filter, targets)
+	return c.postTargets(ctx, request{path: "/scores/erase", filter: filter}, targets)
 }
 
-// EraseOtherHalves implements [table.HalfEraser].
-func (c *Client) EraseOtherHalves(ctx context.Context, halves []*table.Exchange) (table.Erasure, error) {
-	return c.postTargets(ctx, "/halves/erase", table.Filter{}, halves)
+// DropOtherEvents implements [table.RowEraser].
+func (c *Client) DropOtherEvents(ctx context.Context, halves []*table.Exchange) error {
+	_, err := c.postTargets(ctx, request{path: "/halves/drop"}, halves)
+	return err
 }
 
-func (c *Client) postTargets(
-	ctx context.Context, path string, filter table.Filter, targets []*table.Exchange,
-) (table.Erasure, error) {
+// EraseRows implements [table.RowEraser].
+func (c *Client) EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (table.Erasure, error) {
+	return c.postTargets(ctx, request{path: "/exchanges/erase", options: reasonOption(reason)}, rows)
+}
+
+func (c *Client) postTargets(ctx context.Context, req request, targets []*table.Exchange) (table.Erasure, error) {
 	var body bytes.Buffer
 	encoder := newRecordEncoder(&body, cborMediaType)
 	for _, x := range targets {
 		_ = encoder.Encode(record{Exchange: x}) // A record always encodes.
 	}
 	_ = encoder.Encode(record{End: true})
-	req := request{method: http.MethodPost, path: path, filter: filter, body: &body, bodyType: cborMediaType}
+	req.method, req.body, req.bodyType = http.MethodPost, &body, cborMediaType
 	return c.awaitErasure(ctx, req, nil)
 }
 

@@ -31,6 +31,7 @@ paths:
         - $ref: '#/components/parameters/SkipPending'
         - $ref: '#/components/parameters/Sample'
         - $ref: '#/components/parameters/IDs'
+        - $ref: '#/components/parameters/DerivedFrom'
         - $ref: '#/components/parameters/Scores'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
@@ -50,10 +51,25 @@ paths:
             Declares that the caller sends this request to all servers that share the catalog. Otherwise their
             unflushed exchanges are listed in `remains`.
           schema: {type: boolean}
-        - name: _reason
+        - name: _skip_cascade
           in: query
-          description: One line of up to 1024 bytes that says why. The server logs it as written.
-          schema: {type: string}
+          description: >-
+            Declares that the caller has erased the scores, other halves, hops and derived exchanges of the matches on
+            all servers, as `sidenote erase` does.
+          schema: {type: boolean}
+        - $ref: '#/components/parameters/Reason'
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /exchanges/select:
+    post:
+      operationId: selectExchangesByForm
+      summary: Like `GET /exchanges`, with up to 8 MiB of parameters in the body.
+      requestBody:
+        content:
+          application/x-www-form-urlencoded:
+            schema: {type: object}
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
@@ -63,7 +79,7 @@ paths:
       operationId: findScores
       summary: Stream the rows of the scores that have the filter's `text`, without their explanations.
       description: >-
-        This and the next two operations serve `sidenote erase` with several servers. The status is 404 if the server
+        This and the next four operations serve `sidenote erase` with several servers. The status is 404 if the server
         has never had a score.
       parameters:
         - $ref: '#/components/parameters/Filter'
@@ -71,13 +87,29 @@ paths:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
 
-  /halves/erase:
+  /exchanges/erase:
     post:
-      operationId: eraseOtherHalves
-      summary: Permanently delete the other half of exchanges whose request and response were not joined.
+      operationId: eraseRows
+      summary: Permanently delete some exchanges, but neither their scores nor what is linked to them.
+      description: The body is a stream of up to 16 MiB of their short columns. It responds like an erasure.
+      parameters:
+        - $ref: '#/components/parameters/Reason'
+      requestBody:
+        required: true
+        content:
+          application/cbor-seq:
+            schema: {$ref: '#/components/schemas/Record'}
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /halves/drop:
+    post:
+      operationId: dropOtherEvents
+      summary: Drop the other event of exchanges whose request and response were not joined, when it arrives.
       description: >-
-        The body is a stream of up to 16 MiB of such halves, which may be from another server. An other half that has
-        not arrived yet is dropped when it does. It responds like an erasure.
+        The body is a stream of up to 16 MiB of such halves, which may be from another server. It responds like an
+        erasure.
       requestBody:
         required: true
         content:
@@ -135,6 +167,7 @@ paths:
         - $ref: '#/components/parameters/SkipPending'
         - $ref: '#/components/parameters/Sample'
         - $ref: '#/components/parameters/IDs'
+        - $ref: '#/components/parameters/DerivedFrom'
         - $ref: '#/components/parameters/Scores'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
@@ -468,6 +501,7 @@ paths:
                   id: {type: string, description: Is unique and survives restarts.}
                   shard: {type: integer, description: The index of this server. The first is 0.}
                   servers: {type: integer}
+                  team_by: {type: string, description: The attribute whose values are teams.}
         default: {$ref: '#/components/responses/Error'}
 
   /openapi.yaml:
@@ -547,6 +581,16 @@ components:
       in: query
       description: Omit the raw bodies, the readable texts, or both. By default all columns are returned.
       schema: {type: string, enum: [without_bodies, without_texts, short]}
+    DerivedFrom:
+      name: _derived_from
+      in: query
+      description: Returns the exchanges that are derived from one of these correlation IDs. Repeat it for each.
+      schema: {type: array, items: {type: string}}
+    Reason:
+      name: _reason
+      in: query
+      description: One line of up to 1024 bytes that says why. The server logs it as written.
+      schema: {type: string}
     IDs:
       name: _id
       in: query
@@ -788,6 +832,19 @@ components:
         files: {type: integer, description: The files that were rewritten or deleted.}
         scores: {type: integer, description: The deleted scores. Each version counts.}
         remains: {type: array, items: {type: string}, description: The places where copies may still exist.}
+        kept:
+          type: array
+          description: The exchanges that are linked to erased ones, and were not erased. They are listed only once.
+          items:
+            type: object
+            required: [correlation_id, time, reason]
+            properties:
+              namespace: {type: string}
+              service: {type: string}
+              component: {type: string}
+              correlation_id: {type: string}
+              time: {type: string, format: date-time}
+              reason: {type: string}
         covers_late_events:
           type: boolean
           description: Matching events from before the erasure are dropped if they arrive within 14 days.

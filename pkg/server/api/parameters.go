@@ -17,6 +17,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+const (
+	// maxQueryBytes is the longest query string that a client sends in a URL. Proxies allow 8 KiB for the request line.
+	maxQueryBytes = 7 << 10
+	// maxFormBytes bounds the parameters in a body.
+	maxFormBytes = 8 << 20
+)
+
 // parameters are the URL parameters of a request: a filter, and the options that begin with an underscore.
 type parameters struct {
 	filter  table.Filter
@@ -36,7 +43,7 @@ func parseParameters(rawQuery string, allowedOptions []string) (parameters, erro
 		switch {
 		case !isOption && table.IsComparisonParameter(name):
 			// It can be repeated, and ParseFilter ignores none.
-		case name == idParameter && slices.Contains(allowedOptions, name):
+		case (name == idParameter || name == derivedFromParameter) && slices.Contains(allowedOptions, name):
 			parsed.options[name] = list
 			delete(values, name)
 		case name == "" || len(list) != 1 || strings.TrimSpace(list[0]) == "":
@@ -65,7 +72,7 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 	if filter.Scope != nil {
 		return nil, table.Invalidf("a filter with a scope cannot be sent to a table server")
 	}
-	if filter.IDs != nil {
+	if filter.HasIDs() {
 		return nil, table.Invalidf("a filter with a list of IDs cannot be sent to a table server")
 	}
 	conditions := slices.Clone(filter.Comparisons)
@@ -90,7 +97,7 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 // queryOptions are the options of a table.Query.
 var queryOptions = []string{
 	afterParameter, limitParameter, oldestFirstParameter, projectionParameter, sampleParameter, skipPendingParameter,
-	sortParameter, scoresParameter, idParameter,
+	sortParameter, scoresParameter, idParameter, derivedFromParameter,
 }
 
 func encodeQueryOptions(query table.Query) url.Values {
@@ -125,6 +132,7 @@ func (p parameters) query() (table.Query, error) {
 	}
 
 	query.Filter.IDs = p.options[idParameter]
+	query.Filter.DerivedFrom = p.options[derivedFromParameter]
 	var err error
 	if query.Limit, err = p.limit(0); err != nil {
 		return table.Query{}, err
@@ -210,12 +218,15 @@ func (p parameters) engine() (engine table.Engine, err error) {
 }
 
 // eraseOptions are the options of a table.EraseRequest.
-var eraseOptions = []string{allServersParameter, reasonParameter}
+var eraseOptions = []string{allServersParameter, reasonParameter, skipCascadeParameter}
 
 func (p parameters) eraseRequest() (table.EraseRequest, error) {
 	request := table.EraseRequest{Filter: p.filter, Reason: p.options.Get(reasonParameter)}
 	var err error
 	if request.AllServers, err = p.flag(allServersParameter); err != nil {
+		return table.EraseRequest{}, err
+	}
+	if request.SkipsCascade, err = p.flag(skipCascadeParameter); err != nil {
 		return table.EraseRequest{}, err
 	}
 	return request, nil

@@ -35,6 +35,8 @@ const (
 	projectionParameter    = "_projection"
 	reasonParameter        = "_reason"
 	idParameter            = "_id"
+	derivedFromParameter   = "_derived_from"
+	skipCascadeParameter   = "_skip_cascade"
 	sampleParameter        = "_sample"
 	scoresParameter        = "_scores"
 	skipPendingParameter   = "_skip_pending"

@@ -117,10 +117,12 @@ func (s *Server) routes() []route {
 	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter, scoresParameter}
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.admit(s.selectExchanges)},
+		{http.MethodPost, "/exchanges/select", nil, s.admit(s.selectByForm)},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
 		// An erasure is background work, which is never refused memory.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
-		{http.MethodPost, "/halves/erase", nil, s.eraseOtherHalves},
+		{http.MethodPost, "/exchanges/erase", []string{reasonParameter}, s.eraseRows},
+		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
 		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
 		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
 		{http.MethodPost, "/scores/hold", nil, s.holdScores},
@@ -152,6 +154,21 @@ func (s *Server) selectExchanges(w http.ResponseWriter, r *http.Request, params 
 		return err
 	}
 	return s.writeStream(w, r, table.Hits(s.store.Select(r.Context(), query)))
+}
+
+// selectByForm is selectExchanges for parameters that are too long for a URL.
+func (s *Server) selectByForm(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
+	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxFormBytes))
+	if err != nil {
+		return table.Invalidf("read the form: %w", err)
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+	params, err := parseParameters(string(form), queryOptions)
+	if err != nil {
+		return err
+	}
+	return s.selectExchanges(w, r, params)
 }
 
 func (s *Server) search(w http.ResponseWriter, r *http.Request, params parameters) error {

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/cascade"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
-	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // closeTimeout bounds the last flush. It must fit in terminationGracePeriodSeconds of config/table.
@@ -219,40 +219,55 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return table.Erasure{}, err
 	}
 
-	entry := &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByErasure, Reason: request.Reason}
-	result, err := db.erase(ctx, request, matcher, entry)
+	return db.recordErasure(ctx, request.Reason, func(recordDays dayRecorder) (table.Erasure, error) {
+		return db.erase(ctx, request, matcher, recordDays)
+	})
+}
+
+// recordErasure runs an erasure, and adds it to the log and to the list of removals.
+func (db *DB) recordErasure(
+	ctx context.Context, reason string, erase func(dayRecorder) (table.Erasure, error),
+) (table.Erasure, error) {
+	entry := &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByErasure, Reason: reason}
+	result, err := erase(func(ctx context.Context, days []string) error { return db.removals.addDays(ctx, entry, days) })
 	recordErr := db.removals.update(ctx, entry, func() {
-		isComplete := err == nil && len(result.Remains)+len(result.Unreadable) == 0
+		isComplete := err == nil && len(result.Remains)+len(result.Kept)+len(result.Unreadable) == 0
 		entry.Outcome = &erasureOutcome{Exchanges: result.Exchanges, Scores: result.Scores, IsComplete: isComplete}
 	})
 	if err = cmp.Or(err, recordErr); err != nil {
 		return result, fmt.Errorf("erase: %w", err)
 	}
 	db.options.Logger.Info("erased exchanges",
-		zap.Int("exchanges", result.Exchanges), zap.String("reason", request.Reason))
+		zap.Int("exchanges", result.Exchanges), zap.String("reason", reason))
 	return result, nil
 }
 
 func (db *DB) erase(
-	ctx context.Context, request table.EraseRequest, matcher *rowfilter.Matcher, entry *removalEntry,
+	ctx context.Context, request table.EraseRequest, matcher *rowfilter.Matcher, recordDays dayRecorder,
 ) (table.Erasure, error) {
 	release, err := db.HoldScores(ctx)
 	if err != nil {
 		return table.Erasure{}, err
 	}
 	defer release()
-	scores, err := scoring.Erase(ctx, db, []table.ScoreEraser{db}, request)
-	if err != nil {
-		return scores, err
+	var linked table.Erasure
+	if !request.SkipsCascade {
+		// A match or a link may be in a flush of another server that this one has not noticed yet.
+		invalidate(db.options.Bucket)
+		servers := []cascade.Server{rowEraser{DB: db, recordDays: recordDays}}
+		linked, err = cascade.Table{Querier: db, Servers: servers, TeamBy: db.options.TeamBy}.Erase(ctx, request)
+		if err != nil {
+			return linked, err
+		}
 	}
 
 	result, err := db.eraseExchanges(ctx, eraseTarget{
 		matcher:    matcher,
 		selectRows: matcher.Select,
 		progress:   request.Progress,
-		recordDays: func(ctx context.Context, days []string) error { return db.removals.addDays(ctx, entry, days) },
+		recordDays: recordDays,
 	})
-	result.Add(scores)
+	result.Add(linked)
 	if result.Exchanges > 0 {
 		db.attributes.remember(matcher.Filter())
 	}
@@ -278,7 +293,7 @@ func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result ta
 		if err != nil {
 			return err
 		}
-		result, err = halfEraser{db: db}.eraseWhole(ctx, target)
+		result, err = db.exchanges.eraser.erase(ctx, target)
 		result.CoversLateEvents = isCovered
 		result.Remains = append(result.Remains, remains...)
 		return err
@@ -289,7 +304,9 @@ func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result ta
 // ServerInfo implements [table.Store].
 func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
 	owner := db.exchanges.state.get().Owner
-	return table.ServerInfo{ID: owner, Shard: db.options.Shard, Servers: db.options.Servers}, nil
+	return table.ServerInfo{
+		ID: owner, Shard: db.options.Shard, Servers: db.options.Servers, TeamBy: db.options.TeamBy,
+	}, nil
 }
 
 // Completeness implements [table.Store].

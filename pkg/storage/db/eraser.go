@@ -62,9 +62,8 @@ type eraseTarget struct {
 	directory string
 	// onlyBodies keeps the rows, and removes their bodies.
 	onlyBodies bool
-	// beforeRemovals and progress may be nil. beforeRemovals may change the files.
-	beforeRemovals func(context.Context, []removal) error
-	progress       func(table.EraseProgress)
+	// progress may be nil.
+	progress func(table.EraseProgress)
 	// recordDays is called with days whose rows are removed. For blocks, that is before they change. It may be nil.
 	recordDays dayRecorder
 }
@@ -172,9 +171,6 @@ func (e *eraseJob) eraseFiles(ctx context.Context) error {
 	for range maxEraseAttempts {
 		e.isStale = false
 		removals, err := e.findRemovals(ctx)
-		if err == nil && e.beforeRemovals != nil {
-			err = e.beforeRemovals(ctx, removals)
-		}
 		if err == nil {
 			err = e.applyRemovals(ctx, removals)
 		}

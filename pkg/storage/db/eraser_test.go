@@ -36,9 +36,10 @@ func flushUsers(t *testing.T, db *DB, numbers ...int) {
 	check(t, db.Flush(t.Context()))
 }
 
+// eraseOddUser skips the cascade, so that only the eraser lists and opens files.
 func eraseOddUser(t *testing.T, db *DB) table.Erasure {
 	t.Helper()
-	erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+	erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser, SkipsCascade: true})
 	check(t, err)
 	return erasure
 }
@@ -139,11 +140,13 @@ func TestErasureSearchesInParallel(t *testing.T) {
 				var searched []int
 				ended := make(chan error)
 				go func() {
-					_, err := db.Erase(t.Context(), table.EraseRequest{Filter: test.filter, Progress: func(p table.EraseProgress) {
+					request := table.EraseRequest{Filter: test.filter, SkipsCascade: true}
+					request.Progress = func(p table.EraseProgress) {
 						if p.Stage == table.StageSearching && p.Total == files {
 							searched = append(searched, p.Done)
 						}
-					}})
+					}
+					_, err := db.Erase(t.Context(), request)
 					ended <- err
 				}()
 				synctest.Wait()

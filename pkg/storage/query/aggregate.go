@@ -188,7 +188,7 @@ func (a *accumulator[T]) add(ctx context.Context, result T) error {
 func filterKey(matcher *rowfilter.Matcher) string {
 	filter := matcher.Filter()
 	key := fmt.Sprintf("%q %q %q %q %d", filter.Where, filter.Comparisons, filter.Text, filter.Search, matcher.TimeRange())
-	if filter.IDs != nil {
+	if filter.HasIDs() {
 		key += " IDs" // No result is cached under this key, because a lookup is not repeated.
 	}
 	if filter.Scope != nil {

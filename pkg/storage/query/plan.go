@@ -73,7 +73,7 @@ func (p *plan) takeSnapshot(ctx context.Context, source Source, hint table.Filte
 
 // isCacheable reports whether the results so far depend only on the cache keys of their partitions and on filterKey.
 func (p *plan) isCacheable() bool {
-	return p.matcher.Filter().IDs == nil && (p.scores == nil || !p.scores.isIncomplete.Load())
+	return !p.matcher.Filter().HasIDs() && (p.scores == nil || !p.scores.isIncomplete.Load())
 }
 
 // matcherFor returns the cheapest matcher that gives the right result for a partition.

@@ -52,6 +52,9 @@ func Compile(filter table.Filter) (*Matcher, error) {
 	if filter.IDs != nil {
 		m.conditions = append(m.conditions, idsCondition(filter.IDs))
 	}
+	if filter.DerivedFrom != nil {
+		m.conditions = append(m.conditions, oneOfCondition(filter.DerivedFrom, table.MustColumn("derived_from")))
+	}
 	for _, comparison := range filter.Conditions() {
 		m.conditions = append(m.conditions, comparisonCondition(comparison))
 	}
@@ -210,13 +213,15 @@ func scopeCondition(scope *table.Scope) condition {
 }
 
 func idsCondition(ids []string) condition {
-	isWanted := make(map[string]bool, len(ids))
-	for _, id := range ids {
-		isWanted[id] = true
+	c := oneOfCondition(ids, table.ExchangeIDColumns...)
+	c.lookup = new(table.NewIDLookup(ids...))
+	return c
+}
+
+func oneOfCondition(values []string, columns ...*table.Column) condition {
+	isWanted := make(map[string]bool, len(values))
+	for _, value := range values {
+		isWanted[value] = true
 	}
-	return condition{
-		columns:   table.ExchangeIDColumns,
-		predicate: func(v table.Value) bool { return isWanted[v.Text] },
-		lookup:    new(table.NewIDLookup(ids...)),
-	}
+	return condition{columns: columns, predicate: func(v table.Value) bool { return isWanted[v.Text] }}
 }

@@ -40,8 +40,13 @@ type Tombstone struct {
 // NeedsTombstone reports whether a filter selects a user or a session, and has no condition that a hash cannot stand
 // for, such as a text or a comparison.
 func (m *Matcher) NeedsTombstone() bool {
-	hasOnlyEqualities := !m.filter.HasWords() && len(m.filter.Comparisons) == 0 && m.filter.IDs == nil
-	return m.identityName() != "" && hasOnlyEqualities && m.filter.Scope == nil
+	hasOnlyEqualities := !m.filter.HasWords() && len(m.filter.Comparisons) == 0 && !m.filter.HasIDs()
+	return m.HasIdentity() && hasOnlyEqualities && m.filter.Scope == nil
+}
+
+// HasIdentity reports whether a filter selects a user or a session.
+func (m *Matcher) HasIdentity() bool {
+	return m.identityName() != ""
 }
 
 // identityName returns the first name in the filter that is one of identityFields, or the empty string.

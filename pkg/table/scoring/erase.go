@@ -15,87 +15,39 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// Erase deletes, on all servers of a table, the scores of the exchanges that match a request's filter, and the
-// scores that have its text. It must precede the erasure of the exchanges, without which their scores cannot be found,
-// and the caller must hold the scores until that has ended. It reads no exchange unless a server has scores.
+// Erase deletes what a [Matcher] selects, on all servers of a table. [table.MaxScoreTargetBytes] bounds the targets.
 func Erase(
-	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, request table.EraseRequest,
+	ctx context.Context, servers []table.ScoreEraser, filter table.Filter, targets []*table.Exchange,
 ) (table.Erasure, error) {
-	var result table.Erasure
-	var batch []*table.Exchange
-	var batchBytes int64
-	progress := table.EraseProgress{Stage: table.StageScores}
-	eraseBatch := func() error {
-		for _, server := range servers {
-			erasure, err := server.EraseScores(ctx, request.Filter, batch)
-			result.Add(erasure)
-			if err != nil {
-				return fmt.Errorf("erase scores: %w", err)
-			}
-		}
-		batch, batchBytes = nil, 0
-		return nil
-	}
-
-	for x, err := range scoreTargets(ctx, exchanges, servers, request.Filter) {
-		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			result.AddUnreadable(unreadable)
-			continue
-		}
-		if errors.Is(err, errNoScores) {
-			return result, nil
-		}
-		if err != nil {
-			return result, fmt.Errorf("find the scores to erase: %w", err)
-		}
-		if request.Progress != nil {
-			progress.Done++
-			request.Progress(progress)
-		}
-		batch = append(batch, &table.Exchange{
+	var trimmed []*table.Exchange
+	for _, x := range targets {
+		trimmed = append(trimmed, &table.Exchange{
 			Time: x.Time, Namespace: x.Namespace, Service: x.Service, Component: x.Component, Metadata: x.Metadata,
 			CorrelationID: x.CorrelationID, RequestID: x.RequestID, ClientRequestID: x.ClientRequestID,
 			ResponseID: x.ResponseID,
 		})
-		if batchBytes += x.SizeBytes(); batchBytes >= table.MaxScoreTargetBytes {
-			if err := eraseBatch(); err != nil {
-				return result, err
-			}
+	}
+	var result table.Erasure
+	for _, server := range servers {
+		erasure, err := server.EraseScores(ctx, filter, trimmed)
+		result.Add(erasure)
+		if err != nil {
+			return result, fmt.Errorf("erase scores: %w", err)
 		}
 	}
-	if len(batch) > 0 {
-		if err := eraseBatch(); err != nil {
-			return result, err
-		}
-	}
-	// The empty batch finishes what an earlier erasure has left, whose exchanges may be gone.
-	err := eraseBatch()
-	return result, err
+	return result, nil
 }
 
-var errNoScores = errors.New("the table has no scores")
-
-// scoreTargets returns the scores that have the filter's text, and then the exchanges that match the filter.
-func scoreTargets(
-	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
-) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
-		for row, err := range findScores(ctx, exchanges, servers, filter) {
-			if !yield(row, err) {
-				return
-			}
-		}
-		exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})(yield)
-	}
-}
+// ErrNoScores means that no server of a table has ever had a score.
+var ErrNoScores = errors.New("the table has no scores")
 
 // Count returns how many current scores the exchanges that match a filter have, and how many scores have its text.
 func Count(
 	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
 ) (attached, withText int, err error) {
 	found := make(map[table.Digest]bool)
-	for row, err := range table.SkipUnreadable(findScores(ctx, exchanges, servers, filter), nil) {
-		if errors.Is(err, errNoScores) {
+	for row, err := range table.SkipUnreadable(FindByText(ctx, exchanges, servers, filter), nil) {
+		if errors.Is(err, ErrNoScores) {
 			return 0, 0, nil
 		}
 		if err != nil {
@@ -114,8 +66,9 @@ func Count(
 	return attached, len(found), nil
 }
 
-// findScores returns the scores that have the filter's text, unless their exchanges fail its other conditions.
-func findScores(
+// FindByText returns the scores that have the filter's text, unless their exchanges fail its other conditions. The
+// sequence ends with [ErrNoScores] if that applies.
+func FindByText(
 	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
 ) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
@@ -143,7 +96,7 @@ func findScores(
 			}
 		}
 		if withoutScores == len(servers) {
-			yield(nil, errNoScores)
+			yield(nil, ErrNoScores)
 		}
 	}
 }

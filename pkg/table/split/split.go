@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package split erases both halves of an exchange whose events were not joined, because one was late or reached another
+// Package split finds both halves of an exchange whose events were not joined, because one was late or reached another
 // server. A filter often matches only one half: a response does not name the user that the request's body does.
 package split
 
@@ -11,13 +11,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -28,8 +26,10 @@ const (
 	searchMargin = 24 * time.Hour
 )
 
-// absentColumns has the columns that are NULL in a request without its response, and in a response without its request.
-var absentColumns = [][]string{{"failed"}, {"request_sequence", "request_bytes", "request_omitted"}}
+// IsHalf reports whether a row is a request without its response, or a response without its request.
+func IsHalf(x *table.Exchange) bool {
+	return IsRequest(x) || x.RequestSequence == 0 && x.RequestBytes == nil && x.RequestOmitted == ""
+}
 
 // IsRequest reports whether a half is a request. Only a response or a failure sets Failed.
 func IsRequest(half *table.Exchange) bool {
@@ -48,108 +48,16 @@ func MayComplete(half *table.Exchange, otherTime table.Timestamp) bool {
 	return 0 <= duration && duration <= maxUnnumberedDuration
 }
 
-// halfFilters returns the filters for the requests and for the responses that match a filter by themselves.
-func halfFilters(filter table.Filter) []table.Filter {
-	var filters []table.Filter
-	for _, columns := range absentColumns {
-		narrowed := filter
-		for _, name := range columns {
-			isNull := table.Comparison{Field: name, Operator: table.NotEqual, Value: table.AnyValue}
-			narrowed.Comparisons = append(slices.Clip(narrowed.Comparisons), isNull)
-		}
-		filters = append(filters, narrowed)
-	}
-	return filters
-}
-
-// Find returns the short columns of the halves in a table that match a filter.
-func Find(ctx context.Context, exchanges table.Querier, filter table.Filter) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
-		for _, narrowed := range halfFilters(filter) {
-			for x, err := range exchanges.Select(ctx, table.Query{Filter: narrowed, Projection: table.ShortColumns}) {
-				if !yield(x, err) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// Read returns the short columns of the halves among some rows. The sequence ends with an error.
-func Read(ctx context.Context, set table.RowSet, rows table.Selection) iter.Seq2[*table.Exchange, error] {
-	const batchRows = 1024
-
-	return func(yield func(*table.Exchange, error) bool) {
-		for _, filter := range halfFilters(table.Filter{}) {
-			matcher, _ := rowfilter.Compile(filter) // It is constant.
-			matched, err := matcher.Select(ctx, set, rows)
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for batch := range slices.Chunk(matched, batchRows) {
-				halves, err := set.Read(ctx, batch, table.ShortColumns)
-				if err != nil {
-					yield(nil, err)
-					return
-				}
-				for _, half := range halves {
-					if !yield(half, nil) {
-						return
-					}
-				}
-			}
-		}
-	}
-}
-
-// Erase deletes, on all servers of a table, the other half of each of some halves. It must precede the erasure of those
-// halves, without which the others cannot be found. That erasure also names the unreadable files.
-func Erase(
-	ctx context.Context, halves iter.Seq2[*table.Exchange, error], servers ...table.HalfEraser,
-) (table.Erasure, error) {
-	var result table.Erasure
-	var batch []*table.Exchange
-	var batchBytes int64
-	eraseBatch := func() error {
-		for _, server := range servers {
-			erasure, err := server.EraseOtherHalves(ctx, batch)
-			result.Add(erasure)
-			if err != nil {
-				return fmt.Errorf("erase the other halves of split exchanges: %w", err)
-			}
-		}
-		batch, batchBytes = nil, 0
-		return nil
-	}
-
-	for half, err := range table.SkipUnreadable(halves, nil) {
-		if err != nil {
-			return result, fmt.Errorf("find split exchanges: %w", err)
-		}
-		batch = append(batch, half)
-		if batchBytes += half.SizeBytes(); batchBytes >= table.MaxScoreTargetBytes {
-			if err := eraseBatch(); err != nil {
-				return result, err
-			}
-		}
-	}
-	if len(batch) == 0 {
-		return result, nil
-	}
-	err := eraseBatch()
-	return result, err
-}
-
-// Set is a set of halves.
+// Set is a set of rows, which tells the two halves of an exchange apart.
 type Set struct {
-	teamBy string
-	halves map[halfKey]*table.Exchange
+	teamBy    string
+	rows      map[rowKey]*table.Exchange
+	exchanges map[exchangeKey]bool
 }
 
-// halfKey identifies a half, and exchangeKey has what both halves of an exchange share.
+// rowKey identifies a row, and exchangeKey has what both halves of an exchange share.
 type (
-	halfKey struct {
+	rowKey struct {
 		exchangeKey
 		time      table.Timestamp
 		isRequest bool
@@ -160,53 +68,61 @@ type (
 	}
 )
 
-// NewSet returns the set of some halves. teamBy is as for [table.Exchange.Tenant].
-func NewSet(teamBy string, halves []*table.Exchange) *Set {
-	s := &Set{teamBy: teamBy, halves: make(map[halfKey]*table.Exchange)}
-	for _, half := range halves {
-		s.halves[s.key(half)] = half
+// NewSet returns the set of some rows. teamBy is as for [table.Exchange.Tenant].
+func NewSet(teamBy string, rows []*table.Exchange) *Set {
+	s := &Set{teamBy: teamBy, rows: make(map[rowKey]*table.Exchange), exchanges: make(map[exchangeKey]bool)}
+	for _, x := range rows {
+		s.add(x)
 	}
 	return s
 }
 
-func (s *Set) key(x *table.Exchange) halfKey {
+func (s *Set) add(x *table.Exchange) {
+	key := s.key(x)
+	s.rows[key] = x
+	s.exchanges[key.exchangeKey] = true
+}
+
+func (s *Set) key(x *table.Exchange) rowKey {
 	shared := exchangeKey{
 		tenant: x.Tenant(s.teamBy), service: x.Service, component: x.Component, agent: x.Agent,
 		correlationID: x.CorrelationID,
 	}
-	return halfKey{exchangeKey: shared, time: x.Time, isRequest: IsRequest(x)}
+	return rowKey{exchangeKey: shared, time: x.Time, isRequest: IsRequest(x)}
 }
 
-// Contains needs only the short columns of a row.
+// Contains reports whether a row is an element, or is what an element has become by a join. It needs only the short
+// columns.
 func (s *Set) Contains(x *table.Exchange) bool {
-	return isHalf(x) && s.halves[s.key(x)] != nil
+	key := s.key(x)
+	if s.rows[key] != nil || IsHalf(x) {
+		return s.rows[key] != nil
+	}
+	// A joined row has the time of its request. An agent uses an ID once.
+	key.isRequest = true
+	return s.rows[key] != nil || x.Agent != "" && s.exchanges[key.exchangeKey]
 }
 
-// isHalf agrees with absentColumns.
-func isHalf(x *table.Exchange) bool {
-	return IsRequest(x) || x.RequestSequence == 0 && x.RequestBytes == nil && x.RequestOmitted == ""
-}
-
-// Halves returns the elements, the oldest first.
-func (s *Set) Halves() []*table.Exchange {
-	return slices.SortedFunc(maps.Values(s.halves), func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) })
+// Rows returns the elements, the oldest first.
+func (s *Set) Rows() []*table.Exchange {
+	return slices.SortedFunc(maps.Values(s.rows), func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) })
 }
 
 // Filter returns a filter that matches at least the elements and their other halves. The set must not be empty.
 func (s *Set) Filter() table.Filter {
-	halves := s.Halves()
+	rows := s.Rows()
 	filter := table.Filter{
-		Since: halves[0].Time.Time().Add(-searchMargin),
-		Until: halves[len(halves)-1].Time.Time().Add(searchMargin),
+		Since: rows[0].Time.Time().Add(-searchMargin),
+		Until: rows[len(rows)-1].Time.Time().Add(searchMargin),
 	}
-	for _, half := range halves {
-		filter.IDs = append(filter.IDs, half.CorrelationID)
+	for _, x := range rows {
+		filter.IDs = append(filter.IDs, x.CorrelationID)
 	}
 	return filter
 }
 
-// FindOthers returns the other halves that a table has. The elements themselves may be on another server. If an ID was
-// reused, a response belongs to the last request before it. The set must not be empty.
+// FindOthers returns the other halves that a table has. The elements must be halves, and need not be in that table. If
+// an ID was reused, a response belongs to the last request before it. The set must not be empty.
 func (s *Set) FindOthers(
 	ctx context.Context, exchanges table.Querier, unreadable *table.UnreadableFiles,
 ) (*Set, error) {
@@ -220,14 +136,14 @@ func (s *Set) FindOthers(
 			return
 		}
 		if s.Contains(previous) && !s.Contains(half) {
-			others.halves[s.key(half)] = half
+			others.add(half)
 		}
 		if s.Contains(half) && !s.Contains(previous) {
-			others.halves[s.key(previous)] = previous
+			others.add(previous)
 		}
 	}
 
-	own := s.Halves()
+	own := s.Rows()
 	query := table.Query{Filter: s.Filter(), OldestFirst: true, Projection: table.ShortColumns}
 	for x, err := range table.SkipUnreadable(exchanges.Select(ctx, query), unreadable) {
 		if err != nil {
@@ -236,7 +152,7 @@ func (s *Set) FindOthers(
 		for ; len(own) > 0 && own[0].Time <= x.Time; own = own[1:] {
 			observe(own[0])
 		}
-		if isHalf(x) && !s.Contains(x) {
+		if IsHalf(x) && !s.Contains(x) {
 			observe(x)
 		}
 	}

@@ -58,7 +58,7 @@ func TestFindOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		var names []string
-		for _, half := range others.Halves() {
+		for _, half := range others.Rows() {
 			names = append(names, half.Model)
 		}
 		if got := strings.Join(names, " "); got != test.want {
@@ -72,7 +72,7 @@ func TestOtherTenantsKeepTheirHalves(t *testing.T) {
 	stored[0].Metadata = map[string]string{"team": "other"}
 	engine := query.NewEngine(querytest.RowsSource(stored))
 	others, err := split.NewSet("team", parse(t, "q1", "")).FindOthers(t.Context(), engine, nil)
-	if err != nil || len(others.Halves()) > 0 {
+	if err != nil || len(others.Rows()) > 0 {
 		t.Errorf("got %v, %v, want no half", others, err)
 	}
 }

@@ -45,7 +45,7 @@ type memoryStore struct {
 	// These are nil: test/integration/table gives thumbs to the real table, and the web UI must not erase.
 	table.Scorer
 	table.ScoreEraser
-	table.HalfEraser
+	table.RowEraser
 	rows       table.Rows
 	unreadable []*table.UnreadableError
 	// err fails every query.

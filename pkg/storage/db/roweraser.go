@@ -1,0 +1,56 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/split"
+)
+
+// DropOtherEvents implements [table.RowEraser].
+func (db *DB) DropOtherEvents(_ context.Context, halves []*table.Exchange) error {
+	return db.exchanges.head.ExpectOrphans(halves)
+}
+
+// EraseRows implements [table.RowEraser]. Each call is an entry in the list of removals.
+func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (table.Erasure, error) {
+	if err := table.ValidateReason(reason); err != nil {
+		return table.Erasure{}, err
+	}
+	return db.recordErasure(ctx, reason, func(recordDays dayRecorder) (table.Erasure, error) {
+		return rowEraser{DB: db, recordDays: recordDays}.EraseRows(ctx, rows, reason)
+	})
+}
+
+// rowEraser is a DB whose EraseRows adds to an entry that the list of removals has already.
+type rowEraser struct {
+	*DB
+	recordDays dayRecorder
+}
+
+// EraseRows implements [table.RowEraser].
+func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ string) (result table.Erasure, err error) {
+	if len(rows) == 0 {
+		return table.Erasure{}, nil
+	}
+	set := split.NewSet(e.options.TeamBy, rows)
+	candidates, err := rowfilter.Compile(set.Filter())
+	if err != nil {
+		return table.Erasure{}, err
+	}
+	matcher := candidates.Narrow(set.Contains)
+	err = e.exchanges.lock.rewrite(ctx, func() error {
+		defer e.options.OnErase()
+		defer e.exchanges.engine.Purge()
+		target := eraseTarget{matcher: matcher, selectRows: matcher.Select, recordDays: e.recordDays}
+		result, err = e.exchanges.eraser.erase(ctx, target)
+		return err
+	})
+	return result, err
+}

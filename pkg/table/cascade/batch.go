@@ -1,0 +1,97 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cascade
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// maxBatchRows keeps the IDs of a batch below the 10,000 parameters that net/url parses.
+const maxBatchRows = 8192
+
+// batches groups rows so that a server accepts each group at once. An error ends the sequence.
+func batches(rows iter.Seq2[*table.Exchange, error]) iter.Seq2[[]*table.Exchange, error] {
+	return func(yield func([]*table.Exchange, error) bool) {
+		var batch []*table.Exchange
+		var size int64
+		for x, err := range rows {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			// A query can continue only after all rows of a key.
+			hasMaxRows := len(batch) >= maxBatchRows && batch[len(batch)-1].Key() != x.Key()
+			if hasMaxRows || size >= table.MaxScoreTargetBytes {
+				if !yield(batch, nil) {
+					return
+				}
+				batch, size = nil, 0
+			}
+			batch = append(batch, x)
+			size += x.SizeBytes()
+		}
+		if len(batch) > 0 {
+			yield(batch, nil)
+		}
+	}
+}
+
+// inBatches calls handle with each batch of some rows, until it fails.
+func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) error {
+	all := func(yield func(*table.Exchange, error) bool) {
+		for _, x := range rows {
+			if !yield(x, nil) {
+				return
+			}
+		}
+	}
+	for batch := range batches(all) {
+		if err := handle(batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readBatches calls handle with each batch of the short columns of the rows that match a filter. Each batch has a query
+// of its own, because an open query would keep the files that handle wants to purge.
+func (w *walker) readBatches(ctx context.Context, filter table.Filter, handle func([]*table.Exchange) error) error {
+	query := table.Query{Filter: filter, Projection: table.ShortColumns}
+	for hasMore := true; hasMore; {
+		batch, err := firstBatch(table.SkipUnreadable(w.Querier.Select(ctx, query), &w.unreadable))
+		if err != nil {
+			return fmt.Errorf("find the exchanges to erase: %w", err)
+		}
+		if len(batch) == 0 {
+			return nil
+		}
+		hasMore = isFull(batch)
+		query.After = &table.Position{Key: batch[len(batch)-1].Key()}
+		if err := handle(batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isFull(batch []*table.Exchange) bool {
+	var size int64
+	for _, x := range batch {
+		size += x.SizeBytes()
+	}
+	return len(batch) >= maxBatchRows || size >= table.MaxScoreTargetBytes
+}
+
+func firstBatch(rows iter.Seq2[*table.Exchange, error]) ([]*table.Exchange, error) {
+	for batch, err := range batches(rows) {
+		return batch, err
+	}
+	return nil, nil
+}
