@@ -40,6 +40,7 @@ type DB struct {
 	removals   *removalLog
 	volumes    *volumeTracker
 	attributes erasedAttributes
+	dropped    droppedRows
 	models     *modelRegistry
 	router     *router
 	status     *statusBoard
@@ -125,7 +126,8 @@ func (db *DB) assemble() error {
 func (db *DB) importErasures(ctx context.Context) error {
 	return db.tombstones.importJournal(ctx, func() error {
 		dropped, err := db.exchanges.head.DropErased()
-		if dropped > 0 {
+		if len(dropped) > 0 {
+			db.dropped.add(dropped)
 			db.options.OnErase()
 		}
 		return err
@@ -285,6 +287,7 @@ func (db *DB) erase(
 }
 
 func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result table.Erasure, err error) {
+	db.dropped.take() // These rows belong to earlier erasures.
 	err = db.exchanges.lock.rewrite(ctx, func() error {
 		defer db.options.OnErase()
 		defer db.exchanges.engine.Purge()
@@ -294,6 +297,10 @@ func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result ta
 			return err
 		}
 		result, err = db.exchanges.eraser.erase(ctx, target)
+		// The tombstone of a server that got the same erasure first takes its matches from this head.
+		count, days := db.dropped.take()
+		result.Exchanges += count
+		err = errors.Join(err, target.recordDays(ctx, days))
 		result.CoversLateEvents = isCovered
 		result.Remains = append(result.Remains, remains...)
 		return err

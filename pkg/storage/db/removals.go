@@ -163,6 +163,33 @@ func formatDay(t time.Time) string {
 	return t.UTC().Format(time.DateOnly)
 }
 
+// droppedRows counts the rows that the tombstones of other servers take from the head. It is safe for concurrent use.
+type droppedRows struct {
+	mu    sync.Mutex
+	count int
+	days  []string
+}
+
+func (d *droppedRows) add(times []table.Timestamp) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.count += len(times)
+	for _, at := range times {
+		if day := formatDay(at.Time()); !slices.Contains(d.days, day) {
+			d.days = append(d.days, day)
+		}
+	}
+}
+
+// take returns what was added since its last call.
+func (d *droppedRows) take() (count int, days []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	count, days = d.count, d.days
+	d.count, d.days = 0, nil
+	return count, days
+}
+
 // dayRecorder adds days to an entry of the removalLog.
 type dayRecorder func(ctx context.Context, days []string) error
 

@@ -185,10 +185,15 @@ func (h *Head) dropCopies(receipts []*receipt, orphans map[table.Digest]table.Ti
 
 // DropErased drops the rows and pending events that satisfy Options.IsErased. It is for an erasure that became known
 // after they had arrived. It blocks appends while it reads the short columns of all of them.
-func (h *Head) DropErased() (dropped int, err error) {
-	err = h.update(func() (err error) {
-		dropped, err = h.dropIf(func(stored *entry) (isDropped, expectsOther bool) {
-			return h.options.IsErased(stored.exchange), true
+// It returns the time of each.
+func (h *Head) DropErased() (dropped []table.Timestamp, err error) {
+	err = h.update(func() error {
+		_, err := h.dropIf(func(stored *entry) (isDropped, expectsOther bool) {
+			isErased := h.options.IsErased(stored.exchange)
+			if isErased {
+				dropped = append(dropped, stored.exchange.Time)
+			}
+			return isErased, true
 		})
 		return err
 	})
