@@ -28,7 +28,11 @@ func InferenceStatus(x *table.Exchange) string {
 
 	// This runs while the head is locked, so bodies are read only if the short columns leave a doubt.
 	operation := payload.ForPath(x.Path).Operation()
-	if operation == payload.OperationNone && (x.RequestModel != "" || x.FinishReason != "") {
+	switch {
+	case operation != payload.OperationNone:
+	case x.Model != "" && x.FinishReason != "": // A predictive model has only a model, and MCP only a finish reason.
+		operation = payload.OperationTextCompletion
+	case x.RequestModel != "" || x.FinishReason != "":
 		operation = x.Decoder().Operation()
 	}
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
@@ -75,7 +79,7 @@ func isCutOff(x *table.Exchange) bool {
 }
 
 func isEmptyAnswer(x *table.Exchange) bool {
-	if x.ResponseOmitted != "" {
+	if x.Response == "" {
 		return x.HasTokenCounts() && (x.OutputTokens == nil || *x.OutputTokens == 0)
 	}
 	if strings.TrimSpace(x.Output) != "" {
