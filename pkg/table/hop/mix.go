@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The sample of [FindMix] has the newest rows of the busiest origins, so that one busy service does not hide the others.
+// The sample of [FindMix] has the newest rows of the busiest origins, so that one does not hide the others.
 const (
 	sampledOrigins       = 10
 	sampledRowsPerOrigin = 25
