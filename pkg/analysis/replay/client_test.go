@@ -100,6 +100,16 @@ func TestEachRequestHasANewID(t *testing.T) {
 	}
 }
 
+func TestRequestNamesItsOrigin(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.Header.Get("X-Sidenote-Derived-From"))
+	})
+	recorded := &table.Exchange{CorrelationID: "c-1", Path: "/a", Request: "{}"}
+	if got := New(Options{Target: server}).Send(t.Context(), recorded).Replayed.Response; got != "c-1" {
+		t.Errorf("got the origin %q, want c-1", got)
+	}
+}
+
 func TestPathsAreSentByteForByte(t *testing.T) {
 	server := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RequestURI) })
 	replayer := New(Options{Target: server})

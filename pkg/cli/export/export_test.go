@@ -95,6 +95,14 @@ func TestExportRows(t *testing.T) {
 			income: 2 - 6
 			prediction: 0.5 1 -`,
 	}, {
+		name: "a replay",
+		exchanges: `
+			{"instances":[[1]]} {"predictions":[0]}
+			{"instances":[[1]]} {"predictions":[1]} derivedfrom=c1`,
+		wantStderr: `Wrote 1 row from 1 exchange to rows.parquet
+			Skipped 1 exchange: sent by a replay or a judge`,
+		wantColumns: "feature_0: 1\nprediction: 0",
+	}, {
 		name:      "wrong number of names",
 		exchanges: `{"instances":[[1,2]]} {"predictions":[0]} featurenames=age`,
 		wantStderr: `Wrote 1 row from 1 exchange to rows.parquet

@@ -224,7 +224,8 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 	var requests []wireRequest
 	modelURL := startModel(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		r.Header.Del("Connection") // Only a replay asks to close it, and it is no part of the request.
+		r.Header.Del("Connection")   // Only a replay asks to close it, and it is no part of the request.
+		r.Header.Del("X-Request-Id") // It is new each time.
 		mu.Lock()
 		defer mu.Unlock()
 		requests = append(requests, wireRequest{r.Method, r.RequestURI, r.Host, r.Header, string(body)})
