@@ -90,6 +90,8 @@ func validateExample(t *testing.T, example string) error {
 	case strings.HasPrefix(example, "currency:"):
 		_, err := usage.ParsePrices([]byte(example))
 		return err
+	case strings.HasPrefix(example, "model_list:"):
+		return nil // "make neighbours" gives it to LiteLLM.
 	default:
 		return validateChartValues(t, example)
 	}

@@ -12,6 +12,7 @@ package neighbours
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"flag"
 	"net/http"
@@ -83,13 +84,20 @@ type process struct {
 	pid    int
 	stdout agenttest.SyncBuffer
 	stderr agenttest.SyncBuffer
+	// stop interrupts the process, and waits for it to exit.
+	stop func()
 }
 
 // startProcess starts a program that runs until the end of the test.
 func startProcess(t testing.TB, program string, args ...string) *process {
 	t.Helper()
 	p := new(process)
-	cmd := exec.CommandContext(t.Context(), program, args...)
+	ctx, cancel := context.WithCancel(t.Context())
+	cmd := exec.CommandContext(ctx, program, args...)
+	p.stop = func() {
+		cancel()
+		_ = cmd.Wait()
+	}
 	cmd.Stdout = &p.stdout
 	cmd.Stderr = &p.stderr
 	// SIGINT lets "sidenote dev" delete its temporary data.
@@ -101,7 +109,7 @@ func startProcess(t testing.TB, program string, args ...string) *process {
 	p.pid = cmd.Process.Pid
 
 	t.Cleanup(func() {
-		_ = cmd.Wait()
+		p.stop()
 		if t.Failed() {
 			t.Logf("%s:\n%s%s", cmd, p.stdout.Tail(logTailBytes), p.stderr.Tail(logTailBytes))
 		}
