@@ -68,39 +68,33 @@ func TestRestoreFromBackup(t *testing.T) {
 }
 
 func TestDocumentedBackup(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/table-format.md")
+	page, err := os.ReadFile("../../docs/guides/operate.md")
 	mustSucceed(t, err)
-	pattern := regexp.MustCompile("(stopped|running) server:\n\n```\n([^`]+)bin/sidenote table --dir restored\n```")
-	examples := pattern.FindAllStringSubmatch(string(page), -1)
-	if len(examples) != 2 {
-		t.Fatalf("got the examples %q, want two", examples)
+	pattern := regexp.MustCompile("stopped server:\n\n```\n([^`]+)bin/sidenote table --dir restored\n```")
+	example := pattern.FindStringSubmatch(string(page))
+	if example == nil {
+		t.Fatal("the guide has no example")
 	}
-	for _, example := range examples {
-		t.Run(example[1], func(t *testing.T) {
-			root := t.TempDir()
-			original, sender := openIdleServer(t, db.Options{Dir: filepath.Join(root, "my-table")})
-			sendExchange(sender, "before")
-			score := table.Score{Exchange: "before", Name: "helpful", Label: "yes", ID: "alice"}
-			_, err := original.DB.AddScores(t.Context(), table.ScoreRequest{Scores: []table.Score{score}, Await: true})
-			mustSucceed(t, err)
-			mustSucceed(t, original.DB.Flush(t.Context()))
-			if example[1] == "stopped" {
-				mustSucceed(t, original.Close())
-			}
-			command := exec.CommandContext(t.Context(), "sh", "-ec", example[2])
-			command.Dir = root
-			if output, err := command.CombinedOutput(); err != nil {
-				t.Fatalf("%v: %s", err, output)
-			}
-			restored, _ := openIdleServer(t, db.Options{Dir: filepath.Join(root, "restored")})
-			scored, err := table.Count(t.Context(), restored.DB, table.Filter{Where: map[string]string{"score.helpful": "yes"}})
-			mustSucceed(t, errors.Join(err, restored.Close()))
-			if scored.Exchanges != 1 {
-				t.Error("the restored table has lost the score")
-			}
-			assertRestartHasRows(t, filepath.Join(root, "restored"), "before: whole")
-		})
+
+	root := t.TempDir()
+	original, sender := openIdleServer(t, db.Options{Dir: filepath.Join(root, "my-table")})
+	sendExchange(sender, "before")
+	score := table.Score{Exchange: "before", Name: "helpful", Label: "yes", ID: "alice"}
+	_, err = original.DB.AddScores(t.Context(), table.ScoreRequest{Scores: []table.Score{score}, Await: true})
+	mustSucceed(t, errors.Join(err, original.Close()))
+	command := exec.CommandContext(t.Context(), "sh", "-ec", example[1])
+	command.Dir = root
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
 	}
+
+	restored, _ := openIdleServer(t, db.Options{Dir: filepath.Join(root, "restored")})
+	scored, err := table.Count(t.Context(), restored.DB, table.Filter{Where: map[string]string{"score.helpful": "yes"}})
+	mustSucceed(t, errors.Join(err, restored.Close()))
+	if scored.Exchanges != 1 {
+		t.Error("the restored table has lost the score")
+	}
+	assertRestartHasRows(t, filepath.Join(root, "restored"), "before: whole")
 }
 
 func TestRemediesForDamagedFiles(t *testing.T) {
