@@ -22,7 +22,7 @@ const (
 	maxRounds = 8
 	// maxFitsPerOrigin bounds the memory for a client that sends the same ID in all requests.
 	maxFitsPerOrigin = 100
-	// batchRows keeps a query with typical IDs below 8 KiB, which proxies allow for a URL.
+	// batchRows bounds the IDs of one query, and so the period that it reads.
 	batchRows = 50
 )
 
