@@ -8,6 +8,7 @@ package table
 import (
 	"context"
 	"iter"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -134,12 +135,22 @@ func (x *Exchange) ScorableIDs() []string {
 	return slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id == "" })
 }
 
+// ScoreWhere returns the ScoreRequest.Where of a sender that means this row, and no other that has its correlation ID
+// as one of its IDs. KServe's logger gives a transformer and its predictor the same one.
+func (x *Exchange) ScoreWhere() map[string]string {
+	where := map[string]string{
+		CorrelationIDColumn.Name: x.CorrelationID, "namespace": x.Namespace, "service": x.Service, "component": x.Component,
+	}
+	maps.DeleteFunc(where, func(_, value string) bool { return value == "" })
+	return where
+}
+
 // ScoreRequest is the argument of [Scorer.AddScores].
 type ScoreRequest struct {
 	// Scores has 1 to [MaxScoresPerRequest] valid scores. A zero Time stands for now.
 	Scores []Score `json:"scores"`
 	// Where narrows down the exchanges that the scores can name, as Filter.Where does. It picks another hop than the
-	// outermost.
+	// outermost. With a correlation ID, it means one row, so matches on different days are ambiguous too.
 	Where map[string]string `json:"where,omitempty"`
 	// Namespaces are the only ones whose exchanges the sender may score. Nil means all.
 	Namespaces []string `json:"-"`

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -111,7 +112,7 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	}
 	defer target.Close()
 	if o.file == "" {
-		if err := expandShortID(ctx, target, list.scores); err != nil {
+		if err := expandShortID(ctx, target, list.scores, where); err != nil {
 			return err
 		}
 	}
@@ -136,8 +137,8 @@ func parseWhere(conditions []string) (map[string]string, error) {
 }
 
 // expandShortID gives the scores of one exchange its correlation ID, if they name it as find does. No server knows that
-// form.
-func expandShortID(ctx context.Context, querier table.Querier, scores []table.Score) error {
+// form. It adds the conditions that pick this exchange to where.
+func expandShortID(ctx context.Context, querier table.Querier, scores []table.Score, where map[string]string) error {
 	id := scores[0].Exchange
 	timestamp, isShortID := printer.ShortIDTime(id)
 	if !isShortID {
@@ -157,6 +158,9 @@ func expandShortID(ctx context.Context, querier table.Querier, scores []table.Sc
 		for i := range scores {
 			scores[i].Exchange = x.CorrelationID
 		}
+		conditions := x.ScoreWhere()
+		maps.Copy(conditions, where) // The user's conditions take precedence.
+		maps.Copy(where, conditions)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
@@ -45,6 +46,57 @@ func TestScoreAnExchangeThatFindPrinted(t *testing.T) {
 		"  scores       helpful=0.25  topic=travel\n", "1 of 1 exchange")
 	clitest.CheckResult(t, run("", "show "+id), 0, "0 (human, id cli): Wrong\n", "0.5 (id ann)\n", "travel (id cli)\n")
 	clitest.CheckResult(t, run("", "show -o json "+id), 0, `"explanation":"Wrong"`)
+}
+
+func TestScoreByShortIDGoesToNoOtherRow(t *testing.T) {
+	const day = 24 * time.Hour
+	// The scored row is a predictor's, and has the correlation ID a.
+	for name, other := range map[string]struct {
+		later                    time.Duration
+		id, requestID, component string
+		wantStatus               int
+		wantScored               string
+	}{
+		"later request ID":      {day, "b", "a", "predictor", 0, "wanted"},
+		"transformer":           {-time.Millisecond, "a", "q", "transformer", 0, "wanted"},
+		"reused correlation ID": {day, "a", "r", "predictor", 1, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			server, run := newTable(t)
+			start := time.Now().Add(-2 * day).Truncate(day).Add(time.Hour)
+			add := func(text string, at time.Time, id, requestID, component string) {
+				event := cloudevents.New()
+				event.SetID(id)
+				event.SetSource("my-model")
+				event.SetTime(at)
+				event.SetType("io.kubeflow.serving.inference.response")
+				event.SetExtension("unpaired", "true")
+				event.SetExtension("requestid", requestID)
+				event.SetExtension("component", component)
+				event.SetExtension("row", text)
+				if err := server.Handler.Ingest(t.Context(), &event); err != nil {
+					t.Fatal(err)
+				}
+				server.MustFlush()
+			}
+			add("wanted", start, "a", "q", "predictor")
+			add("other", start.Add(other.later), other.id, other.requestID, other.component)
+
+			id, _, _ := strings.Cut(run("", "find --where row=wanted").Stdout, " ")
+			clitest.CheckResult(t, run("", "score "+id+" helpful=1"), other.wantStatus)
+			var scored string
+			filter := table.Filter{Where: map[string]string{"score.helpful": "1"}}
+			for x, err := range server.Select(t.Context(), table.Query{Filter: filter}) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				scored += x.Metadata["row"]
+			}
+			if scored != other.wantScored {
+				t.Errorf("got the score on %q, want it on %q", scored, other.wantScored)
+			}
+		})
+	}
 }
 
 func TestScoreFromAFile(t *testing.T) {

@@ -17,12 +17,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
+// period excludes until. A zero since is no bound.
+type period struct{ since, until time.Time }
+
 // lookup is the search for the exchange of one score.
 type lookup struct {
 	entry *waiting.Entry
-	// day is the start of the newest day in UTC with a match, or zero.
-	day time.Time
-	// matches are the exchanges of that day that have the ID, the newest first.
+	// period has the matches that compete for the score. It is zero without a match.
+	period period
+	// matches are the exchanges of that period that have the ID, the newest first.
 	matches []*table.Exchange
 
 	// exchange gets the score. It is nil if none is known.
@@ -55,13 +58,18 @@ func (l *lookup) observeExact(x *table.Exchange) bool {
 
 // observeNewest takes the newest match.
 func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
-	l.day = x.Time.Time().Truncate(24 * time.Hour)
+	day := x.Time.Time().Truncate(24 * time.Hour)
+	l.period = period{since: day, until: day.AddDate(0, 0, 1)}
+	// The sender means one row, which need not be the newest: a client of KServe's logger can reuse a correlation ID.
+	if l.entry.Where[table.CorrelationIDColumn.Name] != "" {
+		l.period.since = time.Time{}
+	}
 	l.observeExact(x)
 	return true
 }
 
-// observeDay takes each match of the day.
-func (l *lookup) observeDay(x *table.Exchange) (isDone bool) {
+// observePeriod takes each match of the period.
+func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 	hasSameOrigin := func(match *table.Exchange) bool { return hop.NewOrigin(match) == hop.NewOrigin(x) }
 	if slices.ContainsFunc(l.matches, hasSameOrigin) {
 		l.isAmbiguous = true
@@ -103,18 +111,18 @@ func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since t
 	}
 
 	// A query does not tell when it has passed a day, so the rest of each day needs one of its own.
-	lookupsByDay := make(map[time.Time][]*lookup)
+	lookupsByPeriod := make(map[period][]*lookup)
 	for _, l := range lookups {
-		if !l.day.IsZero() && !l.isExact {
-			lookupsByDay[l.day] = append(lookupsByDay[l.day], l)
+		if !l.period.until.IsZero() && !l.isExact {
+			lookupsByPeriod[l.period] = append(lookupsByPeriod[l.period], l)
 		}
 	}
-	for day, dayLookups := range lookupsByDay {
-		period := table.Filter{Since: day, Until: day.AddDate(0, 0, 1)}
-		if err := a.readMatches(ctx, dayLookups, period, (*lookup).observeDay); err != nil {
+	for p, periodLookups := range lookupsByPeriod {
+		filter := table.Filter{Since: p.since, Until: p.until}
+		if err := a.readMatches(ctx, periodLookups, filter, (*lookup).observePeriod); err != nil {
 			return nil, err
 		}
-		if err := a.chooseHops(ctx, dayLookups); err != nil {
+		if err := a.chooseHops(ctx, periodLookups); err != nil {
 			return nil, err
 		}
 	}
@@ -138,17 +146,16 @@ func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
 	return err
 }
 
-// readMatches passes the exchanges of a period to the lookups that may score them by their ID, the newest first. It
-// reads only until all lookups are done.
+// readMatches passes the exchanges that match a filter to the lookups that may score them by their ID, the newest
+// first. It reads only until all lookups are done.
 func (a *attacher) readMatches(
-	ctx context.Context, lookups []*lookup, period table.Filter, observe func(*lookup, *table.Exchange) (isDone bool),
+	ctx context.Context, lookups []*lookup, filter table.Filter, observe func(*lookup, *table.Exchange) (isDone bool),
 ) error {
 	undone := make(map[string][]*lookup)
 	for _, l := range lookups {
 		undone[l.entry.Score.Exchange] = append(undone[l.entry.Score.Exchange], l)
 	}
 
-	filter := period
 	filter.IDs, filter.Scope = slices.Collect(maps.Keys(undone)), lookupScope(lookups)
 	exchanges := a.exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
 	for x, err := range table.SkipUnreadable(exchanges, nil) {

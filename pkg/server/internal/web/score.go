@@ -110,12 +110,10 @@ func (s *Server) saveThumb(r *request) (*thumbsView, error) {
 		Exchange: x.CorrelationID, Name: thumbName, ID: thumbID, Source: table.ScoreSourceHuman,
 		Value: &value, Explanation: strings.TrimSpace(r.PostFormValue("note")),
 	}
-	// KServe's logger gives a transformer and its predictor the same correlation ID.
-	where := map[string]string{
-		table.CorrelationIDColumn.Name: x.CorrelationID, "namespace": x.Namespace, "service": x.Service,
-		"component": x.Component, table.MetadataField(s.teamBy): x.Metadata[s.teamBy],
+	where := x.ScoreWhere()
+	if team := x.Metadata[s.teamBy]; team != "" {
+		where[table.MetadataField(s.teamBy)] = team
 	}
-	maps.DeleteFunc(where, func(_, value string) bool { return value == "" })
 	scores := table.ScoreRequest{Scores: []table.Score{score}, Where: where, Await: true}
 	states, err := s.store.AddScores(r.Context(), scores)
 	if err != nil {
