@@ -139,7 +139,11 @@ func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
 			rows = append(rows, l.matches[0])
 		}
 	}
-	chains, err := hop.Find(ctx, a.exchanges, rows, nil)
+	exchanges := a.exchanges
+	if scope := lookupScope(undecided); scope != nil {
+		exchanges = table.Scoped(exchanges, *scope)
+	}
+	chains, err := hop.Find(ctx, exchanges, rows, nil)
 	for i, chain := range chains {
 		undecided[i].choose(chain)
 	}
