@@ -348,6 +348,7 @@ func TestModelURL(t *testing.T) {
 		store := newStore(x)
 		store.models = models
 		command := newClient(t, store).get(pathOf(x) + "/resend").find(curlPattern)
-		assertEqual(t, "command", command, "curl '"+tc.want+"' -X 'POST' -H 'Accept:' -H 'Content-Length: 0' -H 'User-Agent:'")
+		const headers = "-H 'Accept:' -H 'Content-Length: 0' -H 'User-Agent:' -H 'X-Sidenote-Derived-From: id/0001'"
+		assertEqual(t, "command", command, "curl '"+tc.want+"' -X 'POST' "+headers)
 	}
 }
