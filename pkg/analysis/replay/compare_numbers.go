@@ -142,18 +142,25 @@ func (c *comparison) compareNumber(a, b number) {
 		isEqual = a.integer == b.integer
 	case a.isWhole() && b.isWhole():
 		isEqual = a.value == b.value
-	case math.Abs(a.value-b.value) <= c.AbsoluteTolerance:
+	case isWithin(math.Abs(a.value-b.value), c.AbsoluteTolerance):
 		isEqual = true
 	default:
 		relative := relativeError(a.value, b.value)
 		c.maxRelativeError = max(c.maxRelativeError, relative)
-		isEqual = relative <= c.Tolerance
+		isEqual = isWithin(relative, c.Tolerance)
 	}
 	if isEqual {
 		c.recordSame()
 	} else {
 		c.recordChange(1, SeverityNumber, a, b)
 	}
+}
+
+// isWithin reports whether a difference is at most the tolerance. It allows for the error of binary floating point, in
+// which 0.0625 - 0.0624 is slightly more than 0.0001.
+func isWithin(difference, tolerance float64) bool {
+	const roundingMargin = 1e-6
+	return difference <= tolerance*(1+roundingMargin)
 }
 
 func areProbabilities(numbers []number) bool {
