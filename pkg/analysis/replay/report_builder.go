@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -37,8 +38,8 @@ type ReportBuilder struct {
 	problems      counter
 	changedFields counter
 	failureKinds  counter
-	// failureExamples has the first failure of each kind. Messages often differ only by an ID.
-	failureExamples map[string]string
+	// failureExamples has one message for each kind of failure. Messages often differ only by an ID.
+	failureExamples map[string]failureExample
 	// netChanges has, for each API, the number of changed responses minus the number of baseline outliers.
 	netChanges map[serviceAPI]int
 
@@ -55,6 +56,20 @@ type serviceAPI struct {
 	namespace string
 	service   string
 	operation payload.Operation
+}
+
+// failureExample is the first message of one kind of failure.
+type failureExample struct {
+	message string
+	// hasOthers is true if a failure of that kind had another message, or none.
+	hasOthers bool
+}
+
+func (e failureExample) describe(kind string) string {
+	if e.hasOthers {
+		return kind + ", for example: " + e.message
+	}
+	return (&Failure{Kind: kind, Message: e.message}).Error()
 }
 
 // Skip counts a request that was not sent.
@@ -111,11 +126,16 @@ func (b *ReportBuilder) Add(result Result) {
 
 func (b *ReportBuilder) addFailure(failure *Failure) {
 	if b.failureExamples == nil {
-		b.failureExamples = map[string]string{overflowKey: overflowKey}
+		b.failureExamples = make(map[string]failureExample)
 	}
 	kind := b.failureKinds.add(failure.Kind)
-	if _, isKnown := b.failureExamples[kind]; !isKnown {
-		b.failureExamples[kind] = failure.Error()
+	if kind == overflowKey {
+		return
+	}
+	example, isKnown := b.failureExamples[kind]
+	b.failureExamples[kind] = failureExample{
+		message:   cmp.Or(example.message, failure.Message),
+		hasOthers: example.hasOthers || isKnown && example.message != failure.Message,
 	}
 }
 
@@ -170,7 +190,7 @@ func (b *ReportBuilder) Report() *Report {
 	report.TopFindings = slices.Clone(b.findings)
 	clear(report.Failures)
 	for kind, count := range b.failureKinds {
-		report.Failures[b.failureExamples[kind]] += count
+		report.Failures[b.failureExamples[kind].describe(kind)] += count
 	}
 	return report
 }

@@ -102,13 +102,13 @@ func TestReportFormats(t *testing.T) {
 			`"concurrencyBefore":1,"concurrencyNow":1},` +
 			`"tokens":{"before":{"input":5,"output":0},"now":{"input":0,"output":7}},`
 		wantSummary = counts + `"failures":{"500":2},"skipped":{"gRPC":1},` + figures + `"interrupted":"stopped"}`
-		wantReport  = counts + `"failures":{"500 first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +
+		wantReport  = counts + `"failures":{"500, for example: first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +
 			`"where":{"score":1},` + figures + `"page":"http://table",` +
 			`"worst":[{"id":"id","outcome":"changed","kind":"number","changed":0.5,` +
 			`"input":"in","before":"old","now":"new"}],` +
 			`"interrupted":"stopped"}`
 		wantText = `requests   3, 0 new failures (2 also failed before)
-failures   2 × 500 first
+failures   2 × 500, for example: first
 skipped    1 × gRPC
 outputs    0 unchanged, 1 changed (0%, excluding 1 attributed to baseline noise)
 problems   1 × problem
@@ -133,6 +133,25 @@ See all results, and download them: http://table
 	}
 	if got := report.Text(); got != wantText {
 		t.Errorf("got:\n%s\nwant:\n%s", got, wantText)
+	}
+}
+
+func TestFailureMessageIsAnExampleOnlyIfOthersDiffer(t *testing.T) {
+	for want, messages := range map[string][]string{
+		"500":                    {"", ""},
+		"500 busy":               {"busy", "busy"},
+		"500, for example: busy": {"busy", "broken", "busy"},
+		"500, for example: late": {"", "late"},
+	} {
+		var builder ReportBuilder
+		for _, message := range messages {
+			result := newResult(OutcomeFailed, 0)
+			result.Failure = &Failure{Kind: "500", Message: message}
+			builder.Add(result)
+		}
+		if got := builder.Report().Failures; got[want] != len(messages) {
+			t.Errorf("%q: got %v, want all under %q", messages, got, want)
+		}
 	}
 }
 
