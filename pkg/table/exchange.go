@@ -193,8 +193,8 @@ type Exchange struct {
 	// Outcome is the result of comparing a replayed response with the recorded one: same, changed, failed,
 	// "failed before" or new. NULL except in the files that sidenote replay writes.
 	Outcome string `json:"outcome,omitempty" column:"54,label"`
-	// ChangeKind is the most severe change in a replayed response: wording, number, label or "tool call". NULL except
-	// for a changed response in the files that sidenote replay writes.
+	// ChangeKind is the most severe change in a replayed response: binary, wording, number, label or "tool call".
+	// NULL except for a changed response in the files that sidenote replay writes.
 	ChangeKind string `json:"change_kind,omitempty" column:"59,label"`
 	// ChangePPM is how much of a replayed response changed, in parts per million. NULL where change_kind is.
 	ChangePPM int64 `json:"change_ppm,omitempty" column:"60,scalar"`

@@ -7,11 +7,14 @@ package replay
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -36,6 +39,7 @@ const movedLabelShare = 0.5
 //	lists          the elements are equivalent
 //	objects        the fields are equivalent, in any order
 //	texts          the words are the same
+//	binary bodies  the bytes are the same
 //
 // Numbers that an LLM wrote have no tolerance. A placeholder in a redacted response stands for any value.
 type Comparer struct {
@@ -98,7 +102,36 @@ func (c *comparison) compareResponses(a, b *table.Exchange) {
 		c.compareGenerations(newGeneration(partsA, len(a.Response)), newGeneration(partsB, len(b.Response)))
 		return
 	}
-	c.compareValues("", a.Decoder().ResponseValue(a.ResponseBody()), b.Decoder().ResponseValue(b.ResponseBody()))
+	c.compareValues("", responseValue(a), responseValue(b))
+}
+
+// binaryBody is a response that is neither text nor tensors, such as audio or an image.
+type binaryBody struct {
+	contentType string
+	data        string
+}
+
+func (b binaryBody) String() string {
+	return cmp.Or(b.contentType, "binary") + ", " + strutil.Count(len(b.data), "byte")
+}
+
+// responseValue returns the response as a tree for comparison, or as a binaryBody.
+func responseValue(x *table.Exchange) any {
+	value := x.Decoder().ResponseValue(x.ResponseBody())
+	data, isString := value.(string)
+	// Silence in raw audio is valid UTF-8, but has NUL bytes.
+	if isString && (!utf8.ValidString(data) || strings.ContainsRune(data, 0)) {
+		return binaryBody{contentType: x.ResponseType, data: data}
+	}
+	return value
+}
+
+func (c *comparison) compareBinaryBodies(a, b binaryBody) {
+	if a.data == b.data {
+		c.recordSame()
+	} else {
+		c.recordChange(1, SeverityBinary, a, b)
+	}
 }
 
 // comparison walks two trees, and sums up how much their leaves changed.
@@ -213,7 +246,8 @@ func (c *comparison) compareValues(field string, a, b any) {
 		field == "outputs" && compareAs(a, b, asNamedOutputs, c.compareNamedOutputs) ||
 		compareAs(a, b, asType[[]any], func(a, b []any) { c.compareLists(field, a, b) }) ||
 		compareAs(a, b, asType[map[string]any], c.compareObjects) ||
-		compareAs(a, b, asType[string], c.compareTexts)
+		compareAs(a, b, asType[string], c.compareTexts) ||
+		compareAs(a, b, asType[binaryBody], c.compareBinaryBodies)
 	if isCompared {
 		return
 	}

@@ -173,6 +173,32 @@ func TestCompareTextAndCSV(t *testing.T) {
 	})
 }
 
+func TestCompareShowsBinaryBodiesAsTypeAndSize(t *testing.T) {
+	speech := func(contentType, body string) *table.Exchange {
+		x := &table.Exchange{Path: "/v1/audio/speech", ResponseType: contentType}
+		x.SetResponseBody([]byte(body))
+		decode.Response(x)
+		return x
+	}
+	recorded := speech("audio/wav", "RIFF\xac 1 \x02")
+	for _, c := range []struct {
+		name         string
+		replayed     *table.Exchange
+		wantSeverity Severity
+		wantNow      string
+	}{
+		{"other samples", speech("audio/wav", "RIFF\xac 2 \x02"), SeverityBinary, "audio/wav, 9 bytes"},
+		{"silence", speech("audio/pcm", "\x00\x00"), SeverityBinary, "audio/pcm, 2 bytes"},
+		{"no type", speech("", "\xff"), SeverityBinary, "binary, 1 byte"},
+		{"JSON", speech("application/json", `{"a":1}`), SeverityLabel, `{"a":1}`},
+	} {
+		got := DefaultComparer().Compare(recorded, c.replayed)
+		if got.Severity != c.wantSeverity || got.Before != "audio/wav, 9 bytes" || got.Now != c.wantNow {
+			t.Errorf("%s: got %+v, want the severity %s and %q", c.name, got, c.wantSeverity, c.wantNow)
+		}
+	}
+}
+
 func TestCompareChats(t *testing.T) {
 	call := func(id int, name, arguments string) string {
 		return fmt.Sprintf(`{"id":"call_%d","type":"function","function":{"name":%q,"arguments":%q}}`, id, name, arguments)

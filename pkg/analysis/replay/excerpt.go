@@ -73,6 +73,11 @@ var visibleSpace = strings.NewReplacer(" ", "·", "\t", `\t`, "\r", `\r`, "\n", 
 
 // excerpts shows a change between two outputs.
 func (c change) excerpts(beforeOutput, nowOutput string) (before, now string) {
+	_, wasBinary := c.before.(binaryBody)
+	_, isBinary := c.now.(binaryBody)
+	if wasBinary || isBinary {
+		return table.Excerpt(formatValue(c.before)), table.Excerpt(formatValue(c.now))
+	}
 	if max(len(beforeOutput), len(nowOutput)) <= maxWholeOutputBytes {
 		before, now = table.Excerpt(beforeOutput), table.Excerpt(nowOutput)
 		if before != now {
@@ -106,7 +111,7 @@ func formatValue(value any) string {
 		return cmp.Or(value, "(empty)")
 	case toolCall:
 		return value.line
-	case number:
+	case fmt.Stringer:
 		return value.String()
 	}
 	if encoded, err := json.Marshal(value); err == nil {

@@ -17,6 +17,8 @@ type Severity int
 // The severities in ascending order.
 const (
 	SeverityNone Severity = iota
+	// SeverityBinary is other bytes in a format that is not decoded, such as audio.
+	SeverityBinary
 	// SeverityWording is a text with other words, in which no number replaces another.
 	SeverityWording
 	// SeverityNumber is another number, in a field or within a text.
@@ -27,7 +29,7 @@ const (
 	SeverityToolCall
 )
 
-var severityNames = []string{"none", "wording", "number", "label", "tool call"}
+var severityNames = []string{"none", "binary", "wording", "number", "label", "tool call"}
 
 // String returns a phrase for a report, such as "tool call".
 func (s Severity) String() string {

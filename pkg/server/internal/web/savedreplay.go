@@ -263,6 +263,7 @@ var verdicts = map[string]string{
 
 var changeVerdicts = map[replay.Severity]string{
 	replay.SeverityNone:     "The output changed.",
+	replay.SeverityBinary:   "The bytes changed.",
 	replay.SeverityWording:  "The wording changed.",
 	replay.SeverityNumber:   "A number changed.",
 	replay.SeverityLabel:    "A label or a field changed.",
