@@ -71,7 +71,7 @@ func TestErasureOfScoresUnderObjectLock(t *testing.T) {
 		erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
 		must(t, err)
 		isReported := strings.Contains(strings.Join(erasure.Remains, ""), "scores/")
-		if versions := server.CountVersions("scores/"); isReported != isLocked || versions > 0 != isLocked {
+		if versions := server.CountVersions("scores/" + block.DayPrefix); isReported != isLocked || versions > 0 != isLocked {
 			t.Errorf("locked = %t: got %+v and %d versions", isLocked, erasure, versions)
 		}
 	}
