@@ -59,6 +59,8 @@ type Decoder struct {
 	// the response is not an LLM's.
 	isTentative bool
 	fallback    protocol
+	// isClassifier reports that the response has the shape of no LLM API, and counts only input tokens.
+	isClassifier bool
 	// isBrief is set by Brief, and isVerbatim by DecodeChat.
 	isBrief, isVerbatim bool
 }
@@ -152,6 +154,7 @@ func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 	case isEvent && d.Family() == FamilyLLM: // A stream may begin with a ping, or with the results of a filter.
 	case response.hasTokenUsage(), d.Family() != FamilyLLM && response.isOpenAIError():
 		d.protocol, d.operation = openAIEmbeddings{}, OperationNone
+		d.isClassifier = response.hasOnlyInputTokens()
 	case d.Family() == FamilyLLM && !isErrorResponse(frame) && isValidJSON(frame.Raw):
 		d.protocol, d.operation = d.fallback, OperationNone
 	}
@@ -195,6 +198,13 @@ func (d Decoder) Protocol() Protocol {
 // Family returns the family of the protocol.
 func (d Decoder) Family() Family {
 	return d.protocol.family()
+}
+
+// Predicts reports whether the model answers with labels, scores or forecasts. Classifiers, rerankers and forecasters
+// do, also if they borrow an API of FamilyLLM, by which their tokens are counted.
+func (d Decoder) Predicts() bool {
+	borrowsLLMAPI := d.isClassifier || d.operation == OperationRerank || d.Protocol() == ProtocolKServeForecast
+	return borrowsLLMAPI || d.Family() == FamilyPredictive
 }
 
 // Operation returns what the request asks of a language model, or OperationNone.

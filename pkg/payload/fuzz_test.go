@@ -30,6 +30,7 @@ func FuzzMCP(f *testing.F)              { fuzzDecoder(f, payload.ProtocolMCP) }
 func FuzzA2A(f *testing.F)              { fuzzDecoder(f, payload.ProtocolA2A) }
 func FuzzJSONRPC(f *testing.F)          { fuzzDecoder(f, payload.ProtocolJSONRPC) }
 func FuzzKServeV1(f *testing.F)         { fuzzDecoder(f, payload.ProtocolKServeV1) }
+func FuzzKServeForecast(f *testing.F)   { fuzzDecoder(f, payload.ProtocolKServeForecast) }
 func FuzzOpenInference(f *testing.F)    { fuzzDecoder(f, payload.ProtocolOpenInference) }
 func FuzzMLflow(f *testing.F)           { fuzzDecoder(f, payload.ProtocolMLflow) }
 func FuzzCSV(f *testing.F)              { fuzzDecoder(f, payload.ProtocolCSV) }
@@ -54,6 +55,7 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 		decoder.ReplayBlocker(body)
 		decoder.ResponseValue(body)
 		decoder.Generated(body)
+		payload.HasOnlyTextTensors(data, s.isRequest, utf8.ValidString)
 		payload.WithModel(s.request.Path, data, "m")
 		checkSpans(t, decoder, data)
 		checkChat(t, decoder, body)

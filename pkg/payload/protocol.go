@@ -18,7 +18,7 @@ import (
 // are tried in this order.
 var (
 	chatProtocols   = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
-	llmProtocols    = extend(chatProtocols, []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}})
+	llmProtocols    = extend(chatProtocols, []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}, kserveForecast{}})
 	nonLLMProtocols = []nonLLMProtocol{a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{}}
 	protocols       = extend(llmProtocols, extend(nonLLMProtocols, []protocol(nil)))
 )

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
 
@@ -405,4 +406,67 @@ func (p *ValueParser) binaryValues(datatype string, data []byte) any {
 		values = append(values, element)
 	}
 	return values
+}
+
+// parseTensorTexts replaces the JSON objects and lists in the BYTES outputs of a response with their trees.
+func (p *ValueParser) parseTensorTexts(response any) {
+	document, _ := response.(map[string]any)
+	outputs, _ := document["outputs"].([]any)
+	for _, output := range outputs {
+		if object, _ := output.(map[string]any); object["datatype"] == "BYTES" {
+			p.parseTexts(object["data"])
+		}
+	}
+}
+
+// parseTexts does that for the data of one tensor, which is flat or nested by dimension.
+func (p *ValueParser) parseTexts(data any) {
+	list, _ := data.([]any)
+	for i, element := range list {
+		if text, _ := element.(string); !startsWithJSON(text) {
+			p.parseTexts(element)
+		} else if value, isJSON := p.ParseJSON(text); isJSON {
+			list[i] = value
+		}
+	}
+}
+
+// HasOnlyTextTensors reports whether a body of the Open Inference Protocol has binary tensors, and is nevertheless
+// all text: each binary element is UTF-8, and isReadable accepts it and the text around the tensors. Numbers are no
+// text, because they may be tokens or pixels.
+func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string) bool) bool {
+	if firstKey(body) == "" {
+		message := tensor.ParseProtobuf(body, isRequest)
+		if message.IsMalformed || !message.HasTensors() || message.HasUnknownData() {
+			return false
+		}
+		_, areTexts := measureTexts(message.Tensors(), isReadable)
+		return areTexts && isReadable(embeddedStrings(body))
+	}
+
+	field := "outputs"
+	if isRequest {
+		field = "inputs"
+	}
+	header, binary := tensor.SplitBinary(body, 0)
+	size, areTexts := measureTexts(tensor.FromJSON(parseView(header).Get(field), binary), isReadable)
+	return areTexts && size > 0 && size == len(binary) && isReadable(view(header))
+}
+
+// measureTexts returns the size of the binary tensors in their raw encoding, if they have only readable texts.
+func measureTexts(tensors iter.Seq[tensor.Tensor], isReadable func(string) bool) (size int, areTexts bool) {
+	const lengthBytes = 4
+	for t := range tensors {
+		if t.IsMalformed() {
+			return 0, false
+		}
+		for value := range t.Values() {
+			isUTF8 := value.Kind == tensor.Bytes && isText(value.Bytes) && utf8.Valid(value.Bytes)
+			if !isUTF8 || !isReadable(view(value.Bytes)) {
+				return 0, false
+			}
+			size += lengthBytes + len(value.Bytes)
+		}
+	}
+	return size, true
 }

@@ -50,3 +50,19 @@ func (openAIEmbeddings) observe(frame gjson.Result, s *summary) {
 }
 
 func (openAIEmbeddings) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
+
+// returnedDocuments are the patterns of the fields in which a reranker repeats its input. The last is TEI's.
+var returnedDocuments = []string{"results.*.document", "data.*.document", "text"}
+
+// decodeResponse shows labels and scores as the JSON that they are, because none of their strings is a message.
+func (openAIEmbeddings) decodeResponse(d Decoder, body Body, p *Payload) {
+	collectResponse(body, p, collectFrame)
+	if !d.Predicts() || p.ErrorMessage != "" {
+		return
+	}
+	p.Messages = nil
+	if d.operation == OperationRerank {
+		body.Data = Replace(body.Data, findPatterns(body.Data, returnedDocuments), `"…"`)
+	}
+	decodeGeneric(body, false, p)
+}

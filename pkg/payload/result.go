@@ -39,9 +39,9 @@ func (d Decoder) Generated(body Body) []llm.Part {
 
 // ResponseValue returns a response as a tree for comparison, without the fields that differ between equal answers,
 // such as IDs and durations. JSON becomes map[string]any, []any, json.Number, string, bool and nil. A json.Number may
-// be NaN or Infinity. Binary tensors become the data of their outputs, with float64 for floating-point types. CSV
-// becomes a list of rows. The stream of an LLM is merged, and another stream of JSON objects becomes a list of frames.
-// Anything else is one string.
+// be NaN or Infinity. Binary tensors become the data of their outputs, with float64 for floating-point types. A
+// JSON object or list in a BYTES tensor becomes a tree too. CSV becomes a list of rows. The stream of an LLM is merged,
+// and another stream of JSON objects becomes a list of frames. Anything else is one string.
 //
 // Unlike a Payload, the tree is not truncated. See [ValueParser] for its memory.
 func (d Decoder) ResponseValue(body Body) any {
@@ -63,6 +63,7 @@ func (d Decoder) ResponseValue(body Body) any {
 		}
 	}
 	d.deleteVolatileFields(value)
+	parser.parseTensorTexts(value)
 	return value
 }
 

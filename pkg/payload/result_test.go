@@ -51,3 +51,25 @@ func TestResultsOfAllServersLackBookkeeping(t *testing.T) {
 		t.Errorf("got %d responses with bookkeeping, want at least %d", checked, minChecked)
 	}
 }
+
+func TestResponseValuesOfPredictiveModels(t *testing.T) {
+	const infer, forecast = "/v2/models/m/infer", "/v1/timeseries/forecast"
+	texts := func(data string) string { return `{"outputs":[{"datatype":"BYTES","data":` + data + `}]}` }
+	for name, test := range map[string]struct {
+		path, first, second string
+		wantEqual           bool
+	}{
+		"JSON in a tensor":   {infer, texts(`["{\"a\":1,\"b\":2}"]`), texts(`["{\"b\": 2, \"a\": 1}"]`), true},
+		"nested data":        {infer, texts(`[["[1,2]"]]`), texts(`[["[1, 2]"]]`), true},
+		"another field":      {infer, texts(`["{\"a\":1}"]`), texts(`["{\"a\":2}"]`), false},
+		"printed dictionary": {infer, texts(`["{'a':1}"]`), texts(`["{'a': 1}"]`), false},
+		"ID of a forecast":   {forecast, `{"outputs":[{"id":"a"}]}`, `{"outputs":[{"id":"b"}]}`, true},
+		"another forecast":   {forecast, `{"outputs":[{"content":[1]}]}`, `{"outputs":[{"content":[2]}]}`, false},
+	} {
+		decoder := payload.ForPath(test.path)
+		first, second := decoder.ResponseValue(textBody(test.first)), decoder.ResponseValue(textBody(test.second))
+		if reflect.DeepEqual(first, second) != test.wantEqual {
+			t.Errorf("%s: got %v and %v, want equal: %t", name, first, second, test.wantEqual)
+		}
+	}
+}

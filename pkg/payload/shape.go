@@ -174,6 +174,8 @@ func (s shape) responseAPI() (llmProtocol, Operation) {
 	case isList && item.Get("object").Str == "score",
 		(isBilled || s.has("usage")) && s.first("results").Get("relevance_score").Exists():
 		return openAIEmbeddings{}, OperationRerank
+	case s.first("outputs").Get("type").Str == forecastOutputType:
+		return kserveForecast{}, OperationNone
 	}
 	return nil, OperationNone
 }
@@ -183,6 +185,14 @@ func (s shape) hasTokenUsage() bool {
 	var counts tokenCounts
 	counts.read(s["usage"], maxUsageDepth)
 	return counts != tokenCounts{}
+}
+
+// hasOnlyInputTokens reports whether a response counts tokens, and says that it generated none.
+func (s shape) hasOnlyInputTokens() bool {
+	var counts tokenCounts
+	counts.read(s["usage"], maxUsageDepth)
+	usage := counts.normalize()
+	return usage.InputTokens > 0 && usage.OutputTokens == 0
 }
 
 // isOpenAIError reports whether a response has all the fields of an error of OpenAI's API. Any may be null.

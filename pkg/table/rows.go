@@ -18,11 +18,12 @@ func (x *Exchange) Rows(reader *rows.Reader) *rows.Batch {
 		return &rows.Batch{Features: none, Outputs: none}
 	}
 	batch := reader.Read(rows.Source{
-		Decoder:      x.Decoder(),
-		Request:      x.RequestBody(),
-		Response:     x.ResponseBody(),
-		HasFailed:    x.HasFailed(),
-		FeatureNames: x.Metadata[FeatureNamesAttribute],
+		Decoder:           x.Decoder(),
+		Request:           x.RequestBody(),
+		Response:          x.ResponseBody(),
+		HasFailed:         x.HasFailed(),
+		IsRequestTooLarge: x.RequestOmitted == OmittedSize,
+		FeatureNames:      x.Metadata[FeatureNamesAttribute],
 	})
 	if x.RequestRedacted {
 		markRedacted(batch.Features.Cells)

@@ -88,18 +88,19 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 		features, outputs, err = query.Reference.match(ctx, s, current, result)
 	} else {
 		features.current, outputs.current = current.summarize(nil)
-		features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query, features.current.Rows() > 0)
+		features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query, len(current.rows) > 0)
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	result.Problems, result.Unreadable = s.problems, s.unreadable
-	result.Report = *Compare(features.current, features.reference)
+	result.compareFeatures(features, outputs, len(current.rows))
 	// With logger.mode request, no period has outputs to judge.
 	if result.Rows > 0 && result.ReferenceRows > 0 && s.responses > 0 {
 		result.addOutputs(outputs, rowsWithoutOutput)
 	}
+	result.noteIgnoredContent()
 	result.addNotes(omitted)
 	return result, nil
 }
@@ -109,6 +110,55 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 type sides struct {
 	current   *Summary
 	reference []*Summary
+}
+
+func (s sides) hasReference() bool {
+	return slices.ContainsFunc(s.reference, func(summary *Summary) bool { return summary.Rows() > 0 })
+}
+
+// compareFeatures begins the report on a period with rowCount rows, some or all of which may have only outputs.
+func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
+	withoutFeatures := rowCount - features.current.Rows()
+	onlyCurrentLacks := withoutFeatures == rowCount && features.hasReference()
+	onlyReferenceLacks := withoutFeatures < rowCount && !features.hasReference() && outputs.hasReference()
+	if withoutFeatures < rowCount && !onlyReferenceLacks || outputs.current.Rows() == 0 {
+		r.Report = *Compare(features.current, features.reference)
+	} else {
+		// The outputs alone decide. addOutputs adds their findings.
+		r.Report = *Compare(outputs.current, outputs.reference)
+		r.Findings = r.Findings[:0]
+	}
+	r.Rows = rowCount
+
+	switch {
+	case rowCount == 0:
+	case onlyCurrentLacks, onlyReferenceLacks:
+		r.skip("Features were not compared, because one side has none.")
+	case withoutFeatures == rowCount:
+		r.Notes = append(r.Notes, "Only outputs were compared, because the requests have no readable features.")
+	case float64(withoutFeatures) > minChange*float64(rowCount):
+		r.skip(fmt.Sprintf("No feature could be read for %d of %d rows.", withoutFeatures, rowCount))
+	}
+}
+
+// noteIgnoredContent names the columns whose values were not compared. If no output is left, the model could have
+// changed in any way.
+func (r *Result) noteIgnoredContent() {
+	var names []string
+	var hasIgnoredOutput, hasComparedOutput bool
+	for _, finding := range r.Findings {
+		if finding.isContentIgnored {
+			names = append(names, finding.Name)
+		}
+		hasIgnoredOutput = hasIgnoredOutput || finding.Output && finding.isContentIgnored
+		hasComparedOutput = hasComparedOutput || finding.Output && !finding.isContentIgnored
+	}
+	note := "Not compared, because they look like text, IDs or counters: " + listNames(names) + "."
+	if hasIgnoredOutput && !hasComparedOutput {
+		r.skip(note + " That leaves no output.")
+	} else if len(names) > 0 {
+		r.Notes = append(r.Notes, note)
+	}
 }
 
 // addOutputs compares the outputs, and merges the result into the report on the features.
@@ -247,10 +297,12 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 func (q MatchQuery) match(x *table.Exchange, batch *rows.Batch) Match {
 	match := Match{Rows: batch.Count}
 	frame := &batch.Features
+	isKnown := frame.Problem == rows.ProblemNone
 	if q.Column.Output {
 		frame = &batch.Outputs
+		isKnown = isOutputKnown(x, batch)
 	}
-	if q.Column.Output && !isOutputKnown(x, batch) {
+	if !isKnown {
 		return match
 	}
 

@@ -510,3 +510,49 @@ func TestDetectorJudgesOmittedColumns(t *testing.T) {
 		}
 	}
 }
+
+func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
+	type part func(daysAgo, n int) string
+	image := func(int, int) string { return `{"b64":"AAAA"}` }
+	numbers := func(_, n int) string { return calmRow(0, n) }
+	label := func(_, n int) string { return fmt.Sprintf(`"class %d"`, n%3) }
+	stuck := func(int, int) string { return `"class 0"` }
+	text := func(daysAgo, n int) string { return fmt.Sprintf(`"text %d of day %d"`, n, daysAgo) }
+	both := func(daysAgo, n int) string { return "[" + label(daysAgo, n) + "," + text(daysAgo, n) + "]" }
+	since := func(first int, usual, then part) part {
+		return func(daysAgo, n int) string {
+			if daysAgo == 0 && n >= first {
+				return then(daysAgo, n)
+			}
+			return usual(daysAgo, n)
+		}
+	}
+	for name, test := range map[string]struct {
+		instance, prediction part
+		want                 drift.Verdict
+		wantNote             string
+	}{
+		"images":             {image, label, drift.Usual, "Only outputs were compared"},
+		"images, one label":  {image, since(0, label, stuck), drift.Drifted, "Only outputs were compared"},
+		"images since today": {since(0, numbers, image), label, drift.Partial, "one side has none"},
+		"images until today": {since(0, image, numbers), label, drift.Partial, "one side has none"},
+		"images since noon":  {since(250, numbers, image), label, drift.Partial, "for 250 of 500 rows"},
+		"text in":            {text, label, drift.Usual, "IDs or counters: feature_0."},
+		"text out":           {numbers, text, drift.Partial, "prediction. That leaves no output."},
+		"text and label out": {numbers, both, drift.Usual, "IDs or counters: prediction_1."},
+	} {
+		var days []table.Rows
+		for daysAgo := range 3 {
+			day := dayOfTraffic(daysAgo, 500, 1, func(_ float64, n int) string { return test.instance(daysAgo, n) })
+			for n, x := range day {
+				x.Response = `{"predictions":[` + test.prediction(daysAgo, n) + `]}`
+			}
+			days = append(days, day)
+		}
+		detector, _ := newDetector(days...)
+		result := compareOnlyService(t, detector, nil)
+		if notes := strings.Join(result.Notes, " "); result.Verdict != test.want || !strings.Contains(notes, test.wantNote) {
+			t.Errorf("%s: got %s and %q, want %s and %q", name, result.Verdict, notes, test.want, test.wantNote)
+		}
+	}
+}

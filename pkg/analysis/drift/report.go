@@ -80,6 +80,9 @@ type Finding struct {
 	Condition *Condition `json:"condition,omitempty"`
 	// Histogram has up to 26 bins: ranges of numbers in ascending order, then categories, then missing values.
 	Histogram []Bin `json:"histogram"`
+
+	// isContentIgnored reports that the values look like text, IDs or a counter, and so could not have drifted.
+	isContentIgnored bool
 }
 
 // Bin is one bar of a histogram.

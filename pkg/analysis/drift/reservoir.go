@@ -191,8 +191,11 @@ func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summ
 	for _, row := range r.sorted() {
 		rank, _ := slices.BinarySearch(times, row.time)
 		part := uint16(periodParts * rank / len(times))
-		cells = row.features.unpack(cells[:0], false, included)
-		featureSample.addToPart(part, row.request, cells)
+		// Features that cannot be read are unknown, and must not count as missing.
+		if len(row.features.names) > 0 {
+			cells = row.features.unpack(cells[:0], false, included)
+			featureSample.addToPart(part, row.request, cells)
+		}
 		if row.isOutputKnown {
 			cells = row.outputs.unpack(cells[:0], true, included)
 			outputSample.addToPart(part, row.request, cells)

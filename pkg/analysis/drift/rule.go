@@ -126,6 +126,8 @@ func (c *comparison) judge() Finding {
 	}
 
 	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram()}
+	isText := c.current.numbers == 0 && c.current.strings > 0 && c.vocabulary == nil
+	finding.isContentIgnored = isText || c.isSequence()
 	missing := Condition{Operator: IsMissing}
 	fewRows := c.noise(missingMeasure) > grossChange
 	fewValues := c.noise(measure{reason: ReasonShifted}) > grossChange

@@ -144,6 +144,9 @@ func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
 	if batch.Outputs.Problem != rows.ProblemNone && !hasNoResponse {
 		s.problems[batch.Outputs.Problem]++
 	}
+	if batch.Count > 0 && batch.Features.Problem != rows.ProblemNone {
+		s.problems[batch.Features.Problem]++
+	}
 	if batch.NamesProblem != rows.ProblemNone {
 		s.problems[batch.NamesProblem]++
 	}

@@ -291,8 +291,8 @@ func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (boo
 	paths, err := f.values(ctx, group.Filter, "path")
 	others := group.Exchanges
 	for _, path := range paths.Groups {
-		family := payload.ForPath(path.Values[0]).Family()
-		if family == payload.FamilyLLM || family == payload.FamilyAgent {
+		decoder := payload.ForPath(path.Values[0])
+		if decoder.Family() == payload.FamilyLLM && !decoder.Predicts() || decoder.Family() == payload.FamilyAgent {
 			others -= path.Exchanges
 		}
 	}

@@ -41,12 +41,13 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 	defer spill.close()
 
 	r := &rowExport{
-		reader:         rows.Reader{FeatureNames: options.FeatureNames},
-		spill:          spill,
-		schema:         newSchema(),
-		outputProblems: make(map[rows.Problem]int),
-		namesProblems:  make(map[rows.Problem]int),
-		omissions:      make(map[rows.Omission]int),
+		reader:          rows.Reader{FeatureNames: options.FeatureNames},
+		spill:           spill,
+		schema:          newSchema(),
+		featureProblems: make(map[rows.Problem]int),
+		outputProblems:  make(map[rows.Problem]int),
+		namesProblems:   make(map[rows.Problem]int),
+		omissions:       make(map[rows.Omission]int),
 	}
 	query := table.Query{Filter: e.Filter, OldestFirst: true, Projection: table.WithoutTexts, WithScores: true}
 	for x, err := range e.read(ctx, query, &r.summary) {
@@ -81,9 +82,9 @@ type rowExport struct {
 	summary Summary
 	// join is nil without labels.
 	join *labelJoin
-	// outputProblems, namesProblems and omissions count rows.
-	outputProblems, namesProblems map[rows.Problem]int
-	omissions                     map[rows.Omission]int
+	// featureProblems, outputProblems, namesProblems and omissions count rows.
+	featureProblems, outputProblems, namesProblems map[rows.Problem]int
+	omissions                                      map[rows.Omission]int
 }
 
 func (r *rowExport) add(x *table.Exchange) error {
@@ -91,6 +92,9 @@ func (r *rowExport) add(x *table.Exchange) error {
 	if read.Count == 0 {
 		r.summary.skip(string(read.Features.Problem), 1)
 		return nil
+	}
+	if read.Features.Problem != rows.ProblemNone {
+		r.featureProblems[read.Features.Problem] += read.Count
 	}
 	if read.Outputs.Problem != rows.ProblemNone {
 		r.outputProblems[read.Outputs.Problem] += read.Count
@@ -174,6 +178,7 @@ func (r *rowExport) layOut(labels *Labels) error {
 	}
 
 	r.summary.Notes = slices.Concat(
+		describeProblems("No features in", r.featureProblems),
 		describeProblems("No outputs in", r.outputProblems),
 		describeProblems("Positions instead of names in", r.namesProblems),
 		describeOmissions(r.omissions),

@@ -193,6 +193,12 @@
     - request: '{"model":"m","input":[[{{number 1}}]]}'
       response: '{"object":"list","data":[{"embedding":[0.5]}]}'
 
+- name: kserve-forecast/names
+  path: /v1/timeseries/forecast
+  turns:
+    - request: '{"model":"m","inputs":[{"name":{{text 1}},"series":[1,2]}]}'
+      response: '{"outputs":[{"type":"time_series_forecast","content":[{"name":{{text 2}},"mean_forecast":[3]}]}]}'
+
 - name: openai-audio/transcription
   path: /v1/audio/transcriptions
   type: multipart/form-data; boundary=b

@@ -20,11 +20,15 @@ import (
 const maxObjectDepth = 8
 
 // parseJSON parses KServe V1, MLflow, the Open Inference Protocol with or without binary tensors, and plain JSON.
-func (p *parser) parseJSON(body payload.Body, role bodyRole, batchRows int) layouts {
+func (p *parser) parseJSON(decoder payload.Decoder, body payload.Body, role bodyRole, batchRows int) layouts {
 	document, binary, ok := validDocument(body)
 	switch {
 	case !ok:
 		return noLayout(ProblemMalformed)
+	case decoder.Family() == payload.FamilyLLM && role == roleRequest:
+		return p.parseTaskRequest(decoder, document)
+	case decoder.Family() == payload.FamilyLLM:
+		return p.parseTaskResponse(decoder, document, batchRows)
 	case role == roleRequest:
 		return p.parseRequest(document, binary)
 	default:
@@ -47,6 +51,7 @@ func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
 				// The protocol defines each element as an instance, so [1,2,3] is probably three rows.
 				result.alternative.isAsLikely = false
 			}
+			result.declaredRows = seriesLength(value)
 			return result
 		case name == "dataframe_records":
 			return p.parseRecords(value)
@@ -87,9 +92,15 @@ func (p *parser) parseInputs(batch gjson.Result) layouts {
 	}
 }
 
-// parseBatch parses a list of records, an object of columns, a list of scalars or of lists, or a single value.
+// parseBatch parses a list of records or of rankings, an object of columns, a list of scalars or of lists, or a single
+// value.
 func (p *parser) parseBatch(batch gjson.Result) layouts {
 	switch {
+	case startsWith(batch.Raw, "[[{"):
+		for _, ranking := range rawjson.Elements(batch) {
+			p.addRanking(ranking)
+		}
+		return layouts{preferred: p.records.table()}
 	case startsWith(batch.Raw, "[{"):
 		return p.parseRecords(batch)
 	case batch.IsObject():
@@ -161,6 +172,27 @@ func (p *parser) addRecord(record gjson.Result) {
 		}
 		if p.records.isTooLarge {
 			return
+		}
+	}
+}
+
+// addRanking adds one row for a list, such as the labels of one text with their scores. The field "label" of its first
+// element is the column {label 0}.
+func (p *parser) addRanking(ranking gjson.Result) {
+	if !ranking.IsArray() {
+		p.fail(ProblemRagged)
+	}
+	p.records.startRow()
+	for i, element := range rawjson.Elements(ranking) {
+		if p.hasFailed() || p.records.isTooLarge {
+			return
+		}
+		if !element.IsObject() {
+			p.records.set(column{index: i}, p.jsonCell(&element))
+			continue
+		}
+		for name, value := range p.leaves(element) {
+			p.records.set(column{name: name, index: i}, p.jsonCell(&value))
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	var result layouts
 	text := rawjson.View(body.Data)
 	switch {
-	case decoder.Family() == payload.FamilyLLM, decoder.Family() == payload.FamilyAgent:
+	case decoder.Family() == payload.FamilyLLM && !decoder.Predicts(), decoder.Family() == payload.FamilyAgent:
 		p.fail(ProblemLLM)
 	case len(body.Data) == 0:
 		p.fail(ProblemNoBody)
@@ -56,7 +56,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	case body.IsCSV():
 		result = p.parseCSV(body.Data)
 	case rawjson.StartsWithContainer(text), role == roleResponse && rawjson.IsValid(text):
-		result = p.parseJSON(body, role, batchRows)
+		result = p.parseJSON(decoder, body, role, batchRows)
 	case body.IsForm(), !rawjson.IsText(body.Data):
 		p.fail(ProblemBinary)
 	default:

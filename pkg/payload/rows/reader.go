@@ -31,6 +31,8 @@ type Source struct {
 	Request, Response payload.Body
 	// HasFailed reports that the response is an error, and not a prediction.
 	HasFailed bool
+	// IsRequestTooLarge reports that the request was omitted for its size, as images often are.
+	IsRequestTooLarge bool
 	// FeatureNames is a comma-separated list of names. They apply to a request that is one tensor or matrix without
 	// column names, and never replace the name of a field or column.
 	FeatureNames string
@@ -47,8 +49,11 @@ func (r *Reader) Read(source Source) *Batch {
 		return r.noRows(ProblemLLM)
 	}
 	request := r.request.parse(source.Decoder, source.Request, roleRequest, 0)
-	hasOtherLayout := request.alternative.rowCount > 0 || request.preferred.problem == ProblemRagged
-	if request.preferred.problem != ProblemNone && !hasOtherLayout {
+	if source.IsRequestTooLarge && request.preferred.problem == ProblemNoBody {
+		request = noLayout(ProblemTooLarge)
+	}
+	mayHaveRows := request.alternative.rowCount > 0 || isUnreadableInput(request.preferred.problem)
+	if request.preferred.problem != ProblemNone && !mayHaveRows {
 		return r.noRows(request.preferred.problem)
 	}
 	response := noLayout(ProblemFailed)
@@ -64,20 +69,52 @@ func (r *Reader) Read(source Source) *Batch {
 		}
 	}
 	if features.problem != ProblemNone {
-		return r.noRows(features.problem)
+		return r.outputsAlone(features.problem, response, request.declaredRows)
 	}
 	outputs := chooseOutputs(response, features.rowCount())
 
 	names := r.namer.name(features, outputs, featureNames)
+	featureFrame := features.frame(names.features)
+	if featureFrame.Problem != ProblemNone {
+		return r.outputsAlone(featureFrame.Problem, response, features.rowCount())
+	}
 	r.batch = Batch{
 		Count:        features.rowCount(),
-		Features:     features.frame(names.features),
+		Features:     featureFrame,
 		Outputs:      outputs.frame(names.outputs),
 		NamesProblem: names.problem,
 	}
-	if problem := r.batch.Features.Problem; problem != ProblemNone {
+	return &r.batch
+}
+
+// isUnreadableInput reports whether a request with the problem can be a valid input, such as an image, audio or lists
+// of tokens.
+func isUnreadableInput(problem Problem) bool {
+	switch problem {
+	case ProblemHighRank, ProblemNested, ProblemBinary, ProblemRagged, ProblemTooLarge:
+		return true
+	default:
+		return false
+	}
+}
+
+// outputsAlone returns the rows of an exchange whose features have a problem. requestRows is 0 if it is unknown.
+func (r *Reader) outputsAlone(problem Problem, response layouts, requestRows int) *Batch {
+	if !isUnreadableInput(problem) {
 		return r.noRows(problem)
 	}
+	// Unless the request says otherwise, a flat list is the scores of one input.
+	var outputs table
+	for _, rowCount := range []int{requestRows, 1, response.likelyRows()} {
+		if rowCount > 0 && outputs.rowCount() == 0 {
+			outputs = chooseOutputs(response, rowCount)
+		}
+	}
+	frame := outputs.frame(r.namer.name(table{}, outputs, "").outputs)
+	if frame.Problem != ProblemNone {
+		return r.noRows(problem)
+	}
+	r.batch = Batch{Count: outputs.rowCount(), Features: Frame{Problem: problem}, Outputs: frame}
 	return &r.batch
 }
 
@@ -92,6 +129,9 @@ func (r *Reader) noRows(problem Problem) *Batch {
 func chooseFeatures(request, response layouts, nameCount int) table {
 	preferred, other := request.preferred, request.alternative
 	preferredRows, responseRows := preferred.rowCount(), response.preferred.rowCount()
+	if response.preferred.problem == ProblemHighRank {
+		responseRows = response.declaredRows
+	}
 	if other.rowCount == 0 || other.rowCount == preferredRows {
 		return preferred
 	}

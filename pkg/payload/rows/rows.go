@@ -54,7 +54,8 @@ type Problem string
 // The problems of a request, of a response, and of given names.
 const (
 	ProblemNone Problem = ""
-	// ProblemLLM is an exchange of payload.FamilyLLM or payload.FamilyAgent, or one that looks like it.
+	// ProblemLLM is an exchange of payload.FamilyLLM or payload.FamilyAgent, or one that looks like it, unless its
+	// model predicts: see [payload.Decoder.Predicts].
 	ProblemLLM Problem = "LLM or agent traffic"
 	// ProblemNoBody is a body that is empty, was omitted, or has not arrived.
 	ProblemNoBody Problem = "no body stored"
@@ -128,9 +129,9 @@ func (f *Frame) Row(i int) []Cell {
 //
 // Records name their fields in any order, and may leave some out, so match the columns of two exchanges by name.
 type Batch struct {
-	// Count is the number of rows. It is 0 exactly if Features has a Problem, and Outputs then has the same.
+	// Count is the number of rows. It is 0 exactly if both frames have a Problem, which is then the same.
 	Count int
-	// Outputs has Count rows too, or else a Problem.
+	// Features and Outputs each have Count rows, or else a Problem. The rows of an image classifier have only outputs.
 	Features, Outputs Frame
 	// NamesProblem is why the given names were not applied. The features then have their positions as names.
 	NamesProblem Problem

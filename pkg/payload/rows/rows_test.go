@@ -79,6 +79,9 @@ func formatRows(batch *rows.Batch) string {
 	for i := range batch.Count {
 		addLine(formatCells(batch.Features.Row(i)), formatCells(batch.Outputs.Row(i)))
 	}
+	if batch.Features.Problem != rows.ProblemNone {
+		fmt.Fprintf(&text, "no features: %s\n", batch.Features.Problem)
+	}
 	if batch.Outputs.Problem != rows.ProblemNone {
 		fmt.Fprintf(&text, "no outputs: %s\n", batch.Outputs.Problem)
 	}
@@ -121,7 +124,7 @@ func TestRows(t *testing.T) {
 // checkRows checks what the documentation of Batch promises.
 func checkRows(t *testing.T, batch *rows.Batch) {
 	t.Helper()
-	if (batch.Count == 0) != (batch.Features.Problem != rows.ProblemNone) {
+	if (batch.Count == 0) != (batch.Features.Problem != rows.ProblemNone && batch.Outputs.Problem != rows.ProblemNone) {
 		t.Fatalf("%d rows with the problem %q", batch.Count, batch.Features.Problem)
 	}
 	seen := make(map[string]bool)

@@ -135,6 +135,9 @@ type layouts struct {
 	isRecord bool
 	// arrays are set if the body consists of them. If they differ in length, some may still form a table.
 	arrays arraySet
+	// declaredRows is the first dimension of the first tensor, or the number of instances, even if their values cannot
+	// be read. It is 0 if the body has neither.
+	declaredRows int
 }
 
 // likelyRows returns the number of rows that a body has by itself, or 0.

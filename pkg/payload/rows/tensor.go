@@ -42,7 +42,11 @@ func (p *parser) parseStreamResponses(data []byte) layouts {
 // parseTensors parses the inputs or outputs of the Open Inference Protocol.
 func (p *parser) parseTensors(tensors iter.Seq[tensor.Tensor]) layouts {
 	const maxRank = 2
+	declaredRows := 0
 	for t := range tensors {
+		if declaredRows == 0 && len(t.Shape) > 0 {
+			declaredRows = int(max(t.Shape[0], 0))
+		}
 		switch {
 		case len(t.Shape) > maxRank:
 			p.addArray(oddArray(t.Name, ProblemHighRank))
@@ -57,7 +61,9 @@ func (p *parser) parseTensors(tensors iter.Seq[tensor.Tensor]) layouts {
 			break
 		}
 	}
-	return p.arraySet(true).layouts()
+	result := p.arraySet(true).layouts()
+	result.declaredRows = declaredRows
+	return result
 }
 
 // addTensor adds the cells of a tensor as an array, if they have its shape. MLServer allows -1 for the number of rows.
@@ -76,7 +82,41 @@ func (p *parser) addTensor(name string, shape []int64, cells []Cell) {
 	if !isEmpty && !hasShape && a.problem() == ProblemNone {
 		a = oddArray(name, ProblemMalformed)
 	}
-	p.addArray(a)
+	if a.width == 1 && len(a.cells) > 0 && !slices.ContainsFunc(a.cells, isNotJSON) {
+		p.addJSONTexts(a)
+	} else {
+		p.addArray(a)
+	}
+}
+
+func isNotJSON(cell Cell) bool {
+	return !rawjson.StartsWithContainer(cell.Category) || !rawjson.IsValid(rawjson.ReplaceNonFinite(cell.Category))
+}
+
+// addJSONTexts adds an array for each field of the JSON texts in a tensor, with the name TENSOR.FIELD. MLServer's
+// Hugging Face runtime answers with such texts.
+func (p *parser) addJSONTexts(texts array) {
+	p.records.reset(p.maxCells - len(p.cells))
+	for _, text := range texts.cells {
+		if value := gjson.Parse(rawjson.ReplaceNonFinite(text.Category)); value.IsArray() {
+			p.addRanking(value)
+		} else {
+			p.addRecord(value)
+		}
+	}
+	fields := p.records.table()
+	if fields.problem != ProblemNone {
+		p.addArray(oddArray(texts.name, fields.problem))
+		return
+	}
+	for i, name := range formatNames(fields.columns, "value") {
+		start := len(p.cells)
+		for row := range fields.rowCount() {
+			p.addCell(fields.cells[row*len(fields.columns)+i])
+		}
+		// The texts are several rows, or the entities of a single row. So the array is flat whatever its shape was.
+		p.addArray(array{name: texts.name + "." + name, cells: p.endList(start, ProblemNone), width: 1, isFlat: true})
+	}
 }
 
 // tensorCells returns the elements of a tensor in JSON, which are flat or nested by row.

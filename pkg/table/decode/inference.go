@@ -27,7 +27,11 @@ func InferenceStatus(x *table.Exchange) string {
 	}
 
 	// This runs while the head is locked, so bodies are read only if the short columns leave a doubt.
-	operation := payload.ForPath(x.Path).Operation()
+	byPath := payload.ForPath(x.Path)
+	if byPath.Protocol() == payload.ProtocolKServeForecast {
+		return "" // It names its model as a generation does, but need not count tokens.
+	}
+	operation := byPath.Operation()
 	switch {
 	case operation != payload.OperationNone:
 	case x.Model != "" && x.FinishReason != "": // A predictive model has only a model, and MCP only a finish reason.

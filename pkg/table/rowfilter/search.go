@@ -9,7 +9,9 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -92,8 +94,8 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set table.RowSet, rows 
 		return 0, err
 	}
 
-	isOpaque := func(v table.Value) bool {
-		return slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(v.Text) })
+	isReadable := func(text string) bool {
+		return !slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(text) })
 	}
 	isCutOff := func(v table.Value) bool { return len(v.Text) >= table.MaxSearchTextBytes }
 	cutOff, err := set.Match(ctx, table.MustColumn("search_text"), rows, isCutOff)
@@ -103,6 +105,10 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set table.RowSet, rows 
 	count := len(cutOff)
 	rows = rows.Without(cutOff)
 	for _, column := range bodyColumns {
+		isRequest := strings.HasPrefix(column.Name, "request")
+		isOpaque := func(v table.Value) bool {
+			return !isReadable(v.Text) && !payload.HasOnlyTextTensors([]byte(v.Text), isRequest, isReadable)
+		}
 		opaque, err := set.Match(ctx, column, rows, isOpaque)
 		if err != nil {
 			return 0, err

@@ -82,6 +82,27 @@ func (p Protobuf) HasTensors() bool {
 	return fields.scanTo(fieldTensors)
 }
 
+// HasUnknownData reports whether the message has a field that the protocol does not define, or raw contents that
+// Tensors does not yield.
+func (p Protobuf) HasUnknownData() bool {
+	unclaimed := 0
+	fields := fieldScanner{rest: p.message}
+	for fields.scan() {
+		if fields.number > p.rawField {
+			return true
+		}
+		if fields.number == p.rawField {
+			unclaimed++
+		}
+	}
+	for t := range p.Tensors() {
+		if len(t.contents) == 0 {
+			unclaimed--
+		}
+	}
+	return unclaimed > 0
+}
+
 // Tensors yields the inputs of a request, or the outputs of a response.
 func (p Protobuf) Tensors() iter.Seq[Tensor] {
 	return func(yield func(Tensor) bool) {

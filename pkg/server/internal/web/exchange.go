@@ -130,7 +130,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 	switch {
 	case len(request.Messages) > 0:
 		formats = []exchangeFormat{chatFormat, textFormat, jsonFormat, rawFormat}
-	case batch.Count > 0:
+	case len(batch.Features.Names) > 0:
 		formats = []exchangeFormat{rowsFormat, jsonFormat, rawFormat}
 		if formatName == "" && filter.HasWords() {
 			// The table shows only a part of the bodies, which may not have the words.

@@ -220,7 +220,7 @@ func newFeaturesView(r *request, page *driftPage) featuresView {
 	return view
 }
 
-// describeVerdict says "No drift" only if everything was compared.
+// describeVerdict says "No drift" only if the comparison was not partial.
 func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 	var features, outputs int
 	for _, finding := range result.Findings {

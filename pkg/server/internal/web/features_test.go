@@ -167,7 +167,8 @@ func TestFeatureListsItsRequests(t *testing.T) {
 }
 
 func TestFeaturesWithNothingToShow(t *testing.T) {
-	image := newBatch(time.Hour, []string{"[[[1,2],[3,4]],[[5,6],[7,8]]]"}, []string{"1"})
+	// An image with a label has a row. This model answers with another image.
+	image := newBatch(time.Hour, []string{"[[[1,2],[3,4]],[[5,6],[7,8]]]"}, []string{"[[0,1],[1,0]]"})
 	tests := []struct {
 		store *memoryStore
 		query string

@@ -1,0 +1,93 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rows
+
+import (
+	"cmp"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// parseTaskRequest parses the request to a model that predicts through an LLM API. A row is a document to rank, a text
+// to classify, or a series to forecast. The other fields are settings.
+func (p *parser) parseTaskRequest(decoder payload.Decoder, request gjson.Result) layouts {
+	input := request.Get("input")
+	switch {
+	case decoder.Operation() == payload.OperationRerank:
+		return p.parseDocuments(request)
+	case input.Type == gjson.String, input.IsArray() && !startsWith(input.Raw, "[{"):
+		p.addList("input", input)
+		return p.arraySet(false).layouts()
+	default:
+		return p.parseRequest(request, nil)
+	}
+}
+
+// parseTaskResponse is parseTaskRequest for the response.
+func (p *parser) parseTaskResponse(decoder payload.Decoder, response gjson.Result, batchRows int) layouts {
+	results := firstList(response, "data", "results", "@this")
+	switch {
+	case decoder.Protocol() == payload.ProtocolKServeForecast:
+		for _, output := range rawjson.Elements(response.Get("outputs")) {
+			p.addRecords(output.Get("content"))
+		}
+		return layouts{preferred: p.records.table()}
+	case decoder.Operation() == payload.OperationRerank:
+		return p.parseScores(results, batchRows)
+	case results.Exists():
+		return p.parseBatch(results)
+	default:
+		return p.parseResponse(response, nil, batchRows)
+	}
+}
+
+// parseDocuments parses a reranker's request. Each row repeats the query.
+func (p *parser) parseDocuments(request gjson.Result) layouts {
+	documents := firstList(request, "documents", "texts")
+	if !documents.Exists() {
+		return noLayout(ProblemFormat)
+	}
+	if documents.Get("0.text").Exists() {
+		documents = documents.Get("#.text")
+	}
+	p.addList("query", request.Get("query"))
+	p.addList("document", documents)
+	if p.hasFailed() {
+		return noLayout(p.problem)
+	}
+	return layouts{preferred: p.arraySet(false).fit(max(p.arrays[1].rowCount(), 1))}
+}
+
+// parseScores puts a reranker's results into the order of its documents. Those beyond top_n have no score.
+func (p *parser) parseScores(results gjson.Result, documents int) layouts {
+	if !results.Exists() {
+		return noLayout(ProblemFormat)
+	}
+	scores := make([]Cell, documents)
+	for _, result := range rawjson.Elements(results) {
+		index := result.Get("index")
+		if index.Type != gjson.Number || index.Int() < 0 || index.Int() >= int64(documents) {
+			return noLayout(ProblemRowCount)
+		}
+		score := gjson.Parse(cmp.Or(result.Get("relevance_score").Raw, result.Get("score").Raw))
+		scores[index.Int()] = p.jsonCell(&score)
+	}
+	p.addArray(array{name: "score", cells: scores, width: 1})
+	return layouts{preferred: p.arraySet(false).join()}
+}
+
+// firstList returns the first of the gjson paths that has a list.
+func firstList(value gjson.Result, paths ...string) gjson.Result {
+	for _, path := range paths {
+		if list := value.Get(path); list.IsArray() {
+			return list
+		}
+	}
+	return gjson.Result{}
+}
