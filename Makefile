@@ -96,7 +96,7 @@ kafka: ## Test the event contract through Kafka and the CloudEvents Java SDK. Ne
 	$(call go-test,test/integration/kafka) -tags=kafka -count=1 -timeout=30m
 
 .PHONY: neighbours
-neighbours: ## Test with real model servers, query engines and trace backends. Installs 13 GB.
+neighbours: ## Test with real model servers, query engines and trace backends. Installs 15 GB.
 	@./test/integration/neighbours/install.sh bin/neighbours
 	$(call go-test,test/integration/neighbours) -tags=neighbours -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
