@@ -97,6 +97,8 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set table.RowSet, rows 
 	isReadable := func(text string) bool {
 		return !slices.ContainsFunc(m.search.Terms, func(term *search.Term) bool { return term.CannotRead(text) })
 	}
+	// The elements of a binary tensor are not revealed one by one, so a search can miss a text in base64 there.
+	isPlain := func(text string) bool { return isReadable(text) && !search.HasBlob(text) }
 	isCutOff := func(v table.Value) bool { return len(v.Text) >= table.MaxSearchTextBytes }
 	cutOff, err := set.Match(ctx, table.MustColumn("search_text"), rows, isCutOff)
 	if err != nil {
@@ -107,7 +109,7 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set table.RowSet, rows 
 	for _, column := range bodyColumns {
 		isRequest := strings.HasPrefix(column.Name, "request")
 		isOpaque := func(v table.Value) bool {
-			return !isReadable(v.Text) && !payload.HasOnlyTextTensors([]byte(v.Text), isRequest, isReadable)
+			return !isReadable(v.Text) && !payload.HasOnlyTextTensors([]byte(v.Text), isRequest, isPlain)
 		}
 		opaque, err := set.Match(ctx, column, rows, isOpaque)
 		if err != nil {

@@ -25,6 +25,7 @@ func TestBinaryTensorsAreOpaqueUnlessTheyAreText(t *testing.T) {
 	grpc := func(data string) string { return field(5, field(1, "x")+field(2, "BYTES")) + field(7, data) }
 	review, image := element("A short review."), "\xff\xd8\xff\xe0\x00\x10JFIF"
 	encodedImage := base64.StdEncoding.EncodeToString([]byte(image + strings.Repeat("\x01\x9c\xe7\x42\x13", 30)))
+	encodedText := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("A letter to Erika. ", 4)))
 
 	for name, test := range map[string]struct {
 		body       string
@@ -33,6 +34,7 @@ func TestBinaryTensorsAreOpaqueUnlessTheyAreText(t *testing.T) {
 		"text":                    {rest("BYTES", review), 0},
 		"text and an image":       {rest("BYTES", review+element(image)), 1},
 		"an image in base64":      {rest("BYTES", element(encodedImage)), 1},
+		"text and text in base64": {rest("BYTES", review+element(encodedText)), 1},
 		"a PDF":                   {rest("BYTES", element("%PDF-1.7")), 1},
 		"tokens":                  {rest("INT32", "\x65\x00\x00\x00"), 1},
 		"data after the tensors":  {rest("BYTES", review) + image, 1},

@@ -42,6 +42,12 @@ func Reveal(text string) []string {
 	return lines
 }
 
+// HasBlob reports whether a text has base64 that Reveal would try to decode.
+func HasBlob(text string) (isFound bool) {
+	visitBlobs(text, maxBlobDepth, func(unescape.Blob) { isFound = true })
+	return isFound
+}
+
 // hasBinaryBlob reports whether a text has base64 that Reveal cannot turn into text.
 func hasBinaryBlob(text string) (isFound bool) {
 	visitBlobs(text, maxBlobDepth, func(blob unescape.Blob) { isFound = isFound || !blob.IsText })
