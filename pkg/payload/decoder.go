@@ -148,13 +148,14 @@ func (d Decoder) ForResponse(body Body) Decoder {
 func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 	response := readShape(frame.Raw)
 	api, operation := response.responseAPI()
+	d.isClassifier = false
 	switch {
 	case api != nil:
 		d.protocol, d.operation, d.isTentative = api, operation, false
 	case isEvent && d.Family() == FamilyLLM: // A stream may begin with a ping, or with the results of a filter.
 	case response.hasTokenUsage(), d.Family() != FamilyLLM && response.isOpenAIError():
+		d.isClassifier = !isEvent && response.isClassification(d.operation)
 		d.protocol, d.operation = openAIEmbeddings{}, OperationNone
-		d.isClassifier = response.hasOnlyInputTokens()
 	case d.Family() == FamilyLLM && !isErrorResponse(frame) && isValidJSON(frame.Raw):
 		d.protocol, d.operation = d.fallback, OperationNone
 	}

@@ -187,12 +187,15 @@ func (s shape) hasTokenUsage() bool {
 	return counts != tokenCounts{}
 }
 
-// hasOnlyInputTokens reports whether a response counts tokens, and says that it generated none.
-func (s shape) hasOnlyInputTokens() bool {
+// isClassification reports whether a response counts tokens, and generated none. Applications that generate text may
+// report only a total, or only the input of a chat. Then it also takes a list of results.
+func (s shape) isClassification(requested Operation) bool {
 	var counts tokenCounts
 	counts.read(s["usage"], maxUsageDepth)
 	usage := counts.normalize()
-	return usage.InputTokens > 0 && usage.OutputTokens == 0
+	mayGenerate := requested.GeneratesText() || max(counts.prompt, counts.input) == 0
+	hasResults := s["data"].IsArray() || s["results"].IsArray()
+	return usage.InputTokens > 0 && usage.OutputTokens == 0 && (hasResults || !mayGenerate)
 }
 
 // isOpenAIError reports whether a response has all the fields of an error of OpenAI's API. Any may be null.
