@@ -21,7 +21,9 @@ func (p *parser) parseTaskRequest(decoder payload.Decoder, request gjson.Result)
 	switch {
 	case decoder.Operation() == payload.OperationRerank:
 		return p.parseDocuments(request)
-	case input.Type == gjson.String, input.IsArray() && !startsWith(input.Raw, "[{"):
+	case startsWith(input.Raw, "[{"):
+		return p.parseRecords(input)
+	case input.Type == gjson.String, input.IsArray():
 		p.addList("input", input)
 		return p.arraySet(false).layouts()
 	default:
@@ -47,21 +49,23 @@ func (p *parser) parseTaskResponse(decoder payload.Decoder, response gjson.Resul
 	}
 }
 
-// parseDocuments parses a reranker's request. Each row repeats the query.
+// parseDocuments parses a reranker's request. Each row repeats the query. vLLM's /score has text_1 and text_2.
 func (p *parser) parseDocuments(request gjson.Result) layouts {
-	documents := firstList(request, "documents", "texts")
+	documents := firstField(request, "documents", "texts", "text_2")
 	if !documents.Exists() {
 		return noLayout(ProblemFormat)
 	}
-	if documents.Get("0.text").Exists() {
-		documents = documents.Get("#.text")
+	// Scores refer to positions, so a document without text, such as an image, must keep its row.
+	count := max(seriesLength(documents), 1)
+	if texts := documents.Get("#.text"); seriesLength(texts) == count {
+		documents = texts
 	}
-	p.addList("query", request.Get("query"))
+	p.addList("query", firstField(request, "query", "text_1"))
 	p.addList("document", documents)
 	if p.hasFailed() {
 		return noLayout(p.problem)
 	}
-	return layouts{preferred: p.arraySet(false).fit(max(p.arrays[1].rowCount(), 1))}
+	return layouts{preferred: p.arraySet(false).fit(count)}
 }
 
 // parseScores puts a reranker's results into the order of its documents. Those beyond top_n have no score.
@@ -87,6 +91,16 @@ func firstList(value gjson.Result, paths ...string) gjson.Result {
 	for _, path := range paths {
 		if list := value.Get(path); list.IsArray() {
 			return list
+		}
+	}
+	return gjson.Result{}
+}
+
+// firstField returns the first of the fields that an object has.
+func firstField(object gjson.Result, names ...string) gjson.Result {
+	for _, name := range names {
+		if value := object.Get(name); value.Exists() {
+			return value
 		}
 	}
 	return gjson.Result{}
