@@ -71,7 +71,9 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 		case name == "outputs" && isTensorList(value):
 			return p.parseTensors(tensor.FromJSON(value, binary))
 		case name == "outputs", name == "predictions":
-			return p.parseBatch(value)
+			result := p.parseBatch(value)
+			result.declaredRows = seriesLength(value)
+			return result
 		}
 	}
 	return p.parsePlainResponse(document, batchRows)

@@ -7,6 +7,8 @@ package rows
 
 import (
 	"cmp"
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -103,6 +105,11 @@ func (r *Reader) outputsAlone(problem Problem, response layouts, requestRows int
 	if !isUnreadableInput(problem) {
 		return r.noRows(problem)
 	}
+	// A request that is too large may be a batch. A tensor of fractions may still be the scores of one image.
+	mayBeScores := response.preferred.hasTensorNames && slices.ContainsFunc(response.preferred.cells, isFraction)
+	if problem == ProblemTooLarge && !mayBeScores {
+		requestRows = cmp.Or(requestRows, response.declaredRows)
+	}
 	// Unless the request says otherwise, a flat list is the scores of one input.
 	var outputs table
 	for _, rowCount := range []int{requestRows, 1, response.likelyRows()} {
@@ -116,6 +123,10 @@ func (r *Reader) outputsAlone(problem Problem, response layouts, requestRows int
 	}
 	r.batch = Batch{Count: outputs.rowCount(), Features: Frame{Problem: problem}, Outputs: frame}
 	return &r.batch
+}
+
+func isFraction(cell Cell) bool {
+	return cell.Number != math.Trunc(cell.Number)
 }
 
 func (r *Reader) noRows(problem Problem) *Batch {

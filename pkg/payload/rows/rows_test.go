@@ -25,7 +25,7 @@ import (
 
 func textBody(text string) payload.Body { return payload.Body{Data: []byte(text)} }
 
-// parseSource reads the directive "rows", with the arguments path, names and failed. A line "=>"
+// parseSource reads the directive "rows", with the arguments path, names, failed and large. A line "=>"
 // separates the request from the response. A body is binary if it begins with "base64 ", CSV with "csv ", and a
 // stream with "events ".
 func parseSource(t testing.TB, d *datadriven.TestData) rows.Source {
@@ -38,6 +38,8 @@ func parseSource(t testing.TB, d *datadriven.TestData) rows.Source {
 			path = strings.Join(arg.Vals, "")
 		case "names":
 			source.FeatureNames = strings.Join(arg.Vals, ",")
+		case "large":
+			source.Request, source.IsRequestTooLarge = payload.Body{}, true
 		case "failed":
 			source.HasFailed = true
 		default:

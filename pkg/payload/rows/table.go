@@ -135,8 +135,8 @@ type layouts struct {
 	isRecord bool
 	// arrays are set if the body consists of them. If they differ in length, some may still form a table.
 	arrays arraySet
-	// declaredRows is the first dimension of the first tensor, or the number of instances, even if their values cannot
-	// be read. It is 0 if the body has neither.
+	// declaredRows is the first dimension of the first tensor, or the number of instances or predictions, even if their
+	// values cannot be read. It is 0 if the body has neither.
 	declaredRows int
 }
 
