@@ -110,6 +110,9 @@ func (p *parser) addJSONTexts(texts array) {
 		return
 	}
 	for i, name := range formatNames(fields.columns, "value") {
+		if p.hasFailed() {
+			return
+		}
 		start := len(p.cells)
 		for row := range fields.rowCount() {
 			p.addCell(fields.cells[row*len(fields.columns)+i])
