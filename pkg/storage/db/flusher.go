@@ -46,8 +46,8 @@ type flusher struct {
 	// attempts has an entry for each segment that this process may have written blocks of. It lists those that are known
 	// to be durable, which a retry must skip: another engine may have compacted them since. The write lock guards it.
 	attempts map[uuid.UUID]map[block.Name]bool
-	// hasImported and hasSettled say that importJournal and catchUp have succeeded once.
-	hasImported, hasSettled atomic.Bool
+	// hasCaughtUp says that catchUp has succeeded once.
+	hasCaughtUp atomic.Bool
 
 	// flushes counts the flushed segments, and failures the calls that have failed.
 	flushes, failures atomic.Uint64
@@ -63,38 +63,18 @@ func newFlusher(parts tableParts, segmentClosed <-chan struct{}, importErasures 
 	}
 }
 
-// importJournal drops from the head what other heads have flushed or erased. It needs the write lock.
-func (f *flusher) importJournal(ctx context.Context) error {
+// catchUp drops from the head what the bucket has already, and what has been erased elsewhere. The rows of an attempt
+// that this process can resume stay. It needs the write lock.
+func (f *flusher) catchUp(ctx context.Context) error {
 	err := f.receipts.importRecent(ctx)
 	if err == nil && f.importErasures != nil {
 		err = f.importErasures(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("read the journal: %w", err)
+		return ignoreFullVolume(fmt.Errorf("read the journal: %w", err))
 	}
-	f.hasImported.Store(true)
-	return nil
-}
 
-// refresh calls importJournal between flushes.
-func (f *flusher) refresh(ctx context.Context) error {
-	return f.lock.betweenFlushes(ctx, func() error { return ignoreFullVolume(f.importJournal(ctx)) })
-}
-
-// ensureImported calls refresh unless that has succeeded before.
-func (f *flusher) ensureImported(ctx context.Context) error {
-	if f.hasImported.Load() {
-		return nil
-	}
-	return f.refresh(ctx)
-}
-
-// catchUp leaves the head with only the rows that the bucket lacks, apart from the rows of an attempt that this process
-// can resume. It needs the write lock, and ownership.
-func (f *flusher) catchUp(ctx context.Context) error {
-	if err := f.importJournal(ctx); err != nil {
-		return ignoreFullVolume(err)
-	}
+	// A segment that has just lost a row has another ID, so its attempt cannot be resumed.
 	closed := f.head.ClosedSegments()
 	maps.DeleteFunc(f.attempts, func(id uuid.UUID, _ map[block.Name]bool) bool { return !slices.Contains(closed, id) })
 	isResumed := func(segment string) bool {
@@ -104,16 +84,22 @@ func (f *flusher) catchUp(ctx context.Context) error {
 	if err := f.receipts.settle(ctx, isResumed); err != nil {
 		return ignoreFullVolume(err)
 	}
-	f.hasSettled.Store(true)
+	f.hasCaughtUp.Store(true)
 	return nil
 }
 
-// ensureSettled must precede each change to existing blocks, because settling looks for them by name.
-func (f *flusher) ensureSettled(ctx context.Context) error {
-	if f.hasSettled.Load() {
+// refresh calls catchUp between flushes.
+func (f *flusher) refresh(ctx context.Context) error {
+	return f.lock.betweenFlushes(ctx, func() error { return f.catchUp(ctx) })
+}
+
+// ensureCaughtUp calls refresh unless that has succeeded before. It must precede each query, and each change to
+// existing blocks, because an interrupted flush is settled by their names.
+func (f *flusher) ensureCaughtUp(ctx context.Context) error {
+	if f.hasCaughtUp.Load() {
 		return nil
 	}
-	return f.lock.write(ctx, func() error { return f.catchUp(ctx) })
+	return f.refresh(ctx)
 }
 
 // ignoreFullVolume lets flushes and retention go on, which make room. An interrupted flush is then repeated under the

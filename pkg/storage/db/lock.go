@@ -46,7 +46,7 @@ func (l *bucketLock) write(ctx context.Context, change func() error) error {
 	return hold(ctx, l.writes, func() error { return l.ifOwner(ctx, change) })
 }
 
-// betweenFlushes calls inspect with the write lock. It must not change the bucket.
+// betweenFlushes calls inspect with the write lock. It must not change a block.
 func (l *bucketLock) betweenFlushes(ctx context.Context, inspect func() error) error {
 	return hold(ctx, l.writes, inspect)
 }

@@ -106,7 +106,7 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 	t.engine = query.NewEngine(&source{files: parts.files, takeView: t.takeView, teamBy: options.TeamBy})
 	t.engine.OnUnreadable = options.OnUnreadable
 	t.flusher = newFlusher(parts, segmentClosed, config.importErasures)
-	t.lock.beforeRewrite = t.flusher.ensureSettled
+	t.lock.beforeRewrite = t.flusher.ensureCaughtUp
 	t.compactor = newCompactor(parts)
 	t.eraser = &eraser{tableParts: parts, settler: t.flusher}
 	t.retention = &retention{tableParts: parts, settler: t.flusher, recordExpiry: config.recordExpiry}
@@ -141,6 +141,7 @@ func loadParts(config *tableConfig, h *head.Head) (tableParts, error) {
 		days:    newUncompactedDays(state, options.Logger),
 		receipts: &receiptLog{
 			options: options, head: h, files: config.files, journal: config.journal, prefix: config.journalPrefix,
+			acquireOwnership: config.acquireOwnership,
 		},
 		origin: snapshot.Segments[len(snapshot.Segments)-1].ID,
 	}, nil
@@ -148,7 +149,7 @@ func loadParts(config *tableConfig, h *head.Head) (tableParts, error) {
 
 // takeView is viewer.takeView after the head has dropped the rows that another head has flushed.
 func (t *plainTable) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
-	if err := t.flusher.ensureImported(ctx); err != nil {
+	if err := t.flusher.ensureCaughtUp(ctx); err != nil {
 		return nil, err
 	}
 	v, err := t.viewer.takeView(ctx, period)

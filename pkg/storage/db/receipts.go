@@ -73,6 +73,8 @@ type receiptLog struct {
 	journal objstore.Journal
 	// prefix is the directory of this log in the journal.
 	prefix string
+	// acquireOwnership is tableConfig.acquireOwnership.
+	acquireOwnership func(context.Context) error
 
 	// importedAt is when importRecent last succeeded.
 	importedAt time.Time
@@ -138,6 +140,9 @@ func (l *receiptLog) settle(ctx context.Context, isResumed func(segment string) 
 }
 
 func (l *receiptLog) settleFlush(ctx context.Context, name string) error {
+	if err := l.acquireOwnership(ctx); err != nil {
+		return err
+	}
 	record, err := l.read(ctx, name)
 	if err != nil {
 		return err

@@ -58,9 +58,6 @@ func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
 
 // importJournal continues from the earlier volumes, and then follows the other servers.
 func (db *DB) importJournal(ctx context.Context) error {
-	if err := db.exchanges.flusher.ensureSettled(ctx); err != nil {
-		return err
-	}
 	if err := db.volumes.ensureComplete(ctx); err != nil || db.options.Servers == 1 {
 		return err
 	}

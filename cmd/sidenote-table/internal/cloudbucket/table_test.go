@@ -22,7 +22,7 @@ import (
 )
 
 // A request takes about 30 ms, so a query may make only three for each file: for its size, its footer, and the columns
-// of the filter. Two more list the days and their files, and a server's first query makes two for the journal.
+// of the filter. Two more list the days and their files, and a server's first query makes three for the journal.
 func TestQueryMakesFewRequests(t *testing.T) {
 	const files = 5
 	server := s3test.Start(t)
@@ -41,7 +41,7 @@ func TestQueryMakesFewRequests(t *testing.T) {
 	database := openTable(t, t.TempDir(), bucket)
 	before := server.Requests.Load()
 	wantCount(t, database, table.Filter{Where: map[string]string{"team": "risk"}}, files)
-	if requests := server.Requests.Load() - before; requests > 3*files+4 {
+	if requests := server.Requests.Load() - before; requests > 3*files+5 {
 		t.Errorf("got %d requests for %d files", requests, files)
 	}
 }
