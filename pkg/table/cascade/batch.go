@@ -52,8 +52,11 @@ func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) err
 			}
 		}
 	}
-	for batch := range batches(all) {
-		if err := handle(batch); err != nil {
+	for batch, err := range batches(all) {
+		if err == nil {
+			err = handle(batch)
+		}
+		if err != nil {
 			return err
 		}
 	}

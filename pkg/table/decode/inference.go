@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package decode
 
 import (
-	"net/http"
 	"slices"
 	"strings"
 
@@ -15,8 +14,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// statusClientClosedRequest is what nginx and LiteLLM record for a client that has left.
-const statusClientClosedRequest = 499
+// HTTP statuses. This package must not import net/http.
+const (
+	statusMultipleChoices = 300
+	// statusClientClosedRequest is what nginx and LiteLLM record for a client that has left.
+	statusClientClosedRequest = 499
+	statusGatewayTimeout      = 504
+)
 
 // InferenceStatus returns [table.Exchange.InferenceStatus] for a row or a request event whose bodies are decoded.
 func InferenceStatus(x *table.Exchange) string {
@@ -41,7 +45,7 @@ func InferenceStatus(x *table.Exchange) string {
 	}
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	// Another method fetches or deletes a stored response.
-	isPost := x.Method == http.MethodPost || x.Method == ""
+	isPost := x.Method == "POST" || x.Method == ""
 	isGeneration := x.RequestModel != "" || operation != payload.OperationNone && isPost
 	switch {
 	case !isGeneration:
@@ -63,8 +67,8 @@ func InferenceStatus(x *table.Exchange) string {
 
 // isRejected reports whether a failed request got an error before the model had generated anything.
 func isRejected(x *table.Exchange) bool {
-	if x.Status >= http.StatusMultipleChoices {
-		return x.Status != http.StatusGatewayTimeout && x.Status != statusClientClosedRequest
+	if x.Status >= statusMultipleChoices {
+		return x.Status != statusGatewayTimeout && x.Status != statusClientClosedRequest
 	}
 	hasError := x.ErrorType != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	hasBegun := x.FirstTokenMS != nil || x.HasTokenCounts()
