@@ -235,7 +235,7 @@ func TestDoubleCounting(t *testing.T) {
 				Service: names[0], Component: names[1], ResponseID: names[2],
 			})
 		}
-		// The newest rows are those of a busy service without hops.
+		// The newest rows belong to a busy service without hops.
 		for i := range 1000 {
 			rows = append(rows, &table.Exchange{Time: table.NewTimestamp(start) + table.Timestamp(i+1), Service: "busy"})
 		}

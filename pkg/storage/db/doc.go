@@ -47,7 +47,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Journal
 //
-// What must outlive a volume is in the journal. Each process writes only its own objects, and reads those of the others:
+// What must outlive a volume is in the journal. Each process writes only its own objects, and reads all:
 //
 //	exchanges/, scores/   which events each flush has stored (receipts.go)
 //	tombstones/           the recent erasures by user or session (tombstones.go)

@@ -71,7 +71,7 @@ func (db *DB) publishStatus(ctx context.Context) error {
 
 // cleanUp deletes the tombstones, the exchanges and the scores that have expired by a day.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
-	// Apart from those of tombstones, these versions only take space, so a bucket need not allow their deletion.
+	// Only the versions of tombstones must go. The others take space, so a bucket need not allow their deletion.
 	_ = db.options.Bucket.Journal().PurgeVersions(ctx, "")
 	return errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
 }
