@@ -58,7 +58,7 @@ func TestJudge(t *testing.T) {
 		return expectText(output, requestID)
 	})
 	ns.waitFor("the judge's own requests", func() error {
-		output, err := ns.runCLI("", "find", "--where", "user_id="+mark, "-o", "json")
+		output, err := ns.runCLI("", "find", mark, "-o", "json")
 		if err != nil {
 			return err
 		}
