@@ -128,9 +128,9 @@ func endTime(x *table.Exchange) time.Time {
 // if a duration is unknown.
 func compareDepth(a, b *table.Exchange) int {
 	switch {
-	case isTransformerOf(a, b):
+	case isUpstreamTransformer(a, b):
 		return -1
-	case isTransformerOf(b, a):
+	case isUpstreamTransformer(b, a):
 		return 1
 	case a.DurationMS == nil || b.DurationMS == nil:
 		return 0
@@ -139,7 +139,7 @@ func compareDepth(a, b *table.Exchange) int {
 	}
 }
 
-func isTransformerOf(a, b *table.Exchange) bool {
+func isUpstreamTransformer(a, b *table.Exchange) bool {
 	isSameService := a.Namespace == b.Namespace && a.Service == b.Service
 	return isSameService && a.Component == "transformer" && b.Component == "predictor"
 }
