@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// openREST returns a function that lists the tables of a REST catalog anew.
+// openREST returns a function that lists the tables of a REST catalog again in each call.
 func openREST(t *testing.T, query string, handler http.HandlerFunc) (list func() error) {
 	t.Helper()
 	server := httptest.NewServer(handler)
