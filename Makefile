@@ -58,11 +58,15 @@ test: ## Run the unit and conformance tests of the shipped modules. Needs only G
 	$(call go-test,.) -p=4 $(call with-tests,.,./...)
 	$(call go-test,cmd/sidenote-table) -p=4 $(call with-tests,cmd/sidenote-table,./...)
 
+race race-cloud: export CGO_ENABLED := 1
+race race-cloud: export GORACE := atexit_sleep_ms=0
+
 .PHONY: race
-race: export CGO_ENABLED := 1
-race: export GORACE := atexit_sleep_ms=0
-race: ## Run the unit tests of all shipped packages under the race detector. Needs a C compiler.
+race: ## Run the unit tests of the main module under the race detector. Needs a C compiler.
 	$(call go-test,.) -p=4 -race -short $(call with-tests,.,./cmd/... ./pkg/...)
+
+.PHONY: race-cloud
+race-cloud: ## Do the same for cmd/sidenote-table, which has the cloud buckets, Iceberg and Trino.
 	$(call go-test,cmd/sidenote-table) -p=4 -race -short $(call with-tests,cmd/sidenote-table,./...)
 
 .PHONY: faults
