@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,10 +23,12 @@ const demoInstructions = `
 %[1]s
 
 In another terminal:
-  %[2]s find 4990%[4]s                       # a wrong refund; "show ID" prints it in full
-  %[2]s usage --by team%[4]s                 # which team spent the most
-  %[2]s usage --by revision --compare%[4]s   # a canary is worse
-  %[2]s drift%[4]s                           # exits with 1: a feature is stuck
+  %[2]s find 4990%[4]s                     # a wrong refund; "show ID" prints it in full
+  %[2]s usage --since 24h --by team%[4]s   # which team spent the most
+  %[2]s usage --since 24h --compare%[4]s   # a canary is worse
+  %[2]s drift%[4]s                         # exits with 1: a feature is stuck
+  %[2]s find kettle of the week%[4]s       # a request with two hops
+  %[2]s erase --where user_id=42%[4]s      # a customer asks to be forgotten
   %[3]s
 
 Made-up requests continue through the sidecars. Ctrl-C stops the demo and deletes its data.
@@ -71,8 +74,10 @@ func (p *pipeline) storeDemoHistory(ctx context.Context) error {
 			return fmt.Errorf("store the demo's traffic: %w", err)
 		}
 	}
-	if _, err := p.table.DB.AddScores(ctx, table.ScoreRequest{Scores: history.Scores, Await: true}); err != nil {
-		return fmt.Errorf("store the demo's scores: %w", err)
+	for scores := range slices.Chunk(history.Scores, table.MaxScoresPerRequest) {
+		if _, err := p.table.DB.AddScores(ctx, table.ScoreRequest{Scores: scores, Await: true}); err != nil {
+			return fmt.Errorf("store the demo's scores: %w", err)
+		}
 	}
 	return nil
 }

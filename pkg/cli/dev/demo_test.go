@@ -38,9 +38,13 @@ func TestDemo(t *testing.T) {
 		" --until " + midnight.Add(time.Second).Format(time.RFC3339)
 	for command, pattern := range map[string]string{
 		"usage --by demo":               `DEMO .*\ntrue .*\n\n`,
-		"usage --by team":               `(\w+ .* 0\.\d\d .*\n){3}support .* 2\.\d\d `,
+		"usage --since 24h --by team":   `(\w+ .* \d\.\d\d .*\n){3}support .* 1\d\.\d\d `,
+		"usage --since 4h --by service": `copywriter +\d\d +[2-6]\d `,
+		"usage --by team":               `mixes hops.* service=gateway`,
+		"find kettle of the week":       `(?s)copywriter.*gateway.*2 of 2 `,
+		"find --where user_id=42":       `kettle from order 1042`,
 		"usage --by demo --step day":    `(?m)(^\d{4}-.*\n){7}`,
-		"usage --by revision --compare": `"finder-00002" .* is worse`,
+		"usage --since 24h --compare":   `"finder-00002" .* is worse`,
 		"find 4990":                     `(?s)helpful=0.*tool result +\{"price":«4990».*2 of 2 exchanges`,
 		"drift":                         `! distance .* stuck at 0`,
 		"drift " + firstSecond:          `! distance .* stuck at 0`,
@@ -52,7 +56,7 @@ func TestDemo(t *testing.T) {
 	jar, _ := cookiejar.New(nil)
 	browser := &http.Client{Jar: jar}
 	check("the list", getBody(t, browser, waitForMatch(t, output, uiURLPattern)), `(?s)is made up.*refunded €4990`)
-	check("Usage", getBody(t, browser, tableURL+"/usage"), `(?s)is made up.*support.*2\.\d\d.EUR`)
+	check("Usage", getBody(t, browser, tableURL+"/usage"), `(?s)is made up.*support.*\d\.\d\d.EUR`)
 
 	// The terminal prints only what a sidecar has sent.
 	waitForMatch(t, output, `(?s)200`+exchangePattern+`.*demo=true`)

@@ -173,12 +173,12 @@ func (p *pipeline) startAgents() error {
 			return fmt.Errorf("invalid URL of the Broker: %w", err)
 		}
 	}
-	var sampleServer http.Handler = samplemodel.New()
-	if p.options.Demo {
-		sampleServer = demo.NewModelServer()
-	}
 	for _, m := range p.topology.models {
 		if m.isSample {
+			var sampleServer http.Handler = samplemodel.New()
+			if p.options.Demo {
+				sampleServer = demo.NewModelServer(m.Name)
+			}
 			sampleURL, err := p.startServer(sampleServer)
 			if err != nil {
 				return err

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package demo
 
 import (
+	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -38,6 +39,13 @@ models:
 
 	// wordTime is how long an LLM takes to generate a word.
 	wordTime = 25 * time.Millisecond
+	// visitInterval is the mean time between two visits, both live and at the end of the history.
+	visitInterval = 20 * time.Second
+
+	// The copywriter fails this share of its requests, since outageAge before the start.
+	outageFailureRate = 0.6
+	outageAge         = 5 * time.Hour
+	overloadedBody    = `{"error":{"message":"the model is overloaded"}}`
 )
 
 // Service is one of the shop's InferenceServices.
@@ -53,8 +61,10 @@ var (
 	finder     = Service{Name: "finder", team: "search", model: shopmodel.Mini}
 	copywriter = Service{Name: "copywriter", team: "marketing", model: shopmodel.Careful}
 	fraud      = Service{Name: "fraud", team: "risk", model: "fraud"}
+	// gateway was tried once, in front of the copywriter. It has been silent since.
+	gateway = Service{Name: "gateway", team: "platform", model: copywriter.model}
 
-	// Services begins with the model of the shop's AI agent.
+	// Services are the ones that still run. The list begins with the model of the shop's AI agent.
 	Services = []Service{assistant, finder, copywriter, fraud}
 )
 
@@ -72,9 +82,16 @@ func (s Service) Metadata() map[string]string {
 	return metadata
 }
 
-// NewModelServer serves the models of all services.
-func NewModelServer() http.Handler {
-	return newModelServer(shopmodel.Server{WordTime: wordTime})
+// NewModelServer returns the live model server of the service with the given name.
+func NewModelServer(serviceName string) http.Handler {
+	models := newModelServer(shopmodel.Server{WordTime: wordTime})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if serviceName == copywriter.Name && rand.Float64() < outageFailureRate {
+			http.Error(w, overloadedBody, http.StatusServiceUnavailable)
+			return
+		}
+		models.ServeHTTP(w, r)
+	})
 }
 
 func newModelServer(llm shopmodel.Server) http.Handler {

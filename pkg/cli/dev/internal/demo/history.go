@@ -26,8 +26,6 @@ import (
 const (
 	day  = 24 * time.Hour
 	week = 7 * day
-	// pastVisits is enough for a verdict on the canary, and few enough for a quick start.
-	pastVisits = 720
 	// The canary and the broken feature began this long ago. The feature is broken all of today, in any time zone.
 	canaryAge = 3 * day
 	driftAge  = 26 * time.Hour
@@ -36,6 +34,10 @@ const (
 	canaryShare       = 0.4
 	canaryFailureRate = 0.15
 	canarySlowdown    = 2
+
+	// gatewayAge is more than a day, so that the totals of the last 24 hours count no request twice.
+	gatewayAge  = 2 * day
+	gatewayTime = 40 * time.Millisecond
 
 	toolTime = 400 * time.Millisecond
 
@@ -74,8 +76,8 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 
 	r := &recorder{models: newModelServer(shopmodel.Server{}), random: rand.New(rand.NewPCG(1, 0)), end: now}
 	clients := shop{post: r.post, random: r.random}
-	for number := range pastVisits {
-		age := refundAge + time.Duration(r.random.Int64N(int64(week-refundAge)))
+	for number, age := 0, refundAge; age < week; number++ {
+		age += time.Duration(r.random.ExpFloat64() * float64(meanInterval(age)))
 		r.clock = now.Add(-age)
 		clients.lacksDistance = age < driftAge
 		if err := clients.visit(ctx, number); err != nil && !errors.Is(err, errOverloaded) {
@@ -90,7 +92,14 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 		}
 	}
 
+	r.clock = now.Add(-gatewayAge)
+	if err := clients.chat(ctx, copywriter, "Advertise: kettle of the week", nil); err != nil {
+		return History{}, err
+	}
+	r.addGatewayHop()
+
 	r.clock = now.Add(-refundAge)
+	clients.user = "42"
 	if err := clients.refund(ctx, kettle, 1042); err != nil {
 		return History{}, err
 	}
@@ -108,6 +117,13 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	}
 	r.numberEvents()
 	return r.History, nil
+}
+
+// meanInterval returns the time between two visits at the given age. The shop grows, and levels off at the live rate,
+// because a whole week at that rate would delay the start.
+func meanInterval(age time.Duration) time.Duration {
+	days := float64(age) / float64(day)
+	return time.Duration(float64(visitInterval) * (1 + days*days))
 }
 
 // latestMidnight is today for both the CLI, whose days are local, and the table server, whose days are in UTC.
@@ -132,14 +148,16 @@ func (b *responseBuffer) WriteHeader(status int) {
 
 // post calls a model, records the two events, and advances the clock.
 func (r *recorder) post(ctx context.Context, service Service, path string, body []byte) ([]byte, error) {
-	r.service = service
-	r.revision = service.Revision()
-	r.correlationID = fmt.Sprintf("demo-%d", len(r.Events)/2)
+	r.beginExchange(service)
 	slowdown := 0.8 + 0.25*r.random.ExpFloat64()
-	isCanary := service == finder && r.end.Sub(r.clock) < canaryAge && r.random.Float64() < canaryShare
-	if isCanary {
+	var failureRate float64
+	switch age := r.end.Sub(r.clock); {
+	case service == finder && age < canaryAge && r.random.Float64() < canaryShare:
 		r.revision = canaryRevision
 		slowdown *= canarySlowdown
+		failureRate = canaryFailureRate
+	case service == copywriter && age < outageAge:
+		failureRate = outageFailureRate
 	}
 
 	request := r.addEvent("request", path, body)
@@ -147,9 +165,8 @@ func (r *recorder) post(ctx context.Context, service Service, path string, body 
 	if service != fraud {
 		request.SetExtension("genairequestmodel", service.model)
 	}
-	if isCanary && r.random.Float64() < canaryFailureRate {
-		failure := fmt.Appendf(nil, `{"error":{"message":%q}}`, errOverloaded)
-		r.addOutcome("failure", path, failure, http.StatusServiceUnavailable, wordTime)
+	if r.random.Float64() < failureRate {
+		r.addOutcome("failure", path, []byte(overloadedBody), http.StatusServiceUnavailable, wordTime)
 		return nil, errOverloaded
 	}
 
@@ -183,6 +200,25 @@ func (r *recorder) post(ctx context.Context, service Service, path string, body 
 	response.SetExtension("genaifinishreasons", completion.Choices[0].FinishReason)
 	r.clock = r.clock.Add(toolTime)
 	return answer, nil
+}
+
+func (r *recorder) beginExchange(service Service) {
+	r.service = service
+	r.revision = service.Revision()
+	r.correlationID = fmt.Sprintf("demo-%04x", len(r.Events)/2)
+}
+
+// addGatewayHop records the latest exchange as a gateway in front of its model saw it. The ID in the response links the
+// two hops.
+func (r *recorder) addGatewayHop() {
+	request, response := r.Events[len(r.Events)-2], r.Events[len(r.Events)-1]
+	r.beginExchange(gateway)
+	r.clock = request.Time().Add(-gatewayTime)
+	r.addEvent("request", request.Subject(), request.Data()).SetExtension("httpmethod", http.MethodPost)
+	outer := r.addOutcome("response", request.Subject(), response.Data(), http.StatusOK, response.Time().Sub(r.clock))
+	for _, name := range []string{"genairesponsemodel", "genaiinputtokens", "genaioutputtokens"} {
+		outer.SetExtension(name, response.Extensions()[name])
+	}
 }
 
 func (r *recorder) addOutcome(kind, path string, body []byte, status int, latency time.Duration) *cloudevents.Event {

@@ -8,6 +8,7 @@ package demo
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -15,26 +16,25 @@ import (
 	"time"
 )
 
-const (
-	// liveInterval leaves time to read the terminal.
-	liveInterval = 10 * time.Second
-	liveTimeout  = time.Minute
-)
+const liveTimeout = time.Minute
 
 // Sidecars maps the name of each service to the URL of its sidecar.
 type Sidecars map[string]string
 
-// SendTraffic continues the shop's traffic until ctx is done. It passes each error to report.
+// SendTraffic continues the shop's traffic until ctx is done. It passes each unplanned error to report.
 func (s Sidecars) SendTraffic(ctx context.Context, report func(error)) {
 	clients := shop{post: s.post, random: rand.New(rand.NewPCG(2, 0)), lacksDistance: true}
-	for number := pastVisits + 1; ; number++ {
-		if err := clients.visit(ctx, number); err != nil && ctx.Err() == nil {
+	ticker := time.NewTicker(visitInterval)
+	defer ticker.Stop()
+	for number := 1; ; number++ {
+		err := clients.visit(ctx, number)
+		if err != nil && !errors.Is(err, errOverloaded) && ctx.Err() == nil {
 			report(err)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(liveInterval):
+		case <-ticker.C:
 		}
 	}
 }
@@ -52,6 +52,9 @@ func (s Sidecars) post(ctx context.Context, service Service, path string, body [
 		return nil, fmt.Errorf("call %s: %w", service.Name, err)
 	}
 	defer response.Body.Close()
+	if response.StatusCode == http.StatusServiceUnavailable {
+		return nil, errOverloaded
+	}
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("call %s: %s", service.Name, response.Status)
 	}

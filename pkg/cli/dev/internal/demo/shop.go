@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strconv"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
 )
@@ -41,17 +42,23 @@ type shop struct {
 	// post returns the body of a successful response.
 	post   func(ctx context.Context, service Service, path string, body []byte) ([]byte, error)
 	random *rand.Rand
+	// user is the ID of the current visitor.
+	user string
 	// lacksDistance replaces a feature of the fraud model with 0.
 	lacksDistance bool
 }
 
 // visit plays the customer or employee with the given number.
 func (s *shop) visit(ctx context.Context, number int) error {
-	const paymentsPerBatch = 25
+	const (
+		paymentsPerBatch = 25
+		users            = 60
+	)
 
+	s.user = strconv.Itoa(1 + s.random.IntN(users))
 	item := products[s.random.IntN(len(products))]
 	color := colors[s.random.IntN(len(colors))]
-	order := 2000 + number%2000
+	order := 5000 + number%5000
 	budget := 70 + number%199
 	switch number % 12 {
 	case 0, 8:
@@ -95,9 +102,10 @@ func newTools(item product, status string) []tool {
 func (s *shop) chat(ctx context.Context, service Service, question string, tools []tool) error {
 	request := struct {
 		Model    string              `json:"model"`
+		User     string              `json:"user"`
 		Messages []shopmodel.Message `json:"messages"`
 		Tools    []object            `json:"tools,omitempty"`
-	}{Model: service.model}
+	}{Model: service.model, User: s.user}
 	request.Messages = []shopmodel.Message{
 		{Role: "system", Content: "You work in the " + service.team + " team of a shop for household goods."},
 		{Role: "user", Content: question},
