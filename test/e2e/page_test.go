@@ -32,7 +32,7 @@ var (
 	// checkLine captures the status and the step in a line of sidenote check.
 	checkLine = regexp.MustCompile(`^(\w+) +(\S+)  `)
 	// variableWord matches a word that can differ between runs, such as a time, a count or the ID of an exchange.
-	variableWord = regexp.MustCompile(`\S*\d\S*|\b[a-z]{14}\b`)
+	variableWord = regexp.MustCompile(`[\d.]+ m?s\b|\S*\d\S*|\b[a-z]{14}\b`)
 )
 
 // pageStep is a block of commands, and the output that the page shows for it, if any.

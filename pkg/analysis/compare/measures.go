@@ -6,14 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
 
-	"github.com/shopspring/decimal"
-
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -53,19 +51,19 @@ const (
 	Score        Unit = "score"
 )
 
-// Format writes a value for a user, such as "1.20 %", "135 ms", or "unknown" for nil.
+// Format writes a value for a user, such as "1.2 %", "135 ms", or "unknown" for nil.
 func (u Unit) Format(value *float64) string {
 	switch {
 	case value == nil:
 		return "unknown"
 	case u == Ratio:
-		return fmt.Sprintf("%.2f %%", 100**value)
+		return format.Percent(*value)
 	case u == Milliseconds:
-		return fmt.Sprintf("%.0f ms", *value)
+		return format.Milliseconds(*value)
 	case u == Currency:
-		return usage.FormatCost(decimal.NewFromFloat(*value))
+		return format.Money(*value, "")
 	case u == Score:
-		return usage.FormatScore(*value)
+		return format.Mean(*value)
 	default:
 		return strconv.FormatFloat(math.Round(10**value)/10, 'f', -1, 64)
 	}

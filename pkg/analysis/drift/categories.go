@@ -10,6 +10,8 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
 // categoryCount is the number of rows with one string. Only its hash is kept, because a column can have thousands.
@@ -103,7 +105,7 @@ func (c *comparison) categoryMeasures() []measure {
 		explain: func() (Condition, string) {
 			anyString := Condition{Operator: IsOther}
 			sentence := fmt.Sprintf("a new category in %s of rows, usually %s",
-				formatShare(unseen*c.currentShare(anyString)), formatShare(v.turnover*c.reference.share(anyString)))
+				format.Percent(unseen*c.currentShare(anyString)), format.Percent(v.turnover*c.reference.share(anyString)))
 			return c.selectCategories(func(_, usual float64) bool { return usual == 0 }), sentence
 		},
 	}
@@ -115,7 +117,7 @@ func (c *comparison) categoryMeasures() []measure {
 			return gained - v.spread/2*c.standardError(measure{}, d)
 		},
 		explain: func() (Condition, string) {
-			sentence := fmt.Sprintf("shifted: %s of the values moved to other categories", formatShare(gained))
+			sentence := fmt.Sprintf("shifted: %s of the values moved to other categories", format.Percent(gained))
 			return c.selectCategories(func(share, usual float64) bool { return share > usual }), sentence
 		},
 	}

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
 // describe puts a change into words. It refines the reason of the measure that found it.
@@ -98,19 +100,7 @@ func (c *comparison) currentShare(condition Condition) float64 {
 
 func (c *comparison) shares(what string, condition Condition) string {
 	return fmt.Sprintf("%s in %s of rows, usually %s",
-		what, formatShare(c.currentShare(condition)), formatShare(c.reference.share(condition)))
-}
-
-// formatShare keeps 0 % and 100 % for none and all.
-func formatShare(share float64) string {
-	switch {
-	case share > 0 && share < 0.01:
-		return strconv.FormatFloat(100*share, 'g', 1, 64) + " %"
-	case share > 0.99 && share < 1:
-		return "over 99 %"
-	default:
-		return fmt.Sprintf("%.0f %%", 100*share)
-	}
+		what, format.Percent(c.currentShare(condition)), format.Percent(c.reference.share(condition)))
 }
 
 // formatValue formats the one value that a condition names.

@@ -33,14 +33,14 @@ func TestLatencyOfAnIdenticalServer(t *testing.T) {
 		wantElapsed time.Duration
 	}{
 		"sequential": {
-			sequential, recorded, "latency    p50 300 ms (300 before), p99 300 ms (300 before)\n", 2400 * time.Millisecond,
+			sequential, recorded, "latency    p50 300 ms (300 ms before), p99 300 ms (300 ms before)\n", 2400 * time.Millisecond,
 		},
 		"overlapping": {
-			overlapping, recorded, "latency    p50 310 ms (310 before), p99 650 ms (650 before)\n", 1500 * time.Millisecond,
+			overlapping, recorded, "latency    p50 310 ms (310 ms before), p99 650 ms (650 ms before)\n", 1500 * time.Millisecond,
 		},
 		"more concurrent": {
 			sequential, Options{Concurrency: 8},
-			"latency    not comparable: the mean concurrency was 4.5 (1.0 before)\n           p50 1200 ms (300 before)",
+			"latency    not comparable: the mean concurrency was 4.5 (1.0 before)\n           p50 1.2 s (300 ms before)",
 			2400 * time.Millisecond,
 		},
 		"less concurrent": {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -141,7 +142,7 @@ func (r *Report) Text() string {
 		noise = fmt.Sprintf(", excluding %d attributed to baseline noise", r.BaselineNoise)
 	}
 	text.line("outputs", "%d unchanged, %d changed (%s%s)",
-		r.Outcomes[OutcomeSame], r.Changed(), formatPercent(r.ChangedShare()), noise)
+		r.Outcomes[OutcomeSame], r.Changed(), format.Percent(r.ChangedShare()), noise)
 	if count := r.Outcomes[OutcomeNew]; count > 0 {
 		text.line("", "%d without a recorded output to compare with, or with a redacted one", count)
 	}
@@ -152,7 +153,7 @@ func (r *Report) Text() string {
 	}
 	if numbers := r.RelativeErrors; numbers != nil {
 		text.line("numbers", "median difference %s, maximum %s, in %s",
-			formatPercent(numbers.P50), formatPercent(numbers.Max), strutil.Count(numbers.Count, "output"))
+			format.Percent(numbers.P50), format.Percent(numbers.Max), strutil.Count(numbers.Count, "output"))
 	}
 	if before, now := r.LatencyMS.Before, r.LatencyMS.Now; before != nil && now != nil {
 		label := "latency"
@@ -160,12 +161,13 @@ func (r *Report) Text() string {
 			text.line(label, "%s", caveat)
 			label = ""
 		}
-		text.line(label, "p50 %.0f ms (%.0f before), p99 %.0f ms (%.0f before)",
-			now.P50, before.P50, now.P99, before.P99)
+		text.line(label, "p50 %s (%s before), p99 %s (%s before)",
+			format.Milliseconds(now.P50), format.Milliseconds(before.P50),
+			format.Milliseconds(now.P99), format.Milliseconds(before.P99))
 	}
 	if before, now := r.Tokens.Before, r.Tokens.Now; before != now {
-		text.line("tokens", "%.0f in (%.0f before), %.0f out (%.0f before)",
-			now.Input, before.Input, now.Output, before.Output)
+		text.line("tokens", "%s in (%s before), %s out (%s before)",
+			format.Count(now.Input), format.Count(before.Input), format.Count(now.Output), format.Count(before.Output))
 	}
 	text.findings(r.TopFindings)
 	if r.WebURL != "" {
@@ -179,8 +181,8 @@ type reportText struct {
 	strings.Builder
 }
 
-func (t *reportText) line(label, format string, args ...any) {
-	fmt.Fprintf(t, "%-10s %s\n", label, fmt.Sprintf(format, args...))
+func (t *reportText) line(label, template string, args ...any) {
+	fmt.Fprintf(t, "%-10s %s\n", label, fmt.Sprintf(template, args...))
 }
 
 func (t *reportText) reasons(label string, counts map[string]int) {
@@ -221,15 +223,4 @@ func keysByCount(counts map[string]int) []string {
 	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
 	})
-}
-
-func formatPercent(share float64) string {
-	switch percent := 100 * share; {
-	case percent == 0 || percent >= 10:
-		return fmt.Sprintf("%.0f%%", percent)
-	case percent < 0.01:
-		return "<0.01%"
-	default:
-		return fmt.Sprintf("%.2g%%", percent)
-	}
 }

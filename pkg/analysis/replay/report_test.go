@@ -41,7 +41,7 @@ func TestReportNamesWhatChanged(t *testing.T) {
 	report, _ := runAll(t, New(Options{Target: target, Concurrency: 8}), exchanges...)
 	const want = `requests   100, 1 new failure (0 also failed before)
 failures   1 × 503 not ready
-outputs    97 unchanged, 1 changed (1%)
+outputs    97 unchanged, 1 changed (1 %)
            1 without a recorded output to compare with, or with a redacted one
 changed    predictions (1). Use --ignore to exclude IDs and timestamps
 
@@ -110,11 +110,11 @@ func TestReportFormats(t *testing.T) {
 		wantText = `requests   3, 0 new failures (2 also failed before)
 failures   2 × 500, for example: first
 skipped    1 × gRPC
-outputs    0 unchanged, 1 changed (0%, excluding 1 attributed to baseline noise)
+outputs    0 unchanged, 1 changed (0 %, excluding 1 attributed to baseline noise)
 problems   1 × problem
 changed    score (1). Use --ignore to exclude IDs and timestamps
-numbers    median difference 2.5%, maximum 2.5%, in 1 output
-latency    p50 20 ms (10 before), p99 20 ms (10 before)
+numbers    median difference 2.5 %, maximum 2.5 %, in 1 output
+latency    p50 20 ms (10 ms before), p99 20 ms (10 ms before)
 tokens     0 in (5 before), 7 out (0 before)
 
 Top differences:

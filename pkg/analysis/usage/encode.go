@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/shopspring/decimal"
-
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -78,20 +76,6 @@ func (r *Report) FormatStart(row Row) string {
 	default:
 		return row.Start.Format(time.RFC3339)
 	}
-}
-
-// FormatCost rounds an amount for display: to cents, or to three significant digits if it is less than 0.1.
-func FormatCost(amount decimal.Decimal) string {
-	leadingZeros := -amount.Exponent() - int32(amount.NumDigits())
-	if amount.IsZero() || leadingZeros <= 0 {
-		return amount.StringFixed(2)
-	}
-	return amount.StringFixed(leadingZeros + 3)
-}
-
-// FormatScore rounds the mean of a score for display: to two decimals, or like a cost if it is less than 0.1.
-func FormatScore(mean float64) string {
-	return FormatCost(decimal.NewFromFloat(mean))
 }
 
 // Currency returns the currency of the costs, which can be empty.

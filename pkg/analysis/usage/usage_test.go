@@ -141,16 +141,6 @@ func TestCostOfTokensThatAreWrittenAndRead(t *testing.T) {
 	}
 }
 
-func TestFormatCost(t *testing.T) {
-	for amount, want := range map[string]string{
-		"0.000000": "0.00", "0.00001234": "0.0000123", "0.05": "0.0500", "0.125": "0.13", "1e3": "1000.00",
-	} {
-		if got := usage.FormatCost(decimal.RequireFromString(amount)); got != want {
-			t.Errorf("%s: got %s, want %s", amount, got, want)
-		}
-	}
-}
-
 // limitedQuerier has a lower limit of groups.
 type limitedQuerier struct {
 	table.Querier

@@ -45,7 +45,7 @@ const (
 	agentURLPattern = `instead: (\S+)`
 	downURLPattern  = `requests to (\S+) fail`
 	uiURLPattern    = `Web UI: (\S+)`
-	exchangePattern = ` in \d+ ms`
+	exchangePattern = ` in [\d.]+ m?s`
 )
 
 // startDev calls dev.Run in the background and returns its combined output. stop shuts it down, and fails the test if

@@ -22,6 +22,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
@@ -253,7 +254,8 @@ func (p *eventPrinter) formatHeading(x exchange) string {
 		if strings.HasPrefix(status, "2") && eventKind(event) == kindFailure {
 			status += " (failed)"
 		}
-		heading += fmt.Sprintf("  %s in %s ms", status, extension(event, "durationms"))
+		milliseconds, _ := strconv.Atoi(extension(event, "durationms")) // An event with a status has one.
+		heading += "  " + status + " in " + format.Milliseconds(milliseconds)
 	}
 	if len(p.topology.models) > 1 {
 		heading += "  (" + x.model.Name + ")"
@@ -284,7 +286,7 @@ func (p *eventPrinter) formatBody(
 		formatted = strutil.Preview(cmp.Or(text, compactJSON(body)))
 	}
 	if formatted == "" || !utf8.ValidString(formatted) {
-		return fmt.Sprintf("(%s, %s)", strutil.Count(len(body), "byte"), event.DataContentType())
+		return fmt.Sprintf("(%s, %s)", format.Bytes(len(body)), event.DataContentType())
 	}
 	return formatted
 }

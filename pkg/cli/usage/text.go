@@ -10,11 +10,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -63,7 +63,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 
 	lost := "unknown"
 	if count, isKnown := report.LostEvents(); isKnown {
-		lost = strconv.FormatUint(count, 10)
+		lost = format.Count(count)
 	}
 	_, err := fmt.Fprintf(out, "\nEvents known to be lost: %s\n", lost)
 	return err
@@ -74,7 +74,7 @@ func formatTotals(t usage.Totals, scores []string) []string {
 	if t.IsEstimate() {
 		mark = "~"
 	}
-	count := func(n int64) string { return strconv.FormatInt(n, 10) }
+	count := format.Count[int64]
 	sum := func(s table.Sum) string {
 		if s.Count == 0 {
 			return unknown
@@ -85,11 +85,11 @@ func formatTotals(t usage.Totals, scores []string) []string {
 		if len(t.Duration) == 0 {
 			return unknown
 		}
-		return count(t.Duration.Quantile(quantile)) + "ms"
+		return format.Milliseconds(t.Duration.Quantile(quantile))
 	}
 	cost := unknown
 	if t.Cost.Valid {
-		cost = mark + usage.FormatCost(t.Cost.Decimal)
+		cost = mark + format.Money(t.Cost.Decimal.InexactFloat64(), "")
 	}
 	failures := unknown
 	if t.Answered() > 0 {
@@ -105,7 +105,7 @@ func formatTotals(t usage.Totals, scores []string) []string {
 	}
 	for _, name := range scores {
 		if mean, isKnown := t.MeanScore(name); isKnown {
-			cells = append(cells, usage.FormatScore(mean), mark+count(t.Scores[name].Count))
+			cells = append(cells, format.Mean(mean), mark+count(t.Scores[name].Count))
 		} else {
 			cells = append(cells, unknown, "0")
 		}

@@ -31,7 +31,7 @@ func TestUsageAnswersInThreeClicks(t *testing.T) {
 
 	// Who used what?
 	follow("Usage", "team and model")
-	b.assertText(".usage tbody tr", "search, llama", "300", "600k")
+	b.assertText(".usage tbody tr", "search, llama", "300", "600,000")
 	b.assertText(".period", "America/Lima", "shop-00002")
 	follow("Usage", "team and model", "risk, mistral")
 	b.assertText(".fields", "team risk", "model mistral")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
@@ -153,7 +154,7 @@ func formatOutcome(x *table.Exchange) string {
 		outcome = "ok"
 	}
 	if x.DurationMS != nil {
-		outcome += fmt.Sprintf(" in %d ms", *x.DurationMS)
+		outcome += " in " + format.Milliseconds(*x.DurationMS)
 	}
 	return outcome
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -215,28 +216,16 @@ func newRequestChart(steps []seriesStep) chart {
 	top := axisTop(slices.Max(requests))
 	view := chart{
 		Name:   "Requests",
-		Total:  formatCompact(sum(requests)),
+		Total:  format.Count(sum(requests)),
 		Top:    formatTick(top),
 		Middle: formatTick(top / 2),
 		Layers: []chartLayer{{Class: "series-1", Path: drawBars(requests, top)}},
 	}
 	if failed := sum(failures); failed > 0 {
-		label := fmt.Sprintf("%s failed (%s)", formatCompact(failed), formatPercent(failed/sum(requests)))
+		label := fmt.Sprintf("%s failed (%s)", format.Count(failed), format.Percent(failed/sum(requests)))
 		view.Layers = append(view.Layers, chartLayer{Label: label, Class: "series-error", Path: drawBars(failures, top)})
 	}
 	return view
-}
-
-// formatPercent never rounds a share to none or to all.
-func formatPercent(share float64) string {
-	switch {
-	case share > 0 && share < 0.001:
-		return "<0.1%"
-	case share > 0.999 && share < 1:
-		return ">99.9%"
-	default:
-		return fmt.Sprintf("%.1f%%", 100*share)
-	}
 }
 
 // newLatencyChart needs a series that has a Latency.
@@ -307,7 +296,7 @@ func newTokenChart(series timeSeries, tokensBy string) chart {
 	stacks[len(stacks)-1] = heights
 
 	top := axisTop(slices.Max(heights))
-	view.Total, view.Top, view.Middle = formatCompact(sum(heights)), formatTick(top), formatTick(top/2)
+	view.Total, view.Top, view.Middle = format.Count(sum(heights)), formatTick(top), formatTick(top/2)
 	for rank, stack := range slices.Backward(stacks) {
 		total := sum(stack)
 		if rank > 0 {
@@ -322,7 +311,7 @@ func newTokenChart(series timeSeries, tokensBy string) chart {
 		default:
 			layer = newGroupLayer(rank, groups[rank:rank+1], layer.Path)
 		}
-		layer.Label += " " + formatCompact(total)
+		layer.Label += " " + format.Count(total)
 		view.Layers = append(view.Layers, layer)
 	}
 	return view

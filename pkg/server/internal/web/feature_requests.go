@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -119,8 +120,8 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 		number := strconv.Itoa(i)
 		row := binRow{
 			Link:    link{Label: bin.Label, URL: view.Line.URL + "&" + binParameter + "=" + number},
-			Current: formatShare(bin.Current),
-			Usual:   formatShare(bin.Usual),
+			Current: format.Percent(bin.Current),
+			Usual:   format.Percent(bin.Usual),
 		}
 		if parameters.Get(binParameter) == number {
 			row.Link.IsCurrent = true

@@ -7,14 +7,11 @@ package web
 
 import (
 	"encoding/json"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/shopspring/decimal"
-
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -30,59 +27,25 @@ func formatClock(timestamp table.Timestamp, now time.Time) string {
 	return t.Format("2 Jan 15:04:05 UTC")
 }
 
+// formatDuration returns "" for an unknown duration.
 func formatDuration(milliseconds *int64) string {
-	switch {
-	case milliseconds == nil:
+	if milliseconds == nil {
 		return ""
-	case *milliseconds < 1000:
-		return fmt.Sprintf("%d ms", *milliseconds)
-	case *milliseconds < 120_000:
-		return fmt.Sprintf("%.1f s", float64(*milliseconds)/1000)
-	case *milliseconds < 7_200_000:
-		return fmt.Sprintf("%.1f min", float64(*milliseconds)/60_000)
-	default:
-		return fmt.Sprintf("%.1f h", float64(*milliseconds)/3_600_000)
 	}
-}
-
-func formatSize(size *int64) string {
-	switch {
-	case size == nil:
-		return ""
-	case *size < 1000:
-		return fmt.Sprintf("%d bytes", *size)
-	case *size < 1_000_000:
-		return fmt.Sprintf("%.1f kB", float64(*size)/1e3)
-	default:
-		return fmt.Sprintf("%.1f MB", float64(*size)/1e6)
-	}
-}
-
-// formatCompact abbreviates a large number to thousands, millions or billions.
-func formatCompact(number float64) string {
-	switch {
-	case number < 10_000:
-		return fmt.Sprintf("%.0f", number)
-	case number < 1_000_000:
-		return fmt.Sprintf("%.0fk", number/1e3)
-	case number < 1e9:
-		return fmt.Sprintf("%.1fM", number/1e6)
-	default:
-		return fmt.Sprintf("%.1fB", number/1e9)
-	}
+	return format.Milliseconds(*milliseconds)
 }
 
 func (s *Server) formatCost(amount float64) string {
-	return strings.TrimSpace(usage.FormatCost(decimal.NewFromFloat(amount)) + " " + s.prices.Currency)
+	return format.Money(amount, s.prices.Currency)
 }
 
 func formatExchangeTokens(x *table.Exchange) string {
 	var counts []string
 	if x.InputTokens != nil {
-		counts = append(counts, fmt.Sprintf("%d in", *x.InputTokens))
+		counts = append(counts, format.Count(*x.InputTokens)+" in")
 	}
 	if x.OutputTokens != nil {
-		counts = append(counts, fmt.Sprintf("%d out", *x.OutputTokens))
+		counts = append(counts, format.Count(*x.OutputTokens)+" out")
 	}
 	return strings.Join(counts, ", ")
 }
@@ -91,24 +54,7 @@ func formatConversationTokens(conversation table.Conversation) string {
 	if conversation.InputTokens == 0 && conversation.OutputTokens == 0 {
 		return ""
 	}
-	return formatTokens(conversation.InputTokens, conversation.OutputTokens)
-}
-
-// formatCompactTokens is for a row of the list. The sums of an agent's run reach millions.
-func formatCompactTokens(conversation table.Conversation) string {
-	if conversation.InputTokens == 0 && conversation.OutputTokens == 0 {
-		return ""
-	}
-	input, output := float64(conversation.InputTokens), float64(conversation.OutputTokens)
-	sums := formatCompact(input) + " in, " + formatCompact(output) + " out"
-	if conversation.TurnsWithTokens < conversation.Turns {
-		return "at least " + sums
-	}
-	return sums
-}
-
-func formatTokens(input, output int64) string {
-	return fmt.Sprintf("%d in, %d out", input, output)
+	return format.Count(conversation.InputTokens) + " in, " + format.Count(conversation.OutputTokens) + " out"
 }
 
 // statusBadge shows whether an exchange succeeded. Class is a CSS class.

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
 // The geometry of a histogram, in the units of the viewBox in features.html.
@@ -81,7 +82,7 @@ func newHistogramView(bins []drift.Bin) histogramView {
 		UsualPath:   usual.String(),
 		CurrentPath: current.String(),
 		AxisPath:    fmt.Sprintf("M%g %gH%gm8 0H%g", plotLeft, plotBottom, valuesRight, plotRight),
-		Top:         fmt.Sprintf("%.0f %%", 100*top),
+		Top:         format.Percent(top),
 		Labels:      append(newAxisLabels(values, slotWidth), missingLabel),
 	}
 }
@@ -148,18 +149,4 @@ func fitLabel(text string, width float64) string {
 		return string(characters[:limit-1]) + "…"
 	}
 	return text
-}
-
-// formatShare never rounds to 0 % or 100 %, because a few rows can matter.
-func formatShare(share float64) string {
-	switch {
-	case share > 0 && share < 0.001:
-		return "< 0.1 %"
-	case share > 0.999 && share < 1:
-		return "> 99.9 %"
-	case share == 0:
-		return "0 %"
-	default:
-		return fmt.Sprintf("%.1f %%", 100*share)
-	}
 }

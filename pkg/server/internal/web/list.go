@@ -289,7 +289,10 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		row.Opening = conversation.FirstInput
 	}
 	row.Duration = formatDuration(elapsedMS(conversation))
-	row.Tokens = formatCompactTokens(conversation)
+	row.Tokens = formatConversationTokens(conversation)
+	if row.Tokens != "" && conversation.TurnsWithTokens < conversation.Turns {
+		row.Tokens = "at least " + row.Tokens
+	}
 	row.Summary = strutil.Count(conversation.Turns, "request")
 	if !filter.isEmpty() {
 		row.Summary = strutil.Count(conversation.Turns, "matching request")

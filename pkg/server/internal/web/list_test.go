@@ -219,7 +219,7 @@ func TestCharts(t *testing.T) {
 	assertEqual(t, "names", charts.findAll(`<h2>([^<]*) <`), []string{"Requests", "Median latency", "Tokens by team"})
 	assertEqual(t, "totals", charts.findAll(`class="total">([^<]*)`), []string{"10", "2.0 s", "110"})
 	assertEqual(t, "legends", charts.findAll(`<li [^>]*>([^<]*)`),
-		[]string{"1 failed (10.0%)", "p99 2.0 s", "a 33", "b 22", "c 22", "3 others 33"})
+		[]string{"1 failed (10 %)", "p99 2.0 s", "a 33", "b 22", "c 22", "3 others 33"})
 	assertEqual(t, "tops of the axes", charts.findAll(`class="ticks"><span>([^<]*)`), []string{"10", "2 s", "200"})
 	// The table is an hour old, so the charts begin there and not 24 hours ago.
 	charts.assertContains(`Since <time class="minute" datetime="2026-12-21T11:00:00.000Z">`, "in steps of 5 minutes")

@@ -10,10 +10,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -177,22 +177,22 @@ func newReplayMetrics(report *replay.Report) []replayMetric {
 	var metrics []replayMetric
 	if latency := report.LatencyMS; latency.Before != nil && latency.Now != nil && !latency.IsIncomparable {
 		metrics = append(metrics,
-			newReplayMetric("Latency, p50", "ms", latency.Before.P50, latency.Now.P50),
-			newReplayMetric("Latency, p99", "ms", latency.Before.P99, latency.Now.P99))
+			newReplayMetric("Latency, p50", format.Milliseconds, latency.Before.P50, latency.Now.P50),
+			newReplayMetric("Latency, p99", format.Milliseconds, latency.Before.P99, latency.Now.P99))
 	}
 	if tokens := report.Tokens; tokens.Before.Output > 0 || tokens.Now.Output > 0 {
 		metrics = append(metrics,
-			newReplayMetric("Input tokens", "", tokens.Before.Input, tokens.Now.Input),
-			newReplayMetric("Output tokens", "", tokens.Before.Output, tokens.Now.Output))
+			newReplayMetric("Input tokens", format.Count, tokens.Before.Input, tokens.Now.Input),
+			newReplayMetric("Output tokens", format.Count, tokens.Before.Output, tokens.Now.Output))
 	}
 	return metrics
 }
 
-func newReplayMetric(name, unit string, recorded, replayed float64) replayMetric {
+func newReplayMetric(name string, describe func(float64) string, recorded, replayed float64) replayMetric {
 	newBar := func(label string, value float64) metricBar {
 		return metricBar{
 			Label:   label,
-			Value:   strings.TrimSpace(fmt.Sprintf("%.0f %s", value, unit)),
+			Value:   describe(value),
 			Percent: 100 * value / max(recorded, replayed, 1),
 		}
 	}

@@ -29,6 +29,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
@@ -217,7 +218,8 @@ func (s *Server) parseTemplates() *template.Template {
 		"notice":      func() string { return s.notice },
 		"clock":       func(t table.Timestamp) string { return formatClock(t, s.now()) },
 		"duration":    formatDuration,
-		"size":        formatSize,
+		"size":        format.Bytes[int64],
+		"number":      format.Count[int],
 		"tokens":      formatExchangeTokens,
 		"cost":        s.formatCost,
 		"score":       table.FormatScoreValue,

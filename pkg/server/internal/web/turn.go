@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
@@ -217,7 +218,7 @@ func (f *turnFormatter) fold(title, text string) *foldedText {
 	folded := &foldedText{Title: title}
 	if len(text) > maxShortBytes || strings.Count(text, "\n") >= maxShortLines {
 		folded.Preview = strings.Join(strings.Fields(strutil.Truncate(text, previewBytes)), " ")
-		folded.Size = formatSize(new(int64(len(text))))
+		folded.Size = format.Bytes(len(text))
 	}
 	text = f.clip(text)
 	folded.HTML, folded.IsOpen = f.marker.markText(text), f.marker.matches(text)
@@ -238,7 +239,7 @@ func (f *turnFormatter) foldJSON(text string) *foldedText {
 	}
 	folded := f.fold("", indented)
 	if folded.Size != "" {
-		folded.Size = formatSize(new(int64(len(text))))
+		folded.Size = format.Bytes(len(text))
 	}
 	return folded
 }

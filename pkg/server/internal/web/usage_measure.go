@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -48,15 +49,18 @@ func (m usageMeasure) size(totals usage.Totals) float64 {
 
 func newCountMeasure(name, label string, count func(usage.Totals) table.Sum) usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return float64(count(t).Total), count(t).Count > 0 }
-	return usageMeasure{name: name, label: label, value: value, format: formatCompact, formatTick: formatTick, isSum: true}
+	return usageMeasure{
+		name: name, label: label, value: value, format: format.Count[float64], formatTick: formatTick, isSum: true,
+	}
 }
 
 func newMedianMeasure(name, label string, histogram func(usage.Totals) table.Histogram) usageMeasure {
 	value := func(t usage.Totals) (float64, bool) {
 		return float64(histogram(t).Quantile(0.5)), len(histogram(t)) > 0
 	}
-	format := func(milliseconds float64) string { return formatDuration(new(int64(milliseconds))) }
-	return usageMeasure{name: name, label: label, value: value, format: format, formatTick: formatDurationTick}
+	return usageMeasure{
+		name: name, label: label, value: value, format: format.Milliseconds[float64], formatTick: formatDurationTick,
+	}
 }
 
 var (
@@ -73,7 +77,7 @@ var (
 		value: func(t usage.Totals) (float64, bool) {
 			return float64(t.Failures) / float64(max(t.Answered(), 1)), t.Answered() > 0
 		},
-		format:     formatPercent,
+		format:     format.Percent,
 		formatTick: func(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) },
 	}
 	medianLatency = newMedianMeasure("duration_p50_ms", "Median latency", func(t usage.Totals) table.Histogram {
@@ -86,7 +90,7 @@ var (
 
 func newScoreMeasure(name string) usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return t.MeanScore(name) }
-	return usageMeasure{label: "Mean " + name, value: value, format: usage.FormatScore}
+	return usageMeasure{label: "Mean " + name, value: value, format: format.Mean}
 }
 
 func (s *Server) costMeasure() usageMeasure {
