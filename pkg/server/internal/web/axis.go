@@ -13,8 +13,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const day = 24 * time.Hour
-
 // axisTick labels the beginning of a step. X is a share of the chart's width, such as 12.5%.
 type axisTick struct {
 	X, Label string

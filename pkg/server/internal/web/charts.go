@@ -98,6 +98,7 @@ type chartStep struct {
 func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
 	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
 	filter := r.filter.bounded(s.now())
+	filter.Since = cmp.Or(filter.Since, filter.Until.Add(-day))
 	ctx, cancel, err := r.chooseEngine(&filter, aggregationTimeout)
 	defer cancel()
 	var series timeSeries

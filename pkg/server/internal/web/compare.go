@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -15,8 +16,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
@@ -37,7 +36,7 @@ const (
 )
 
 func compareConversationURL(id string) string {
-	return comparePath + "?" + url.Values{table.ConversationIDColumn.Name: {id}}.Encode()
+	return comparePath + "?" + url.Values{table.ConversationIDColumn.Name: {id}, table.SinceParameter: {allTime}}.Encode()
 }
 
 type compareFormView struct {
@@ -55,6 +54,7 @@ type compareFormView struct {
 }
 
 func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
+	r.filter.page = comparePath
 	latest, err := selectLatest(r)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		}
 		break
 	}
-	s.render(w, http.StatusOK, "compare_form.html", view)
+	s.renderPage(w, r, http.StatusOK, "Compare models", "compare_form.html", view)
 	return nil
 }
 
@@ -188,20 +188,16 @@ func (l latestExchanges) read(
 // token, which the command finds by itself on the server's machine.
 func replayCommand(r *request) string {
 	words := append([]string{"sidenote", "replay"}, fromFlag(r)...)
-	comparesTime := slices.ContainsFunc(slices.Collect(maps.Keys(r.filter.parameters)), func(name string) bool {
-		return strings.HasPrefix(name, table.TimeColumn.Name)
-	})
+	written := map[string]string{
+		table.SinceParameter: cmp.Or(r.filter.period.since, defaultSince),
+		table.UntilParameter: r.filter.period.until,
+	}
 	parameters := r.filter.Values()
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		for _, value := range parameters[name] {
-			switch {
-			case name == table.SinceParameter || name == table.UntilParameter:
-				// A duration stays relative. A date does not, because the terminal may be in another time zone.
-				if written := r.filter.parameters.Get(name); relativeTime.MatchString(written) && !comparesTime {
-					value = written
-				}
-				words = append(words, "--"+name, shellWord(value))
-			default:
+			if isRangeParameter(name) {
+				words = append(words, "--"+name, shellWord(written[name]))
+			} else {
 				words = append(words, whereFlag(name, value)...)
 			}
 		}
@@ -229,11 +225,8 @@ func whereFlag(name, value string) []string {
 	return []string{"--where", shellWord(name + "=" + value)}
 }
 
-var (
-	relativeTime = regexp.MustCompile(`^\d+[smhd]$`)
-	// plainWord matches what no shell treats specially. app.js has the same pattern.
-	plainWord = regexp.MustCompile(`^\w[\w./:=@-]*$`)
-)
+// plainWord matches what no shell treats specially. app.js has the same pattern.
+var plainWord = regexp.MustCompile(`^\w[\w./:=@-]*$`)
 
 func shellWord(text string) string {
 	if plainWord.MatchString(text) {
@@ -264,12 +257,10 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	}
 
 	write := func(templateName string, view any) {
-		if err := s.templates().ExecuteTemplate(w, templateName, view); err != nil {
-			s.logger.Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))
-		}
+		s.write(w, templateName, view)
 		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	s.render(w, http.StatusOK, "header", s.newFrame(r, "Compare models"))
 	progress := compareProgressView{Total: latest.count}
 	write("compare-start", progress)
 
@@ -293,6 +284,7 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 		end.ReplayURL = replayPath(name)
 	}
 	write("compare-end", end)
+	write("footer", nil)
 	return nil
 }
 

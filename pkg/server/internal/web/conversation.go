@@ -301,7 +301,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	view.MissesMatch = marker != nil && marker.marks == 0
 	view.Period, view.AllDaysURL = c.period, r.filter.url(conversationPath(c.id))
 	view.ListURL = r.filter.url("/")
-	view.ExchangesURL = "/?" + url.Values{table.ConversationIDColumn.Name: {c.id}}.Encode()
+	view.ExchangesURL = urlFilter{}.url("/", table.ConversationIDColumn.Name, c.id, table.SinceParameter, allTime)
 	view.CompareURL = compareConversationURL(c.id)
 	view.HTMLURL = conversationPath(c.id) + "/download.html"
 	view.JSONURL = conversationPath(c.id) + "/download.json"
@@ -311,7 +311,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	if page < turnPage(c.totals.Turns) {
 		view.NextURL = c.pageURL(r.filter, page+1)
 	}
-	s.render(w, http.StatusOK, "conversation.html", view)
+	s.renderPage(w, r, http.StatusOK, view.Heading, "conversation.html", view)
 	return nil
 }
 

@@ -235,7 +235,7 @@ func TestRequestLinksToItsNeighboursAndItsTrace(t *testing.T) {
 	c := newClient(t, newStore(append(rows, subAgent, unrelated)...))
 
 	p := c.get(pathOf(rows[1]))
-	p.assertContains("Turn 2 of 3", `href="/conversation/c?_day=2026-12-21#turn-2"`, `href="/?trace_id=t"`)
+	p.assertContains("Turn 2 of 3", `href="/conversation/c?_day=2026-12-21#turn-2"`, `href="/?since=all&amp;trace_id=t"`)
 	assertEqual(t, "neighbours", p.findAll(`rel="(?:prev|next)" href="([^"]*)`),
 		[]string{pathOf(rows[0]), pathOf(rows[2])})
 	assertEqual(t, "requests of the trace", p.findAll(`"related-text">(\w+)`),
@@ -307,7 +307,7 @@ func TestPagesSayWhichDaysOfAConversationTheyCover(t *testing.T) {
 	}
 	c := newClient(t, newStore(rows...))
 
-	list := c.get("/")
+	list := c.get("/?since=all")
 	list.assertContains("2 requests", "asked 1 days ago", "sums up the requests since", "20 Dec 00:00 UTC")
 	c.get("/?since=24h").assertLacks("sums up")
 

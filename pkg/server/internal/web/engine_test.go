@@ -63,11 +63,11 @@ func TestPagesSayWhenTrinoAnswers(t *testing.T) {
 	}
 	c := client{t: t, handler: web.New(web.Options{Store: store, Replays: store.replays, Prices: prices, Now: fixedClock})}
 
-	p := c.get("/usage?_by=revision")
+	p := c.get("/usage?_by=revision&since=30d")
 	p.assertContains("Requests since 2026-12-21T11:10:30Z may be missing, because Trino")
 	assertEqual(t, "marks", p.findAll(markPattern), []string{"shop-2"})
 	c.get("/usage?since=2026-12-01&until=2026-12-10").assertContains("Trino has answered. Its rows are complete until")
-	assertEqual(t, "download", c.get("/usage/download.csv").header.Get("Content-Disposition"),
+	assertEqual(t, "download", c.get("/usage/download.csv?since=30d").header.Get("Content-Disposition"),
 		`attachment; filename="usage-complete-until-20261221T111030Z.csv"`)
 	c.get("/charts?since=30d").assertContains("by-trino", "From Trino, complete until", "21 Dec 11:10 UTC")
 	c.get("/values/team?since=30d").assertContains("From Trino, complete until")

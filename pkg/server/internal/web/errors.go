@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 
 	"go.uber.org/zap"
 
@@ -41,29 +42,33 @@ func statusCode(err error) int {
 
 type errorView struct {
 	Title, Message string
-	// Search is a filter to correct, and Sort its order.
-	Search, Sort string
+	// Search is a filter to correct, and Hidden has its range and order.
+	Search string
+	Hidden url.Values
 }
 
 // renderError can show any message, because a team's Querier has already removed the details.
-func (s *Server) renderError(w http.ResponseWriter, err error) {
+func (s *Server) renderError(w http.ResponseWriter, r *request, err error) {
 	s.logError(err)
 	status := statusCode(err)
 	if errors.Is(err, table.ErrBusy) {
 		w.Header().Set("Retry-After", admission.RetryAfter)
 		err = table.ErrBusy // It does not matter which file was being read.
 	}
-	s.render(w, status, "error.html", errorView{Title: http.StatusText(status), Message: err.Error()})
+	s.renderPage(w, r, status, "Error", "error.html", errorView{Title: http.StatusText(status), Message: err.Error()})
 }
 
 // renderFilterError puts the whole filter into a search box, so that the user can correct it.
-func (s *Server) renderFilterError(w http.ResponseWriter, r *http.Request, filter urlFilter, err error) {
-	view := errorView{Title: "Invalid filter", Message: err.Error(), Sort: filter.sort.String()}
-	view.Search = filter.searchBox(func(string) bool { return false })
+func (s *Server) renderFilterError(w http.ResponseWriter, r *request, err error) {
+	view := errorView{Title: "Invalid filter", Message: err.Error(), Hidden: r.filter.period.parameters()}
+	if r.filter.isSorted() {
+		view.Hidden.Set(sortParameter, r.filter.sort.String())
+	}
+	view.Search = r.filter.searchBox(func(string) bool { return false })
 	if typed := r.URL.Query().Get(table.SearchParameter); view.Search == "" && len(typed) <= maxFilterBytes {
 		view.Search = typed
 	}
-	s.render(w, http.StatusBadRequest, "error.html", view)
+	s.renderPage(w, r, http.StatusBadRequest, "Error", "error.html", view)
 }
 
 // fragmentError returns the message that a part of the list page shows in place of its content.

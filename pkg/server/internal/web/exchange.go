@@ -78,8 +78,8 @@ type chatView struct {
 }
 
 type metadataEntry struct {
-	Field, Value string
-	Marked       template.HTML
+	Field, Value, URL string
+	Marked            template.HTML
 	// IsFolded hides a long value until it is asked for.
 	IsFolded bool
 }
@@ -104,7 +104,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 			view.ResendURL = resendPath(x.Key())
 		}
 	}
-	s.render(w, http.StatusOK, "exchange.html", view)
+	s.renderPage(w, r, http.StatusOK, "Request", "exchange.html", view)
 	return nil
 }
 
@@ -152,6 +152,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 	}
 	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
 		entry := metadataEntry{Field: attributeField(attribute), Value: x.Metadata[attribute]}
+		entry.URL = filter.withoutConditions().url("/", entry.Field, entry.Value)
 		entry.IsFolded = attribute == table.FeatureNamesAttribute
 		view.Metadata = append(view.Metadata, entry)
 	}

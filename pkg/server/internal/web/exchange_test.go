@@ -51,7 +51,7 @@ func TestFormats(t *testing.T) {
 	}
 	for _, tc := range tests {
 		p := getExchange(t, tc.exchange, "?_format="+tc.format)
-		assertEqual(t, "current format", p.findAll(`aria-current="true">(\w+)`), []string{tc.label})
+		assertEqual(t, "current format", p.findAll(`_format=\w+" aria-current="true">(\w+)`), []string{tc.label})
 		p.assertContains(tc.want)
 	}
 }

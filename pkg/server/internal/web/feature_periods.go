@@ -9,22 +9,26 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The URL parameters for the usual period. The filter's since and until are the period that is judged.
+// The URL parameters for the usual period, with which the range is compared.
 const (
-	// usualParameter is usualDays or usualEarlier. Without it, the days are usual if any of them has a request.
+	// usualParameter is one of the following values. Without it, the first that has a request is usual.
 	usualParameter = "_usual"
-	usualDays      = "days"
-	usualEarlier   = "earlier"
+	// usualDays is the same hours of the days before the range.
+	usualDays = "days"
+	// usualEarlier is the 24 hours before the range.
+	usualEarlier = "earlier"
+	// usualSplit is the first part of the range itself.
+	usualSplit = "split"
 	// usualSinceParameter and usualUntilParameter are a window, which overrides usualParameter.
 	usualSinceParameter = "_usual_since"
 	usualUntilParameter = "_usual_until"
@@ -32,28 +36,32 @@ const (
 
 // periodChoice is what the user has said about the periods. A zero field is left to resolve.
 type periodChoice struct {
-	since, until time.Time
-	usual        string
-	window       drift.Period
+	current, window drift.Period
+	usual           string
 }
 
-func parsePeriodChoice(r *request, now time.Time) (periodChoice, error) {
+func parsePeriodChoice(r *request) (periodChoice, error) {
 	query := r.URL.Query()
 	window, err := table.ParseFilter(url.Values{
 		table.SinceParameter: {query.Get(usualSinceParameter)},
 		table.UntilParameter: {query.Get(usualUntilParameter)},
-	}, now)
+	}, r.now)
 	if err != nil {
 		return periodChoice{}, fmt.Errorf("the usual period: %w", err)
 	}
 	choice := periodChoice{
-		since:  r.filter.Since.UTC(),
-		until:  r.filter.Until.UTC(),
-		usual:  query.Get(usualParameter),
-		window: drift.Period{Since: window.Since.UTC(), Until: window.Until.UTC()},
+		current: drift.Period{Since: r.filter.Since.UTC(), Until: r.filter.Until.UTC()},
+		window:  drift.Period{Since: window.Since.UTC(), Until: window.Until.UTC()},
+		usual:   query.Get(usualParameter),
 	}
-	if !slices.Contains([]string{"", usualDays, usualEarlier}, choice.usual) {
-		return choice, table.Invalidf("invalid parameter %s: must be %s or %s", usualParameter, usualDays, usualEarlier)
+	if choice.current.Until.IsZero() {
+		// A whole second is easier to read in links and commands.
+		choice.current.Since = choice.current.Since.Truncate(time.Second)
+		choice.current.Until = r.now.UTC().Truncate(time.Second).Add(time.Second)
+	}
+	if !slices.Contains([]string{"", usualDays, usualEarlier, usualSplit}, choice.usual) {
+		return choice, table.Invalidf("invalid parameter %s: must be %s, %s or %s",
+			usualParameter, usualDays, usualEarlier, usualSplit)
 	}
 	return choice, nil
 }
@@ -75,52 +83,44 @@ type driftPeriods struct {
 	// Window is the usual period if HasWindow is true. Otherwise the days before Current are.
 	Window    drift.Period
 	HasWindow bool
-	// IsToday is true if Current is the day so far. IsLastDay is true if it is an earlier day, for lack of requests.
-	IsToday, IsLastDay bool
 	// IsSplit is true if one period was divided into Window and Current: at a pause, or else in the middle.
 	IsSplit, IsAtPause bool
 }
 
 // resolve fills in what the user has left open, from the times of the exchanges that match the filter.
-func (c periodChoice) resolve(
-	ctx context.Context, querier table.Querier, filter table.Filter, now time.Time,
-) (driftPeriods, error) {
-	periods, err := c.resolveCurrent(ctx, querier, filter, now)
-	if err != nil {
-		return periods, err
-	}
-	current := periods.Current
-
-	if c.window != (drift.Period{}) {
-		until := cmp.Or(c.window.Until, current.Since)
-		periods.Window = drift.Period{Since: cmp.Or(c.window.Since, until.Add(-defaultPeriod)), Until: until}
-		periods.HasWindow = true
-		if until.After(current.Since) && periods.Window.Since.Before(current.Until) {
-			return periods, table.Invalidf("the periods overlap: let the usual one end where the other begins")
+func (c periodChoice) resolve(ctx context.Context, querier table.Querier, filter table.Filter) (driftPeriods, error) {
+	if c.current.Since.IsZero() {
+		first, err := usage.FindFirstRequest(ctx, querier, c.current.Restrict(filter))
+		if err != nil {
+			return driftPeriods{}, err
 		}
-		return periods, nil
+		c.current.Since = cmp.Or(first, c.current.Until.Add(-day)).UTC()
 	}
+	current := c.current
+	until := cmp.Or(c.window.Until, current.Since)
+	window := drift.Period{Since: cmp.Or(c.window.Since, until.Add(-day)), Until: until}
+	withDays := driftPeriods{Current: current}
+	withWindow := driftPeriods{Current: current, Window: window, HasWindow: true}
 
-	usesDays := c.usual == usualDays
-	if c.usual == "" {
-		if usesDays, err = hasHistory(ctx, querier, filter, current); err != nil {
-			return periods, err
+	switch {
+	case until.After(current.Since) && window.Since.Before(current.Until):
+		return withWindow, table.Invalidf("the periods overlap: let the usual one end where the other begins")
+	case c.window != drift.Period{} || c.usual == usualEarlier:
+		return withWindow, nil
+	case c.usual == usualDays:
+		return withDays, nil
+	case c.usual == "":
+		if exists, err := hasRequests(ctx, querier, filter, current.History()...); err != nil || exists {
+			return withDays, err
+		}
+		if exists, err := hasRequests(ctx, querier, filter, window); err != nil || exists {
+			return withWindow, err
 		}
 	}
-	if usesDays {
-		return periods, nil
-	}
-	if !c.since.IsZero() {
-		periods.Window = drift.Period{Since: c.since.Add(-defaultPeriod), Until: c.since}
-		periods.HasWindow = true
-		return periods, nil
-	}
 
-	// A first try that began before midnight is not cut in two.
-	recent := drift.Period{Since: current.Until.Add(-defaultPeriod), Until: current.Until}
-	times, err := sampleTimes(ctx, querier, recent.Restrict(filter))
+	times, err := sampleTimes(ctx, querier, current.Restrict(filter))
 	if err != nil || len(times) == 0 || times[0].Equal(times[len(times)-1]) {
-		return periods, err
+		return withDays, err
 	}
 	split, isAtPause := chooseSplit(times)
 	return driftPeriods{
@@ -132,29 +132,11 @@ func (c periodChoice) resolve(
 	}, nil
 }
 
-// resolveCurrent defaults to the last day that has a request.
-func (c periodChoice) resolveCurrent(
-	ctx context.Context, querier table.Querier, filter table.Filter, now time.Time,
-) (driftPeriods, error) {
-	// A whole second is easier to read in links and commands.
-	until := cmp.Or(c.until, now.UTC().Truncate(time.Second).Add(time.Second))
-	if !c.since.IsZero() {
-		return driftPeriods{Current: drift.Period{Since: c.since, Until: until}}, nil
-	}
-
-	day := drift.Period{Since: drift.Today(until.Add(-time.Microsecond)).Since, Until: until}
-	query := table.Query{Filter: drift.Period{Until: until}.Restrict(filter), Limit: 1}
-	latest, err := selectTimes(ctx, querier, query)
-	if len(latest) == 0 || !latest[0].Before(day.Since) {
-		return driftPeriods{Current: day, IsToday: c.until.IsZero()}, err
-	}
-	midnight := drift.Today(latest[0]).Since
-	return driftPeriods{Current: drift.Period{Since: midnight, Until: midnight.AddDate(0, 0, 1)}, IsLastDay: true}, nil
-}
-
-func hasHistory(ctx context.Context, querier table.Querier, filter table.Filter, current drift.Period) (bool, error) {
-	for _, day := range slices.Backward(current.History()) {
-		count, err := table.Count(ctx, querier, day.Restrict(filter))
+func hasRequests(
+	ctx context.Context, querier table.Querier, filter table.Filter, periods ...drift.Period,
+) (bool, error) {
+	for _, period := range slices.Backward(periods) {
+		count, err := table.Count(ctx, querier, period.Restrict(filter))
 		if err != nil || count.Exchanges > 0 {
 			return count.Exchanges > 0, err
 		}
@@ -172,16 +154,11 @@ func sampleTimes(ctx context.Context, querier table.Querier, filter table.Filter
 	}
 	sample := table.Sample{To: min(wantedTimes/float64(count.Exchanges), 1)}
 	query := table.Query{Filter: filter, Sample: sample, OldestFirst: true, Limit: 2 * wantedTimes}
-	return selectTimes(ctx, querier, query)
-}
-
-// selectTimes skips unreadable files, which the comparison reports.
-func selectTimes(ctx context.Context, querier table.Querier, query table.Query) ([]time.Time, error) {
 	query.Projection = table.ShortColumns
 	var times []time.Time
 	for x, err := range querier.Select(ctx, query) {
 		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue
+			continue // The comparison reports it.
 		}
 		if err != nil {
 			return nil, err
@@ -238,53 +215,32 @@ func formatInstant(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }
 
-// periodMenu is the form that changes the periods.
-type periodMenu struct {
+// usualMenu is the form that chooses the usual period.
+type usualMenu struct {
 	Presets []link
-	// Since, Until, UsualSince and UsualUntil are as the user wrote them, or else as they were chosen.
-	Since, Until, UsualSince, UsualUntil string
+	// Since and Until fill the calendars with the window, if the user has chosen one.
+	Since, Until string
 	// Hidden has the parameters that the form keeps.
 	Hidden url.Values
 }
 
-var periodPresets = []struct{ label, since, usual string }{
-	{"automatic", "", ""},
-	{"today and the days before", "", usualDays},
-	{"later and earlier requests", "", usualEarlier},
-	{"last hour and the day before it", "1h", usualEarlier},
-	{"last 5 minutes and the day before them", "5m", usualEarlier},
-}
-
-func newPeriodMenu(r *request, page *driftPage) periodMenu {
+func newUsualMenu(r *request, page *driftPage) usualMenu {
 	query := r.URL.Query()
-	id := serviceID(page.service)
-	menu := periodMenu{
-		Since:  cmp.Or(query.Get(table.SinceParameter), formatInstant(page.periods.Current.Since)),
-		Hidden: maps.Clone(r.filter.parameters),
+	menu := usualMenu{Hidden: r.filter.query(usualParameter, "")}
+	if query.Get(usualSinceParameter)+query.Get(usualUntilParameter) != "" {
+		menu.Since = page.periods.Window.Since.In(r.now.Location()).Format(calendarLayout)
+		menu.Until = page.periods.Window.Until.In(r.now.Location()).Format(calendarLayout)
 	}
-	if !r.filter.Until.IsZero() || page.periods.IsLastDay {
-		menu.Until = cmp.Or(query.Get(table.UntilParameter), formatInstant(page.periods.Current.Until))
-	}
-	if page.periods.HasWindow {
-		menu.UsualSince = cmp.Or(query.Get(usualSinceParameter), formatInstant(page.periods.Window.Since))
-		// Left open, the end follows the start of the other period, so moving a split takes one edit.
-		if !page.periods.Window.Until.Equal(page.periods.Current.Since) {
-			menu.UsualUntil = cmp.Or(query.Get(usualUntilParameter), formatInstant(page.periods.Window.Until))
-		}
-	}
-	maps.DeleteFunc(menu.Hidden, func(name string, _ []string) bool {
-		return name == table.SinceParameter || name == table.UntilParameter || isTimeCondition(name)
-	})
-	menu.Hidden.Set(serviceParameter, id)
-
-	isOpenEnded := r.filter.Until.IsZero() && query.Get(usualSinceParameter)+query.Get(usualUntilParameter) == ""
-	for _, preset := range periodPresets {
-		isChosen := query.Get(table.SinceParameter) == preset.since && query.Get(usualParameter) == preset.usual
+	for _, preset := range []struct{ label, usual string }{
+		{"automatic", ""},
+		{"the same hours of earlier days", usualDays},
+		{"the 24 hours before the range", usualEarlier},
+		{"the first part of the range", usualSplit},
+	} {
 		menu.Presets = append(menu.Presets, link{
-			Label: preset.label,
-			URL: r.filter.url(featuresPath, serviceParameter, id,
-				table.SinceParameter, preset.since, table.UntilParameter, "", usualParameter, preset.usual),
-			IsCurrent: isOpenEnded && isChosen,
+			Label:     preset.label,
+			URL:       r.filter.url(featuresPath, usualParameter, preset.usual),
+			IsCurrent: menu.Since == "" && query.Get(usualParameter) == preset.usual,
 		})
 	}
 	return menu

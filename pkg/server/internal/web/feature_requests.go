@@ -80,7 +80,7 @@ func (s *Server) handleFeature(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	s.render(w, http.StatusOK, "feature.html", view)
+	s.renderPage(w, r, http.StatusOK, "Feature", "feature.html", view)
 	return nil
 }
 

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,14 +65,16 @@ func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) err
 }
 
 func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, error) {
-	now := s.now()
-	choice, err := parsePeriodChoice(r, now)
+	choice, err := parsePeriodChoice(r)
 	if err != nil {
 		return nil, err
 	}
 
 	page := &driftPage{detector: &drift.Detector{Querier: r.querier, TeamBy: s.teamBy}}
-	listed := drift.Period{Since: cmp.Or(choice.since, choice.until, now).AddDate(0, 0, -drift.HistoryDays)}
+	var listed drift.Period
+	if !choice.current.Since.IsZero() {
+		listed.Since = choice.current.Since.AddDate(0, 0, -drift.HistoryDays)
+	}
 	if page.services, err = page.detector.Services(ctx, listed.Restrict(r.filter.Filter)); err != nil {
 		return nil, err
 	}
@@ -82,7 +83,8 @@ func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, err
 		return page, nil
 	}
 
-	if page.periods, err = choice.resolve(ctx, r.querier, page.service.Filter, now); err != nil {
+	r.filter.options = urlFilter{}.query(serviceParameter, serviceID(page.service), usualParameter, choice.usual)
+	if page.periods, err = choice.resolve(ctx, r.querier, page.service.Filter); err != nil {
 		return nil, fmt.Errorf("choose the periods: %w", err)
 	}
 	query := drift.Query{Service: page.service, Current: page.periods.Current}
@@ -117,8 +119,7 @@ func chooseService(services []drift.Service, id string) (_ drift.Service, exists
 
 // url returns a link that compares the same rows as this page, whenever it is followed.
 func (p *driftPage) url(filter urlFilter, path string, pairs ...string) string {
-	service := []string{serviceParameter, serviceID(p.service)}
-	return filter.url(path, slices.Concat(service, p.periods.parameters(), pairs)...)
+	return filter.url(path, slices.Concat(p.periods.parameters(), pairs)...)
 }
 
 type featuresView struct {
@@ -126,9 +127,10 @@ type featuresView struct {
 	// Service is the name of the chosen one, or empty.
 	Service string
 	// Conditions is the filter without its period.
-	Conditions string
-	Menu       periodMenu
-	Periods    driftPeriods
+	Conditions           string
+	ClearURL, AllTimeURL string
+	Menu                 usualMenu
+	Periods              driftPeriods
 
 	// Result has no Findings, which are in Lines.
 	Result  *drift.Result
@@ -170,14 +172,15 @@ func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	s.render(w, http.StatusOK, "features.html", view)
+	s.renderPage(w, r, http.StatusOK, "Features", "features.html", view)
 	return nil
 }
 
 func newFeaturesView(r *request, page *driftPage) featuresView {
-	isPeriod := func(name string) bool { return name == table.SinceParameter || name == table.UntilParameter }
 	view := featuresView{
-		Conditions:      r.filter.searchBox(isPeriod),
+		Conditions:      r.filter.searchBox(func(string) bool { return false }),
+		ClearURL:        r.filter.withoutConditions().url(featuresPath),
+		AllTimeURL:      r.filter.allTimeURL(),
 		HasMoreServices: page.services.IsTruncated,
 		Unreadable:      newUnreadableView(page.services.Unreadable),
 	}
@@ -195,7 +198,7 @@ func newFeaturesView(r *request, page *driftPage) featuresView {
 
 	view.Service = page.service.String()
 	view.Periods = page.periods
-	view.Menu = newPeriodMenu(r, page)
+	view.Menu = newUsualMenu(r, page)
 	view.Unreadable = newUnreadableView(slices.Concat(page.services.Unreadable, page.result.Unreadable))
 	view.Verdict = describeVerdict(page.result, len(view.Unreadable.Files) > 0)
 

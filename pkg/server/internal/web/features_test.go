@@ -106,7 +106,7 @@ func TestFeaturePeriods(t *testing.T) {
 	}{
 		{"history", withHistory, "", "1 feature drifted",
 			"1800 rows from 90 requests, compared with 4200 rows of 7 earlier days."},
-		{"history that is not wanted", withHistory, "?_usual=earlier", "1 feature drifted",
+		{"history that is not wanted", withHistory, "?_usual=split", "1 feature drifted",
 			"600 rows from 30 requests, compared with 1200 rows. The requests are divided at their longest pause."},
 		{"a start", newFirstTry(), "?since=18m", "1 feature drifted",
 			"600 rows from 30 requests, compared with 1200 rows."},
@@ -115,9 +115,10 @@ func TestFeaturePeriods(t *testing.T) {
 		{"no pause", newStore(newPredictions(time.Hour, 60, false)...), "", "No drift in 3 features and 1 output",
 			"600 rows from 30 requests, compared with 600 rows. " +
 				"The later half of the requests is compared with the earlier half."},
-		{"nothing today", newStore(append(newPredictions(2*day, 30, true), newPredictions(3*day, 30, false)...)...),
-			"", "1 feature drifted",
-			"600 rows from 30 requests, compared with 600 rows of 1 earlier day. This is the last day with requests."},
+		{"an earlier day", newStore(append(newPredictions(2*day, 30, true), newPredictions(3*day, 30, false)...)...),
+			"?since=49h&until=47h", "1 feature drifted", "600 rows from 30 requests, compared with 600 rows of 1 earlier day."},
+		{"all time", newFirstTry(), "?since=all", "1 feature drifted",
+			"600 rows from 30 requests, compared with 1200 rows. The requests are divided at their longest pause."},
 		{"two requests", newStore(newPredictions(time.Hour, 2, false)...), "", "Too few rows to rule out drift",
 			"20 rows from 1 request, compared with 20 rows. " +
 				"The later half of the requests is compared with the earlier half."},
@@ -178,7 +179,7 @@ func TestFeaturesWithNothingToShow(t *testing.T) {
 		{newStore(newChat(1, "Hello", "Hi")), "", "No predictions yet"},
 		{newFirstTry(), "?team=none", "No predictions match"},
 		{newFirstTry(), "?_service=gone", "This service has no recent requests"},
-		{newFirstTry(), "?since=1m", "No requests in this period"},
+		{newFirstTry(), "?since=1m", "No requests in this time range"},
 		{newStore(newPredictions(time.Hour, 1, false)...), "", "Nothing to compare with yet"},
 		{newStore(image), "", "No rows could be read"},
 	}

@@ -19,18 +19,17 @@ import (
 const (
 	// maxFilterBytes bounds an encoded filter, which every link of the list repeats.
 	maxFilterBytes = 4000
-	// defaultPeriod is what charts and value lists cover if the filter has no start.
-	defaultPeriod = 24 * time.Hour
 	// aggregationTimeout bounds the queries for charts and value lists.
 	aggregationTimeout = 20 * time.Second
 )
 
-// urlFilter is a filter together with its URL parameters. Links repeat the parameters as the user wrote them, so a
-// relative time such as 24h stays relative.
+// urlFilter is a filter together with its URL parameters. Links repeat the parameters as the user wrote them, except
+// for the range, which they repeat in a form that needs no time zone.
 type urlFilter struct {
 	table.Filter
-	// parameters include sortParameter.
+	// parameters include sortParameter, but not the range.
 	parameters url.Values
+	period     timeRange
 	sort       table.Sort
 	// page is the path to which the menus lead, and options are its own parameters, which they keep.
 	page    string
@@ -49,9 +48,14 @@ func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 	}
 
 	filter := urlFilter{parameters: parameters, page: "/"}
+	if filter.period, err = parseTimeRange(parameters, now); err != nil {
+		return filter, err
+	}
+	maps.DeleteFunc(parameters, func(name string, _ []string) bool { return isRangeParameter(name) })
 	if filter.Filter, err = table.ParseFilter(parameters, now); err != nil {
 		return filter, err
 	}
+	filter.Since, filter.Until = filter.period.Since, filter.period.Until
 	if filter.sort, err = parseListSort(query.Get(sortParameter)); err != nil {
 		return filter, err
 	}
@@ -73,8 +77,10 @@ func filterParameters(query url.Values) (url.Values, error) {
 		parameters.Set(table.SearchParameter, search)
 	}
 
+	hasTypedRange := len(rangeParameters(parameters)) > 0
 	for name, values := range query {
 		switch {
+		case hasTypedRange && isRangeParameter(name):
 		case strings.HasPrefix(name, "_") || name == table.SearchParameter:
 		case table.IsComparisonParameter(name):
 			parameters[name] = append(parameters[name], values...)
@@ -85,7 +91,7 @@ func filterParameters(query url.Values) (url.Values, error) {
 	return parameters, nil
 }
 
-// isEmpty reports whether the filter selects everything.
+// isEmpty reports whether the filter selects everything in its range.
 func (f urlFilter) isEmpty() bool {
 	return len(f.parameters) == 0 || len(f.parameters) == 1 && f.isSorted()
 }
@@ -110,44 +116,46 @@ func (f urlFilter) searchBox(hasMenu func(parameter string) bool) string {
 
 // hasMenu reports whether the form shows a parameter outside the search box.
 func hasMenu(parameter string) bool {
-	isInBox := parameter == table.TextParameter || parameter == table.TimeColumn.Name
-	return !isInBox && !table.IsComparisonParameter(parameter)
+	return parameter != table.TextParameter && !table.IsComparisonParameter(parameter)
 }
 
-// isTimeCondition reports whether a parameter is a condition such as time>24h.
-func isTimeCondition(parameter string) bool {
-	return table.ParameterComparison(parameter, "").Field == table.TimeColumn.Name
+// withoutConditions returns the filter for links that keep only the range.
+func (f urlFilter) withoutConditions() urlFilter {
+	return urlFilter{period: f.period}
 }
 
-// url returns a path with the filter's parameters. Pairs of a name and a value override them, and an empty value
-// removes one. A new end of the period also removes the conditions on the time.
-func (f urlFilter) url(path string, pairs ...string) string {
-	parameters := make(url.Values)
+// query returns the filter's parameters. Pairs of a name and a value override them, and an empty value removes one.
+func (f urlFilter) query(pairs ...string) url.Values {
+	parameters := f.period.parameters()
 	maps.Copy(parameters, f.parameters)
 	maps.Copy(parameters, f.options)
 	for pair := range slices.Chunk(pairs, 2) {
-		if pair[0] == table.UntilParameter {
-			maps.DeleteFunc(parameters, func(name string, _ []string) bool { return isTimeCondition(name) })
-		}
 		parameters.Set(pair[0], pair[1])
 		if pair[1] == "" {
 			parameters.Del(pair[0])
 		}
 	}
-	if len(parameters) == 0 {
-		return path
-	}
-	return path + "?" + parameters.Encode()
+	return parameters
 }
 
-// bounded returns the filter with both a start and an end.
+// url returns a path with the result of query.
+func (f urlFilter) url(path string, pairs ...string) string {
+	return strings.TrimSuffix(path+"?"+f.query(pairs...).Encode(), "?")
+}
+
+// allTimeURL leads to the page without a range. It is empty if the page has none.
+func (f urlFilter) allTimeURL() string {
+	if f.period.since == allTime {
+		return ""
+	}
+	return f.url(f.page, table.SinceParameter, allTime, table.UntilParameter, "")
+}
+
+// bounded returns the filter with an end.
 func (f urlFilter) bounded(now time.Time) table.Filter {
 	filter := f.Filter
 	if filter.Until.IsZero() {
 		filter.Until = now
-	}
-	if filter.Since.IsZero() {
-		filter.Since = filter.Until.Add(-defaultPeriod)
 	}
 	return filter
 }
@@ -181,13 +189,14 @@ func attributeField(attribute string) string {
 type filterForm struct {
 	Text   string
 	Fields []fieldMenu
-	Time   timeMenu
 	// Sort is nil on a page without a list.
 	Sort *sortMenu
-	// Options are the parameters of the page.
+	// Options are the range and the parameters of the page.
 	Options url.Values
 	// ClearURL is empty unless the filter has a condition.
 	ClearURL string
+	// AllTimeURL is for an empty result.
+	AllTimeURL string
 }
 
 type fieldMenu struct {
@@ -196,32 +205,16 @@ type fieldMenu struct {
 	ValuesURL string
 }
 
-type timeMenu struct {
-	// SinceText and UntilText are as the user wrote them.
-	SinceText, UntilText string
-	Since, Until         time.Time
-	Presets              []link
-}
-
 // commonFields always have a menu.
 var commonFields = []string{"service", "status", "failed", "model", "user_id"}
 
-type timePreset struct{ label, since, until string }
-
-var listPresets = []timePreset{
-	{"any time", "", ""},
-	{"last hour", "1h", ""},
-	{"last 24 hours", "24h", ""},
-	{"last 7 days", "7d", ""},
-	{"last 30 days", "30d", ""},
-}
-
 // newFilterForm has menus for the common fields, for the fields in the filter, and for the given metadata attributes
 // and other fields.
-func newFilterForm(filter urlFilter, attributes []string, presets []timePreset, fields ...string) filterForm {
-	form := filterForm{Text: filter.searchBox(hasMenu), Time: newTimeMenu(filter, presets), Options: filter.options}
+func newFilterForm(filter urlFilter, attributes []string, fields ...string) filterForm {
+	cleared := urlFilter{period: filter.period, options: filter.options}
+	form := filterForm{Text: filter.searchBox(hasMenu), Options: cleared.query(), AllTimeURL: filter.allTimeURL()}
 	if !filter.isEmpty() {
-		form.ClearURL = urlFilter{options: filter.options}.url(filter.page)
+		form.ClearURL = cleared.url(filter.page)
 	}
 
 	others := append(slices.Collect(maps.Keys(filter.Where)), fields...)
@@ -239,21 +232,4 @@ func newFilterForm(filter urlFilter, attributes []string, presets []timePreset, 
 		})
 	}
 	return form
-}
-
-func newTimeMenu(filter urlFilter, presets []timePreset) timeMenu {
-	menu := timeMenu{
-		SinceText: filter.parameters.Get(table.SinceParameter),
-		UntilText: filter.parameters.Get(table.UntilParameter),
-		Since:     filter.Since,
-		Until:     filter.Until,
-	}
-	for _, preset := range presets {
-		menu.Presets = append(menu.Presets, link{
-			Label:     preset.label,
-			URL:       filter.url(filter.page, table.SinceParameter, preset.since, table.UntilParameter, preset.until),
-			IsCurrent: menu.SinceText == preset.since && menu.UntilText == preset.until,
-		})
-	}
-	return menu
 }

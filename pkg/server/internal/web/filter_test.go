@@ -41,7 +41,7 @@ func TestConditionsWorkInTheURLAndInTheSearchBox(t *testing.T) {
 		{"status!=200&status!=5xx", "status!=200 status!=5xx", []string{"5", "3"}},
 		{"status!=200&search=invoice", "invoice status!=200", []string{"5", "3"}},
 		{"team!=two+words", `team!="two words"`, []string{"5", "2", "1"}},
-		{"time>2026-12-21T11:10:33Z", "time>59m57s", []string{"5", "4"}},
+		{"time>2026-12-21T11:10:33Z", "time>=59m56s", []string{"5", "4"}},
 		{"search=%22x%3D5%22+a<b&duration_ms<=2000", `"x=5" a<b duration_ms<=2000`, []string{"2"}},
 	}
 	c := newClient(t, newTimedStore())
@@ -49,7 +49,8 @@ func TestConditionsWorkInTheURLAndInTheSearchBox(t *testing.T) {
 		for _, target := range []string{"/?" + test.query, "/?search=" + url.QueryEscape(test.typed)} {
 			p := c.get(target)
 			assertEqual(t, target, p.rowInputs(), test.want)
-			submitted := c.get("/?search=" + url.QueryEscape(p.find(searchBoxPattern)))
+			form := url.Values{"search": {p.find(searchBoxPattern)}, "since": {p.find(`"hidden" name="since" value="([^"]*)`)}}
+			submitted := c.get("/?" + form.Encode())
 			assertEqual(t, target+", submitted again", submitted.rowInputs(), test.want)
 			polled := c.get(p.find(`id="exchanges"[^>]*hx-get="([^"]*)"`))
 			assertEqual(t, target+", polled", polled.rowInputs(), test.want)

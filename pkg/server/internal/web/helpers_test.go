@@ -165,10 +165,13 @@ func (c client) do(method, target string, form url.Values) page {
 	return page{t: c.t, url: target, status: recorder.Code, header: recorder.Header(), body: recorder.Body.String()}
 }
 
-// get returns a page that must have status 200 and, if it has a layout, must be rendered to its end.
+// get follows a redirect. The page must have status 200 and, if it has a layout, must be rendered to its end.
 func (c client) get(target string) page {
 	c.t.Helper()
 	p := c.do(http.MethodGet, target, nil)
+	if p.status == http.StatusSeeOther {
+		p = c.do(http.MethodGet, p.header.Get("Location"), nil)
+	}
 	p.assertStatus(http.StatusOK)
 	if strings.Contains(p.body, "<!doctype html>") {
 		p.assertContains("</html>")

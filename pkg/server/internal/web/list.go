@@ -135,7 +135,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	view.CompareURL = r.filter.url(comparePath)
 	view.PollIntervalMS = max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
 
-	s.render(w, http.StatusOK, "list.html", view)
+	s.renderPage(w, r, http.StatusOK, "Requests", "list.html", view)
 	return nil
 }
 
@@ -201,7 +201,11 @@ func countAfter(r *request, key table.Key) (int, error) {
 
 func explainEmptyList(r *request) (string, error) {
 	if r.filter.isEmpty() {
-		return "", nil
+		_, err := table.First(r.Context(), r.querier, table.Query{Projection: table.ShortColumns})
+		if errors.Is(err, table.ErrNotFound) {
+			return "", nil
+		}
+		return "There are none in this time range.", nil
 	}
 	err := table.CheckFields(r.Context(), r.querier, r.filter.Filter)
 	if errors.Is(err, table.ErrInvalid) {
@@ -250,7 +254,7 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	slices.Sort(attributes)
 	slices.Sort(scoreFields)
 	scoreFields = slices.Compact(scoreFields)
-	view.Form = newFilterForm(filter, attributes, listPresets, scoreFields[:min(len(scoreFields), maxRowScores)]...)
+	view.Form = newFilterForm(filter, attributes, scoreFields[:min(len(scoreFields), maxRowScores)]...)
 	view.Form.Sort = new(newSortMenu(filter))
 	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(attributes))
 	return view

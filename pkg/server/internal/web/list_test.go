@@ -158,7 +158,7 @@ func TestEmptyListSaysWhy(t *testing.T) {
 	c := newClient(t, newStore(x))
 
 	newClient(t, newStore()).get("/").assertContains("No requests yet")
-	c.get("/?team=sales").assertContains("No requests match", "Show all requests")
+	c.get("/?team=sales").assertContains("No requests match", "Show all time", "Clear the filter")
 	c.get("/?teem=risk").assertContains("unknown column or attribute", "use team")
 }
 
@@ -215,19 +215,17 @@ func TestCharts(t *testing.T) {
 	store.rows[0].Failed = new(true)
 	c := newClient(t, store)
 
-	charts := c.get("/charts?_tokens_by=team")
+	charts := c.get("/charts?_tokens_by=team&since=70m")
 	assertEqual(t, "names", charts.findAll(`<h2>([^<]*) <`), []string{"Requests", "Median latency", "Tokens by team"})
 	assertEqual(t, "totals", charts.findAll(`class="total">([^<]*)`), []string{"10", "2.0 s", "110"})
 	assertEqual(t, "legends", charts.findAll(`<li [^>]*>([^<]*)`),
 		[]string{"1 failed (10 %)", "p99 2.0 s", "a 33", "b 22", "c 22", "3 others 33"})
 	assertEqual(t, "tops of the axes", charts.findAll(`class="ticks"><span>([^<]*)`), []string{"10", "2 s", "200"})
-	// The table is an hour old, so the charts begin there and not 24 hours ago.
-	charts.assertContains(`Since <time class="minute" datetime="2026-12-21T11:00:00.000Z">`, "in steps of 5 minutes")
 	charts.assertLacks("Last 24 hours", "no token counts", "Sampling")
 
 	zoomed := c.get(charts.find(`<td><a href="([^"]*)"`))
 	assertEqual(t, "rows of the first bar", len(zoomed.rowInputs()), 10)
-	c.get("/charts?service=other").assertContains("No requests in the last 24 hours")
+	c.get("/charts?service=other").assertContains("No requests")
 	c.get("/charts?since=1h&until=2h").assertContains("No requests")
 }
 

@@ -32,7 +32,7 @@ func traceURL(traceID string) string {
 	if traceID == "" {
 		return ""
 	}
-	return "/?" + url.Values{traceField: {traceID}}.Encode()
+	return "/?" + url.Values{traceField: {traceID}, table.SinceParameter: {allTime}}.Encode()
 }
 
 // relatedView is a request that shares a trace with what a page shows, or the whole conversation of a sub-agent.

@@ -53,7 +53,7 @@ type replaysView struct {
 	// Errors are about the replays that cannot be read.
 	Errors   []string
 	OlderURL string
-	// Command replays the requests of the last day.
+	// Command replays the requests of the range.
 	Command string
 }
 
@@ -64,10 +64,10 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 		replays = replays[slices.IndexFunc(replays, isCursor)+1:] // If it was dropped, the list starts over.
 	}
 
-	view := replaysView{Command: replayCommand(r) + " --since 24h --to http://new-model"}
+	view := replaysView{Command: replayCommand(r) + " --to http://new-model"}
 	if len(replays) > replaysPerPage {
 		replays = replays[:replaysPerPage]
-		view.OlderURL = "/replays?" + url.Values{beforeParameter: {replays[replaysPerPage-1].Name}}.Encode()
+		view.OlderURL = r.filter.url("/replays", beforeParameter, replays[replaysPerPage-1].Name)
 	}
 	for _, cached := range replays {
 		saved, err := newSavedReplay(r, cached)
@@ -77,7 +77,7 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 		}
 		view.Replays = append(view.Replays, saved)
 	}
-	s.render(w, http.StatusOK, "replays.html", view)
+	s.renderPage(w, r, http.StatusOK, "Replays", "replays.html", view)
 	return nil
 }
 
@@ -152,7 +152,7 @@ func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
 			DurationMS:    pair.replayed.DurationMS,
 		})
 	}
-	s.render(w, http.StatusOK, "replay.html", view)
+	s.renderPage(w, r, http.StatusOK, view.Title(), "replay.html", view)
 	return nil
 }
 
@@ -249,6 +249,6 @@ func (s *Server) handleReplayResult(w http.ResponseWriter, r *request) error {
 	if pair.recorded != nil {
 		view.ExchangeURL, view.ResendURL = exchangePath(key), resendPath(key)
 	}
-	s.render(w, http.StatusOK, "replay_result.html", view)
+	s.renderPage(w, r, http.StatusOK, saved.Title(), "replay_result.html", view)
 	return nil
 }

@@ -68,7 +68,7 @@ func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
 	if x.ConversationID != "" {
 		view.ConversationURL = compareConversationURL(x.ConversationID)
 	}
-	s.render(w, http.StatusOK, "resend_form.html", view)
+	s.renderPage(w, r, http.StatusOK, "Send again", "resend_form.html", view)
 	return nil
 }
 

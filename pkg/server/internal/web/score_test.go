@@ -60,7 +60,7 @@ func TestScoresAreShownInBothUIs(t *testing.T) {
 	download := operator.get("/conversation/c/download.html")
 	for _, p := range []page{team.get(exchange), team.get("/conversation/c"), download} {
 		p.assertContains("helpful 0")
-		p.assertLacks("<form")
+		p.assertLacks(`class="thumbs"`)
 	}
 	team.do(http.MethodPost, exchange+"/thumb", url.Values{"value": {"1"}}).assertStatus(http.StatusMethodNotAllowed)
 }

@@ -22,7 +22,9 @@ import (
 	"embed"
 	"errors"
 	"html/template"
+	"maps"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -154,7 +156,7 @@ type request struct {
 	*http.Request
 	// querier reads only the exchanges that the user may see.
 	querier table.Querier
-	// filter selects the exchanges of the list. Other pages keep it for their links back to the list.
+	// filter has the range and the conditions of the page. A page that they do not limit keeps them for its links.
 	filter urlFilter
 	// now is the current time in the user's time zone.
 	now time.Time
@@ -193,23 +195,38 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
-		if err != nil {
-			s.renderError(w, err)
-			return
-		}
 
-		now := s.now().In(userTimeZone(r))
-		filter, err := parseURLFilter(r.URL.Query(), now)
-		if err == nil {
-			err = handler(w, &request{Request: r, querier: querier, filter: filter, now: now})
+		page := &request{Request: r, querier: querier, now: s.now().In(userTimeZone(r))}
+		var filterErr error
+		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
+		page.filter.page = findTab(r.URL.Path).path
+		if err = cmp.Or(err, filterErr); err == nil && !page.redirectToPortableRange(w) {
+			err = handler(w, page)
 		}
 		switch {
 		case errors.Is(err, table.ErrInvalid) && r.URL.Path == "/":
-			s.renderFilterError(w, r, filter, err)
+			s.renderFilterError(w, page, err)
 		case err != nil:
-			s.renderError(w, err)
+			s.renderError(w, page, err)
 		}
 	})
+}
+
+// redirectToPortableRange puts a typed range into the address bar as links have it, so that the address can be shared.
+// It waits for the cookie, with which app.js loads the page again.
+func (r *request) redirectToPortableRange(w http.ResponseWriter) (isRedirected bool) {
+	query := r.URL.Query()
+	typed, _ := filterParameters(query) // parseURLFilter has accepted them.
+	portable := r.filter.period.parameters().Encode()
+	isPortable := rangeParameters(query).Encode() == portable && rangeParameters(typed).Encode() == portable
+	if _, err := r.Cookie(timeZoneCookie); err != nil || isPortable || r.Method != http.MethodGet {
+		return false
+	}
+	target := r.filter
+	target.options = query
+	maps.DeleteFunc(query, func(name string, _ []string) bool { return !strings.HasPrefix(name, "_") })
+	http.Redirect(w, r.Request, target.url(r.URL.EscapedPath()), http.StatusSeeOther)
+	return true
 }
 
 func (s *Server) parseTemplates() *template.Template {
@@ -241,6 +258,11 @@ func (s *Server) parseTemplates() *template.Template {
 func (s *Server) render(w http.ResponseWriter, status int, templateName string, view any) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
+	s.write(w, templateName, view)
+}
+
+// write continues a response that render has begun.
+func (s *Server) write(w http.ResponseWriter, templateName string, view any) {
 	if err := s.templates().ExecuteTemplate(w, templateName, view); err != nil {
 		s.logger.Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))
 	}

@@ -89,7 +89,7 @@ func (s *Server) recentModels(r *request) []string {
 
 	ctx, cancel := context.WithTimeout(r.Context(), suggestionTimeout)
 	defer cancel()
-	counts, _ := table.CountBy(ctx, r.querier, table.Filter{Since: s.now().Add(-defaultPeriod)}, "request_model")
+	counts, _ := table.CountBy(ctx, r.querier, table.Filter{Since: s.now().Add(-day)}, "request_model")
 	var names []string
 	for _, count := range counts.Groups[:min(len(counts.Groups), maxModels)] {
 		names = append(names, count.Values[0])

@@ -29,8 +29,6 @@ func (s *Server) registerUsageRoutes() {
 
 const (
 	usagePath = "/usage"
-	// usageDays is the length of the period if the filter has no start.
-	usageDays = 30
 	// usageTimeout bounds all queries of a page together.
 	usageTimeout = time.Minute
 
@@ -49,7 +47,7 @@ const (
 	stepParameter = "_step"
 )
 
-// handleUsageRoute gives the handler a filter that has a period, and whose menus lead to the Usage page.
+// handleUsageRoute gives the handler a filter that has an end, and whose menus lead to the Usage page.
 func (s *Server) handleUsageRoute(path string, handler func(http.ResponseWriter, *request) error) {
 	s.handle("GET "+usagePath+path, func(w http.ResponseWriter, r *request) error {
 		r.filter.page, r.filter.options = usagePath, url.Values{}
@@ -61,12 +59,7 @@ func (s *Server) handleUsageRoute(path string, handler func(http.ResponseWriter,
 		if len(r.filter.options.Encode()) > maxFilterBytes {
 			return table.Invalidf("%s is too long: it must have at most %d bytes", byParameter, maxFilterBytes)
 		}
-		if r.filter.Until.IsZero() {
-			r.filter.Until = r.now
-		}
-		if r.filter.Since.IsZero() {
-			r.filter.Since = r.filter.Until.In(r.now.Location()).AddDate(0, 0, -usageDays)
-		}
+		r.filter.Filter = r.filter.bounded(r.now)
 		ctx, cancel, err := r.chooseEngine(&r.filter.Filter, usageTimeout)
 		defer cancel()
 		if err != nil {
@@ -167,7 +160,7 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	attributes = attributes[:min(len(attributes), maxUsageAttributes)]
 	query := s.newUsageQuery(r, cmp.Or(r.filter.options.Get(byParameter), teamField))
 
-	view := usageView{Form: newFilterForm(r.filter, attributes, newUsagePresets(r.now)), By: query.By}
+	view := usageView{Form: newFilterForm(r.filter, attributes), By: query.By}
 	view.Groupings = newGroupings(r.filter, query.By, teamField, attributes)
 	view.Parameters = r.URL.Query()
 	view.Parameters.Del(byParameter)
@@ -177,20 +170,8 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	if err := s.queryUsage(r, query, &view); err != nil {
 		status, view.Error = statusCode(err), s.fragmentError(err)
 	}
-	s.render(w, status, "usage.html", view)
+	s.renderPage(w, r, status, "Usage", "usage.html", view)
 	return nil
-}
-
-// newUsagePresets has whole months, for bills.
-func newUsagePresets(now time.Time) []timePreset {
-	month := func(offset time.Month) string {
-		return time.Date(now.Year(), now.Month()+offset, 1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
-	}
-	return slices.Concat(listPresets[1:], []timePreset{
-		{"this month", month(0), ""},
-		{"last month", month(-1), month(0)},
-		{"last 12 months", month(-11), ""},
-	})
 }
 
 func newGroupings(filter urlFilter, by []string, teamField string, attributes []string) []link {
@@ -301,7 +282,11 @@ func (s *Server) addUsageTable(view *usageView, report *usage.Report) {
 
 // requestsURL leads to the list of the requests that match a filter. It is empty if the filter is too long.
 func requestsURL(filter table.Filter) string {
-	query := filter.Values().Encode()
+	parameters := filter.Values()
+	if filter.Since.IsZero() && filter.Until.IsZero() {
+		parameters.Set(table.SinceParameter, allTime)
+	}
+	query := parameters.Encode()
 	if len(query) > maxFilterBytes {
 		return ""
 	}

@@ -63,8 +63,7 @@ type revisionMark struct {
 // queryUsageChart charts the first rows of a report, which has no steps.
 func queryUsageChart(r *request, report *usage.Report, measure usageMeasure) (usageChart, error) {
 	query := report.Query
-	if !r.filter.parameters.Has(table.SinceParameter) {
-		// A young table would otherwise have a single bar.
+	if query.Filter.Since.IsZero() {
 		first, err := usage.FindFirstRequest(r.Context(), r.querier, query.Filter)
 		if err != nil {
 			return usageChart{}, err

@@ -156,7 +156,7 @@ func TestUsageMarksNewRevisions(t *testing.T) {
 	} {
 		team.get(target).assertLacks("secret", "sales", "77 ")
 	}
-	team.get("/usage?team=sales").assertContains("No requests in this period")
+	team.get("/usage?team=sales").assertContains("No requests in this time range")
 }
 
 func TestUsageGivesCloseMarksOneNumber(t *testing.T) {

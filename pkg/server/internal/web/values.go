@@ -25,10 +25,8 @@ type valuesView struct {
 	// Omitted is the number of further values. If IsTruncated is true, there are even more.
 	Omitted     int
 	IsTruncated bool
-	// HasDefaultPeriod is true if the filter has no start, so that the counts cover less than the list.
-	HasDefaultPeriod bool
-	Unreadable       unreadableView
-	Error            string
+	Unreadable  unreadableView
+	Error       string
 	// CompleteUntil is zero unless Trino has answered.
 	CompleteUntil time.Time
 }
@@ -41,7 +39,7 @@ type valueOption struct {
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
 func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	field := r.PathValue("field")
-	filter := r.filter.bounded(s.now())
+	filter := r.filter.bounded(r.now)
 	filter.Where = maps.Clone(filter.Where)
 	delete(filter.Where, field)
 	groupBy := field
@@ -57,12 +55,11 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 
 	shown := counts.Groups[:min(len(counts.Groups), maxMenuValues)]
 	view := valuesView{
-		Options:          []valueOption{{link: r.filter.link("any", field, "")}},
-		Omitted:          len(counts.Groups) - len(shown),
-		IsTruncated:      len(counts.Others) > 0,
-		HasDefaultPeriod: r.filter.Since.IsZero(),
-		CompleteUntil:    completeUntil(counts),
-		Unreadable:       newUnreadableView(counts.Unreadable),
+		Options:       []valueOption{{link: r.filter.link("any", field, "")}},
+		Omitted:       len(counts.Groups) - len(shown),
+		IsTruncated:   len(counts.Others) > 0,
+		CompleteUntil: completeUntil(counts),
+		Unreadable:    newUnreadableView(counts.Unreadable),
 	}
 	for _, count := range shown {
 		value := count.Values[0]

@@ -56,11 +56,12 @@ function setUpLocalTimes() {
 
 // The server needs the time zone to know where days begin. A page that it made without it is loaded again, once.
 function setUpTimeZone() {
-  const cookie = `sidenote-time-zone=${new Intl.DateTimeFormat().resolvedOptions().timeZone}`;
+  const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const cookie = `sidenote-time-zone=${zone}`;
   const isSet = () => document.cookie.split("; ").includes(cookie);
   if (isSet()) return;
   document.cookie = `${cookie}; path=/; max-age=31536000; samesite=lax`;
-  if (isSet() && document.querySelector(".usage-chart")) location.reload();
+  if (isSet() && document.getElementById("range").dataset.zone !== zone) location.reload();
 }
 
 // A group keeps the color that it had first, whatever its rank under another filter. When all colors have an owner, a
@@ -88,14 +89,17 @@ function setUpGroupColors() {
 }
 
 function setUpFilter(form) {
-  // Keep empty fields out of the URL.
+  // Keep empty fields out of the URL, and times that depend on the time zone.
   form.addEventListener("formdata", ({ formData }) => {
     for (const [name, value] of [...formData]) {
       if (!value.trim()) formData.delete(name);
+      else if (form.elements[name].type === "datetime-local") formData.set(name, new Date(value).toISOString());
     }
   });
+}
 
-  const openMenus = () => form.querySelectorAll("details[open]");
+function setUpMenus() {
+  const openMenus = () => document.querySelectorAll("details[name=filter][open]");
   document.addEventListener("click", (event) => {
     for (const menu of openMenus()) {
       if (!menu.contains(event.target)) menu.open = false;
@@ -235,6 +239,7 @@ function setUpCommand(form, targetArguments) {
 
 function main() {
   setUpTimeZone();
+  setUpMenus();
   setUpCopyButtons();
   setUpLocalTimes();
   setUpRowClicks();

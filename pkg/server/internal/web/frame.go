@@ -1,0 +1,77 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// tab is an entry of the top bar.
+type tab struct {
+	label, path string
+	// sections are the first path segments of its other pages.
+	sections       []string
+	isOperatorOnly bool
+}
+
+var tabs = []tab{
+	{label: "Models", path: "/models"},
+	{label: "Requests", path: "/", sections: []string{"exchange", "conversation"}},
+	{label: "Usage", path: usagePath},
+	{label: "Features", path: featuresPath},
+	{label: "Replays", path: "/replays", sections: []string{"replay", "compare"}, isOperatorOnly: true},
+}
+
+// findTab returns the tab of a page. The list has all pages that no other tab has.
+func findTab(path string) tab {
+	section, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	for _, candidate := range tabs {
+		if candidate.path == "/"+section || slices.Contains(candidate.sections, section) {
+			return candidate
+		}
+	}
+	return findTab("/")
+}
+
+// frameView is what every page begins with.
+type frameView struct {
+	Title, HomeURL string
+	Tabs           []tabLink
+	Picker         rangePicker
+}
+
+type tabLink struct {
+	Label, URL string
+	// Current is the value of aria-current, if any.
+	Current string
+}
+
+func (s *Server) newFrame(r *request, title string) frameView {
+	rangeOnly := r.filter.withoutConditions()
+	frame := frameView{Title: title, HomeURL: rangeOnly.url("/"), Picker: newRangePicker(r.filter, r.now)}
+	for _, entry := range tabs {
+		view := tabLink{Label: entry.label, URL: rangeOnly.url(entry.path)}
+		switch entry.path {
+		case r.URL.Path:
+			view.Current = "page"
+		case findTab(r.URL.Path).path:
+			view.Current = "location"
+		}
+		if s.isOperator() || !entry.isOperatorOnly {
+			frame.Tabs = append(frame.Tabs, view)
+		}
+	}
+	return frame
+}
+
+// renderPage writes a view inside the frame.
+func (s *Server) renderPage(w http.ResponseWriter, r *request, status int, title, templateName string, view any) {
+	s.render(w, status, "header", s.newFrame(r, title))
+	s.write(w, templateName, view)
+	s.write(w, "footer", nil)
+}
