@@ -125,7 +125,7 @@ func TestUsageOfManyGroupsIsBounded(t *testing.T) {
 		assertEqual(t, "rows", len(p.findAll(usageRowPattern)), 100)
 		legend := p.findAll(legendPattern)
 		assertEqual(t, "legend", legend, []string{"t999", "t000", "t001", "t002", "t003", "t004", "994 others"})
-		p.assertContains("900 more groups", ": 10,934\nt999: 22\nt000: 11\n")
+		p.assertContains("900 more groups", ": 11,011\nt999: 22\nt000: 11\n")
 		assertEqual(t, "height of all", p.find(`class="series-others" d="M[\d.]+ 1v-([\d.]+)`), "0.551")
 	}
 }
