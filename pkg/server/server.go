@@ -308,6 +308,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		Store:         s.Engine,
 		Replays:       s.replays,
 		Notice:        s.options.Notice,
+		Refusal:       s.Ingest.Refusal,
 		Prices:        s.options.Prices,
 		TeamBy:        s.options.TeamBy,
 		Budget:        s.budget,

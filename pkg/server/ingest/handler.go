@@ -71,6 +71,7 @@ type Handler struct {
 	options  Options
 	metrics  *metrics
 	refusals refusalLimiter
+	streak   refusalStreak
 }
 
 // NewHandler returns a Handler, and registers its metrics. It panics if a required option is missing.
@@ -202,10 +203,10 @@ func (h *Handler) storeEvent(
 
 	// Append.
 	if err := h.options.Appender.Append(ctx, event); err != nil {
-		h.metrics.recordRejected(h.options.Now())
+		h.recordRejected(err)
 		return fmt.Errorf("append event: %w", err)
 	}
-	h.metrics.recordAccepted(h.options.Now())
+	h.recordAccepted()
 	if isTruncated {
 		h.metrics.truncated.Inc()
 	}
@@ -219,6 +220,7 @@ func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	switch {
 	case errors.As(err, &refusal):
 		h.metrics.recordUnauthorized(h.options.Now(), refusal.reason)
+		h.streak.add(h.options.Now(), "was not authorized: "+refusal.message)
 		if h.refusals.allow(refusal, h.options.Now()) {
 			h.options.Logger.Warn("refused an event; more of this kind are only counted for a minute",
 				zap.String("reason", refusal.reason), zap.String("peer", r.RemoteAddr), zap.Error(refusal))
@@ -226,17 +228,33 @@ func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		http.Error(w, refusal.message, refusal.status)
 	case errors.As(err, &tooLarge):
 		h.metrics.tooLarge.Inc()
+		h.streak.add(h.options.Now(), "was too large: lower the logger's maxPayloadBytes")
 		http.Error(w, fmt.Sprintf("the event exceeds %d bytes", tooLarge.Limit), http.StatusRequestEntityTooLarge)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		h.metrics.recordRejected(h.options.Now())
+		h.recordRejected(err)
 		http.Error(w, "timed out reading the event", http.StatusRequestTimeout)
 	case errors.Is(err, table.ErrBusy), errors.Is(err, context.Canceled), errors.Is(err, errKeysUnavailable):
-		h.metrics.recordRejected(h.options.Now())
+		h.recordRejected(err)
 		retryLater(w, err)
 	default:
 		h.metrics.invalid.Inc()
+		h.streak.add(h.options.Now(), "was not a valid CloudEvent: see the response in the log of its sender")
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	}
+}
+
+func (h *Handler) recordAccepted() {
+	h.metrics.accepted.Inc()
+	h.metrics.lastAccepted.Set(unixSeconds(h.options.Now()))
+	h.streak.end()
+}
+
+// recordRejected counts an event that its sender should retry.
+func (h *Handler) recordRejected(err error) {
+	h.metrics.rejected.Inc()
+	h.metrics.lastRejected.Set(unixSeconds(h.options.Now()))
+	const remedy = "Check the table server's log, and that it has free disk space and memory"
+	h.streak.add(h.options.Now(), fmt.Sprintf("could not be received or stored: %v. %s", err, remedy))
 }
 
 func retryLater(w http.ResponseWriter, err error) {

@@ -70,16 +70,6 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 	return m
 }
 
-func (m *metrics) recordAccepted(now time.Time) {
-	m.accepted.Inc()
-	m.lastAccepted.Set(unixSeconds(now))
-}
-
-func (m *metrics) recordRejected(now time.Time) {
-	m.rejected.Inc()
-	m.lastRejected.Set(unixSeconds(now))
-}
-
 func (m *metrics) recordUnauthorized(now time.Time, reason string) {
 	m.unauthorized.WithLabelValues(reason).Inc()
 	m.lastUnauthorized.Set(unixSeconds(now))

@@ -6,8 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
+	"fmt"
 	"sync"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // refusalLogInterval is the time between two log lines about the same kind of refusal.
@@ -57,4 +60,46 @@ func (l *refusalLimiter) allow(refusal *refusalError, now time.Time) bool {
 	}
 	l.loggedAt[key] = now
 	return true
+}
+
+// minRefusalStreak is how long a table that has accepted events must refuse all before it says so. A shorter streak is
+// usually one bad sender between the events of the others.
+const minRefusalStreak = time.Minute
+
+// refusalStreak has the events that were refused since the last one that was accepted. It is safe for concurrent use.
+type refusalStreak struct {
+	mu          sync.Mutex
+	hasAccepted bool
+	count       int
+	first, last time.Time
+	explanation string
+}
+
+// add takes the reason and the remedy of a refusal. They must not quote the event.
+func (s *refusalStreak) add(now time.Time, explanation string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.count == 0 {
+		s.first = now
+	}
+	s.count++
+	s.last, s.explanation = now, explanation
+}
+
+func (s *refusalStreak) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hasAccepted, s.count = true, 0
+}
+
+// Refusal tells the operator why the handler refuses all events, and the remedy. It returns "" unless the handler has
+// refused every event since it started, or for at least a minute.
+func (h *Handler) Refusal() string {
+	s := &h.streak
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.count == 0 || s.hasAccepted && s.last.Sub(s.first) < minRefusalStreak {
+		return ""
+	}
+	return fmt.Sprintf("It has refused %s in a row. The last one %s.", strutil.Count(s.count, "event"), s.explanation)
 }

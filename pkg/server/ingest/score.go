@@ -45,10 +45,10 @@ func (h *Handler) storeScore(ctx context.Context, sender grant, event *cloudeven
 		return err
 	}
 	if err != nil {
-		h.metrics.recordRejected(h.options.Now())
+		h.recordRejected(err)
 		return fmt.Errorf("add score: %w", err)
 	}
-	h.metrics.recordAccepted(h.options.Now())
+	h.recordAccepted()
 	return nil
 }
 

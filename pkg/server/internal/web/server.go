@@ -57,6 +57,8 @@ type Options struct {
 	Prices *usage.Prices
 	// Notice is shown at the top of each page.
 	Notice string
+	// Refusal optionally says why the table refuses all events. It returns "" if the table does not.
+	Refusal func() string
 	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
 	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
@@ -90,6 +92,7 @@ type Server struct {
 	replays       *replaycache.Cache
 	allowLoopback bool
 	notice        string
+	refusal       func() string
 }
 
 // New returns the operator's UI, which shows all exchanges, replays and completeness, and can send requests again.
@@ -100,6 +103,7 @@ func New(options Options) *Server {
 	s.teamBy = options.TeamBy
 	s.prices = options.Prices
 	s.notice = options.Notice
+	s.refusal = options.Refusal
 	s.store = options.Store
 	s.replays = options.Replays
 	s.allowLoopback = options.AllowLoopback
@@ -149,6 +153,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // isOperator reports whether this is the operator's UI.
 func (s *Server) isOperator() bool {
 	return s.store != nil
+}
+
+// explainRefusal returns why the table refuses all events, or "". A team is not told, because the reason can name
+// another team.
+func (s *Server) explainRefusal() string {
+	if s.refusal == nil {
+		return ""
+	}
+	return s.refusal()
 }
 
 // request is an authorized HTTP request.
@@ -233,6 +246,7 @@ func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
 		"isOperator":  s.isOperator,
 		"notice":      func() string { return s.notice },
+		"refusal":     s.explainRefusal,
 		"clock":       func(t table.Timestamp) string { return formatClock(t, s.now()) },
 		"duration":    formatDuration,
 		"size":        format.Bytes[int64],
