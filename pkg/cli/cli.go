@@ -27,7 +27,14 @@ func NewCommand(version string, stdout, stderr io.Writer) *cobra.Command {
 	root := tablecmd.NewRootCommand(version, tablecmd.Backends{Cluster: new(kubeTables)}, stdout, stderr)
 	root.Use = "sidenote"
 	root.Short = "Log the requests and responses of a model server as CloudEvents"
-	root.AddCommand(check.NewCommand(), dev.NewCommand())
+	root.Long = `Sidenote logs the requests and responses of model servers. To see it with made-up
+traffic, which needs no cluster and no model, run:
+
+  sidenote dev --demo`
+	root.AddCommand(
+		tablecmd.InGroup(tablecmd.GroupRun, dev.NewCommand()),
+		tablecmd.InGroup(tablecmd.GroupMaintain, check.NewCommand()),
+	)
 	return root
 }
 

@@ -58,7 +58,7 @@ func NewCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:     "dev",
-		Short:   "Run the agent and a Broker locally, without a cluster",
+		Short:   "Try Sidenote on this machine, without a cluster",
 		Long:    devLong,
 		Example: devExample,
 		Args:    cobra.NoArgs,

@@ -48,16 +48,18 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options driftOptions
 	command := &cobra.Command{
 		Use:   "drift [WORD...]",
-		Short: "Find the features and outputs of predictive models whose values are unusual",
+		Short: "Find unusual features and outputs of predictive models",
 		Long: `Compare today's requests to each predictive model with the same hours of the 28
 days before, and print a line for each feature and output. Up to 10000 rows of
 each day are sampled, the same ones each time.
 
---since and --until choose another period than today. --reference compares it
-with a file instead of the preceding days, and --reference-since with another
-time window. That also accepts a change: against the preceding days, a feature
-that is stuck, missing or of another type is reported for up to 28 days. The
-other filters apply to all periods.
+--since and --until choose another period than today. To compare that period with
+something else than the preceding days, name a file with --reference, or a time
+window with --reference-since. The other filters apply to both sides.
+
+A feature that has become stuck, missing or of another type is reported for up to
+28 days. If you made that change on purpose, for example by no longer sending a
+feature, compare with a file or a time window from after the change.
 
 The exit status is 0 if everything was compared and nothing drifted. It is 1 if
 something drifted. Otherwise it is 2, for example because a model has too few

@@ -47,7 +47,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options eraseOptions
 	command := &cobra.Command{
 		Use:   "erase [TEXT]",
-		Short: "Permanently delete exchanges from an inference table",
+		Short: "Permanently delete requests from an inference table",
 		Long: `Permanently delete the exchanges that match the filters and contain TEXT, for
 example to fulfill a user's deletion request. The filters are the same as for
 find, and at least one is required. It needs a running sidenote dev or sidenote
@@ -64,11 +64,12 @@ also deletes the inner hops of each match, unless they name another user. No lin
 is followed into another namespace or team. The command lists the linked exchanges
 that it keeps, and then exits with status 1.
 
-An erasure by user_id or session_id, without TEXT or a comparison, also drops the
-matching events from before it that arrive within 14 days. A filter with != is
+Events can still be on their way while you erase. If you erase by user_id or
+session_id, without TEXT or a comparison, the server drops such late events for 14
+days. A filter with != is
 refused, because it also matches the requests that are still being answered.
 
-Exit status 0 means that the exchanges are gone from the head, the files, the
+Exit status 0 means that the exchanges are gone from the server, the files, the
 catalog and the bucket's object versions. With status 1, the command lists what
 remains or what it could not check, such as a version under Object Lock. Status
 2 means that it could not run or finish. It is safe to run it again.`,

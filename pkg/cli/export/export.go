@@ -52,7 +52,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options exportOptions
 	command := &cobra.Command{
 		Use:   "export [WORD...] --output FILE",
-		Short: "Write the exchanges in an inference table to a file for other tools",
+		Short: "Write requests to a file for analysis, training or evaluation",
 		Long: `Write the exchanges that match the filters and contain all words to a file.
 The file appears only when it is complete, and only you can read it.
 It is a copy that sidenote erase does not reach.

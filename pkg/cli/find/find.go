@@ -40,7 +40,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options findOptions
 	command := &cobra.Command{
 		Use:   "find [WORD...]",
-		Short: "Search the exchanges in an inference table",
+		Short: "Search the logged requests",
 		Long: `Print the exchanges that match the filters and contain all words, newest first,
 with the words marked. Case and the order of the words do not matter. Quotes make
 a phrase. Each exchange begins with an ID for sidenote show.

@@ -114,9 +114,10 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 		"maximum `number` of requests in flight. With \"recorded\" it is %d, and without --rate, requests overlap only "+
 			"as they did when they were recorded, so that the latency is comparable", maxRecordedConcurrency))
 	flags.DurationVar(&f.timeout, "timeout", replay.DefaultTimeout,
-		"timeout for each request, such as 30s, including retries after a 429 response or a 503 with Retry-After")
+		"timeout for each request, such as 30s, including its retries (see --max-wait)")
 	flags.DurationVar(&f.maxWait, "max-wait", replay.DefaultMaxRetryWait,
-		"how long each request may wait in total for such retries before it counts as failed. 0 disables retries")
+		"how long a request may wait in total to be sent again, if the model answers 429, or 503 with Retry-After. "+
+			"After that it counts as failed. With 0, no request is sent again")
 
 	flags.StringVar(&f.tolerance, "tolerance", "0.01%",
 		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction")

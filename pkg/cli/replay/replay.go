@@ -40,7 +40,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var flags replayFlags
 	command := &cobra.Command{
 		Use:   "replay [WORD...]",
-		Short: "Replay recorded requests against another model and compare the responses",
+		Short: "Send logged requests to another model and compare the answers",
 		Long: `Send the recorded requests that find shows for the same words and filters to
 another model, oldest first. Then report how its outputs, failures, latency and
 token usage differ from the recorded ones.

@@ -39,21 +39,28 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options scoreOptions
 	command := &cobra.Command{
 		Use:   "score {ID NAME=VALUE... | --file FILE}",
-		Short: "Say how good exchanges were",
-		Long: `Store scores in a running table server. VALUE is a number, true for 1, false for 0,
-or else a label. ID is the first word that find prints for an exchange, or its
-correlation, response or request ID. A score replaces an earlier one with the same
-exchange, name and --id.
+		Short: "Record how good an answer was",
+		Long: `Record how good an answer was, in a running table server.
 
-A file is CSV with a header, or JSON lines. Its fields are exchange, name, value or
-label, and optionally explanation, source, id and time. exchange is a correlation,
-response or request ID. Nothing is sent unless the whole file is valid.
+ID is the first word that find prints for a request, or the request's correlation,
+response or request ID. VALUE is a number (helpful=0.5), true or false, which are
+stored as 1 and 0, or a label (tone=rude). Scoring the same request and name again
+replaces the earlier score, unless you give another --id.
 
-The exit status is 1 if a score matches no exchange, or several. It then waits for
-up to 14 days, and no query sees it. With several table servers, a score by a response
-or request ID also waits until its exchange is older than the flush interval.`,
+A file is CSV with a header, or JSON lines. Its fields are exchange, name, and value
+or label. exchange is a correlation, response or request ID. The fields explanation,
+source, id and time are optional, and take precedence over the flags. Nothing is
+sent unless the whole file is valid.
+
+The exit status is 1 if an ID matches no request, or several. The server keeps such
+a score hidden for up to 14 days, in case its request still arrives. With several
+table servers, a score by a response or request ID also stays hidden until its
+request is older than the flush interval.`,
 		Example: `  # Mark an answer as bad:
   sidenote score chatcmpl-17 helpful=0 --source human --explanation "Wrong address"
+
+  # Add a second reviewer's opinion. score.helpful is then the mean of both:
+  sidenote score chatcmpl-17 helpful=1 --id reviewer-2
 
   # Load a file with the columns exchange, name and value:
   sidenote score --file reviews.csv
@@ -77,10 +84,10 @@ or request ID also waits until its exchange is older than the flush interval.`,
 		"score only an exchange with this `NAME=VALUE`, such as component=predictor, if several have the ID. "+
 			"Can be repeated")
 	flags.StringVar(&options.defaults.ID, "id", "cli",
-		"`ID` of the scores that have none. Give each reviewer their own, so that all count")
+		"`name` of the reviewer, such as reviewer-1. A request keeps one score for each score name and reviewer")
 	flags.StringVar((*string)(&options.defaults.Source), "source", "",
-		"`kind` of author of the scores that have none: human, code or llm")
-	flags.StringVar(&options.defaults.Explanation, "explanation", "", "`text` that explains the scores that have none")
+		"`kind` of reviewer: human, code or llm")
+	flags.StringVar(&options.defaults.Explanation, "explanation", "", "`text` that says why the score was given")
 	return command
 }
 

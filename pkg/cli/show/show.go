@@ -38,7 +38,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options showOptions
 	command := &cobra.Command{
 		Use:   "show ID",
-		Short: "Print one exchange in full",
+		Short: "Print one request and its response in full",
 		Long: `Print the columns of one exchange, with its complete request and response.
 
 ID is the first word that find prints for an exchange. It can also be a

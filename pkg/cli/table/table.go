@@ -81,7 +81,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options tableOptions
 	command := &cobra.Command{
 		Use:   "table",
-		Short: "Run a table server, which stores events in an inference table and serves a web UI",
+		Short: "Store events in an inference table and serve its web UI",
 		Long: `Receive CloudEvents from Sidenote agents or from KServe's logger, and store each
 exchange (a request with its response) as a row in Parquet files. A web UI lets
 you search the exchanges, and its port also serves an API under /api/v1.
@@ -159,7 +159,7 @@ func (o *tableOptions) addEventFlags(command *cobra.Command) {
 	flags.StringVar(&o.senders.Issuer, "issuer", "",
 		"https `URL` of the cluster's OIDC issuer, which is used to verify the tokens of senders. Requires --sender")
 	flags.StringArrayVar(&o.senders.Subjects, "sender", nil,
-		"OIDC `subject` that may send the events of its own namespace, such as system:serviceaccount:team-a:my-sender. "+
+		"OIDC `subject` that may send the events of its own namespace, such as system:serviceaccount:team-a:sender. "+
 			"SUBJECT=team-a,team-b allows those namespaces instead, and SUBJECT=* any. Can be repeated")
 	command.MarkFlagsRequiredTogether("issuer", "sender")
 	command.MarkFlagsMutuallyExclusive("routes", "sender")

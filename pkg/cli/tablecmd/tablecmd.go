@@ -39,13 +39,15 @@ type Backends = tableclient.Backends
 func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:          "sidenote-table",
-		Short:        "Store and query an inference table in a directory, a bucket or an Iceberg catalog",
+		Short:        "Store and query requests in a directory, a bucket or an Iceberg catalog",
 		Version:      version,
 		SilenceUsage: true,
 	}
 	root.SetOut(terminal.NewWriter(stdout))
 	root.SetErr(terminal.NewWriter(stderr))
+	wrapHelp(root, terminal.Width(stdout))
 
+	root.AddGroup(groups...)
 	root.AddCommand(newCommands(backends)...)
 	return root
 }
@@ -53,20 +55,20 @@ func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer)
 // newCommands returns the commands that both binaries have.
 func newCommands(backends Backends) []*cobra.Command {
 	commands := []*cobra.Command{
-		table.NewCommand(backends),
-		find.NewCommand(backends),
-		show.NewCommand(backends),
-		tail.NewCommand(backends),
-		score.NewCommand(backends),
-		usage.NewCommand(backends),
-		export.NewCommand(backends),
-		drift.NewCommand(backends),
-		replay.NewCommand(backends),
-		erase.NewCommand(backends),
+		InGroup(GroupRun, table.NewCommand(backends)),
+		InGroup(groupRead, find.NewCommand(backends)),
+		InGroup(groupRead, show.NewCommand(backends)),
+		InGroup(groupRead, tail.NewCommand(backends)),
+		InGroup(groupEvaluate, score.NewCommand(backends)),
+		InGroup(groupEvaluate, usage.NewCommand(backends)),
+		InGroup(groupEvaluate, export.NewCommand(backends)),
+		InGroup(groupEvaluate, drift.NewCommand(backends)),
+		InGroup(groupEvaluate, replay.NewCommand(backends)),
+		InGroup(GroupMaintain, erase.NewCommand(backends)),
 		version.NewCommand(),
 	}
 	if backends.Cluster != nil {
-		commands = append(commands, ui.NewCommand(backends))
+		commands = append(commands, InGroup(groupRead, ui.NewCommand(backends)))
 	}
 	for _, command := range commands {
 		completion.Register(command)

@@ -54,7 +54,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options tailOptions
 	command := &cobra.Command{
 		Use:   "tail [WORD...]",
-		Short: "Print exchanges as they complete",
+		Short: "Print requests as they complete",
 		Long: `Print each exchange that matches the filters and contains all words, as soon as
 the table server has its request and its response. The filters and the output are
 those of sidenote find. Ctrl-C ends the command.

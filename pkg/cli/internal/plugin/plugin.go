@@ -35,7 +35,7 @@ func NewRenamer(root *cobra.Command) func(string) string {
 func RenameCommands(root *cobra.Command, host string) {
 	root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: host + " " + root.Name()}
 	rename := NewRenamer(root)
-	for _, command := range root.Commands() {
+	for _, command := range append(root.Commands(), root) {
 		command.Long = rename(command.Long)
 		command.Example = rename(command.Example)
 		command.Flags().VisitAll(func(flag *pflag.Flag) { flag.Usage = rename(flag.Usage) })

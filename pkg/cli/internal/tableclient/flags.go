@@ -83,9 +83,9 @@ func (f *Flags) AddTo(command *cobra.Command, cluster Cluster) {
 	f.Location.AddTo(command)
 	f.ClusterFlags.AddTo(command, cluster)
 	if cluster != nil {
-		command.Long += "\n\n" + `With -n, --context or --kubeconfig, the command uses the table of a Kubernetes
-namespace. Without them and --from, it uses the server on this machine if one is
-running, and otherwise the table of kubectl's current namespace.`
+		command.Long += "\n\n" + `By default, the command uses the server that runs on this machine, or else the table
+of kubectl's current namespace. To choose a table, use --from, or -n, --context or
+--kubeconfig for one in a cluster.`
 	}
 }
 

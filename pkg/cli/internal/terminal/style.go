@@ -59,6 +59,16 @@ func IsTerminal(out io.Writer) bool {
 	return isFile && term.IsTerminal(int(file.Fd()))
 }
 
+// Width returns the number of columns of the terminal that out is, or else 80.
+func Width(out io.Writer) int {
+	if file, isFile := out.(*os.File); isFile {
+		if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
+			return width
+		}
+	}
+	return 80
+}
+
 func allowsColor(goos string, getenv func(string) string) bool {
 	// Unlike Windows Terminal, the old console prints escape sequences as text by default.
 	isOldConsole := goos == "windows" && getenv("WT_SESSION") == ""
