@@ -133,6 +133,8 @@ type Group struct {
 	Values []string `json:"values,omitempty"`
 	// Start is the beginning of the step, or zero for a query without steps.
 	Start Timestamp `json:"start,omitzero"`
+	// Last is the time of the latest exchange, rounded down to a second, or zero for a query without steps.
+	Last Timestamp `json:"last,omitzero"`
 	// Exchanges is never weighted. Weight is the same number with weights, if the query has them.
 	Exchanges int   `json:"exchanges"`
 	Weight    int64 `json:"weight"`
@@ -152,6 +154,7 @@ func (g *Group) Add(other Group) {
 	if g.Exchanges == 0 {
 		g.Sums, g.Histograms = make([]Sum, len(other.Sums)), make([]Histogram, len(other.Histograms))
 	}
+	g.Last = max(g.Last, other.Last)
 	g.Exchanges += other.Exchanges
 	g.Weight = addSaturating(g.Weight, other.Weight)
 	for i, sum := range other.Sums {

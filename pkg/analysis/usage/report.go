@@ -83,6 +83,8 @@ type Row struct {
 	Values []string
 	// Start is the beginning of the step in the query's time zone, or zero without steps.
 	Start time.Time
+	// Last is the second of the latest request, or zero without steps.
+	Last table.Timestamp
 	Totals
 }
 
@@ -270,7 +272,9 @@ func (r *Report) addPeriod(
 			r.Rows = append(r.Rows, row)
 		}
 		totals := r.priceGroup(query, group)
-		r.Rows[indexes[key]].Add(totals)
+		row := &r.Rows[indexes[key]]
+		row.Add(totals)
+		row.Last = max(row.Last, group.Last)
 		r.Total.Add(totals)
 	}
 	return nil

@@ -21,6 +21,9 @@ import (
 // nullNumber stands for NULL among the results of [table.ReadNumbers], which are never negative.
 const nullNumber = -1
 
+// second is in the unit of a [table.Timestamp].
+const second = 1_000_000
+
 var sampledRateColumn = table.MustColumn("sampled_rate")
 
 // Aggregator is a compiled [table.AggregateQuery], and aggregates the rows that its filter has selected. It reads one
@@ -199,7 +202,7 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 	return nil
 }
 
-// count settles the groups, and counts their rows.
+// count settles the groups, and counts their rows. It must follow splitByStep, which leaves the times in s.numbers.
 func (s *aggregateScan) count(ctx context.Context) error {
 	if s.query.IsWeighted {
 		s.weights = make([]int64, len(s.rows))
@@ -222,6 +225,9 @@ func (s *aggregateScan) count(ctx context.Context) error {
 			s.counted = append(s.counted, group)
 		}
 		group.totals.AddExchange(s.weight(i))
+		if len(s.steps) > 0 {
+			group.totals.Last = max(group.totals.Last, table.Timestamp(s.numbers[i]/second*second))
+		}
 	}
 	return nil
 }

@@ -163,6 +163,9 @@ func (m model) groupBySteps(query table.AggregateQuery, values []string) []table
 		group := table.Group{Values: values, Start: start, Exchanges: len(rows)}
 		for _, r := range rows {
 			group.Weight += r.weight(query)
+			if query.Step != "" {
+				group.Last = max(group.Last, table.NewTimestamp(r.Time.Time().Truncate(time.Second)))
+			}
 		}
 		for _, name := range query.Sums {
 			sum, _ := rows.measure(query, name)
