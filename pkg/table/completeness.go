@@ -68,6 +68,8 @@ type Completeness struct {
 	Day       time.Time `json:"day"`
 	Namespace string    `json:"namespace"`
 	Service   string    `json:"service"`
+	// LastEvent is the time of the latest event that has arrived, other than a report. It is zero if there is none.
+	LastEvent time.Time `json:"last_event,omitzero"`
 	// Missing counts the gaps between the sequence numbers that have arrived.
 	Missing uint64 `json:"missing"`
 	// Shed is how many of those events an overloaded agent has shed, and has added to the sampled_rate of an exchange
@@ -122,6 +124,9 @@ func (c Completeness) String() string {
 
 // Merge adds the counts and the proof of another verdict to c, for a total over several services or days.
 func (c *Completeness) Merge(other Completeness) {
+	if other.LastEvent.After(c.LastEvent) {
+		c.LastEvent = other.LastEvent
+	}
 	c.Missing = SaturatingAdd(c.Missing, other.Missing)
 	c.Shed = SaturatingAdd(c.Shed, other.Shed)
 	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)

@@ -769,6 +769,7 @@ components:
           description: One for each name in `_group_by`. NULL is the empty string.
           items: {type: string}
         start: {type: string, format: date-time, description: The beginning of the step.}
+        last: {type: string, format: date-time, description: 'The second of the latest exchange, if there are steps.'}
         exchanges: {type: integer, description: It is never weighted.}
         weight: {type: integer, description: 'The same with weights, if the query has them.'}
         sums:
@@ -801,6 +802,7 @@ components:
         day: {type: string, format: date-time}
         namespace: {type: string}
         service: {type: string}
+        last_event: {type: string, format: date-time, description: The time of the latest event that is not a report.}
         missing: {type: integer, description: The gaps between the sequence numbers that have arrived.}
         shed:
           type: integer

@@ -393,6 +393,11 @@ func completeness(data Dataset, since time.Time) []table.Completeness {
 		if key.day.Add(24 * time.Hour).After(since) {
 			verdict := judgeAgents(byAgent)
 			verdict.Day, verdict.Namespace, verdict.Service = key.day, key.namespace, key.service
+			for _, event := range slices.Concat(slices.Collect(maps.Values(byAgent))...) {
+				if event.Kind != table.KindReport && event.Time.After(verdict.LastEvent) {
+					verdict.LastEvent = event.Time
+				}
+			}
 			verdicts = append(verdicts, verdict)
 		}
 	}

@@ -41,6 +41,8 @@ type senderDay struct {
 	First     table.Timestamp `json:"first"`
 	Last      table.Timestamp `json:"last"`
 	Conflicts uint64          `json:"conflicts,omitempty"`
+	// LastExchange is Last without the reports, or 0.
+	LastExchange table.Timestamp `json:"last_exchange,omitempty"`
 	// FirstUnsplit is the time of the first event that told of an unsplit connection, or 0 if none did.
 	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
 	// Shed sums the shed events for which this day's events stand.
@@ -72,6 +74,9 @@ func (h *senderHistory) add(r *receipt) {
 	day.First = min(day.First, r.sentAt)
 	day.Last = max(day.Last, r.sentAt)
 	day.IsShared = day.IsShared || r.isImported
+	if !r.isReport {
+		day.LastExchange = max(day.LastExchange, r.sentAt)
+	}
 	if r.isConflict {
 		day.Conflicts++
 	}
@@ -200,6 +205,12 @@ func (v *verdicts) addLostRows(lost map[table.Digest]lostRow) {
 }
 
 func (v *verdicts) addSender(s *sender) {
+	for _, day := range s.Days {
+		verdict := v.at(s, day.First.Time())
+		if last := day.LastExchange.Time(); day.LastExchange != 0 && last.After(verdict.LastEvent) {
+			verdict.LastEvent = last
+		}
+	}
 	if s.IsUnnumbered {
 		for _, day := range s.Days {
 			verdict := v.at(s, day.First.Time())
@@ -216,9 +227,7 @@ func (v *verdicts) addSender(s *sender) {
 	firstVerdict.MissingAtStart = table.SaturatingAdd(firstVerdict.MissingAtStart, counted)
 
 	for i, day := range s.Days {
-		if v.awaitsOtherServers(day, day.Last.Time()) {
-			v.at(s, day.First.Time())
-		} else {
+		if !v.awaitsOtherServers(day, day.Last.Time()) {
 			v.addLosses(s, day, counted)
 		}
 		counted = max(counted, day.Highest)
