@@ -45,7 +45,8 @@ type DB struct {
 	router     *router
 	status     *statusBoard
 
-	isClosed atomic.Bool
+	journalFailures atomic.Uint64
+	isClosed        atomic.Bool
 }
 
 var (

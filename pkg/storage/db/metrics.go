@@ -25,6 +25,7 @@ type sample struct {
 	flushes, flushFailures      uint64
 	merges, compactionFailures  uint64
 	divertedBlocks              uint64
+	journalFailures             uint64
 	trinoQueries, trinoFailures uint64
 	scores                      waiting.Stats
 }
@@ -81,6 +82,10 @@ var metrics = []metric{
 	counter("sidenote_table_diverted_blocks_total",
 		"Total number of Parquet files that were stored outside the catalog, because their Iceberg table kept failing.",
 		func(s *sample) uint64 { return s.divertedBlocks }),
+	counter("sidenote_table_journal_failures_total",
+		"Total number of times that the server failed to read the bucket's journal, or to write its status there. "+
+			"It tries again within a minute.",
+		func(s *sample) uint64 { return s.journalFailures }),
 	counter("sidenote_table_trino_queries_total",
 		"Total number of queries that were meant for Trino.",
 		func(s *sample) uint64 { return s.trinoQueries }),
@@ -150,6 +155,7 @@ func (db *DB) registerMetrics() error {
 func (db *DB) takeSample() *sample {
 	s := db.exchanges.takeSample()
 	s.retentionDelaySeconds = time.Duration(db.cleaner.retentionDelay.Load()).Seconds()
+	s.journalFailures = db.journalFailures.Load()
 	s.trinoQueries = db.router.queries.Load()
 	s.trinoFailures = db.router.failures.Load()
 	if store := db.scores.current(); store != nil {

@@ -30,8 +30,9 @@ func (db *DB) Run(ctx context.Context) {
 	loops.Go(func() {
 		repeat(ctx, logger, statusInterval, "failed to tell the catalog what is flushed", db.status.publish)
 	})
-	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to read the journal", db.importJournal) })
-	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to write to the journal", db.publishStatus) })
+	readJournal, writeJournal := db.countJournalFailures(db.importJournal), db.countJournalFailures(db.publishStatus)
+	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to read the journal", readJournal) })
+	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to write to the journal", writeJournal) })
 	if store := db.scores.await(ctx); store != nil {
 		loops.Go(func() { store.table.run(ctx) })
 		loops.Go(func() { db.attacher.run(ctx, store) })
@@ -67,6 +68,16 @@ func (db *DB) importJournal(ctx context.Context) error {
 
 func (db *DB) publishStatus(ctx context.Context) error {
 	return db.volumes.publish(ctx, false)
+}
+
+func (db *DB) countJournalFailures(task func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		err := task(ctx)
+		if err != nil {
+			db.journalFailures.Add(1)
+		}
+		return err
+	}
 }
 
 // cleanUp deletes the tombstones, the exchanges and the scores that have expired by a day.
