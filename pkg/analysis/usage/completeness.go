@@ -84,7 +84,7 @@ func describeDays(days []string) string {
 // checkCompleteness records what the querier knows of lost events and removed rows. If it cannot tell, a report is
 // still useful, and says so.
 func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
-	if verdicts := listVerdicts(ctx, querier, r.Filter); len(verdicts) > 0 {
+	if verdicts, _ := ListVerdicts(ctx, querier, r.Filter); len(verdicts) > 0 {
 		r.sumVerdicts(verdicts)
 		if hasRowsWithoutVerdict(ctx, querier, r.Filter, verdicts) {
 			r.uncounted = "the table has no count of the events of a day with requests"
@@ -107,24 +107,25 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	}
 }
 
-// listVerdicts returns the verdicts that apply to a filter, or none if the querier cannot tell.
-func listVerdicts(ctx context.Context, querier table.Querier, filter table.Filter) []table.Completeness {
+// ListVerdicts returns the verdicts of the UTC days that a filter touches, the latest day first. Of its conditions, only
+// those for namespace and service apply. There are none for a team, or if the querier is not a [table.Store].
+func ListVerdicts(ctx context.Context, querier table.Querier, filter table.Filter) ([]table.Completeness, error) {
 	store, isStore := querier.(interface {
 		Completeness(context.Context, time.Time) ([]table.Completeness, error)
 	})
 	// The verdicts cover all teams.
 	if !isStore || filter.Scope != nil {
-		return nil
+		return nil, nil
 	}
 	verdicts, err := store.Completeness(ctx, filter.Since)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	admits := func(field, value string) bool { return cmp.Or(filter.Where[field], value) == value }
 	return slices.DeleteFunc(slices.Clone(verdicts), func(verdict table.Completeness) bool {
 		isInPeriod := filter.Until.IsZero() || verdict.Day.Before(filter.Until)
 		return !isInPeriod || !admits("namespace", verdict.Namespace) || !admits("service", verdict.Service)
-	})
+	}), nil
 }
 
 // sumVerdicts looks at the limit of each verdict, because their sum keeps only the earliest, which may be harmless.

@@ -1,0 +1,178 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// SilentDays is how long before a period a service must have been seen to be listed as silent. So a service that was
+	// deleted does not remain a problem for ever.
+	SilentDays = 30
+	// MaxFailureRate is the share of failures from which a service is failing.
+	MaxFailureRate = 0.05
+
+	// serviceSteps is into how many steps a period is divided. It can touch one more.
+	serviceSteps = 24
+)
+
+// Service is the state of a service in a period.
+type Service struct {
+	Namespace, Name string
+	// LastRequest is zero if the service had none in the period, nor in the [SilentDays] before.
+	LastRequest table.Timestamp
+	// Components is sorted by name, and empty if the period has no request. They have no sum, because a request that
+	// passes a transformer and a predictor would count twice.
+	Components []Component
+	// Verdicts has the UTC days that the period touches. It is empty if the querier cannot tell.
+	Verdicts []table.Completeness
+}
+
+// Component is a part of a KServe InferenceService. Any other service has one, without a name.
+type Component struct {
+	Name string
+	Totals
+	// Steps has the steps with requests, the oldest first.
+	Steps []Row
+}
+
+// Failing returns the requests by which a component counts as failing: those of its latest step with responses if most
+// of them have failed, or else all if their failure rate reaches [MaxFailureRate]. Start is zero for all.
+func (c Component) Failing() (_ Row, isFailing bool) {
+	for _, step := range slices.Backward(c.Steps) {
+		if step.Failures > step.Answered()/2 {
+			return step, true
+		}
+		if step.Answered() > 0 {
+			break
+		}
+	}
+	return Row{Totals: c.Totals}, c.Failures > 0 && float64(c.Failures)/float64(c.Answered()) >= MaxFailureRate
+}
+
+// IsFailing reports whether a component is failing.
+func (s *Service) IsFailing() bool {
+	return slices.ContainsFunc(s.Components, func(c Component) bool {
+		_, isFailing := c.Failing()
+		return isFailing
+	})
+}
+
+// IsSilent reports whether the table has no request of the period.
+func (s *Service) IsSilent() bool {
+	return len(s.Components) == 0
+}
+
+// HasLosses reports whether events, bodies or rows are missing, or may be.
+func (s *Service) HasLosses() bool {
+	return slices.ContainsFunc(s.Verdicts, table.Completeness.NeedsAttention)
+}
+
+// rank is lower for a worse problem.
+func (s *Service) rank() int {
+	return slices.Index([]bool{s.IsFailing(), s.HasLosses(), s.IsSilent(), true}, true)
+}
+
+// serviceSet finds a service by its namespace and name.
+type serviceSet map[[2]string]*Service
+
+// add returns a service, which it creates if necessary, and records the time of a request unless that is zero.
+func (set serviceSet) add(namespace, name string, request table.Timestamp) *Service {
+	key := [2]string{namespace, name}
+	if set[key] == nil {
+		set[key] = &Service{Namespace: namespace, Name: name}
+	}
+	set[key].LastRequest = max(set[key].LastRequest, request)
+	return set[key]
+}
+
+// ListServices returns the services that were seen in a period or in the [SilentDays] before, and the report that has
+// their totals. Failing services are first, then those with losses, and then the silent ones. The filter must have
+// Since and Until, and no conditions. prices can be nil.
+func ListServices(
+	ctx context.Context, querier table.Querier, period table.Filter, prices *Prices,
+) ([]*Service, *Report, error) {
+	step := (period.Until.Sub(period.Since) / serviceSteps).Round(time.Minute)
+	report, err := NewReport(ctx, querier, Query{
+		Filter:      period,
+		By:          []string{"namespace", "service", "component"},
+		Step:        table.Step(max(step, time.Minute).String()),
+		Prices:      prices,
+		IgnoresHops: true,
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	set := serviceSet{}
+	set.addReport(report)
+	if err := set.addHistory(ctx, querier, report); err != nil {
+		return nil, nil, err
+	}
+	return slices.SortedFunc(maps.Values(set), func(a, b *Service) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Namespace, b.Namespace))
+	}), report, nil
+}
+
+func (set serviceSet) addReport(report *Report) {
+	compareNames := func(c Component, name string) int { return cmp.Compare(c.Name, name) }
+	for _, row := range report.Rows {
+		service := set.add(row.Values[0], row.Values[1], row.Last)
+		i, exists := slices.BinarySearchFunc(service.Components, row.Values[2], compareNames)
+		if !exists {
+			service.Components = slices.Insert(service.Components, i, Component{Name: row.Values[2]})
+		}
+		service.Components[i].Add(row.Totals)
+		service.Components[i].Steps = append(service.Components[i].Steps, row)
+	}
+}
+
+// addHistory adds the verdicts, and the services from before the period. The verdicts know the last event of each day,
+// which saves reading a month of files of all teams. A team has no verdicts, but few files.
+func (set serviceSet) addHistory(ctx context.Context, querier table.Querier, report *Report) error {
+	firstDay := report.Filter.Since.UTC().Truncate(oneDay)
+	history := report.Filter
+	history.Since = firstDay.AddDate(0, 0, -SilentDays)
+	// After an error, the report warns that losses are unknown.
+	verdicts, _ := ListVerdicts(ctx, querier, history)
+	for _, verdict := range verdicts {
+		history.Since = firstDay
+		service := set.add(verdict.Namespace, verdict.Service, 0)
+		switch {
+		case !verdict.Day.Before(firstDay):
+			service.Verdicts = append(service.Verdicts, verdict)
+		case !verdict.LastEvent.IsZero():
+			service.LastRequest = max(service.LastRequest, table.NewTimestamp(verdict.LastEvent))
+		}
+	}
+
+	history.Until = report.Filter.Since
+	if !history.Since.Before(history.Until) {
+		return nil
+	}
+	earlier, err := querier.Aggregate(ctx, table.AggregateQuery{
+		Filter:  history.OnlyInferences(),
+		GroupBy: []string{"namespace", "service"},
+		Step:    table.Month,
+		Limit:   table.MaxGroups,
+	})
+	if err != nil {
+		return fmt.Errorf("list the services before the period: %w", err)
+	}
+	report.Unreadable.Add(earlier.Unreadable...)
+	for _, group := range earlier.Groups {
+		set.add(group.Values[0], group.Values[1], group.Last)
+	}
+	return nil
+}
