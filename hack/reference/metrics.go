@@ -7,11 +7,13 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -91,13 +93,22 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	}
 	defer os.RemoveAll(directory)
 
-	// No event arrives, so the endpoint and the sink are not used.
+	// No exchange arrives, so the endpoint and the sink are not used.
 	tableServer, err := embedded.Open(embedded.Options{
 		DB:      db.Options{Dir: directory},
 		Options: server.Options{OTLPEndpoint: "http://localhost:4318", Sink: new(sink.HTTP), ExchangeEvents: true},
 	})
 	if err != nil {
 		return nil, err
+	}
+
+	// A service has a count of missing events from its first report on.
+	now := time.Now()
+	report := &table.Event{
+		Kind: table.KindReport, Sequence: 1, Time: now, ReceivedAt: now, Exchange: table.Exchange{Agent: "agent"},
+	}
+	if err := tableServer.Engine.Append(context.Background(), report); err != nil {
+		return nil, errors.Join(err, tableServer.Close())
 	}
 
 	// The metrics of models have no series before their first row.

@@ -184,6 +184,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		return nil, err
 	}
 	s.Engine = redactingEngine{Engine: engine, redactor: pipeline.Redactor, now: options.Now}
+	s.Metrics.MustRegister(&missingCollector{store: engine, budget: s.budget, now: options.Now, logger: options.Logger})
 	s.Ingest = ingest.NewHandler(ingest.Options{
 		Appender:      engine,
 		Scorer:        s.Engine,

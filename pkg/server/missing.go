@@ -1,0 +1,108 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package server
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+const (
+	// maxMissingSeries bounds the series with the name of a service, which senders choose.
+	maxMissingSeries = 2000
+	// countTimeout leaves most of Prometheus's default scrape timeout to the other metrics.
+	countTimeout = 3 * time.Second
+	// A count serves scrapes for reuseFactor times as long as it took, and for at most maxReuse.
+	reuseFactor = 100
+	maxReuse    = 2 * time.Minute
+)
+
+// Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
+var (
+	missingDesc = prometheus.NewDesc("sidenote_table_missing_events",
+		"Number of a service's events that have not arrived, for today and yesterday in UTC. "+
+			"It falls when a retry fills a gap. Servers that share a table count the same events, so take their maximum. "+
+			"Beyond 2000 series, the services with the fewest are summed up as _OTHER.",
+		[]string{"day", "model_namespace", "service"}, nil)
+	missingUnknownDesc = prometheus.NewDesc("sidenote_table_missing_events_unknown",
+		"1 if the server has failed to count the missing events, and has logged why. Otherwise 0.", nil, nil)
+)
+
+// missingCollector exports [table.Completeness.Missing]. Each day has its own series, so that no value falls at midnight
+// and hides a new loss. It is safe for concurrent use.
+type missingCollector struct {
+	store  table.Store
+	budget *membudget.Budget
+	now    func() time.Time
+	logger *zap.Logger
+
+	mu      sync.Mutex
+	metrics []prometheus.Metric
+	// countedAt is when the last count began, and validFor how long it is reused.
+	countedAt time.Time
+	validFor  time.Duration
+}
+
+func (c *missingCollector) Describe(descs chan<- *prometheus.Desc) {
+	descs <- missingDesc
+	descs <- missingUnknownDesc
+}
+
+func (c *missingCollector) Collect(metrics chan<- prometheus.Metric) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if start := c.now(); start.Sub(c.countedAt).Abs() >= c.validFor {
+		c.metrics = c.count(start)
+		c.countedAt = start
+		c.validFor = min(reuseFactor*c.now().Sub(start), maxReuse)
+	}
+	for _, metric := range c.metrics {
+		metrics <- metric
+	}
+}
+
+func (c *missingCollector) count(now time.Time) []prometheus.Metric {
+	const other = "_OTHER"
+
+	ctx, cancel := context.WithTimeout(context.Background(), countTimeout)
+	defer cancel()
+	ctx, lease := c.budget.Open(ctx, membudget.Read, "")
+	defer lease.Close()
+	verdicts, err := c.store.Completeness(ctx, now.Add(-24*time.Hour))
+	if err != nil {
+		c.logger.Warn("failed to count the missing events", zap.Error(err))
+		return []prometheus.Metric{prometheus.MustNewConstMetric(missingUnknownDesc, prometheus.GaugeValue, 1)}
+	}
+
+	counts := make(map[[3]string]float64)
+	slices.SortStableFunc(verdicts, func(a, b table.Completeness) int { return cmp.Compare(b.Missing, a.Missing) })
+	for _, verdict := range verdicts {
+		day := verdict.Day.Format(time.DateOnly)
+		switch {
+		case verdict.Unnumbered && verdict.Missing == 0: // Their number is unknown, and not 0.
+		case len(counts) >= maxMissingSeries:
+			counts[[3]string{day, other, other}] += float64(verdict.Missing)
+		default:
+			namespace, service := strutil.ValidUTF8(verdict.Namespace), strutil.ValidUTF8(verdict.Service)
+			counts[[3]string{day, namespace, service}] += float64(verdict.Missing)
+		}
+	}
+	metrics := []prometheus.Metric{prometheus.MustNewConstMetric(missingUnknownDesc, prometheus.GaugeValue, 0)}
+	for labels, count := range counts {
+		metrics = append(metrics, prometheus.MustNewConstMetric(missingDesc, prometheus.GaugeValue, count, labels[:]...))
+	}
+	return metrics
+}
