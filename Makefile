@@ -78,6 +78,10 @@ faults: ## Inject faults into the agent's clients, model, sink and disk, and int
 chart: ## Check that the Helm charts render the objects of config.
 	$(call go-test,test/integration/chart) -count=1
 
+.PHONY: alerts
+alerts: ## Test the alerts of config/monitoring. Needs promtool.
+	./test/integration/alerts/run.sh
+
 .PHONY: client
 client: ## Use the API types and the clientset from another Go module.
 	$(call go-test,test/integration/client) -count=1

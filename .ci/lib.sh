@@ -40,6 +40,15 @@ install_tools() {
   ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
 }
 
+# install_promtool unpacks only that program, because installing Debian's package starts a Prometheus.
+install_promtool() {
+  command -v promtool >/dev/null && return
+  apt-get update --quiet &&
+    (cd "$state_dir" && apt-get download --quiet prometheus) &&
+    dpkg-deb --extract "$state_dir"/prometheus_*.deb "$state_dir/prometheus" &&
+    install "$state_dir/prometheus/usr/bin/promtool" /usr/local/bin
+}
+
 # stage NAME COMMAND... runs a command, and records its outcome and its duration.
 stage() {
   local name=$1 start=$SECONDS outcome=passed

@@ -108,15 +108,69 @@ spec:
   - name: sidenote-table
     rules:
     - alert: SidenoteTableDown
-      expr: max by (namespace, server) (up{job="sidenote-table"}) == 0
+      # A target that has left service discovery has no series, so the servers of the last day are expected.
+      expr: |
+        group by (namespace, server) (present_over_time(up{job="sidenote-table"}[1d]))
+          unless
+        group by (namespace, server) (up{job="sidenote-table"} == 1)
       for: 5m
       labels: {severity: warning}
       annotations:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot be scraped.
         description: >-
-          It is down, or a NetworkPolicy blocks Prometheus. If it is down, the Broker drops events when its retries
-          run out.
+          It is down or gone, or a NetworkPolicy blocks Prometheus. If it is down, the Broker drops events when its
+          retries run out.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetabledown
+    - alert: SidenoteEventsMissing
+      # Events that are on their way look missing too, so this compares the lowest recent count with the lowest earlier
+      # one. A series that is new has risen from 0. Servers that share a table count the same events.
+      expr: |
+        sum by (namespace, model_namespace, service) (
+          (
+            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_missing_events[10m]))
+              -
+            max by (namespace, model_namespace, service, day) (
+              min_over_time(sidenote_table_missing_events[30m] offset 30m)
+            )
+              or
+            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_missing_events[10m]))
+          ) > 0
+        )
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: The inference table lacks events of {{ $labels.model_namespace }}/{{ $labels.service }}.
+        description: >-
+          {{ $value | printf "%.0f" }} events of the last hour have not arrived, and retries have not brought them.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsmissing
+    - alert: SidenoteTableRefusingEvents
+      # Senders do not retry these, so each one is lost. Some can be refused before the first scrape, so a new counter
+      # counts in full.
+      expr: |
+        sum by (namespace, server, reason) (
+            (
+              last_over_time(sidenote_table_events_unauthorized_total[10m])
+                unless
+              present_over_time(sidenote_table_events_unauthorized_total[1h] offset 10m)
+            )
+          or
+            increase(sidenote_table_events_unauthorized_total[10m])
+          or
+            (
+              last_over_time(sidenote_table_events_invalid_total[10m])
+                unless
+              present_over_time(sidenote_table_events_invalid_total[1h] offset 10m)
+            )
+          or
+            increase(sidenote_table_events_invalid_total[10m])
+        ) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} is refusing events.
+        description: >-
+          About {{ $value | printf "%.0f" }} events were refused in the last 10 minutes (reason: {{ $labels.reason }}).
+          They are not retried.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablerefusingevents
     - alert: SidenoteTableRejectingEvents
       # Senders retry, so a few rejections among many accepted events lose nothing.
       expr: |
@@ -189,7 +243,7 @@ spec:
       annotations:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} has found corrupt data in its head.
         description: >-
-          Acknowledged events may be lost. The Completeness page counts them as lost in storage.
+          Acknowledged events may be lost. The Models page counts them as lost in storage.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetabledatacorrupt
     - alert: SidenoteTableHeadLarge
       # The limit is a fifth of the default volume.

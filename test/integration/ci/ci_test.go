@@ -70,7 +70,8 @@ func newMachine(t *testing.T, env ...string) *machine {
 		m.must(err)
 		m.must(os.Symlink(path, filepath.Join(m.binDir, name)))
 	}
-	const standIns = "make go apt-get git curl gcc g++ strace chromium npm jq openssl java javac mvn pgrep micromamba"
+	const standIns = "make go apt-get git curl gcc g++ strace chromium npm jq openssl java javac mvn pgrep " +
+		"micromamba promtool"
 	for _, name := range strings.Fields(standIns) {
 		m.must(os.WriteFile(filepath.Join(m.binDir, name), []byte(standIn), 0o700))
 	}
