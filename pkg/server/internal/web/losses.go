@@ -45,7 +45,7 @@ func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
 	}
 	view := completenessView{Now: now, Days: completenessDays, Verdicts: verdicts}
 	view.VolumeDays = removals.Between(since, time.Time{})[table.RemovedWithVolume]
-	s.renderPage(w, r, http.StatusOK, "Completeness", "completeness.html", view)
+	s.renderPage(w, r, http.StatusOK, "Completeness", "losses.html", view)
 	return nil
 }
 
