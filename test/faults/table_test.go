@@ -121,7 +121,7 @@ func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
 		h := newTableHarness(t, rng)
 		pastEvents := h.validEvents(userID, 50, sidenoteFormat)
 		h.deliver(pastEvents)
-		pageBefore := h.get("/complete").body
+		pageBefore := h.get("/models/losses").body
 
 		futureEvents := h.validEvents(userID, 50, sidenoteFormat)
 		agentEvents := slices.Concat(pastEvents, futureEvents)
@@ -133,9 +133,9 @@ func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
 		h.deliver(futureEvents)
 		h.verify()
 
-		if pageAfter := h.get("/complete").body; pageAfter == pageBefore {
+		if pageAfter := h.get("/models/losses").body; pageAfter == pageBefore {
 			tableBody := regexp.MustCompile(`(?s)<tbody>.*</tbody>`).FindString(pageAfter)
-			t.Errorf("/complete is unchanged after forged events: %s", tableBody)
+			t.Errorf("the page is unchanged after forged events: %s", tableBody)
 		}
 
 		var total table.Completeness

@@ -175,7 +175,7 @@ func (h *tableHarness) verifyWebUI(rowCount int) {
 	for _, match := range links {
 		h.get(html.UnescapeString(match[1]))
 	}
-	h.get("/complete")
+	h.get("/models/losses")
 }
 
 func (h *tableHarness) verifyMetrics() {

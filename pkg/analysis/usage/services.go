@@ -99,13 +99,21 @@ func (set serviceSet) add(namespace, name string, request table.Timestamp) *Serv
 
 // ListServices returns the services that were seen in a period or in the [SilentDays] before, and the report that has
 // their totals. Failing services are first, then those with losses, and then the silent ones. The filter must have
-// Since and Until, and no conditions. prices can be nil.
+// Until, and no conditions. prices can be nil.
 func ListServices(
 	ctx context.Context, querier table.Querier, period table.Filter, prices *Prices,
 ) ([]*Service, *Report, error) {
-	step := (period.Until.Sub(period.Since) / serviceSteps).Round(time.Minute)
+	bounded := period
+	if period.Since.IsZero() {
+		first, err := FindFirstRequest(ctx, querier, period)
+		if err != nil {
+			return nil, nil, err
+		}
+		bounded.Since = cmp.Or(first, period.Until.Add(-oneDay))
+	}
+	step := (bounded.Until.Sub(bounded.Since) / serviceSteps).Round(time.Minute)
 	report, err := NewReport(ctx, querier, Query{
-		Filter:      period,
+		Filter:      bounded,
 		By:          []string{"namespace", "service", "component"},
 		Step:        table.Step(max(step, time.Minute).String()),
 		Prices:      prices,
@@ -117,9 +125,12 @@ func ListServices(
 
 	set := serviceSet{}
 	set.addReport(report)
-	if err := set.addHistory(ctx, querier, report); err != nil {
+	period.Engine = report.Filter.Engine
+	unreadable, err := set.addHistory(ctx, querier, period)
+	if err != nil {
 		return nil, nil, err
 	}
+	report.Unreadable.Add(unreadable...)
 	return slices.SortedFunc(maps.Values(set), func(a, b *Service) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Namespace, b.Namespace))
 	}), report, nil
@@ -140,14 +151,17 @@ func (set serviceSet) addReport(report *Report) {
 
 // addHistory adds the verdicts, and the services from before the period. The verdicts know the last event of each day,
 // which saves reading a month of files of all teams. A team has no verdicts, but few files.
-func (set serviceSet) addHistory(ctx context.Context, querier table.Querier, report *Report) error {
-	firstDay := report.Filter.Since.UTC().Truncate(oneDay)
-	history := report.Filter
-	history.Since = firstDay.AddDate(0, 0, -SilentDays)
+func (set serviceSet) addHistory(
+	ctx context.Context, querier table.Querier, period table.Filter,
+) ([]*table.UnreadableError, error) {
+	firstDay := period.Since.UTC().Truncate(oneDay)
+	history := period
+	if !period.Since.IsZero() {
+		history.Since = firstDay.AddDate(0, 0, -SilentDays)
+	}
 	// After an error, the report warns that losses are unknown.
 	verdicts, _ := ListVerdicts(ctx, querier, history)
 	for _, verdict := range verdicts {
-		history.Since = firstDay
 		service := set.add(verdict.Namespace, verdict.Service, 0)
 		switch {
 		case !verdict.Day.Before(firstDay):
@@ -157,9 +171,12 @@ func (set serviceSet) addHistory(ctx context.Context, querier table.Querier, rep
 		}
 	}
 
-	history.Until = report.Filter.Since
+	if len(verdicts) > 0 {
+		history.Since = firstDay
+	}
+	history.Until = period.Since
 	if !history.Since.Before(history.Until) {
-		return nil
+		return nil, nil
 	}
 	earlier, err := querier.Aggregate(ctx, table.AggregateQuery{
 		Filter:  history.OnlyInferences(),
@@ -168,11 +185,10 @@ func (set serviceSet) addHistory(ctx context.Context, querier table.Querier, rep
 		Limit:   table.MaxGroups,
 	})
 	if err != nil {
-		return fmt.Errorf("list the services before the period: %w", err)
+		return nil, fmt.Errorf("list the services before the period: %w", err)
 	}
-	report.Unreadable.Add(earlier.Unreadable...)
 	for _, group := range earlier.Groups {
 		set.add(group.Values[0], group.Values[1], group.Last)
 	}
-	return nil
+	return earlier.Unreadable, nil
 }

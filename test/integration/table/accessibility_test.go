@@ -42,7 +42,7 @@ func TestAccessibility(t *testing.T) {
 	b.navigate(server.loginURL())
 
 	paths := []string{
-		"/", "/?team=risk", "/?team=none", "/complete", "/replays", "/exchange/none",
+		"/", "/?team=risk", "/?team=none", "/models", "/models/losses", "/replays", "/exchange/none",
 		"/replay/" + replayName, "/compare",
 		"/?_sort=-request_bytes&status!=200", "/?staus!=200", "/?search=risk",
 	}

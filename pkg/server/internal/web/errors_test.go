@@ -34,7 +34,7 @@ func TestErrorsHaveAStatusAndAMessage(t *testing.T) {
 		{target: "/exchange/1-abc", isUnreadable: true, wantStatus: 500, wantText: "cannot read f"},
 		{target: "/conversation/c", isUnreadable: true, wantStatus: 500, wantText: "cannot read f"},
 		{target: "/", storeErr: table.ErrUnavailable, wantStatus: 503, wantText: "try again"},
-		{target: "/complete", storeErr: errors.New("broken disk"), wantStatus: 500, wantText: "broken disk"},
+		{target: "/models/losses", storeErr: errors.New("broken disk"), wantStatus: 500, wantText: "broken disk"},
 		// The list page inserts these two, so they must not be error pages.
 		{target: "/charts", storeErr: context.DeadlineExceeded, wantStatus: 200, wantText: "shorter time range"},
 		{target: "/values/model", storeErr: errors.New("broken disk"), wantStatus: 200, wantText: "broken disk"},

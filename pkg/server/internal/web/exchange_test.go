@@ -85,7 +85,7 @@ func TestUnsplitExchangeHasItsRemedy(t *testing.T) {
 		store.verdicts = []table.Completeness{{Day: now.AddDate(0, 0, -1), Service: x.Service, Unsplit: true}}
 		c := newClient(t, store)
 
-		list := c.get(c.get("/complete").find(`href="([^"]*)">Show why`))
+		list := c.get(c.get("/models/losses").find(`href="([^"]*)">Show why`))
 		assertEqual(t, "rows", list.rowInputs(), []string{"/ws"})
 		for _, p := range []page{list, c.get(pathOf(x))} {
 			p.assertContains("not logged one by one", remedy)

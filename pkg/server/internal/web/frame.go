@@ -20,7 +20,7 @@ type tab struct {
 }
 
 var tabs = []tab{
-	{label: "Models", path: "/models"},
+	{label: "Models", path: modelsPath},
 	{label: "Requests", path: "/", sections: []string{"exchange", "conversation"}},
 	{label: "Usage", path: usagePath},
 	{label: "Features", path: featuresPath},

@@ -16,6 +16,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,8 +73,9 @@ func (s *memoryStore) Select(ctx context.Context, q table.Query) iter.Seq2[*tabl
 	return s.Engine.Select(ctx, q)
 }
 
-func (s *memoryStore) Completeness(context.Context, time.Time) ([]table.Completeness, error) {
-	return s.verdicts, s.err
+func (s *memoryStore) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
+	isEarlier := func(c table.Completeness) bool { return !c.Day.AddDate(0, 0, 1).After(since) }
+	return slices.DeleteFunc(slices.Clone(s.verdicts), isEarlier), s.err
 }
 
 func (s *memoryStore) Erase(context.Context, table.EraseRequest) (table.Erasure, error) {

@@ -67,8 +67,8 @@ type listView struct {
 	// AsOf is the key of the latest exchange on the page, and NewExchanges the number of those that are held back.
 	AsOf         string
 	NewExchanges int
-	// Completeness is the text of the link to the Completeness page, or empty.
-	Completeness string
+	// Losses leads to the missing events of the range, if it has a label.
+	Losses link
 	// LostBodies takes the place of that in the UI for teams.
 	LostBodies []link
 }
@@ -128,7 +128,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	switch isPoll := r.Header.Get("Hx-Request") != ""; {
 	case isPoll:
 	case s.isOperator():
-		view.Completeness = s.completenessSummary(r.Context())
+		view.Losses = s.lossesLink(r)
 	default:
 		view.LostBodies = s.lostBodies(r)
 	}

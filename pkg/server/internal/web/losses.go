@@ -9,33 +9,33 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerCompletenessRoutes() {
-	s.handle("GET /complete", s.handleCompleteness)
+func (s *Server) registerLossRoutes() {
+	s.handle("GET "+lossesPath, s.handleLosses)
 }
 
-// completenessDays is how many days the Completeness page looks back.
-const completenessDays = 30
+const lossesPath = modelsPath + "/losses"
 
-type completenessView struct {
-	Now      time.Time
-	Days     int
+type lossesView struct {
+	Now time.Time
+	// Service is empty for all services.
+	Service  string
 	Verdicts []table.Completeness
 	// VolumeDays may lack events of services that have no verdict.
-	VolumeDays []string
+	VolumeDays            []string
+	ModelsURL, AllTimeURL string
 }
 
-func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
-	now := s.now().UTC()
-	since := now.AddDate(0, 0, -completenessDays)
-	verdicts, err := s.store.Completeness(r.Context(), since)
+func (s *Server) handleLosses(w http.ResponseWriter, r *request) error {
+	r.filter.page = lossesPath
+	verdicts, err := usage.ListVerdicts(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
 		return fmt.Errorf("check completeness: %w", err)
 	}
@@ -43,36 +43,54 @@ func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return fmt.Errorf("list removals: %w", err)
 	}
-	view := completenessView{Now: now, Days: completenessDays, Verdicts: verdicts}
-	view.VolumeDays = removals.Between(since, time.Time{})[table.RemovedWithVolume]
-	s.renderPage(w, r, http.StatusOK, "Completeness", "losses.html", view)
+	s.renderPage(w, r, http.StatusOK, "Missing events", "losses.html", lossesView{
+		Now:        s.now().UTC(),
+		Service:    r.filter.parameters.Get("service"),
+		Verdicts:   verdicts,
+		VolumeDays: removals.Between(r.filter.Since, r.filter.Until)[table.RemovedWithVolume],
+		ModelsURL:  r.filter.withoutConditions().url(modelsPath),
+		AllTimeURL: r.filter.allTimeURL(),
+	})
 	return nil
 }
 
-// completenessSummary returns the text of the link from the list to the Completeness page, or "" for no link.
-func (s *Server) completenessSummary(ctx context.Context) string {
-	now := s.now().UTC()
-	verdicts, err := s.store.Completeness(ctx, now.AddDate(0, 0, -completenessDays))
+// lossesLink returns the list's link to the losses of the days that its range touches. It can have no label.
+func (s *Server) lossesLink(r *request) link {
+	const layout = "2 Jan"
+
+	result := link{URL: r.filter.url(lossesPath)}
+	verdicts, err := usage.ListVerdicts(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
 		s.logError(fmt.Errorf("check completeness: %w", err))
-		return "Completeness is unknown"
+		result.Label = "Whether events are missing is unknown"
+		return result
 	}
-	return summarizeCompleteness(verdicts, now)
+	result.Label = summarizeLosses(verdicts)
+	// The days can be longer than the range, so a count names those that it comes from.
+	verdicts = slices.DeleteFunc(verdicts, func(c table.Completeness) bool { return len(c.Findings()) == 0 })
+	switch last := len(verdicts) - 1; {
+	case last < 0:
+	case verdicts[0].Day.Equal(verdicts[last].Day):
+		result.Label += fmt.Sprintf(" on %s (UTC)", verdicts[0].Day.Format(layout))
+	default:
+		result.Label += fmt.Sprintf(" from %s to %s (UTC)", verdicts[last].Day.Format(layout), verdicts[0].Day.Format(layout))
+	}
+	return result
 }
 
-// lostBodies returns links to the user's exchanges of today and yesterday that have lost a body. It counts rows,
-// because the verdicts are not divided by team.
+// lostBodies returns links to the user's exchanges in the range that have lost a body. It counts rows, because the
+// verdicts are not divided by team.
 func (s *Server) lostBodies(r *request) []link {
 	const maxReasons = 5
 
 	ctx, cancel := context.WithTimeout(r.Context(), aggregationTimeout)
 	defer cancel()
-	yesterday := s.now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -1)
+	period := table.Filter{Since: r.filter.Since, Until: r.filter.Until}
 
 	var links []link
 	for _, noun := range []string{"request", "response"} {
 		column := noun + "_omitted"
-		counts, err := table.CountBy(ctx, r.querier, table.Filter{Since: yesterday}, column)
+		counts, err := table.CountBy(ctx, r.querier, period, column)
 		if err != nil {
 			s.logError(fmt.Errorf("count lost bodies: %w", err))
 			return nil
@@ -82,52 +100,47 @@ func (s *Server) lostBodies(r *request) []link {
 			omitted := group.Values[0]
 			count := strutil.Count(group.Exchanges, noun)
 			links = append(links, link{
-				Label: fmt.Sprintf("%s without a body (%s) since yesterday", count, table.BodyLoss(omitted)),
-				URL:   "/?" + url.Values{column: {omitted}, "since": {yesterday.Format(time.RFC3339)}}.Encode(),
+				Label: fmt.Sprintf("%s without a body (%s)", count, table.BodyLoss(omitted)),
+				URL:   r.filter.withoutConditions().url("/", column, omitted),
 			})
 		}
 	}
 	return links
 }
 
-// summarizeCompleteness returns the most serious finding in the verdicts of today and yesterday, or else the time up to
-// which all of them are proven. It returns "" if there is no finding and no proof.
-func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string {
+// summarizeLosses returns the most serious finding in some verdicts, or else the time up to which all of them are
+// proven. It returns "" if there is no finding and no proof.
+func summarizeLosses(verdicts []table.Completeness) string {
 	const timeFormat = "2 Jan 15:04:05 UTC"
-	yesterday := now.Truncate(24*time.Hour).AddDate(0, 0, -1)
 
-	// The period is named only if it leaves something out. A young table would claim a time before it existed.
-	var period string
+	// A sum keeps only the earliest limit, which may be harmless.
+	needsAttention := slices.ContainsFunc(verdicts, table.Completeness.NeedsAttention)
 	var total table.Completeness
-	hasVerdict := false
 	for _, verdict := range verdicts {
-		if verdict.Day.Before(yesterday) {
-			period = " since yesterday"
-			continue
+		if verdict.NeedsAttention() == needsAttention {
+			total.Merge(verdict)
 		}
-		total.Merge(verdict)
-		hasVerdict = true
 	}
 
 	provenUntil := total.ProvenUntil.UTC().Format(timeFormat)
 	switch {
 	case total.Conflicts > 0:
-		return strutil.Count(total.Conflicts, "event") + period + " may be forged"
+		return strutil.Count(total.Conflicts, "event") + " may be forged"
 	case total.Losses.Rows() > 0:
-		return strutil.Count(total.Losses.Rows(), "row") + " lost in storage" + period
+		return strutil.Count(total.Losses.Rows(), "row") + " lost in storage"
 	case total.Missing > 0:
-		return strutil.Count(total.Missing, "event") + " missing" + period
+		return strutil.Count(total.Missing, "event") + " missing"
 	case total.Losses.Bodies() > 0:
-		return strutil.Count(total.Losses.Bodies(), "event") + " without a body" + period
+		return strutil.Count(total.Losses.Bodies(), "event") + " without a body"
 	case total.MissingAtStart > 0:
 		return strutil.Count(total.MissingAtStart, "event") + " lost, or older than the table"
 	case total.Unsplit:
-		return "Some messages" + period + " were not logged one by one"
-	case total.NeedsAttention():
+		return "Some messages were not logged one by one"
+	case needsAttention:
 		return "Events may be missing after " + provenUntil
-	case total.Unnumbered || !hasVerdict:
+	case total.Unnumbered || len(verdicts) == 0:
 		return ""
 	default:
-		return "No missing events found" + period + " up to " + provenUntil
+		return "No missing events found up to " + provenUntil
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func TestCompleteness(t *testing.T) {
+func TestLosses(t *testing.T) {
 	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
 	noon := day.Add(12 * time.Hour)
 	running := table.Completeness{ProvenUntil: noon.Add(9 * time.Minute), Limit: table.LimitRunning}
@@ -33,7 +33,7 @@ func TestCompleteness(t *testing.T) {
 		},
 		"earlier loss": {
 			verdicts:        []table.Completeness{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
-			wantLink:        "No missing events found since yesterday up to 21 Dec 12:09:00 UTC",
+			wantLink:        "No missing events found up to 21 Dec 12:09:00 UTC",
 			wantHighlighted: []int{1},
 		},
 		"nothing recent": {verdicts: []table.Completeness{{Day: day.AddDate(0, 0, -2)}}},
@@ -44,34 +44,39 @@ func TestCompleteness(t *testing.T) {
 		},
 		"missing at the start": {
 			verdicts:        []table.Completeness{{MissingAtStart: 40}, silent},
-			wantLink:        "40 events lost, or older than the table",
+			wantLink:        "40 events lost, or older than the table on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"gaps": {
 			verdicts:        []table.Completeness{{Missing: 4, MissingAtStart: 40}, {Missing: 2}},
-			wantLink:        "6 events missing",
+			wantLink:        "6 events missing on 21 Dec (UTC)",
+			wantHighlighted: []int{0, 1},
+		},
+		"gaps on two days": {
+			verdicts:        []table.Completeness{{Missing: 4}, {Day: day.AddDate(0, 0, -1), Missing: 2}},
+			wantLink:        "6 events missing from 20 Dec to 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"lost bodies": {
 			verdicts: []table.Completeness{
 				{Losses: table.Losses{table.LossMemory: 490, table.LossSize: 1}}, {Losses: table.Losses{table.LossSize: 3}},
 			},
-			wantLink:        "494 events without a body",
+			wantLink:        "494 events without a body on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"lost row": {
 			verdicts:        []table.Completeness{{Missing: 4, Losses: table.Losses{table.LossStorage: 1}}},
-			wantLink:        "1 row lost in storage",
+			wantLink:        "1 row lost in storage on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"unsplit connection": {
 			verdicts:        []table.Completeness{{Unsplit: true}, running},
-			wantLink:        "Some messages were not logged one by one",
+			wantLink:        "Some messages were not logged one by one on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"conflicts": {
 			verdicts:        []table.Completeness{{Conflicts: 1, Missing: 4}},
-			wantLink:        "1 event may be forged",
+			wantLink:        "1 event may be forged on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"events without sequence numbers": {verdicts: []table.Completeness{running, {Unnumbered: true}}},
@@ -91,12 +96,29 @@ func TestCompleteness(t *testing.T) {
 			c := newClient(t, store)
 
 			assertEqual(t, "link", c.get("/").find(`id="completeness"[^>]*>([^<]*)`), tc.wantLink)
-			p := c.get("/complete")
+			p := c.get("/models/losses?since=7d")
 			assertEqual(t, "rows", p.findAll(`<td(?: class="error")?>([^<\n]*)`), wantRows)
 			assertEqual(t, "highlighted rows", p.findAll(`<td class="error">([^<\n]*)`), wantHighlighted)
 			p.assertContains("As of 2026-12-21 12:10:30", "no event and no report arrived", "last report")
 		})
 	}
+}
+
+func TestListCountsTheLossesOfItsRange(t *testing.T) {
+	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
+	store := newStore()
+	store.verdicts = []table.Completeness{
+		{Day: day, Service: "chat", Missing: 1},
+		{Day: day.AddDate(0, 0, -10), Service: "chat", Missing: 20},
+		{Day: day.AddDate(0, 0, -10), Service: "other", Missing: 300},
+		{Day: day.AddDate(0, 0, -20), Service: "chat", Missing: 4000},
+	}
+	c := newClient(t, store)
+
+	list := c.get("/?service=chat&since=2026-12-11T14:00:00Z&until=2026-12-11T14:10:00Z")
+	assertEqual(t, "link", list.find(`id="completeness"[^>]*>([^<]*)`), "20 events missing on 11 Dec (UTC)")
+	losses := c.get(list.find(`id="completeness" href="([^"]*)"`))
+	assertEqual(t, "days", losses.findAll(`<td class="error">([^<\n;]*)`), []string{"20 missing"})
 }
 
 func TestLostBodiesLeadToTheirExchanges(t *testing.T) {
@@ -106,17 +128,18 @@ func TestLostBodiesLeadToTheirExchanges(t *testing.T) {
 	foreign.RequestOmitted, foreign.Namespace = "size", "other"
 	store := newStore(lost, deliberate, foreign)
 	store.verdicts = []table.Completeness{{
-		Day: now.UTC(), Namespace: lost.Namespace, Service: lost.Service, Losses: table.Losses{table.LossMemory: 1},
+		Day: now.UTC().Truncate(oneDay), Namespace: lost.Namespace, Service: lost.Service,
+		Losses: table.Losses{table.LossMemory: 1},
 	}}
 
 	operator := newClient(t, store)
-	p := operator.get("/complete")
+	p := operator.get("/models/losses")
 	p.assertContains("1 without a body (memory)", "more memory")
 	assertEqual(t, "rows", operator.get(p.find(`href="([^"]*)">responses`)).rowInputs(), []string{"lost"})
 
 	team := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy}, lost.Namespace)
 	p = team.get("/")
-	wantLinks := []string{"1 response without a body (memory) since yesterday"}
+	wantLinks := []string{"1 response without a body (memory)"}
 	assertEqual(t, "team's links", p.findAll(`>([^<]*without a body[^<]*)`), wantLinks)
 	assertEqual(t, "team's rows", team.get(p.find(`href="([^"]*)">1 response`)).rowInputs(), []string{"lost"})
 	team.get(pathOf(lost)).assertContains("more memory")

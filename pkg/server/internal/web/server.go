@@ -95,7 +95,7 @@ type Server struct {
 	refusal       func() string
 }
 
-// New returns the operator's UI, which shows all exchanges, replays and completeness, and can send requests again.
+// New returns the operator's UI, which shows all exchanges, replays and missing events, and can send requests again.
 func New(options Options) *Server {
 	s := newServer(options.Now, options.Logger)
 	s.authorize = func(*http.Request) (table.Querier, string, error) { return options.Store, "", nil }
@@ -112,7 +112,7 @@ func New(options Options) *Server {
 	s.registerResendRoutes()
 	s.registerCompareRoutes()
 	s.registerReplayRoutes()
-	s.registerCompletenessRoutes()
+	s.registerLossRoutes()
 	return s
 }
 
@@ -125,6 +125,7 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 	s.templates = sync.OnceValue(s.parseTemplates)
 	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
+	s.registerModelRoutes()
 	s.registerListRoutes()
 	s.registerValueRoutes()
 	s.registerChartRoutes()

@@ -84,7 +84,7 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 
 			user.get(pathOf(store.rows[slices.IndexFunc(store.rows, isBlue)])).assertContains(" of 4<")
 
-			queue := []string{"/", "/?" + teamField + "=sales", "/?secre=1", "/values/word", "/charts?_tokens_by=word"}
+			queue := []string{"/", "/models", "/?" + teamField + "=sales", "/?secre=1", "/values/word", "/charts?_tokens_by=word"}
 			queue = append(queue, "/conversation/shared/download.html", "/conversation/shared/download.json")
 			for _, x := range store.rows {
 				queue = append(queue, pathOf(x), pathOf(x)+"/request", pathOf(x)+"/response")
@@ -94,7 +94,7 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 				if target := queue[0]; !isVisited[target] && !strings.HasPrefix(target, "/static/") {
 					isVisited[target] = true
 					p := user.do(http.MethodGet, target, nil)
-					p.assertLacks("secret", "/resend", "/replays", "/complete")
+					p.assertLacks("secret", "/resend", "/replays", "/models/losses")
 					assertEqual(t, "Cache-Control of "+target, p.header.Get("Cache-Control"), "no-store")
 					queue = append(queue, p.findAll(linkPattern)...)
 				}
@@ -109,7 +109,7 @@ func TestTeamsHaveNoOperatorRoutes(t *testing.T) {
 	c := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy}, "default")
 	resendPath := pathOf(store.rows[0]) + "/resend"
 
-	for _, target := range []string{"/replays", "/replay/a", "/complete", "/api/v1/exchanges", resendPath} {
+	for _, target := range []string{"/replays", "/replay/a", "/models/losses", "/api/v1/exchanges", resendPath} {
 		c.do(http.MethodGet, target, nil).assertStatus(http.StatusNotFound)
 	}
 	c.do(http.MethodPost, resendPath, nil).assertStatus(http.StatusMethodNotAllowed)

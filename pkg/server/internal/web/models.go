@@ -1,0 +1,175 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (s *Server) registerModelRoutes() {
+	s.handle("GET "+modelsPath, s.handleModels)
+}
+
+const (
+	modelsPath   = "/models"
+	maxModelRows = 1000
+)
+
+var p95Latency = usageMeasure{
+	value:  func(t usage.Totals) (float64, bool) { return float64(t.Duration.Quantile(0.95)), len(t.Duration) > 0 },
+	format: format.Milliseconds[float64],
+}
+
+type modelsView struct {
+	Rows        []modelRow
+	OmittedRows int
+	// Width is the number of steps in each sparkline.
+	Width                 int
+	SilentDays            int
+	MaxFailureRate        string
+	Warnings              []string
+	EngineNote            string
+	LossesURL, AllTimeURL string
+}
+
+type modelRow struct {
+	*usage.Service
+	RequestsURL, FeaturesURL, RevisionsURL string
+	// Lines has one element for each component, and none for a silent service.
+	Lines []modelLine
+	// Missing is the count of missing events, and Losses the most serious finding, if any.
+	Missing link
+	Losses  string
+}
+
+type modelLine struct {
+	Component                  string
+	Requests                   link
+	FailureRate, Latency, Cost string
+	// RequestBars and FailureBars are SVG paths.
+	RequestBars, FailureBars string
+	// FailingRate is empty unless the component is failing. FailingSince is zero if that is the rate of the whole range.
+	FailingRate  string
+	FailingSince time.Time
+	FailuresURL  string
+}
+
+func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
+	filter := r.filter.withoutConditions()
+	period := table.Filter{Since: r.filter.Since, Until: cmp.Or(r.filter.Until, r.now)}
+	ctx, cancel, err := r.chooseEngine(&period, usageTimeout)
+	defer cancel()
+	if err != nil {
+		return err
+	}
+	services, report, err := usage.ListServices(ctx, r.querier, period, s.prices)
+	if err != nil {
+		return err
+	}
+	steps, err := table.AggregateQuery{Filter: report.Filter, Step: report.Step}.Steps()
+	if err != nil {
+		return err
+	}
+
+	view := modelsView{
+		OmittedRows:    max(len(services)-maxModelRows, 0),
+		Width:          len(steps) - 1,
+		SilentDays:     usage.SilentDays,
+		MaxFailureRate: format.Percent(usage.MaxFailureRate),
+		Warnings:       report.Warnings(),
+		EngineNote:     report.EngineNote(),
+		LossesURL:      filter.url(lossesPath),
+		AllTimeURL:     r.filter.allTimeURL(),
+	}
+	for _, service := range services[:min(len(services), maxModelRows)] {
+		view.Rows = append(view.Rows, s.newModelRow(filter, service, steps))
+	}
+	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)
+	return nil
+}
+
+func (s *Server) newModelRow(filter urlFilter, service *usage.Service, steps []table.Timestamp) modelRow {
+	filter.options = filter.query("namespace", service.Namespace, "service", service.Name)
+	row := modelRow{
+		Service:      service,
+		RequestsURL:  filter.url("/"),
+		FeaturesURL:  filter.url(featuresPath),
+		RevisionsURL: filter.url(usagePath, byParameter, "revision", measureParameter, failureRate.name),
+		Missing:      link{Label: describeMissing(service.Verdicts), URL: filter.url(lossesPath)},
+	}
+	if service.IsSilent() {
+		row.RequestsURL = filter.url("/", table.SinceParameter, allTime)
+	}
+	if service.HasLosses() {
+		row.Losses = summarizeLosses(service.Verdicts)
+	}
+	for _, component := range service.Components {
+		usageURL := filter.url(usagePath, "component", component.Name, measureParameter, requestCount.name)
+		line := modelLine{
+			Component:   component.Name,
+			Requests:    link{Label: requestCount.describe(component.Totals), URL: usageURL},
+			FailureRate: failureRate.describe(component.Totals),
+			Latency:     p95Latency.describe(component.Totals),
+			Cost:        s.costMeasure().describe(component.Totals),
+			FailuresURL: filter.url("/", "component", component.Name, "failed", "true"),
+		}
+		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)
+		if failing, isFailing := component.Failing(); isFailing {
+			line.FailingRate, line.FailingSince = failureRate.describe(failing.Totals), failing.Start
+		}
+		row.Lines = append(row.Lines, line)
+	}
+	return row
+}
+
+// describeMissing returns the sum of the metric sidenote_table_missing_events. It says 0 only if a gap could be seen.
+func describeMissing(verdicts []table.Completeness) string {
+	var total table.Completeness
+	mayHideGap := len(verdicts) == 0
+	for _, verdict := range verdicts {
+		total.Merge(verdict)
+		hasSignOfLoss := table.Completeness{MissingAtStart: verdict.MissingAtStart, Limit: verdict.Limit}.NeedsAttention()
+		mayHideGap = mayHideGap || hasSignOfLoss || verdict.Unnumbered
+	}
+	switch {
+	case total.Missing > 0:
+		return format.Count(total.Missing)
+	case mayHideGap:
+		return "unknown"
+	case total.Limit == table.LimitOtherServers:
+		return "0 so far"
+	default:
+		return "0"
+	}
+}
+
+// drawSparkline returns two paths of bars, in a box that is 1 high and has a width of 1 for each step. A bar is never
+// too low to be seen.
+func drawSparkline(rows []usage.Row, steps []table.Timestamp) (requests, failures string) {
+	const minHeight = 0.08
+
+	busiest := slices.MaxFunc(rows, func(a, b usage.Row) int { return cmp.Compare(a.Requests, b.Requests) })
+	draw := func(count func(usage.Row) int64) string {
+		var path strings.Builder
+		for _, row := range rows {
+			if count(row) > 0 {
+				x, _ := slices.BinarySearch(steps, table.NewTimestamp(row.Start))
+				fmt.Fprintf(&path, "M%d 1h.8v-%.2fh-.8z", x, max(float64(count(row))/float64(busiest.Requests), minHeight))
+			}
+		}
+		return path.String()
+	}
+	return draw(func(r usage.Row) int64 { return r.Requests }), draw(func(r usage.Row) int64 { return r.Failures })
+}

@@ -1,0 +1,121 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const oneDay = 24 * time.Hour
+
+// addRequests adds requests of the team risk that took 40 ms, of which the first have failed.
+func (s *memoryStore) addRequests(service string, age time.Duration, count, failures int) []*table.Exchange {
+	for i := range count {
+		x := newChat(len(s.rows), service, "ok")
+		x.Time, x.DurationMS, x.Failed = table.NewTimestamp(now.Add(-age)), new(int64(40)), new(i < failures)
+		x.Service, x.Metadata = service, map[string]string{"team": "risk"}
+		s.rows = append(s.rows, x)
+	}
+	return s.rows[len(s.rows)-count:]
+}
+
+// modelRows returns the text of each row, with a bar between its cells, and without its links to analyses.
+func (p page) modelRows() []string {
+	var rows []string
+	for _, row := range p.findAll(`<th scope="row">(.*?)<td>(?:<a[^>]*>Features.*?)?</td>\s*</tr>`) {
+		text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(strings.ReplaceAll(row, "<td>", " | "), " ")
+		rows = append(rows, strings.Join(strings.Fields(text), " "))
+	}
+	return rows
+}
+
+func newModelsStore() *memoryStore {
+	store := newStore()
+	store.addRequests("a-well", time.Hour, 21, 1)
+	store.addRequests("failing", time.Hour, 20, 1)
+	store.addRequests("just-broken", 5*time.Hour, 97, 0)
+	store.addRequests("just-broken", time.Minute, 3, 2)
+	store.addRequests("recovered", 5*time.Hour, 2, 2)
+	store.addRequests("recovered", time.Minute, 98, 0)
+	store.addRequests("since-yesterday", 30*time.Hour, 1, 0)
+	store.addRequests("since-weeks", 21*oneDay, 1, 0)
+	store.addRequests("deleted", 40*oneDay, 1, 0)
+	store.addRequests("two-hops", time.Hour, 1, 0)[0].Component = "transformer"
+	store.addRequests("two-hops", time.Hour, 1, 0)[0].Component = "predictor"
+	// Another team shares a service, and has one of its own.
+	store.addRequests("a-well", time.Minute, 1, 0)[0].Metadata["team"] = "sales"
+	store.addRequests("secret", 21*oneDay, 1, 0)[0].Metadata["team"] = "sales"
+
+	today := now.UTC().Truncate(oneDay)
+	store.verdicts = []table.Completeness{{Day: today, Namespace: "default", Service: "no-rows", Missing: 76}}
+	for _, x := range store.rows {
+		store.verdicts = append(store.verdicts, table.Completeness{
+			Day: x.Time.Time().Truncate(oneDay), Namespace: x.Namespace, Service: x.Service, LastEvent: x.Time.Time(),
+		})
+	}
+	return store
+}
+
+func TestModelsHaveProblemsFirst(t *testing.T) {
+	const silent = " Silent No request in this time range | "
+
+	assertEqual(t, "rows", newClient(t, newModelsStore()).get("/models").modelRows(), []string{
+		"failing default Failing 5 % of requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 40 ms | unknown | 0",
+		"just-broken default Failing 67 % of requests failed since 21 Dec 12:00 UTC | 21 Dec 12:09 UTC | " +
+			"100 | 2 % | 40 ms | unknown | 0",
+		"no-rows default Incomplete 76 events missing" + silent + "unknown | 0 | | | | 76",
+		"secret default" + silent + "30 Nov 12:10 UTC | 0 | | | | unknown",
+		"since-weeks default" + silent + "30 Nov 12:10 UTC | 0 | | | | unknown",
+		"since-yesterday default" + silent + "20 Dec 06:10 UTC | 0 | | | | 0",
+		"a-well default | 21 Dec 12:09 UTC | 22 | 4.5 % | 40 ms | unknown | 0",
+		"recovered default | 21 Dec 12:09 UTC | 100 | 2 % | 40 ms | unknown | 0",
+		"two-hops default | 21 Dec 11:10 UTC | predictor 1 transformer 1 | 0 % 0 % | 40 ms 40 ms | unknown unknown | 0",
+	})
+}
+
+func TestModelsOfATeam(t *testing.T) {
+	p := newTeamClient(t, newModelsStore(), web.TeamOptions{Proxy: testProxy, TeamBy: "team"}, "sales").get("/models")
+	assertEqual(t, "rows", p.modelRows(), []string{
+		"secret default Silent No request in this time range | 30 Nov 12:10 UTC | 0 | | |",
+		"a-well default | 21 Dec 12:09 UTC | 1 | 0 % | 40 ms | unknown",
+	})
+	p.assertLacks("Missing events", "/models/losses")
+}
+
+func TestModelsLeadToTheirDetails(t *testing.T) {
+	c := newClient(t, newModelsStore())
+	p := c.get("/models?since=7d")
+
+	assertEqual(t, "failures", c.get(p.find(`href="([^"]*)">5 % of`)).rowInputs(), []string{"failing"})
+	assertEqual(t, "silent", c.get(p.find(`href="([^"]*)">since-weeks`)).rowInputs(), []string{"since-weeks"})
+	c.get(p.find(`href="([^"]*)">76<`)).assertContains("Missing events of no-rows", "76 missing")
+	for _, label := range []string{"Features", "Revisions"} {
+		target := p.find(`<tbody>.*?href="([^"]*)">` + label)
+		c.get(target).assertContains("failing", "Last 7 days")
+	}
+	c.get("/models?since=all").assertContains("deleted", "76 events missing")
+}
+
+func TestModelsClaimNoMissingEventsOnlyWithProof(t *testing.T) {
+	for want, verdicts := range map[string][]table.Completeness{
+		"0":        {{Limit: table.LimitRunning}, {Losses: table.Losses{table.LossSize: 1}}},
+		"0 so far": {{Limit: table.LimitOtherServers}},
+		"unknown":  {{Unnumbered: true}, {MissingAtStart: 3}, {Limit: table.LimitSilent}, {Limit: table.LimitVolume}},
+	} {
+		for _, verdict := range verdicts {
+			store := newStore()
+			verdict.Day = now.UTC().Truncate(oneDay)
+			store.verdicts = []table.Completeness{verdict}
+			assertEqual(t, verdict.String(), newClient(t, store).get("/models").find(`<td><a href="/models[^>]*>([^<]*)`), want)
+		}
+	}
+}
