@@ -1,0 +1,103 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package server_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// scrapeMissing returns the labels and the value of each series of missing events.
+func scrapeMissing(t *testing.T, s *embedded.Server) (series []string) {
+	t.Helper()
+	pattern := regexp.MustCompile(`(?m)^sidenote_table_missing_events(\{.*)`)
+	for _, match := range pattern.FindAllStringSubmatch(getBody(t, s.EventHandler(), "/metrics"), -1) {
+		series = append(series, match[1])
+	}
+	return series
+}
+
+func getBody(t *testing.T, handler http.Handler, path string) string {
+	t.Helper()
+	response := httptest.NewRecorder()
+	handler.ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost"+path, nil))
+	if response.Code != http.StatusOK {
+		t.Fatalf("GET %s: got %d %s", path, response.Code, response.Body)
+	}
+	return response.Body.String()
+}
+
+func appendReport(t *testing.T, s *embedded.Server, service string, sequence uint64, at time.Time) {
+	t.Helper()
+	event := &table.Event{Kind: table.KindReport, Sequence: sequence, Time: at, ReceivedAt: at}
+	event.Exchange = table.Exchange{Namespace: "a", Service: service, Agent: service}
+	copy(event.ID[:], fmt.Sprint(sequence, service))
+	mustSucceed(t, s.Engine.Append(t.Context(), event))
+}
+
+func TestMissingEventsMetric(t *testing.T) {
+	now := time.Date(2026, 12, 21, 23, 0, 0, 0, time.UTC)
+	clock := func() time.Time { return now }
+	options := embedded.Options{DB: db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, Now: clock}}
+	s, err := embedded.Open(options)
+	mustSucceed(t, err)
+	defer func() { mustSucceed(t, s.Close()) }()
+	expect := func(when string, want ...string) {
+		t.Helper()
+		if diff := cmp.Diff(want, scrapeMissing(t, s)); diff != "" {
+			t.Errorf("%s (-want, +got):\n%s", when, diff)
+		}
+	}
+	const first, second = `{day="2026-12-21",model_namespace="a",service="chat"} `,
+		`{day="2026-12-22",model_namespace="a",service="chat"} `
+
+	appendReport(t, s, "chat", 1, now)
+	expect("without a gap", first+"0")
+	appendReport(t, s, "chat", 5, now)
+	expect("with a gap", first+"3")
+	appendReport(t, s, "chat", 3, now)
+	expect("after a retry", first+"2")
+
+	mustSucceed(t, s.Close())
+	s, err = embedded.Open(options)
+	mustSucceed(t, err)
+	expect("after a restart", first+"2")
+
+	now = now.Add(2 * time.Hour)
+	appendReport(t, s, "chat", 7, now)
+	expect("after midnight", first+"2", second+"1")
+	now = now.Add(24 * time.Hour)
+	expect("a day later", second+"1")
+}
+
+func TestMissingEventsMetricIsBounded(t *testing.T) {
+	s, _ := openIdleServer(t, db.Options{Dir: t.TempDir()})
+	now := time.Now()
+	for i := range 2010 {
+		appendReport(t, s, strconv.Itoa(i), 1, now)
+	}
+	appendReport(t, s, "999", 78, now)
+
+	series := scrapeMissing(t, s)
+	hasLoss := slices.ContainsFunc(series, func(text string) bool { return strings.HasSuffix(text, `"999"} 76`) })
+	if len(series) != 2001 || !hasLoss {
+		t.Errorf("got %d series, and the one with a loss: %t, want 2001 and true", len(series), hasLoss)
+	}
+}
