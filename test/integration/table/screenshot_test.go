@@ -35,6 +35,11 @@ func TestScreenshots(t *testing.T) {
 	b.navigate(runURL + "&search=" + wrongAmount)
 	b.saveScreenshot("agent-run.png", 976, 1150)
 
+	modelsURL := *dev.uiURL
+	modelsURL.Path, modelsURL.RawQuery = "/models", ""
+	b.navigate(modelsURL.String())
+	b.saveScreenshot("models.png", 1200, 480)
+
 	classifier := newTestServer(t)
 	classifier.addEvents(churnEvents(time.Now())...)
 	b.navigate(classifier.loginURL())
