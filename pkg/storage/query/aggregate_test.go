@@ -28,8 +28,8 @@ func TestAggregateBoundsForgedValues(t *testing.T) {
 	query := table.AggregateQuery{GroupBy: []string{"user_id"}, Sums: tokens, Histograms: tokens, IsWeighted: true}
 
 	got := strings.ReplaceAll(fmt.Sprint(must(engine.Aggregate(t.Context(), query)).Groups), "9223372036854775807", "max")
-	expectEqual(t, "groups", got, "[{[huge] 0 2 6 [{max 6}] [[{9079256848778919936 6}]]} "+
-		"{[many] 0 2 max [{max max}] [[{2 max}]]} {[negative] 0 2 2 [{0 2}] [[{0 2}]]}]")
+	expectEqual(t, "groups", got, "[{[huge] 0 0 2 6 [{max 6}] [[{9079256848778919936 6}]]} "+
+		"{[many] 0 0 2 max [{max max}] [[{2 max}]]} {[negative] 0 0 2 2 [{0 2}] [[{0 2}]]}]")
 }
 
 func TestAggregateOrdersAnyValues(t *testing.T) {
