@@ -47,16 +47,22 @@ type Component struct {
 	Steps []Row
 }
 
-// Failing returns the requests by which a component counts as failing: those of its latest step with responses if most
-// of them have failed, or else all if their failure rate reaches [MaxFailureRate]. Start is zero for all.
-func (c Component) Failing() (_ Row, isFailing bool) {
+// Failing returns the requests by which a component counts as failing. If most of its latest responses are failures,
+// they are those of the steps since that began. Otherwise they are all, without a Start, and their failure rate must
+// reach [MaxFailureRate].
+func (c Component) Failing() (outage Row, isFailing bool) {
 	for _, step := range slices.Backward(c.Steps) {
-		if step.Failures > step.Answered()/2 {
-			return step, true
+		if step.Answered() == 0 {
+			continue
 		}
-		if step.Answered() > 0 {
+		if step.Failures <= step.Answered()/2 {
 			break
 		}
+		outage.Add(step.Totals)
+		outage.Start = step.Start
+	}
+	if outage.Failures > 0 {
+		return outage, true
 	}
 	return Row{Totals: c.Totals}, c.Failures > 0 && float64(c.Failures)/float64(c.Answered()) >= MaxFailureRate
 }

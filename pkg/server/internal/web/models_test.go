@@ -42,7 +42,8 @@ func newModelsStore() *memoryStore {
 	store := newStore()
 	store.addRequests("a-well", time.Hour, 21, 1)
 	store.addRequests("failing", time.Hour, 20, 1)
-	store.addRequests("just-broken", 5*time.Hour, 97, 0)
+	store.addRequests("just-broken", 5*time.Hour, 96, 0)
+	store.addRequests("just-broken", 2*time.Hour, 1, 1)
 	store.addRequests("just-broken", time.Minute, 3, 2)
 	store.addRequests("recovered", 5*time.Hour, 2, 2)
 	store.addRequests("recovered", time.Minute, 98, 0)
@@ -70,8 +71,8 @@ func TestModelsHaveProblemsFirst(t *testing.T) {
 
 	assertEqual(t, "rows", newClient(t, newModelsStore()).get("/models").modelRows(), []string{
 		"failing default Failing 5 % of requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 40 ms | unknown | 0",
-		"just-broken default Failing 67 % of requests failed since 21 Dec 12:00 UTC | 21 Dec 12:09 UTC | " +
-			"100 | 2 % | 40 ms | unknown | 0",
+		"just-broken default Failing 75 % of requests failed since 21 Dec 10:00 UTC | 21 Dec 12:09 UTC | " +
+			"100 | 3 % | 40 ms | unknown | 0",
 		"no-rows default Incomplete 76 events missing" + silent + "unknown | 0 | | | | 76",
 		"secret default" + silent + "30 Nov 12:10 UTC | 0 | | | | unknown",
 		"since-weeks default" + silent + "30 Nov 12:10 UTC | 0 | | | | unknown",
