@@ -89,7 +89,7 @@ func TestDocumentedBackup(t *testing.T) {
 	}
 
 	restored, _ := openIdleServer(t, db.Options{Dir: filepath.Join(root, "restored")})
-	scored, err := table.Count(t.Context(), restored.DB, table.Filter{Where: map[string]string{"score.helpful": "yes"}})
+	scored, err := table.Count(t.Context(), restored.DB, table.Filter{Where: map[string][]string{"score.helpful": {"yes"}}})
 	mustSucceed(t, errors.Join(err, restored.Close()))
 	if scored.Exchanges != 1 {
 		t.Error("the restored table has lost the score")

@@ -45,7 +45,7 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 }
 
 func checkScore(ctx context.Context, querier Querier, wholeTable Filter, field string) error {
-	filter := Filter{Scope: wholeTable.Scope, Where: map[string]string{field: AnyValue}}
+	filter := Filter{Scope: wholeTable.Scope, Where: map[string][]string{field: {AnyValue}}}
 	for _, err := range SkipUnreadable(querier.Select(ctx, Query{Filter: filter, Projection: ShortColumns, Limit: 1}), nil) {
 		return err
 	}

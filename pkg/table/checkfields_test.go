@@ -26,7 +26,7 @@ func TestCheckFields(t *testing.T) {
 		"user": "use user_id", "taem": "use team", "TEAM": "use team", "servce": "use service",
 		"metadata.service": "use service", "secret": "use ", "zzz": "use one of team, tier, agent, ",
 	} {
-		filter := table.Filter{Where: map[string]string{name: "x"}, Scope: &table.Scope{Teams: []string{"a"}}}
+		filter := table.Filter{Where: map[string][]string{name: {"x"}}, Scope: &table.Scope{Teams: []string{"a"}}}
 		err := table.CheckFields(t.Context(), engine, filter)
 		isRight := err == nil
 		if wantAdvice != "" {

@@ -18,7 +18,7 @@ const maxReasonBytes = 1024
 
 // EraseRequest is the argument of [Store.Erase].
 type EraseRequest struct {
-	// Filter selects the exchanges. It must have a condition, and none with [NotEqual].
+	// Filter selects the exchanges. It must have a condition, none with [NotEqual], and one value for each field.
 	Filter Filter
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
@@ -66,6 +66,11 @@ func (r EraseRequest) Validate() error {
 	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0
 	if !hasField && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
 		return Invalidf("refusing to erase every exchange: give a text, a field or a period")
+	}
+	for _, clause := range r.Filter.Clauses() {
+		if len(clause) > 1 {
+			return Invalidf("refusing to erase by several values of %.100s: erase by one at a time", clause[0].Field)
+		}
 	}
 	// An event that waits for the other one has NULL where its exchange will have a value: status!=200 matches each
 	// request in flight. A misspelled value would match everything.

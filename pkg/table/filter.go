@@ -19,8 +19,9 @@ import (
 // Filter selects exchanges. All its conditions must hold, so the zero value selects everything. rowfilter.Compile
 // prepares it for use.
 type Filter struct {
-	// Where maps the name of a [Field] to the value that it must have. A status can also be a class, such as 5xx.
-	Where map[string]string
+	// Where maps the name of a [Field] to values, of which it must have one. A status can also be a class, such as 5xx.
+	// Copies of a filter share the map, so change it with [Filter.With].
+	Where map[string][]string
 	// Comparisons are the conditions with an operator other than [Equal]. A field can have several.
 	Comparisons []Comparison
 	// Text is a phrase of up to 1000 characters that occurs in any string or body of the exchange. Case, JSON
@@ -97,9 +98,9 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 			comparisons = append(comparisons, Comparison{Field: name, Operator: Equal, Value: value})
 		default:
 			if filter.Where == nil {
-				filter.Where = make(map[string]string)
+				filter.Where = make(map[string][]string)
 			}
-			filter.Where[name] = value
+			filter.Where[name] = []string{value}
 		}
 		if err != nil {
 			return Filter{}, err
@@ -119,10 +120,17 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 
 // Validate returns an error that names the first invalid condition and the remedy, and matches [ErrInvalid].
 func (f Filter) Validate() error {
-	for i, comparison := range f.Conditions() {
-		if isFromWhere := i < len(f.Where); comparison.Operator == Equal && !isFromWhere {
+	for name, values := range f.Where {
+		if len(values) == 0 {
+			return Invalidf("missing value for %s", name)
+		}
+	}
+	for _, comparison := range f.Comparisons {
+		if comparison.Operator == Equal {
 			return Invalidf("invalid comparison %.100q: an equality belongs in Where", comparison)
 		}
+	}
+	for _, comparison := range f.Conditions() {
 		if err := comparison.validate(); err != nil {
 			return err
 		}
@@ -139,10 +147,7 @@ func (f Filter) Validate() error {
 // Values returns the filter as URL parameters, without its scope and its lists of IDs.
 func (f Filter) Values() url.Values {
 	values := make(url.Values)
-	for name, value := range f.Where {
-		values.Set(name, value)
-	}
-	for _, comparison := range f.Comparisons {
+	for _, comparison := range f.Conditions() {
 		values.Add(comparison.Parameter())
 	}
 	if f.Text != "" {
@@ -160,13 +165,50 @@ func (f Filter) Values() url.Values {
 	return values
 }
 
-// Conditions returns Where as comparisons in the order of their names, followed by Comparisons.
-func (f Filter) Conditions() []Comparison {
-	var conditions []Comparison
+// Clauses returns Where in the order of its names, followed by Comparisons. An exchange must satisfy one condition of
+// each clause. The conditions of a clause differ only in their values.
+func (f Filter) Clauses() [][]Comparison {
+	var clauses [][]Comparison
 	for _, name := range slices.Sorted(maps.Keys(f.Where)) {
-		conditions = append(conditions, Comparison{Field: name, Operator: Equal, Value: f.Where[name]})
+		var clause []Comparison
+		for _, value := range f.Where[name] {
+			clause = append(clause, Comparison{Field: name, Operator: Equal, Value: value})
+		}
+		clauses = append(clauses, clause)
 	}
-	return append(conditions, f.Comparisons...)
+	return slices.AppendSeq(clauses, slices.Chunk(f.Comparisons, 1))
+}
+
+// Conditions returns the conditions of all [Filter.Clauses].
+func (f Filter) Conditions() []Comparison {
+	return slices.Concat(f.Clauses()...)
+}
+
+// With returns a copy of the filter in which a field must have this value, instead of its values in Where. The empty
+// value removes the field from Where.
+func (f Filter) With(field, value string) Filter {
+	where := map[string][]string{}
+	maps.Copy(where, f.Where)
+	where[field] = []string{value}
+	if value == "" {
+		delete(where, field)
+	}
+	f.Where = where
+	return f
+}
+
+// Only returns the value that a field has in Where, or "" if it has none or several.
+func (f Filter) Only(field string) string {
+	if values := f.Where[field]; len(values) == 1 {
+		return values[0]
+	}
+	return ""
+}
+
+// Admits reports whether Where lists this value for a field, or none. It compares texts, so 5xx does not admit 503.
+func (f Filter) Admits(field, value string) bool {
+	values, isSet := f.Where[field]
+	return !isSet || slices.Contains(values, value)
 }
 
 // HasIDs reports whether the filter has a list in IDs or DerivedFrom.

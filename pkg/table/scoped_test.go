@@ -118,7 +118,7 @@ func TestScopedHidesFileNames(t *testing.T) {
 		}
 	}
 
-	results, _ = callAll(t, failing(query.Snapshot{}, nil), table.Filter{Where: map[string]string{"status": "ok"}})
+	results, _ = callAll(t, failing(query.Snapshot{}, nil), table.Filter{Where: map[string][]string{"status": {"ok"}}})
 	for method, result := range results {
 		if !strings.Contains(result, "invalid status") {
 			t.Errorf("%s with an invalid filter: got %s", method, result)

@@ -145,6 +145,27 @@ func (x *Exchange) ScoreWhere() map[string]string {
 	return where
 }
 
+// ScoreFilter returns the filter that a ScoreRequest.Where stands for.
+func ScoreFilter(where map[string]string) Filter {
+	filter := Filter{Where: make(map[string][]string)}
+	for field, value := range where {
+		filter.Where[field] = []string{value}
+	}
+	return filter
+}
+
+// ScoreWhere is the inverse of [ScoreFilter]. The error matches [ErrInvalid] if the filter has other conditions.
+func (f Filter) ScoreWhere() (map[string]string, error) {
+	where := make(map[string]string)
+	for field := range f.Values() {
+		if where[field] = f.Only(field); where[field] == "" {
+			return nil, Invalidf("the filter of scores must consist of NAME=VALUE, once for each NAME: " +
+				"remove texts, times and comparisons")
+		}
+	}
+	return where, nil
+}
+
 // ScoreRequest is the argument of [Scorer.AddScores].
 type ScoreRequest struct {
 	// Scores has 1 to [MaxScoresPerRequest] valid scores. A zero Time stands for now.

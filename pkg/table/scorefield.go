@@ -48,9 +48,9 @@ func ScoreNames(ctx context.Context, querier Querier, filter Filter) ([]string, 
 	const field = ScorePrefix + ScoreNamesKey
 
 	// With this condition, the engine reads only the partitions that have scores.
-	where := map[string]string{field: AnyValue}
-	maps.Copy(where, filter.Where)
-	filter.Where = where
+	if filter.Where[field] == nil {
+		filter = filter.With(field, AnyValue)
+	}
 	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter, GroupBy: []string{field}})
 	if err != nil {
 		return nil, fmt.Errorf("list the names of scores: %w", err)
@@ -113,7 +113,7 @@ func (f Filter) ScoreConditions() []Comparison {
 // WithoutScores returns the filter without its conditions on scores.
 func (f Filter) WithoutScores() Filter {
 	f.Where = maps.Clone(f.Where)
-	maps.DeleteFunc(f.Where, func(name, _ string) bool { return IsScore(name) })
+	maps.DeleteFunc(f.Where, func(name string, _ []string) bool { return IsScore(name) })
 	f.Comparisons = slices.DeleteFunc(slices.Clone(f.Comparisons), func(c Comparison) bool { return IsScore(c.Field) })
 	return f
 }

@@ -203,7 +203,7 @@ func First(ctx context.Context, querier Querier, query Query) (*Exchange, error)
 // Filter returns a filter that selects the exchange with this key.
 func (k Key) Filter() Filter {
 	return Filter{
-		Where: map[string]string{CorrelationIDColumn.Name: k.CorrelationID},
+		Where: map[string][]string{CorrelationIDColumn.Name: {k.CorrelationID}},
 		Since: k.Time.Time(),
 		Until: (k.Time + 1).Time(),
 	}

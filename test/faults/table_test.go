@@ -254,7 +254,7 @@ func runCorruptFileScenario(h *tableHarness) {
 }
 
 func userFilter(userID string) table.Filter {
-	return table.Filter{Where: map[string]string{"userid": userID}}
+	return table.Filter{Where: map[string][]string{"userid": {userID}}}
 }
 
 // eraseUser deletes all exchanges of a user. It then redelivers their events, as a Broker might, which must not bring

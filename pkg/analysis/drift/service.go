@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -228,8 +227,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		}
 		part := group
 		part.Exchanges = count.Exchanges
-		part.Filter.Where = map[string]string{field.name: count.Values[0]}
-		maps.Copy(part.Filter.Where, group.Filter.Where)
+		part.Filter = group.Filter.With(field.name, count.Values[0])
 		field.set(&part, count.Values[0])
 		if err := f.split(ctx, part, fields[1:], f.share(limit, parts, len(fields))); err != nil {
 			return err

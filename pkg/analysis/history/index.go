@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -123,7 +122,7 @@ func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 	}
 	ix.loaded[key] = true
 	filter := table.Filter{
-		Where: map[string]string{table.ConversationIDColumn.Name: from.id},
+		Where: map[string][]string{table.ConversationIDColumn.Name: {from.id}},
 		Since: key.day.Add(-lookBack),
 		Until: key.day.Add(day),
 	}
@@ -138,15 +137,14 @@ func (ix *index) load(ctx context.Context, from *origin, ofItems bool) error {
 // a second match that differs, which makes the ID ambiguous.
 func (ix *index) search(ctx context.Context, from *origin, wanted reference) error {
 	filter := table.Filter{
-		Where: map[string]string{"namespace": from.namespace, "service": from.service, "user_id": from.userID},
 		Since: from.key.Time.Time().Add(-lookBack),
 		Until: (from.key.Time + 1).Time(),
 	}
-	maps.DeleteFunc(filter.Where, func(_, value string) bool { return value == "" })
+	filter = filter.With("namespace", from.namespace).With("service", from.service).With("user_id", from.userID)
 	if wanted.isItem {
 		filter.Text = wanted.id
 	} else {
-		filter.Where["response_id"] = wanted.id
+		filter.Where["response_id"] = []string{wanted.id}
 	}
 
 	var first *entry

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package usage
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -121,10 +120,9 @@ func ListVerdicts(ctx context.Context, querier table.Querier, filter table.Filte
 	if err != nil {
 		return nil, err
 	}
-	admits := func(field, value string) bool { return cmp.Or(filter.Where[field], value) == value }
 	return slices.DeleteFunc(slices.Clone(verdicts), func(verdict table.Completeness) bool {
 		isInPeriod := filter.Until.IsZero() || verdict.Day.Before(filter.Until)
-		return !isInPeriod || !admits("namespace", verdict.Namespace) || !admits("service", verdict.Service)
+		return !isInPeriod || !filter.Admits("namespace", verdict.Namespace) || !filter.Admits("service", verdict.Service)
 	}), nil
 }
 

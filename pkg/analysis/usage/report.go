@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -300,14 +299,12 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 // RowFilter returns the filter that selects exactly the requests of a row.
 func (r *Report) RowFilter(row Row) table.Filter {
 	filter := r.Filter.OnlyInferences()
-	filter.Where = map[string]string{}
-	maps.Copy(filter.Where, r.Filter.Where)
 	for i, name := range r.By {
 		if row.Values[i] == "" {
 			isNull := table.Comparison{Field: name, Operator: table.NotEqual, Value: table.AnyValue}
 			filter.Comparisons = append(slices.Clip(filter.Comparisons), isNull)
 		} else {
-			filter.Where[name] = row.Values[i]
+			filter = filter.With(name, row.Values[i])
 		}
 	}
 	if i, isStep := slices.BinarySearch(r.steps, table.NewTimestamp(row.Start)); isStep && i+1 < len(r.steps) {

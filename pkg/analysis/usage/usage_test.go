@@ -231,7 +231,7 @@ func TestDoubleCounting(t *testing.T) {
 		}
 		var q usage.Query
 		if test.service != "" {
-			q.Filter.Where = map[string]string{"service": test.service}
+			q.Filter.Where = map[string][]string{"service": {test.service}}
 		}
 		report, err := usage.NewReport(t.Context(), query.NewEngine(querytest.RowsSource(rows)), q)
 		if err != nil {

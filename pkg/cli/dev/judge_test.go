@@ -118,7 +118,7 @@ func TestSampleJudge(t *testing.T) {
 	if len(outputs) != 1 || outputs[0] != "Lyon." {
 		t.Errorf("got the bad answers %q, want only Lyon", outputs)
 	}
-	query = table.Query{Filter: table.Filter{Where: map[string]string{"derived_from": judgedID}}}
+	query = table.Query{Filter: table.Filter{Where: map[string][]string{"derived_from": {judgedID}}}}
 	if own, err := table.First(t.Context(), saved, query); err != nil || own.ConversationID != "" {
 		t.Errorf("got the judge's request %+v and the error %v, want one that is in no conversation", own, err)
 	}

@@ -85,7 +85,7 @@ func TestScoreByShortIDGoesToNoOtherRow(t *testing.T) {
 			id, _, _ := strings.Cut(run("", "find --where row=wanted").Stdout, " ")
 			clitest.CheckResult(t, run("", "score "+id+" helpful=1"), other.wantStatus)
 			var scored string
-			filter := table.Filter{Where: map[string]string{"score.helpful": "1"}}
+			filter := table.Filter{Where: map[string][]string{"score.helpful": {"1"}}}
 			for x, err := range server.Select(t.Context(), table.Query{Filter: filter}) {
 				if err != nil {
 					t.Fatal(err)

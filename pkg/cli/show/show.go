@@ -112,7 +112,7 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 		}
 	}
 
-	query := table.Query{Filter: table.Filter{Where: map[string]string{"id": id}}, Limit: 2}
+	query := table.Query{Filter: table.Filter{Where: map[string][]string{"id": {id}}}, Limit: 2}
 	matches, err := l.firstTwo(ctx, query, func(*table.Exchange) bool { return true })
 	switch {
 	case err != nil:

@@ -175,10 +175,10 @@ func checkNames(ctx context.Context, querier table.Querier, report *usage.Report
 		filter.Engine = table.EngineAuto
 		return table.CheckFields(ctx, querier, filter)
 	}
-	suspects := table.Filter{Where: map[string]string{}, Engine: table.EngineAuto}
+	suspects := table.Filter{Engine: table.EngineAuto}
 	for i, name := range report.By {
 		if !slices.ContainsFunc(report.Rows, func(row usage.Row) bool { return row.Values[i] != "" }) {
-			suspects.Where[name] = ""
+			suspects = suspects.With(name, table.AnyValue)
 		}
 	}
 	return table.CheckFields(ctx, querier, suspects)

@@ -43,7 +43,7 @@ var (
 		Metadata:      map[string]string{"team": "risk"},
 	}
 	sampleFilter = table.Filter{
-		Where: map[string]string{"status": "5xx", "team": " a&b=c ", "metadata.text": "x", "metadata._limit": "y"},
+		Where: map[string][]string{"status": {"5xx"}, "team": {" a&b=c "}, "metadata.text": {"x"}, "metadata._limit": {"y"}},
 		Comparisons: []table.Comparison{
 			{Field: "duration_ms", Operator: table.Greater, Value: "2000"},
 			{Field: "model", Operator: table.Less, Value: "a=&b="},
@@ -250,7 +250,7 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 			Exchange: "c-1", Name: "helpful", Value: new(0.0), Label: "no", Explanation: "<Zürich>\nis not Bern",
 			Source: table.ScoreSourceHuman, ID: "b", Time: noon,
 		}}
-		return s.AddScores(ctx, table.ScoreRequest{Scores: scores, Where: sampleFilter.Where, Await: true})
+		return s.AddScores(ctx, table.ScoreRequest{Scores: scores, Where: map[string]string{"team": " a&b=c "}, Await: true})
 	},
 	"FindScores": func(ctx context.Context, s fullStore) (any, error) { return collect(s.FindScores(ctx, sampleFilter)) },
 	"EraseScores": func(ctx context.Context, s fullStore) (any, error) {

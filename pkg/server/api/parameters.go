@@ -62,7 +62,7 @@ func parseParameters(rawQuery string, allowedOptions []string) (parameters, erro
 	}
 	// ParseFilter trims what people type. A program means the value exactly.
 	for name := range parsed.filter.Where {
-		parsed.filter.Where[name] = values.Get(name)
+		parsed.filter.Where[name] = values[name]
 	}
 	return parsed, nil
 }
@@ -75,10 +75,7 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 	if filter.HasIDs() {
 		return nil, table.Invalidf("a filter with a list of IDs cannot be sent to a table server")
 	}
-	conditions := slices.Clone(filter.Comparisons)
-	for name, value := range filter.Where {
-		conditions = append(conditions, table.Comparison{Field: name, Operator: table.Equal, Value: value})
-	}
+	conditions := filter.Conditions()
 	filter.Where, filter.Comparisons = nil, nil
 	values := filter.Values()
 	for _, condition := range conditions {

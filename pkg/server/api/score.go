@@ -25,11 +25,12 @@ type scoresResponse struct {
 
 // addScores stores nothing unless every line is a valid score.
 func (s *Server) addScores(w http.ResponseWriter, r *http.Request, params parameters) error {
-	request := table.ScoreRequest{Where: params.filter.Where, Await: true}
-	if len(params.filter.Values()) != len(request.Where) {
-		return table.Invalidf("the filter of scores must consist of NAME=VALUE: remove texts, times and comparisons")
+	where, err := params.filter.ScoreWhere()
+	if err != nil {
+		return err
 	}
 
+	request := table.ScoreRequest{Where: where, Await: true}
 	lines := bufio.NewScanner(&reservingReader{ctx: r.Context(), body: r.Body, memory: membudget.NewScope(r.Context())})
 	lines.Buffer(nil, scoring.MaxJSONBytes)
 	for len(request.Scores) <= table.MaxScoresPerRequest && lines.Scan() && lines.Err() == nil {
@@ -75,7 +76,7 @@ func (c *Client) AddScores(ctx context.Context, add table.ScoreRequest) ([]table
 	response, err := callJSON[scoresResponse](ctx, c, request{
 		method:   http.MethodPost,
 		path:     "/scores",
-		filter:   table.Filter{Where: add.Where},
+		filter:   table.ScoreFilter(add.Where),
 		body:     &body,
 		bodyType: jsonLinesMediaType,
 	})

@@ -83,7 +83,7 @@ func TestIndexChangesNoResult(t *testing.T) {
 		key, text := randomText(random, 9), randomText(random, 9)
 		column.Set(rows[3*i+1], table.Value{Int: int64(rows[3*i+1].Time), Key: key, Text: text})
 		filters = append(filters, table.Filter{Text: key}, table.Filter{Search: text + " ticket"},
-			table.Filter{Text: "é before_" + column.Name}, table.Filter{Where: map[string]string{"id": text}},
+			table.Filter{Text: "é before_" + column.Name}, table.Filter{Where: map[string][]string{"id": {text}}},
 			table.Filter{Comparisons: []table.Comparison{{Field: "id", Operator: table.NotEqual, Value: text}}})
 	}
 	b, _ := openBytes(t, writeRows(t, rows))

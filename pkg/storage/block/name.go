@@ -276,12 +276,13 @@ func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 	}
 
 	filter := matcher.Filter()
-	for name, value := range filter.Where {
+	for name, values := range filter.Where {
 		field := table.ParseField(name)
-		if field.Columns[0] == table.NamespaceColumn && !n.hasNamespace(value) {
+		if field.Columns[0] == table.NamespaceColumn && !slices.ContainsFunc(values, n.hasNamespace) {
 			return false
 		}
-		if field.IsMetadata() && !n.mayHaveAttribute(field.MetadataKey, value) {
+		mayHave := func(value string) bool { return n.mayHaveAttribute(field.MetadataKey, value) }
+		if field.IsMetadata() && !slices.ContainsFunc(values, mayHave) {
 			return false
 		}
 	}
@@ -309,13 +310,13 @@ func (n Name) IsOfOtherTeam(filter table.Filter, teamBy string) bool {
 	if scope := filter.Scope; scope != nil && scope.TeamBy == teamBy && !slices.ContainsFunc(scope.Teams, isOwner) {
 		return true
 	}
-	for name, value := range filter.Where {
+	for name, values := range filter.Where {
 		field := table.ParseField(name)
 		isTeam := field.IsMetadata() && field.MetadataKey == teamBy
 		if teamBy == "" {
 			isTeam = field.Columns[0] == table.NamespaceColumn
 		}
-		if isTeam && !isOwner(value) {
+		if isTeam && !slices.ContainsFunc(values, isOwner) {
 			return true
 		}
 	}

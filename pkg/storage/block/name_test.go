@@ -127,7 +127,7 @@ func TestMayMatch(t *testing.T) {
 		mustParseName(t, "day=2026-12-21/mine.parquet"),
 		NewCompactedName("risk", time.Time{}, "location"),
 	}
-	where := func(name, value string) table.Filter { return table.Filter{Where: map[string]string{name: value}} }
+	where := func(name, value string) table.Filter { return table.Filter{Where: map[string][]string{name: {value}}} }
 	scope := func(teamBy string, teams ...string) table.Filter {
 		return table.Filter{Scope: &table.Scope{TeamBy: teamBy, Teams: teams}}
 	}

@@ -113,7 +113,7 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 	if count := len(request.Scores); count == 0 || count > table.MaxScoresPerRequest {
 		return nil, table.Invalidf("invalid number of scores %d: must be from 1 to %d", count, table.MaxScoresPerRequest)
 	}
-	if _, err := rowfilter.Compile(table.Filter{Where: request.Where}); err != nil {
+	if _, err := rowfilter.Compile(table.ScoreFilter(request.Where)); err != nil {
 		return nil, err
 	}
 	var entries []*waiting.Entry

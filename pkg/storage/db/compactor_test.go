@@ -273,7 +273,7 @@ func TestListingOpensNoFileOfSeveralServers(t *testing.T) {
 	check(t, errors.Join(first.Compact(t.Context()), second.Compact(t.Context())))
 
 	before := bucket.Calls(objstoretest.OpOpen)
-	_, err := table.Count(t.Context(), first, table.Filter{Where: map[string]string{"namespace": "other"}})
+	_, err := table.Count(t.Context(), first, table.Filter{Where: map[string][]string{"namespace": {"other"}}})
 	check(t, err)
 	if opened := bucket.Calls(objstoretest.OpOpen) - before; opened > 0 {
 		t.Errorf("a query for another namespace has opened %d files", opened)

@@ -210,7 +210,7 @@ func userExchange(number int) exchangeSpec {
 	return spec
 }
 
-var oddUser = table.Filter{Where: map[string]string{"user_id": "odd"}}
+var oddUser = table.Filter{Where: map[string][]string{"user_id": {"odd"}}}
 
 func TestEraseDuringAppendsAndFlushes(t *testing.T) {
 	const exchanges = 80
@@ -226,7 +226,7 @@ func TestEraseDuringAppendsAndFlushes(t *testing.T) {
 		check(t, err)
 		erased += erasure.Exchanges
 		for _, id := range acked {
-			filter := table.Filter{Where: map[string]string{"user_id": "odd", "correlation_id": id}}
+			filter := table.Filter{Where: map[string][]string{"user_id": {"odd"}, "correlation_id": {id}}}
 			if count, err := table.Count(t.Context(), db, filter); err != nil || count.Exchanges != 0 {
 				t.Fatalf("exchange %s has escaped the erasure: %+v, %v", id, count, err)
 			}
@@ -383,7 +383,7 @@ func TestFileOfAnotherTeamIsCompactedDuringAQuery(t *testing.T) {
 				compact(t, dir, "")
 				return table.ErrNotFound
 			})
-			guests := table.Filter{Where: map[string]string{"namespace": "guest"}}
+			guests := table.Filter{Where: map[string][]string{"namespace": {"guest"}}}
 			rows, err := collect(db.Select(t.Context(), table.Query{Filter: guests}))
 			check(t, err)
 			checkRows(t, rows, "x000001: question / answer")

@@ -44,7 +44,7 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 
 	for name, filter := range map[string]table.Filter{
 		"text": {Text: "secret"},
-		"ID":   {Where: map[string]string{"id": "hidden"}},
+		"ID":   {Where: map[string][]string{"id": {"hidden"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

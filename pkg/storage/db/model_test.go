@@ -378,7 +378,7 @@ func (s *simulation) bodyRetentionOperation() operation {
 
 func (s *simulation) eraseOperation() operation {
 	user := s.choose("ada", "bob", "eve")
-	name, filter := "erase "+user, table.Filter{Where: map[string]string{"user_id": user}}
+	name, filter := "erase "+user, table.Filter{Where: map[string][]string{"user_id": {user}}}
 	// An erasure with a comparison has no tombstone, so late events are stored.
 	isPartial := s.random.IntN(3) == 0
 	want := s.model.eraseWhole(func(x modelExchange) bool {

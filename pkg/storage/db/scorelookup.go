@@ -40,7 +40,7 @@ func (l *lookup) mayScore(x *table.Exchange) bool {
 	if l.entry.Namespaces != nil && !slices.Contains(l.entry.Namespaces, x.Namespace) {
 		return false
 	}
-	matcher, err := rowfilter.Compile(table.Filter{Where: l.entry.Where})
+	matcher, err := rowfilter.Compile(table.ScoreFilter(l.entry.Where))
 	return err == nil && matcher.Matches(x)
 }
 

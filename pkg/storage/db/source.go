@@ -38,13 +38,13 @@ func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (quer
 		return query.Snapshot{}, err
 	}
 
-	conversationID := matcher.Filter().Where[table.ConversationIDColumn.Name]
+	conversationIDs := matcher.Filter().Where[table.ConversationIDColumn.Name]
 	var snapshot query.Snapshot
 	for _, f := range v.blocks {
 		if !f.name.MayMatch(matcher) || v.hides(f) {
 			continue
 		}
-		partition := s.blockPartition(f, v.blocks, conversationID)
+		partition := s.blockPartition(f, v.blocks, conversationIDs)
 		if f.name.IsOfOtherTeam(matcher.Filter(), s.teamBy) {
 			partition = isolate(partition, matcher)
 		}
@@ -94,8 +94,8 @@ func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (
 	return nil, fmt.Errorf("the head keeps being flushed and merged: %w", table.ErrConflict)
 }
 
-// blockPartition describes a listed block. conversationID is empty unless the query is for one conversation.
-func (s *source) blockPartition(f file, listed fileList, conversationID string) query.Partition {
+// blockPartition describes a listed block. conversationIDs is nil unless the query names conversations.
+func (s *source) blockPartition(f file, listed fileList, conversationIDs []string) query.Partition {
 	namespace, teamBy, team := f.name.Tenant()
 	return query.Partition{
 		Name:     f.object.Name,
@@ -103,8 +103,8 @@ func (s *source) blockPartition(f file, listed fileList, conversationID string) 
 		Times:    f.name.TimeRange(),
 		CacheKey: f.object.Name + "@" + f.object.Version,
 		Open: func(ctx context.Context) (table.RowSet, func(), error) {
-			if conversationID != "" {
-				if mayContain, err := s.mayContain(ctx, f, []string{conversationID}); !mayContain {
+			if conversationIDs != nil {
+				if mayContain, err := s.mayContain(ctx, f, conversationIDs); !mayContain {
 					return table.Rows{}, nil, err
 				}
 			}

@@ -242,7 +242,7 @@ func TestEveryMethod(t *testing.T) {
 			expectEqual(t, "result with an unreadable file in the snapshot",
 				must(method(t.Context(), engine, table.Filter{})), outcome{Exchanges: 6, Unreadable: []string{"known"}})
 
-			_, err := method(t.Context(), engine, table.Filter{Where: map[string]string{"status": "ok"}})
+			_, err := method(t.Context(), engine, table.Filter{Where: map[string][]string{"status": {"ok"}}})
 			if !errors.Is(err, table.ErrInvalid) {
 				t.Errorf("invalid filter: got %v", err)
 			}

@@ -84,10 +84,10 @@ func (p *plan) matcherFor(partition *Partition) *rowfilter.Matcher {
 	return p.matcher
 }
 
-// open is [Partition.open], but skips a partition that cannot have the conversation that the filter names.
+// open is [Partition.open], but skips a partition that cannot have a conversation that the filter names.
 func (p *plan) open(ctx context.Context, partition *Partition) (table.RowSet, func(), error) {
-	if id := p.matcher.Filter().Where[table.ConversationIDColumn.Name]; id != "" {
-		return partition.openConversations(ctx, []string{id})
+	if ids := p.matcher.Filter().Where[table.ConversationIDColumn.Name]; ids != nil {
+		return partition.openConversations(ctx, ids)
 	}
 	return partition.open(ctx)
 }

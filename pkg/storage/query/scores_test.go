@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-var unhelpful = table.Filter{Where: map[string]string{"score.helpful": "0"}}
+var unhelpful = table.Filter{Where: map[string][]string{"score.helpful": {"0"}}}
 
 // thumb returns a version of the score helpful, which is the newer the higher its value.
 func thumb(x *table.Exchange, value float64) *table.Exchange {

@@ -57,7 +57,7 @@ func TestSelectSkipsTheFilesOfOtherConversations(t *testing.T) {
 	sets := consecutiveFiles(10, 2)
 	sets[4][1].ConversationID = "c"
 	s, engine := newStorage(t, sets...)
-	q := table.Query{Filter: table.Filter{Where: map[string]string{"conversation_id": "c"}}}
+	q := table.Query{Filter: table.Filter{Where: map[string][]string{"conversation_id": {"c"}}}}
 	expectEqual(t, "returned rows", strings.Fields(must(selectIDs(t.Context(), engine, q, nil))), []string{"9"})
 	expectEqual(t, "opened files", s.count("open"), 1)
 }

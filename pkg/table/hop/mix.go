@@ -48,14 +48,8 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, co
 	})
 	var sample []*table.Exchange
 	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
-		query := table.Query{Filter: filter, SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
-		query.Filter.Where = make(map[string]string)
-		maps.Copy(query.Filter.Where, filter.Where)
-		for field, value := range map[string]string{"service": origin.Service, "component": origin.Component} {
-			if value != "" {
-				query.Filter.Where[field] = value
-			}
-		}
+		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
+		query.Filter = filter.With("service", origin.Service).With("component", origin.Component)
 		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 			if err != nil {
 				return nil, fmt.Errorf("read a sample of the selection: %w", err)

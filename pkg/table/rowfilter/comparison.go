@@ -13,31 +13,46 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// comparisonCondition compiles a comparison of a valid filter.
-func comparisonCondition(c table.Comparison) condition {
+// clauseCondition compiles a clause of a valid filter.
+func clauseCondition(clause []table.Comparison) condition {
+	var values []string
+	var predicates []func(table.Value) bool
+	for _, c := range clause {
+		values = append(values, c.Value)
+		predicates = append(predicates, comparisonPredicate(c))
+	}
+
+	columns, operator := clause[0].ParsedField().Columns, clause[0].Operator
+	compiled := condition{columns: columns, predicate: predicates[0], isNegated: operator == table.NotEqual}
+	if len(predicates) > 1 {
+		compiled.predicate = func(v table.Value) bool {
+			return slices.ContainsFunc(predicates, func(accepts func(table.Value) bool) bool { return accepts(v) })
+		}
+	}
+	if operator == table.Equal && slices.Contains(table.IDColumns, columns[0]) {
+		compiled.lookup = new(table.NewIDLookup(values...))
+	}
+	return compiled
+}
+
+func comparisonPredicate(c table.Comparison) func(table.Value) bool {
 	field := c.ParsedField()
-	var predicate func(table.Value) bool
 	switch {
 	case table.IsScore(c.Field):
-		predicate = scorePredicate(c)
+		return scorePredicate(c)
 	case c.Operator == table.NotEqual && c.Value == table.AnyValue:
-		predicate = func(v table.Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
+		return func(v table.Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
 	case field.Columns[0].IsNumeric():
 		low, high, _ := c.Range() // The filter is valid.
-		predicate = func(v table.Value) bool {
+		return func(v table.Value) bool {
 			nearest := min(max(v.Int, low), high)
 			return holds(c.Operator, cmp.Compare(v.Int, nearest))
 		}
 	default:
-		predicate = func(v table.Value) bool {
+		return func(v table.Value) bool {
 			return v.Key == field.MetadataKey && holds(c.Operator, strings.Compare(v.Text, c.Value))
 		}
 	}
-	compiled := condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == table.NotEqual}
-	if c.Operator == table.Equal && slices.Contains(table.IDColumns, field.Columns[0]) {
-		compiled.lookup = new(table.NewIDLookup(c.Value))
-	}
-	return compiled
 }
 
 func scorePredicate(c table.Comparison) func(table.Value) bool {

@@ -60,7 +60,7 @@ func TestSearchInOtherEncodings(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			matcher, err := Compile(table.Filter{Text: test.text, Where: map[string]string{"service": "fraud"}})
+			matcher, err := Compile(table.Filter{Text: test.text, Where: map[string][]string{"service": {"fraud"}}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -55,8 +55,8 @@ func Compile(filter table.Filter) (*Matcher, error) {
 	if filter.DerivedFrom != nil {
 		m.conditions = append(m.conditions, oneOfCondition(filter.DerivedFrom, table.MustColumn("derived_from")))
 	}
-	for _, comparison := range filter.Conditions() {
-		m.conditions = append(m.conditions, comparisonCondition(comparison))
+	for _, clause := range filter.Clauses() {
+		m.conditions = append(m.conditions, clauseCondition(clause))
 	}
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))

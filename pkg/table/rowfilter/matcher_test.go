@@ -68,7 +68,7 @@ func TestMatcher(t *testing.T) {
 	if !matches(t, table.Filter{Until: now.Add(time.Microsecond)}, x) {
 		t.Error("the microsecond before until does not match")
 	}
-	emptyValue := table.Filter{Where: map[string]string{"user_id": ""}}
+	emptyValue := table.Filter{Where: map[string][]string{"user_id": {""}}}
 	if _, err := rowfilter.Compile(emptyValue); !errors.Is(err, table.ErrInvalid) {
 		t.Errorf("empty value: got %v", err)
 	}

@@ -41,7 +41,8 @@ type Tombstone struct {
 // for, such as a text or a comparison.
 func (m *Matcher) NeedsTombstone() bool {
 	hasOnlyEqualities := !m.filter.HasWords() && len(m.filter.Comparisons) == 0 && !m.filter.HasIDs()
-	return m.HasIdentity() && hasOnlyEqualities && m.filter.Scope == nil
+	hasSingleValues := len(m.filter.Conditions()) == len(m.filter.Where)
+	return m.HasIdentity() && hasOnlyEqualities && hasSingleValues && m.filter.Scope == nil
 }
 
 // HasIdentity reports whether a filter selects a user or a session.
@@ -63,17 +64,18 @@ func (m *Matcher) identityName() string {
 func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
 	identity := m.identityName()
 	t := Tombstone{
-		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), m.filter.Where[identity]),
+		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), m.filter.Only(identity)),
 		Conditions: make(map[string][]byte),
 		MinTime:    int64(m.TimeRange().Min),
 		MaxTime:    int64(min(m.TimeRange().Max, table.NewTimestamp(now)-1)),
 		ExpiresAt:  now.UTC().Add(TombstoneLifetime),
 	}
 
-	for name, wanted := range m.filter.Where {
+	for name := range m.filter.Where {
 		if name == identity {
 			continue
 		}
+		wanted := m.filter.Only(name)
 		if column := table.ParseField(name).Columns[0]; column.Type == table.TypeInt || column.Type == table.TypeBool {
 			low, high, _ := table.Comparison{Field: name, Value: wanted}.Range() // Compile has checked it.
 			wanted = formatRange(low, high)

@@ -107,12 +107,7 @@ func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where m
 		known := values(table.NamespaceColumn.Name)
 		return namespaces == nil || len(known) == 0 || slices.Contains(namespaces, known[0])
 	}
-	mayMatchFilter := mayBelong(func(field string) []string {
-		if value, isSet := m.filter.Filter().Where[field]; isSet {
-			return []string{value}
-		}
-		return nil
-	})
+	mayMatchFilter := mayBelong(func(field string) []string { return m.filter.Filter().Where[field] })
 	if len(m.targets) == 0 {
 		return mayMatchFilter && m.HasText(score)
 	}

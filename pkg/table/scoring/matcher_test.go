@@ -34,7 +34,7 @@ func TestScoreMatcherKeepsToTheTenant(t *testing.T) {
 		t.Errorf("got the rows %v and the error %v, want only the first", got, err)
 	}
 
-	filter := table.Filter{Text: "erika", Where: map[string]string{"namespace": "shop", "team": "risk"}}
+	filter := table.Filter{Text: "erika", Where: map[string][]string{"namespace": {"shop"}, "team": {"risk"}}}
 	byText, _ := scoring.NewMatcher(filter, nil)
 	for _, test := range []struct {
 		namespaces, team string

@@ -100,8 +100,10 @@ func (m model) keep(isKept func(*row) bool) model {
 }
 
 func (m model) matching(filter table.Filter) model {
-	for field, value := range filter.Where {
-		m = m.keep(func(r *row) bool { return r.satisfies(field, table.Equal, value) })
+	for field, values := range filter.Where {
+		m = m.keep(func(r *row) bool {
+			return slices.ContainsFunc(values, func(value string) bool { return r.satisfies(field, table.Equal, value) })
+		})
 	}
 	for _, c := range filter.Comparisons {
 		m = m.keep(func(r *row) bool { return r.satisfies(c.Field, c.Operator, c.Value) })

@@ -32,7 +32,10 @@ func (s *suite) checkSelect() error {
 	if err := s.trySelect(table.Query{}); err != nil {
 		return fmt.Errorf("whole table: %w", err)
 	}
-	return repeat(s, s.randomQuery, s.trySelect)
+	if err := repeat(s, s.randomQuery, s.trySelect); err != nil {
+		return err
+	}
+	return s.tryAlternatives(func(filter table.Filter) error { return s.trySelect(table.Query{Filter: filter}) })
 }
 
 func (s *suite) selectPage(query table.Query) ([]table.Hit, error) {

@@ -7,6 +7,7 @@ package storetest
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -23,13 +24,13 @@ var (
 
 	// invalidFilters must be refused by every method.
 	invalidFilters = []table.Filter{
-		{Where: map[string]string{"status": "ok"}},
+		{Where: map[string][]string{"status": {"ok"}}},
 		{Comparisons: []table.Comparison{{Field: TeamAttribute, Operator: table.Less, Value: "a"}}},
 		// A misspelled name would select everything.
 		{Comparisons: []table.Comparison{{Field: "staus", Operator: table.NotEqual, Value: "200"}}},
 		{Comparisons: []table.Comparison{{Field: "score.helpfull", Operator: table.NotEqual, Value: "1"}}},
 		{Comparisons: []table.Comparison{{Field: "score.helpful", Operator: table.Less, Value: "good"}}},
-		{Where: map[string]string{"score.": "1"}},
+		{Where: map[string][]string{"score.": {"1"}}},
 		{Text: strings.Repeat("a", 1001)},
 	}
 )
@@ -38,7 +39,7 @@ var (
 // match, and lie exactly on its bounds. Now and then that exchange is outside the backend's view.
 func (s *suite) randomFilter() table.Filter {
 	anchor := pick(s.random, pick(s.random, s.model, s.model, s.model, s.all)...)
-	filter := table.Filter{Where: make(map[string]string)}
+	filter := table.Filter{Where: make(map[string][]string)}
 	for range pick(s.random, 0, 1, 1, 1, 1, 2, 2, 2, 3) {
 		addCondition := pick(s.random,
 			s.addEquality, s.addEquality, s.addOrder, s.addNegation, s.addPeriod, s.addWords, s.addScoreCondition)
@@ -76,7 +77,25 @@ func (s *suite) addEquality(filter *table.Filter, anchor *row) {
 	if field == "namespace" && (anchor.Namespace == "" || !anchor.isInScope(s.backend.View)) {
 		field = "id"
 	}
-	filter.Where[field] = s.operand(field, anchor)
+	filter.Where[field] = []string{s.operand(field, anchor)}
+}
+
+// tryAlternatives calls try with a filter for each field, in which that field has two or three values.
+func (s *suite) tryAlternatives(try func(table.Filter) error) error {
+	fields := slices.Concat(orderedFields, attributeFields, scoreFields, []string{"id"})
+	if s.backend.View == nil {
+		fields = append(fields, "namespace")
+	}
+	for _, field := range fields {
+		filter := table.Filter{Where: make(map[string][]string)}
+		for range pick(s.random, 2, 3) {
+			filter.Where[field] = append(filter.Where[field], s.operand(field, pick(s.random, s.model...)))
+		}
+		if err := try(filter); err != nil {
+			return fmt.Errorf("filter %s: %w", toJSON(filter), err)
+		}
+	}
+	return nil
 }
 
 func (s *suite) addOrder(filter *table.Filter, anchor *row) {

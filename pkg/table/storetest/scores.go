@@ -99,7 +99,7 @@ func (s *suite) addScoreCondition(filter *table.Filter, anchor *row) {
 		c.Value = pick(s.random, c.Value, cmp.Or(anchor.labels[c.Field], table.AnyValue))
 	}
 	if c.Operator == table.Equal {
-		filter.Where[c.Field] = c.Value
+		filter.Where[c.Field] = []string{c.Value}
 	} else {
 		filter.Comparisons = append(filter.Comparisons, c)
 	}

@@ -67,7 +67,8 @@ var refusedErasures = []table.EraseRequest{
 	{},
 	{Filter: table.Filter{Search: "parcel"}},
 	{Filter: table.Filter{Comparisons: []table.Comparison{{Field: "status", Operator: table.NotEqual, Value: "200"}}}},
-	{Filter: table.Filter{Where: map[string]string{"status": "ok"}}},
+	{Filter: table.Filter{Where: map[string][]string{"status": {"ok"}}}},
+	{Filter: table.Filter{Where: map[string][]string{"namespace": {Namespaces[0], Namespaces[1]}}}},
 	{Filter: table.Filter{Text: "parcel"}, Reason: "two\nlines"},
 }
 
@@ -80,7 +81,7 @@ func (s *suite) checkErase() error {
 	}
 
 	// The first erasure meets rows wherever the backend has put them. A phrase also matches the turns that resend it.
-	filter := table.Filter{Text: pick(s.random, words...), Where: map[string]string{"namespace": Namespaces[0]}}
+	filter := table.Filter{Text: pick(s.random, words...), Where: map[string][]string{"namespace": {Namespaces[0]}}}
 	for range 6 {
 		if err := s.tryErase(filter); err != nil {
 			return fmt.Errorf("erasure of %s: %w", toJSON(filter), err)

@@ -111,7 +111,7 @@ func saveReplay(t *testing.T, server *testServer, modelURL string) string {
 	replayer := replay.New(replay.Options{Target: replay.Endpoint{URL: target}})
 
 	var builder replay.ReportBuilder
-	query := table.Query{Filter: table.Filter{Where: map[string]string{"status": "200"}}, OldestFirst: true}
+	query := table.Query{Filter: table.Filter{Where: map[string][]string{"status": {"200"}}}, OldestFirst: true}
 	results := func(yield func(*table.Exchange, error) bool) {
 		for result, err := range replayer.Run(t.Context(), server.table.Select(t.Context(), query)) {
 			if err == nil {

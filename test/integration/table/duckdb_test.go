@@ -158,7 +158,7 @@ func newKServeEvent(kind string, timestamp time.Time) *cloudevents.Event {
 func writeReplayResults(t *testing.T, source table.Querier) string {
 	t.Helper()
 	const replayOutput = "Hi"
-	filter := table.Filter{Where: map[string]string{"service": "my-model", "status": "2xx"}}
+	filter := table.Filter{Where: map[string][]string{"service": {"my-model"}, "status": {"2xx"}}}
 	var results table.Rows
 	for row, err := range source.Select(t.Context(), table.Query{Filter: filter, OldestFirst: true}) {
 		if err != nil {

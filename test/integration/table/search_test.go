@@ -160,7 +160,7 @@ func assertDisplayedWordsSearchable(
 			}
 			checkedWords[word] = true
 
-			filter := table.Filter{Where: map[string]string{"correlation_id": row.CorrelationID}, Text: word}
+			filter := table.Filter{Where: map[string][]string{"correlation_id": {row.CorrelationID}}, Text: word}
 			if count, err := table.Count(t.Context(), server.table, filter); err != nil || count.Exchanges != 1 {
 				t.Errorf("%s: search for %q: got %d rows and error %v, want 1 row",
 					row.Path, word, count.Exchanges, err)

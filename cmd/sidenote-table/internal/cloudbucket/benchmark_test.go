@@ -32,7 +32,7 @@ func BenchmarkErase(b *testing.B) {
 	must(b, block.Write(b.Context(), &content, rows, table.AllRows(rows)))
 
 	for by, filter := range map[string]table.Filter{
-		"user": {Where: map[string]string{"user_id": "absent"}},
+		"user": {Where: map[string][]string{"user_id": {"absent"}}},
 		"text": {Text: "absent"},
 	} {
 		b.Run("by="+by, func(b *testing.B) {

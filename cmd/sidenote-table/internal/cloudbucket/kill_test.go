@@ -204,7 +204,7 @@ func (k *killTest) erase(store table.Store) error {
 	if k.erased == k.victim.acknowledged.Load()/2 {
 		return nil
 	}
-	filter := table.Filter{Where: map[string]string{"correlation_id": k.victim.id(k.erased)}}
+	filter := table.Filter{Where: map[string][]string{"correlation_id": {k.victim.id(k.erased)}}}
 	erasure, err := store.Erase(k.t.Context(), table.EraseRequest{Filter: filter})
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func TestQueryMakesFewRequests(t *testing.T) {
 
 	database := openTable(t, t.TempDir(), bucket)
 	before := server.Requests.Load()
-	wantCount(t, database, table.Filter{Where: map[string]string{"team": "risk"}}, files)
+	wantCount(t, database, table.Filter{Where: map[string][]string{"team": {"risk"}}}, files)
 	if requests := server.Requests.Load() - before; requests > 3*files+5 {
 		t.Errorf("got %d requests for %d files", requests, files)
 	}

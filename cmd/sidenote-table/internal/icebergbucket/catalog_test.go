@@ -66,7 +66,7 @@ func TestSizeOfFilesDecidesEngineAndScopeDecidesTables(t *testing.T) {
 	s.publishStatus()
 
 	const embedded, all = "embedded", "[[sidenote legal] [sidenote risk] [sidenote sales]]"
-	where := func(name, value string) table.Filter { return table.Filter{Where: map[string]string{name: value}} }
+	where := func(name, value string) table.Filter { return table.Filter{Where: map[string][]string{name: {value}}} }
 	tests := map[string]struct {
 		filter table.Filter
 		want   string

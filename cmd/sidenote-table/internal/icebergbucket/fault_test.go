@@ -83,7 +83,7 @@ func TestFaultStaysWithinItsTable(t *testing.T) {
 
 			s := w.startServer(t.TempDir(), 1)
 			s.wantCount(scopedTo("sales"), 2)
-			s.wantCount(table.Filter{Where: map[string]string{"team": "sales"}}, 2)
+			s.wantCount(table.Filter{Where: map[string][]string{"team": {"sales"}}}, 2)
 			s.wantUnreadable(scopedTo("risk"), 0, tc.wantFile)
 			s.wantUnreadable(table.Filter{}, 2, tc.wantFile)
 			if got, err := s.tryErase("two"); got.Exchanges != 1 || len(got.Unreadable) != 1 || err != nil {

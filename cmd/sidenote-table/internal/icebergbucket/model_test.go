@@ -200,7 +200,7 @@ func (s *simulation) erase() {
 	s.t.Log("erase", user)
 	s.erasures++
 	s.now = s.now.Add(time.Second)
-	request := table.EraseRequest{Filter: table.Filter{Where: map[string]string{"user_id": user}}, AllServers: true}
+	request := table.EraseRequest{Filter: table.Filter{Where: map[string][]string{"user_id": {user}}}, AllServers: true}
 	for _, server := range s.servers {
 		_, err := server.Erase(s.t.Context(), request)
 		must(s.t, err)

@@ -35,12 +35,18 @@ func filterCondition(filter table.Filter) (fragment, error) {
 			isAmong(named("correlation_id"), ids), isAmong(named("request_id"), ids),
 			isAmong(named("client_request_id"), ids), isAmong(named("response_id"), ids)))
 	}
-	for _, comparison := range filter.Conditions() {
-		condition, err := compare(comparison)
-		if err != nil {
-			return fragment{}, err
+	for _, clause := range filter.Clauses() {
+		alternatives := make([]fragment, len(clause))
+		for i, comparison := range clause {
+			if alternatives[i], err = compare(comparison); err != nil {
+				return fragment{}, err
+			}
 		}
-		if comparison.Operator == table.NotEqual {
+		condition := alternatives[0]
+		if len(alternatives) > 1 {
+			condition = build("(?)", join(" OR ", alternatives))
+		}
+		if clause[0].Operator == table.NotEqual {
 			condition = build("NOT coalesce(?, false)", condition)
 		}
 		conditions = append(conditions, condition)

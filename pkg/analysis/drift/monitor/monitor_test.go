@@ -266,7 +266,7 @@ func (q *faultyQuerier) Aggregate(ctx context.Context, query table.AggregateQuer
 	if len(query.GroupBy) > 0 {
 		return count, err
 	}
-	switch service := query.Filter.Where["service"]; {
+	switch service := query.Filter.Only("service"); {
 	case q.isDown, service == "failing":
 		return table.Aggregation{}, errors.New("the bucket is unavailable")
 	case service == "harmful":
@@ -379,7 +379,7 @@ func TestErasureDropsUndeliveredEvents(t *testing.T) {
 	f.store(model("b", "churn", true))
 	f.Check(t.Context())
 
-	request := table.EraseRequest{Filter: table.Filter{Where: map[string]string{"namespace": "a"}}}
+	request := table.EraseRequest{Filter: table.Filter{Where: map[string][]string{"namespace": {"a"}}}}
 	if _, err := f.table.DB.Erase(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}

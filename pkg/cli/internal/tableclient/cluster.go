@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"maps"
 	"net/http"
 	"net/url"
 
@@ -153,14 +152,13 @@ func (t *ClusterTable) Restrict(filter table.Filter) (table.Filter, error) {
 	if !t.IsShared() {
 		return filter, nil
 	}
-	if wanted, isSet := filter.Where[column]; isSet && wanted != t.Namespace {
-		return table.Filter{}, table.Invalidf("--where namespace=%s is outside namespace %s: for the whole table, use -n %s",
-			wanted, t.Namespace, t.ServerNamespace)
+	for _, wanted := range filter.Where[column] {
+		if wanted != t.Namespace {
+			return table.Filter{}, table.Invalidf("--where namespace=%s is outside namespace %s: for the whole table, use -n %s",
+				wanted, t.Namespace, t.ServerNamespace)
+		}
 	}
-	where := map[string]string{column: t.Namespace}
-	maps.Copy(where, filter.Where)
-	filter.Where = where
-	return filter, nil
+	return filter.With(column, t.Namespace), nil
 }
 
 // namespaceQuerier reads one namespace of a shared table. It must not embed inner: a new method of Querier has to be

@@ -17,11 +17,11 @@ import (
 // flushed, so a score that waits on one is offered to the next. Its copies are versions of one score.
 func (t *Table) AddScores(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
 	if t.Cluster != nil {
-		filter, err := t.Cluster.Restrict(table.Filter{Where: request.Where})
+		filter, err := t.Cluster.Restrict(table.ScoreFilter(request.Where))
 		if err != nil {
 			return nil, err
 		}
-		request.Where = filter.Where
+		request.Where, _ = filter.ScoreWhere() // Each field still has one value.
 	}
 
 	scores := request.Scores

@@ -66,7 +66,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		Command:   replayCommand(r),
 		Arguments: "--to http://new-model",
 	}
-	if id := r.filter.Where[table.ConversationIDColumn.Name]; id != "" && latest.count > 0 {
+	if id := r.filter.Only(table.ConversationIDColumn.Name); id != "" && latest.count > 0 {
 		view.Back = link{Label: "Conversation", URL: conversationURL(urlFilter{}, id, latest.filter.Since)}
 	}
 	if len(latest.models) > 1 {

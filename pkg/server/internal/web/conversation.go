@@ -103,7 +103,7 @@ func (r *request) conversation() (*conversationReader, error) {
 func openConversation(
 	ctx context.Context, querier table.Querier, id string, filter table.Filter,
 ) (*conversationReader, error) {
-	filter.Where = map[string]string{table.ConversationIDColumn.Name: id}
+	filter.Where = map[string][]string{table.ConversationIDColumn.Name: {id}}
 	summary, err := querier.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 1})
 	switch {
 	case err != nil:
@@ -128,7 +128,7 @@ func (c *conversationReader) pageURL(filter urlFilter, page int) string {
 // query selects the exchanges in order. Its bounds skip most files, and keep the turns consistent with the totals.
 func (c *conversationReader) query(projection table.Projection) table.Query {
 	filter := table.Filter{
-		Where: map[string]string{table.ConversationIDColumn.Name: c.id},
+		Where: map[string][]string{table.ConversationIDColumn.Name: {c.id}},
 		Since: c.totals.Start.Time(),
 		Until: (c.totals.Latest.Time + 1).Time(),
 	}

@@ -150,7 +150,7 @@ func parseListQuery(r *request) (table.ConversationQuery, error) {
 
 // listsExchanges reports whether a filter has words or selects one conversation. Each exchange then gets a row.
 func listsExchanges(filter table.Filter) bool {
-	return filter.HasWords() || filter.Where["session_id"] != "" || filter.Where[table.ConversationIDColumn.Name] != ""
+	return filter.HasWords() || filter.Only("session_id") != "" || filter.Only(table.ConversationIDColumn.Name) != ""
 }
 
 func queryList(r *request, query table.ConversationQuery, hits listHits) (table.ConversationPage, error) {

@@ -55,7 +55,7 @@ func newRelatedView(x *table.Exchange, filter urlFilter) relatedView {
 // filterAround selects the exchanges with a value in a field, from relatedMargin before a period until as long after.
 func filterAround(field, value string, first, last table.Timestamp) table.Filter {
 	return table.Filter{
-		Where: map[string]string{field: value},
+		Where: map[string][]string{field: {value}},
 		Since: first.Time().Add(-relatedMargin),
 		Until: last.Time().Add(relatedMargin),
 	}

@@ -128,7 +128,7 @@ func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
 		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(saved.Report)},
 		Outcomes:   newOutcomeLinks(saved, r.filter),
 	}
-	entries := saved.cached.Entries(r.filter.Where[outcomeField])
+	entries := saved.cached.Entries(r.filter.Only(outcomeField))
 	if after != nil {
 		index, err := saved.find(entries, *after)
 		if err != nil {
@@ -161,7 +161,7 @@ func newOutcomeLinks(saved *savedReplay, filter urlFilter) []link {
 		return link{
 			Label:     fmt.Sprintf("%s %d", label, count),
 			URL:       filter.url(saved.URL(), outcomeField, outcome),
-			IsCurrent: outcome == filter.Where[outcomeField],
+			IsCurrent: outcome == filter.Only(outcomeField),
 		}
 	}
 	links := []link{newLink("all", "", saved.Report.Requests)}
@@ -222,7 +222,7 @@ func (s *Server) handleReplayResult(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	entries := saved.cached.Entries(r.filter.Where[outcomeField])
+	entries := saved.cached.Entries(r.filter.Only(outcomeField))
 	index, err := saved.find(entries, key)
 	if err != nil {
 		return err

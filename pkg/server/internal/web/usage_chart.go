@@ -261,11 +261,8 @@ func (c *usageChart) markRevisions(r *request, bounds []table.Timestamp) error {
 
 	for _, revision := range revisions {
 		filter := table.Filter{Since: r.filter.Since, Until: r.filter.Until, Engine: table.EngineAuto}
-		filter.Where = map[string]string{}
 		for i, value := range revision.Values {
-			if value != "" {
-				filter.Where[fields[i]] = value
-			}
+			filter = filter.With(fields[i], value)
 		}
 		first, err := usage.FindFirstRequest(r.Context(), r.querier, filter)
 		if err != nil {

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"maps"
 	"net/http"
 	"time"
 
@@ -39,9 +38,7 @@ type valueOption struct {
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
 func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	field := r.PathValue("field")
-	filter := r.filter.bounded(r.now)
-	filter.Where = maps.Clone(filter.Where)
-	delete(filter.Where, field)
+	filter := r.filter.bounded(r.now).With(field, "")
 	groupBy := field
 	if columns := table.ParseField(field).Columns; len(columns) > 1 {
 		groupBy = columns[0].Name

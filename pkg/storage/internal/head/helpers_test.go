@@ -162,7 +162,7 @@ func readAll(t testing.TB, h *head.Head) []*table.Exchange {
 
 func matchUser(t testing.TB, user string) func(*table.Exchange) bool {
 	t.Helper()
-	matcher, err := rowfilter.Compile(table.Filter{Where: map[string]string{"user_id": user}})
+	matcher, err := rowfilter.Compile(table.Filter{Where: map[string][]string{"user_id": {user}}})
 	check(t, err)
 	return matcher.Matches
 }
