@@ -14,7 +14,7 @@ func TestPluginNamesItsCommands(t *testing.T) {
 	for commandLine, want := range map[string]string{
 		"/bin/sidenote find --help":                 "\n  sidenote find invoice\n",
 		"/bin/kubectl-sidenote find --help":         "\n  kubectl sidenote find invoice\n",
-		"kn-sidenote.exe find --help":               "\n  kn sidenote find [WORD...]",
+		"kn-sidenote.exe find --help":               "\n  kn sidenote find [CONDITION | WORD]...",
 		"kn-sidenote --help":                        "\n  kn sidenote dev --demo\n",
 		"kn-sidenote tail --since 1h":               "use kn sidenote find",
 		"kubectl-sidenote ui surplus":               `for "kubectl sidenote ui"`,

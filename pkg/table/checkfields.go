@@ -19,7 +19,8 @@ import (
 )
 
 // CheckFields tells a misspelled field from a filter that selects nothing. It returns an [UnknownFieldError] if the
-// filter uses a metadata attribute or a score that no exchange in its scope has.
+// filter uses a metadata attribute or a score that no exchange in its scope has. The web UI, the API and the CLI each
+// call it where a user's filter enters. One server's engine cannot, because another may have the attribute in its head.
 func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	wholeTable := Filter{Scope: filter.Scope, Engine: filter.Engine}
 	var names []string

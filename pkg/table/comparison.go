@@ -7,7 +7,6 @@ package table
 
 import (
 	"context"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,18 +83,8 @@ func (c Comparison) Parameter() (name, value string) {
 	return c.String(), ""
 }
 
-// AddTo adds the comparison to the URL parameters of a filter. The error matches [ErrInvalid] if they have an equality
-// for the same field already.
-func (c Comparison) AddTo(values url.Values) error {
-	if c.Operator == Equal && values.Has(c.Field) {
-		return Invalidf("invalid condition %.100q: each name may appear only once with =", c)
-	}
-	values.Add(c.Parameter())
-	return nil
-}
-
 // IsComparisonParameter reports whether the name of a URL parameter has an operator other than [Equal]. Such a
-// parameter can appear several times, and can lack a value.
+// parameter can lack a value.
 func IsComparisonParameter(name string) bool {
 	return strings.ContainsAny(name, "<>") || strings.Contains(name+"=", string(NotEqual))
 }
@@ -203,17 +192,27 @@ func (c Comparison) validateValue() error {
 	}
 }
 
-// addComparison adds a comparison that a user wrote. A comparison of the time narrows Since and Until if it can,
-// because only these two fields skip files, set the period of a chart and bound a tombstone.
+// addComparison adds a condition that a user wrote.
 func (f *Filter) addComparison(c Comparison, now time.Time) error {
 	if err := c.validate(); err != nil {
 		return err
 	}
-	if c.Field != TimeColumn.Name {
+	switch {
+	case c.Field == TimeColumn.Name:
+		return f.addTimeComparison(c, now)
+	case c.Operator != Equal:
 		f.Comparisons = append(f.Comparisons, c)
-		return nil
+	case f.Where == nil:
+		f.Where = map[string][]string{c.Field: {c.Value}}
+	case !slices.Contains(f.Where[c.Field], c.Value):
+		f.Where[c.Field] = append(f.Where[c.Field], c.Value)
 	}
+	return nil
+}
 
+// addTimeComparison narrows Since and Until if it can, because only these two fields skip files, set the period of a
+// chart and bound a tombstone.
+func (f *Filter) addTimeComparison(c Comparison, now time.Time) error {
 	start, end, err := parsePeriod(c.Value, now)
 	if err != nil {
 		return err

@@ -7,10 +7,15 @@ package table
 
 import (
 	"context"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // maxReasonBytes bounds EraseRequest.Reason.
@@ -54,6 +59,29 @@ type EraseProgress struct {
 	// Done and Total count the files of the stage. Total is 0 if the stage does not count them.
 	Done  int `json:"done"`
 	Total int `json:"total"`
+}
+
+// brokenCondition matches a word that begins like a condition, such as "user_id=" from an empty variable of a script.
+var brokenCondition = regexp.MustCompile(`^[\w.-]+!?=`)
+
+// ParseErasureFilter is [ParseFilter], but the words of the search are one phrase together.
+func ParseErasureFilter(values url.Values, now time.Time) (Filter, error) {
+	for _, text := range values[SearchParameter] {
+		for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
+			var term string
+			term, rest = search.CutTerm(rest)
+			if conditions, _ := SplitSearch(term); len(conditions) == 0 && brokenCondition.MatchString(term) {
+				return Filter{}, Invalidf("refusing to erase by %.100q: write a condition as name=value, "+
+					"or put a text in double quotes", term)
+			}
+		}
+	}
+	values = ExpandSearch(values)
+	for _, words := range values[SearchParameter] {
+		values.Add(TextParameter, strings.Join(search.Split(words), " "))
+	}
+	values.Del(SearchParameter)
+	return ParseFilter(values, now)
 }
 
 // Validate checks what [Filter.Validate] does not. The error matches [ErrInvalid].

@@ -65,57 +65,56 @@ func isFieldParameter(name string) bool {
 	return name != TextParameter && name != SearchParameter && name != SinceParameter && name != UntilParameter
 }
 
-// ParseFilter is the inverse of [Filter.Values]. A time can also be a duration before now, such as 24h or 7d, or a
-// date, a time, "today" or "yesterday" in the time zone of now. Parameters with a blank value are ignored, unless they
-// are comparisons. Conditions on the time become Since and Until, except with [NotEqual]. The error matches
-// [ErrInvalid].
+// ParseFilter is the one parser of filters, and the inverse of [Filter.Values]. docs/reference/filters.md has the
+// grammar. A time without an offset is in the time zone of now. Conditions on the time become Since and Until, except
+// with [NotEqual]. It ignores no parameter, not even a blank one, because an erasure would then delete too much. The
+// error matches [ErrInvalid].
 func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 	var filter Filter
-	var comparisons []Comparison
+	values = ExpandSearch(values)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if IsComparisonParameter(name) {
-			for _, value := range values[name] {
-				comparisons = append(comparisons, ParameterComparison(name, value))
+		isRepeatable := isFieldParameter(name) && name != TimeColumn.Name
+		if !isRepeatable && len(values[name]) > 1 {
+			return Filter{}, Invalidf("invalid parameter %q: must appear once", name)
+		}
+		for _, value := range values[name] {
+			if err := filter.addParameter(name, value, now); err != nil {
+				return Filter{}, err
 			}
-			continue
-		}
-		value := strings.TrimSpace(values.Get(name))
-		if value == "" {
-			continue
-		}
-
-		var err error
-		switch name {
-		case TextParameter:
-			filter.Text = value
-		case SearchParameter:
-			filter.Search = value
-		case SinceParameter:
-			filter.Since, err = parseTime(name, value, now)
-		case UntilParameter:
-			filter.Until, err = parseTime(name, value, now)
-		case TimeColumn.Name:
-			comparisons = append(comparisons, Comparison{Field: name, Operator: Equal, Value: value})
-		default:
-			if filter.Where == nil {
-				filter.Where = make(map[string][]string)
-			}
-			filter.Where[name] = []string{value}
-		}
-		if err != nil {
-			return Filter{}, err
 		}
 	}
-	for _, comparison := range comparisons {
-		if err := filter.addComparison(comparison, now); err != nil {
-			return Filter{}, err
-		}
-	}
-
 	if err := filter.Validate(); err != nil {
 		return Filter{}, err
 	}
 	return filter, nil
+}
+
+func (f *Filter) addParameter(name, value string, now time.Time) (err error) {
+	switch trimmed := strings.TrimSpace(value); {
+	case IsComparisonParameter(name):
+		err = f.addComparison(ParameterComparison(name, value), now)
+	case trimmed == "":
+		err = Invalidf("invalid parameter %.100q: must not be blank", name)
+	case name == TextParameter:
+		f.Text = trimmed
+	case name == SearchParameter:
+		f.Search = trimmed
+	case name == SinceParameter || name == UntilParameter:
+		err = f.addBound(name, trimmed, now)
+	default:
+		err = f.addComparison(Comparison{Field: name, Operator: Equal, Value: value}, now)
+	}
+	return err
+}
+
+func (f *Filter) addBound(parameter, text string, now time.Time) error {
+	bound, err := parseTime(parameter, text, now)
+	if parameter == SinceParameter {
+		f.narrow(bound, time.Time{})
+	} else {
+		f.narrow(time.Time{}, bound)
+	}
+	return err
 }
 
 // Validate returns an error that names the first invalid condition and the remedy, and matches [ErrInvalid].
@@ -154,7 +153,7 @@ func (f Filter) Values() url.Values {
 		values.Set(TextParameter, f.Text)
 	}
 	if f.Search != "" {
-		values.Set(SearchParameter, f.Search)
+		values.Set(SearchParameter, quoteConditions(f.Search))
 	}
 	if !f.Since.IsZero() {
 		values.Set(SinceParameter, f.Since.UTC().Format(time.RFC3339Nano))
@@ -221,21 +220,33 @@ func (f Filter) HasWords() bool {
 	return f.Text != "" || f.Search != ""
 }
 
-// timeLayouts includes [time.DateTime], in which the CLI prints times.
-var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, time.DateOnly}
+var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
 
-// resolveDay returns the date that "today" or "yesterday" stands for, and any other text unchanged.
+// resolveDay rewrites today, "yesterday 14:00", "2026-12-21 14:00" and 14:00 in one of timeLayouts.
 func resolveDay(text string, now time.Time) string {
+	day, clock, _ := strings.Cut(text, " ")
+	if hour, _, hasColon := strings.Cut(text, ":"); hasColon && len(hour) <= len("14") {
+		day, clock = "today", text
+	}
 	// UTC has no change of the clocks that could move the result to another day.
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.UTC)
-	switch text {
+	switch day {
 	case "today":
-		return today.Format(time.DateOnly)
+		day = today.Format(time.DateOnly)
 	case "yesterday":
-		return today.AddDate(0, 0, -1).Format(time.DateOnly)
-	default:
-		return text
+		day = today.AddDate(0, 0, -1).Format(time.DateOnly)
 	}
+	if clock == "" {
+		return day
+	}
+	return day + "T" + clock
+}
+
+// ParseBounds returns the filter of the parameters since and until, each of which may be blank.
+func ParseBounds(since, until string, now time.Time) (Filter, error) {
+	values := url.Values{SinceParameter: {since}, UntilParameter: {until}}
+	maps.DeleteFunc(values, func(_ string, list []string) bool { return strings.TrimSpace(list[0]) == "" })
+	return ParseFilter(values, now)
 }
 
 func parseTime(parameter, text string, now time.Time) (time.Time, error) {
@@ -257,7 +268,7 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 		}
 	}
 	return time.Time{}, Invalidf("invalid time %q for %s: must be a duration such as 24h or 7d, "+
-		"today, yesterday, or a time such as 2026-12-21 or 2026-12-21T14:00", text, parameter)
+		`today, yesterday, or a time such as 2026-12-21, 14:00, "2026-12-21 14:00" or "yesterday 14:00"`, text, parameter)
 }
 
 // Field is something to filter or group by: a short column, a metadata attribute, a score (see [ScoresColumn]), or "id",

@@ -32,7 +32,11 @@ func parseFilter(t *testing.T, rawQuery string) (table.Filter, error) {
 func TestParseFilter(t *testing.T) {
 	for rawQuery, want := range map[string]table.Filter{
 		"":                                  {},
-		"service=+&text=&since=":            {},
+		"team=a,b&metadata.team=c&team=c":   {Where: map[string][]string{"team": {"c", "a,b"}}},
+		"team=a&search=team=b+slow":         {Where: map[string][]string{"team": {"b", "a"}}, Search: "slow"},
+		`search="team=b"`:                   {Search: `"team=b"`},
+		"since=2026-12-21+14:00":            {Since: filterNow.Add(2 * time.Hour)},
+		"since=yesterday+14:00&until=9:30":  {Since: filterNow.Add(-22 * time.Hour), Until: filterNow.Add(-150 * time.Minute)},
 		"text=+dear+erika+":                 {Text: "dear erika"},
 		"status=5xx&team=risk":              {Where: map[string][]string{"status": {"5xx"}, "team": {"risk"}}},
 		"metadata.text=a":                   {Where: map[string][]string{"metadata.text": {"a"}}},
@@ -60,6 +64,11 @@ func TestParseFilter(t *testing.T) {
 func TestParseFilterNamesWhatIsInvalid(t *testing.T) {
 	for rawQuery, want := range map[string]string{
 		"since=tomorrow":                    `invalid time "tomorrow" for since`,
+		"since=25:00":                       "invalid time",
+		"since=1h&since=2h":                 "must appear once",
+		"time=today&time=yesterday":         "must appear once",
+		"service=+":                         "must not be blank",
+		"search=":                           "must not be blank",
 		"until=0001-01-01T00:00:00":         "invalid time",
 		"until=-1h":                         `invalid time "-1h" for until`,
 		"since=-1d":                         `invalid time "-1d" for since`,
@@ -75,6 +84,44 @@ func TestParseFilterNamesWhatIsInvalid(t *testing.T) {
 		_, err := parseFilter(t, rawQuery)
 		if !errors.Is(err, table.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.30q: got %v, want %q", rawQuery, err, want)
+		}
+	}
+}
+
+func TestWordsDoNotBecomeConditionsInAURL(t *testing.T) {
+	got, err := table.ParseFilter(table.Filter{Search: `team=a "b c"`}.Values(), filterNow)
+	if want := (table.Filter{Search: `"team=a" "b c"`}); err != nil || !cmp.Equal(got, want) {
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
+	}
+}
+
+func TestAnErasureStaysNarrow(t *testing.T) {
+	parse := func(search string) (table.Filter, error) {
+		filter, err := table.ParseErasureFilter(url.Values{table.SearchParameter: {search}}, filterNow)
+		if err != nil {
+			return filter, err
+		}
+		return filter, table.EraseRequest{Filter: filter}.Validate()
+	}
+	for search, want := range map[string]table.Filter{
+		"user_id=42":                     {Where: map[string][]string{"user_id": {"42"}}},
+		`user_id="Jane Doe" dear  erika`: {Where: map[string][]string{"user_id": {"Jane Doe"}}, Text: "dear erika"},
+		`"user_id=42"`:                   {Text: "user_id=42"},
+	} {
+		if got, err := parse(search); err != nil || !cmp.Equal(got, want) {
+			t.Errorf("%s: got %+v, %v, want %+v", search, got, err, want)
+		}
+	}
+	for search, want := range map[string]string{
+		"user_id=1 user_id=2":    "one at a time",
+		"team=a metadata.team=b": "one at a time",
+		"user_id=":               "name=value",
+		"user_id= team=risk":     "name=value",
+		"userId=42":              "name=value",
+		`team=risk ""`:           "must not be blank",
+	} {
+		if _, err := parse(search); !errors.Is(err, table.ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", search, err, want)
 		}
 	}
 }

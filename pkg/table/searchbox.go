@@ -6,7 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"maps"
+	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -18,6 +21,43 @@ import (
 var conditionPattern = regexp.MustCompile(
 	`^(score\.[\w.-]+|[a-z][a-z0-9_.]*)(\s*(?:!=|<=|>=|=|<|>)\s*)` +
 		`(?:("(?:[^"\\]|\\.)*")|["“„]([^"”“]*)["”“]|([^\s\pZ]*))`)
+
+// ExpandSearch returns the URL parameters of a filter with the conditions in its search as parameters of their own.
+// Each attribute gets one spelling, so that team=a and metadata.team=b are values of one field.
+func ExpandSearch(values url.Values) url.Values {
+	expanded := make(url.Values)
+	add := func(name, value string) {
+		isField := isFieldParameter(name) && name != TimeColumn.Name && !IsComparisonParameter(name)
+		if field := ParseField(name); isField && field.IsMetadata() {
+			name = MetadataField(field.MetadataKey)
+		}
+		expanded.Add(name, value)
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		for _, value := range values[name] {
+			if name != SearchParameter {
+				add(name, value)
+				continue
+			}
+			conditions, words := SplitSearch(value)
+			for _, condition := range conditions {
+				add(condition.Parameter())
+			}
+			if words != "" || len(conditions) == 0 {
+				add(name, words)
+			}
+		}
+	}
+	return expanded
+}
+
+// quoteConditions keeps [SplitSearch] from finding a condition among the words of a [Filter.Search].
+func quoteConditions(words string) string {
+	if conditions, _ := SplitSearch(words); len(conditions) == 0 {
+		return words
+	}
+	return `"` + strings.Join(search.Split(words), `" "`) + `"`
+}
 
 // SplitSearch separates what a user typed into a search box into conditions, such as status!=200 or outcome="failed
 // before", and the rest, which is a [Filter.Search]. Nothing inside a quoted phrase is a condition.

@@ -21,9 +21,6 @@ import (
 
 // explainNoService returns the error for a period without predictive traffic.
 func (r *driftRun) explainNoService(ctx context.Context) error {
-	if err := table.CheckFields(ctx, r.source, r.filter); err != nil {
-		return err
-	}
 	problem := fmt.Sprintf("no request to a predictive model matches in %s %s",
 		r.source.Name, formatPeriod(r.query.Current))
 	earlier, err := r.detector.Services(ctx, drift.Period{Until: r.query.Current.Since}.Restrict(r.filter))

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -47,7 +46,7 @@ type driftOptions struct {
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options driftOptions
 	command := &cobra.Command{
-		Use:   "drift [WORD...]",
+		Use:   "drift [CONDITION | WORD]...",
 		Short: "Find unusual features and outputs of predictive models",
 		Long: `Compare today's requests to each predictive model with the same hours of the 28
 days before, and print a line for each feature and output. Up to 10000 rows of
@@ -117,6 +116,7 @@ type driftRun struct {
 
 func (o *driftOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
 	r := &driftRun{options: o, args: args, stdout: command.OutOrStdout()}
+	o.filter.ShowsTimes = true
 	var err error
 	if r.filter, err = o.filter.ParseSearch(args); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (o *driftOptions) run(command *cobra.Command, args []string, backends table
 	}
 
 	ctx := command.Context()
-	if r.source, err = o.from.Open(ctx, backends, command.ErrOrStderr()); err != nil {
+	if r.source, err = o.from.OpenFor(ctx, backends, command.ErrOrStderr(), r.filter); err != nil {
 		return err
 	}
 	defer r.source.Close()
@@ -147,10 +147,7 @@ func (o *driftOptions) run(command *cobra.Command, args []string, backends table
 
 // parsePeriods returns a query without a service and a data set.
 func (o *driftOptions) parsePeriods(filter table.Filter, now time.Time) (drift.Query, error) {
-	window, err := table.ParseFilter(url.Values{
-		table.SinceParameter: {o.referenceSince},
-		table.UntilParameter: {o.referenceUntil},
-	}, now)
+	window, err := table.ParseBounds(o.referenceSince, o.referenceUntil, now)
 	hasWindow := !window.Since.IsZero()
 	switch {
 	case err != nil:

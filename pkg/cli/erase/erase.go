@@ -46,16 +46,17 @@ type eraseOptions struct {
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options eraseOptions
 	command := &cobra.Command{
-		Use:   "erase [TEXT]",
+		Use:   "erase [CONDITION]... [TEXT]",
 		Short: "Permanently delete requests from an inference table",
 		Long: `Permanently delete the exchanges that match the filters and contain TEXT, for
 example to fulfill a user's deletion request. The filters are the same as for
 find, and at least one is required. It needs a running sidenote dev or sidenote
 table.
 
-Unlike find, it takes all arguments as one phrase, and it also deletes the later
-turns that resend the phrase in their history. It shows where the phrase occurs
-and the number of all matches, and then asks for confirmation.
+Unlike find, it takes one value for each field and all words as one phrase, and
+it also deletes the later turns that resend the phrase in their history. It shows
+where the phrase occurs and the number of all matches, and then asks for
+confirmation.
 
 The scores of the exchanges are deleted too, and so are the scores that have TEXT
 in their explanation, label or ID. So are the copies that replays and judges have
@@ -74,7 +75,7 @@ catalog and the bucket's object versions. With status 1, the command lists what
 remains or what it could not check, such as a version under Object Lock. Status
 2 means that it could not run or finish. It is safe to run it again.`,
 		Example: `  # Erase the exchanges of one user in one team:
-  sidenote erase --where user_id=42 --where team=risk --reason "Ticket 1234"
+  sidenote erase user_id=42 team=risk --reason "Ticket 1234"
 
   # Erase every exchange that contains an email address:
   sidenote erase user@example.com
@@ -109,7 +110,8 @@ table that its events reach. If a server cannot be used, it erases nothing.`
 }
 
 func (o *eraseOptions) run(command *cobra.Command, args []string) error {
-	filter, err := o.filter.ParsePhrase(args)
+	o.filter.ShowsTimes = !o.isConfirmed
+	filter, err := o.filter.ParseErasure(args)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -26,6 +27,7 @@ func TestEraseDeletesWhatFindShows(t *testing.T) {
 	for _, filter := range []string{
 		"secret parcel",
 		"--where user_id=1",
+		"user_id=1 team=risk",
 		"--where team=risk --where user_id=1",
 		"--where id=exchange-1 --since 1h",
 		"--where text=secret --until 2999-01-01",
@@ -52,6 +54,44 @@ func TestEraseDeletesWhatFindShows(t *testing.T) {
 	}
 }
 
+func TestTheAPIReadsAFilterAsTheCommandsDo(t *testing.T) {
+	source := clitest.NewTable(t)
+	for n := range 3 {
+		source.AddChat(n, "What arrived?", "A secret parcel.")
+	}
+	for _, step := range []struct {
+		method, target string
+		wantStatus     int
+		want           string
+	}{
+		{http.MethodGet, "/count?user_id=0&search=user_id%3D1+parcel+secret", http.StatusOK, `"exchanges":2`},
+		{http.MethodGet, "/count?teem=risk", http.StatusBadRequest, "use team"},
+		{http.MethodGet, "/count?teem=risk&_allow_unknown_fields=true", http.StatusOK, `"exchanges":0`},
+		{http.MethodGet, "/exchanges?search=teem%3Drisk", http.StatusBadRequest, "use team"},
+		{http.MethodGet, "/tail?teem=risk", http.StatusBadRequest, "use team"},
+		{http.MethodDelete, "/exchanges?teem=risk", 0, "use team"},
+		{http.MethodDelete, "/exchanges?user_id=0&search=user_id%3D1", http.StatusBadRequest, "one at a time"},
+		{http.MethodDelete, "/exchanges?search=parcel+secret", http.StatusOK, `"exchanges":0`},
+		{http.MethodDelete, "/exchanges?search=user_id%3D1+secret+parcel", http.StatusOK, `"exchanges":1`},
+	} {
+		request, err := http.NewRequestWithContext(t.Context(), step.method, source.URL+"/api/v1"+step.target, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(response.Body)
+		response.Body.Close()
+		// An erasure that takes over a second has sent its status before its error.
+		hasStatus := step.wantStatus == 0 || response.StatusCode == step.wantStatus
+		if err != nil || !hasStatus || !strings.Contains(string(body), step.want) {
+			t.Errorf("%+v: got %s %s, %v", step, response.Status, body, err)
+		}
+	}
+}
+
 func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 	tests := []struct {
 		name, stdin string
@@ -70,9 +110,13 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		{name: "blank text", args: []string{"--yes", "--where=team=risk", ""}, wantOutput: "must not be blank"},
 		{name: "blank value", args: []string{"--yes", "--where=team=risk", "--where=user_id="},
 			wantOutput: "invalid --where user_id=: must be NAME=VALUE"},
-		{name: "blank time", args: []string{"--yes", "--where=team=risk", "--until="}, wantOutput: "invalid --until"},
+		{name: "blank time", args: []string{"--yes", "--where=team=risk", "--until="}, wantOutput: `"until": must not be blank`},
 		{name: "repeated name", args: []string{"--yes", "--where=user_id=1", "--where=user_id=2"},
-			wantOutput: "each name may appear only once"},
+			wantOutput: "erase by one at a time"},
+		{name: "condition as an argument", args: []string{"--yes", "user_id=1", "a", "parcel"}, wantErased: true},
+		{name: "empty variable", args: []string{"--yes", "user_id="}, wantOutput: "write a condition as name=value"},
+		{name: "quotes that the shell removed", args: []string{"--yes", "user_id=1 parcel"}, wantOutput: "several ways"},
+		{name: "misspelled argument", args: []string{"--yes", "user=1"}, wantOutput: "use user_id"},
 		{name: "misspelled name", args: []string{"--yes", "--where=user=1"}, wantOutput: "use user_id"},
 		{name: "comparison", args: []string{"--yes", "--where=user_id>=0"}, wantErased: true,
 			wantOutput: "events that are still on their way will be stored"},

@@ -9,7 +9,6 @@ package find
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,11 +38,12 @@ type findOptions struct {
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options findOptions
 	command := &cobra.Command{
-		Use:   "find [WORD...]",
+		Use:   "find [CONDITION | WORD]...",
 		Short: "Search the logged requests",
 		Long: `Print the exchanges that match the filters and contain all words, newest first,
 with the words marked. Case and the order of the words do not matter. Quotes make
-a phrase. Each exchange begins with an ID for sidenote show.
+a phrase. A condition such as team=risk means what it does in the search box.
+Each exchange begins with an ID for sidenote show.
 
 A chat resends its history with each turn. A word is shown at the turn that
 introduced it, with the number of later turns that resent it. --limit counts the
@@ -59,10 +59,10 @@ not been flushed yet.`,
   sidenote find "out of stock" refund
 
   # List a team's failures in the last 24 hours:
-  sidenote find --where team=risk --where failed=true --since 24h
+  sidenote find team=risk failed=true --since 24h
 
   # List the ten slowest requests that did not succeed:
-  sidenote find --where 'status!=200' --sort -duration_ms --limit 10
+  sidenote find 'status!=200' --sort -duration_ms --limit 10
 
   # Search a directory that sidenote dev --save has written:
   sidenote find --from my-table invoice
@@ -90,6 +90,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	if o.limit < 0 {
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", o.limit)
 	}
+	o.filter.ShowsTimes = !o.output.IsJSON()
 	filter, err := o.filter.ParseSearch(args)
 	if err != nil {
 		return err
@@ -100,7 +101,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	}
 
 	ctx := command.Context()
-	source, err := o.from.Open(ctx, backends, command.ErrOrStderr())
+	source, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), filter)
 	if err != nil {
 		return err
 	}
@@ -130,23 +131,15 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 		return tableclient.UnreadableFilesError(unreadableFiles)
 	}
 
-	summary, err := summarizeFind(ctx, source, query, printed, resent)
-	if err != nil {
-		return err
-	}
 	// On stderr, so that a pipe gets only the exchanges.
-	fmt.Fprintln(command.ErrOrStderr(), summary)
+	fmt.Fprintln(command.ErrOrStderr(), summarizeFind(ctx, source, query, printed, resent))
 	return nil
 }
 
-// summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those. It fails
-// if a misspelled field matched nothing.
-func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Query, printed, resent int) (string, error) {
-	switch text := query.Filter.Search; {
-	case printed == 0 && strings.ContainsAny(text, "=<>"):
-		return "No exchange contains this text. To filter by a column or attribute, use --where " + quoteCondition(text), nil
-	case printed == 0:
-		return "No exchange matches in " + source.Name, table.CheckFields(ctx, source, query.Filter)
+// summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those.
+func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Query, printed, resent int) string {
+	if printed == 0 {
+		return "No exchange matches in " + source.Name
 	}
 
 	var note string
@@ -159,16 +152,8 @@ func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Q
 		defer cancel()
 		var err error
 		if total, err = table.Count(ctx, source, query.Filter); err != nil || len(total.Unreadable) > 0 {
-			return fmt.Sprintf("First %s in %s (total unknown)%s", strutil.Count(printed, "exchange"), source.Name, note), nil
+			return fmt.Sprintf("First %s in %s (total unknown)%s", strutil.Count(printed, "exchange"), source.Name, note)
 		}
 	}
-	return fmt.Sprintf("%d of %s in %s%s", printed, strutil.Count(total.Exchanges, "exchange"), source.Name, note), nil
-}
-
-// quoteCondition keeps a shell from taking an operator for a redirection or for its history.
-func quoteCondition(text string) string {
-	if strings.ContainsAny(text, "<>!") {
-		return "'" + text + "'"
-	}
-	return text
+	return fmt.Sprintf("%d of %s in %s%s", printed, strutil.Count(total.Exchanges, "exchange"), source.Name, note)
 }

@@ -34,11 +34,14 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: "--limit 0 -o json", wantLines: 5, wantStderr: "5 of 5"},
 		{args: "--limit 1 --where user_id=3", wantLines: 3, wantStderr: "1 of 1"},
 		{args: "--where user_id=9", wantStderr: "No exchange matches"},
-		{args: "user_id=3", wantStderr: "use --where user_id=3"},
+		{args: "user_id=3", wantLines: 3, wantStderr: "1 of 1"},
+		{args: "user_id=1 --where user_id=3 user_id=9 two", wantLines: 6, wantStderr: "2 of 2"},
+		{args: `"user_id=3"`, wantStderr: "No exchange matches"},
+		{args: "teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where user_id>0 --where user_id<=3 --where user_id!=2", wantLines: 6, wantStderr: "2 of 2"},
 		{args: "--where time<2020-01-01", wantStderr: "No exchange matches"},
-		{args: "user_id>3", wantStderr: "use --where 'user_id>3'"},
+		{args: "user_id>3", wantLines: 3, wantStderr: "1 of 1"},
 		{args: "--where teem!=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where duration>5", wantStderr: "use duration_ms", wantStatus: 2},
 		{args: "--where duration_ms", wantStderr: "a comparison in quotes", wantStatus: 2},
@@ -61,6 +64,21 @@ func TestFindShowsTheModelAndTheUsersOwnWords(t *testing.T) {
 	source := clitest.NewTable(t)
 	source.AddChat(1, "<system-reminder>No tasks.</system-reminder>Why?", "Because.")
 	clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL), 0, "  llama  /v1/chat/completions\n  input        Why?\n")
+}
+
+func TestFindRestoresTheQuotesThatTheShellHasRemoved(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "stock is out", "")
+	source.AddChat(2, "out of stock", "")
+	for arg, want := range map[string]string{
+		"out of stock":                "1 of 1",
+		"stock out of":                "No exchange matches",
+		"user_id>0 stock out":         "2 of 2",
+		`user_id=1 "stock is"`:        "1 of 1",
+		`user_id="1 stock" user_id=2`: "1 of 1",
+	} {
+		clitest.CheckResult(t, cli.RunWithInput(t, "", "find", "--from", source.URL, arg), 0, want, "Times are in ")
+	}
 }
 
 func TestFindSorts(t *testing.T) {

@@ -7,7 +7,6 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,7 +25,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // A replay can run in the pod of a table server, and share its memory. Below the limit, it collects garbage rarely.
@@ -39,7 +37,7 @@ const (
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var flags replayFlags
 	command := &cobra.Command{
-		Use:   "replay [WORD...]",
+		Use:   "replay [CONDITION | WORD]...",
 		Short: "Send logged requests to another model and compare the answers",
 		Long: `Send the recorded requests that find shows for the same words and filters to
 another model, oldest first. Then report how its outputs, failures, latency and
@@ -76,7 +74,7 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
 
 	ctx := command.Context()
-	source, err := config.from.Open(ctx, backends, command.ErrOrStderr())
+	source, err := config.from.OpenFor(ctx, backends, command.ErrOrStderr(), config.filter)
 	if err != nil {
 		return err
 	}
@@ -97,7 +95,7 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	case runErr != nil:
 		return runErr
 	default:
-		return noRequestsError(ctx, source, config.filter, report)
+		return noRequestsError(source, report)
 	}
 }
 
@@ -131,10 +129,7 @@ func printReport(out io.Writer, report *replay.Report, asJSON bool) error {
 }
 
 // noRequestsError explains why nothing was replayed. A replay of nothing must not pass in CI.
-func noRequestsError(ctx context.Context, source *tableclient.Table, filter table.Filter, report *replay.Report) error {
-	if err := table.CheckFields(ctx, source, filter); err != nil {
-		return err
-	}
+func noRequestsError(source *tableclient.Table, report *replay.Report) error {
 	var reasons []string
 	for _, reason := range slices.Sorted(maps.Keys(report.Skipped)) {
 		reasons = append(reasons, fmt.Sprintf("%d × %s", report.Skipped[reason], reason))

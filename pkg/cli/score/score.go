@@ -14,10 +14,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
@@ -113,7 +115,7 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	}
 
 	ctx := command.Context()
-	target, err := o.from.Open(ctx, backends, command.ErrOrStderr())
+	target, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), table.ScoreFilter(where))
 	if err != nil {
 		return err
 	}
@@ -132,13 +134,17 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 }
 
 func parseWhere(conditions []string) (map[string]string, error) {
-	where := make(map[string]string)
-	for _, condition := range conditions {
-		comparison, err := table.ParseComparison(condition)
-		if err != nil || comparison.Operator != table.Equal || where[comparison.Field] != "" {
-			return nil, fmt.Errorf("invalid --where %s: must be NAME=VALUE, once for each NAME", condition)
-		}
-		where[comparison.Field] = comparison.Value
+	parameters, err := filterflag.ParseWhere(conditions)
+	if err != nil {
+		return nil, err
+	}
+	filter, err := table.ParseFilter(parameters, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	where, err := filter.ScoreWhere()
+	if err != nil {
+		return nil, fmt.Errorf("invalid --where: %w", err)
 	}
 	return where, nil
 }

@@ -34,8 +34,6 @@ const (
 	clusterReconnectInterval = time.Second
 	// maxRefusals is more than one because a server can publish a new token between its lookup and its use.
 	maxRefusals = 4
-	// checkFieldsTimeout is short because new exchanges wait meanwhile, and only a warning depends on it.
-	checkFieldsTimeout = 5 * time.Second
 )
 
 var (
@@ -53,7 +51,7 @@ type tailOptions struct {
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options tailOptions
 	command := &cobra.Command{
-		Use:   "tail [WORD...]",
+		Use:   "tail [CONDITION | WORD]...",
 		Short: "Print requests as they complete",
 		Long: `Print each exchange that matches the filters and contains all words, as soon as
 the table server has its request and its response. The filters and the output are
@@ -65,12 +63,12 @@ that completed in between, up to 10000, and says on stderr how far back it looke
   sidenote tail
 
   # Follow a team's failures:
-  sidenote tail --where team=risk --where failed=true
+  sidenote tail team=risk failed=true
 
   # Print complete exchanges that mention an invoice as JSON lines:
   sidenote tail invoice -o json`,
 		RunE: func(command *cobra.Command, args []string) error {
-			err := options.run(command, args)
+			err := options.run(command, args, backends)
 			if command.Context().Err() != nil {
 				return nil // Ctrl-C is the normal end, even while the command connects.
 			}
@@ -90,7 +88,7 @@ that completed in between, up to 10000, and says on stderr how far back it looke
 	return command
 }
 
-func (o *tailOptions) run(command *cobra.Command, args []string) error {
+func (o *tailOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
 	filter, err := o.filter.ParseSearch(args)
 	if err != nil {
 		return err
@@ -103,10 +101,11 @@ func (o *tailOptions) run(command *cobra.Command, args []string) error {
 			"Use the URL of the table's web UI, such as http://localhost:9080, or search the files with sidenote find")
 	}
 	ctx := command.Context()
-	found, err := o.from.FindInCluster(ctx, command.ErrOrStderr())
+	source, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), filter)
 	if err != nil {
 		return err
 	}
+	defer source.Close()
 
 	f := &follower{
 		filter:     filter,
@@ -119,8 +118,8 @@ func (o *tailOptions) run(command *cobra.Command, args []string) error {
 		f.projection = table.AllColumns
 		f.printHit = printer.NewJSON(command.OutOrStdout())
 	}
-	if found != nil {
-		return followCluster(ctx, found, *f)
+	if source.Cluster != nil {
+		return followCluster(ctx, source.Cluster, *f)
 	}
 	serverURL, err := o.from.Location.ParseURL()
 	if err != nil {
@@ -285,7 +284,8 @@ func (f *follower) follow(ctx context.Context) (wasConnected bool, err error) {
 		if !wasConnected {
 			wasConnected = true
 			if f.lastHeard.IsZero() {
-				f.greet(ctx, client, f.name)
+				fmt.Fprintf(f.stderr, "Waiting for exchanges in %s. %s Press Ctrl-C to stop\n",
+					f.name, filterflag.ZoneNote(time.Local))
 			} else if err := f.resume(ctx, client, f.name); err != nil {
 				return true, err
 			}
@@ -315,20 +315,6 @@ func (f *follower) printOnce(hit table.Hit) error {
 		return fmt.Errorf("%w: %w", errPrint, err)
 	}
 	return nil
-}
-
-// greet begins the first connection. An unknown attribute is no error as in find, because a new exchange may have it.
-func (f *follower) greet(ctx context.Context, querier table.Querier, name string) {
-	ctx, cancel := context.WithTimeout(ctx, checkFieldsTimeout)
-	defer cancel()
-	if unknown, isUnknown := errors.AsType[*table.UnknownFieldError](table.CheckFields(ctx, querier, f.filter)); isUnknown {
-		warning := fmt.Sprintf("Warning: %q is not a column, and no exchange has that attribute yet", unknown.Name)
-		if unknown.Similar != "" {
-			warning += ". Did you mean " + unknown.Similar + "?"
-		}
-		fmt.Fprintln(f.stderr, warning)
-	}
-	fmt.Fprintf(f.stderr, "Waiting for exchanges in %s. Press Ctrl-C to stop\n", name)
 }
 
 // resume begins a later connection. It fails only if it cannot print, and otherwise says what may be missing.

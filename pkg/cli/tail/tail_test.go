@@ -155,23 +155,15 @@ func TestBacklogIsBounded(t *testing.T) {
 	}
 }
 
-func TestTailWarnsOfAnUnknownAttribute(t *testing.T) {
+func TestTailRefusesAnUnknownAttribute(t *testing.T) {
 	source := clitest.NewRestartableTable(t)
 	source.Complete("1", "old")
-	for name, want := range map[string]string{
-		"team":   "Waiting for exchanges",
-		"teem":   `"teem" is not a column, and no exchange has that attribute yet. Did you mean team?`,
-		"servce": "Did you mean service?",
-		"xyz":    "has that attribute yet\n",
-	} {
-		tail := startTail(t, "--from", source.URL, "--where", name+"=risk")
-		tail.Expect(want)
-		if name != "team" {
-			tail.Expect("Waiting for exchanges")
-		}
-		tail.Interrupt()
-		tail.Expect("succeeded")
-	}
+	startTail(t, "--from", source.URL, "teem=risk").Expect(`unknown column or attribute "teem": use team`)
+
+	tail := startTail(t, "--from", source.URL, "team=risk", "team=search")
+	tail.Expect("Waiting for exchanges")
+	tail.Interrupt()
+	tail.Expect("succeeded")
 }
 
 func TestTailSaysHowManyExchangesItMissed(t *testing.T) {

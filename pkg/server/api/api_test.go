@@ -242,7 +242,8 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
 		return s.Erase(ctx, table.EraseRequest{
-			Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true, SkipsCascade: true,
+			Filter: table.Filter{Where: sampleFilter.Where, Text: sampleFilter.Text, Since: noon},
+			Reason: " Ticket #7 & Zürich", AllServers: true, SkipsCascade: true,
 		})
 	},
 	"AddScores": func(ctx context.Context, s fullStore) (any, error) {
@@ -368,9 +369,9 @@ func TestInterruptedReplayIsNotSaved(t *testing.T) {
 func TestMalformedRequestsNeverReachTheStore(t *testing.T) {
 	for target, wantMessage := range map[string]string{
 		"DELETE /exchanges":                       "a filter is required",
-		"DELETE /exchanges?team=risk&user_id=":    `\"user_id\": must appear once, with a value`,
-		"DELETE /exchanges?team=risk&text=+":      `\"text\": must appear once, with a value`,
-		"DELETE /exchanges?user_id=1&user_id=2":   `\"user_id\": must appear once`,
+		"DELETE /exchanges?team=risk&user_id=":    `\"user_id\": must not be blank`,
+		"DELETE /exchanges?team=risk&text=+":      `\"text\": must not be blank`,
+		"DELETE /exchanges?user_id=1&user_id=2":   "erase by one at a time",
 		"DELETE /exchanges?team=risk&user_id=1;2": "invalid query string",
 		"DELETE /exchanges?team=risk&_limit=1":    `unknown parameter \"_limit\"`,
 		"DELETE /exchanges?status=high":           "invalid status",
@@ -379,7 +380,7 @@ func TestMalformedRequestsNeverReachTheStore(t *testing.T) {
 		"GET /exchanges?_projection=few":          "invalid _projection",
 		"GET /conversations?_before=1":            "invalid exchange key",
 		"GET /aggregate?_weighted=yes":            "invalid _weighted",
-		"GET /completeness?since=1h&team=risk":    "no other is allowed",
+		"GET /completeness?since=1h&model=llama":  "no other is allowed",
 		"POST /replays":                           "Content-Type must be",
 	} {
 		var store fakeStore

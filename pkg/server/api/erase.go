@@ -38,7 +38,13 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 	}
 	return s.streamErasure(w, r, func(ctx context.Context, progress func(table.EraseProgress)) (table.Erasure, error) {
 		request.Progress = progress
-		return s.store.Erase(ctx, request)
+		// An earlier erasure may have deleted the last rows with an attribute, and may have left remains.
+		fieldErr := params.checkFields(ctx, s.store)
+		erasure, err := s.store.Erase(ctx, request)
+		if err != nil || erasure.KnowsAttributes {
+			return erasure, err
+		}
+		return erasure, fieldErr
 	})
 }
 
@@ -138,7 +144,8 @@ func (s *Server) streamErasure(
 	ended := make(chan error)
 	go func() {
 		var err error
-		if erasure, err = erase(s.budget.Background(r.Context()), report); err != nil {
+		erasure, err = erase(s.budget.Background(r.Context()), report)
+		if err != nil && !errors.Is(err, table.ErrInvalid) {
 			err = fmt.Errorf("the erasure is incomplete: %w", err)
 		}
 		ended <- err
@@ -169,6 +176,10 @@ func (s *Server) streamErasure(
 
 // Erase implements [table.Store]. It reports the progress once a second.
 func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Erasure, error) {
+	// The server would take the words of a search for one phrase.
+	if err := erase.Validate(); err != nil {
+		return table.Erasure{}, err
+	}
 	options := reasonOption(erase.Reason)
 	options.Set(allServersParameter, strconv.FormatBool(erase.AllServers))
 	if erase.SkipsCascade {

@@ -9,8 +9,8 @@ info:
   description: |
     Queries and erases the exchanges in an inference table. The API is served on the port of the web UI.
 
-    A parameter other than a comparison must appear at most once, and must have a value. A file that cannot be read
-    never fails a query: it is named under `unreadable`, and the result is then incomplete.
+    A parameter must have a value. Only a condition on a field may be repeated, unless its description says otherwise.
+    A file that cannot be read never fails a query: it is named under `unreadable`, and the result is then incomplete.
 servers:
   - url: http://localhost:9080/api/v1
 security:
@@ -547,7 +547,12 @@ components:
         type: object
         properties:
           text: {type: string, description: 'A phrase anywhere in the exchange, ignoring case.'}
-          search: {type: string, description: 'Words and "quoted phrases", in any order. An erasure refuses it.'}
+          search:
+            type: string
+            description: Conditions, words and "quoted phrases", as in the search box. An erasure's words are one phrase.
+          _allow_unknown_fields:
+            type: boolean
+            description: Accept an attribute or a score that no exchange of this server has, except with `!=`.
           since: {type: string, description: 'Inclusive: an RFC 3339 time, a UTC date, or an age such as 24h or 7d.'}
           until: {type: string, description: 'Exclusive, in the same formats.'}
         additionalProperties: {type: string}

@@ -7,7 +7,9 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -30,8 +32,8 @@ type parameters struct {
 	options url.Values
 }
 
-// parseParameters is strict, because a condition that is silently dropped would make an erasure delete too much.
-func parseParameters(rawQuery string, allowedOptions []string) (parameters, error) {
+// parseParameters refuses an option that is neither allowed nor allowUnknownParameter.
+func parseParameters(method, rawQuery string, allowedOptions []string) (parameters, error) {
 	values, err := url.ParseQuery(rawQuery)
 	if err != nil {
 		return parameters{}, table.Invalidf("invalid query string: %w", err)
@@ -39,32 +41,34 @@ func parseParameters(rawQuery string, allowedOptions []string) (parameters, erro
 
 	parsed := parameters{options: make(url.Values)}
 	for name, list := range values {
-		isOption := strings.HasPrefix(name, "_")
+		isList := name == idParameter || name == derivedFromParameter
 		switch {
-		case !isOption && table.IsComparisonParameter(name):
-			// It can be repeated, and ParseFilter ignores none.
-		case (name == idParameter || name == derivedFromParameter) && slices.Contains(allowedOptions, name):
-			parsed.options[name] = list
-			delete(values, name)
-		case name == "" || len(list) != 1 || strings.TrimSpace(list[0]) == "":
-			return parameters{}, table.Invalidf("invalid parameter %q: must appear once, with a value", name)
-		case isOption && !slices.Contains(allowedOptions, name):
+		case !strings.HasPrefix(name, "_"):
+			continue
+		case name != allowUnknownParameter && !slices.Contains(allowedOptions, name):
 			return parameters{}, table.Invalidf("unknown parameter %q: see %s/openapi.yaml", name, Prefix)
-		case isOption:
-			parsed.options[name] = list
-			delete(values, name)
+		case !isList && (len(list) != 1 || strings.TrimSpace(list[0]) == ""):
+			return parameters{}, table.Invalidf("invalid parameter %q: must appear once, with a value", name)
 		}
+		parsed.options[name] = list
+		delete(values, name)
 	}
 
-	parsed.filter, err = table.ParseFilter(values, time.Now().UTC())
-	if err != nil {
-		return parameters{}, err
+	parse := table.ParseFilter
+	if method == http.MethodDelete {
+		parse = table.ParseErasureFilter
 	}
-	// ParseFilter trims what people type. A program means the value exactly.
-	for name := range parsed.filter.Where {
-		parsed.filter.Where[name] = values[name]
+	parsed.filter, err = parse(values, time.Now().UTC())
+	return parsed, err
+}
+
+// checkFields refuses a filter with an unknown field, unless the client allows that.
+func (p parameters) checkFields(ctx context.Context, querier table.Querier) error {
+	isAllowed, err := p.flag(allowUnknownParameter)
+	if err != nil || isAllowed {
+		return err
 	}
-	return parsed, nil
+	return table.CheckFields(ctx, querier, p.filter)
 }
 
 // encodeFilter is the inverse of parseParameters. It fails rather than send a filter that would select more.
@@ -87,6 +91,8 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 			return nil, table.Invalidf("invalid condition %.100q: it has more than one operator, or none", condition)
 		}
 		values.Add(name, value)
+		// The caller checks the fields against all servers, of which this one may not have seen an attribute yet.
+		values.Set(allowUnknownParameter, "true")
 	}
 	return values, nil
 }
@@ -226,7 +232,7 @@ func (p parameters) eraseRequest() (table.EraseRequest, error) {
 	if request.SkipsCascade, err = p.flag(skipCascadeParameter); err != nil {
 		return table.EraseRequest{}, err
 	}
-	return request, nil
+	return request, request.Validate()
 }
 
 func (p parameters) conversationQuery() (table.ConversationQuery, error) {

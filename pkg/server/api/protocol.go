@@ -23,6 +23,7 @@ const Prefix = "/api/v1"
 const (
 	afterParameter         = "_after"
 	allServersParameter    = "_all_servers"
+	allowUnknownParameter  = "_allow_unknown_fields"
 	asOfParameter          = "_as_of"
 	beforeParameter        = "_before"
 	dryRunParameter        = "_dry_run"

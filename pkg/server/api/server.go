@@ -77,7 +77,7 @@ func NewServer(store table.Store, replays ReplaySaver, logger *zap.Logger) *Serv
 	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
 	for _, route := range s.routes() {
 		s.mux.HandleFunc(route.method+" "+Prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
-			params, err := parseParameters(r.URL.RawQuery, route.options)
+			params, err := parseParameters(r.Method, r.URL.RawQuery, route.options)
 			if err == nil {
 				err = route.handle(w, r, params)
 			}
@@ -101,12 +101,15 @@ func (s *Server) WithPrices(prices *usage.Prices) *Server {
 	return s
 }
 
-// admit runs a handler within the operator's share of the budget.
+// admit runs a handler within the operator's share of the budget, if the fields of its filter are known.
 func (s *Server) admit(handle handlerFunc) handlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params parameters) error {
 		w, r, lease, err := admission.Admit(s.budget, w, r, membudget.Read, "")
 		defer lease.Close()
 		if err != nil {
+			return err
+		}
+		if err := params.checkFields(r.Context(), s.store); err != nil {
 			return err
 		}
 		return handle(w, r, params)
@@ -164,7 +167,10 @@ func (s *Server) selectByForm(w http.ResponseWriter, r *http.Request, _ paramete
 		return table.Invalidf("read the form: %w", err)
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-	params, err := parseParameters(string(form), queryOptions)
+	params, err := parseParameters(r.Method, string(form), queryOptions)
+	if err == nil {
+		err = params.checkFields(r.Context(), s.store)
+	}
 	if err != nil {
 		return err
 	}

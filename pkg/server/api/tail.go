@@ -60,6 +60,9 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 		return table.Invalidf("cannot follow exchanges by %.100s, because they complete before they are scored: "+
 			"search for them instead", conditions[0].Field)
 	}
+	if err := params.checkFields(r.Context(), s.store); err != nil {
+		return err
+	}
 	search, err := rowfilter.NewSearch(query.Filter)
 	if err != nil {
 		return err

@@ -64,12 +64,7 @@ func splitTerms(search string) ([]string, error) {
 	if utf8.RuneCountInString(search) > maxPhraseLength {
 		return nil, fmt.Errorf("search is too long: must have at most %d characters", maxPhraseLength)
 	}
-	var terms []string
-	for _, match := range termPattern.FindAllStringSubmatch(search, -1) {
-		if term := strings.TrimSpace(match[1] + match[2]); term != "" {
-			terms = append(terms, term)
-		}
-	}
+	terms := Split(search)
 	if len(terms) == 0 && search != "" {
 		return nil, fmt.Errorf("invalid search %q: must have a word", search)
 	}
@@ -77,6 +72,17 @@ func splitTerms(search string) ([]string, error) {
 		return nil, fmt.Errorf("search has too many words: use at most %d, or put quotes around a phrase", maxTerms)
 	}
 	return terms, nil
+}
+
+// Split returns the words and phrases of a search, without their quotes.
+func Split(search string) []string {
+	var terms []string
+	for _, match := range termPattern.FindAllStringSubmatch(search, -1) {
+		if term := strings.TrimSpace(match[1] + match[2]); term != "" {
+			terms = append(terms, term)
+		}
+	}
+	return terms
 }
 
 // CutTerm splits a text after its first word or quoted phrase. The text must not be blank.

@@ -58,7 +58,7 @@ func (s *suite) checkAggregate() error {
 		}
 		return query
 	}
-	return repeat(s, newQuery, func(query table.AggregateQuery) error {
+	err := repeat(s, newQuery, func(query table.AggregateQuery) error {
 		rows := s.model.matching(query.Filter)
 		want := rows.aggregate(query)
 		isWeighted := func(g table.Group) bool { return g.Weight > int64(g.Exchanges) }
@@ -69,6 +69,10 @@ func (s *suite) checkAggregate() error {
 		s.cover("calendar steps in a time zone", isCalendar && query.TimeZone != "" && len(want.Groups) > 1)
 		return s.tryAggregate(query, want)
 	})
+	if err != nil {
+		return err
+	}
+	return s.tryAlternatives(s.tryCount)
 }
 
 // aggregateChanges returns a function for each part of a query that makes it random. The first is for the filter.

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -28,20 +29,21 @@ type Flags struct {
 	FlagSet      *pflag.FlagSet
 	// Zone is the time zone of dates and times. Nil means the local one.
 	Zone *time.Location
+	// ShowsTimes makes the parsing name the time zone on stderr, as it does for a filter with a period.
+	ShowsTimes bool
+	command    *cobra.Command
 }
 
 // AddTo defines --where, --since and --until.
 func (f *Flags) AddTo(command *cobra.Command) {
 	flags := command.Flags()
-	f.FlagSet = flags
+	f.FlagSet, f.command = flags, command
 	flags.StringArrayVar(&f.Where, "where", nil,
-		"filter as `NAME=VALUE`, where NAME is a column such as service, status, failed or user_id, "+
-			"or a metadata attribute such as team. Also with !=, <, <=, > or >=, in quotes: 'duration_ms>2000'. "+
-			"Only != matches an exchange without a value. Can be repeated, and all filters must match")
+		"`condition` on a column or an attribute, such as team=risk or 'duration_ms>2000'. "+
+			"An argument can be a condition too. Repeat a name to match any of its values")
 	flags.StringVar(&f.since, "since", "",
-		"start `time`, inclusive: a duration before now (24h, 7d), today or yesterday (their local midnight), "+
-			"a local date or time (2026-12-21, 2026-12-21T14:00, 2026-12-21T14:00:30), "+
-			"or an RFC 3339 timestamp. By default there is no lower bound")
+		"start `time`, inclusive, in the local time zone: 24h, 7d, today, 14:00, 'yesterday 14:00', 2026-12-21, "+
+			"'2026-12-21 14:00' or an RFC 3339 timestamp. By default there is no lower bound")
 	flags.StringVar(&f.until, "until", "",
 		"end `time`, exclusive, in the same formats as --since. By default there is no upper bound")
 
@@ -57,59 +59,88 @@ func (f *Flags) AddTo(command *cobra.Command) {
 	})
 }
 
-// ParseSearch returns the filter of the flags and the command's arguments, which are words and phrases.
+// ParseSearch returns the filter of the flags and of the command's arguments, which mean what they do in the search box.
 func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 	terms := slices.Clone(args)
 	for i, arg := range args {
-		// The shell has removed the quotes of a phrase.
-		if len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, `"“„`) {
+		// The shell has removed the quotes of a phrase. With a condition, they were around a whole search.
+		conditions, _ := table.SplitSearch(arg)
+		if len(conditions) == 0 && len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, `"“„`) {
 			terms[i] = `"` + arg + `"`
 		}
 	}
-	return f.parse(table.SearchParameter, terms)
+	return f.parse(table.ParseFilter, terms)
 }
 
-// ParsePhrase is parseSearch for arguments that are one phrase together.
-func (f *Flags) ParsePhrase(args []string) (table.Filter, error) {
-	return f.parse(table.TextParameter, args)
+// ParseErasure is ParseSearch with [table.ParseErasureFilter].
+func (f *Flags) ParseErasure(args []string) (table.Filter, error) {
+	for _, arg := range args {
+		// After the shell, user_id="Jane Doe" looks like the user Jane and the word Doe.
+		if conditions, words := table.SplitSearch(arg); len(conditions) > 0 && words != "" {
+			return table.Filter{}, fmt.Errorf("refusing to erase by %q, which can be read in several ways: "+
+				"give each condition with --where, and put a text that contains one in double quotes, as in '\"a=b c\"'", arg)
+		}
+	}
+	return f.parse(table.ParseErasureFilter, args)
 }
 
-func (f *Flags) parse(textParameter string, args []string) (table.Filter, error) {
+func (f *Flags) parse(parse func(url.Values, time.Time) (table.Filter, error), args []string) (table.Filter, error) {
+	parameters, err := ParseWhere(f.Where)
+	if err != nil {
+		return table.Filter{}, err
+	}
+	if len(args) > 0 {
+		parameters.Add(table.SearchParameter, strings.Join(args, " "))
+	}
+	for name, value := range map[string]string{table.SinceParameter: f.since, table.UntilParameter: f.until} {
+		if f.FlagSet.Changed(name) {
+			parameters.Add(name, value)
+		}
+	}
+
+	zone := cmp.Or(f.Zone, time.Local)
+	filter, err := parse(parameters, time.Now().In(zone))
+	if hasPeriod := !filter.Since.IsZero() || !filter.Until.IsZero(); err == nil && (hasPeriod || f.ShowsTimes) {
+		fmt.Fprintln(f.command.ErrOrStderr(), ZoneNote(zone))
+	}
+	return filter, err
+}
+
+// ParseWhere returns the values of --where as the URL parameters of a filter.
+func ParseWhere(conditions []string) (url.Values, error) {
 	parameters := make(url.Values)
-	for _, condition := range f.Where {
+	for _, condition := range conditions {
 		comparison, err := table.ParseComparison(condition)
 		if err != nil {
-			return table.Filter{}, fmt.Errorf("invalid --where %s: must be NAME=VALUE, or a comparison in quotes, "+
+			return nil, fmt.Errorf("invalid --where %s: must be NAME=VALUE, or a comparison in quotes, "+
 				"such as 'duration_ms>2000' or 'status!=200'", condition)
 		}
-		if err := comparison.AddTo(parameters); err != nil {
-			return table.Filter{}, fmt.Errorf("--where: %w", err)
-		}
+		parameters.Add(comparison.Parameter())
 	}
+	return parameters, nil
+}
 
-	// An empty variable in a script must not widen an erasure.
-	text := strings.Join(args, " ")
-	if len(args) > 0 && strings.TrimSpace(text) == "" {
-		return table.Filter{}, fmt.Errorf("invalid search text %q: must not be blank", text)
-	}
-	for name, value := range map[string]string{"since": f.since, "until": f.until} {
-		if f.FlagSet.Changed(name) && strings.TrimSpace(value) == "" {
-			return table.Filter{}, fmt.Errorf("invalid --%s %q: must not be blank", name, value)
-		}
-	}
+// ZoneNote returns the sentence by which a command names its time zone.
+func ZoneNote(zone *time.Location) string {
+	return "Times are in " + cmp.Or(ZoneName(zone), time.Now().In(zone).Format("MST (-07:00)")) + "."
+}
 
-	others := map[string]string{textParameter: text, table.SinceParameter: f.since, table.UntilParameter: f.until}
-	for name, value := range others {
-		if value == "" {
-			continue
-		}
-		if parameters.Has(name) {
-			return table.Filter{}, fmt.Errorf(
-				"invalid --where %s=%s: conflicts with the search text, --since or --until", name, parameters.Get(name))
-		}
-		parameters.Set(name, value)
+// ZoneName returns the IANA name of a time zone, or "" if the machine does not tell the name of its own.
+func ZoneName(zone *time.Location) string {
+	name := zone.String()
+	if name == "Local" { // TZ is not set.
+		name, _ = os.Readlink("/etc/localtime")
 	}
-	return table.ParseFilter(parameters, time.Now().In(cmp.Or(f.Zone, time.Local)))
+	if _, base, isPath := strings.Cut(name, "zoneinfo/"); isPath {
+		name = base
+	}
+	if _, err := time.LoadLocation(name); err == nil && name != "" {
+		return name
+	}
+	if abbreviation, _ := time.Now().In(zone).Zone(); abbreviation == "UTC" {
+		return abbreviation
+	}
+	return ""
 }
 
 // IncludeResentUsage is the help text of --include-resent.

@@ -15,6 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // ClusterFlags are the flags that [Cluster.AddFlags] defines, and the rules for when they apply.
@@ -126,6 +128,19 @@ func (f *Flags) Open(ctx context.Context, backends Backends, stderr io.Writer) (
 	default:
 		return f.Location.Open(ctx, backends, stderr)
 	}
+}
+
+// OpenFor is Open for a user's filter. It fails if the filter has an unknown field.
+func (f *Flags) OpenFor(ctx context.Context, backends Backends, stderr io.Writer, filter table.Filter) (*Table, error) {
+	opened, err := f.Open(ctx, backends, stderr)
+	if err != nil {
+		return nil, err
+	}
+	if err := table.CheckFields(ctx, opened, filter); err != nil {
+		opened.Close()
+		return nil, err
+	}
+	return opened, nil
 }
 
 func isListening(ctx context.Context, server Location) bool {

@@ -42,10 +42,7 @@ type periodChoice struct {
 
 func parsePeriodChoice(r *request) (periodChoice, error) {
 	query := r.URL.Query()
-	window, err := table.ParseFilter(url.Values{
-		table.SinceParameter: {query.Get(usualSinceParameter)},
-		table.UntilParameter: {query.Get(usualUntilParameter)},
-	}, r.now)
+	window, err := table.ParseBounds(query.Get(usualSinceParameter), query.Get(usualUntilParameter), r.now)
 	if err != nil {
 		return periodChoice{}, fmt.Errorf("the usual period: %w", err)
 	}

@@ -177,7 +177,7 @@ func TestFeaturesWithNothingToShow(t *testing.T) {
 	}{
 		{newStore(), "", "No predictions yet"},
 		{newStore(newChat(1, "Hello", "Hi")), "", "No predictions yet"},
-		{newFirstTry(), "?team=none", "No predictions match"},
+		{newFirstTry(), "?user_id=none", "No predictions match"},
 		{newFirstTry(), "?_service=gone", "This service has no recent requests"},
 		{newFirstTry(), "?since=1m", "No requests in this time range"},
 		{newStore(newPredictions(time.Hour, 1, false)...), "", "Nothing to compare with yet"},

@@ -36,17 +36,14 @@ type urlFilter struct {
 	options url.Values
 }
 
-// parseURLFilter ignores the UI's own parameters, whose names begin with an underscore, except for the sort. The
-// conditions in the search box become parameters of their own, and override the menus' parameters.
+// parseURLFilter ignores the UI's own parameters, whose names begin with an underscore, except for the sort.
 func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
-	parameters, err := filterParameters(query)
-	if err != nil {
-		return urlFilter{}, err
-	}
+	parameters := filterParameters(query)
 	if len(parameters.Encode()) > maxFilterBytes {
 		return urlFilter{}, table.Invalidf("the filter is too long: it must have at most %d bytes", maxFilterBytes)
 	}
 
+	var err error
 	filter := urlFilter{parameters: parameters, page: "/"}
 	if filter.period, err = parseTimeRange(parameters, now); err != nil {
 		return filter, err
@@ -65,30 +62,27 @@ func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 	return filter, nil
 }
 
-func filterParameters(query url.Values) (url.Values, error) {
-	parameters := make(url.Values)
-	conditions, search := table.SplitSearch(query.Get(table.SearchParameter))
-	for _, condition := range conditions {
-		if err := condition.AddTo(parameters); err != nil {
-			return nil, err
-		}
-	}
-	if search != "" {
-		parameters.Set(table.SearchParameter, search)
-	}
+// filterParameters returns what the form has submitted as links have it: without blank inputs and repeated values, and
+// with the conditions of the search box as parameters. A range in the box replaces the picker's.
+func filterParameters(query url.Values) url.Values {
+	typed := table.ExpandSearch(url.Values{table.SearchParameter: query[table.SearchParameter]})
+	hasTypedRange := len(rangeParameters(typed)) > 0
+	query = maps.Clone(query)
+	maps.DeleteFunc(query, func(name string, _ []string) bool {
+		return hasTypedRange && isRangeParameter(name) || strings.HasPrefix(name, "_")
+	})
 
-	hasTypedRange := len(rangeParameters(parameters)) > 0
-	for name, values := range query {
-		switch {
-		case hasTypedRange && isRangeParameter(name):
-		case strings.HasPrefix(name, "_") || name == table.SearchParameter:
-		case table.IsComparisonParameter(name):
-			parameters[name] = append(parameters[name], values...)
-		case !parameters.Has(name) && strings.TrimSpace(values[0]) != "":
-			parameters.Set(name, values[0])
+	parameters := make(url.Values)
+	for name, values := range table.ExpandSearch(query) {
+		for _, value := range values {
+			value = strings.TrimSpace(value)
+			isBlank := value == "" && !table.IsComparisonParameter(name)
+			if !isBlank && !slices.Contains(parameters[name], value) {
+				parameters.Add(name, value)
+			}
 		}
 	}
-	return parameters, nil
+	return parameters
 }
 
 // isEmpty reports whether the filter selects everything in its range.
@@ -166,13 +160,32 @@ type link struct {
 	IsCurrent  bool
 }
 
-// link returns a link to the page with one parameter changed. It has no URL if that filter would be too long.
-func (f urlFilter) link(label, name, value string) link {
-	result := link{Label: strutil.Truncate(label, maxNameBytes), IsCurrent: f.parameters.Get(name) == value}
-	if pageURL := f.url(f.page, name, value); len(pageURL) <= len("/?")+maxFilterBytes {
-		result.URL = pageURL
+// newFilterLink returns a link without a URL if its filter would be too long.
+func newFilterLink(label, pageURL string, isCurrent bool) link {
+	if len(pageURL) > len("/?")+maxFilterBytes {
+		pageURL = ""
 	}
-	return result
+	return link{Label: strutil.Truncate(label, maxNameBytes), URL: pageURL, IsCurrent: isCurrent}
+}
+
+// link returns a link to the page with one parameter changed.
+func (f urlFilter) link(label, name, value string) link {
+	return newFilterLink(label, f.url(f.page, name, value), f.parameters.Get(name) == value)
+}
+
+// toggle returns a link that adds a value to those of a field, or removes it.
+func (f urlFilter) toggle(field, value string) link {
+	values := slices.DeleteFunc(slices.Clone(f.parameters[field]), func(other string) bool { return other == value })
+	isCurrent := len(values) < len(f.parameters[field])
+	if !isCurrent {
+		values = append(values, value)
+	}
+	f.parameters = maps.Clone(f.parameters)
+	f.parameters[field] = values
+	if len(values) == 0 {
+		delete(f.parameters, field)
+	}
+	return newFilterLink(value, f.url(f.page), isCurrent)
 }
 
 // attributeField returns the field that filters by a metadata attribute. For userid that is the column user_id.
@@ -200,7 +213,8 @@ type filterForm struct {
 }
 
 type fieldMenu struct {
-	Name, Value string
+	Name   string
+	Values []string
 	// ValuesURL loads the values that exist.
 	ValuesURL string
 }
@@ -227,7 +241,7 @@ func newFilterForm(filter urlFilter, attributes []string, fields ...string) filt
 	for _, name := range slices.Concat(commonFields, slices.Compact(others)) {
 		form.Fields = append(form.Fields, fieldMenu{
 			Name:      name,
-			Value:     filter.parameters.Get(name),
+			Values:    filter.parameters[name],
 			ValuesURL: filter.url(strings.TrimSuffix(filter.page, "/") + "/values/" + url.PathEscape(name)),
 		})
 	}

@@ -56,16 +56,36 @@ func TestConditionsWorkInTheURLAndInTheSearchBox(t *testing.T) {
 			assertEqual(t, target+", polled", polled.rowInputs(), test.want)
 		}
 	}
-	assertEqual(t, "the box overrides a menu", c.get("/?search=status%3D404&status=200").rowInputs(), []string{"3"})
+	assertEqual(t, "box and menu", c.get("/?search=status%3D404&status=200").rowInputs(), []string{"3", "2", "1"})
+}
+
+func TestMenusAddAndRemoveValues(t *testing.T) {
+	c := newClient(t, newTimedStore())
+	list := c.get("/?status=200&status=&search=status%3D404+status%3D200")
+	assertEqual(t, "form", list.findAll(`name="status" value="([^"]*)">\s*<input name="status"`), []string{"200"})
+	list.assertContains("status <b>404</b> or <b>200</b>")
+
+	values := c.get("/values/status?status=404")
+	assertEqual(t, "add", values.find(`href="([^"]*)">200 `), "/?status=404&status=200")
+	assertEqual(t, "remove", values.find(`href="([^"]*)" aria-current="true">404 `), "/")
+}
+
+func TestEveryPageRefusesAnUnknownField(t *testing.T) {
+	c := newClient(t, newTimedStore())
+	for _, path := range []string{"/", "/usage", "/usage/download.csv", "/features", "/compare", "/values/status"} {
+		p := c.do(http.MethodGet, path+"?teem=risk", nil)
+		p.assertStatus(http.StatusBadRequest)
+		p.assertContains("use team")
+	}
 }
 
 func TestInvalidFilterCanBeCorrected(t *testing.T) {
 	c := newClient(t, newTimedStore())
 	for typed, wantMessage := range map[string]string{
-		"staus!=200 invoice":    "use status",
-		"duraton_ms>2000":       "use duration_ms",
-		"duration_ms>2s":        "for duration_ms: must be an integer",
-		"status=200 status=404": "only once",
+		"staus!=200 invoice": "use status",
+		"duraton_ms>2000":    "use duration_ms",
+		"duration_ms>2s":     "for duration_ms: must be an integer",
+		"teem=risk":          "use team",
 	} {
 		p := c.do(http.MethodGet, "/?search="+url.QueryEscape(typed), nil)
 		p.assertStatus(http.StatusBadRequest)

@@ -116,9 +116,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	}
 	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
 	if len(page.Conversations) == 0 {
-		if view.EmptyMessage, err = explainEmptyList(r); err != nil {
-			return err
-		}
+		view.EmptyMessage = explainEmptyList(r)
 	}
 	if query.Before == nil && query.AsOf != nil {
 		if view.NewExchanges, err = countAfter(r, *query.AsOf); err != nil {
@@ -199,19 +197,16 @@ func countAfter(r *request, key table.Key) (int, error) {
 	return count.Exchanges, err
 }
 
-func explainEmptyList(r *request) (string, error) {
-	if r.filter.isEmpty() {
-		_, err := table.First(r.Context(), r.querier, table.Query{Projection: table.ShortColumns})
-		if errors.Is(err, table.ErrNotFound) {
-			return "", nil
-		}
-		return "There are none in this time range.", nil
+// explainEmptyList returns "" for an empty table.
+func explainEmptyList(r *request) string {
+	if !r.filter.isEmpty() {
+		return "Try fewer words, a longer time range, or fewer conditions."
 	}
-	err := table.CheckFields(r.Context(), r.querier, r.filter.Filter)
-	if errors.Is(err, table.ErrInvalid) {
-		return err.Error() + ". To search for a text with =, put it in quotes.", nil
+	_, err := table.First(r.Context(), r.querier, table.Query{Projection: table.ShortColumns})
+	if errors.Is(err, table.ErrNotFound) {
+		return ""
 	}
-	return "Try fewer words, a longer time range, or fewer conditions.", err
+	return "There are none in this time range."
 }
 
 func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {

@@ -159,7 +159,6 @@ func TestEmptyListSaysWhy(t *testing.T) {
 
 	newClient(t, newStore()).get("/").assertContains("No requests yet")
 	c.get("/?team=sales").assertContains("No requests match", "Show all time", "Clear the filter")
-	c.get("/?teem=risk").assertContains("unknown column or attribute", "use team")
 }
 
 func TestMenusAndTagsNameFields(t *testing.T) {

@@ -214,7 +214,11 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 		var filterErr error
 		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
 		page.filter.page = findTab(r.URL.Path).path
-		if err = cmp.Or(err, filterErr); err == nil && !page.redirectToPortableRange(w) {
+		// The results of a replay are not in the table, and have a field of their own.
+		if err = cmp.Or(err, filterErr); err == nil && !strings.HasPrefix(r.URL.Path, "/replay") {
+			err = table.CheckFields(r.Context(), querier, page.filter.Filter)
+		}
+		if err == nil && !page.redirectToPortableRange(w) {
 			err = handler(w, page)
 		}
 		switch {
@@ -230,7 +234,7 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 // It waits for the cookie, with which app.js loads the page again.
 func (r *request) redirectToPortableRange(w http.ResponseWriter) (isRedirected bool) {
 	query := r.URL.Query()
-	typed, _ := filterParameters(query) // parseURLFilter has accepted them.
+	typed := filterParameters(query)
 	portable := r.filter.period.parameters().Encode()
 	isPortable := rangeParameters(query).Encode() == portable && rangeParameters(typed).Encode() == portable
 	if _, err := r.Cookie(timeZoneCookie); err != nil || isPortable || r.Method != http.MethodGet {

@@ -59,8 +59,7 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 		Unreadable:    newUnreadableView(counts.Unreadable),
 	}
 	for _, count := range shown {
-		value := count.Values[0]
-		option := valueOption{link: r.filter.link(value, field, value), Exchanges: count.Exchanges}
+		option := valueOption{link: r.filter.toggle(field, count.Values[0]), Exchanges: count.Exchanges}
 		view.Options = append(view.Options, option)
 	}
 	if err != nil {
