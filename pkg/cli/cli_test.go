@@ -128,7 +128,8 @@ func TestFlagValuesAreCompleted(t *testing.T) {
 	for args, want := range map[string]string{
 		"dev -o j":                  "text\njson\n:4\n",
 		"find -o j":                 "text\njson\n:4\n",
-		"export -o j":               ":0\n",
+		"export -o r":               "rows\nchats\n:4\n",
+		"export --output j":         ":0\n",
 		"export --format r":         "rows\nchats\n:4\n",
 		"find --sort d":             "\nduration_ms\n",
 		"find --sort=-d":            "\n-duration_ms\n",

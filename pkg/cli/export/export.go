@@ -26,7 +26,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // recordNouns says for each value of --format what the summary calls one record.
@@ -51,7 +50,7 @@ type exportOptions struct {
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options exportOptions
 	command := &cobra.Command{
-		Use:   "export [WORD...] --output FILE",
+		Use:   "export [CONDITION | WORD]... --output FILE",
 		Short: "Write requests to a file for analysis, training or evaluation",
 		Long: `Write the exchanges that match the filters and contain all words to a file.
 The file appears only when it is complete, and only you can read it.
@@ -83,9 +82,9 @@ and 2 if no file was written.`,
 	}
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
-	command.Flags().StringVar(&options.format, "format", "",
+	command.Flags().StringVarP(&options.format, "format", "o", "",
 		"`format` of the file: rows, chats or evals. The default is chats for a name such as NAME.jsonl, and otherwise rows")
-	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
+	command.Flags().StringVar(&options.output, "output", "", "`file` to write. An existing file is replaced")
 	command.Flags().StringVar(&options.labelsPath, "labels", "",
 		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id, "+
 			"features, or several of these), for batches the column row, and one or more labels")
@@ -124,8 +123,8 @@ func (o *exportOptions) validate(command *cobra.Command) error {
 		return errors.New("set --output to the name of the file to write")
 	}
 	// In other commands, this flag selects a format.
-	if o.output == "json" {
-		return errors.New("invalid --output json: must be the name of a file. To choose a format, use --format")
+	if o.output == "json" || o.output == "csv" {
+		return fmt.Errorf("invalid --output %s: must be the name of a file. To choose a format, use --format", o.output)
 	}
 	for _, name := range []string{"labels", "feature-names"} {
 		switch flag := command.Flag(name); {
@@ -163,7 +162,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 	o.format = cmp.Or(o.format, formatsByExtension[o.extension()], "rows")
 	noun, isKnown := recordNouns[o.format]
 	if !isKnown {
-		return fmt.Errorf("invalid --format %q: must be chats, evals or rows", o.format)
+		return fmt.Errorf("invalid --format %q: must be chats, evals or rows. To name the file, use --output", o.format)
 	}
 	if err := o.validate(command); err != nil {
 		return err
@@ -174,7 +173,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 	}
 
 	ctx, stderr := command.Context(), command.ErrOrStderr()
-	source, err := o.from.Open(ctx, backends, stderr)
+	source, err := o.from.OpenFor(ctx, backends, stderr, filter)
 	if err != nil {
 		return err
 	}
@@ -205,7 +204,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 
 	if summary.Records == 0 {
 		printExportDetails(stderr, summary)
-		return errors.Join(o.explainEmpty(ctx, source, filter, summary), tableclient.UnreadableFilesError(summary.Unreadable))
+		return errors.Join(o.explainEmpty(source, summary), tableclient.UnreadableFilesError(summary.Unreadable))
 	}
 	if err := file.commit(); err != nil {
 		return err
@@ -217,9 +216,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 }
 
 // explainEmpty returns the error of an export without records. An empty file would only fail later, in another tool.
-func (o *exportOptions) explainEmpty(
-	ctx context.Context, source *tableclient.Table, filter table.Filter, summary *export.Summary,
-) error {
+func (o *exportOptions) explainEmpty(source *tableclient.Table, summary *export.Summary) error {
 	if len(summary.Skipped) > 0 {
 		advice := "For an LLM, use --format chats or evals"
 		if o.format != "rows" {
@@ -227,9 +224,6 @@ func (o *exportOptions) explainEmpty(
 		}
 		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s. %s",
 			o.output, o.format, advice)
-	}
-	if err := table.CheckFields(ctx, source, filter); err != nil {
-		return err
 	}
 	return fmt.Errorf("%s was not written: no exchange matches in %s. Check the filters", o.output, source.Name)
 }

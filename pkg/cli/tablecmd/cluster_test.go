@@ -35,7 +35,7 @@ func newShardedTable(t *testing.T) (serverURLs []string) {
 
 func TestCommandsUseAllServersOfACluster(t *testing.T) {
 	servers := newShardedTable(t)
-	export := "export --format chats -o " + filepath.Join(t.TempDir(), "chats.jsonl")
+	export := "export --format chats --output " + filepath.Join(t.TempDir(), "chats.jsonl")
 
 	for problem, given := range map[string][]string{
 		"Deployment sidenote-table-2": servers[:2],
