@@ -86,10 +86,11 @@ func (r *Report) Currency() string {
 	return r.Prices.Currency
 }
 
-// WriteCSV writes a header and the rows, without their total. An unknown value is an empty cell.
+// WriteCSV writes a header and the rows, without their total. Each row ends with the period of the report. An
+// unknown value and a missing bound are empty cells.
 func (r *Report) WriteCSV(w io.Writer) error {
 	writer := csv.NewWriter(w)
-	write := func(start string, values []string, measures []measure, currency string) {
+	write := func(start string, values []string, measures []measure, last ...string) {
 		var record []string
 		if r.Step != "" {
 			record = append(record, start)
@@ -101,7 +102,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 			record = append(record, m.value)
 		}
 		// Error reports a failed write.
-		_ = writer.Write(append(record, EscapeFormula(currency)))
+		_ = writer.Write(append(record, last...))
 	}
 
 	scores := r.Total.ScoreNames()
@@ -109,12 +110,20 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	for i := range header {
 		header[i].value = header[i].name
 	}
-	write("start", r.By, header, "currency")
+	write("start", r.By, header, "currency", "since", "until")
+	since, until := r.formatBound(r.Filter.Since), r.formatBound(r.Filter.Until)
 	for _, row := range r.Rows {
-		write(r.FormatStart(row), row.Values, row.measures(scores), r.Currency())
+		write(r.FormatStart(row), row.Values, row.measures(scores), EscapeFormula(r.Currency()), since, until)
 	}
 	writer.Flush()
 	return writer.Error()
+}
+
+func (r *Report) formatBound(bound time.Time) string {
+	if bound.IsZero() {
+		return ""
+	}
+	return bound.In(r.zone).Format(time.RFC3339)
 }
 
 // formulaStart matches where a spreadsheet may see a formula begin. In many locales it splits cells at semicolons.

@@ -16,6 +16,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/compare"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
@@ -30,6 +31,8 @@ const allValues = "all"
 type compareFlags struct {
 	values      string
 	failIfWorse bool
+	// nextWord is the argument directly after a bare --compare, or empty.
+	nextWord string
 }
 
 func (f *compareFlags) addTo(command *cobra.Command) {
@@ -40,6 +43,26 @@ func (f *compareFlags) addTo(command *cobra.Command) {
 	flags.BoolVar(&f.failIfWorse, "fail-if-worse", false,
 		"with --compare, exit with 1 if a candidate is worse, and with 2 if there are too few requests to tell")
 	command.MarkFlagsMutuallyExclusive("compare", "step")
+
+	// pflag does not record where a flag stood, but it normalizes each name when it reaches it.
+	var previousName string
+	var previousArgs int
+	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		if previousName == "compare" && f.values == allValues && flags.NArg() > previousArgs {
+			f.nextWord = flags.Arg(previousArgs)
+		}
+		previousName, previousArgs = name, flags.NArg()
+		return pflag.NormalizedName(name)
+	})
+}
+
+// validate refuses "--compare a,b", which would otherwise search for the word a,b.
+func (f *compareFlags) validate() error {
+	if f.nextWord == "" {
+		return nil
+	}
+	return fmt.Errorf("%q follows --compare: to name two values, write --compare=a,b. "+
+		"To search for it, put it before --compare", f.nextWord)
 }
 
 func (o *usageOptions) runComparison(command *cobra.Command, querier table.Querier) error {

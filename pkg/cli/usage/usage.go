@@ -9,10 +9,10 @@ package usage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,7 +39,7 @@ type usageOptions struct {
 func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options usageOptions
 	command := &cobra.Command{
-		Use:   "usage [WORD...]",
+		Use:   "usage [CONDITION | WORD]...",
 		Short: "Report requests, tokens, latency and cost",
 		Long: `Sum up the exchanges that match the filters and contain all words, by any columns
 or attributes. Latency is the median and the 95th percentile of the requests
@@ -51,7 +51,7 @@ Warnings on stderr say what the report lacks, or may count twice.`,
   sidenote usage --by team,model --step day --since 30d
 
   # One month as a spreadsheet:
-  sidenote usage --by team --since 2026-11-01 --until 2026-12-01 --time-zone Europe/Berlin -o csv
+  sidenote usage --by team --since 2026-11-01 --until 2026-12-01 --time-zone UTC -o csv
 
   # Exit with 1 if a canary fails more often or is slower:
   sidenote usage --since 15m --compare=shop-00001,shop-00002 --fail-if-worse`,
@@ -62,14 +62,12 @@ Warnings on stderr say what the report lacks, or may count twice.`,
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
 	flags := command.Flags()
-	since := flags.Lookup("since")
-	since.Usage = strings.ReplaceAll(since.Usage, "local ", "") + ". Dates and times are in --time-zone"
 	flags.StringSliceVar(&options.query.By, "by", []string{"model"},
 		"`columns` or metadata attributes to group by, such as team,model")
 	flags.StringVar((*string)(&options.query.Step), "step", "",
 		"also group by `period`: day, month, or a duration such as 1h")
-	flags.StringVar(&options.query.TimeZone, "time-zone", "UTC",
-		"time `zone` of days and months, also in --since and --until, such as Europe/Berlin")
+	flags.StringVar(&options.query.TimeZone, "time-zone", "",
+		"time `zone` of days, months, --since and --until, such as UTC or Europe/Berlin. By default the local one")
 	pricesflag.AddTo(command, &options.query.Prices,
 		"YAML `file` with the prices of models. By default, the prices of the table server are used")
 	flags.StringVarP(&options.output, "output", "o", "text", "output `format`: text, csv or json")
@@ -83,9 +81,9 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	if !slices.Contains(formats, o.output) {
 		return fmt.Errorf("invalid --output %q: must be text, csv or json", o.output)
 	}
-	var err error
-	if o.filter.Zone, err = time.LoadLocation(o.query.TimeZone); err != nil {
-		return fmt.Errorf("invalid --time-zone %q: must be a name such as UTC or Europe/Berlin", o.query.TimeZone)
+	err := cmp.Or(o.compare.validate(), o.chooseZone())
+	if err != nil {
+		return err
 	}
 	if o.query.Filter, err = o.filter.ParseSearch(args); err != nil {
 		return err
@@ -93,7 +91,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	o.query.Filter.Engine = table.EngineAuto
 
 	ctx, stdout, stderr := command.Context(), command.OutOrStdout(), command.ErrOrStderr()
-	source, err := o.from.Open(ctx, backends, stderr)
+	source, err := o.from.OpenFor(ctx, backends, stderr, o.query.Filter)
 	if err != nil {
 		return err
 	}
@@ -138,6 +136,22 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	return tableclient.UnreadableFilesError(report.Unreadable)
 }
 
+// chooseZone gives the filter and the query the same time zone. A server needs its name to divide a period into steps.
+func (o *usageOptions) chooseZone() (err error) {
+	o.filter.ShowsTimes = true
+	o.filter.Zone = time.Local
+	if name := o.query.TimeZone; name != "" {
+		if o.filter.Zone, err = time.LoadLocation(name); err != nil {
+			return fmt.Errorf("invalid --time-zone %q: must be a name such as UTC or Europe/Berlin", name)
+		}
+	}
+	o.query.TimeZone = filterflag.ZoneName(o.filter.Zone)
+	if o.query.TimeZone == "" && o.query.Step != "" {
+		return errors.New("--step needs the name of the local time zone: set --time-zone, such as Europe/Berlin")
+	}
+	return nil
+}
+
 func printWarnings(stderr io.Writer, report *usage.Report) {
 	if note := report.EngineNote(); note != "" {
 		fmt.Fprintln(stderr, note)
@@ -167,13 +181,10 @@ func (o *usageOptions) completeQuery(ctx context.Context, source *tableclient.Ta
 	return err
 }
 
-// checkNames fails for a misspelled attribute, which would give no rows, or a column without values.
+// checkNames fails for a misspelled attribute in --by, which would give a column without values.
 func checkNames(ctx context.Context, querier table.Querier, report *usage.Report) error {
-	// The check can concern the whole table, however short the report's period is.
 	if len(report.Rows) == 0 {
-		filter := report.Filter
-		filter.Engine = table.EngineAuto
-		return table.CheckFields(ctx, querier, filter)
+		return nil
 	}
 	suspects := table.Filter{Engine: table.EngineAuto}
 	for i, name := range report.By {

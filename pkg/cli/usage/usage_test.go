@@ -103,7 +103,8 @@ func TestGuide(t *testing.T) {
 	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=second")
 	got = cli.Run(t, "usage --by team,model --since 2025-11-01 --until 2025-12-01 --time-zone Europe/Berlin -o csv "+
 		"--from "+tt.URL)
-	if !strings.HasSuffix(got.Stdout, "currency\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,0,1,false,\n") {
+	if !strings.HasSuffix(got.Stdout, "currency,since,until\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,0,1,false,,"+
+		"2025-11-01T00:00:00+01:00,2025-12-01T00:00:00+01:00\n") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -139,9 +140,14 @@ func TestFlags(t *testing.T) {
 		{"--step month --time-zone Europe/Berlin", 0, "\n2025-12 "},
 		{"--by team -o json", 0, `"cost":null,`},
 		{"--by team -o json", 0, `"group":{"team":null},"input_tokens":null,`},
-		{"--where team!=(any) --by team -o csv", 0, "currency\n,1,0,,"},
+		{"--where team!=(any) --by team -o csv", 0, "until\n,1,0,,"},
 		{"--where team=none --step day", 0, "No exchange matches"},
 		{"--by taem", 2, "use team"},
+		{"taem=risk", 2, "use team"},
+		{"--time-zone Europe/Berlin", 0, "Times are in Europe/Berlin."},
+		{"--compare a,b", 2, "write --compare=a,b"},
+		{"llama --compare a,b --since 1h", 2, `"a,b" follows --compare`},
+		{"--compare --by team taem=risk", 2, "use team"},
 		{"--by team,path,method,status", 2, "too many fields"},
 		{"--step week", 2, "invalid step"},
 		{"--time-zone Berlin", 2, "invalid --time-zone"},
