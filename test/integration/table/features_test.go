@@ -40,7 +40,7 @@ func TestFeatures(t *testing.T) {
 
 	// The whole line is a link, including its histogram.
 	b.loadPage(chromedp.Click(chromedp.CSS(".features li:first-child .histogram")))
-	assertText(b, "#requests", "40 of 40 requests: missing")
+	assertText(b, "#requests", "is missing Found in 40 of 40 requests.")
 	assertText(b, ".feature-requests mark", "missing")
 	b.navigateToLink(".feature-requests a")
 	assertText(b, "main", "/v1/models/churn:predict")
