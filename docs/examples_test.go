@@ -53,8 +53,10 @@ func TestYAMLExamplesAreValid(t *testing.T) {
 		for _, match := range yamlBlock.FindAllStringSubmatch(content, -1) {
 			indentation, body := match[1], match[2]
 			example := strings.ReplaceAll(strings.TrimPrefix(body, indentation), "\n"+indentation, "\n")
-			if err := validateExample(t, example); err != nil {
-				t.Errorf("%s: %v:\n%s", path, err, example)
+			for document := range strings.SplitSeq(example, "\n---\n") {
+				if err := validateExample(t, document+"\n"); err != nil {
+					t.Errorf("%s: %v:\n%s", path, err, document)
+				}
 			}
 			examples++
 		}

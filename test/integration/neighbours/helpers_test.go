@@ -86,6 +86,8 @@ type process struct {
 	stderr agenttest.SyncBuffer
 	// stop interrupts the process, and waits for it to exit.
 	stop func()
+	// exitStatus is set by stop.
+	exitStatus int
 }
 
 // startProcess starts a program that runs until the end of the test.
@@ -97,6 +99,7 @@ func startProcess(t testing.TB, program string, args ...string) *process {
 	p.stop = func() {
 		cancel()
 		_ = cmd.Wait()
+		p.exitStatus = cmd.ProcessState.ExitCode()
 	}
 	cmd.Stdout = &p.stdout
 	cmd.Stderr = &p.stderr
@@ -139,6 +142,7 @@ func startPythonServer(t *testing.T, python, script string, args ...string) stri
 
 // devSession is a running "sidenote dev".
 type devSession struct {
+	process        *process
 	sidenoteBinary string
 	// uiURL is the URL of the web UI, including its access token.
 	uiURL string
@@ -153,6 +157,7 @@ func startDev(t *testing.T, sidenoteBinary, modelURL string, extraArgs ...string
 	t.Helper()
 	dev := startProcess(t, sidenoteBinary, append([]string{"dev", "--target", modelURL}, extraArgs...)...)
 	return &devSession{
+		process:        dev,
 		sidenoteBinary: sidenoteBinary,
 		uiURL:          dev.waitForOutput(t, `Web UI: (\S+)`),
 		agentURL:       dev.waitForOutput(t, `instead: (\S+)`),
