@@ -110,7 +110,7 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
 		return nil, fmt.Errorf("load time zone: %w", err)
 	}
-	if r.steps, err = query.aggregation(query.Filter).Steps(); err != nil {
+	if r.steps, err = query.Steps(); err != nil {
 		return nil, err
 	}
 	if r.Filter.Engine, err = table.ChooseEngine(ctx, querier, query.Filter); err != nil {
@@ -189,6 +189,11 @@ func findFirstDay(ctx context.Context, querier table.Querier, filter table.Filte
 		return time.Time{}, err
 	}
 	return max(days.Groups[0].Start, table.NewTimestamp(oldest)).Time(), nil
+}
+
+// Steps returns the beginning of each step of a report, and then the end of the last.
+func (q Query) Steps() ([]table.Timestamp, error) {
+	return q.aggregation(q.Filter).Steps()
 }
 
 // aggregation returns the query for a part of the period.

@@ -53,10 +53,15 @@ func (r *Report) Warnings() []string {
 	if len(r.omittedScores) > 0 {
 		warn("A report has at most %d scores, and omits %s. Add a filter.", maxScores, listNames(r.omittedScores))
 	}
-	if len(r.mix) > 0 {
+	if r.MixesHops() {
 		warn("%s", r.mix.Warning())
 	}
 	return append(warnings, r.completenessWarnings()...)
+}
+
+// MixesHops reports whether the report counts some requests once for each of their hops.
+func (r *Report) MixesHops() bool {
+	return len(r.mix) > 0
 }
 
 // MayLackUnflushed reports whether Trino has answered for a period that ends after CompleteUntil.

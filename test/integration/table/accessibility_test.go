@@ -89,7 +89,7 @@ func TestAccessibility(t *testing.T) {
 	usageServer.addEvents(usageEvents(time.Now())...)
 	usageServer.addScoredConversation()
 	b.navigate(usageServer.loginURL())
-	b.navigate(usageServer.url + "/usage?_by=revision")
+	b.navigate(usageServer.url + "/usage?_by=revision&since=30d")
 	assertNoAxeViolations(b, axeSource, "usage")
 
 	b.navigate(usageServer.url + "/?score.Relevance-v2=0.25")

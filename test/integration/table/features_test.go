@@ -16,7 +16,6 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
-	"github.com/chromedp/chromedp/kb"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 )
 
@@ -45,12 +44,11 @@ func TestFeatures(t *testing.T) {
 	b.navigateToLink(".feature-requests a")
 	assertText(b, "main", "/v1/models/churn:predict")
 
-	// Both windows are now within the normal traffic.
-	b.navigate(server.url + "/features")
-	b.run(chromedp.Click(chromedp.CSS("#periods summary")))
-	b.run(chromedp.SetValue(`//input[@name="since"]`, now.Add(-churnAge+20*time.Second).Format(time.RFC3339)))
-	b.run(chromedp.SetValue(`//input[@name="until"]`, now.Add(-churnAge+time.Minute).Format(time.RFC3339)))
-	b.loadPage(chromedp.SendKeys(`//input[@name="until"]`, kb.Enter))
+	// The range, and the requests before it, are now within the normal traffic.
+	b.navigate(server.url + "/features?since=" + now.Add(-churnAge+20*time.Second).UTC().Format(time.RFC3339) +
+		"&until=" + now.Add(-churnAge+time.Minute).UTC().Format(time.RFC3339))
+	b.run(chromedp.Click(chromedp.CSS("#usual summary")))
+	clickAndWaitForLoad(b, `//a[text()="the 24 hours before the range"]`)
 	assertText(b, "#verdict", "No drift in 6 features and 1 output")
 
 	sendCommand(b, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{Width: 390, Height: 800})

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/emulation"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 )
 
@@ -19,11 +18,10 @@ import (
 func TestUsageAnswersInThreeClicks(t *testing.T) {
 	server := newTestServer(t)
 	server.addEvents(usageEvents(time.Now())...)
-	b := newBrowser(t)
-	sendCommand(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "America/Lima"})
+	b := newBrowserIn(t, server, "America/Lima")
 	follow := func(labels ...string) {
 		t.Helper()
-		b.navigate(server.loginURL())
+		b.navigate(server.url + "/?since=30d")
 		for _, label := range labels {
 			clickAndWaitForLoad(b, fmt.Sprintf(`//a[normalize-space(text()[1])=%q]`, label))
 		}
@@ -32,7 +30,7 @@ func TestUsageAnswersInThreeClicks(t *testing.T) {
 	// Who used what?
 	follow("Usage", "team and model")
 	b.assertText(".usage tbody tr", "search, llama", "300", "600,000")
-	b.assertText(".period", "America/Lima", "shop-00002")
+	b.assertText(".period", "shop-00002")
 	follow("Usage", "team and model", "risk, mistral")
 	b.assertText(".fields", "team risk", "model mistral")
 	b.assertText(".exchanges", "Question")
@@ -52,14 +50,14 @@ func TestUsageAnswersInThreeClicks(t *testing.T) {
 	color := func(path, team string) string {
 		b.navigate(server.url + path)
 		entry := fmt.Sprintf(`document.querySelector(".legend [title^=%s]")`, team)
-		b.waitUntil(entry + ` !== null`)
+		b.waitUntil(entry + ` !== null && document.querySelector("canvas") !== null`)
 		return evaluate[string](b, `getComputedStyle(`+entry+`, "::before").backgroundColor`)
 	}
-	risk := color("/usage", "risk")
-	if search := color("/usage", "search"); search == risk {
+	risk := color("/usage?since=30d", "risk")
+	if search := color("/usage?since=30d", "search"); search == risk {
 		t.Errorf("two teams have the color %s", risk)
 	}
-	for _, path := range []string{"/usage?team=risk", "/?team=risk&since=30d"} {
+	for _, path := range []string{"/usage?team=risk&since=30d", "/?team=risk&since=30d"} {
 		if got := color(path, "risk"); got != risk {
 			t.Errorf("%s: got the color %s, want %s", path, got, risk)
 		}

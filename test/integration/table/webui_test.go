@@ -217,37 +217,6 @@ func TestFilters(t *testing.T) {
 	assertQueryString("?model=llama&team=risk")
 }
 
-// TestChartBarLinksToTimeRange verifies that a bar of the chart links to the exchanges in its time range, and that the
-// chart's data is also available as a table, for screen readers.
-func TestChartBarLinksToTimeRange(t *testing.T) {
-	server := newTestServer(t)
-	now := time.Now()
-	for i, age := range []time.Duration{5 * time.Hour, 5 * time.Hour, time.Minute} {
-		timestamp := now.Add(-age)
-		server.addEvents(
-			newEvent("request", i+1, timestamp, `{"prompt":"Hello"}`),
-			newEvent("failure", i+1, timestamp.Add(time.Second), `{}`, "statuscode", "503", "durationms", "400"),
-		)
-	}
-	b := newBrowser(t)
-	b.navigate(server.loginURL())
-
-	const tableToggle = `//summary[text()="As a table"]`
-	b.waitVisible(tableToggle)
-	b.run(chromedp.Click(tableToggle))
-	got := evaluate[string](b, `[...document.querySelectorAll("#charts tbody tr")]
-		.map(row => [...row.cells].slice(1, 3).map(cell => cell.innerText))
-		.join(" ")`)
-	if want := "2,2 1,1"; got != want {
-		t.Errorf("got request and failure counts %q, want %q", got, want)
-	}
-
-	clickAndWaitForLoad(b, chromedp.CSS("#charts .steps a"))
-	if got := b.rowCount(); got != 2 {
-		t.Errorf("after clicking the first bar: got %d rows, want 2", got)
-	}
-}
-
 func TestChartsSayThatTheyAreLoading(t *testing.T) {
 	const hint = `getComputedStyle(document.querySelector("#charts"), "::before").content`
 	server := newTestServer(t)

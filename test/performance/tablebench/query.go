@@ -262,7 +262,7 @@ func (b *bench) measureQuery(ctx context.Context, dir string, query func(*server
 }
 
 // stepRequests captures the number of requests in a row of the table below the charts.
-var stepRequests = regexp.MustCompile(`</a></td>\s*<td>(\d+)</td>`)
+var stepRequests = regexp.MustCompile(`</a></td>\s*<td>([\d,]+)</td>`)
 
 // loadCharts loads the charts of requests, latency and tokens by team, from firstDay on.
 func loadCharts(ctx context.Context, s *server, until time.Time, wantRequests int) error {
@@ -277,7 +277,7 @@ func loadCharts(ctx context.Context, s *server, until time.Time, wantRequests in
 	}
 	total := 0
 	for _, match := range stepRequests.FindAllStringSubmatch(html, -1) {
-		requests, _ := strconv.Atoi(match[1])
+		requests, _ := strconv.Atoi(strings.ReplaceAll(match[1], ",", ""))
 		total += requests
 	}
 	if total != wantRequests {

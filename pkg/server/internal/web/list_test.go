@@ -217,15 +217,34 @@ func TestCharts(t *testing.T) {
 	charts := c.get("/charts?_tokens_by=team&since=70m")
 	assertEqual(t, "names", charts.findAll(`<h2>([^<]*) <`), []string{"Requests", "Median latency", "Tokens by team"})
 	assertEqual(t, "totals", charts.findAll(`class="total">([^<]*)`), []string{"10", "2.0 s", "110"})
-	assertEqual(t, "legends", charts.findAll(`<li [^>]*>([^<]*)`),
-		[]string{"1 failed (10 %)", "p99 2.0 s", "a 33", "b 22", "c 22", "3 others 33"})
-	assertEqual(t, "tops of the axes", charts.findAll(`class="ticks"><span>([^<]*)`), []string{"10", "2 s", "200"})
-	charts.assertLacks("Last 24 hours", "no token counts", "Sampling")
+	assertEqual(t, "legends", charts.findAll(legendPattern),
+		[]string{"1 failed (10 %)", "p95 2.0 s", "a 33", "b 22", "c 22", "3 others"})
+	assertEqual(t, "table", charts.findAll(`<td>([^<]+)</td>`),
+		[]string{"10", "1", "2.0 s", "2.0 s", "33", "22", "22", "33"})
+	charts.assertLacks("no token counts", "estimates")
 
 	zoomed := c.get(charts.find(`<td><a href="([^"]*)"`))
 	assertEqual(t, "rows of the first bar", len(zoomed.rowInputs()), 10)
 	c.get("/charts?service=other").assertContains("No requests")
 	c.get("/charts?since=1h&until=2h").assertContains("No requests")
+}
+
+func TestChartsAgreeWithUsage(t *testing.T) {
+	store := newStore()
+	for range 7 {
+		failure := store.addUsage("risk", time.Minute)
+		failure.Failed, failure.DurationMS = new(true), new(int64(5))
+	}
+	slow := store.addUsage("risk", time.Hour)
+	slow.SampledRate, slow.DurationMS = new(int64(10)), new(int64(4000))
+	store.addUsage("sales", time.Hour)
+	store.addUsage("sales", 2*time.Hour)
+	store.addUsage("sales", 25*time.Hour)
+	c := newClient(t, store)
+
+	want := []string{"~19", "4.0 s", "~209"}
+	assertEqual(t, "cards", c.get("/charts").findAll(`class="total">([^<]*)`), want)
+	c.get("/usage").assertContains("Requests <b>"+want[0], "Median latency <b>"+want[1], "Tokens <b>"+want[2])
 }
 
 func TestChartsCountOnlyTheirPeriod(t *testing.T) {
@@ -240,7 +259,7 @@ func TestChartsCountOnlyTheirPeriod(t *testing.T) {
 
 	charts := c.get("/charts?since=2026-11-01T08:00:00Z&until=2026-12-02T08:00:00Z")
 	assertEqual(t, "requests", charts.find(`class="total">([^<]*)`), "2")
-	charts.assertContains("in steps of 1 day")
+	charts.assertContains("In steps of 1 day")
 	bars := charts.findAll(`<td><a href="([^"]*)"`)
 	assertEqual(t, "bars", len(bars), 2)
 	for _, bar := range bars {
@@ -261,7 +280,7 @@ func TestTooManyValuesLeaveTotalsWhole(t *testing.T) {
 
 	c.get("/values/user_id").assertContains("too many values to count them all")
 	charts := c.get("/charts?_tokens_by=user_id")
-	charts.assertContains(`Requests <span class="total">50<`, `class="total">550<`, "too many others to rank 517")
+	charts.assertContains(`Requests <span class="total">50<`, `class="total">550<`)
 }
 
 func TestChartsSayWhatTheyLeaveOut(t *testing.T) {
@@ -273,10 +292,10 @@ func TestChartsSayWhatTheyLeaveOut(t *testing.T) {
 	prediction.SampledRate = new(int64(10))
 
 	charts := newClient(t, newStore(counted, uncounted, prediction, render)).get("/charts")
-	charts.assertContains("1 LLM request had no token counts", "gave 1 request a weight", `Requests <span class="total">3<`)
+	charts.assertContains("1 LLM request had no token counts", "estimates", `Requests <span class="total">~12<`)
 
 	charts = newClient(t, newStore(uncounted)).get("/charts")
-	assertEqual(t, "totals without counts", charts.findAll(`class="total">([^<]*)`), []string{"1", "Unknown"})
+	assertEqual(t, "totals without counts", charts.findAll(`class="total">([^<]*)`), []string{"1", "unknown"})
 }
 
 func TestUnreadableFilesAreNamed(t *testing.T) {

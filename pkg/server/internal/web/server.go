@@ -43,6 +43,9 @@ import (
 // static/htmx.js is dist/htmx.min.js of htmx.org 4.0.1 (0BSD). It polls for new exchanges, and merges them into the
 // list without moving the focus.
 //
+// static/uplot.js and static/uplot.css are dist/uPlot.iife.min.js and dist/uPlot.min.css of uplot 1.6.32 (MIT, see
+// static/uplot.LICENSE). static/chart.js draws the charts with it.
+//
 //go:embed static templates
 var assets embed.FS
 

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/url"
 	"regexp"
-	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -66,7 +65,10 @@ func parseTimeRange(parameters url.Values, now time.Time) (timeRange, error) {
 		return period, err
 	}
 
-	written := slices.Concat(slices.Collect(maps.Values(bounds))...)
+	var written []string
+	for name := range bounds {
+		written = append(written, table.ParameterComparison(name, bounds.Get(name)).Value)
+	}
 	period.since, period.until = formatBound(filter.Since, written, now), formatBound(filter.Until, written, now)
 	if period.since == "" && period.until == "" {
 		period.since = allTime
@@ -103,7 +105,7 @@ func (t timeRange) parameters() url.Values {
 func (t timeRange) describe(now time.Time) string {
 	since, until := t.Since.In(now.Location()), t.Until.In(now.Location())
 	clock := "15:04"
-	if !relativeTime.MatchString(t.since) && since.Second() != 0 && until.Sub(since).Abs() < time.Hour {
+	if !relativeTime.MatchString(t.since) && since.Second()+until.Second() != 0 && until.Sub(since).Abs() < time.Hour {
 		clock = time.TimeOnly
 	}
 	format := func(bound time.Time) string {

@@ -78,6 +78,13 @@ func (s *Server) newUsageQuery(r *request, by string) usage.Query {
 func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	query := s.newUsageQuery(r, r.filter.options.Get(byParameter))
 	query.Step = table.Step(r.URL.Query().Get(stepParameter))
+	if query.Step != "" && query.Filter.Since.IsZero() {
+		axis, err := newTimeAxis(r.Context(), r, query.Filter)
+		if err != nil {
+			return err
+		}
+		query.Filter.Since = axis.Since
+	}
 	report, err := usage.NewReport(r.Context(), r.querier, query)
 	if err != nil {
 		return err
@@ -132,10 +139,10 @@ type measureTab struct {
 }
 
 type usageRow struct {
-	// Layer is the row's color in the chart.
-	Layer chartLayer
-	Name  link
-	Cells []string
+	// Series has the row's color in the chart.
+	Series chartSeries
+	Name   link
+	Cells  []string
 }
 
 // comparisonSummary has the first pairs of a comparison, which are the worst.
@@ -228,7 +235,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	by := strings.Join(query.By, ",")
 	const downloadPath = usagePath + "/download.csv"
 	view.Downloads = []link{{Label: "Download CSV", URL: r.filter.url(downloadPath, byParameter, by)}}
-	if step := view.Chart.step; step == table.Day || step == table.Month {
+	if step := view.Chart.Axis.step; step == table.Day || step == table.Month {
 		target := r.filter.url(downloadPath, byParameter, by, stepParameter, string(step))
 		view.Downloads = append(view.Downloads, link{Label: "CSV per " + string(step), URL: target})
 	}
@@ -270,12 +277,12 @@ func (s *Server) addUsageTable(view *usageView, report *usage.Report) {
 		view.Columns = append(view.Columns, column.label)
 	}
 	for rank, row := range report.Rows[:min(len(report.Rows), maxUsageRows)] {
-		layer := chartLayer{Class: "series-others"}
+		series := chartSeries{Class: "series-others"}
 		if rank < maxUsageGroups {
-			layer = newGroupLayer(rank, row.Values, "")
+			series = newGroupSeries(rank, row.Values)
 		}
 		name := link{Label: formatGroup(row.Values), URL: requestsURL(report.RowFilter(row))}
-		view.Rows = append(view.Rows, usageRow{Layer: layer, Name: name, Cells: cells(row.Totals)})
+		view.Rows = append(view.Rows, usageRow{Series: series, Name: name, Cells: cells(row.Totals)})
 	}
 	view.Total, view.OmittedRows = cells(report.Total), len(report.Rows)-len(view.Rows)
 }

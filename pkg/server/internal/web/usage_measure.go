@@ -6,9 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
@@ -19,8 +17,9 @@ import (
 type usageMeasure struct {
 	name, label string
 	value       func(usage.Totals) (value float64, isKnown bool)
-	// format is for a value, and formatTick for a round one on an axis.
-	format, formatTick func(float64) string
+	format      func(float64) string
+	// unit labels the axis of a chart: count, share, ms or a currency.
+	unit string
 	// isSum is true if the values of groups add up, so that their bars can be stacked. Other measures are lines.
 	isSum bool
 }
@@ -49,23 +48,22 @@ func (m usageMeasure) size(totals usage.Totals) float64 {
 
 func newCountMeasure(name, label string, count func(usage.Totals) table.Sum) usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return float64(count(t).Total), count(t).Count > 0 }
-	return usageMeasure{
-		name: name, label: label, value: value, format: format.Count[float64], formatTick: formatTick, isSum: true,
-	}
+	return usageMeasure{name: name, label: label, value: value, format: format.Count[float64], unit: "count", isSum: true}
 }
 
-func newMedianMeasure(name, label string, histogram func(usage.Totals) table.Histogram) usageMeasure {
+func newLatencyMeasure(name, label string, quantile float64, histogram func(usage.Totals) table.Histogram) usageMeasure {
 	value := func(t usage.Totals) (float64, bool) {
-		return float64(histogram(t).Quantile(0.5)), len(histogram(t)) > 0
+		return float64(histogram(t).Quantile(quantile)), len(histogram(t)) > 0
 	}
-	return usageMeasure{
-		name: name, label: label, value: value, format: format.Milliseconds[float64], formatTick: formatDurationTick,
-	}
+	return usageMeasure{name: name, label: label, value: value, format: format.Milliseconds[float64], unit: "ms"}
 }
 
 var (
 	requestCount = newCountMeasure("requests", "Requests", func(t usage.Totals) table.Sum {
 		return table.Sum{Total: t.Requests, Count: t.Requests}
+	})
+	failureCount = newCountMeasure("", "Failures", func(t usage.Totals) table.Sum {
+		return table.Sum{Total: t.Failures, Count: t.Answered()}
 	})
 	tokenCount = newCountMeasure("tokens", "Tokens", func(t usage.Totals) table.Sum {
 		t.InputTokens.Add(t.OutputTokens)
@@ -77,16 +75,16 @@ var (
 		value: func(t usage.Totals) (float64, bool) {
 			return float64(t.Failures) / float64(max(t.Answered(), 1)), t.Answered() > 0
 		},
-		format:     format.Percent,
-		formatTick: func(share float64) string { return fmt.Sprintf("%.3g%%", 100*share) },
+		format: format.Percent,
+		unit:   "share",
 	}
-	medianLatency = newMedianMeasure("duration_p50_ms", "Median latency", func(t usage.Totals) table.Histogram {
-		return t.Duration
-	})
-	firstTokenLatency = newMedianMeasure("first_token_p50_ms", "First token", func(t usage.Totals) table.Histogram {
-		return t.FirstToken
-	})
+	medianLatency     = newLatencyMeasure("duration_p50_ms", "Median latency", 0.5, durations)
+	tailLatency       = newLatencyMeasure("", "p95 latency", 0.95, durations)
+	firstTokenLatency = newLatencyMeasure("first_token_p50_ms", "First token", 0.5, firstTokens)
 )
+
+func durations(t usage.Totals) table.Histogram   { return t.Duration }
+func firstTokens(t usage.Totals) table.Histogram { return t.FirstToken }
 
 func newScoreMeasure(name string) usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return t.MeanScore(name) }
@@ -95,8 +93,11 @@ func newScoreMeasure(name string) usageMeasure {
 
 func (s *Server) costMeasure() usageMeasure {
 	value := func(t usage.Totals) (float64, bool) { return t.Cost.Decimal.InexactFloat64(), t.Cost.Valid }
-	tick := func(amount float64) string { return strings.TrimSpace(formatTick(amount) + " " + s.prices.Currency) }
-	return usageMeasure{name: "cost", label: "Cost", value: value, format: s.formatCost, formatTick: tick, isSum: true}
+	measure := usageMeasure{name: "cost", label: "Cost", value: value, format: s.formatCost, isSum: true}
+	if s.prices != nil {
+		measure.unit = s.prices.Currency
+	}
+	return measure
 }
 
 // usageMeasures returns the measures that have a chart. Tokens and cost are there even if they are unknown, because

@@ -20,7 +20,7 @@ import (
 const (
 	usageRowPattern  = `<td><i [^>]*></i><a[^>]*>([^<]*)`
 	usageLinkPattern = `<td><i [^>]*></i><a href="([^"]*)"`
-	legendPattern    = `<li class="series[^>]*>([^<]*)`
+	legendPattern    = `<li class="series[^>]*>([^<]+)`
 	markPattern      = `<span><b>\d</b> <a [^>]*>([^<]*)`
 )
 
@@ -71,7 +71,7 @@ func TestUsageRowsLeadToTheirRequests(t *testing.T) {
 
 	// A menu leads back to the same view.
 	values := c.get(c.get("/usage?_by=model&_measure=cost").find(`hx-get="(/usage/values/team[^"]*)"`))
-	c.get(values.find(`href="([^"]*)">risk`)).assertContains("Cost by model", "<b>0.25 EUR</b>", " EUR</span><span>0</span>")
+	c.get(values.find(`href="([^"]*)">risk`)).assertContains("Cost by model", "<b>0.25 EUR</b>", "<td>0.25 EUR</td>")
 }
 
 func TestUsageSaysWhatIsUnknown(t *testing.T) {
@@ -99,17 +99,17 @@ func TestUsageSaysWhatIsUnknown(t *testing.T) {
 func TestUsageDaysFollowTheBrowser(t *testing.T) {
 	store := newStore()
 	store.addUsage("risk", 16*time.Hour) // 20:10 UTC
-	for zone, want := range map[string]string{"Asia/Tokyo": "21", "America/Lima": "20", "Local": "20", "Atlantis": "20"} {
-		c := newClient(t, store)
-		c.header = http.Header{"Cookie": {"sidenote-time-zone=" + zone}}
+	for zone, want := range map[string]struct{ day, start string }{
+		"Asia/Tokyo":   {"21", "2026-12-20T15:00:00.000Z"},
+		"America/Lima": {"20", "2026-12-20T05:00:00.000Z"},
+		"Local":        {"20", "2026-12-20T00:00:00.000Z"},
+		"Atlantis":     {"20", "2026-12-20T00:00:00.000Z"},
+	} {
+		c := newClient(t, store).inZone(zone)
 		p := c.get("/usage?since=2026-12-17")
-		p.assertContains("<title>From " + want + " Dec 2026 00:00: 11")
-		axis := p.findAll(`y="15">([^<]*)`)
-		assertEqual(t, "axis in "+zone, axis, []string{"17 Dec", "18 Dec", "19 Dec", "20 Dec", "21 Dec"})
-		c.get(p.find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-" + want + ",risk,1,")
+		assertEqual(t, "day in "+zone, p.find(`<td><a [^>]*><time class="exact" datetime="([^"]*)`), want.start)
+		c.get(p.find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-" + want.day + ",risk,1,")
 	}
-	axis := newClient(t, store).get("/charts?since=24h").findAll(`y="15">([^<]*)`)
-	assertEqual(t, "axis of a day", axis[:2], []string{"20 Dec 12:00", "21 Dec"})
 }
 
 // The two periods take the two ways to query the chart.
@@ -125,8 +125,7 @@ func TestUsageOfManyGroupsIsBounded(t *testing.T) {
 		assertEqual(t, "rows", len(p.findAll(usageRowPattern)), 100)
 		legend := p.findAll(legendPattern)
 		assertEqual(t, "legend", legend, []string{"t999", "t000", "t001", "t002", "t003", "t004", "994 others"})
-		p.assertContains("900 more groups", ": 11,011\nt999: 22\nt000: 11\n")
-		assertEqual(t, "height of all", p.find(`class="series-others" d="M[\d.]+ 1v-([\d.]+)`), "0.551")
+		p.assertContains("900 more groups", "<td>22</td>"+strings.Repeat("<td>11</td>", 5)+"<td>10,934</td>")
 	}
 }
 

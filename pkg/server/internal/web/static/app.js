@@ -45,9 +45,6 @@ function setUpLocalTimes() {
       time.title = exactFormat.format(date);
       time.textContent = format(date, time.className);
     }
-    for (const tooltip of document.querySelectorAll(".steps title")) {
-      tooltip.textContent = tooltip.textContent.replace(/\d{4}-\S+Z/g, (utc) => exactFormat.format(new Date(utc)));
-    }
   }
 
   localize();
@@ -62,30 +59,6 @@ function setUpTimeZone() {
   if (isSet()) return;
   document.cookie = `${cookie}; path=/; max-age=31536000; samesite=lax`;
   if (isSet() && document.getElementById("range").dataset.zone !== zone) location.reload();
-}
-
-// A group keeps the color that it had first, whatever its rank under another filter. When all colors have an owner, a
-// new group takes the last one whose owner is not in the chart.
-function setUpGroupColors() {
-  const numColors = 8;
-
-  function paint(chart) {
-    const key = `colors by ${chart.dataset.groupBy}`;
-    const owners = JSON.parse(localStorage.getItem(key)) ?? [];
-    const shown = [...chart.querySelectorAll(".legend [data-group]")].map((entry) => entry.dataset.group);
-    for (const group of shown.filter((group) => !owners.includes(group))) {
-      const free = owners.length < numColors ? owners.length : owners.findLastIndex((owner) => !shown.includes(owner));
-      owners[free] = group;
-    }
-    localStorage.setItem(key, JSON.stringify(owners));
-    for (const element of chart.querySelectorAll("[data-group]")) {
-      element.setAttribute("class", `series-${owners.indexOf(element.dataset.group) + 1}`);
-    }
-  }
-
-  const paintAll = () => document.querySelectorAll("[data-group-by]").forEach(paint);
-  document.addEventListener("htmx:after:swap", paintAll);
-  paintAll();
 }
 
 function setUpFilter(form) {
@@ -256,8 +229,6 @@ function main() {
   if (targetForm && targetArguments) setUpCommand(targetForm, targetArguments);
   const liveIndicator = document.querySelector(".live");
   if (liveIndicator) setUpPolling(liveIndicator);
-  // This throws if the user has forbidden storage, and the colors then follow the ranks.
-  setUpGroupColors();
 }
 
 main();

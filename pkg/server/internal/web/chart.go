@@ -1,0 +1,240 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// How a chart draws its series.
+const (
+	asLines = "lines"
+	// asBars puts each series in front of the one before it, and asStack on top.
+	asBars  = "bars"
+	asStack = "stack"
+)
+
+// chart is a measure over time. static/chart.js draws it from its JSON form.
+type chart struct {
+	Name  string `json:"-"`
+	Total string `json:"-"`
+	// Note says what Total leaves out.
+	Note string `json:"-"`
+	// GroupBy names the fields whose values are the series.
+	GroupBy string `json:"-"`
+
+	Kind string `json:"kind"`
+	// Unit is that of a [usageMeasure].
+	Unit   string         `json:"unit"`
+	Axis   *timeAxis      `json:"axis"`
+	Series []chartSeries  `json:"series"`
+	Marks  []revisionMark `json:"marks,omitempty"`
+}
+
+// JSON is the argument of the element time-chart.
+func (c chart) JSON() (string, error) {
+	encoded, err := json.Marshal(c)
+	return string(encoded), err
+}
+
+// chartSeries is the bars or the line of one color.
+type chartSeries struct {
+	// Label is for the tooltip and the table. Legend is empty if the chart's name says it all.
+	Label  string `json:"label"`
+	Legend string `json:"-"`
+	// Class is a CSS class. Group identifies the group, if any: with it, chart.js keeps the color from page to page.
+	Class string `json:"-"`
+	Group string `json:"-"`
+	// Values and Texts have an element for each step. They are nil and empty where the measure is unknown.
+	Values []*float64 `json:"values"`
+	Texts  []string   `json:"texts"`
+}
+
+// measured returns the series with a value for each step.
+func (s chartSeries) measured(measure usageMeasure, steps []usage.Totals) chartSeries {
+	s.Values, s.Texts = make([]*float64, len(steps)), make([]string, len(steps))
+	for i, totals := range steps {
+		if value, isKnown := measure.value(totals); isKnown {
+			s.Values[i], s.Texts[i] = &value, measure.describe(totals)
+		}
+	}
+	return s
+}
+
+// newGroupSeries names and colors the group that has these values. Its rank is from 0 to 7.
+func newGroupSeries(rank int, values []string) chartSeries {
+	// The browser stores the ID, and should not keep the names of users.
+	id := sha256.Sum256(fmt.Appendf(nil, "%q", values))
+	name := formatGroup(values)
+	return chartSeries{Label: name, Legend: name, Class: fmt.Sprint("series-", rank+1), Group: hex.EncodeToString(id[:4])}
+}
+
+func formatGroup(values []string) string {
+	var names []string
+	for _, value := range values {
+		names = append(names, cmp.Or(strutil.Truncate(value, maxNameBytes), usage.NullLabel))
+	}
+	return strings.Join(names, ", ")
+}
+
+// addOthers puts on top of a stack what its series lack of all requests.
+func (c *chart) addOthers(count int, measure usageMeasure, all []usage.Totals) {
+	label := strutil.Count(count, "other")
+	others := chartSeries{Label: label, Legend: label, Class: "series-others"}.measured(measure, all)
+	for i, rest := range others.Values {
+		if rest == nil {
+			continue
+		}
+		for _, series := range c.Series {
+			*rest -= *cmp.Or(series.Values[i], new(0.0))
+		}
+		// Costs leave a rounding error.
+		if *rest < 1e-9 {
+			*rest = 0
+		}
+		others.Texts[i] = measure.format(*rest)
+	}
+	c.Series = append(c.Series, others)
+}
+
+// timeAxis divides the range of a page into steps.
+type timeAxis struct {
+	// Bounds has the start of each step, and the end of the last. They can reach beyond Since and Until.
+	Bounds []time.Time `json:"bounds"`
+	Since  time.Time   `json:"since"`
+	Until  time.Time   `json:"until"`
+	// ZoomURL is the page without a range.
+	ZoomURL string `json:"zoomURL"`
+	// StepName is such as "5 minutes".
+	StepName string `json:"-"`
+
+	step table.Step
+}
+
+// shortSteps are the lengths below a day. A range gets the first that divides it into at most maxShortSteps.
+var shortSteps = []struct {
+	length time.Duration
+	name   string
+}{
+	{time.Second, "1 second"}, {5 * time.Second, "5 seconds"}, {15 * time.Second, "15 seconds"},
+	{time.Minute, "1 minute"}, {5 * time.Minute, "5 minutes"}, {10 * time.Minute, "10 minutes"},
+	{30 * time.Minute, "30 minutes"}, {time.Hour, "1 hour"},
+}
+
+const maxShortSteps, maxDaySteps = 72, 100
+
+// newTimeAxis takes a filter with an end. Without a start, the axis begins at the first request.
+func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxis, error) {
+	axis := &timeAxis{Since: filter.Since.UTC(), Until: filter.Until.UTC()}
+	axis.ZoomURL = r.filter.url(r.filter.page, table.SinceParameter, "", table.UntilParameter, "")
+	if filter.Since.IsZero() {
+		first, err := usage.FindFirstRequest(ctx, r.querier, filter)
+		if err != nil {
+			return nil, err
+		}
+		axis.Since = cmp.Or(first, axis.Until).UTC()
+	}
+	// A distant end would make too many steps.
+	if axis.Until.After(r.now.AddDate(1, 0, 0)) {
+		axis.Until = r.now.AddDate(1, 0, 0).UTC()
+	}
+
+	length := axis.Until.Sub(axis.Since)
+	axis.step, axis.StepName = table.Month, "1 month"
+	if length <= maxDaySteps*day {
+		axis.step, axis.StepName = table.Day, "1 day"
+	}
+	for _, step := range slices.Backward(shortSteps) {
+		if length <= maxShortSteps*step.length {
+			axis.step, axis.StepName = table.Step(step.length.String()), step.name
+		}
+	}
+
+	bounds, err := axis.divide(usage.Query{TimeZone: r.now.Location().String()}).Steps()
+	for _, bound := range bounds {
+		axis.Bounds = append(axis.Bounds, bound.Time().UTC())
+	}
+	return axis, err
+}
+
+// divide returns a query with the steps of the axis.
+func (a *timeAxis) divide(query usage.Query) usage.Query {
+	query.Filter.Since, query.Filter.Until, query.Step = a.Since, a.Until, a.step
+	return query
+}
+
+// report queries the steps of the axis.
+func (a *timeAxis) report(ctx context.Context, querier table.Querier, query usage.Query) (*usage.Report, error) {
+	// The wrapper hides Completeness, which no chart shows.
+	return usage.NewReport(ctx, struct{ table.Querier }{querier}, a.divide(query))
+}
+
+// totals returns the totals of each step of a report, for the rows that begin with the given values.
+func (a *timeAxis) totals(report *usage.Report, values ...string) []usage.Totals {
+	steps := make([]usage.Totals, len(a.Bounds)-1)
+	for _, row := range report.Rows {
+		if slices.Equal(row.Values[:len(values)], values) {
+			i, _ := slices.BinarySearchFunc(a.Bounds[:len(steps)-1], row.Start, time.Time.Compare)
+			steps[i].Add(row.Totals)
+		}
+	}
+	return steps
+}
+
+// chartTable has the numbers of charts with one axis, for those who cannot see or point at them.
+type chartTable struct {
+	Columns []string
+	// Rows omits the steps without requests.
+	Rows []chartTableRow
+}
+
+type chartTableRow struct {
+	Start time.Time
+	// URL lists the requests of the step.
+	URL   string
+	Cells []string
+}
+
+func newChartTable(filter urlFilter, charts ...chart) chartTable {
+	var view chartTable
+	var columns []chartSeries
+	for _, c := range charts {
+		for _, series := range c.Series {
+			columns = append(columns, series)
+			if c.GroupBy != "" && len(charts) > 1 {
+				series.Label = c.Name + ": " + series.Label
+			}
+			view.Columns = append(view.Columns, series.Label)
+		}
+	}
+
+	axis := charts[0].Axis
+	filter.options = nil
+	for i := range len(axis.Bounds) - 1 {
+		row := chartTableRow{Start: slices.MaxFunc([]time.Time{axis.Bounds[i], axis.Since}, time.Time.Compare)}
+		end := slices.MinFunc([]time.Time{axis.Bounds[i+1], axis.Until}, time.Time.Compare)
+		row.URL = filter.url("/", table.SinceParameter, formatInstant(row.Start), table.UntilParameter, formatInstant(end))
+		for _, series := range columns {
+			row.Cells = append(row.Cells, series.Texts[i])
+		}
+		if strings.Join(row.Cells, "") != "" {
+			view.Rows = append(view.Rows, row)
+		}
+	}
+	return view
+}
