@@ -9,6 +9,7 @@ package export
 import (
 	"context"
 	"iter"
+	"os"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -17,8 +18,23 @@ import (
 type Exporter struct {
 	Querier table.Querier
 	Filter  table.Filter
+	// Select optionally takes the place of Querier.Select for the exchanges to export, and may limit and reorder them.
+	// Unless they come newest first, an earlier turn of a conversation can get a chat of its own.
+	Select func(table.Query) iter.Seq2[*table.Exchange, error]
 	// Progress is called once for each exchange that has been read. It may be nil.
 	Progress func()
+}
+
+// Write calls the method of a format, which must be chats, evals or rows. Only rows has options.
+func (e *Exporter) Write(ctx context.Context, format string, out *os.File, options RowOptions) (*Summary, error) {
+	switch format {
+	case "chats":
+		return e.WriteChats(ctx, out)
+	case "evals":
+		return e.WriteEvals(ctx, out)
+	default:
+		return e.WriteRows(ctx, out, options)
+	}
 }
 
 // Summary says what an export has written, and what it has left out.
@@ -48,7 +64,13 @@ func (s *Summary) skip(reason string, exchanges int) {
 // counts derived exchanges. Any error that it yields is the last element.
 func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
-		for x, err := range table.SkipUnreadable(e.Querier.Select(ctx, query), &summary.Unreadable) {
+		var exchanges iter.Seq2[*table.Exchange, error]
+		if e.Select != nil {
+			exchanges = e.Select(query)
+		} else {
+			exchanges = e.Querier.Select(ctx, query)
+		}
+		for x, err := range table.SkipUnreadable(exchanges, &summary.Unreadable) {
 			if err == nil && e.Progress != nil {
 				e.Progress()
 			}

@@ -96,13 +96,6 @@ and 2 if no file was written.`,
 
 // write writes the file in the format of --format.
 func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out *os.File) (*export.Summary, error) {
-	switch o.format {
-	case "chats":
-		return exporter.WriteChats(ctx, out)
-	case "evals":
-		return exporter.WriteEvals(ctx, out)
-	}
-
 	// The system's temporary directory is often small, or in memory.
 	options := export.RowOptions{FeatureNames: o.featureNames, TempDir: filepath.Dir(o.output)}
 	if o.labelsPath != "" {
@@ -115,7 +108,7 @@ func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, ou
 			return nil, fmt.Errorf("invalid --labels %s: %w", o.labelsPath, err)
 		}
 	}
-	return exporter.WriteRows(ctx, out, options)
+	return exporter.Write(ctx, o.format, out, options)
 }
 
 func (o *exportOptions) validate(command *cobra.Command) error {
