@@ -180,7 +180,7 @@ func parsePrice(node *yaml.Node) (Price, error) {
 // the exchange has nothing that the price applies to.
 func (p *Prices) Cost(x *table.Exchange) decimal.NullDecimal {
 	price, isFound := p.lookup(x.Service, x.Model, x.RequestModel, x.Time.Time())
-	if !isFound {
+	if !isFound || x.InferenceStatus == table.InferenceAuxiliary {
 		return decimal.NullDecimal{}
 	}
 	sum := func(tokens *int64) table.Sum {
