@@ -20,6 +20,7 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
@@ -94,6 +95,9 @@ func TestAccessibility(t *testing.T) {
 
 	b.navigate(usageServer.url + "/?score.Relevance-v2=0.25")
 	assertNoAxeViolations(b, axeSource, "list with scores")
+	b.run(chromedp.Click(chromedp.CSS("#download summary")))
+	assertNoAxeViolations(b, axeSource, "download menu")
+	b.pressKeys(kb.Escape)
 	b.navigateToLink(rowLinkSelector)
 	for _, thumb := range []string{".up", ".down"} {
 		b.run(chromedp.Click(chromedp.CSS(thumb)), chromedp.WaitVisible(chromedp.CSS(thumb+"[aria-pressed=true]")))

@@ -31,12 +31,11 @@ func TestComparingAndSorting(t *testing.T) {
 			t.Errorf("got the rows %q, want %q", got, want)
 		}
 	}
-	const sortMenu = `//details[@id="sort"]`
+	const latencyHeader = `//th/a[text()="Latency"]`
 
 	// The condition survives the redirect that removes the token.
 	b.navigate(server.loginURL() + "&duration_ms>2000")
-	b.run(chromedp.Click(sortMenu + `/summary`))
-	clickAndWaitForLoad(b, sortMenu+`//a[text()="slowest first"]`)
+	clickAndWaitForLoad(b, latencyHeader)
 	assertRows("9000 3000 2500")
 
 	// Typing keeps the order, and choosing an order keeps the conditions.
@@ -44,8 +43,6 @@ func TestComparingAndSorting(t *testing.T) {
 		box.value += " status!=201"; box.focus(); true`)
 	b.loadPage(chromedp.KeyEvent(kb.Enter))
 	assertRows("9000 3000")
-	b.run(chromedp.Click(sortMenu + `/summary`))
-	evaluate[string](b, `document.querySelector("#sort select").value = "duration_ms"`)
-	clickAndWaitForLoad(b, sortMenu+`//button`)
+	clickAndWaitForLoad(b, latencyHeader)
 	assertRows("3000 9000")
 }

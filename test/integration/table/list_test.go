@@ -108,7 +108,7 @@ func TestLongConversationIsOneRowOnOnePage(t *testing.T) {
 		return evaluate[[]string](b, `[...document.querySelectorAll("`+selector+`")].map(node => node.innerText)`)
 	}
 	b.navigate(server.loginURL())
-	b.waitVisible(`//li[.//b="200 requests" and .//span="2000 in, 400 out"]`)
+	b.waitVisible(`//tr[.//small="200 requests" and .//small="2000 in, 400 out"]`)
 
 	rows := textsOf(rowLinkSelector)
 	for range 2 {
@@ -203,7 +203,7 @@ func TestListShortcutsAndTextSelection(t *testing.T) {
 	b.waitForCharts()
 
 	const minSelectionLength = 5
-	for _, selector := range []string{rowLinkSelector, ".meta"} {
+	for _, selector := range []string{rowLinkSelector, ".row-time time"} {
 		if got := selectByDragging(b, selector); len(got) < minSelectionLength {
 			t.Errorf("%s: got selection %q, want at least %d characters", selector, got, minSelectionLength)
 		}

@@ -30,7 +30,7 @@ func TestScreenshots(t *testing.T) {
 	b.waitForCharts()
 	b.saveScreenshot("web-ui.png", 1200, 780)
 
-	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]
+	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges tbody tr")]
 		.find(row => row.innerText.includes("kettle")).querySelector("`+rowLinkSelector+`").href`)
 	b.navigate(runURL + "&search=" + wrongAmount)
 	b.saveScreenshot("agent-run.png", 976, 1150)

@@ -53,7 +53,7 @@ func TestDebugAgentAndShareResult(t *testing.T) {
 	b.loadPage(chromedp.KeyEvent(kb.Enter))
 	b.waitForCharts()
 	// Which other rows match is left open, because a random ID can contain the same digits.
-	row := "#" + evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]
+	row := "#" + evaluate[string](b, `[...document.querySelectorAll(".exchanges tbody tr")]
 		.find(row => row.innerText.includes('"price"'))?.id ?? "row-with-the-price"`)
 	b.assertText(row+" .row-snippet", "tool result", `"price":`+wrongAmount)
 	b.assertText(row+" .row-snippet mark", wrongAmount)

@@ -63,7 +63,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		Back:      link{Label: "All requests", URL: r.filter.url("/")},
 		Requests:  latest.count,
 		HasMore:   latest.hasMore,
-		Command:   replayCommand(r),
+		Command:   filterCommand(r, "replay"),
 		Arguments: "--to http://new-model",
 	}
 	if id := r.filter.Only(table.ConversationIDColumn.Name); id != "" && latest.count > 0 {
@@ -184,10 +184,10 @@ func (l latestExchanges) read(
 	}
 }
 
-// replayCommand returns the command that replays the exchanges of the request's filter, without its target. It has no
-// token, which the command finds by itself on the server's machine.
-func replayCommand(r *request) string {
-	words := append([]string{"sidenote", "replay"}, fromFlag(r)...)
+// filterCommand returns a command with the flags that select the exchanges of the request's filter. It has no token,
+// which the command finds by itself on the server's machine.
+func filterCommand(r *request, name string) string {
+	words := append([]string{"sidenote", name}, fromFlag(r)...)
 	written := map[string]string{
 		table.SinceParameter: cmp.Or(r.filter.period.since, defaultSince),
 		table.UntilParameter: r.filter.period.until,

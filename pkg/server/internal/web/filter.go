@@ -202,8 +202,8 @@ func attributeField(attribute string) string {
 type filterForm struct {
 	Text   string
 	Fields []fieldMenu
-	// Sort is nil on a page without a list.
-	Sort *sortMenu
+	// Sort is the order of the list, which a new filter keeps.
+	Sort string
 	// Options are the range and the parameters of the page.
 	Options url.Values
 	// ClearURL is empty unless the filter has a condition.

@@ -110,7 +110,7 @@ func TestSortedListPagesThroughSingleExchanges(t *testing.T) {
 	c := newClient(t, store)
 	list := c.get("/?status!=500")
 
-	first := c.get(list.find(`href="([^"]*)">slowest first`))
+	first := c.get(list.headerURL("Latency"))
 	// A new exchange that belongs on the page that has been read moves no row.
 	slowest := newTurn(500, "c", "new", "ok")
 	slowest.DurationMS = new(int64(999))
@@ -123,10 +123,16 @@ func TestSortedListPagesThroughSingleExchanges(t *testing.T) {
 	assertEqual(t, "third page", third.rowInputs(), slices.Concat(countDown(70, 61), countDown(10, 1)))
 	assertEqual(t, "fourth page", third.nextURL(), "")
 	assertEqual(t, "search box", third.find(searchBoxPattern), "status!=500")
-	assertEqual(t, "selected order", third.findAll(`<option value="([^"]*)" selected`), []string{"-duration_ms"})
+	const orderPattern = `aria-sort="(\w+)"><a[^>]*>`
+	assertEqual(t, "order", third.findAll(orderPattern+"Latency"), []string{"descending"})
+	fastest := c.get(third.headerURL("Latency"))
+	assertEqual(t, "reversed order", fastest.findAll(orderPattern+"Latency"), []string{"ascending"})
+	assertEqual(t, "fastest", fastest.rowInputs()[0], "120")
+	assertEqual(t, "default order", list.findAll(orderPattern+"Time"), []string{"descending"})
+	assertEqual(t, "oldest", c.get(list.headerURL("Time")).rowInputs()[0], "1")
 	first.assertLacks("data-poll-interval")
 
-	byTokens := c.get(list.find(`href="([^"]*)">most tokens first`))
+	byTokens := c.get(list.headerURL("Tokens"))
 	assertEqual(t, "most tokens", byTokens.find(`class="row-input"[^>]*>([^<]*)`), "7")
 	c.get("/?_sort=-output_tokens").assertContains("output_tokens 500")
 	assertEqual(t, "newest first", c.get("/?_sort=-time").rowInputs(), []string{"new"})

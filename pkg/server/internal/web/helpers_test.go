@@ -221,6 +221,11 @@ func (p page) rowURLs() []string {
 	return p.findAll(`class="row-input"[^>]*href="([^"]*)"`)
 }
 
+// headerURL returns the link of a header of the list.
+func (p page) headerURL(label string) string {
+	return p.find(`href="([^"]*)">` + label + `</a></th>`)
+}
+
 func (p page) nextURL() string {
 	return p.find(`rel="next" href="([^"]*)"`)
 }

@@ -7,6 +7,7 @@ package web
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,13 +16,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
 func (s *Server) registerListRoutes() {
 	s.handle("GET /{$}", s.handleList)
+	s.handle("GET /total", s.handleTotal)
+	s.handle("GET /download/{format}", s.handleListDownload)
 }
 
 const (
@@ -32,11 +38,14 @@ const (
 	sessionTagRunes = 6
 	// maxAttributeMenus bounds the menus for metadata attributes, which go to those that most rows have.
 	maxAttributeMenus = 30
+	maxScoreMenus     = 10
 
 	// A live list is polled at least minPollInterval apart. A slow query is polled less often, so that it keeps the
 	// server busy for at most one part in pollIntervalFactor.
 	minPollInterval    = 2 * time.Second
 	pollIntervalFactor = 20
+	// scoreMenusTimeout bounds the search for the names of scores, for which the rows wait.
+	scoreMenusTimeout = 3 * time.Second
 )
 
 // The URL parameters of the list, in addition to the filter.
@@ -49,15 +58,19 @@ const (
 )
 
 type listView struct {
-	Form filterForm
-	Rows []listRow
+	Form     filterForm
+	Rows     []listRow
+	Headers  sortHeaders
+	Download downloadMenu
+	// IsByCost is true for the list of the most expensive requests.
+	IsByCost, HasPrices bool
 	// EmptyMessage explains why there are no rows, unless the table has none.
 	EmptyMessage string
 	Unreadable   unreadableView
 	// SummedSince is zero unless the rows leave out the turns before it.
 	SummedSince time.Time
 
-	URL, ChartsURL, CompareURL string
+	URL, ChartsURL, TotalURL, CompareURL string
 	// OlderURL is empty on the last page.
 	OlderURL string
 	// ToggleURL pauses a live list, and otherwise leads to the live list.
@@ -85,8 +98,12 @@ type listRow struct {
 	Warning string
 	// Duration of a conversation is from its first request to its last response.
 	Duration string
-	Tokens   string
-	Tags     []link
+	// Tokens is the sum of the input and output tokens, which TokenParts names.
+	Tokens, TokenParts string
+	Cost               string
+	// Service, Models and Tags narrow the filter. The first model is the one of Latest.
+	Service      link
+	Models, Tags []link
 	// Scores are the scores of Latest.
 	Scores []link
 	Match  rowMatch
@@ -101,11 +118,20 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		err           error
 	)
 	hits := make(listHits)
-	if r.filter.isSorted() {
+	switch {
+	case r.filter.sort == costSort:
+		page, err = s.queryMostExpensive(r, hits)
+	case r.filter.isSorted():
 		page, sortedNextURL, err = querySortedList(r, hits)
-	} else if query, err = parseListQuery(r); err == nil {
-		page, err = queryList(r, query, hits)
+	default:
+		if query, err = parseListQuery(r); err == nil {
+			page, err = queryList(r, query, hits)
+		}
 	}
+	if err != nil {
+		return err
+	}
+	costs, err := s.describeCosts(r, page.Conversations)
 	if err != nil {
 		return err
 	}
@@ -113,7 +139,11 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	view := newListView(r.filter, query, page, r.URL.Query().Has(pausedParameter))
 	for i, row := range view.Rows {
 		view.Rows[i].showHit(r.filter, hits[row.Latest])
+		view.Rows[i].Cost = costs[i]
 	}
+	view.Form = newListForm(r, page.Conversations)
+	view.Download = newDownloadMenu(r)
+	view.HasPrices = s.prices != nil
 	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
 	if len(page.Conversations) == 0 {
 		view.EmptyMessage = explainEmptyList(r)
@@ -131,10 +161,67 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		view.LostBodies = s.lostBodies(r)
 	}
 	view.CompareURL = r.filter.url(comparePath)
-	view.PollIntervalMS = max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
+	view.PollIntervalMS = s.pollIntervalMS(start)
 
 	s.renderPage(w, r, http.StatusOK, "Requests", "list.html", view)
 	return nil
+}
+
+// pollIntervalMS returns when to repeat the queries that began at start.
+func (s *Server) pollIntervalMS(start time.Time) int64 {
+	return max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
+}
+
+// describeCosts returns the cost of each row, or "" if it is unknown. The table sums up a conversation across models
+// and prices, so its turns are read again.
+func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string, error) {
+	totals := make([]usage.Totals, len(rows))
+	add := func(row int, x *table.Exchange) {
+		cost := s.prices.Cost(x)
+		if !cost.Valid && !x.HasFailed() {
+			totals[row].WithoutPrice++
+		}
+		totals[row].Add(usage.Totals{Cost: cost})
+	}
+
+	filter := r.filter.With(table.ConversationIDColumn.Name, "")
+	var since table.Timestamp
+	rowsByID := make(map[string]int)
+	for i, row := range rows {
+		if row.Turns == 1 {
+			add(i, row.Latest)
+			continue
+		}
+		rowsByID[row.Latest.ConversationID] = i
+		since = min(cmp.Or(since, row.Start), row.Start)
+	}
+	if s.prices != nil && len(rowsByID) > 0 {
+		filter.Where[table.ConversationIDColumn.Name] = slices.Collect(maps.Keys(rowsByID))
+		filter.Since, filter.Until = since.Time(), (rows[0].Latest.Time + 1).Time()
+		turns := r.querier.Select(r.Context(), table.Query{Filter: filter, Projection: table.ShortColumns})
+		for x, err := range table.SkipUnreadable(turns, nil) {
+			if err != nil {
+				return nil, err
+			}
+			add(rowsByID[x.ConversationID], x)
+		}
+	}
+
+	costs := make([]string, len(rows))
+	for i, total := range totals {
+		if total.Cost.Valid {
+			costs[i] = atLeast(total.WithoutPrice > 0) + s.formatCost(total.Cost.Decimal.InexactFloat64())
+		}
+	}
+	return costs, nil
+}
+
+// atLeast marks a sum that lacks some of its parts.
+func atLeast(isLowerBound bool) string {
+	if isLowerBound {
+		return "≥ "
+	}
+	return ""
 }
 
 func parseListQuery(r *request) (table.ConversationQuery, error) {
@@ -167,7 +254,8 @@ func queryList(r *request, query table.ConversationQuery, hits listHits) (table.
 	}
 
 	var page table.ConversationPage
-	end, err := readPage(hits.search(r, selection), func(x *table.Exchange) bool {
+	found := r.querier.Search(r.Context(), table.SearchQuery{Query: selection})
+	end, err := readPage(hits.record(found), func(x *table.Exchange) bool {
 		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
 		return len(page.Conversations) >= query.Limit
 	})
@@ -213,6 +301,9 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	view := listView{
 		URL:         filter.url("/"),
 		ToggleURL:   filter.url("/", table.UntilParameter, "", sortParameter, ""),
+		TotalURL:    filter.url("/total"),
+		Headers:     newSortHeaders(filter),
+		IsByCost:    filter.sort == costSort,
 		IsPaused:    isPaused,
 		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
 		Unreadable:  newUnreadableView(page.Unreadable),
@@ -220,6 +311,7 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	}
 	if view.IsLive {
 		view.ToggleURL = filter.url("/", pausedParameter, "true")
+		view.TotalURL = filter.url("/total", liveParameter, "true")
 	}
 	if page.Next != nil {
 		view.OlderURL = filter.url("/", beforeParameter, formatKey(page.Next), asOfParameter, formatKey(page.AsOf))
@@ -227,17 +319,17 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	if len(page.Conversations) > 0 {
 		view.AsOf = page.Conversations[0].Latest.Key().String()
 	}
-
-	hasSeveralServices := slices.ContainsFunc(page.Conversations, func(conversation table.Conversation) bool {
-		return conversation.Latest.Service != page.Conversations[0].Latest.Service
-	})
-	rowCounts := make(map[string]int)
-	var scoreFields []string
 	for _, conversation := range page.Conversations {
-		row := newListRow(filter, conversation, hasSeveralServices)
-		tags, fields := newScoreTags(filter, conversation.Latest)
-		row.Scores, scoreFields = tags, append(scoreFields, fields...)
-		view.Rows = append(view.Rows, row)
+		view.Rows = append(view.Rows, newListRow(filter, conversation))
+	}
+	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(commonAttributes(page.Conversations)))
+	return view
+}
+
+// commonAttributes returns the sorted names of the attributes that get a menu.
+func commonAttributes(rows []table.Conversation) []string {
+	rowCounts := make(map[string]int)
+	for _, conversation := range rows {
 		for _, attribute := range listedAttributes(conversation.Latest.Metadata) {
 			rowCounts[attribute]++
 		}
@@ -247,50 +339,64 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	})
 	attributes = attributes[:min(len(attributes), maxAttributeMenus)]
 	slices.Sort(attributes)
-	slices.Sort(scoreFields)
-	scoreFields = slices.Compact(scoreFields)
-	view.Form = newFilterForm(filter, attributes, scoreFields[:min(len(scoreFields), maxRowScores)]...)
-	view.Form.Sort = new(newSortMenu(filter))
-	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(attributes))
-	return view
+	return attributes
 }
 
-func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralServices bool) listRow {
+// newListForm has menus for the attributes of the rows, and for the scores of the whole range, because few rows may
+// have one.
+func newListForm(r *request, rows []table.Conversation) filterForm {
+	var scoreFields []string
+	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
+		ctx, cancel := context.WithTimeout(r.Context(), scoreMenusTimeout)
+		defer cancel()
+		// Without the menus, a score is still a link in its row.
+		names, _ := table.ScoreNames(ctx, r.querier, table.Filter{Since: r.filter.Since, Until: r.filter.Until})
+		for _, name := range names[:min(len(names), maxScoreMenus)] {
+			scoreFields = append(scoreFields, table.ScorePrefix+name)
+		}
+	}
+	form := newFilterForm(r.filter, commonAttributes(rows), scoreFields...)
+	form.Sort = r.filter.sort.String()
+	return form
+}
+
+func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	latest := conversation.Latest
 	row := listRow{
 		URL:      filter.url(exchangePath(latest.Key())),
 		Latest:   latest,
 		Warning:  finishWarning(latest.FinishReason),
 		Duration: formatDuration(latest.DurationMS),
-		Tokens:   formatExchangeTokens(latest),
-		Tags:     newRowTags(filter, latest, hasSeveralServices),
+		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
+		Tags:     newRowTags(filter, latest),
+		Scores:   newScoreTags(filter, latest),
+	}
+	for i, model := range append([]string{latest.Model}, conversation.Models...) {
+		if model != "" && model != latest.Service && (i == 0 || model != latest.Model) {
+			row.Models = append(row.Models, filter.link(model, "model", model))
+		}
 	}
 	latest.Input = listInput(latest)
 	latest.Output = listOutput(latest)
 	latest.Path = table.Excerpt(latest.Path)
 	if conversation.Turns == 1 {
 		row.Summary = describeSortValue(filter.sort, latest)
+		if tokens := (table.Sort{By: table.TotalTokens}).Position(latest); tokens.HasValue {
+			row.Tokens, row.TokenParts = format.Count(tokens.Int), formatExchangeTokens(latest)
+		}
 		return row
 	}
 
 	row.URL = conversationURL(filter, latest.ConversationID, latest.Time.Time())
-	var otherModels []link
-	for _, model := range conversation.Models {
-		if model != latest.Model {
-			otherModels = append(otherModels, filter.link(model, "model", model))
-		}
-	}
-	// They follow the model of the answer that the row shows.
-	row.Tags = slices.Insert(row.Tags, min(len(row.Tags), 1), otherModels...)
 	// A client that leaves the history on the server sends the results of tools without the question.
 	latest.Input = cmp.Or(latest.Input, conversation.FirstInput)
 	if conversation.FirstInput != latest.Input {
 		row.Opening = conversation.FirstInput
 	}
 	row.Duration = formatDuration(elapsedMS(conversation))
-	row.Tokens = formatConversationTokens(conversation)
-	if row.Tokens != "" && conversation.TurnsWithTokens < conversation.Turns {
-		row.Tokens = "at least " + row.Tokens
+	if row.TokenParts = formatConversationTokens(conversation); row.TokenParts != "" {
+		tokens := float64(conversation.InputTokens) + float64(conversation.OutputTokens)
+		row.Tokens = atLeast(conversation.TurnsWithTokens < conversation.Turns) + format.Count(tokens)
 	}
 	row.Summary = strutil.Count(conversation.Turns, "request")
 	if !filter.isEmpty() {
@@ -300,6 +406,11 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		row.Summary += fmt.Sprintf(", %d failed", conversation.Failures)
 	}
 	return row
+}
+
+// serviceLabel names the component only if it is not the model itself.
+func serviceLabel(x *table.Exchange) string {
+	return strings.TrimSuffix(hop.NewOrigin(x).Name(), "/predictor")
 }
 
 // elapsedMS returns the time from the first request of a conversation to its last response, or nil if it is unknown.
@@ -324,16 +435,9 @@ func finishWarning(finishReasons string) string {
 	return ""
 }
 
-// newRowTags returns links that narrow the filter to the model, the service and the metadata of an exchange. A service
-// that is the same in each row stands only for a model without a name.
-func newRowTags(filter urlFilter, x *table.Exchange, hasSeveralServices bool) []link {
+// newRowTags returns links that narrow the filter to the metadata of an exchange.
+func newRowTags(filter urlFilter, x *table.Exchange) []link {
 	var tags []link
-	if x.Model != "" {
-		tags = append(tags, filter.link(x.Model, "model", x.Model))
-	}
-	if x.Service != "" && x.Service != x.Model && (hasSeveralServices || x.Model == "") {
-		tags = append(tags, filter.link(x.Service, "service", x.Service))
-	}
 	attributes := listedAttributes(x.Metadata)
 	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
 		field, value := attributeField(attribute), x.Metadata[attribute]

@@ -12,10 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const summaryPattern = `<p class="meta"><b>([^<]*)</b>`
+const summaryPattern = `class="row-summary">([^<]*)`
 
 // countDown returns the numbers from high down to low as strings.
 func countDown(high, low int) []string {
@@ -48,7 +49,7 @@ func TestConversationIsOneRow(t *testing.T) {
 	assertEqual(t, "filtered summaries", filtered.findAll(summaryPattern), []string{"199 matching requests"})
 
 	store.rows[0].InputTokens, store.rows[0].OutputTokens = nil, nil
-	c.get("/").assertContains(">at least 1990 in, 199 out<")
+	c.get("/").assertContains(">≥ 2189 <small>1990 in, 199 out<")
 }
 
 func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
@@ -326,4 +327,64 @@ func TestRowNamesEachModelOfAConversation(t *testing.T) {
 	list := c.get("/")
 	assertEqual(t, "models", list.findAll(`href="/\?model=\w+">(\w+)<`), []string{"large", "small"})
 	c.get(list.find(`href="([^"]*)">small<`)).assertContains("Answer of small")
+}
+
+func TestCostHeaderListsTheMostExpensiveRequests(t *testing.T) {
+	store := newStore()
+	for n := 1; n <= 500; n++ {
+		// The order of the costs is not the order of the times, and each request has two hops.
+		tokens := int64(n*7%500 + 1)
+		for _, service := range []string{"gateway", "model"} {
+			x := newTurn(n, "", fmt.Sprint(tokens), "ok")
+			x.Service, x.RequestID, x.Model, x.InputTokens = service, fmt.Sprint("request-", n), "llama", &tokens
+			store.rows = append(store.rows, x)
+		}
+	}
+	unpriced, auxiliary := newTurn(501, "", "unpriced", "ok"), newTurn(502, "", "auxiliary", "ok")
+	unpriced.InputTokens = new(int64(9999))
+	auxiliary.Model, auxiliary.InputTokens = "llama", new(int64(9999))
+	auxiliary.InferenceStatus = table.InferenceAuxiliary
+	store.rows = append(store.rows, unpriced, auxiliary)
+	c := newPricedClient(t, store)
+
+	list := c.get(c.get("/").headerURL("Cost"))
+	assertEqual(t, "rows", list.rowInputs(), countDown(500, 401))
+	assertEqual(t, "next page", list.nextURL(), "")
+	list.assertContains("The 100 most expensive requests", ">10.05 EUR<")
+	assertEqual(t, "download", c.get(list.downloadURL("Test cases")).questions(), countDown(500, 401))
+
+	newClient(t, store).get("/?_sort=-cost").assertContains("Costs need prices", "--prices")
+	c.get("/?_sort=-cost&search=unpriced").assertContains("No request with a known cost")
+}
+
+func TestConversationHasTheCostOfItsTurns(t *testing.T) {
+	store := newStore(newTurn(1, "a", "1", "ok"), newTurn(2, "b", "2", "ok"), newTurn(3, "a", "3", "ok"),
+		newTurn(4, "b", "4", "ok"), newTurn(5, "", "5", "ok"))
+	for _, x := range store.rows[1:] {
+		x.Model = "llama"
+	}
+	costs := newPricedClient(t, store).get("/").findAll(`>([^<>]* EUR)<`)
+	assertEqual(t, "costs", costs, []string{"0.25 EUR", "0.50 EUR", "≥ 0.25 EUR"})
+}
+
+func TestTotalSaysWhyTheCardsDiffer(t *testing.T) {
+	store := newStore(newChat(1, "a", "ok"), newChat(2, "b", "ok"), newChat(3, "c", "ok"))
+	c := newClient(t, store)
+	total := func(list string) string {
+		return c.get(c.get(list).find(`id="total" hx-get="([^"]*)"`)).find(`<b>(.*)</span>`)
+	}
+	assertEqual(t, "plain", total("/"), "3</b> stored requests.")
+	assertEqual(t, "filtered", total("/?correlation_id=id/0001"), "1</b> stored request.")
+
+	store.rows[0].SampledRate, store.rows[1].InferenceStatus = new(int64(10)), table.InferenceAuxiliary
+	assertEqual(t, "sampled", total("/"), "3</b> stored requests. The cards omit 1 that only counted tokens. "+
+		"With those that sampling left out, the cards count ~11.")
+}
+
+func TestRefusingTableSaysSo(t *testing.T) {
+	store := newStore()
+	options := web.Options{Store: store, Replays: store.replays, Refusal: func() string { return "The disk is full." }}
+	list := client{t: t, handler: web.New(options)}.get("/")
+	list.assertContains("refuses all events", "The disk is full.")
+	list.assertLacks("No requests yet")
 }

@@ -64,7 +64,7 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 		replays = replays[slices.IndexFunc(replays, isCursor)+1:] // If it was dropped, the list starts over.
 	}
 
-	view := replaysView{Command: replayCommand(r) + " --to http://new-model"}
+	view := replaysView{Command: filterCommand(r, "replay") + " --to http://new-model"}
 	if len(replays) > replaysPerPage {
 		replays = replays[:replaysPerPage]
 		view.OlderURL = r.filter.url("/replays", beforeParameter, replays[replaysPerPage-1].Name)

@@ -23,6 +23,9 @@ func (s *Server) registerScoreRoutes() {
 // A thumb is the score with this name and ID. The UI does not know its users, so they share one thumb per exchange.
 const thumbName, thumbID = "helpful", "ui"
 
+// thumbLabels explain the values in the menu of that score.
+var thumbLabels = map[string]string{"0": "0 (thumbs down)", "1": "1 (thumbs up)"}
+
 // maxRowScores bounds the scores in a row of the list.
 const maxRowScores = 5
 
@@ -135,13 +138,13 @@ func (s *Server) saveThumb(r *request) (*thumbsView, error) {
 	return view, nil
 }
 
-// newScoreTags returns links that narrow the filter to the scores of an exchange, and the fields of those scores.
-func newScoreTags(filter urlFilter, x *table.Exchange) (tags []link, fields []string) {
+// newScoreTags returns links that narrow the filter to the scores of an exchange.
+func newScoreTags(filter urlFilter, x *table.Exchange) []link {
+	var tags []link
 	values := scoring.Values(x.Scores)
 	names := slices.Sorted(maps.Keys(values))
 	for _, name := range names[:min(len(names), maxRowScores)] {
-		fields = append(fields, table.ScorePrefix+name)
 		tags = append(tags, filter.link(name+" "+values[name], table.ScorePrefix+name, values[name]))
 	}
-	return tags, fields
+	return tags
 }

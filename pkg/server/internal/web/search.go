@@ -16,10 +16,10 @@ import (
 // listHits has what a search says about each exchange of a list.
 type listHits map[*table.Exchange]table.Hit
 
-// search is Select for a list that has a row for each exchange. It omits those that only resend the filter's words.
-func (h listHits) search(r *request, query table.Query) iter.Seq2[*table.Exchange, error] {
+// record returns the exchanges of a search, and keeps their hits.
+func (h listHits) record(hits iter.Seq2[table.Hit, error]) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
-		for hit, err := range r.querier.Search(r.Context(), table.SearchQuery{Query: query}) {
+		for hit, err := range hits {
 			h[hit.Exchange] = hit
 			if !yield(hit.Exchange, err) {
 				return

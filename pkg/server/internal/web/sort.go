@@ -6,48 +6,67 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"iter"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
 // sortParameter is a [table.Sort]. A sorted list has a row for each exchange, and is not live.
 const sortParameter = "_sort"
 
-// sortPresets are the orders that have a name.
-var sortPresets = []struct {
-	label string
-	sort  table.Sort
-}{
-	{"newest first", table.Sort{}},
-	{"slowest first", table.Sort{By: "duration_ms", IsDescending: true}},
-	{"most tokens first", table.Sort{By: table.TotalTokens, IsDescending: true}},
-	{"oldest first", table.Sort{By: table.TimeColumn.Name}},
+// costSort is no order of the table, which stores no cost. Its list has only the mostExpensiveRows, on one page.
+var costSort = table.Sort{By: "cost", IsDescending: true}
+
+const mostExpensiveRows = 100
+
+// sortHeader is the header of a column by which the list can be sorted.
+type sortHeader struct {
+	Label, URL string
+	// Order is the value of aria-sort. It is empty unless the list is sorted by this column.
+	Order string
 }
 
-type sortMenu struct {
-	// Current is the value of sortParameter, and Label describes it.
-	Current, Label string
-	Presets        []link
-	Names          []string
+type sortHeaders struct {
+	Time, Latency, Tokens, Cost sortHeader
 }
 
-func newSortMenu(filter urlFilter) sortMenu {
-	menu := sortMenu{Current: filter.sort.String(), Label: filter.sort.By + ", smallest first", Names: table.SortNames()}
-	if filter.sort.IsDescending {
-		menu.Label = filter.sort.By + ", largest first"
-	}
-	for _, preset := range sortPresets {
-		menu.Presets = append(menu.Presets, filter.link(preset.label, sortParameter, preset.sort.String()))
-		if preset.sort == filter.sort {
-			menu.Label = preset.label
+// newSortHeaders returns links that put the largest value first, or that reverse this order.
+func newSortHeaders(filter urlFilter) sortHeaders {
+	newestFirst := table.Sort{By: table.TimeColumn.Name, IsDescending: true}
+	current := cmp.Or(filter.sort, newestFirst)
+	newHeader := func(label, by string) sortHeader {
+		header, next := sortHeader{Label: label}, table.Sort{By: by, IsDescending: true}
+		switch {
+		case current == next:
+			header.Order = "descending"
+			next.IsDescending = next == costSort
+		case current.By == by:
+			header.Order = "ascending"
 		}
+		if next == newestFirst {
+			next = table.Sort{}
+		}
+		header.URL = filter.url("/", sortParameter, next.String())
+		return header
 	}
-	return menu
+	return sortHeaders{
+		Time:    newHeader("Time", newestFirst.By),
+		Latency: newHeader("Latency", "duration_ms"),
+		Tokens:  newHeader("Tokens", table.TotalTokens),
+		Cost:    newHeader("Cost", costSort.By),
+	}
 }
 
 // parseListSort returns the zero value for the list's own order.
 func parseListSort(text string) (table.Sort, error) {
+	if text == costSort.String() {
+		return costSort, nil
+	}
 	sort, err := table.ParseSort(text)
 	if sort.By == table.TimeColumn.Name && sort.IsDescending {
 		return table.Sort{}, nil
@@ -74,7 +93,8 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 	}
 
 	var last table.Position
-	end, err := readPage(hits.search(r, query), func(x *table.Exchange) bool {
+	found := r.querier.Search(r.Context(), table.SearchQuery{Query: query})
+	end, err := readPage(hits.record(found), func(x *table.Exchange) bool {
 		last = sort.Position(x)
 		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
 		return len(page.Conversations) >= rowsPerPage
@@ -86,12 +106,51 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 	return page, nextURL, err
 }
 
+// queryMostExpensive returns the list for costSort.
+func (s *Server) queryMostExpensive(r *request, hits listHits) (page table.ConversationPage, err error) {
+	query := table.Query{Projection: table.WithoutBodies, WithScores: true}
+	end, err := readPage(hits.record(s.searchMostExpensive(r.Context(), r, query)), func(x *table.Exchange) bool {
+		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
+		return false
+	})
+	page.Unreadable = end.unreadable
+	return page, err
+}
+
+// searchMostExpensive ranks the requests of the filter, and then reads each with the columns of a query.
+func (s *Server) searchMostExpensive(ctx context.Context, r *request, query table.Query) iter.Seq2[table.Hit, error] {
+	return func(yield func(table.Hit, error) bool) {
+		if s.prices == nil {
+			return
+		}
+		var unreadable table.UnreadableFiles
+		ranking, err := s.prices.MostExpensive(ctx, r.querier, r.filter.Filter, mostExpensiveRows, &unreadable)
+		if err != nil {
+			yield(table.Hit{}, err)
+			return
+		}
+		for _, file := range unreadable {
+			if !yield(table.Hit{}, file) {
+				return
+			}
+		}
+		for _, x := range ranking {
+			query.Filter = r.filter.With(table.CorrelationIDColumn.Name, x.CorrelationID)
+			query.Filter.Since, query.Filter.Until = x.Time.Time(), (x.Time + 1).Time()
+			for hit, err := range r.querier.Search(ctx, table.SearchQuery{Query: query, IncludeResent: true}) {
+				isOtherHop := err == nil && hop.NewRef(hit.Exchange) != hop.NewRef(x)
+				if !isOtherHop && !yield(hit, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // describeSortValue returns the value that a row is sorted by, or "" if every row shows that anyway.
 func describeSortValue(sort table.Sort, x *table.Exchange) string {
-	for _, preset := range sortPresets {
-		if preset.sort.By == sort.By {
-			return ""
-		}
+	if slices.Contains([]string{"", table.TimeColumn.Name, "duration_ms", table.TotalTokens, costSort.By}, sort.By) {
+		return ""
 	}
 	return sort.Describe(x)
 }

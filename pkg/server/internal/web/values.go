@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
@@ -60,6 +61,9 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	}
 	for _, count := range shown {
 		option := valueOption{link: r.filter.toggle(field, count.Values[0]), Exchanges: count.Exchanges}
+		if field == table.ScorePrefix+thumbName {
+			option.Label = cmp.Or(thumbLabels[option.Label], option.Label)
+		}
 		view.Options = append(view.Options, option)
 	}
 	if err != nil {

@@ -148,7 +148,7 @@ function setUpPolling(indicator) {
 // A click anywhere in a row follows its link, unless the user has selected text.
 function setUpRowClicks() {
   document.addEventListener("click", (event) => {
-    const link = event.target.closest(".exchanges > li")?.querySelector(".row-input");
+    const link = event.target.closest(".exchanges tr")?.querySelector(".row-input");
     if (!link) return;
     const isMouseClick = event.detail > 0;
     if (isMouseClick && !getSelection().isCollapsed) {

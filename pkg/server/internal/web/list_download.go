@@ -1,0 +1,174 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/export"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+// The limits of a download of the list.
+const (
+	maxDownloadRows = 10_000
+	// maxExportBytes bounds the rows that are read plus the file that is written, and so the temporary files.
+	maxExportBytes = 1 << 30
+	// downloadMemory is what an export holds besides its current rows: a row group, or histories and their digests.
+	downloadMemory  = 64 << 20
+	downloadTimeout = 5 * time.Minute
+)
+
+// downloadFormat is a value of sidenote export --format.
+type downloadFormat struct {
+	Name, Extension, Label, Description string
+}
+
+var downloadFormats = []downloadFormat{
+	{"evals", ".jsonl", "Test cases", "Each chat request with its answer and scores"},
+	{"chats", ".jsonl", "Chats", "Conversations for training, without failed or unfinished answers"},
+	{"rows", ".parquet", "Rows", "The features and outputs of one predictive model"},
+}
+
+// handleListDownload writes the whole file before it responds. So a failure is an error page, and a browser notices by
+// the length if the connection breaks.
+func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
+	i := slices.IndexFunc(downloadFormats, func(f downloadFormat) bool { return f.Name == r.PathValue("format") })
+	if i < 0 {
+		return fmt.Errorf("format %w", table.ErrNotFound)
+	}
+	chosen := downloadFormats[i]
+	ctx, cancel := context.WithTimeout(r.Context(), downloadTimeout)
+	defer cancel()
+	if err := membudget.Reserve(ctx, downloadMemory); err != nil {
+		return err
+	}
+	file, err := os.CreateTemp("", ".sidenote-*.tmp")
+	if err != nil {
+		return fmt.Errorf("create a temporary file: %w", err)
+	}
+	// Without a name, the payloads do not outlive a process that is killed. Windows removes only a closed file.
+	os.Remove(file.Name())
+	defer os.Remove(file.Name())
+	defer file.Close()
+
+	rows := 0
+	exporter := export.Exporter{
+		Querier:  r.querier,
+		Filter:   r.filter.Filter,
+		Progress: func() { rows++ },
+		Select: func(query table.Query) iter.Seq2[*table.Exchange, error] {
+			return limitBytes(s.selectDownload(ctx, r, query, chosen), file)
+		},
+	}
+	summary, err := exporter.Write(ctx, chosen.Name, file, export.RowOptions{})
+	if err == nil {
+		err = checkDownload(summary, chosen)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was downloaded: %w", err)
+	}
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return fmt.Errorf("read a temporary file: %w", err)
+	}
+
+	name := chosen.Name
+	if rows >= maxDownloadRows {
+		name += "-first-" + strconv.Itoa(maxDownloadRows)
+	}
+	setAttachment(w, "application/octet-stream", name+chosen.Extension)
+	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
+	_, _ = io.Copy(w, io.NewSectionReader(file, 0, size))
+	return nil
+}
+
+// selectDownload returns the first rows of the list, with the columns of an export's query.
+func (s *Server) selectDownload(
+	ctx context.Context, r *request, query table.Query, chosen downloadFormat,
+) iter.Seq2[*table.Exchange, error] {
+	if r.filter.sort == costSort {
+		return table.Exchanges(s.searchMostExpensive(ctx, r, query))
+	}
+	query.Sort, query.OldestFirst, query.Limit = r.filter.sort, false, maxDownloadRows
+	// Turns merge into one chat only if the latest comes first, so the order is dropped unless it selects the rows.
+	if chosen.Name == "chats" && r.filter.isSorted() {
+		if total, err := table.Count(ctx, r.querier, query.Filter); err == nil && total.Exchanges <= maxDownloadRows {
+			query.Sort = table.Sort{}
+		}
+	}
+	return r.querier.Select(ctx, query)
+}
+
+// limitBytes ends the rows with an error once they and the file that is made of them exceed maxExportBytes.
+func limitBytes(rows iter.Seq2[*table.Exchange, error], file *os.File) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		var read int64
+		for x, err := range rows {
+			if err == nil {
+				read += x.SizeBytes()
+			}
+			if info, statErr := file.Stat(); statErr == nil && read+info.Size() > maxExportBytes {
+				x, err = nil, table.Invalidf("the requests are too large: select fewer, or use sidenote export")
+			}
+			if !yield(x, err) {
+				return
+			}
+		}
+	}
+}
+
+// checkDownload refuses a file that is empty, or that lacks unreadable rows.
+func checkDownload(summary *export.Summary, chosen downloadFormat) error {
+	switch {
+	case len(summary.Unreadable) > 0:
+		return errors.New("the file would be incomplete: " + strings.Join(describeUnreadable(summary.Unreadable), "; "))
+	case summary.Records > 0:
+		return nil
+	case len(summary.Skipped) > 0:
+		reasons := strings.Join(slices.Sorted(maps.Keys(summary.Skipped)), "; ")
+		return table.Invalidf("no request fits the format %q (%s). Choose another format", chosen.Label, reasons)
+	default:
+		return table.Invalidf("no request matches")
+	}
+}
+
+// downloadMenu is the view of the button Download.
+type downloadMenu struct {
+	Options []downloadOption
+	MaxRows int
+	// Command exports all requests that match.
+	Command string
+}
+
+type downloadOption struct {
+	downloadFormat
+	URL string
+}
+
+func newDownloadMenu(r *request) downloadMenu {
+	menu := downloadMenu{MaxRows: maxDownloadRows}
+	if r.filter.sort == costSort {
+		menu.MaxRows = mostExpensiveRows
+	}
+	for _, option := range downloadFormats {
+		menu.Options = append(menu.Options, downloadOption{option, r.filter.url("/download/" + option.Name)})
+	}
+	menu.Command = filterCommand(r, "export") + " --format evals --output evals.jsonl"
+	return menu
+}

@@ -1,0 +1,125 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+func (p page) downloadURL(label string) string {
+	return p.find(`href="([^"]*)"><b>` + label)
+}
+
+// questions returns the last user message of each line of a download.
+func (p page) questions() []string {
+	return p.findAll(`"role":"user","content":"([^"]*)"`)
+}
+
+func TestDownloadHasTheRowsOfTheList(t *testing.T) {
+	store := newStore()
+	for n, duration := range []int64{20, 30, 10, 40} {
+		x := newChat(n, fmt.Sprint("q", duration), "ok")
+		x.DurationMS = &duration
+		store.rows = append(store.rows, x)
+	}
+	store.rows[0].Time = table.NewTimestamp(now.AddDate(0, 0, -2))
+	store.setScores(table.Score{Name: "helpful", ID: "ui", Value: new(0.0)})
+	c := newClient(t, store)
+
+	for target, want := range map[string][]string{
+		"/":                                  {"q40", "q10", "q30"},
+		"/?since=7d&_sort=time":              {"q20", "q30", "q10", "q40"},
+		"/?duration_ms>10&_sort=duration_ms": {"q30", "q40"},
+	} {
+		file := c.get(c.get(target).downloadURL("Test cases"))
+		assertEqual(t, target, file.questions(), want)
+		assertEqual(t, "length", file.header.Get("Content-Length"), strconv.Itoa(len(file.body)))
+		assertEqual(t, "name", file.header.Get("Content-Disposition"), "attachment; filename=evals.jsonl")
+	}
+
+	// The score has a menu although none of the listed rows has it.
+	c.get("/?duration_ms<40").assertContains("/values/score.helpful")
+	thumbsDown := c.get(c.get("/values/score.helpful").find(`href="([^"]*)">0 \(thumbs down\)`))
+	assertEqual(t, "thumbs down", c.get(thumbsDown.downloadURL("Test cases")).questions(), []string{"q40"})
+	thumbsDown.assertContains("--since 24h", "--where score.helpful=0", "sidenote export ")
+}
+
+func TestDownloadMergesTurnsInAnyOrder(t *testing.T) {
+	const history = `{"messages":[{"role":"user","content":"a"},{"role":"assistant","content":"b"},` +
+		`{"role":"user","content":"c"}]}`
+	c := newClient(t, newStore(newChat(1, "a", "b"), newExchange(2, chatPath, history, chatResponse("d"))))
+	assertEqual(t, "questions", c.get("/download/chats?_sort=time").questions(), []string{"a", "c"})
+}
+
+func TestDownloadSaysThatItIsLimited(t *testing.T) {
+	store := newStore()
+	for n := range 10_001 {
+		x := newExchange(0, "/v1/models/m:predict", `{"instances":[[1]]}`, `{"predictions":[1]}`)
+		if n == 0 || n == 10_000 {
+			x = newChat(0, fmt.Sprint(n), "ok")
+		}
+		x.Time += table.Timestamp(n)
+		store.rows = append(store.rows, x)
+	}
+	c := newClient(t, store)
+
+	c.get("/total").assertContains("<b>10,001</b> stored requests.", "more than one download holds")
+	newest := c.get("/download/evals")
+	assertEqual(t, "newest", newest.questions(), []string{"10000"})
+	assertEqual(t, "name", newest.header.Get("Content-Disposition"), "attachment; filename=evals-first-10000.jsonl")
+	assertEqual(t, "oldest", c.get("/download/chats?_sort=time").questions(), []string{"0"})
+	assertEqual(t, "Parquet", strings.HasSuffix(c.get("/download/rows").body, "PAR1"), true)
+}
+
+func TestFailedDownloadIsNoFile(t *testing.T) {
+	store := newStore(newChat(1, "one", "ok"))
+	assertFails := func(target string, status int, message string) {
+		t.Helper()
+		p := newClient(t, store).do(http.MethodGet, target, nil)
+		p.assertStatus(status)
+		p.assertContains(message)
+		assertEqual(t, "attachment", p.header.Get("Content-Disposition"), "")
+	}
+	assertFails("/download/csv", http.StatusNotFound, "format")
+	assertFails("/download/rows", http.StatusBadRequest, "Choose another format")
+	assertFails("/download/evals?status=500", http.StatusBadRequest, "no request matches")
+	store.unreadable = []*table.UnreadableError{{File: "a.parquet", Reason: "damaged"}}
+	assertFails("/download/evals", http.StatusInternalServerError, "a.parquet")
+	store.err = table.ErrUnavailable
+	assertFails("/download/evals", http.StatusServiceUnavailable, "nothing was downloaded")
+}
+
+func TestTeamDownloadsOnlyItsOwnRows(t *testing.T) {
+	const path, answer = "/v1/responses", `{"id":"%s","object":"response","status":"completed","output":[` +
+		`{"type":"message","role":"assistant","content":[{"type":"output_text","text":"%s"}]}]}`
+	other := newExchange(1, path, `{"input":"secret"}`, fmt.Sprintf(answer, "resp_1", "secret"))
+	own := newExchange(2, path, `{"input":"own"}`, fmt.Sprintf(answer, "resp_2", "ok"))
+	next := newExchange(3, path, `{"previous_response_id":"resp_1","input":"and"}`, fmt.Sprintf(answer, "resp_3", "ok"))
+	store := newStore(own, next, other)
+	for _, x := range store.rows {
+		x.ConversationID, x.Model, x.InputTokens = "shared", "llama", new(int64(1))
+		x.Metadata = map[string]string{"team": "risk"}
+	}
+	other.Metadata["team"] = "sales"
+	store.setScores(table.Score{Name: "tone", ID: "judge", Label: "secret"})
+	budget := membudget.New(32<<20, nil)
+	options := web.TeamOptions{Proxy: testProxy, TeamBy: "team", Prices: newPrices(t), Budget: budget}
+
+	for _, target := range []string{"evals", "chats", "evals?_sort=-cost"} {
+		file := newTeamClient(t, store, options, "risk").get("/download/" + target)
+		assertEqual(t, target, file.questions(), []string{"own"})
+		file.assertLacks("secret")
+	}
+	newTeamClient(t, store, options, "risk", "sales").get("/download/evals").assertContains(`"content":"and"`, "secret")
+}
