@@ -6,12 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"html/template"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -46,6 +48,7 @@ var (
 
 type exchangeView struct {
 	Exchange *table.Exchange
+	Title    string
 	Formats  []link
 	ListURL  string
 	Context  contextView
@@ -91,6 +94,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	}
 
 	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
+	view.Title = exchangeTitle(x)
 	view.Scores = newScoresView(x, exchangeScoreLimits, s.isOperator())
 	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
 	view.Context = s.readContext(r, x, matchesResult)
@@ -104,8 +108,17 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 			view.ResendURL = resendPath(x.Key())
 		}
 	}
-	s.renderPage(w, r, http.StatusOK, "Request", "exchange.html", view)
+	s.renderPage(w, r, http.StatusOK, view.Title, "exchange.html", view)
 	return nil
+}
+
+// exchangeTitle returns the service and the beginning of the input. The path stands in only if there is neither.
+func exchangeTitle(x *table.Exchange) string {
+	const maxRunes = 100
+
+	parts := []string{serviceLabel(x), table.Excerpt(listInput(x))}
+	title := strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
+	return strutil.TruncateRunes(cmp.Or(title, x.Path, "Request"), maxRunes)
 }
 
 // exchange reads the exchange whose key is in the path.

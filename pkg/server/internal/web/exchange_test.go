@@ -237,3 +237,13 @@ func TestToolResultNamesItsTool(t *testing.T) {
 	p := newClient(t, newStore(x)).get(pathOf(x))
 	assertEqual(t, "tools", p.findAll(`From <code>(\w*)</code>`), []string{"get_rate", "get_fare"})
 }
+
+func TestRequestIsTitledByServiceAndInput(t *testing.T) {
+	chat, empty := newChat(1, "Where is <my> parcel?", "ok"), newExchange(2, "/health", "", "")
+	c := newClient(t, newStore(chat, empty))
+	for x, want := range map[*table.Exchange]string{chat: "my-model: Where is <my> parcel?", empty: "my-model"} {
+		p := c.get(pathOf(x))
+		assertEqual(t, "title", p.find(`<title>(.*?) – Sidenote`), want)
+		assertEqual(t, "heading", p.find(`<bdi>([^<]*)</bdi></h1>`), want)
+	}
+}
