@@ -27,11 +27,6 @@ const (
 	maxModelRows = 1000
 )
 
-var p95Latency = usageMeasure{
-	value:  func(t usage.Totals) (float64, bool) { return float64(t.Duration.Quantile(0.95)), len(t.Duration) > 0 },
-	format: format.Milliseconds[float64],
-}
-
 type modelsView struct {
 	Rows        []modelRow
 	OmittedRows int
@@ -121,7 +116,7 @@ func (s *Server) newModelRow(filter urlFilter, service *usage.Service, steps []t
 			Component:   component.Name,
 			Requests:    link{Label: requestCount.describe(component.Totals), URL: usageURL},
 			FailureRate: failureRate.describe(component.Totals),
-			Latency:     p95Latency.describe(component.Totals),
+			Latency:     tailLatency.describe(component.Totals),
 			Cost:        s.costMeasure().describe(component.Totals),
 			FailuresURL: filter.url("/", "component", component.Name, "failed", "true"),
 		}
