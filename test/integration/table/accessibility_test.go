@@ -55,8 +55,8 @@ func TestAccessibility(t *testing.T) {
 			paths = append(paths, path+"?_format=raw", path+"/resend")
 		}
 	}
-	// Eleven fixed pages, one conversation, and three pages for each of three exchanges.
-	const wantPages = 11 + 1 + 3*3
+	// Twelve fixed pages, one conversation, and three pages for each of three exchanges.
+	const wantPages = 12 + 1 + 3*3
 	if len(paths) != wantPages {
 		t.Fatalf("got %d pages, want %d: %v", len(paths), wantPages, paths)
 	}

@@ -38,7 +38,7 @@ func TestScreenshots(t *testing.T) {
 	modelsURL := *dev.uiURL
 	modelsURL.Path, modelsURL.RawQuery = "/models", ""
 	b.navigate(modelsURL.String())
-	b.saveScreenshot("models.png", 1200, 480)
+	b.saveScreenshot("models.png", 1200, 500)
 
 	classifier := newTestServer(t)
 	classifier.addEvents(churnEvents(time.Now())...)
