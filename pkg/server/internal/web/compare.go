@@ -281,7 +281,7 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 		s.logError(err)
 		end.Error = err.Error()
 	} else {
-		end.ReplayURL = replayPath(name)
+		end.ReplayURL = r.filter.withoutConditions().url(replayPath(name))
 	}
 	write("compare-end", end)
 	write("footer", nil)

@@ -105,7 +105,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 		}
 		view.SkipReason = replay.SkipReason(resolved, x.Path) // The form asks whether to allow an unknown path.
 		if view.SkipReason == "" {
-			view.ResendURL = resendPath(x.Key())
+			view.ResendURL = r.filter.url(resendPath(x.Key()))
 		}
 	}
 	s.renderPage(w, r, http.StatusOK, view.Title, "exchange.html", view)

@@ -140,7 +140,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	for _, match := range matches.Matches {
 		x := match.Exchange
 		view.Requests = append(view.Requests, featureRequest{
-			URL:          exchangePath(x.Key()),
+			URL:          r.filter.withoutConditions().url(exchangePath(x.Key())),
 			Exchange:     &table.Exchange{Time: x.Time, Status: x.Status, GRPCStatus: x.GRPCStatus, Failed: x.Failed},
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,

@@ -155,7 +155,7 @@ func TestFeatureListsItsRequests(t *testing.T) {
 	}
 	assertEqual(t, "first request", strings.Join(strings.Fields(rows[0]), " "),
 		"12 of 20</td> <td> <mark><i>missing</i></mark> <small>in row 2</small>")
-	assertEqual(t, "link", p.find(`<td><a href="(/exchange/[^"]*)"`), pathOf(latest))
+	assertEqual(t, "link", p.find(`<td><a href="(/exchange/[^"?]*)`), pathOf(latest))
 
 	plan := c.get(links[2])
 	bin := c.get(plan.find(`<td><a href="([^"]*)">&lt;i&gt;plus</a>`))

@@ -49,12 +49,18 @@ func replayResultPath(name string, key table.Key) string {
 }
 
 type replaysView struct {
-	Replays []*savedReplay
+	Replays []replaysEntry
 	// Errors are about the replays that cannot be read.
-	Errors   []string
-	OlderURL string
+	Errors               []string
+	OlderURL, CompareURL string
 	// Command replays the requests of the range.
 	Command string
+}
+
+type replaysEntry struct {
+	*savedReplay
+	// PageURL carries the range.
+	PageURL string
 }
 
 func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
@@ -64,7 +70,7 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 		replays = replays[slices.IndexFunc(replays, isCursor)+1:] // If it was dropped, the list starts over.
 	}
 
-	view := replaysView{Command: filterCommand(r, "replay") + " --to http://new-model"}
+	view := replaysView{Command: filterCommand(r, "replay") + " --to http://new-model", CompareURL: r.filter.url(comparePath)}
 	if len(replays) > replaysPerPage {
 		replays = replays[:replaysPerPage]
 		view.OlderURL = r.filter.url("/replays", beforeParameter, replays[replaysPerPage-1].Name)
@@ -75,7 +81,7 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 			view.Errors = append(view.Errors, fmt.Sprintf("Cannot read the replay %s: %v", cached.Name, err))
 			continue
 		}
-		view.Replays = append(view.Replays, saved)
+		view.Replays = append(view.Replays, replaysEntry{saved, r.filter.url(saved.URL())})
 	}
 	s.renderPage(w, r, http.StatusOK, "Replays", "replays.html", view)
 	return nil
@@ -89,6 +95,7 @@ type reportView struct {
 
 type replayView struct {
 	reportView
+	BackURL  string
 	Outcomes []link
 	// Rows has the worst result first.
 	Rows              []replayRow
@@ -126,6 +133,7 @@ func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
 
 	view := replayView{
 		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(saved.Report)},
+		BackURL:    r.filter.withoutConditions().url("/replays"),
 		Outcomes:   newOutcomeLinks(saved, r.filter),
 	}
 	entries := saved.cached.Entries(r.filter.Only(outcomeField))
@@ -247,7 +255,8 @@ func (s *Server) handleReplayResult(w http.ResponseWriter, r *request) error {
 		view.NextURL = r.filter.url(replayResultPath(saved.Name, entries[index+1].Key))
 	}
 	if pair.recorded != nil {
-		view.ExchangeURL, view.ResendURL = exchangePath(key), resendPath(key)
+		rangeOnly := r.filter.withoutConditions()
+		view.ExchangeURL, view.ResendURL = rangeOnly.url(exchangePath(key)), rangeOnly.url(resendPath(key))
 	}
 	s.renderPage(w, r, http.StatusOK, saved.Title(), "replay_result.html", view)
 	return nil

@@ -57,7 +57,7 @@ func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
 	}
 
 	view := resendFormView{
-		ExchangeURL: exchangePath(x.Key()),
+		ExchangeURL: r.filter.url(exchangePath(x.Key())),
 		DownloadURL: requestBody(recorded).URL,
 		SkipReason:  replay.SkipReason(x, x.Path),
 		Target:      target,
@@ -131,7 +131,7 @@ func (s *Server) handleResend(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	http.Redirect(w, r.Request, replayResultPath(name, key), http.StatusSeeOther)
+	http.Redirect(w, r.Request, r.filter.withoutConditions().url(replayResultPath(name, key)), http.StatusSeeOther)
 	return nil
 }
 

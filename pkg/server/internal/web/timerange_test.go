@@ -71,6 +71,8 @@ func TestTabsKeepTheRangeAndPresetsKeepThePage(t *testing.T) {
 			[]string{"/models?since=7d", "/?since=7d", "/usage?since=7d", "/features?since=7d", "/replays?since=7d"})
 	}
 
+	c.get("/replays?since=7d").assertContains(`href="/compare?since=7d"`)
+
 	lastMonth := c.get(c.get("/usage?_by=model&team=risk").find(`href="([^"]*)">Last month`))
 	assertEqual(t, "label", lastMonth.find(rangeLabelPattern), "Last month")
 	lastMonth.assertContains("Requests <b>1</b>", "Tokens by model", "team <b>risk</b>")
