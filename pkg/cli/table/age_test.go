@@ -178,7 +178,7 @@ func TestQueriesDoNotPayForTheAgeOfTheTable(t *testing.T) {
 	}{
 		{request: "/", follows: `hx-get="([^"]*)"`, wantAges: []int{0, 1}},
 		{request: "/", follows: `href="(/conversation/[^"]*)"`, wantAges: []int{0, 1}},
-		{request: "/", follows: `rel="next" href="([^"]*)"`, wantAges: []int{0, 1, 2}},
+		{request: "/?since=all", follows: `rel="next" href="([^"]*)"`, wantAges: []int{0, 1, 2}},
 		{request: "/?search=invoice", follows: `href="(/exchange/[^"#]*)`, wantAges: []int{0, 1}},
 		{request: "/?since=2026-12-16&until=2026-12-17", follows: `hx-get="([^"]*)"`, wantAges: []int{5}},
 		{request: "/api/v1/exchanges?_limit=5", wantAges: []int{0}},
