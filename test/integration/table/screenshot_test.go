@@ -7,19 +7,27 @@ package table
 
 import (
 	"flag"
+	"net"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
 var screenshotDir = flag.String("screenshots", "", "`directory` in which TestScreenshots saves the images of the docs")
 
 // TestScreenshots makes the images for the README and the guides: from "sidenote dev --demo", and from generated
-// requests to a classifier.
+// requests to a classifier and of three teams.
 func TestScreenshots(t *testing.T) {
 	if *screenshotDir == "" {
 		t.Skip("run make screenshots")
@@ -35,16 +43,68 @@ func TestScreenshots(t *testing.T) {
 	b.navigate(runURL + "&search=" + wrongAmount)
 	b.saveScreenshot("agent-run.png", 976, 1150)
 
-	modelsURL := *dev.uiURL
-	modelsURL.Path, modelsURL.RawQuery = "/models", ""
-	b.navigate(modelsURL.String())
+	clickAndWaitForLoad(b, `//a[text()="Compare with another model"]`)
+	b.typeInto("input[name=model]", shopmodel.Careful)
+	b.run(chromedp.Click(`//button[text()="Send"]`))
+	b.waitUntil(`location.pathname.startsWith("/replay/") && document.readyState === "complete"`)
+	clickAndWaitForLoad(b, chromedp.CSS(rowLinkSelector))
+	b.saveScreenshot("replay.png", 1100, 720)
+
+	demoURL := "http://" + dev.uiURL.Host
+	b.navigate(demoURL + "/models")
 	b.saveScreenshot("models.png", 1200, 500)
+	b.navigate(demoURL + "/usage")
+	b.saveScreenshot("usage.png", 1200, 780)
+	b.navigate(demoURL + "/usage?service=finder")
+	clickAndWaitForLoad(b, `//a[normalize-space(.)="Compare Revisions"]`)
+	b.saveScreenshot("canary.png", 1200, 780)
+	b.navigate(demoURL + "/?score.helpful<0.5")
+	b.waitForCharts()
+	b.saveScreenshot("scores.png", 1200, 640)
+
+	b.navigate(startTeamUI(t, dev.binary, "support") + "/usage?since=30d")
+	b.saveScreenshot("team-ui.png", 1200, 640)
 
 	classifier := newTestServer(t)
 	classifier.addEvents(churnEvents(time.Now())...)
 	b.navigate(classifier.loginURL())
 	b.navigate(classifier.url + "/features")
 	b.saveScreenshot("features.png", 1100, 875)
+}
+
+// startTeamUI runs a table server with the usageEvents, and returns the URL of a proxy that has logged in a member of
+// the team.
+func startTeamUI(t *testing.T, binary, team string) string {
+	recorded := newTestServer(t)
+	recorded.addEvents(usageEvents(time.Now())...)
+	recorded.flush()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(recorded.dir)); err != nil {
+		t.Fatal(err)
+	}
+
+	placeholder := httptest.NewServer(nil)
+	address := placeholder.Listener.Addr().String()
+	placeholder.Close()
+	server := exec.CommandContext(t.Context(), binary, "table", "--dir", dir, "--listen=127.0.0.1:0",
+		"--ui-address=127.0.0.1:0", "--team-by=team", "--team-ui-address", address, "--team-proxy=127.0.0.1",
+		"--team-plain-groups")
+	server.Stderr = t.Output()
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Wait() })
+	agenttest.Eventually(t, "the team UI", func() bool {
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(&url.URL{Scheme: "http", Host: address})
+		r.Out.Header.Set("X-Forwarded-Groups", team)
+	}})
+	t.Cleanup(proxy.Close)
+	return proxy.URL
 }
 
 // saveScreenshot saves the top of the page. The size is in CSS pixels.
