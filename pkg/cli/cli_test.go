@@ -26,7 +26,7 @@ import (
 const hostileString = "hostile \x1b[1m \u009b1m \x7f \u202e \a"
 
 // startHostileServer starts a server that acts as both a table server and the model for a replay. As a table server it
-// returns hostileString in an exchange, or in an error if the query filters by team.
+// returns hostileString in an exchange, or in an error if the query filters by model.
 func startHostileServer(t *testing.T) (url string) {
 	size := int64(len(hostileString))
 	row := &table.Exchange{
@@ -47,7 +47,7 @@ func startHostileServer(t *testing.T) (url string) {
 		switch {
 		case r.URL.Path == "/": // The replayed request.
 			fmt.Fprint(w, "a different output")
-		case r.URL.Query().Has("team"):
+		case r.URL.Query().Has("model"):
 			http.Error(w, hostileString, http.StatusInternalServerError)
 		case r.Method == http.MethodGet && r.URL.Path == "/api/v1/search":
 			snippets := []table.Snippet{{Place: hostileString, Text: hostileString, Marks: []search.Range{{End: 9999}}}}
@@ -80,9 +80,9 @@ func TestOutputEscapesControlCharacters(t *testing.T) {
 	for _, args := range []string{
 		"find",
 		"find -o json",
-		"find --where team=risk",
+		"find --where model=llama",
 		"replay --path / --to " + serverURL,
-		"erase --yes --where team=risk",
+		"erase --yes --where model=llama",
 	} {
 		stdout, stderr := execute(args, serverURL)
 		output := stdout + stderr

@@ -274,7 +274,7 @@ func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
 		if err := report.WriteCSV(&got); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,1,0,1,false,\n") {
+		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,1,0,1,false,,,\n") {
 			t.Errorf("%q: got %s", value, &got)
 		}
 	}
