@@ -103,7 +103,7 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 	ctx := command.Context()
 	source, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), filter)
 	if err != nil {
-		return err
+		return withRemedy(err)
 	}
 	defer source.Close()
 
@@ -128,6 +128,14 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 	f.name = serverURL.Host
 	f.source = localSource{url: serverURL}
 	return f.run(ctx)
+}
+
+// withRemedy differs from [tableclient.WithRemedy] because a directory cannot be followed.
+func withRemedy(err error) error {
+	if errors.Is(err, api.ErrUnreachable) {
+		return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI", err)
+	}
+	return err
 }
 
 // followCluster runs a copy of template for each server, until one fails.
@@ -243,9 +251,9 @@ func (f *follower) run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case f.lastHeard.IsZero() && errors.Is(err, api.ErrUnreachable):
-			return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI", err)
-		case f.lastHeard.IsZero(), errors.Is(err, errPrint), errors.Is(err, errResharded), errors.Is(err, table.ErrInvalid):
+		case f.lastHeard.IsZero():
+			return withRemedy(err)
+		case errors.Is(err, errPrint), errors.Is(err, errResharded), errors.Is(err, table.ErrInvalid):
 			return err
 		case wasConnected:
 			refusals = 0
