@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
@@ -48,6 +49,7 @@ func printBanner(w io.Writer, topology *topology, uiURL string) {
 	if from := fromFlag(uiURL); from != "" {
 		fmt.Fprintf(&banner, "To use sidenote find, tail or another command, add%s\n", from)
 	}
+	fmt.Fprintln(&banner, filterflag.ZoneNote(time.Local))
 
 	for _, trigger := range topology.triggers {
 		if subscriber, err := url.Parse(reachableURL(trigger.Subscriber)); err == nil && subscriber.Host != "" {
