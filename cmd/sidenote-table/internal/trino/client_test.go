@@ -173,7 +173,7 @@ func TestRequestHasValuesOnlyAsParameters(t *testing.T) {
 
 	query := table.AggregateQuery{
 		Filter: table.Filter{
-			Where:       map[string][]string{"id": {secret}, secret: {secret}, "score." + secret: secret},
+			Where:       map[string][]string{"id": {secret}, secret: {secret}, "score." + secret: {secret}},
 			Comparisons: []table.Comparison{{Field: "model", Operator: table.Less, Value: secret}},
 			Scope:       &table.Scope{TeamBy: secret, Teams: []string{secret}},
 			IDs:         []string{secret},
