@@ -38,7 +38,7 @@ func renderCLI(out *bytes.Buffer) error {
 		"`make quickstart` builds `bin/sidenote`, and `sidenote COMMAND --help` prints the same text as this page.\n\n" +
 		"Every command exits with one of these statuses:\n\n" +
 		"| Status | Meaning |\n|---|---|\n" +
-		"| 0 | It did all its work, and found nothing. `find` exits with 0 even if no exchange matches |\n" +
+		"| 0 | It did all its work, and found nothing. `find` exits with 0 even if no request matches |\n" +
 		"| 1 | It ran and found something, such as an exceeded limit, an unreadable file, remains after an erasure, " +
 		"or lost events |\n" +
 		"| 2 | It could not run or finish, for example because of an invalid flag or an unreachable server |\n\n" +

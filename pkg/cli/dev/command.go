@@ -27,7 +27,7 @@ const defaultAgentPort = 9081
 const devLong = `Run the agent in front of a model server, together with an in-memory Broker, your
 Triggers and an inference table, all in one process.
 
-Send requests to the URL that is printed at startup. Each exchange is printed to
+Send requests to the URL that is printed at startup. Each request is printed to
 the terminal and can be searched in the web UI.
 
 Ctrl-C shuts down after all pending events have been delivered. An HTTP
@@ -100,11 +100,11 @@ func NewCommand() *cobra.Command {
 	flags.IntVar(&options.UIPort, "ui-port", access.DefaultPort,
 		"`port` of the web UI. If it is in use, the next free port is used")
 	flags.StringVar(&options.SaveDir, "save", "",
-		"`directory` in which to save the exchanges as Parquet files. By default they are deleted on exit")
+		"`directory` in which to save the requests as Parquet files. By default they are deleted on exit")
 	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
 	flags.BoolVar(&options.ExchangeEvents, "exchange-events", false,
-		"also send each exchange to the Broker as one event, with its request and response, for a judge")
+		"also send each request to the Broker as one event, together with its response, for a judge")
 	options.Redact.AddFlags(flags)
 	pricesflag.AddTo(cmd, &options.Prices, pricesflag.ServerHelp)
 	flags.BoolVar(&options.Full, "full", false,

@@ -48,7 +48,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "erase [CONDITION]... [TEXT]",
 		Short: "Permanently delete requests from an inference table",
-		Long: `Permanently delete the exchanges that match the filters and contain TEXT, for
+		Long: `Permanently delete the requests that match the filters and contain TEXT, for
 example to fulfill a user's deletion request. The filters are the same as for
 find, and at least one is required. It needs a running sidenote dev or sidenote
 table.
@@ -58,11 +58,11 @@ it also deletes the later turns that resend the phrase in their history. It show
 where the phrase occurs and the number of all matches, and then asks for
 confirmation.
 
-The scores of the exchanges are deleted too, and so are the scores that have TEXT
+The scores of the requests are deleted too, and so are the scores that have TEXT
 in their explanation, label or ID. So are the copies that replays and judges have
 sent to a logged model, with their inner hops. An erasure by user_id or session_id
 also deletes the inner hops of each match, unless they name another user. No link
-is followed into another namespace or team. The command lists the linked exchanges
+is followed into another namespace or team. The command lists the linked requests
 that it keeps, and then exits with status 1.
 
 Events can still be on their way while you erase. If you erase by user_id or
@@ -70,14 +70,14 @@ session_id, without TEXT or a comparison, the server drops such late events for 
 days. A filter with != is
 refused, because it also matches the requests that are still being answered.
 
-Exit status 0 means that the exchanges are gone from the server, the files, the
+Exit status 0 means that the requests are gone from the server, the files, the
 catalog and the bucket's object versions. With status 1, the command lists what
 remains or what it could not check, such as a version under Object Lock. Status
 2 means that it could not run or finish. It is safe to run it again.`,
-		Example: `  # Erase the exchanges of one user in one team:
+		Example: `  # Erase the requests of one user in one team:
   sidenote erase user_id=42 team=risk --reason "Ticket 1234"
 
-  # Erase every exchange that contains an email address:
+  # Erase every request that contains an email address:
   sidenote erase user@example.com
 
   # Erase in two table servers that share a catalog:
@@ -92,7 +92,7 @@ remains or what it could not check, such as a version under Object Lock. Status
 	options.cluster.AddTo(command, backends.Cluster)
 	if backends.Cluster != nil {
 		command.Long += "\n\n" + `The command uses a cluster only with -n or --context. It then erases in all servers
-of the namespace's own table, and erases the namespace's exchanges in every other
+of the namespace's own table, and erases the namespace's requests in every other
 table that its events reach. If a server cannot be used, it erases nothing.`
 		command.Example += "\n\n" + `  # Erase in the table of a Kubernetes namespace:
   sidenote erase -n team-a --where user_id=42`

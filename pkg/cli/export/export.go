@@ -52,7 +52,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "export [CONDITION | WORD]... --output FILE",
 		Short: "Write requests to a file for analysis, training or evaluation",
-		Long: `Write the exchanges that match the filters and contain all words to a file.
+		Long: `Write the requests that match the filters and contain all words to a file.
 The file appears only when it is complete, and only you can read it.
 It is a copy that sidenote erase does not reach.
 
@@ -61,7 +61,7 @@ Its columns are time, correlation_id, request_id, row, revision and sampled_rate
 and then the features, the outputs, the scores and the labels. --format chats is for
 training an LLM: JSON lines with one chat each, which TRL and datasets load as they
 are. --format evals is for evaluating one: JSON lines with one test case for each
-exchange, which Inspect AI and promptfoo load as they are.
+request, which Inspect AI and promptfoo load as they are.
 
 The exit status is 1 if files of the table were unreadable or no label matched,
 and 2 if no file was written.`,

@@ -40,22 +40,22 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "find [CONDITION | WORD]...",
 		Short: "Search the logged requests",
-		Long: `Print the exchanges that match the filters and contain all words, newest first,
+		Long: `Print the requests that match the filters and contain all words, newest first,
 with the words marked. Case and the order of the words do not matter. Quotes make
 a phrase. A condition such as team=risk means what it does in the search box.
-Each exchange begins with an ID for sidenote show.
+Each request begins with an ID for sidenote show.
 
 A chat resends its history with each turn. A word is shown at the turn that
 introduced it, with the number of later turns that resent it. --limit counts the
-printed exchanges, and the total in the last line counts all.
+printed requests, and the total in the last line counts all.
 
 By default, the command queries a running sidenote dev or sidenote table. With
---from, it can also read a table's directory, including the exchanges that have
+--from, it can also read a table's directory, including the requests that have
 not been flushed yet.`,
 		Example: `  # Find requests and responses that mention an invoice:
   sidenote find invoice
 
-  # Find a phrase and a word in one exchange:
+  # Find a phrase and a word in one request:
   sidenote find "out of stock" refund
 
   # List a team's failures in the last 24 hours:
@@ -67,7 +67,7 @@ not been flushed yet.`,
   # Search a directory that sidenote dev --save has written:
   sidenote find --from my-table invoice
 
-  # Print complete exchanges as JSON lines:
+  # Print complete requests as JSON lines:
   sidenote find --where service=my-model --limit 0 -o json | jq .output`,
 		RunE: func(command *cobra.Command, args []string) error {
 			return tableclient.WithRemedy(options.run(command, args, backends))
@@ -75,13 +75,13 @@ not been flushed yet.`,
 	}
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
-	command.Flags().IntVar(&options.limit, "limit", 50, "maximum `number` of exchanges to print, or 0 for all")
+	command.Flags().IntVar(&options.limit, "limit", 50, "maximum `number` of requests to print, or 0 for all")
 	command.Flags().StringVar(&options.sort, "sort", "",
 		"`column` to sort by, or total_tokens. A minus sign puts the largest first: -duration_ms is the slowest first, "+
-			"and -total_tokens the most tokens first. Exchanges without a value come last")
+			"and -total_tokens the most tokens first. Requests without a value come last")
 	command.Flags().BoolVar(&options.includesResent, "include-resent", false, filterflag.IncludeResentUsage)
 	options.output.AddTo(command,
-		"each exchange is printed as one line with all its columns, "+
+		"each request is printed as one line with all its columns, "+
 			"and for a search with the fields snippets and resent")
 	return command
 }

@@ -131,7 +131,7 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 		"fail if more than this `percentage` of the requests failed and had not failed before")
 
 	flags.StringVar(&f.saveDir, "save", "",
-		"`directory` in which to save the new exchanges as "+resultFileName+", with the table's columns and each outcome")
+		"`directory` in which to save the new requests as "+resultFileName+", with the table's columns and each outcome")
 	f.output.AddTo(command, "the report is printed as JSON")
 }
 

@@ -83,7 +83,7 @@ request is older than the flush interval.`,
 		"use the URL with the token that it printed at startup"
 	flags.StringVarP(&options.file, "file", "f", "", "CSV or JSON lines `file` with scores, or - for standard input")
 	flags.StringArrayVar(&options.where, "where", nil,
-		"score only an exchange with this `NAME=VALUE`, such as component=predictor, if several have the ID. "+
+		"score only a request with this `NAME=VALUE`, such as component=predictor, if several have the ID. "+
 			"Can be repeated")
 	flags.StringVar(&options.defaults.ID, "id", "cli",
 		"`name` of the reviewer, such as reviewer-1. A request keeps one score for each score name and reviewer")

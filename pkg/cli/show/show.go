@@ -39,11 +39,11 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "show ID",
 		Short: "Print one request and its response in full",
-		Long: `Print the columns of one exchange, with its complete request and response.
+		Long: `Print the columns of one request, with its complete body and response.
 
-ID is the first word that find prints for an exchange. It can also be a
-correlation, request, response or trace ID, if only one exchange has it.`,
-		Example: `  # Print the exchange that has a client's request ID:
+ID is the first word that find prints for a request. It can also be a
+correlation, request, response or trace ID, if only one request has it.`,
+		Example: `  # Print the request that has a client's request ID:
   sidenote show my-request-17
 
   # Print only its request body:
@@ -56,7 +56,7 @@ correlation, request, response or trace ID, if only one exchange has it.`,
 	}
 	options.from.AddTo(command, backends.Cluster)
 	options.output.AddTo(command,
-		"the exchange is printed as one line with all its columns")
+		"the request is printed as one line with all its columns")
 	return command
 }
 

@@ -83,14 +83,14 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Use:   "table",
 		Short: "Store events in an inference table and serve its web UI",
 		Long: `Receive CloudEvents from Sidenote agents or from KServe's logger, and store each
-exchange (a request with its response) as a row in Parquet files. A web UI lets
-you search the exchanges, and its port also serves an API under /api/v1.
+request with its response as a row in Parquet files. A web UI lets you search the
+requests, and its port also serves an API under /api/v1.
 
 The port that receives events also serves /metrics and /healthz.`,
 		Example: `  # Run locally. Point a Trigger, or the url of KServe's logger, at port 8080:
   sidenote table --dir my-table
 
-  # Also export each exchange as a span to Langfuse, Phoenix, Tempo or Jaeger:
+  # Also export each request as a span to Langfuse, Phoenix, Tempo or Jaeger:
   sidenote table --otlp http://localhost:4318
 
   # Query the files with DuckDB:
@@ -138,14 +138,14 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 	flags.IntVar(&o.server.DB.Shard, "shard", 0,
 		"`index` of this server among those of --tables, from 0. Each server must have its own")
 	flags.StringVar(&o.server.DB.TeamBy, "team-by", "",
-		"metadata `attribute` whose value is the team of an exchange. By default each namespace is a team")
+		"metadata `attribute` whose value is the team of a request. By default each namespace is a team")
 	flags.DurationVar(&o.server.DB.FlushInterval, "flush-interval", db.DefaultFlushInterval,
-		"how often new exchanges are written to Parquet files, such as 10m or 1h. Each flush writes new files. "+
-			"The web UI shows exchanges immediately")
+		"how often new requests are written to Parquet files, such as 10m or 1h. Each flush writes new files. "+
+			"The web UI shows requests immediately")
 	flags.StringVar(&o.retention, "retention", "",
-		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
+		"number of `days` after which requests are deleted, such as 30d. By default they are retained forever")
 	flags.StringVar(&o.bodyRetention, "body-retention", "",
-		"number of `days` after which exchanges lose their bodies, and scores their explanations, such as 30d. "+
+		"number of `days` after which requests lose their bodies, and scores their explanations, such as 30d. "+
 			"Usage reports stay the same. It must be shorter than --retention")
 }
 
@@ -177,7 +177,7 @@ func (o *tableOptions) addSinkFlags(command *cobra.Command) {
 		"`URL` that receives drift events and exchange events, such as a Broker. "+
 			"{namespace} in it stands for the namespace of the model. Defaults to $"+sinkVariable)
 	flags.BoolVar(&o.server.ExchangeEvents, "exchange-events", false,
-		"send each exchange to --sink as one CloudEvent, with its request and response, for a judge. "+
+		"send each request to --sink as one CloudEvent, together with its response, for a judge. "+
 			"Unless the URL has {namespace}, the sink gets the payloads of all namespaces")
 }
 
@@ -191,7 +191,7 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 	flags.StringSliceVar(&o.uiHosts, "ui-host", nil,
 		"`hostname` under which the web UIs may be accessed, in addition to localhost. Can be repeated")
 	flags.StringVar(&o.teamUIAddress, "team-ui-address", "",
-		"`host:port` of a second, read-only web UI that shows users only the exchanges of their teams. "+
+		"`host:port` of a second, read-only web UI that shows users only the requests of their teams. "+
 			"An authenticating proxy must pass the encoded teams in X-Forwarded-Groups. Requires --team-proxy")
 	flags.StringVar(&o.teamProxy, "team-proxy", "",
 		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")

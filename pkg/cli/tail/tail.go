@@ -53,11 +53,11 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "tail [CONDITION | WORD]...",
 		Short: "Print requests as they complete",
-		Long: `Print each exchange that matches the filters and contains all words, as soon as
+		Long: `Print each request that matches the filters and contains all words, as soon as
 the table server has its request and its response. The filters and the output are
 those of sidenote find. Ctrl-C ends the command.
 
-If the connection is lost, the command reconnects. It then prints the exchanges
+If the connection is lost, the command reconnects. It then prints the requests
 that completed in between, up to 10000, and says on stderr how far back it looked.`,
 		Example: `  # Follow a running sidenote dev or sidenote table:
   sidenote tail
@@ -65,7 +65,7 @@ that completed in between, up to 10000, and says on stderr how far back it looke
   # Follow a team's failures:
   sidenote tail team=risk failed=true
 
-  # Print complete exchanges that mention an invoice as JSON lines:
+  # Print complete requests that mention an invoice as JSON lines:
   sidenote tail invoice -o json`,
 		RunE: func(command *cobra.Command, args []string) error {
 			err := options.run(command, args, backends)
@@ -84,7 +84,7 @@ that completed in between, up to 10000, and says on stderr how far back it looke
 	flags.Lookup("since").Hidden = true
 	flags.Lookup("until").Hidden = true
 	options.output.AddTo(command,
-		"each exchange is printed as one line with all its columns")
+		"each request is printed as one line with all its columns")
 	return command
 }
 

@@ -41,7 +41,7 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "usage [CONDITION | WORD]...",
 		Short: "Report requests, tokens, latency and cost",
-		Long: `Sum up the exchanges that match the filters and contain all words, by any columns
+		Long: `Sum up the requests that match the filters and contain all words, by any columns
 or attributes. Latency is the median and the 95th percentile of the requests
 that have not failed.
 

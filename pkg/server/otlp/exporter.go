@@ -32,7 +32,7 @@ import (
 
 // Help texts of the flags that set Options.Endpoint and Options.IncludeContent.
 const (
-	EndpointHelp = "`URL` of an OTLP/HTTP endpoint to which each exchange is exported as a span. " +
+	EndpointHelp = "`URL` of an OTLP/HTTP endpoint to which each request is exported as a span. " +
 		"Set OTEL_EXPORTER_OTLP_HEADERS to authenticate"
 	IncludeContentHelp = "include inputs, outputs and tools in the spans, where every user of the tracing backend " +
 		"can read them"
