@@ -104,7 +104,10 @@ func scanGroup(ctx context.Context, rows *sql.Rows, query table.AggregateQuery) 
 	for i := range group.Values {
 		targets = append(targets, &group.Values[i])
 	}
-	targets = append(targets, (*int64)(&group.Start), (*int64)(&group.Last), &group.Exchanges, &group.Weight)
+	targets = append(targets, (*int64)(&group.Start), &group.Exchanges, &group.Weight)
+	if query.Step != "" {
+		targets = append(targets, (*int64)(&group.Last))
+	}
 	for i := range group.Sums {
 		targets = append(targets, &group.Sums[i].Total, &group.Sums[i].Count)
 	}

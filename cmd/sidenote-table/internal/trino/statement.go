@@ -100,17 +100,17 @@ func stepStart(steps []table.Timestamp) fragment {
 		bounds, column(table.TimeColumn), seconds)
 }
 
-// aggregates returns the last time, the count, the weight, the total and the count of each sum, and each histogram.
+// aggregates returns the count, the weight, the last time of a step, the total and the count of each sum, and each
+// histogram.
 func aggregates(query table.AggregateQuery) []fragment {
 	weight := build("1")
 	if query.IsWeighted {
 		weight = build("greatest(coalesce(?, 1), 1)", named("sampled_rate"))
 	}
-	last := build("0")
+	list := []fragment{build("count(*)"), sum(weight)}
 	if query.Step != "" {
-		last = build("CAST(floor(to_unixtime(max(?))) AS BIGINT) * 1000000", column(table.TimeColumn))
+		list = append(list, build("CAST(floor(to_unixtime(max(?))) AS BIGINT) * 1000000", column(table.TimeColumn)))
 	}
-	list := []fragment{last, build("count(*)"), sum(weight)}
 	for _, name := range query.Sums {
 		value := measure(name)
 		list = append(list, sum(multiply(value, weight)), sum(build("if(? IS NOT NULL, ?)", value, weight)))
