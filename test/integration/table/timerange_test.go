@@ -29,6 +29,8 @@ func (s *testServer) addFailures(times ...time.Time) {
 func newBrowserIn(t *testing.T, server *testServer, zone string) *browser {
 	b := newBrowser(t)
 	sendCommand(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: zone})
+	// A script of another site could not log in.
+	b.navigate(server.url)
 	b.navigateWithoutCookie(server.loginURL(), zone)
 	return b
 }

@@ -338,13 +338,12 @@ func TestTimesUseBrowserTimeZone(t *testing.T) {
 		newEvent("request", 1, timestamp, `{"prompt":"One"}`, "subject", completionsPath),
 		newEvent("response", 1, timestamp, `{}`, "statuscode", "200"),
 	)
-	b := newBrowser(t)
-	sendCommand(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Kolkata"})
+	b := newBrowserIn(t, server, "Asia/Calcutta")
 	displayedTimes := func() string {
-		return evaluate[string](b, `[...document.querySelectorAll("time")].map(time => time.textContent).join()`)
+		return evaluate[string](b, `[...document.querySelectorAll("time:not(#charts *)")].map(time => time.textContent).join()`)
 	}
 
-	b.navigate(server.loginURL())
+	b.navigate(server.url + "/?since=all")
 	b.waitVisible(`//a[text()="One"]`)
 	server.addEvents(newEvent("request", 2, timestamp, `{"prompt":"Two"}`, "subject", completionsPath))
 	b.waitVisible(`//a[text()="Two"]`)
