@@ -64,9 +64,11 @@ function setUpTimeZone() {
 function setUpFilter(form) {
   // Keep empty fields out of the URL, and times that depend on the time zone.
   form.addEventListener("formdata", ({ formData }) => {
-    for (const [name, value] of [...formData]) {
-      if (!value.trim()) formData.delete(name);
-      else if (form.elements[name].type === "datetime-local") formData.set(name, new Date(value).toISOString());
+    const entries = [...formData];
+    for (const [name] of entries) formData.delete(name);
+    for (const [name, value] of entries.filter(([, value]) => value.trim())) {
+      const isTime = form.elements[name].type === "datetime-local";
+      formData.append(name, isTime ? new Date(value).toISOString() : value);
     }
   });
 }
