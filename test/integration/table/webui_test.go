@@ -207,7 +207,7 @@ func TestFilters(t *testing.T) {
 	clickAndWaitForLoad(b, `//a[starts-with(text(), "risk")]`)
 	b.waitVisible(`//a[text()="risk"]`)
 	assertQueryString("?team=risk")
-	if evaluate[bool](b, `document.querySelector("#exchanges").innerText.includes("search")`) {
+	if evaluate[bool](b, `document.querySelector(".exchanges").innerText.includes("search")`) {
 		t.Error("the filtered list contains an exchange of another team")
 	}
 
