@@ -37,6 +37,7 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: "user_id=3", wantLines: 3, wantStderr: "1 of 1"},
 		{args: "user_id=1 --where user_id=3 user_id=9 two", wantLines: 6, wantStderr: "2 of 2"},
 		{args: `"user_id=3"`, wantStderr: "No exchange matches"},
+		{args: "code=5", wantStderr: "quote it twice", wantStatus: 2},
 		{args: "teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where user_id>0 --where user_id<=3 --where user_id!=2", wantLines: 6, wantStderr: "2 of 2"},

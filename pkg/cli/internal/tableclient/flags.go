@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package tableclient
 
 import (
+	"errors"
 	"context"
 	"fmt"
 	"io"
@@ -138,6 +139,9 @@ func (f *Flags) OpenFor(ctx context.Context, backends Backends, stderr io.Writer
 	}
 	if err := table.CheckFields(ctx, opened, filter); err != nil {
 		opened.Close()
+		if _, isUnknown := errors.AsType[*table.UnknownFieldError](err); isUnknown {
+			err = fmt.Errorf("%w.\nTo search for a text that looks like a condition, quote it twice: '\"a=b\"'", err)
+		}
 		return nil, err
 	}
 	return opened, nil
