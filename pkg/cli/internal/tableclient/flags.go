@@ -6,8 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package tableclient
 
 import (
-	"errors"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
