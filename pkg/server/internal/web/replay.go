@@ -70,7 +70,8 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 		replays = replays[slices.IndexFunc(replays, isCursor)+1:] // If it was dropped, the list starts over.
 	}
 
-	view := replaysView{Command: filterCommand(r, "replay") + " --to http://new-model", CompareURL: r.filter.url(comparePath)}
+	view := replaysView{Command: filterCommand(r, "replay") + " --to http://new-model"}
+	view.CompareURL = r.filter.url(comparePath)
 	if len(replays) > replaysPerPage {
 		replays = replays[:replaysPerPage]
 		view.OlderURL = r.filter.url("/replays", beforeParameter, replays[replaysPerPage-1].Name)

@@ -51,7 +51,9 @@ func newCountMeasure(name, label string, count func(usage.Totals) table.Sum) usa
 	return usageMeasure{name: name, label: label, value: value, format: format.Count[float64], unit: "count", isSum: true}
 }
 
-func newLatencyMeasure(name, label string, quantile float64, histogram func(usage.Totals) table.Histogram) usageMeasure {
+func newLatencyMeasure(
+	name, label string, quantile float64, histogram func(usage.Totals) table.Histogram,
+) usageMeasure {
 	value := func(t usage.Totals) (float64, bool) {
 		return float64(histogram(t).Quantile(quantile)), len(histogram(t)) > 0
 	}
