@@ -70,7 +70,10 @@ func ParseErasureFilter(values url.Values, now time.Time) (Filter, error) {
 		for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
 			var term string
 			term, rest = search.CutTerm(rest)
-			if conditions, _ := SplitSearch(term); len(conditions) == 0 && brokenCondition.MatchString(term) {
+			conditions, _ := SplitSearch(term)
+			start := brokenCondition.FindString(term)
+			// In user_id==42, the value would be "=42", which matches nobody.
+			if start != "" && (len(conditions) == 0 || strings.HasPrefix(term, start+"=")) {
 				return Filter{}, Invalidf("refusing to erase by %.100q: write a condition as name=value, "+
 					"or put a text in double quotes", term)
 			}

@@ -114,6 +114,8 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		{name: "repeated name", args: []string{"--yes", "--where=user_id=1", "--where=user_id=2"},
 			wantOutput: "erase by one at a time"},
 		{name: "condition as an argument", args: []string{"--yes", "user_id=1", "a", "parcel"}, wantErased: true},
+		{name: "blank text after a condition", args: []string{"--yes", "user_id=1", ""}, wantOutput: "must not be blank"},
+		{name: "doubled operator", args: []string{"--yes", "user_id==1"}, wantOutput: "write a condition as name=value"},
 		{name: "empty variable", args: []string{"--yes", "user_id="}, wantOutput: "write a condition as name=value"},
 		{name: "quotes that the shell removed", args: []string{"--yes", "user_id=1 parcel"}, wantOutput: "several ways"},
 		{name: "misspelled argument", args: []string{"--yes", "user=1"}, wantOutput: "use user_id"},

@@ -75,6 +75,10 @@ func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 // ParseErasure is ParseSearch with [table.ParseErasureFilter].
 func (f *Flags) ParseErasure(args []string) (table.Filter, error) {
 	for _, arg := range args {
+		// An empty variable in a script must not widen an erasure.
+		if strings.TrimSpace(arg) == "" {
+			return table.Filter{}, fmt.Errorf("invalid argument %q: must not be blank", arg)
+		}
 		// After the shell, user_id="Jane Doe" looks like the user Jane and the word Doe.
 		if conditions, words := table.SplitSearch(arg); len(conditions) > 0 && words != "" {
 			return table.Filter{}, fmt.Errorf("refusing to erase by %q, which can be read in several ways: "+
