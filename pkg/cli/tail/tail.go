@@ -101,11 +101,18 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 			"Use the URL of the table's web UI, such as http://localhost:9080, or search the files with sidenote find")
 	}
 	ctx := command.Context()
-	source, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), filter)
+	source, err := o.from.Open(ctx, backends, command.ErrOrStderr())
 	if err != nil {
 		return withRemedy(err)
 	}
 	defer source.Close()
+	if err := source.CheckFields(ctx, filter); err != nil {
+		// An empty table knows no attribute yet, and the user is waiting for its first request.
+		_, firstErr := table.First(ctx, source, table.Query{Projection: table.ShortColumns})
+		if !errors.Is(firstErr, table.ErrNotFound) {
+			return withRemedy(err)
+		}
+	}
 
 	f := &follower{
 		filter:     filter,

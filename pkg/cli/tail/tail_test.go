@@ -166,6 +166,16 @@ func TestTailRefusesAnUnknownAttribute(t *testing.T) {
 	tail.Expect("succeeded")
 }
 
+func TestTailWaitsForTheFirstRequestWithAnAttribute(t *testing.T) {
+	source := clitest.NewRestartableTable(t)
+	tail := startTail(t, "--from", source.URL, "team=risk")
+	tail.Expect("Waiting for")
+	source.Complete("1", "the first")
+	tail.Expect("the first")
+	tail.Interrupt()
+	tail.Expect("succeeded")
+}
+
 func TestTailSaysHowManyExchangesItMissed(t *testing.T) {
 	source := clitest.NewRestartableTable(t)
 	source.Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -137,14 +137,20 @@ func (f *Flags) OpenFor(ctx context.Context, backends Backends, stderr io.Writer
 	if err != nil {
 		return nil, err
 	}
-	if err := table.CheckFields(ctx, opened, filter); err != nil {
+	if err := opened.CheckFields(ctx, filter); err != nil {
 		opened.Close()
-		if _, isUnknown := errors.AsType[*table.UnknownFieldError](err); isUnknown {
-			err = fmt.Errorf("%w.\nTo search for a text that looks like a condition, quote it twice: '\"a=b\"'", err)
-		}
 		return nil, err
 	}
 	return opened, nil
+}
+
+// CheckFields is [table.CheckFields] with a remedy for the command line.
+func (t *Table) CheckFields(ctx context.Context, filter table.Filter) error {
+	err := table.CheckFields(ctx, t, filter)
+	if _, isUnknown := errors.AsType[*table.UnknownFieldError](err); isUnknown {
+		return fmt.Errorf("%w.\nTo search for a text that looks like a condition, quote it twice: '\"a=b\"'", err)
+	}
+	return err
 }
 
 func isListening(ctx context.Context, server Location) bool {
