@@ -88,9 +88,15 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("read a temporary file: %w", err)
 	}
 
+	// The name is the only place where a browser shows that the file lacks requests.
 	name := chosen.Name
+	if len(summary.Skipped) > 0 {
+		name += "-" + strconv.Itoa(summary.Exchanges) + "-of"
+	}
 	if rows >= maxDownloadRows {
 		name += "-first-" + strconv.Itoa(maxDownloadRows)
+	} else if len(summary.Skipped) > 0 {
+		name += "-" + strconv.Itoa(rows)
 	}
 	setAttachment(w, "application/octet-stream", name+chosen.Extension)
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))

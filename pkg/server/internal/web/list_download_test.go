@@ -77,9 +77,17 @@ func TestDownloadSaysThatItIsLimited(t *testing.T) {
 	c.get("/total").assertContains("<b>10,001</b> stored requests.", "more than one download holds")
 	newest := c.get("/download/evals")
 	assertEqual(t, "newest", newest.questions(), []string{"10000"})
-	assertEqual(t, "name", newest.header.Get("Content-Disposition"), "attachment; filename=evals-first-10000.jsonl")
+	assertEqual(t, "name", newest.header.Get("Content-Disposition"), "attachment; filename=evals-1-of-first-10000.jsonl")
 	assertEqual(t, "oldest", c.get("/download/chats?_sort=time").questions(), []string{"0"})
 	assertEqual(t, "Parquet", strings.HasSuffix(c.get("/download/rows").body, "PAR1"), true)
+}
+
+func TestDownloadCountsWhatDoesNotFitItsFormat(t *testing.T) {
+	prediction := newExchange(3, "/v1/models/m:predict", `{"instances":[[1]]}`, `{"predictions":[1]}`)
+	c := newClient(t, newStore(newChat(1, "a", "b"), newChat(2, "c", "d"), prediction))
+	for format, want := range map[string]string{"evals": "evals-2-of-3.jsonl", "rows": "rows-1-of-3.parquet"} {
+		assertEqual(t, format, c.get("/download/"+format).header.Get("Content-Disposition"), "attachment; filename="+want)
+	}
 }
 
 func TestFailedDownloadIsNoFile(t *testing.T) {
