@@ -423,7 +423,8 @@ func TestUnsplitConnectionIsVisible(t *testing.T) {
 	stop()
 	waitForMatch(t, output, `Warning: 1 connection to \S+: `+warning)
 
-	id, _, _ := strings.Cut(runTableCommand("find", "--from", dir), " ")
+	_, found, _ := strings.Cut(runTableCommand("find", "--from", dir), "\n") // The first line names the time zone.
+	id, _, _ := strings.Cut(found, " ")
 	file := filepath.Join(t.TempDir(), "export")
 	for command, want := range map[string]string{
 		"find":                                 warning,
