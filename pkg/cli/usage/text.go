@@ -16,7 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const unknown = "-"
@@ -70,44 +69,20 @@ func writeText(out io.Writer, report *usage.Report) error {
 }
 
 func formatTotals(t usage.Totals, scores []string) []string {
-	var mark string
-	if t.IsEstimate() {
-		mark = "~"
-	}
-	count := format.Count[int64]
-	sum := func(s table.Sum) string {
-		if s.Count == 0 {
-			return unknown
-		}
-		return mark + count(s.Total)
-	}
-	latency := func(quantile float64) string {
-		if len(t.Duration) == 0 {
-			return unknown
-		}
-		return format.Milliseconds(t.Duration.Quantile(quantile))
-	}
-	cost := unknown
-	if t.Cost.Valid {
-		cost = mark + format.Money(t.Cost.Decimal.InexactFloat64(), "")
-	}
-	failures := unknown
-	if t.Answered() > 0 {
-		failures = count(t.Failures)
-	}
-	// Failures bypass sampling, so only shedding makes their number an estimate.
-	if t.Failures != int64(t.LoggedFailures) {
-		failures = mark + failures
-	}
-	cells := []string{
-		mark + count(t.Requests), failures, sum(t.InputTokens), sum(t.CachedTokens), sum(t.OutputTokens),
-		latency(0.5), latency(0.95), cost, count(t.WithoutTokens), count(t.WithoutPrice),
+	// The heading names the currency.
+	columns := []usage.Measure{
+		usage.Requests, usage.Failures, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
+		usage.MedianLatency, usage.TailLatency, usage.Cost(""), usage.WithoutTokens, usage.WithoutPrice,
 	}
 	for _, name := range scores {
-		if mean, isKnown := t.MeanScore(name); isKnown {
-			cells = append(cells, format.Mean(mean), mark+count(t.Scores[name].Count))
-		} else {
-			cells = append(cells, unknown, "0")
+		mean, count := usage.Score(name)
+		columns = append(columns, mean, count)
+	}
+	cells := make([]string, len(columns))
+	for i, column := range columns {
+		cells[i] = unknown
+		if _, isKnown := column.Value(t); isKnown {
+			cells[i] = column.Describe(t)
 		}
 	}
 	return cells

@@ -39,7 +39,7 @@ type chart struct {
 	GroupBy string `json:"-"`
 
 	Kind string `json:"kind"`
-	// Unit is that of a [usageMeasure].
+	// Unit is that of a [usage.Measure].
 	Unit   string         `json:"unit"`
 	Axis   *timeAxis      `json:"axis"`
 	Series []chartSeries  `json:"series"`
@@ -66,11 +66,11 @@ type chartSeries struct {
 }
 
 // measured returns the series with a value for each step.
-func (s chartSeries) measured(measure usageMeasure, steps []usage.Totals) chartSeries {
+func (s chartSeries) measured(measure usage.Measure, steps []usage.Totals) chartSeries {
 	s.Values, s.Texts = make([]*float64, len(steps)), make([]string, len(steps))
 	for i, totals := range steps {
-		if value, isKnown := measure.value(totals); isKnown {
-			s.Values[i], s.Texts[i] = &value, measure.describe(totals)
+		if value, isKnown := measure.Value(totals); isKnown {
+			s.Values[i], s.Texts[i] = &value, measure.Describe(totals)
 		}
 	}
 	return s
@@ -93,7 +93,7 @@ func formatGroup(values []string) string {
 }
 
 // addOthers puts on top of a stack what its series lack of all requests.
-func (c *chart) addOthers(count int, measure usageMeasure, all []usage.Totals) {
+func (c *chart) addOthers(count int, measure usage.Measure, all []usage.Totals) {
 	label := strutil.Count(count, "other")
 	others := chartSeries{Label: label, Legend: label, Class: "series-others"}.measured(measure, all)
 	for i, rest := range others.Values {
@@ -107,7 +107,7 @@ func (c *chart) addOthers(count int, measure usageMeasure, all []usage.Totals) {
 		if *rest < 1e-9 {
 			*rest = 0
 		}
-		others.Texts[i] = measure.format(*rest)
+		others.Texts[i] = measure.Format(*rest)
 	}
 	c.Series = append(c.Series, others)
 }

@@ -91,7 +91,7 @@ func (v *chartsView) query(ctx context.Context, r *request, filter table.Filter)
 	if len(total.Duration) > 0 {
 		v.Charts = append(v.Charts, newLatencyChart(axis, total, steps))
 	}
-	if _, isKnown := tokenCount.value(total); isKnown || total.WithoutTokens > 0 {
+	if _, isKnown := usage.Tokens.Value(total); isKnown || total.WithoutTokens > 0 {
 		v.Charts = append(v.Charts, newTokenChart(axis, report, steps))
 	}
 	v.Table = newChartTable(r.filter, v.Charts...)
@@ -113,48 +113,49 @@ func chooseTokensBy(attributes []string) string {
 }
 
 // newCard returns a chart without series.
-func newCard(axis *timeAxis, kind string, measure usageMeasure, total usage.Totals) chart {
-	return chart{Name: measure.label, Total: measure.describe(total), Kind: kind, Unit: measure.unit, Axis: axis}
+func newCard(axis *timeAxis, kind string, measure usage.Measure, total usage.Totals) chart {
+	return chart{Name: measure.Label, Total: measure.Describe(total), Kind: kind, Unit: measure.Unit, Axis: axis}
 }
 
 func newRequestChart(axis *timeAxis, total usage.Totals, steps []usage.Totals) chart {
 	failures := chartSeries{Label: "Failures", Class: "series-error"}
 	if total.Failures > 0 {
-		failures.Legend = fmt.Sprintf("%s failed (%s)", failureCount.describe(total), failureRate.describe(total))
+		failures.Legend = fmt.Sprintf("%s failed (%s)", usage.Failures.Describe(total), usage.FailureRate.Describe(total))
 	}
-	view := newCard(axis, asBars, requestCount, total)
+	view := newCard(axis, asBars, usage.Requests, total)
 	view.Series = []chartSeries{
-		chartSeries{Label: "Requests", Class: "series-1"}.measured(requestCount, steps),
-		failures.measured(failureCount, steps),
+		chartSeries{Label: "Requests", Class: "series-1"}.measured(usage.Requests, steps),
+		failures.measured(usage.Failures, steps),
 	}
 	return view
 }
 
 func newLatencyChart(axis *timeAxis, total usage.Totals, steps []usage.Totals) chart {
-	tail := chartSeries{Label: tailLatency.label, Legend: "p95 " + tailLatency.describe(total), Class: "series-faint"}
-	view := newCard(axis, asLines, medianLatency, total)
+	tail := chartSeries{Label: usage.TailLatency.Label, Class: "series-faint"}
+	tail.Legend = "p95 " + usage.TailLatency.Describe(total)
+	view := newCard(axis, asLines, usage.MedianLatency, total)
 	view.Series = []chartSeries{
-		chartSeries{Label: medianLatency.label, Class: "series-1"}.measured(medianLatency, steps),
-		tail.measured(tailLatency, steps),
+		chartSeries{Label: usage.MedianLatency.Label, Class: "series-1"}.measured(usage.MedianLatency, steps),
+		tail.measured(usage.TailLatency, steps),
 	}
 	return view
 }
 
 // newTokenChart stacks the groups with the most tokens, and all others together.
 func newTokenChart(axis *timeAxis, report *usage.Report, steps []usage.Totals) chart {
-	view := newCard(axis, asStack, tokenCount, report.Total)
+	view := newCard(axis, asStack, usage.Tokens, report.Total)
 	if missing := report.Total.WithoutTokens; missing > 0 {
 		view.Note = strutil.Count(missing, "LLM request") + " had no token counts"
 	}
 	if len(report.By) == 0 {
-		view.Series = []chartSeries{chartSeries{Label: view.Name, Class: "series-1"}.measured(tokenCount, steps)}
+		view.Series = []chartSeries{chartSeries{Label: view.Name, Class: "series-1"}.measured(usage.Tokens, steps)}
 		return view
 	}
 
 	view.Name, view.GroupBy = "Tokens by "+report.By[0], report.By[0]
 	tokens := make(map[string]float64)
 	for _, row := range report.Rows {
-		if count, _ := tokenCount.value(row.Totals); count > 0 {
+		if count, _ := usage.Tokens.Value(row.Totals); count > 0 {
 			tokens[row.Values[0]] += count
 		}
 	}
@@ -162,12 +163,12 @@ func newTokenChart(axis *timeAxis, report *usage.Report, steps []usage.Totals) c
 		return cmp.Or(cmp.Compare(tokens[b], tokens[a]), cmp.Compare(a, b))
 	})
 	for rank, group := range groups[:min(len(groups), maxTokenGroups)] {
-		series := newGroupSeries(rank, []string{group}).measured(tokenCount, axis.totals(report, group))
-		series.Legend += " " + tokenCount.format(tokens[group])
+		series := newGroupSeries(rank, []string{group}).measured(usage.Tokens, axis.totals(report, group))
+		series.Legend += " " + usage.Tokens.Format(tokens[group])
 		view.Series = append(view.Series, series)
 	}
 	if len(groups) > maxTokenGroups {
-		view.addOthers(len(groups)-maxTokenGroups, tokenCount, steps)
+		view.addOthers(len(groups)-maxTokenGroups, usage.Tokens, steps)
 	}
 	return view
 }

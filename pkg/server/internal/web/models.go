@@ -101,7 +101,7 @@ func (s *Server) newModelRow(filter urlFilter, service *usage.Service, steps []t
 		Service:      service,
 		RequestsURL:  filter.url("/"),
 		FeaturesURL:  filter.url(featuresPath),
-		RevisionsURL: filter.url(usagePath, byParameter, "revision", measureParameter, failureRate.name),
+		RevisionsURL: filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name),
 		Missing:      link{Label: describeMissing(service.Verdicts), URL: filter.url(lossesPath)},
 	}
 	if service.IsSilent() {
@@ -111,18 +111,18 @@ func (s *Server) newModelRow(filter urlFilter, service *usage.Service, steps []t
 		row.Losses = summarizeLosses(service.Verdicts)
 	}
 	for _, component := range service.Components {
-		usageURL := filter.url(usagePath, "component", component.Name, measureParameter, requestCount.name)
+		usageURL := filter.url(usagePath, "component", component.Name, measureParameter, usage.Requests.Name)
 		line := modelLine{
 			Component:   component.Name,
-			Requests:    link{Label: requestCount.describe(component.Totals), URL: usageURL},
-			FailureRate: failureRate.describe(component.Totals),
-			Latency:     tailLatency.describe(component.Totals),
-			Cost:        s.costMeasure().describe(component.Totals),
+			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
+			FailureRate: usage.FailureRate.Describe(component.Totals),
+			Latency:     usage.TailLatency.Describe(component.Totals),
+			Cost:        s.costMeasure().Describe(component.Totals),
 			FailuresURL: filter.url("/", "component", component.Name, "failed", "true"),
 		}
 		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)
 		if failing, isFailing := component.Failing(); isFailing {
-			line.FailingRate, line.FailingSince = failureRate.describe(failing.Totals), failing.Start
+			line.FailingRate, line.FailingSince = usage.FailureRate.Describe(failing.Totals), failing.Start
 		}
 		row.Lines = append(row.Lines, line)
 	}

@@ -220,12 +220,13 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	measures := s.usageMeasures(report.Total)
 	measure := s.chooseMeasure(measures, r.filter.options.Get(measureParameter), report.Total)
 	for _, m := range measures {
-		tab := measureTab{link: r.filter.link(m.label, measureParameter, m.name), Total: m.describe(report.Total)}
-		tab.IsCurrent = m.name == measure.name
+		tab := measureTab{link: r.filter.link(m.Label, measureParameter, m.Name), Total: m.Describe(report.Total)}
+		tab.IsCurrent = m.Name == measure.Name
 		view.Measures = append(view.Measures, tab)
 	}
 	slices.SortStableFunc(report.Rows, func(a, b usage.Row) int {
-		return cmp.Or(cmp.Compare(measure.size(b.Totals), measure.size(a.Totals)), cmp.Compare(b.Requests, a.Requests))
+		bySize := cmp.Compare(groupSize(measure, b.Totals), groupSize(measure, a.Totals))
+		return cmp.Or(bySize, cmp.Compare(b.Requests, a.Requests))
 	})
 	s.addUsageTable(view, report)
 	if view.Chart, err = queryUsageChart(r, report, measure); err != nil {
@@ -242,7 +243,8 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 
 	field := query.By[len(query.By)-1]
 	if field != "revision" {
-		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, failureRate.name, compareParameter, "")
+		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
+			compareParameter, "")
 		view.CompareLinks = []link{{Label: "Compare Revisions", URL: target}}
 	}
 	values := r.filter.options.Get(compareParameter)
@@ -269,12 +271,12 @@ func (s *Server) addUsageTable(view *usageView, report *usage.Report) {
 	columns := s.usageColumns(report.Total)
 	cells := func(totals usage.Totals) (texts []string) {
 		for _, column := range columns {
-			texts = append(texts, column.describe(totals))
+			texts = append(texts, column.Describe(totals))
 		}
 		return texts
 	}
 	for _, column := range columns {
-		view.Columns = append(view.Columns, column.label)
+		view.Columns = append(view.Columns, column.Label)
 	}
 	for rank, row := range report.Rows[:min(len(report.Rows), maxUsageRows)] {
 		series := chartSeries{Class: "series-others"}

@@ -44,14 +44,14 @@ type revisionMark struct {
 }
 
 // queryUsageChart charts the first rows of a report, which has no steps.
-func queryUsageChart(r *request, report *usage.Report, measure usageMeasure) (usageChart, error) {
+func queryUsageChart(r *request, report *usage.Report, measure usage.Measure) (usageChart, error) {
 	axis, err := newTimeAxis(r.Context(), r, report.Filter)
 	if err != nil {
 		return usageChart{}, err
 	}
-	view := usageChart{chart: chart{Kind: asLines, Unit: measure.unit, Axis: axis}}
-	view.Name, view.GroupBy = measure.label+" by "+strings.Join(report.By, " and "), strings.Join(report.By, ",")
-	if _, isKnown := measure.value(report.Total); isKnown && len(axis.Bounds) > 0 {
+	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
+	view.Name, view.GroupBy = measure.Label+" by "+strings.Join(report.By, " and "), strings.Join(report.By, ",")
+	if _, isKnown := measure.Value(report.Total); isKnown && len(axis.Bounds) > 0 {
 		if err := view.querySeries(r, report, measure); err != nil {
 			return usageChart{}, err
 		}
@@ -63,7 +63,7 @@ func queryUsageChart(r *request, report *usage.Report, measure usageMeasure) (us
 
 // querySeries stacks the bars of a sum, with the groups that have no color on top. Other measures get a line for each
 // group.
-func (c *usageChart) querySeries(r *request, report *usage.Report, measure usageMeasure) error {
+func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage.Measure) error {
 	query := report.Query
 	query.IgnoresHops = true
 	// If there are too many groups for one query, each with a color gets one of its own.
@@ -87,7 +87,7 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 		}
 		c.Series = append(c.Series, newGroupSeries(rank, row.Values).measured(measure, c.Axis.totals(steps, row.Values...)))
 	}
-	if measure.isSum {
+	if measure.IsSum {
 		c.Kind = asStack
 		if others := len(report.Rows) - len(c.Series); others > 0 {
 			c.addOthers(others, measure, c.Axis.totals(all))
@@ -136,7 +136,7 @@ func (c *usageChart) markRevisions(r *request) error {
 		if first.IsZero() {
 			continue
 		}
-		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, failureRate.name,
+		target := r.filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name,
 			"namespace", revision.Values[0], "service", revision.Values[1], "revision", "", compareParameter, "")
 		name := link{Label: formatGroup(revision.Values[2:]), URL: target}
 		c.Marks = append(c.Marks, revisionMark{link: name, Time: first})

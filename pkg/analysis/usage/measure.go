@@ -1,0 +1,125 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Measure is a number that the web UI and the CLI show for some requests.
+type Measure struct {
+	// Name is for URLs. It is empty unless users can choose the measure for a chart.
+	Name, Label string
+	Value       func(Totals) (value float64, isKnown bool)
+	Format      func(float64) string
+	// Unit labels the axis of a chart: count, share, ms or a currency.
+	Unit string
+	// IsSum is true if the values of groups add up, so that their bars can be stacked.
+	IsSum bool
+
+	isEstimate func(Totals) bool
+}
+
+// Describe writes the value, or "unknown". It marks a sum that sampling or shedding has made an estimate.
+func (m Measure) Describe(totals Totals) string {
+	value, isKnown := m.Value(totals)
+	switch {
+	case !isKnown:
+		return "unknown"
+	case m.isEstimate != nil && m.isEstimate(totals):
+		return "~" + m.Format(value)
+	default:
+		return m.Format(value)
+	}
+}
+
+// The measures that need no parameter.
+var (
+	Requests = newCount("requests", "Requests", func(t Totals) table.Sum {
+		return table.Sum{Total: t.Requests, Count: t.Requests}
+	})
+	Failures = Measure{
+		Label:  "Failures",
+		Value:  func(t Totals) (float64, bool) { return float64(t.Failures), t.Answered() > 0 },
+		Format: format.Count[float64],
+		Unit:   "count",
+		IsSum:  true,
+		// Failures bypass sampling, so only shedding makes their number an estimate.
+		isEstimate: func(t Totals) bool { return t.Failures != int64(t.LoggedFailures) },
+	}
+	FailureRate = Measure{
+		Name:  "failure_rate",
+		Label: "Failure rate",
+		Value: func(t Totals) (float64, bool) {
+			return float64(t.Failures) / float64(max(t.Answered(), 1)), t.Answered() > 0
+		},
+		Format: format.Percent,
+		Unit:   "share",
+	}
+
+	Tokens = newCount("tokens", "Tokens", func(t Totals) table.Sum {
+		t.InputTokens.Add(t.OutputTokens)
+		return t.InputTokens
+	})
+	InputTokens  = newCount("", "Input tokens", func(t Totals) table.Sum { return t.InputTokens })
+	CachedTokens = newCount("", "Cached", func(t Totals) table.Sum { return t.CachedTokens })
+	OutputTokens = newCount("", "Output tokens", func(t Totals) table.Sum { return t.OutputTokens })
+
+	WithoutTokens = newGap("Without tokens", func(t Totals) int64 { return t.WithoutTokens })
+	WithoutPrice  = newGap("Without price", func(t Totals) int64 { return t.WithoutPrice })
+
+	MedianLatency = newLatency("duration_p50_ms", "Median latency", 0.5, durations)
+	TailLatency   = newLatency("", "p95 latency", 0.95, durations)
+	FirstToken    = newLatency("first_token_p50_ms", "First token", 0.5, firstTokens)
+)
+
+// Cost returns the measure of costs. It writes the currency after each amount, unless that is empty.
+func Cost(currency string) Measure {
+	return Measure{
+		Name:       "cost",
+		Label:      "Cost",
+		Value:      func(t Totals) (float64, bool) { return t.Cost.Decimal.InexactFloat64(), t.Cost.Valid },
+		Format:     func(amount float64) string { return format.Money(amount, currency) },
+		Unit:       currency,
+		IsSum:      true,
+		isEstimate: Totals.IsEstimate,
+	}
+}
+
+// Score returns the mean of the scores with a name, and the number of requests that have one.
+func Score(name string) (mean, count Measure) {
+	value := func(t Totals) (float64, bool) { return t.MeanScore(name) }
+	count = newCount("", "Scored", func(t Totals) table.Sum { return table.Sum{Total: t.Scores[name].Count, Count: 1} })
+	return Measure{Label: "Mean " + name, Value: value, Format: format.Mean}, count
+}
+
+// newCount returns a measure that is unknown for a sum without any value. A count of 0 is no estimate.
+func newCount(name, label string, count func(Totals) table.Sum) Measure {
+	return Measure{
+		Name:       name,
+		Label:      label,
+		Value:      func(t Totals) (float64, bool) { return float64(count(t).Total), count(t).Count > 0 },
+		Format:     format.Count[float64],
+		Unit:       "count",
+		IsSum:      true,
+		isEstimate: func(t Totals) bool { return t.IsEstimate() && count(t).Total > 0 },
+	}
+}
+
+// newGap counts the requests that another measure lacks. As in the warnings, the count has no mark.
+func newGap(label string, count func(Totals) int64) Measure {
+	value := func(t Totals) (float64, bool) { return float64(count(t)), true }
+	return Measure{Label: label, Value: value, Format: format.Count[float64]}
+}
+
+func newLatency(name, label string, quantile float64, histogram func(Totals) table.Histogram) Measure {
+	value := func(t Totals) (float64, bool) { return float64(histogram(t).Quantile(quantile)), len(histogram(t)) > 0 }
+	return Measure{Name: name, Label: label, Value: value, Format: format.Milliseconds[float64], Unit: "ms"}
+}
+
+func durations(t Totals) table.Histogram   { return t.Duration }
+func firstTokens(t Totals) table.Histogram { return t.FirstToken }
