@@ -107,17 +107,7 @@ type unreadableView struct {
 func newUnreadableView(files []*table.UnreadableError) unreadableView {
 	const maxFiles = 10
 
-	var view unreadableView
-	isListed := make(map[string]bool)
-	for _, file := range files {
-		switch {
-		case isListed[file.File]:
-		case len(view.Files) < maxFiles:
-			view.Files = append(view.Files, file)
-		default:
-			view.Omitted++
-		}
-		isListed[file.File] = true
-	}
-	return view
+	var distinct table.UnreadableFiles
+	distinct.Add(files...)
+	return unreadableView{Files: distinct[:min(len(distinct), maxFiles)], Omitted: max(len(distinct)-maxFiles, 0)}
 }

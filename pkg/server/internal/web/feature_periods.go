@@ -153,10 +153,8 @@ func sampleTimes(ctx context.Context, querier table.Querier, filter table.Filter
 	query := table.Query{Filter: filter, Sample: sample, OldestFirst: true, Limit: 2 * wantedTimes}
 	query.Projection = table.ShortColumns
 	var times []time.Time
-	for x, err := range querier.Select(ctx, query) {
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue // The comparison reports it.
-		}
+	// The comparison reports unreadable files.
+	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -120,7 +121,8 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	hits := make(listHits)
 	switch {
 	case r.filter.sort == costSort:
-		page, err = s.queryMostExpensive(r, hits)
+		columns := table.Query{Projection: table.WithoutBodies, WithScores: true}
+		page, err = hits.readPage(s.searchMostExpensive(r.Context(), r, columns), math.MaxInt)
 	case r.filter.isSorted():
 		page, sortedNextURL, err = querySortedList(r, hits)
 	default:
@@ -252,16 +254,7 @@ func queryList(r *request, query table.ConversationQuery, hits listHits) (table.
 	if cursor != nil {
 		selection.After = &table.Position{Key: *cursor}
 	}
-
-	var page table.ConversationPage
-	found := r.querier.Search(r.Context(), table.SearchQuery{Query: selection})
-	end, err := readPage(hits.record(found), func(x *table.Exchange) bool {
-		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
-		return len(page.Conversations) >= query.Limit
-	})
-	page.Next = end.next
-	page.Unreadable = end.unreadable
-	return page, err
+	return hits.readPage(r.querier.Search(r.Context(), table.SearchQuery{Query: selection}), query.Limit)
 }
 
 // withExcerpts shortens the texts of an exchange for a row of a list, and releases the memory of the whole texts.

@@ -37,38 +37,27 @@ func formatKey(key *table.Key) string {
 // next page starts. Only forged events have more of them.
 const maxPageOverflow = 50
 
-// pageEnd is the result of readPage.
-type pageEnd struct {
-	// next is the cursor of the next page, or nil on the last page.
-	next       *table.Key
-	unreadable []*table.UnreadableError
-}
-
-// readPage passes exchanges to add until it reports that the page is full.
-func readPage(exchanges iter.Seq2[*table.Exchange, error], add func(*table.Exchange) (isFull bool)) (pageEnd, error) {
+// readPage returns a page with a row for each of the first hits of a search, and keeps the hits.
+func (h listHits) readPage(hits iter.Seq2[table.Hit, error], limit int) (table.ConversationPage, error) {
 	var (
-		end      pageEnd
-		lastKey  table.Key
-		isFull   bool
-		overflow int
+		page       table.ConversationPage
+		unreadable table.UnreadableFiles
+		lastKey    table.Key
 	)
-	for x, err := range exchanges {
-		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			end.unreadable = append(end.unreadable, file)
-			continue
-		}
+	for hit, err := range table.SkipUnreadable(hits, &unreadable) {
 		if err != nil {
-			return pageEnd{}, err
+			return table.ConversationPage{}, err
 		}
-		if isFull {
-			if x.Key() != lastKey || overflow == maxPageOverflow {
-				end.next = &lastKey
-				break
-			}
-			overflow++
+		x := hit.Exchange
+		isFull := len(page.Conversations) >= limit
+		hasOverflowed := len(page.Conversations)-limit == maxPageOverflow
+		if isFull && x.Key() != lastKey || hasOverflowed {
+			page.Next = &lastKey
+			break
 		}
-		lastKey = x.Key()
-		isFull = add(x)
+		lastKey, h[x] = x.Key(), hit
+		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
 	}
-	return end, nil
+	page.Unreadable = unreadable
+	return page, nil
 }

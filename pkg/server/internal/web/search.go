@@ -7,7 +7,6 @@ package web
 
 import (
 	"html/template"
-	"iter"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -15,18 +14,6 @@ import (
 
 // listHits has what a search says about each exchange of a list.
 type listHits map[*table.Exchange]table.Hit
-
-// record returns the exchanges of a search, and keeps their hits.
-func (h listHits) record(hits iter.Seq2[table.Hit, error]) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
-		for hit, err := range hits {
-			h[hit.Exchange] = hit
-			if !yield(hit.Exchange, err) {
-				return
-			}
-		}
-	}
-}
 
 // countHitsAfter is countAfter for a filter with words.
 func countHitsAfter(r *request, key table.Key) (int, error) {
@@ -37,12 +24,11 @@ func countHitsAfter(r *request, key table.Key) (int, error) {
 		Projection:  table.ShortColumns,
 	}
 	count := 0
-	for _, err := range r.querier.Search(r.Context(), table.SearchQuery{Query: query}) {
-		if err == nil {
-			count++
-		} else if _, isUnreadable := table.AsUnreadable(err); !isUnreadable {
+	for _, err := range table.SkipUnreadable(r.querier.Search(r.Context(), table.SearchQuery{Query: query}), nil) {
+		if err != nil {
 			return 0, err
 		}
+		count++
 	}
 	return count, nil
 }

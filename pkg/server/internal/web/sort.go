@@ -92,29 +92,12 @@ func querySortedList(r *request, hits listHits) (page table.ConversationPage, ne
 		query.After = &after
 	}
 
-	var last table.Position
-	found := r.querier.Search(r.Context(), table.SearchQuery{Query: query})
-	end, err := readPage(hits.record(found), func(x *table.Exchange) bool {
-		last = sort.Position(x)
-		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
-		return len(page.Conversations) >= rowsPerPage
-	})
-	page.Unreadable = end.unreadable
-	if end.next != nil {
+	page, err = hits.readPage(r.querier.Search(r.Context(), table.SearchQuery{Query: query}), rowsPerPage)
+	if page.Next != nil {
+		last := sort.Position(page.Conversations[len(page.Conversations)-1].Latest)
 		nextURL = r.filter.url("/", beforeParameter, sort.FormatPosition(last))
 	}
 	return page, nextURL, err
-}
-
-// queryMostExpensive returns the list for costSort.
-func (s *Server) queryMostExpensive(r *request, hits listHits) (page table.ConversationPage, err error) {
-	query := table.Query{Projection: table.WithoutBodies, WithScores: true}
-	end, err := readPage(hits.record(s.searchMostExpensive(r.Context(), r, query)), func(x *table.Exchange) bool {
-		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
-		return false
-	})
-	page.Unreadable = end.unreadable
-	return page, err
 }
 
 // searchMostExpensive ranks the requests of the filter, and then reads each with the columns of a query.
