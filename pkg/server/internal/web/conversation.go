@@ -186,6 +186,21 @@ func (c *conversationReader) eachTurn(ctx context.Context, from position, visit 
 	return nil
 }
 
+// costSum is what the turns of a conversation cost.
+type costSum struct {
+	// Cost is the sum of the known costs. WithoutCost counts the other exchanges, except for failures.
+	Cost        decimal.NullDecimal
+	WithoutCost int
+}
+
+func (s *costSum) addCost(prices *usage.Prices, x *table.Exchange) {
+	if cost := prices.Cost(x); cost.Valid {
+		s.Cost = decimal.NewNullDecimal(s.Cost.Decimal.Add(cost.Decimal))
+	} else if !x.HasFailed() {
+		s.WithoutCost++
+	}
+}
+
 // outline is what the short columns say about a whole conversation.
 type outline struct {
 	// ElapsedMS is the time from the first request to the end of the last response, and ModelMS the sum of the
@@ -194,9 +209,7 @@ type outline struct {
 	Models             []string
 	// WithoutTokens counts the exchanges that are missing in the sums of tokens.
 	WithoutTokens int
-	// Cost is the sum of the known costs. WithoutCost counts the other exchanges, except for failures.
-	Cost        decimal.NullDecimal
-	WithoutCost int
+	costSum
 
 	// context is where to begin reading for the wanted turn.
 	context position
@@ -222,11 +235,7 @@ func (c *conversationReader) readOutline(ctx context.Context, firstTurn int, pri
 		if table.IsMissingTokens(x.InferenceStatus, x.HasTokenCounts()) {
 			o.WithoutTokens++
 		}
-		if cost := prices.Cost(x); cost.Valid {
-			o.Cost = decimal.NewNullDecimal(o.Cost.Decimal.Add(cost.Decimal))
-		} else if !x.HasFailed() {
-			o.WithoutCost++
-		}
+		o.addCost(prices, x)
 		if x.Model != "" && len(o.Models) < maxModels && !slices.Contains(o.Models, x.Model) {
 			o.Models = append(o.Models, x.Model)
 		}

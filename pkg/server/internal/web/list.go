@@ -17,7 +17,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
@@ -177,21 +176,13 @@ func (s *Server) pollIntervalMS(start time.Time) int64 {
 // describeCosts returns the cost of each row, or "" if it is unknown. The table sums up a conversation across models
 // and prices, so its turns are read again.
 func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string, error) {
-	totals := make([]usage.Totals, len(rows))
-	add := func(row int, x *table.Exchange) {
-		cost := s.prices.Cost(x)
-		if !cost.Valid && !x.HasFailed() {
-			totals[row].WithoutPrice++
-		}
-		totals[row].Add(usage.Totals{Cost: cost})
-	}
-
+	totals := make([]costSum, len(rows))
 	filter := r.filter.With(table.ConversationIDColumn.Name, "")
 	var since table.Timestamp
 	rowsByID := make(map[string]int)
 	for i, row := range rows {
 		if row.Turns == 1 {
-			add(i, row.Latest)
+			totals[i].addCost(s.prices, row.Latest)
 			continue
 		}
 		rowsByID[row.Latest.ConversationID] = i
@@ -205,14 +196,14 @@ func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string,
 			if err != nil {
 				return nil, err
 			}
-			add(rowsByID[x.ConversationID], x)
+			totals[rowsByID[x.ConversationID]].addCost(s.prices, x)
 		}
 	}
 
 	costs := make([]string, len(rows))
 	for i, total := range totals {
 		if total.Cost.Valid {
-			costs[i] = atLeast(total.WithoutPrice > 0) + s.formatCost(total.Cost.Decimal.InexactFloat64())
+			costs[i] = atLeast(total.WithoutCost > 0) + s.formatCost(total.Cost.Decimal.InexactFloat64())
 		}
 	}
 	return costs, nil
