@@ -101,8 +101,7 @@ func handleBodyDownload(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Content-Disposition", "attachment; filename=body")
+	setAttachment(w, "application/octet-stream", "body")
 	_, _ = io.WriteString(w, b.text)
 	_, _ = w.Write(b.binary)
 	return nil

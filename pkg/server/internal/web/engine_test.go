@@ -68,7 +68,7 @@ func TestPagesSayWhenTrinoAnswers(t *testing.T) {
 	assertEqual(t, "marks", p.findAll(markPattern), []string{"shop-2"})
 	c.get("/usage?since=2026-12-01&until=2026-12-10").assertContains("Trino has answered. Its rows are complete until")
 	assertEqual(t, "download", c.get("/usage/download.csv?since=30d").header.Get("Content-Disposition"),
-		`attachment; filename="usage-complete-until-20261221T111030Z.csv"`)
+		`attachment; filename=usage-complete-until-20261221T111030Z.csv`)
 	c.get("/charts?since=30d").assertContains("by-trino", "From Trino, complete until", "21 Dec 11:10 UTC")
 	c.get("/values/team?since=30d").assertContains("From Trino, complete until")
 	assertEqual(t, "embedded aggregations and long scans", []int{store.embeddedAggregations, store.longScans}, []int{0, 0})

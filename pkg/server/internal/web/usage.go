@@ -100,8 +100,7 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 	if len(report.Removals) > 0 {
 		name += "-rows-removed"
 	}
-	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`.csv"`)
+	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
 	if err := report.WriteCSV(w); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
 	}
