@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -84,6 +85,7 @@ func CommonPrefixLen(a, b string) int {
 	return length
 }
 
+// plainShellWord matches what a POSIX shell does not treat specially. The web UI's app.js has the same pattern.
 var plainShellWord = regexp.MustCompile(`^[\w%+,./:=@-]+$`)
 
 // ShellWord returns s as one word for a POSIX shell, in quotes if it needs them.
@@ -91,5 +93,31 @@ func ShellWord(s string) string {
 	if plainShellWord.MatchString(s) {
 		return s
 	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return ShellQuote(s)
+}
+
+// ShellQuote returns one word for a POSIX shell. It spells out control characters, because a terminal acts on them even
+// within quotes.
+func ShellQuote(text string) string {
+	var quoted strings.Builder
+	for _, r := range text {
+		switch {
+		case r == '\'':
+			quoted.WriteString(`'\''`)
+		case IsTerminalControl(r):
+			quoted.WriteString(`'"$(printf '`)
+			for _, b := range []byte(string(r)) {
+				fmt.Fprintf(&quoted, `\%03o`, b)
+			}
+			quoted.WriteString(`')"'`)
+		default:
+			quoted.WriteRune(r)
+		}
+	}
+	return "'" + quoted.String() + "'"
+}
+
+// IsTerminalControl reports whether r is a control character other than a line feed or a tab.
+func IsTerminalControl(r rune) bool {
+	return unicode.IsControl(r) && r != '\n' && r != '\t'
 }

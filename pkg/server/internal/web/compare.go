@@ -13,12 +13,12 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/history"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -96,7 +96,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		target.UnknownPaths = slices.Sorted(maps.Keys(latest.unknownPaths))
 		view.Target = &target
 		if target.NamesModel {
-			view.Arguments = "--to " + shellWord(target.URL) + " --as-model " + placeholderModel
+			view.Arguments = "--to " + strutil.ShellWord(target.URL) + " --as-model " + placeholderModel
 		}
 		break
 	}
@@ -196,7 +196,7 @@ func filterCommand(r *request, name string) string {
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		for _, value := range parameters[name] {
 			if isRangeParameter(name) {
-				words = append(words, "--"+name, shellWord(written[name]))
+				words = append(words, "--"+name, strutil.ShellWord(written[name]))
 			} else {
 				words = append(words, whereFlag(name, value)...)
 			}
@@ -214,25 +214,15 @@ func fromFlag(r *request) []string {
 	if r.Header.Get("X-Forwarded-Proto") == "https" {
 		scheme = "https://"
 	}
-	return []string{"--from", shellWord(scheme + r.Host)}
+	return []string{"--from", strutil.ShellWord(scheme + r.Host)}
 }
 
 // whereFlag returns the two words for a URL parameter of a filter.
 func whereFlag(name, value string) []string {
 	if table.IsComparisonParameter(name) {
-		return []string{"--where", shellWord(table.ParameterComparison(name, value).String())}
+		return []string{"--where", strutil.ShellWord(table.ParameterComparison(name, value).String())}
 	}
-	return []string{"--where", shellWord(name + "=" + value)}
-}
-
-// plainWord matches what no shell treats specially. app.js has the same pattern.
-var plainWord = regexp.MustCompile(`^\w[\w./:=@-]*$`)
-
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return shellQuote(text)
+	return []string{"--where", strutil.ShellWord(name + "=" + value)}
 }
 
 type compareProgressView struct {

@@ -6,17 +6,17 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"bytes"
 	"encoding/base64"
-	"fmt"
 	"maps"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -39,8 +39,8 @@ func curlCommand(request replay.Request) string {
 		return command
 	case len(body) > maxTextBytes:
 		return command + " --data-binary @body"
-	case len(body) <= maxArgumentBytes && utf8.Valid(body) && !strings.ContainsFunc(string(body), isTerminalControl):
-		return command + " --data-raw " + shellQuote(string(body))
+	case len(body) <= maxArgumentBytes && utf8.Valid(body) && !bytes.ContainsFunc(body, strutil.IsTerminalControl):
+		return command + " --data-raw " + strutil.ShellQuote(string(body))
 	default:
 		return "base64 -d <<'.' | " + command + " --data-binary @-\n" + base64Lines(body) + ".\n"
 	}
@@ -51,9 +51,9 @@ func curlTarget(request replay.Request) []string {
 	origin := request.URL.Scheme + "://" + request.URL.Host
 	target := request.URL.RequestURI()
 
-	arguments := []string{shellQuote(origin + target)}
+	arguments := []string{strutil.ShellQuote(origin + target)}
 	if !plainTarget.MatchString(target) || strings.Contains(target, "/.") || strings.HasSuffix(target, "?") {
-		arguments = []string{shellQuote(origin), "--request-target", shellQuote(target)}
+		arguments = []string{strutil.ShellQuote(origin), "--request-target", strutil.ShellQuote(target)}
 	}
 	if request.URL.Scheme == "https" {
 		arguments = append(arguments, "--http1.1")
@@ -67,7 +67,7 @@ func curlTarget(request replay.Request) []string {
 	case request.Method == http.MethodHead && len(request.Body) == 0:
 		arguments = append(arguments, "--head")
 	case request.Method != defaultMethod:
-		arguments = append(arguments, "-X", shellQuote(withoutLineBreaks(request.Method)))
+		arguments = append(arguments, "-X", strutil.ShellQuote(withoutLineBreaks(request.Method)))
 	}
 	return arguments
 }
@@ -87,7 +87,7 @@ func curlHeaders(request replay.Request) []string {
 	var arguments []string
 	for _, name := range slices.Sorted(maps.Keys(header)) {
 		line := strings.TrimSpace(name + ": " + header.Get(name))
-		arguments = append(arguments, "-H", shellQuote(withoutLineBreaks(line)))
+		arguments = append(arguments, "-H", strutil.ShellQuote(withoutLineBreaks(line)))
 	}
 	return arguments
 }
@@ -106,29 +106,4 @@ func base64Lines(data []byte) string {
 		lines = append(base64.StdEncoding.AppendEncode(lines, chunk), '\n')
 	}
 	return string(lines)
-}
-
-// shellQuote returns one word for a POSIX shell. It spells out control characters, because a terminal acts on them even
-// within quotes.
-func shellQuote(text string) string {
-	var quoted strings.Builder
-	for _, r := range text {
-		switch {
-		case r == '\'':
-			quoted.WriteString(`'\''`)
-		case isTerminalControl(r):
-			quoted.WriteString(`'"$(printf '`)
-			for _, b := range []byte(string(r)) {
-				fmt.Fprintf(&quoted, `\%03o`, b)
-			}
-			quoted.WriteString(`')"'`)
-		default:
-			quoted.WriteRune(r)
-		}
-	}
-	return "'" + quoted.String() + "'"
-}
-
-func isTerminalControl(r rune) bool {
-	return unicode.IsControl(r) && r != '\n' && r != '\t'
 }

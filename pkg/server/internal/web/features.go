@@ -260,7 +260,7 @@ func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 func driftCommand(r *request, page *driftPage) string {
 	words := append([]string{"sidenote", "drift"}, fromFlag(r)...)
 	if teamBy := page.detector.TeamBy; teamBy != "" {
-		words = append(words, "--team-by", shellWord(teamBy))
+		words = append(words, "--team-by", strutil.ShellWord(teamBy))
 	}
 	parameters := page.service.Filter.Values()
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {

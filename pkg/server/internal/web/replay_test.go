@@ -299,7 +299,7 @@ func TestReplayCommandHasTheFilter(t *testing.T) {
 		"http://localhost:9999/compare?since=24h":                   " --from http://localhost:9999 --since 24h",
 		"http://localhost:9080/compare?conversation_id=c&since=all": " --where conversation_id=c",
 
-		"/compare?until=2026-12-21": " --from http://example.com --until '2026-12-21T00:00:00+09:00'",
+		"/compare?until=2026-12-21": " --from http://example.com --until 2026-12-21T00:00:00+09:00",
 		"http://localhost:9080/compare?duration_ms>2000&status!=200&user_id=it's+$x": " --where 'duration_ms>2000'" +
 			` --since 24h --where 'status!=200' --where 'user_id=it'\''s $x'`,
 	}

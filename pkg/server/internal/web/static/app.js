@@ -203,7 +203,7 @@ function setUpThumbs() {
 
 // The command below a form sends to the same model as the form. The API key never becomes part of it.
 function setUpCommand(form, targetArguments) {
-  const quote = (text) => (/^\w[\w./:=@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+  const quote = (text) => (/^[\w%+,./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
   form.addEventListener("input", ({ target }) => {
     if (target.name === "api_key") return;
     const model = form.elements.model?.value.trim();
