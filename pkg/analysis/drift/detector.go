@@ -229,10 +229,7 @@ func (r *Result) addNotes(omitted map[string]int) {
 
 func listNames(names []string) string {
 	const maxListed = 10
-	if len(names) <= maxListed {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
+	return strutil.JoinFirst(names, maxListed)
 }
 
 // MatchQuery is the argument of [Detector.Matches].

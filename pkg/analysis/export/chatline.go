@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -111,13 +112,13 @@ func newChatLine(d *dialogue) (line chatLine, err error) {
 		return text
 	}
 	line = chatLine{ResponseFormat: take("response_format"), ToolChoice: take("tool_choice"), chatSource: d.source}
-	if line.Settings, err = encodeJSON(settings); err != nil {
+	if line.Settings, err = strutil.JSON(settings); err != nil {
 		return line, err
 	}
-	if line.Scores, err = encodeJSON(append([]table.Score{}, d.scores...)); err != nil {
+	if line.Scores, err = strutil.JSON(append([]table.Score{}, d.scores...)); err != nil {
 		return line, err
 	}
-	line.Tools, err = encodeJSON(newLineTools(d.tools))
+	line.Tools, err = strutil.JSON(newLineTools(d.tools))
 	return line, err
 }
 
@@ -152,7 +153,7 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 		} else if message.Role == llm.RoleAssistant {
 			message.Weight = new(1)
 		}
-		encoded, err := encodeJSON(message)
+		encoded, err := strutil.JSON(message)
 		if err != nil {
 			return "", nil, err
 		}
@@ -162,7 +163,7 @@ func (l chatLine) encode(d *dialogue, answer lineMessage) (text string, weightOf
 			weightOffsets = append(weightOffsets, end-len("0}"))
 		}
 	}
-	text, err = encodeJSON(l)
+	text, err = strutil.JSON(l)
 	return text + "\n", weightOffsets, err
 }
 
@@ -227,12 +228,4 @@ func newLineTools(tools []llm.Tool) []lineTool {
 		converted = append(converted, next)
 	}
 	return converted
-}
-
-func encodeJSON(value any) (string, error) {
-	var text strings.Builder
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(value)
-	return strings.TrimSuffix(text.String(), "\n"), err
 }

@@ -155,7 +155,7 @@ func encodeEvalCase(x *table.Exchange, d *dialogue) (string, error) {
 	if c.Vars.Prompt, err = encodePrompt(messages); err != nil {
 		return "", err
 	}
-	return encodeJSON(c)
+	return strutil.JSON(c)
 }
 
 // evalMessages returns the system prompt and the history. Each call has an ID, which both evaluators need to send it.
@@ -211,7 +211,7 @@ func encodePrompt(messages []lineMessage) (string, error) {
 	for i, message := range messages {
 		converted[i] = lineMessage{Role: message.Role, Content: message.Content, ToolCallID: message.ToolCallID}
 		for _, call := range message.ToolCalls {
-			arguments, err := encodeJSON(string(call.Function.Arguments))
+			arguments, err := strutil.JSON(string(call.Function.Arguments))
 			if err != nil {
 				return "", err
 			}
@@ -219,7 +219,7 @@ func encodePrompt(messages []lineMessage) (string, error) {
 			converted[i].ToolCalls = append(converted[i].ToolCalls, call)
 		}
 	}
-	text, err := encodeJSON(converted)
+	text, err := strutil.JSON(converted)
 	return templateEscaper.Replace(text), err
 }
 

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -81,10 +80,7 @@ func listNames(set map[string]bool) string {
 	const maxNames = 5
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(set)) {
-		if len(names) == maxNames {
-			return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(set)-maxNames)
-		}
 		names = append(names, cmp.Or(name, NullLabel))
 	}
-	return strings.Join(names, ", ")
+	return strutil.JoinFirst(names, maxNames)
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // maxQuotedRunes is how much of a filter or of an attribute's value a message shows.
@@ -108,7 +109,7 @@ func (t *triggerMatch) describeAttribute(name string, sets []filteredSet) string
 		}
 		kinds = append(kinds, set.kind)
 		if value := set.Value(name); value != "" {
-			values = append(values, strconv.Quote(truncate(value, maxQuotedRunes)))
+			values = append(values, strconv.Quote(strutil.TruncateRunes(value, maxQuotedRunes)))
 		}
 	}
 
@@ -133,9 +134,6 @@ func (t *Trigger) formatFilter() string {
 		filter = decoded
 	}
 
-	var text strings.Builder
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(filter)
-	return truncate(strings.TrimSpace(text.String()), maxQuotedRunes)
+	text, _ := strutil.JSON(filter)
+	return strutil.TruncateRunes(text, maxQuotedRunes)
 }

@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // guideURL is the page that has a section for each step.
@@ -108,14 +110,7 @@ var urlSecrets = regexp.MustCompile(`(://)(?:[^\s/"]*@)?([^\s?"]*)(?:\?[^\s"]*)?
 // sanitize truncates a message, and redacts the user and the query of its URLs.
 // The message may quote any controller or pod.
 func sanitize(text string) string {
-	return truncate(urlSecrets.ReplaceAllString(text, "$1$2"), maxTextRunes)
-}
-
-func truncate(text string, limit int) string {
-	if runes := []rune(text); len(runes) > limit {
-		return string(runes[:limit]) + "..."
-	}
-	return text
+	return strutil.TruncateRunes(urlSecrets.ReplaceAllString(text, "$1$2"), maxTextRunes)
 }
 
 // unread is the result of a step that needs something that could not be read. It names the right that is missing.

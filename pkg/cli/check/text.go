@@ -159,9 +159,8 @@ func wrap(text string, width int) []string {
 
 // joinNames returns "a, b, c", or "a and 99 more" for more than limit names.
 func joinNames(names []string, limit int) string {
-	if len(names) <= limit {
-		return strings.Join(names, ", ")
+	if len(names) > limit {
+		limit -= 2
 	}
-	shown := limit - 2
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	return strutil.JoinFirst(names, limit)
 }

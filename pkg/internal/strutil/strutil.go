@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 package strutil
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -120,4 +121,21 @@ func ShellQuote(text string) string {
 // IsTerminalControl reports whether r is a control character other than a line feed or a tab.
 func IsTerminalControl(r rune) bool {
 	return unicode.IsControl(r) && r != '\n' && r != '\t'
+}
+
+// JoinFirst joins up to limit items, and counts the others: "a, b and 3 more".
+func JoinFirst(items []string, limit int) string {
+	if len(items) <= limit {
+		return strings.Join(items, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:limit], ", "), len(items)-limit)
+}
+
+// JSON encodes a value on one line. Unlike [json.Marshal], it does not escape <, > and &.
+func JSON(value any) (string, error) {
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(value)
+	return strings.TrimSuffix(text.String(), "\n"), err
 }

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package otlp
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -305,14 +304,12 @@ type jsonList struct {
 
 // add reports whether the value fits. One that is nested too deeply to be encoded does not.
 func (l *jsonList) add(value any) bool {
-	var encoded bytes.Buffer
-	encoder := json.NewEncoder(&encoded)
-	encoder.SetEscapeHTML(false)
-	// The encoder's line break accounts for the comma.
-	if err := encoder.Encode(value); err != nil || encoded.Len() > l.freeBytes {
+	encoded, err := strutil.JSON(value)
+	size := len(encoded) + len(",")
+	if err != nil || size > l.freeBytes {
 		return false
 	}
-	l.freeBytes -= encoded.Len()
-	l.elements = append(l.elements, strings.TrimSuffix(encoded.String(), "\n"))
+	l.freeBytes -= size
+	l.elements = append(l.elements, encoded)
 	return true
 }

@@ -7,7 +7,6 @@ package web
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -157,13 +156,11 @@ func formatArgument(value any) string {
 	if text, isString := value.(string); isString {
 		return `"` + text + `"`
 	}
-	var encoded strings.Builder
-	encoder := json.NewEncoder(&encoded)
-	encoder.SetEscapeHTML(false)
-	if err := encoder.Encode(value); err != nil {
+	encoded, err := strutil.JSON(value)
+	if err != nil {
 		return fmt.Sprint(value) // JSON has no NaN.
 	}
-	return strings.TrimSpace(encoded.String())
+	return encoded
 }
 
 // callPair has nil for a call that only one response has.
