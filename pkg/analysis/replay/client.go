@@ -102,7 +102,7 @@ func (c *client) awaitRetry(ctx context.Context, status int, delay, waited, time
 	if c.onRefusal != nil {
 		c.onRefusal(refusal)
 	}
-	return refusal.GiveUpReason == "" && sleep(ctx, delay) == nil
+	return refusal.GiveUpReason == "" && retry.Sleep(ctx, delay) == nil
 }
 
 // connectionFailure reduces an error to its cause. The addresses and ports around it would make every failure unique.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -142,7 +143,7 @@ func (r *run) dispatch(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 		if err != nil {
 			return err
 		}
-		if err := sleep(ctx, pacer.delay(time.Now(), recorded.Time)); err != nil {
+		if err := retry.Sleep(ctx, pacer.delay(time.Now(), recorded.Time)); err != nil {
 			return err
 		}
 		if err := r.awaitTurn(ctx, recorded); err != nil {
@@ -212,15 +213,4 @@ func (p *pacer) delay(now time.Time, recorded table.Timestamp) time.Duration {
 	}
 	p.scheduled++
 	return offset - now.Sub(p.start)
-}
-
-// sleep waits for a duration, and returns the context's error if it is done.
-func sleep(ctx context.Context, duration time.Duration) error {
-	if duration > 0 {
-		select {
-		case <-time.After(duration):
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err()
 }

@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -26,7 +27,7 @@ import (
 func respondAfterDelay(_ http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	delay, _ := time.ParseDuration(string(body))
-	_ = sleep(r.Context(), delay)
+	_ = retry.Sleep(r.Context(), delay)
 }
 
 func TestRunSchedulesRequests(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
@@ -111,10 +112,8 @@ func waitForModelServer(ctx context.Context, w io.Writer, m *model) bool {
 			fmt.Fprintf(w, "\nWaiting for the model server at %s. %s\n  Until then, requests to %s fail.\n",
 				m.target, hint, m.agentURL)
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, modelPollInterval) != nil {
 			return false
-		case <-time.After(modelPollInterval):
 		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -254,12 +255,7 @@ func (p *pipeline) startProgressReports() (stop func()) {
 	ctx, cancel := context.WithCancel(p.abortCtx)
 	var reporter sync.WaitGroup
 	reporter.Go(func() {
-		for delay := progressDelay; ; delay = progressInterval {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(delay):
-			}
+		for delay := progressDelay; retry.Sleep(ctx, delay) == nil; delay = progressInterval {
 			fmt.Fprintf(p.options.Stderr, "Shutting down: %s\n", p.describeProgress())
 		}
 	})

@@ -3,10 +3,11 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package retry computes how long to wait before another attempt. It has no clock and never waits.
+// Package retry computes how long to wait before another attempt. Only [Sleep] has a clock.
 package retry
 
 import (
+	"context"
 	"math"
 	"net/http"
 	"strconv"
@@ -38,4 +39,15 @@ func ParseAfter(value string, now time.Time, limit time.Duration) time.Duration 
 	default:
 		return 0
 	}
+}
+
+// Sleep waits for a duration, and returns the context's error if it is done.
+func Sleep(ctx context.Context, duration time.Duration) error {
+	if duration > 0 {
+		select {
+		case <-time.After(duration):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
@@ -292,10 +293,8 @@ func (c *Client) do(request *http.Request) (*http.Response, error) {
 			request.Body, _ = request.GetBody() // It reads from memory.
 		}
 
-		select {
-		case <-time.After(time.Duration(seconds) * time.Second):
-		case <-request.Context().Done():
-			return nil, request.Context().Err()
+		if err := retry.Sleep(request.Context(), time.Duration(seconds)*time.Second); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
@@ -111,13 +112,13 @@ func (m *Monitor) Run(ctx context.Context, startDelay time.Duration) {
 	var delivery sync.WaitGroup
 	if m.options.Sink != nil {
 		delivery.Go(func() {
-			for sleep(ctx, deliveryInterval) {
+			for retry.Sleep(ctx, deliveryInterval) == nil {
 				m.Deliver(ctx)
 			}
 		})
 	}
-	for delay := startDelay; sleep(ctx, delay); delay = m.options.Interval {
-		m.checkAll(ctx, func(worked time.Duration) { sleep(ctx, min(pauseFactor*worked, maxPause)) })
+	for delay := startDelay; retry.Sleep(ctx, delay) == nil; delay = m.options.Interval {
+		m.checkAll(ctx, func(worked time.Duration) { _ = retry.Sleep(ctx, min(pauseFactor*worked, maxPause)) })
 	}
 	delivery.Wait()
 
@@ -125,15 +126,6 @@ func (m *Monitor) Run(ctx context.Context, startDelay time.Duration) {
 		m.options.Logger.Warn("stopping with undelivered drift events; the next start sends those that still apply",
 			zap.Int("events", m.outbox.pending))
 	}
-}
-
-// sleep returns false if ctx is done.
-func sleep(ctx context.Context, duration time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(duration):
-	}
-	return ctx.Err() == nil
 }
 
 // Check makes one round: it checks each model that has traffic today, replaces the metrics, and queues the events of
