@@ -83,7 +83,7 @@ func (s *HTTP) Send(ctx context.Context, event *cloudevents.Event) error {
 	target := strings.ReplaceAll(s.urlTemplate, namespacePlaceholder, namespace)
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target, nil)
 	if err != nil {
-		return fmt.Errorf("create the request: %w", withoutURL(err))
+		return fmt.Errorf("create the request: %w", egress.WithoutURL(err))
 	}
 
 	if _, hasUnsafeValues := event.Extensions()[metadata.EncodedAttributes]; hasUnsafeValues {
@@ -95,19 +95,11 @@ func (s *HTTP) Send(ctx context.Context, event *cloudevents.Event) error {
 
 	response, err := s.client.Do(request)
 	if err != nil {
-		return withoutURL(err)
+		return egress.WithoutURL(err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode/100 != 2 {
 		return fmt.Errorf("the sink responded with status %d", response.StatusCode)
 	}
 	return nil
-}
-
-// withoutURL removes the URL from an error, because its path or query may be a secret.
-func withoutURL(err error) error {
-	if urlErr, hasURL := errors.AsType[*url.Error](err); hasURL {
-		return urlErr.Err
-	}
-	return err
 }

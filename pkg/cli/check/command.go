@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 // maxPodResponseBytes bounds the status or the metrics of a pod.
@@ -93,9 +94,7 @@ func runCheck(ctx context.Context, cluster *kube.Flags, options Options) (*Repor
 	case ctx.Err() != nil:
 		return nil, errors.New("interrupted")
 	case err != nil:
-		if request, isRequest := errors.AsType[*url.Error](err); isRequest {
-			err = request.Err // Which request failed first is of no interest.
-		}
+		err = egress.WithoutURL(err) // Which request failed first is of no interest.
 		return nil, fmt.Errorf("cannot read the cluster of context %s: %w", client.Context(), err)
 	}
 	return Run(snapshot), nil

@@ -62,3 +62,11 @@ func JoinPath(base *url.URL, path string) string {
 func hasPathPrefix(path, prefix string) bool {
 	return strings.HasPrefix(path+"/", prefix+"/")
 }
+
+// WithoutURL removes the URL from an error, because its path or query may be a secret.
+func WithoutURL(err error) error {
+	if urlErr, hasURL := errors.AsType[*url.Error](err); hasURL {
+		return urlErr.Err
+	}
+	return err
+}

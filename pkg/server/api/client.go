@@ -22,6 +22,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
@@ -328,9 +329,7 @@ func (c *Client) transportError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if urlError, hasURL := errors.AsType[*url.Error](err); hasURL {
-		err = urlError.Err
-	}
+	err = egress.WithoutURL(err)
 	if opError, isNetwork := errors.AsType[*net.OpError](err); isNetwork && opError.Op == "dial" {
 		return fmt.Errorf("%w at %s: %w", ErrUnreachable, c.host, err)
 	}

@@ -22,6 +22,8 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"golang.org/x/net/http/httpguts"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 const (
@@ -115,13 +117,13 @@ func (c *client) send(ctx context.Context, spans []*tracepb.ResourceSpans) (acce
 	}
 	request, err := retryablehttp.NewRequestWithContext(ctx, http.MethodPost, c.tracesURL, body)
 	if err != nil {
-		return 0, fmt.Errorf("create the request: %w", withoutURL(err))
+		return 0, fmt.Errorf("create the request: %w", egress.WithoutURL(err))
 	}
 	request.Header = c.header
 
 	response, err := c.retrying.Do(request)
 	if err != nil {
-		return 0, fmt.Errorf("send spans: %w", withoutURL(err))
+		return 0, fmt.Errorf("send spans: %w", egress.WithoutURL(err))
 	}
 	defer response.Body.Close()
 	if err := checkStatus(response.StatusCode); err != nil {
@@ -183,12 +185,4 @@ func backoff(minWait, maxWait time.Duration, attempt int, response *http.Respons
 	exponential := retryablehttp.DefaultBackoff(minWait, maxWait, attempt, nil)
 	requested := retryablehttp.DefaultBackoff(minWait, maxWait, attempt, response)
 	return min(max(exponential, requested), maxWait)
-}
-
-// withoutURL removes the URL from an error, because its query may hold a credential.
-func withoutURL(err error) error {
-	if urlErr, hasURL := errors.AsType[*url.Error](err); hasURL {
-		return urlErr.Err
-	}
-	return err
 }
