@@ -49,7 +49,7 @@ func TestOperateGuide(t *testing.T) {
 	o.stop()
 
 	o.follow("Back up")
-	o.wantOutput(o.follow("Check a backup"), `(?s)2 of 2 exchanges.*team-a +2 `)
+	o.wantOutput(o.follow("Check a backup"), `(?s)2 of 2 requests.*team-a +2 `)
 
 	o.start("data", o.bucketFlag("my-bucket"))
 	o.send("eve", "joe")

@@ -24,7 +24,7 @@ func BenchmarkTailLatency(b *testing.B) {
 	predictURL := dev.await(regexp.MustCompile(`(http://\S+:predict)`))
 	go func() { _, _ = io.Copy(io.Discard, dev.output) }()
 	tail := startCommand(b, "tail", "--from", tableURL)
-	tail.await(regexp.MustCompile("Waiting for exchanges"))
+	tail.await(regexp.MustCompile("Waiting for requests"))
 
 	var latencies []time.Duration
 	for b.Loop() {

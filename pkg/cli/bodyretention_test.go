@@ -70,15 +70,15 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 	for _, step := range []struct{ args, want string }{
 		{"show c1", "expired"},
 		{"show c1 -o json", `"fair"`},
-		{"find secret", "No exchange matches"},
-		{"find --where request_omitted=expired", "4 of 4 exchanges"},
+		{"find secret", "No request matches"},
+		{"find --where request_omitted=expired", "4 of 4 requests"},
 		{"replay --to " + model, "request body not stored"},
 		{"export --format chats --output " + output + ".jsonl", "not stored"},
-		{"export --format rows --output " + output + ".parquet", "4 exchanges: no body stored"},
+		{"export --format rows --output " + output + ".parquet", "4 requests: no body stored"},
 		{"drift --where service=my-model --since 24h", "no request to a predictive model"},
 		// The image is no longer an opaque body, which would make this fail.
 		{"erase --yes secret", "error: <nil>"},
-		{"erase --yes --where user_id=u1", "Erased 1 exchange"},
+		{"erase --yes --where user_id=u1", "Erased 1 request"},
 	} {
 		got := execute(step.args)
 		if !strings.Contains(got, step.want) || strings.Contains(got, "secret") {

@@ -94,7 +94,7 @@ func loadRecordedCase(t *testing.T, file string) recordedCase {
 		t.Fatal(err)
 	}
 	if len(c.Exchanges) != 1 {
-		t.Fatalf("got %d exchanges, want 1", len(c.Exchanges))
+		t.Fatalf("got %d requests, want 1", len(c.Exchanges))
 	}
 	return c
 }

@@ -395,7 +395,7 @@ func TestRedactedValuesAreInNoFile(t *testing.T) {
 	planted := newNeedles(slices.Concat(tr.whole, tr.beginnings))
 	redacted, control := tr.store(t, allRedaction), tr.store(t, redact.Options{})
 
-	t.Logf("%d values in %d exchanges", len(tr.whole), len(tr.events)/2)
+	t.Logf("%d values in %d requests", len(tr.whole), len(tr.events)/2)
 	for value, isWhole := range planted.search(readEverything(t, redacted)...) {
 		// The guide says that the beginning of a value has no form to find it by.
 		if mayBeCut := value.isAborted && !value.isNamed; isWhole || !mayBeCut {

@@ -65,7 +65,7 @@ func TestBadAnswersAreExportedAndReplayed(t *testing.T) {
 	for _, format := range []string{"evals", "chats"} {
 		output := execute("export --where score.helpful<0.5 --format " + format + " --output " + path)
 		file, _ := os.ReadFile(path)
-		if !strings.Contains(output, "from 1 exchange") || !strings.Contains(string(file), "Wrong") {
+		if !strings.Contains(output, "from 1 request") || !strings.Contains(string(file), "Wrong") {
 			t.Errorf("%s: got %q and the file %s, want one exchange with its score", format, output, file)
 		}
 	}

@@ -92,7 +92,7 @@ spec: {predictor: {logger: {%s}, containers: [{image: x}]}}`
 			var devOutput, tailOutput agenttest.SyncBuffer
 			go func() { _, _ = io.Copy(&devOutput, dev.output) }()
 			tail := startCommand(t, "tail", "--from", tableURL)
-			tail.await(regexp.MustCompile("Waiting for exchanges"))
+			tail.await(regexp.MustCompile("Waiting for requests"))
 			go func() { _, _ = io.Copy(&tailOutput, tail.output) }()
 
 			response, err := agenttest.HTTP1Client(t).Post(agentURL+"/ask", "text/plain", strings.NewReader("question"))

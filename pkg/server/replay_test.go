@@ -81,7 +81,7 @@ func TestErasureDropsARunningReplay(t *testing.T) {
 		}
 		respondInTransit(w, r)
 	})
-	if !strings.Contains(progress, "exchanges were erased during the replay") {
+	if !strings.Contains(progress, "requests were erased during the replay") {
 		t.Errorf("got a page that does not mention the erasure:\n%s", progress)
 	}
 	if _, page := s.getPage("/replays"); !strings.Contains(page, "No recent replays") {

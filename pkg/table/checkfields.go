@@ -113,7 +113,7 @@ type UnknownFieldError struct {
 func (e *UnknownFieldError) Error() string {
 	switch {
 	case len(e.listed) == 0:
-		return fmt.Sprintf("unknown score %.100q: no exchange has a score yet", e.Name)
+		return fmt.Sprintf("unknown score %.100q: no request has a score yet", e.Name)
 	case IsScore(e.listed[0]):
 		return fmt.Sprintf("unknown score %.100q: use %s", e.Name, listChoices(e.listed))
 	}

@@ -96,7 +96,7 @@ func (r EraseRequest) Validate() error {
 	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
 	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0
 	if !hasField && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
-		return Invalidf("refusing to erase every exchange: give a text, a field or a period")
+		return Invalidf("refusing to erase every request: give a text, a field or a period")
 	}
 	for _, clause := range r.Filter.Clauses() {
 		if len(clause) > 1 {
@@ -106,12 +106,12 @@ func (r EraseRequest) Validate() error {
 	// An event that waits for the other one has NULL where its exchange will have a value: status!=200 matches each
 	// request in flight. A misspelled value would match everything.
 	if negations := r.Filter.negations(); len(negations) > 0 {
-		return Invalidf("refusing to erase by %.100q, which also matches exchanges that have no %.100s yet: "+
+		return Invalidf("refusing to erase by %.100q, which also matches requests that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
 	// The scores go first, so a repeated erasure would not find their exchanges.
 	if len(r.Filter.ScoreConditions()) > 0 {
-		return Invalidf("refusing to erase by a score: list the exchanges with find, and erase them by id")
+		return Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
 	}
 	return ValidateReason(r.Reason)
 }

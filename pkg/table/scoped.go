@@ -92,7 +92,7 @@ func (s scopedQuerier) restrict(filter Filter) Filter {
 }
 
 func newHiddenFile() *UnreadableError {
-	return &UnreadableError{File: "some exchanges", Reason: "ask the operator of the table server"}
+	return &UnreadableError{File: "some requests", Reason: "ask the operator of the table server"}
 }
 
 func hideFiles(files []*UnreadableError) []*UnreadableError {

@@ -103,7 +103,7 @@ func TestScopedHidesFileNames(t *testing.T) {
 	corrupt := query.Snapshot{Unreadable: []*table.UnreadableError{{File: "secret", Reason: "secret"}}}
 	results, _ := callAll(t, failing(corrupt, nil), table.Filter{})
 	for method, result := range results {
-		isReported := strings.Contains(result, "cannot read some exchanges") || method == "MetadataKeys"
+		isReported := strings.Contains(result, "cannot read some requests") || method == "MetadataKeys"
 		if !isReported || strings.Contains(result, "secret") {
 			t.Errorf("%s with an unreadable file: got %s", method, result)
 		}

@@ -175,7 +175,7 @@ func (s Sort) ParsePosition(text string) (Position, error) {
 	}
 	if keyErr != nil || valueErr != nil {
 		return Position{}, Invalidf("invalid position %.100q: must be VALUE:MICROSECONDS-CORRELATION_ID, "+
-			"with the value that the exchanges are sorted by", text)
+			"with the value that the requests are sorted by", text)
 	}
 	return position, nil
 }

@@ -188,7 +188,7 @@ const MaxConversationModels = 4
 // First returns the first result of a query, or an error that matches [ErrNotFound]. If a file that may contain a result
 // cannot be read, the error is that file's [UnreadableError] instead.
 func First(ctx context.Context, querier Querier, query Query) (*Exchange, error) {
-	missing := fmt.Errorf("exchange %w", ErrNotFound)
+	missing := fmt.Errorf("request %w", ErrNotFound)
 	query.Limit = 1
 	for x, err := range querier.Select(ctx, query) {
 		if _, isUnreadable := AsUnreadable(err); isUnreadable {

@@ -227,7 +227,7 @@ func (m *testModel) sendUntilReceived(subscriber string, kinds []string, send fu
 		}
 
 		if completeExchange == nil {
-			return fmt.Errorf("none of %d exchanges has all of the events %v", len(exchanges), kinds)
+			return fmt.Errorf("none of %d requests has all of the events %v", len(exchanges), kinds)
 		}
 		return nil
 	})

@@ -49,7 +49,7 @@ func TestInferenceTable(t *testing.T) {
 	model.predictUntilStored()
 
 	// Both have to find the pod that replaces the killed one.
-	readTail := ns.startCLI("Waiting for exchanges", "tail", "-o", "json")
+	readTail := ns.startCLI("Waiting for requests", "tail", "-o", "json")
 	readUI := ns.startCLI("Press Ctrl-C", "ui")
 
 	const (

@@ -202,7 +202,7 @@ var verdictsBySeverity = []Verdict{Usual, Partial, TooFewRows, Drifted}
 // addNotes says what was not read.
 func (r *Result) addNotes(omitted map[string]int) {
 	for _, problem := range slices.Sorted(maps.Keys(r.Problems)) {
-		exchanges := strutil.Count(r.Problems[problem], "exchange")
+		exchanges := strutil.Count(r.Problems[problem], "request")
 		r.Notes = append(r.Notes, fmt.Sprintf("%s could not be read in full: %s.", exchanges, problem))
 	}
 	areMany := func(exchanges int) bool { return float64(exchanges) > minChange*float64(r.SampledExchanges) }

@@ -86,7 +86,7 @@ func (s *sampler) visit(
 	query := table.Query{Filter: period.Restrict(s.service.Filter), Projection: table.WithoutTexts}
 	count, err := table.Count(ctx, s.querier, query.Filter)
 	if err != nil {
-		return 0, 0, fmt.Errorf("count exchanges: %w", err)
+		return 0, 0, fmt.Errorf("count requests: %w", err)
 	}
 	s.unreadable.Add(count.Unreadable...)
 
@@ -114,7 +114,7 @@ func (s *sampler) readStep(
 ) error {
 	for x, err := range table.SkipUnreadable(s.querier.Select(ctx, query), &s.unreadable) {
 		if err != nil {
-			return fmt.Errorf("sample exchanges: %w", err)
+			return fmt.Errorf("sample requests: %w", err)
 		}
 		read.exchanges++
 		read.bytes += x.SizeBytes()

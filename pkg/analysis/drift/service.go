@@ -117,7 +117,7 @@ type ServiceList struct {
 func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceList, error) {
 	count, err := table.Count(ctx, d.Querier, filter)
 	if err != nil {
-		return nil, fmt.Errorf("count exchanges: %w", err)
+		return nil, fmt.Errorf("count requests: %w", err)
 	}
 
 	all := Service{Exchanges: count.Exchanges, Filter: filter, teamBy: d.TeamBy}

@@ -124,7 +124,7 @@ func exportChats(t *testing.T, exchanges []*table.Exchange) (lines []string, sum
 		counted += count
 	}
 	if counted != len(exchanges) || summary.Records != len(lines) {
-		t.Errorf("got %+v for %d exchanges and %d lines", summary, len(exchanges), len(lines))
+		t.Errorf("got %+v for %d requests and %d lines", summary, len(exchanges), len(lines))
 	}
 	return lines, summary
 }

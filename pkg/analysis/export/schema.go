@@ -132,7 +132,7 @@ func (s *schema) addFrame(ids []int, role role, frame *rows.Frame, rowCount int)
 		id, isKnown := s.ids[key]
 		if !isKnown {
 			if id = len(s.columns); id == maxColumns {
-				return nil, table.Invalidf("the exchanges have more than %d different features and outputs: "+
+				return nil, table.Invalidf("the requests have more than %d different features and outputs: "+
 					"select fewer with --where, --since or --until", maxColumns)
 			}
 			s.ids[key] = id
@@ -160,7 +160,7 @@ func (s *schema) addOrigin(x *table.Exchange, featureIDs []int) error {
 	key := origin{namespace: x.Namespace, service: x.Service, component: x.Component, model: x.Model}
 	features, isKnown := s.features[key]
 	if !isKnown && len(s.features) == maxOrigins {
-		return table.Invalidf("the exchanges went to more than %d models: select one, for example with %s", maxOrigins, key)
+		return table.Invalidf("the requests went to more than %d models: select one, for example with %s", maxOrigins, key)
 	}
 	for _, id := range featureIDs {
 		for len(features) <= id {
@@ -194,7 +194,7 @@ func (s *schema) checkOrigins() (notes []string, err error) {
 	choices := "\n  " + joinFirst(lines, "\n  ")
 	features := slices.Collect(maps.Values(origins))
 	if len(slices.CompactFunc(features, slices.Equal)) > 1 {
-		return nil, table.Invalidf("the exchanges went to %d models with different features. Select one:%s",
+		return nil, table.Invalidf("the requests went to %d models with different features. Select one:%s",
 			len(lines), choices)
 	}
 	return []string{fmt.Sprintf("The file mixes the rows of %d models. To select one:%s", len(lines), choices)}, nil

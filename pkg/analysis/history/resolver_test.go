@@ -106,7 +106,7 @@ func resolveAll(t *testing.T, querier table.Querier, selection table.Rows) (reso
 		resolved = append(resolved, x)
 	}
 	if len(resolved) != len(selection) {
-		t.Fatalf("got %d exchanges, want %d", len(resolved), len(selection))
+		t.Fatalf("got %d requests, want %d", len(resolved), len(selection))
 	}
 	slices.Reverse(resolved)
 	return resolved

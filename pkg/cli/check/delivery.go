@@ -103,7 +103,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 			withRemedy("The agent's log has the status:\n%s", readLog)
 	case status.Shedding:
 		pending := strutil.Count(status.Events.Pending, "event")
-		return new(warningf("the sink does not keep up, so the agent sheds exchanges; %s pending", pending).
+		return new(warningf("the sink does not keep up, so the agent sheds requests; %s pending", pending).
 			withRemedy("Make the sink faster, or log less with sampling."))
 	case status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent:
 		pending := strutil.Count(status.Events.Pending, "event")

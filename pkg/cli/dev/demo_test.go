@@ -45,7 +45,7 @@ func TestDemo(t *testing.T) {
 		"find --where user_id=42":       `kettle from order 1042`,
 		"usage --by demo --step day":    `(?m)(^\d{4}-.*\n){7}`,
 		"usage --since 24h --compare":   `"finder-00002" .* is worse`,
-		"find 4990":                     `(?s)helpful=0.*tool result +\{"price":«4990».*2 of 2 exchanges`,
+		"find 4990":                     `(?s)helpful=0.*tool result +\{"price":«4990».*2 of 2 requests`,
 		"drift":                         `! distance .* stuck at 0`,
 		"drift " + firstSecond:          `! distance .* stuck at 0`,
 	} {

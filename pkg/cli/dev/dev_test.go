@@ -349,7 +349,7 @@ func TestLargePromptIsSavedInFull(t *testing.T) {
 		exchanges = append(exchanges, exchange)
 	}
 	if len(exchanges) != 1 {
-		t.Fatalf("got %d exchanges, want 1", len(exchanges))
+		t.Fatalf("got %d requests, want 1", len(exchanges))
 	}
 	if got := exchanges[0]; got.Request != prompt {
 		t.Errorf("got a request of %d bytes (omitted: %q), want %d bytes",
@@ -381,12 +381,12 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 	uiHost := waitForMatch(t, output, `--from http://(\S+)`)
 	agenttest.Eventually(t, "find returns the exchange", func() bool {
 		got := runTableCommand("find", "--from", "http://"+uiHost, "blue")
-		return strings.Contains(got, "1 of 1 exchange in "+uiHost)
+		return strings.Contains(got, "1 of 1 request in "+uiHost)
 	})
 	stop()
 
 	got := runTableCommand("find", "--from", dir, "blue")
-	if want := "1 of 1 exchange in " + dir; !strings.Contains(got, want) {
+	if want := "1 of 1 request in " + dir; !strings.Contains(got, want) {
 		t.Errorf("find: got %q, want it to contain %q", got, want)
 	}
 

@@ -104,7 +104,7 @@ func TestShutdownAfterBurstSavesEveryExchange(t *testing.T) {
 
 	got, err := table.Count(t.Context(), openSavedTable(t, dir), table.Filter{})
 	if want := clientCount * requestsPerClient; err != nil || got.Exchanges != want {
-		t.Errorf("got %d exchanges and error %v, want %d exchanges", got.Exchanges, err, want)
+		t.Errorf("got %d requests and error %v, want %d requests", got.Exchanges, err, want)
 	}
 }
 

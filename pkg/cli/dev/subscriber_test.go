@@ -60,7 +60,7 @@ spec: {broker: default, filter: {attributes: {team: risk}}, subscriber: {uri: %[
 	}
 	exchanges := regexp.MustCompile(exchangePattern).FindAllString(printed, -1)
 	if len(exchanges) != 1 || !strings.Contains(printed, "[[7,7]]") {
-		t.Errorf("got %d exchanges, want one with its input, in:\n%s", len(exchanges), output.Tail(2<<10))
+		t.Errorf("got %d requests, want one with its input, in:\n%s", len(exchanges), output.Tail(2<<10))
 	}
 }
 

@@ -127,7 +127,7 @@ func TestEventPrinterPrintsEveryExchange(t *testing.T) {
 		}
 		printer.flush()
 		if got := strings.Count(stdout.String(), "/predict"); got != requestCount {
-			t.Errorf("got %d exchanges, want %d", got, requestCount)
+			t.Errorf("got %d requests, want %d", got, requestCount)
 		}
 	})
 }

@@ -99,7 +99,7 @@ func (r *driftRun) edgeTime(
 		}
 		return x.Time.Time(), nil
 	}
-	return time.Time{}, fmt.Errorf("the exchanges of %s are gone: run the command again", service)
+	return time.Time{}, fmt.Errorf("the requests of %s are gone: run the command again", service)
 }
 
 // commandWith returns the user's command line, with other periods or another reference.

@@ -71,7 +71,7 @@ func TestEraseLeavesNoBytes(t *testing.T) {
 				t.Errorf("late events of an erased user are in %s", paths)
 			}
 			erase("Cornelius", "--where session_id=session-Cornelius")
-			clitest.CheckResult(t, cli.Run(t, "find Dorothea --from "+source.URL), 0, "10 of 10 exchanges")
+			clitest.CheckResult(t, cli.Run(t, "find Dorothea --from "+source.URL), 0, "10 of 10 requests")
 		})
 	}
 }

@@ -231,7 +231,7 @@ func (o *eraseOptions) eraseAll(
 		report.print(out)
 	}
 	if len(report.kept) > 0 {
-		fmt.Fprintln(out, "These linked exchanges were kept, and may have the same content. To erase them:")
+		fmt.Fprintln(out, "These linked requests were kept, and may have the same content. To erase them:")
 		fmt.Fprintf(out, "  %s\n", strings.Join(report.kept, "\n  "))
 	}
 	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
@@ -275,7 +275,7 @@ func (r *erasureReport) print(out io.Writer) {
 	// A misspelled name must not look like a finished erasure.
 	isMisspelled := r.hasUnknownField && !r.knowsAttributes && r.exchanges == 0
 	if !isMisspelled {
-		fmt.Fprintf(out, "Erased %s from %s.\n", strutil.Count(r.exchanges, "exchange"), strutil.Count(r.files, "file"))
+		fmt.Fprintf(out, "Erased %s from %s.\n", strutil.Count(r.exchanges, "request"), strutil.Count(r.files, "file"))
 	}
 	if r.scores > 0 {
 		fmt.Fprintf(out, "Erased %s, counting each version.\n", strutil.Count(r.scores, "score"))
@@ -303,11 +303,11 @@ func (r *erasureReport) check(allowsOpaque bool) error {
 		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
 	}
 	if len(r.kept) > 0 {
-		errs = append(errs, errors.New("the linked exchanges above were kept: a second run does not list them again"))
+		errs = append(errs, errors.New("the linked requests above were kept: a second run does not list them again"))
 	}
 	if len(r.opaque) > 0 && !allowsOpaque {
 		errs = append(errs, errors.New("bodies that could not be read may still contain the text: "+
-			"erase their exchanges with --where, or accept this with --allow-opaque-bodies"))
+			"erase their requests with --where, or accept this with --allow-opaque-bodies"))
 	}
 	return exitstatus.Found(errors.Join(errs...))
 }

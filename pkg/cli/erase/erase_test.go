@@ -100,8 +100,8 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		wantErased  bool
 	}{
 		{name: "confirmed", args: []string{"--where=team=risk"}, stdin: "y\n", wantErased: true,
-			wantOutput: "1 matching exchange.\nErase it, including from previous file versions? [y/N] " +
-				"Erased 1 exchange from 1 file."},
+			wantOutput: "1 matching request.\nErase it, including from previous file versions? [y/N] " +
+				"Erased 1 request from 1 file."},
 		{name: "default answer", args: []string{"--where=team=risk"}, stdin: "\n", wantOutput: "nothing was erased"},
 		{name: "start", args: []string{"--since=2020-01-02T03:04:05"}, wantOutput: "Since 2020-01-02T03:04:05"},
 		{name: "end", args: []string{"--until=2020-01-02"}, wantOutput: "Until 2020-01-02T00:00:00"},
@@ -221,7 +221,7 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 	clitest.CheckResult(t, cli.Run(t, "erase --yes --where request_type=image/png --from "+source.URL), 0, "Erased 2 ")
 	clitest.CheckResult(t, cli.Run(t, "erase --yes iVBORw0KGgo --from "+source.URL), 0, "Erased 2 ")
 	clitest.CheckResult(t, cli.Run(t, erase), 0)
-	clitest.CheckResult(t, cli.Run(t, "find Möller --from "+source.URL), 0, "2 of 2 exchanges")
+	clitest.CheckResult(t, cli.Run(t, "find Möller --from "+source.URL), 0, "2 of 2 requests")
 }
 
 func TestEraseReachesAllServers(t *testing.T) {
@@ -252,8 +252,8 @@ func TestEraseReachesAllServers(t *testing.T) {
 
 	clitest.CheckResult(t, cli.Run(t, erase+all+from[0]), 0, "The 3 table servers have 6 matching", "Erased 6 ")
 	for _, flag := range from {
-		clitest.CheckResult(t, cli.Run(t, "find secret"+flag), 0, "No exchange matches")
-		clitest.CheckResult(t, cli.Run(t, "find"+flag), 0, "3 of 3 exchanges")
+		clitest.CheckResult(t, cli.Run(t, "find secret"+flag), 0, "No request matches")
+		clitest.CheckResult(t, cli.Run(t, "find"+flag), 0, "3 of 3 requests")
 	}
 }
 
@@ -283,11 +283,11 @@ func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
 
 	got := cli.RunWithInput(t, "y\n", "erase", "--from", source.URL, "erika", "müller")
 	preview, result, _ := strings.Cut(got.Stdout, "[y/N]")
-	hasPreview := strings.Count(preview, "«Erika Müller»") == 1 && strings.Contains(preview, "has 3 matching exchanges")
-	if !hasPreview || !strings.Contains(result, "Erased 3 exchanges") {
+	hasPreview := strings.Count(preview, "«Erika Müller»") == 1 && strings.Contains(preview, "has 3 matching requests")
+	if !hasPreview || !strings.Contains(result, "Erased 3 requests") {
 		t.Errorf("want one snippet and the full count before the question, and 3 erased exchanges, got %s", got)
 	}
-	clitest.CheckResult(t, cli.Run(t, "find müller --include-resent --from "+source.URL), 0, "friend", "1 of 1 exchange in")
+	clitest.CheckResult(t, cli.Run(t, "find müller --include-resent --from "+source.URL), 0, "friend", "1 of 1 request in")
 
 	// A log must not keep what was erased.
 	got = cli.Run(t, "erase --yes friend --from "+source.URL)
@@ -326,5 +326,5 @@ func TestEraseNeedsAnExplicitCluster(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "add -n or --context") {
 		t.Errorf("without flags: got the error %v, want one that asks for -n", err)
 	}
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "1 of 1 exchange")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "1 of 1 request")
 }

@@ -85,7 +85,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 			other llm 100 requestid=s`, filter: byUser, output: "takes 2 linked", kept: "other", unlisted: "other"},
 		"all hops match": {rows: `
 			gate gateway 300 requestid=q userid=42
-			model llm 100 requestid=q userid=42`, filter: byUser, output: "Erased 2 exchanges"},
+			model llm 100 requestid=q userid=42`, filter: byUser, output: "Erased 2 requests"},
 		"outer hop": {rows: `
 			gate gateway 300 requestid=q
 			model llm 100 requestid=q userid=42`, filter: byUser, output: "an outer hop", kept: "gate"},
@@ -123,7 +123,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 			copy llm 100 derivedfrom=chat namespace=bank`, filter: byUser, output: "another namespace", kept: "copy"},
 		"circle": {rows: `
 			chat llm 100 userid=42 derivedfrom=copy
-			copy llm 100 derivedfrom=chat`, filter: byUser, output: "Erased 2 exchanges"},
+			copy llm 100 derivedfrom=chat`, filter: byUser, output: "Erased 2 requests"},
 	}
 	command := regexp.MustCompile(`(?m)^  sidenote (erase .*)$`)
 	for name, test := range tests {
@@ -145,7 +145,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 				clitest.CheckResult(t, result, wantStatus, test.output)
 				checkRows(t, test.kept, servers...)
 				for _, match := range command.FindAllStringSubmatch(result.Stdout, -1) {
-					clitest.CheckResult(t, cli.Run(t, match[1]+" --yes"), 0, "Erased 1 exchange")
+					clitest.CheckResult(t, cli.Run(t, match[1]+" --yes"), 0, "Erased 1 request")
 				}
 				checkRows(t, test.unlisted, servers...)
 			})

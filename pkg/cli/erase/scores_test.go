@@ -55,10 +55,10 @@ func TestEraseLeavesNoBytesOfScores(t *testing.T) {
 		filter, kept string
 		want         []string
 	}{
-		{"--where user_id=1", "Dormouse Elephant Flamingo", []string{"exchange with 2 scores.", "Erased 3 scores"}},
-		{"parcel", "Dormouse Elephant Flamingo", []string{"Erased 1 exchange", "Erased 3 scores"}},
+		{"--where user_id=1", "Dormouse Elephant Flamingo", []string{"request with 2 scores.", "Erased 3 scores"}},
+		{"parcel", "Dormouse Elephant Flamingo", []string{"Erased 1 request", "Erased 3 scores"}},
 		{"--where user_id=3", "Aardvark Bluebird Chipmunk Dormouse Flamingo", []string{"Erased 1 score,"}},
-		{"aardvark", "Chipmunk Dormouse Elephant Flamingo", []string{"text is in 1 score.", "Erased 0 exchanges"}},
+		{"aardvark", "Chipmunk Dormouse Elephant Flamingo", []string{"text is in 1 score.", "Erased 0 requests"}},
 		{"bluebird", "Chipmunk Dormouse Elephant Flamingo", []string{"Erased 2 scores"}},
 		{"erika", "Aardvark Bluebird Elephant", []string{"text is in 3 scores.", "Erased 3 scores"}},
 		{"erika --where user_id=2", "Aardvark Bluebird Chipmunk Elephant", []string{"Erased 2 scores"}},
@@ -137,10 +137,10 @@ func TestEraseReachesScoresOnOtherServers(t *testing.T) {
 		}
 		return nil
 	})
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 2, "no matching exchange was erased", "out of order")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 2, "no matching request was erased", "out of order")
 
 	isBroken.Store(false)
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 0, "Erased 2 exchanges", "Erased 2 scores")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel"+from), 0, "Erased 2 requests", "Erased 2 scores")
 	checkBytes(t, dirs, all, "Dormouse Elephant Flamingo")
 	clitest.CheckResult(t, cli.Run(t, "erase --yes elephant"+from), 0, "text is in 2 scores.", "Erased 4 scores")
 	checkBytes(t, dirs, all, "")
@@ -157,7 +157,7 @@ func TestEraseAttachesNoScoreInBetween(t *testing.T) {
 		}
 		return nil
 	})
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+from+" --from "+b.URL), 0, "Erased 1 exchange")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+from+" --from "+b.URL), 0, "Erased 1 request")
 
 	// The hold ends with the command.
 	b.AddExchange(2, "/chat", "Nothing.")
@@ -181,7 +181,7 @@ func TestEraseWithoutScoresDoesNotLookForThem(t *testing.T) {
 		}
 		return nil
 	})
-	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+from+" --from "+b.URL), 0, "Erased 1 exchange")
+	clitest.CheckResult(t, cli.Run(t, "erase --yes parcel --from "+from+" --from "+b.URL), 0, "Erased 1 request")
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "scores")); err == nil {
 			t.Errorf("the erasure has created scores in %s", dir)
@@ -204,7 +204,7 @@ func TestEraseSendsManyExchangesInBatches(t *testing.T) {
 		addScore(t, b, n, "judge", "Aardvark", table.ScoreWaiting)
 	}
 	got := cli.Run(t, "erase --yes --where user_id=1 --from "+a.URL+" --from "+b.URL)
-	clitest.CheckResult(t, got, 0, "Erased 20 exchanges", "Erased 20 scores")
+	clitest.CheckResult(t, got, 0, "Erased 20 requests", "Erased 20 scores")
 	checkBytes(t, dirs, "Aardvark", "")
 }
 
@@ -231,7 +231,7 @@ func TestEraseReachesHalvesOnOtherServers(t *testing.T) {
 	b.AddEvent(3, "response", chat, "Chipmunk")
 
 	result := cli.Run(t, "erase --yes --where user_id=erika --from "+a.URL+" --from "+b.URL)
-	clitest.CheckResult(t, result, 0, "Erased 3 exchanges")
+	clitest.CheckResult(t, result, 0, "Erased 3 requests")
 	a.AddEvent(2, "response", chat, "Bluebird")
 	checkBytes(t, dirs, "erika Aardvark Bluebird Chipmunk", "Chipmunk")
 }

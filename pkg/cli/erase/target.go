@@ -48,7 +48,7 @@ func (t *eraseTarget) summary() string {
 	if len(t.servers) > 1 {
 		subject, verb = fmt.Sprintf("The %d table servers", len(t.servers)), "have"
 	}
-	matches := strutil.Count(t.matches, "matching exchange")
+	matches := strutil.Count(t.matches, "matching request")
 	if t.preview.Scores > 0 {
 		matches += " with " + strutil.Count(t.preview.Scores, "score")
 	}
@@ -68,10 +68,10 @@ func (t *eraseTarget) summary() string {
 	summary := fmt.Sprintf("%s %s %s.", subject, verb, matches)
 	if t.preview.Linked > 0 {
 		summary += fmt.Sprintf("\nThe erasure also takes %s: inner hops, replays, judgments or other halves.",
-			strutil.Count(t.preview.Linked, "linked exchange"))
+			strutil.Count(t.preview.Linked, "linked request"))
 	}
 	if len(t.preview.Kept) > 0 {
-		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked exchange"))
+		summary += fmt.Sprintf("\nIt keeps and lists %s.", strutil.Count(len(t.preview.Kept), "linked request"))
 	}
 	return summary
 }
@@ -156,7 +156,7 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 		erasure, err := t.whole.Erase(ctx, request)
 		stopProgress()
 		if err != nil {
-			return fmt.Errorf("no matching exchange was erased: %w", err)
+			return fmt.Errorf("no matching request was erased: %w", err)
 		}
 		report.add("the table", erasure)
 		kept = erasure.Kept

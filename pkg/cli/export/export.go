@@ -203,7 +203,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return err
 	}
 	fmt.Fprintf(stderr, "Wrote %s from %s to %s\n",
-		strutil.Count(summary.Records, noun), strutil.Count(summary.Exchanges, "exchange"), o.output)
+		strutil.Count(summary.Records, noun), strutil.Count(summary.Exchanges, "request"), o.output)
 	printExportDetails(stderr, summary)
 	return errors.Join(reportLabels(stderr, summary.Labels), tableclient.UnreadableFilesError(summary.Unreadable))
 }
@@ -215,15 +215,15 @@ func (o *exportOptions) explainEmpty(source *tableclient.Table, summary *export.
 		if o.format != "rows" {
 			advice = "For a predictive model, use --format rows"
 		}
-		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s. %s",
+		return fmt.Errorf("%s was not written: no matching request can be exported with --format %s. %s",
 			o.output, o.format, advice)
 	}
-	return fmt.Errorf("%s was not written: no exchange matches in %s. Check the filters", o.output, source.Name)
+	return fmt.Errorf("%s was not written: no request matches in %s. Check the filters", o.output, source.Name)
 }
 
 func printExportDetails(out io.Writer, summary *export.Summary) {
 	for _, reason := range slices.Sorted(maps.Keys(summary.Skipped)) {
-		fmt.Fprintf(out, "Skipped %s: %s\n", strutil.Count(summary.Skipped[reason], "exchange"), reason)
+		fmt.Fprintf(out, "Skipped %s: %s\n", strutil.Count(summary.Skipped[reason], "request"), reason)
 	}
 	for _, note := range summary.Notes {
 		fmt.Fprintln(out, note)

@@ -68,7 +68,7 @@ func TestExportRows(t *testing.T) {
 		{"instances":[{"customer":17}]} {"predictions":[1]} requestid=42 clientrequestid=other
 		{"instances":[{"customer":8}]} {"id":"1.1","predictions":[0]} requestid=42`
 	const orderColumns = "customer: 17 2.5 17 8\nprediction: 1 0 1 0\n"
-	const wroteOrders = "Wrote 4 rows from 3 exchanges to rows.parquet\n"
+	const wroteOrders = "Wrote 4 rows from 3 requests to rows.parquet\n"
 
 	for _, tc := range []struct {
 		name, exchanges, flags, labels string
@@ -83,8 +83,8 @@ func TestExportRows(t *testing.T) {
 			{"instances":[[5,6]]} -`,
 		flags:           "--feature-names age,income",
 		hasFixedColumns: true,
-		wantStderr: `Wrote 3 rows from 2 exchanges to rows.parquet
-			Skipped 1 exchange: malformed body
+		wantStderr: `Wrote 3 rows from 2 requests to rows.parquet
+			Skipped 1 request: malformed body
 			No outputs in 1 row: failed request`,
 		wantColumns: `correlation_id: "c1" "c1" "c3"
 			request_id: "a" "a" -
@@ -99,20 +99,20 @@ func TestExportRows(t *testing.T) {
 		exchanges: `
 			{"instances":[[1]]} {"predictions":[0]}
 			{"instances":[[1]]} {"predictions":[1]} derivedfrom=c1`,
-		wantStderr: `Wrote 1 row from 1 exchange to rows.parquet
-			Skipped 1 exchange: sent by a replay or a judge`,
+		wantStderr: `Wrote 1 row from 1 request to rows.parquet
+			Skipped 1 request: sent by a replay or a judge`,
 		wantColumns: "feature_0: 1\nprediction: 0",
 	}, {
 		name:      "wrong number of names",
 		exchanges: `{"instances":[[1,2]]} {"predictions":[0]} featurenames=age`,
-		wantStderr: `Wrote 1 row from 1 exchange to rows.parquet
+		wantStderr: `Wrote 1 row from 1 request to rows.parquet
 			Positions instead of names in 1 row: wrong number of feature names`,
 		wantColumns: "feature_0: 1\nfeature_1: 2\nprediction: 0",
 	}, {
 		name: "odd columns",
 		exchanges: `
 			{"inputs":{"age":[41,52],"tags":[["a","b"],["c"]],"k":5}} {"predictions":[[1,[2]],[0,[3]]]}`,
-		wantStderr: "Wrote 2 rows from 1 exchange to rows.parquet\nOmitted, because it cannot be read: " +
+		wantStderr: "Wrote 2 rows from 1 request to rows.parquet\nOmitted, because it cannot be read: " +
 			"prediction_1 (2 rows: nested lists or objects), tags (2 rows: rows or columns of different lengths)",
 		wantColumns: "age: 41 52\nk: 5 5\nprediction_0: 1 0",
 	}, {
@@ -120,7 +120,7 @@ func TestExportRows(t *testing.T) {
 		exchanges: `
 			{"instances":[{"a":1.5}]} {"predictions":[0]}
 			{"instances":[{"b":true,"a":"N/A"}]} {"predictions":[1]}`,
-		wantStderr: `Wrote 2 rows from 2 exchanges to rows.parquet
+		wantStderr: `Wrote 2 rows from 2 requests to rows.parquet
 			Written as text, because the type varies: a (1 number, 1 string)
 			NULL where a request lacks the feature: b (1 row)`,
 		wantColumns: `a: "1.5" "N/A"
@@ -130,7 +130,7 @@ func TestExportRows(t *testing.T) {
 		name:      "names that are taken",
 		exchanges: `{"instances":[{"time":1,"Row":2,"feature_time":3}]} {"predictions":[{"revision":4}]}`,
 		labels:    "correlation_id,Time\nc1,5",
-		wantStderr: "Wrote 1 row from 1 exchange to rows.parquet\nRenamed, because the name is taken: " +
+		wantStderr: "Wrote 1 row from 1 request to rows.parquet\nRenamed, because the name is taken: " +
 			"time to feature_time_2, Row to feature_Row, revision to output_revision, Time to label_Time\n" +
 			"Labels by correlation_id: 1 matched, 0 did not match, 0 matched twice or more. 0 rows without a label",
 		wantColumns: "feature_time_2: 1\nfeature_Row: 2\nfeature_time: 3\noutput_revision: 4\nlabel_Time: 5",
@@ -140,22 +140,22 @@ func TestExportRows(t *testing.T) {
 			{"instances":[{"a":1}]} {"predictions":[0]} inferenceservicename=one
 			{"instances":[{"b":1}]} {"predictions":[0]} inferenceservicename=two`,
 		wantStatus: 2,
-		wantStderr: "Error: the exchanges went to 2 models with different features. Select one:\n" +
+		wantStderr: "Error: the requests went to 2 models with different features. Select one:\n" +
 			"  --where service=one\n  --where service=two",
 	}, {
 		name: "namespaces with the same features",
 		exchanges: `
 			{"instances":[{"a":1}]} {"predictions":[0]} namespace=one
 			{"instances":[{"a":2}]} {"predictions":[0]} namespace=two`,
-		wantStderr: "Wrote 2 rows from 2 exchanges to rows.parquet\nThe file mixes the rows of 2 models. To select one:\n" +
+		wantStderr: "Wrote 2 rows from 2 requests to rows.parquet\nThe file mixes the rows of 2 models. To select one:\n" +
 			"  --where namespace=one --where service=my-model\n  --where namespace=two --where service=my-model",
 		wantColumns: "a: 1 2\nprediction: 0 0",
 	}, {
 		name:       "nothing readable",
 		exchanges:  `{"instances":[]} {}`,
 		wantStatus: 2,
-		wantStderr: `Skipped 1 exchange: empty batch
-			Error: rows.parquet was not written: no matching exchange can be exported with --format rows. ` +
+		wantStderr: `Skipped 1 request: empty batch
+			Error: rows.parquet was not written: no matching request can be exported with --format rows. ` +
 			"For an LLM, use --format chats or evals",
 	}, {
 		name:      "labels by request ID and row, from pandas through Excel",
@@ -176,7 +176,7 @@ func TestExportRows(t *testing.T) {
 		name:      "labels by a long ID",
 		exchanges: `{"instances":[{"user":9007199254740993},{"user":17}]} {"predictions":[1,0]}`,
 		labels:    "user,label\n9007199254740993,1\n9007199254740992,2\n17.0,3",
-		wantStderr: `Wrote 2 rows from 1 exchange to rows.parquet
+		wantStderr: `Wrote 2 rows from 1 request to rows.parquet
 			Written as text, because the type varies: user (1 number, 1 string)
 			Labels by user: 2 matched, 1 did not match, 0 matched twice or more. 0 rows without a label`,
 		wantColumns: `user: "9007199254740993" "17"` + "\nprediction: 1 0\nlabel: 1 3",
@@ -201,7 +201,7 @@ func TestExportRows(t *testing.T) {
 		name:      "labels by three features, whose parts must not run together",
 		exchanges: `{"inputs":{"shop":["a1","a","a"],"item":["1","11","011"],"month":[1,1,1]}} {"predictions":[0,0,0]}`,
 		labels:    "month,label,shop,item\n1.0,1,a1,1\n001,2,a,11\n1,3,a,011\n2,4,a,11\n1,2.0,a,11",
-		wantStderr: `Wrote 3 rows from 1 exchange to rows.parquet
+		wantStderr: `Wrote 3 rows from 1 request to rows.parquet
 			Labels by month, shop, item: 3 matched, 1 did not match, 0 matched twice or more. 0 rows without a label
 			Ignored 1 label: a later line has the same key`,
 		wantColumns: `shop: "a1" "a" "a"
@@ -298,7 +298,7 @@ func TestExportLeavesTheOldFileAfterAnError(t *testing.T) {
 		{"-o csv", "", "To name the file, use --output"},
 		{"--output .", "", "not a regular file"},
 		{"--output no/rows.parquet", "", "create no/rows.parquet: no such file"},
-		{"--where service=other", "", "no exchange matches"},
+		{"--where service=other", "", "no request matches"},
 		{"--labels=", "", "must not be blank"},
 		{"--labels labels.csv --format chats", "", "only with --format rows"},
 		{"--labels labels.csv --output ./labels.csv", "", "would replace"},

@@ -122,7 +122,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 			return err
 		}
 		if err := printHit(hit); err != nil {
-			return fmt.Errorf("print exchange: %w", err)
+			return fmt.Errorf("print request: %w", err)
 		}
 		printed++
 		resent += hit.Resent
@@ -139,7 +139,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 // summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those.
 func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Query, printed, resent int) string {
 	if printed == 0 {
-		return "No exchange matches in " + source.Name
+		return "No request matches in " + source.Name
 	}
 
 	var note string
@@ -152,8 +152,8 @@ func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Q
 		defer cancel()
 		var err error
 		if total, err = table.Count(ctx, source, query.Filter); err != nil || len(total.Unreadable) > 0 {
-			return fmt.Sprintf("First %s in %s (total unknown)%s", strutil.Count(printed, "exchange"), source.Name, note)
+			return fmt.Sprintf("First %s in %s (total unknown)%s", strutil.Count(printed, "request"), source.Name, note)
 		}
 	}
-	return fmt.Sprintf("%d of %s in %s%s", printed, strutil.Count(total.Exchanges, "exchange"), source.Name, note)
+	return fmt.Sprintf("%d of %s in %s%s", printed, strutil.Count(total.Exchanges, "request"), source.Name, note)
 }

@@ -33,15 +33,15 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: "--limit 2 -o json", wantLines: 2, wantStderr: "2 of 5"},
 		{args: "--limit 0 -o json", wantLines: 5, wantStderr: "5 of 5"},
 		{args: "--limit 1 --where user_id=3", wantLines: 3, wantStderr: "1 of 1"},
-		{args: "--where user_id=9", wantStderr: "No exchange matches"},
+		{args: "--where user_id=9", wantStderr: "No request matches"},
 		{args: "user_id=3", wantLines: 3, wantStderr: "1 of 1"},
 		{args: "user_id=1 --where user_id=3 user_id=9 two", wantLines: 6, wantStderr: "2 of 2"},
-		{args: `"user_id=3"`, wantStderr: "No exchange matches"},
+		{args: `"user_id=3"`, wantStderr: "No request matches"},
 		{args: "code=5", wantStderr: "quote it twice", wantStatus: 2},
 		{args: "teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where user_id>0 --where user_id<=3 --where user_id!=2", wantLines: 6, wantStderr: "2 of 2"},
-		{args: "--where time<2020-01-01", wantStderr: "No exchange matches"},
+		{args: "--where time<2020-01-01", wantStderr: "No request matches"},
 		{args: "user_id>3", wantLines: 3, wantStderr: "1 of 1"},
 		{args: "--where teem!=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
 		{args: "--where duration>5", wantStderr: "use duration_ms", wantStatus: 2},
@@ -73,7 +73,7 @@ func TestFindRestoresTheQuotesThatTheShellHasRemoved(t *testing.T) {
 	source.AddChat(2, "out of stock", "")
 	for arg, want := range map[string]string{
 		"out of stock":                "1 of 1",
-		"stock out of":                "No exchange matches",
+		"stock out of":                "No request matches",
 		"user_id>0 stock out":         "2 of 2",
 		`user_id=1 "stock is"`:        "1 of 1",
 		`user_id="1 stock" user_id=2`: "1 of 1",
@@ -189,11 +189,11 @@ func TestFindShowsAWordAtTheTurnThatIntroducedIt(t *testing.T) {
 		find := func(args ...string) clitest.Result {
 			return cli.RunWithInput(t, "", append([]string{"find", "--from", from}, args...)...)
 		}
-		clitest.CheckResult(t, find("müller", "erika"), 0, snippet, "(resent in 2 later turns)", "1 of 3 exchanges")
-		clitest.CheckResult(t, find("müller", "--limit=1"), 0, "(resent in 2 later turns)", "1 of 3 exchanges")
+		clitest.CheckResult(t, find("müller", "erika"), 0, snippet, "(resent in 2 later turns)", "1 of 3 requests")
+		clitest.CheckResult(t, find("müller", "--limit=1"), 0, "(resent in 2 later turns)", "1 of 3 requests")
 		clitest.CheckResult(t, find("erika müller"), 0, "«Erika Müller»")
-		clitest.CheckResult(t, find("müller erika"), 0, "No exchange matches")
-		clitest.CheckResult(t, find("müller", "--include-resent"), 0, "3 of 3 exchanges")
+		clitest.CheckResult(t, find("müller erika"), 0, "No request matches")
+		clitest.CheckResult(t, find("müller", "--include-resent"), 0, "3 of 3 requests")
 		clitest.CheckResult(t, find("müller", "-o", "json"), 0, `"correlation_id":"turn-1"`, `"place":"tool result"`, `"resent":2}`)
 	}
 }

@@ -166,7 +166,7 @@ func expandShortID(ctx context.Context, querier table.Querier, scores []table.Sc
 			continue
 		}
 		if isTaken := scores[0].Exchange != id && scores[0].Exchange != x.CorrelationID; isTaken {
-			return fmt.Errorf("several exchanges have the ID %q: use the correlation ID", id)
+			return fmt.Errorf("several requests have the ID %q: use the correlation ID", id)
 		}
 		for i := range scores {
 			scores[i].Exchange = x.CorrelationID
@@ -215,8 +215,8 @@ func report(out io.Writer, scores []table.Score, states []table.ScoreState) erro
 		state       table.ScoreState
 		explanation string
 	}{
-		{table.ScoreWaiting, "will wait for up to 14 days. Check these IDs, unless their exchanges are still to come"},
-		{table.ScoreAmbiguous, "matched several exchanges. Add --where, or use correlation IDs instead of these"},
+		{table.ScoreWaiting, "will wait for up to 14 days. Check these IDs, unless their requests are still to come"},
+		{table.ScoreAmbiguous, "matched several requests. Add --where, or use correlation IDs instead of these"},
 	} {
 		ids := exchanges[problem.state]
 		if len(ids) == 0 {

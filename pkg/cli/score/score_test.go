@@ -43,7 +43,7 @@ func TestScoreAnExchangeThatFindPrinted(t *testing.T) {
 	clitest.CheckResult(t, run("", "score exchange-1 helpful=0.5 --id ann"), 0)
 
 	clitest.CheckResult(t, run("", "find --where score.helpful<0.5"), 0,
-		"  scores       helpful=0.25  topic=travel\n", "1 of 1 exchange")
+		"  scores       helpful=0.25  topic=travel\n", "1 of 1 request")
 	clitest.CheckResult(t, run("", "show "+id), 0, "0 (human, id cli): Wrong\n", "0.5 (id ann)\n", "travel (id cli)\n")
 	clitest.CheckResult(t, run("", "show -o json "+id), 0, `"explanation":"Wrong"`)
 }
@@ -131,7 +131,7 @@ func TestScoresThatAreNotAttachedAreAFinding(t *testing.T) {
 		"Attached 1000 of 1002 scores", "are still to come:\n  typo\n", "instead of these:\n  twice\n")
 
 	clitest.CheckResult(t, run("", "score twice a=1 --where correlation_id=exchange-11"), 0)
-	clitest.CheckResult(t, run("", "find --where score.a=1"), 0, "1 of 1 exchange")
+	clitest.CheckResult(t, run("", "find --where score.a=1"), 0, "1 of 1 request")
 }
 
 func TestInvalidInputSendsNothing(t *testing.T) {

@@ -83,7 +83,7 @@ func (o *showOptions) run(command *cobra.Command, id string, backends tableclien
 		err = printExchange(command.OutOrStdout(), x)
 	}
 	if err != nil {
-		return fmt.Errorf("print exchange: %w", err)
+		return fmt.Errorf("print request: %w", err)
 	}
 	return tableclient.UnreadableFilesError(lookup.unreadable)
 }
@@ -107,7 +107,7 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 		case len(matches) == 1:
 			return matches[0], nil
 		case len(matches) > 1:
-			return nil, fmt.Errorf("several exchanges have the ID %q: print them with sidenote find --where time=%s -o json",
+			return nil, fmt.Errorf("several requests have the ID %q: print them with sidenote find --where time=%s -o json",
 				id, timestamp.Time().Format(time.RFC3339Nano))
 		}
 	}
@@ -120,13 +120,13 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 	case len(matches) == 1:
 		return matches[0], nil
 	case len(matches) > 1:
-		return nil, fmt.Errorf("several exchanges have the ID %q: list their own IDs with sidenote find --where id=%s",
+		return nil, fmt.Errorf("several requests have the ID %q: list their own IDs with sidenote find --where id=%s",
 			id, id)
 	case len(l.unreadable) > 0:
-		return nil, fmt.Errorf("no readable exchange has the ID %q: %w", id, tableclient.UnreadableFilesError(l.unreadable))
+		return nil, fmt.Errorf("no readable request has the ID %q: %w", id, tableclient.UnreadableFilesError(l.unreadable))
 	default:
-		return nil, fmt.Errorf("no exchange in %s has the ID %q: "+
-			"use the first word that sidenote find prints for an exchange, from the same table", l.source.Name, id)
+		return nil, fmt.Errorf("no request in %s has the ID %q: "+
+			"use the first word that sidenote find prints for a request, from the same table", l.source.Name, id)
 	}
 }
 

@@ -32,7 +32,7 @@ func TestShowPrintsTheExchangeThatFindNames(t *testing.T) {
 		clitest.CheckResult(t, cli.Run(t, "show -o json "+unflushedID+flag), 0, `"correlation_id":"exchange-2"`)
 		clitest.CheckResult(t, cli.Run(t, "show exchange-2"+flag), 0, unflushedID, "Unflushed.")
 		for _, unknownID := range []string{"x", "exchange", "zzzzzzzzzzzzzzzz", flushedID[:len(flushedID)-1] + "z"} {
-			clitest.CheckResult(t, cli.Run(t, "show "+unknownID+flag), 2, "no exchange in", "sidenote find")
+			clitest.CheckResult(t, cli.Run(t, "show "+unknownID+flag), 2, "no request in", "sidenote find")
 		}
 	}
 	clitest.CheckResult(t, cli.RunWithInput(t, "", "show", " ", "--from", source.URL), 2, "must not be blank")
@@ -78,7 +78,7 @@ func TestShowRefusesAnAmbiguousID(t *testing.T) {
 	clitest.CheckResult(t, cli.Run(t, "show "+uniqueID+flag), 0, " unique\n")
 	for _, id := range []string{sharedID, "retried"} {
 		got := cli.Run(t, "show "+id+flag)
-		clitest.CheckResult(t, got, 2, "several exchanges")
+		clitest.CheckResult(t, got, 2, "several requests")
 		_, remedy, _ := strings.Cut(got.Stderr, "with sidenote ")
 		clitest.CheckResult(t, cli.Run(t, remedy+flag), 0, "3 of 3")
 	}

@@ -47,14 +47,14 @@ func TestCommandsUseAllServersOfACluster(t *testing.T) {
 	}
 
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0,
-		"Using the table in namespace audit of context prod (3 servers)\n", "6 of 6 exchanges")
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit secret --limit 2"), 0, "2 of 6 exchanges")
+		"Using the table in namespace audit of context prod (3 servers)\n", "6 of 6 requests")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit secret --limit 2"), 0, "2 of 6 requests")
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "show -n audit exchange-10"), 0, "A secret.")
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "show -n audit exchange-22"), 0, "A secret.")
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", export+" -n audit"), 0, "from 6 exchanges")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", export+" -n audit"), 0, "from 6 requests")
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "y\n", "erase --context prod secret"), 0,
 		"Erase them in namespace audit of context prod,", "Erased 6 ")
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "No exchange matches")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "No request matches")
 }
 
 func TestSharedTableIsConfinedToTheNamespace(t *testing.T) {
@@ -68,22 +68,22 @@ func TestSharedTableIsConfinedToTheNamespace(t *testing.T) {
 	}
 
 	tail := cli.Start(t, tableclient.Backends{Cluster: &clitest.FakeCluster{ServerURLs: servers}}, "tail", "-n", "team-a")
-	tail.Expect("Using the table in namespace audit of context prod, and only its exchanges of namespace team-a")
-	tail.Expect("Waiting for exchanges")
+	tail.Expect("Using the table in namespace audit of context prod, and only its requests of namespace team-a")
+	tail.Expect("Waiting for requests")
 	send("team-b", "b")
 	send("team-a", "a")
 	tail.Expect("a secret of team-a")
 	tail.Interrupt()
 	tail.Expect("succeeded")
 
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n team-a"), 0, "1 of 1 exchange", "of team-a")
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n team-a --limit 1"), 0, "1 of 1 exchange")
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "show -n team-a b"), 2, "no exchange")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n team-a"), 0, "1 of 1 request", "of team-a")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n team-a --limit 1"), 0, "1 of 1 request")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "show -n team-a b"), 2, "no request")
 	for _, command := range []string{"find", "tail", "erase --yes"} {
 		clitest.CheckResult(t, cli.RunInCluster(t, servers, "", command+" -n team-a --where namespace=team-b"), 2, "use -n audit")
 	}
 	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "erase --yes -n team-a secret"), 0, "Erased 1 ")
-	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "1 of 1 exchange", "of team-b")
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "1 of 1 request", "of team-b")
 }
 
 func TestEraseReachesAllTablesOfTheNamespace(t *testing.T) {
@@ -106,16 +106,16 @@ func TestEraseReachesAllTablesOfTheNamespace(t *testing.T) {
 	cluster.ServerURLs = []string{shared.URL}
 	cluster.Gap = errors.New("cannot list triggers")
 	clitest.CheckResult(t, run("erase secret"), 2, "nothing was erased", "cannot list triggers", "add --skip-other-tables")
-	clitest.CheckResult(t, run("find"), 0, "2 of 2 exchanges", "also reach the table in namespace audit")
+	clitest.CheckResult(t, run("find"), 0, "2 of 2 requests", "also reach the table in namespace audit")
 
 	cluster.Gap = nil
 	clitest.CheckResult(t, run("erase --where namespace=team-b"), 0, "Erased 1 ")
 	clitest.CheckResult(t, run("erase secret"), 0,
-		"The table has 1 matching exchange in namespace team-a of context prod.\n",
-		"The table in namespace audit has 1 matching exchange of namespace team-a of context prod.\n", "Erased 2 ")
-	clitest.CheckResult(t, cli.Run(t, "find --from "+own.URL), 0, "No exchange matches")
-	clitest.CheckResult(t, cli.Run(t, "find --where namespace=team-b --from "+shared.URL), 0, "1 of 1 exchange")
-	clitest.CheckResult(t, cli.Run(t, "find --where namespace=team-a --from "+shared.URL), 0, "No exchange matches")
+		"The table has 1 matching request in namespace team-a of context prod.\n",
+		"The table in namespace audit has 1 matching request of namespace team-a of context prod.\n", "Erased 2 ")
+	clitest.CheckResult(t, cli.Run(t, "find --from "+own.URL), 0, "No request matches")
+	clitest.CheckResult(t, cli.Run(t, "find --where namespace=team-b --from "+shared.URL), 0, "1 of 1 request")
+	clitest.CheckResult(t, cli.Run(t, "find --where namespace=team-a --from "+shared.URL), 0, "No request matches")
 
 	cluster.Own.ServerNamespace = "archive"
 	clitest.CheckResult(t, run("find"), 2, "the tables in archive and audit: choose one")
@@ -131,8 +131,8 @@ func TestTailFollowsAllServersOfACluster(t *testing.T) {
 	}
 	tail := cli.Start(t, tableclient.Backends{Cluster: cluster}, "tail", "-n", "audit")
 	tail.Expect("(2 servers)")
-	tail.Expect("Waiting for exchanges in sidenote-table")
-	tail.Expect("Waiting for exchanges in sidenote-table")
+	tail.Expect("Waiting for requests in sidenote-table")
+	tail.Expect("Waiting for requests in sidenote-table")
 	for _, server := range servers {
 		server.Send("request", server.URL, "to "+server.URL)
 		server.Send("response", server.URL, "done")

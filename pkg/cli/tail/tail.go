@@ -37,7 +37,7 @@ const (
 )
 
 var (
-	errPrint     = errors.New("print exchange")
+	errPrint     = errors.New("print request")
 	errResharded = errors.New("the table has more servers than at the start: run the command again")
 )
 
@@ -94,7 +94,7 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 		return err
 	}
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
-		return errors.New("tail prints only new exchanges: for --since and --until, use sidenote find")
+		return errors.New("tail prints only new requests: for --since and --until, use sidenote find")
 	}
 	if !o.from.Location.IsServer() {
 		return errors.New("invalid --from: a directory or a bucket cannot be followed. " +
@@ -299,7 +299,7 @@ func (f *follower) follow(ctx context.Context) (wasConnected bool, err error) {
 		if !wasConnected {
 			wasConnected = true
 			if f.lastHeard.IsZero() {
-				fmt.Fprintf(f.stderr, "Waiting for exchanges in %s. %s Press Ctrl-C to stop\n",
+				fmt.Fprintf(f.stderr, "Waiting for requests in %s. %s Press Ctrl-C to stop\n",
 					f.name, filterflag.ZoneNote(time.Local))
 			} else if err := f.resume(ctx, client, f.name); err != nil {
 				return true, err
@@ -310,7 +310,7 @@ func (f *follower) follow(ctx context.Context) (wasConnected bool, err error) {
 		if update.Dropped > 0 {
 			fmt.Fprintf(f.stderr, "Missed up to %s, which arrived faster than they were read. "+
 				"Use sidenote find to see them\n",
-				strutil.Count(int(update.Dropped), "exchange"))
+				strutil.Count(int(update.Dropped), "request"))
 		}
 		if update.Hit.Exchange == nil {
 			continue
@@ -343,14 +343,14 @@ func (f *follower) resume(ctx context.Context, querier table.Querier, name strin
 		return err
 	case err != nil:
 		fmt.Fprintf(f.stderr, "Reconnected to %s, but cannot catch up: %v\n"+
-			"Exchanges that completed since about %s may be missing. Use sidenote find to see them\n",
+			"Requests that completed since about %s may be missing. Use sidenote find to see them\n",
 			name, err, f.gapStart.Format(time.DateTime))
 	default:
 		f.gapStart = time.Time{}
 		// The time is rounded up, so that the message claims no more than is known.
 		fmt.Fprintf(f.stderr, "Reconnected to %s, and caught up on %s\n"+
-			"Only exchanges that began before %s can have been lost with the connection\n",
-			name, strutil.Count(printed, "exchange"), since.Add(time.Second).Local().Format(time.DateTime))
+			"Only requests that began before %s can have been lost with the connection\n",
+			name, strutil.Count(printed, "request"), since.Add(time.Second).Local().Format(time.DateTime))
 	}
 	return nil
 }

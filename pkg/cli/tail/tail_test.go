@@ -33,7 +33,7 @@ func TestTailPrintsEachMatchOnceWhenItCompletes(t *testing.T) {
 		source.Send("response", "old", "done")
 		source.Send("request", "long", "invoice long")
 		tail := startTail(t, "invoice", "--from", source.URL, "--output", format)
-		tail.Expect("Waiting for exchanges")
+		tail.Expect("Waiting for requests")
 
 		source.Send("request", "other", "weather")
 		source.Send("response", "other", "done")
@@ -52,12 +52,12 @@ func TestTailSurvivesARestartWithANewToken(t *testing.T) {
 	for _, query := range []string{"", "/?token=first"} {
 		source := clitest.NewRestartableTable(t)
 		tail := startTail(t, "--from", source.URL+query, "-o", "json")
-		tail.Expect("Waiting for exchanges")
+		tail.Expect("Waiting for requests")
 
 		access.Publish(source.Listener.Addr(), "second")
 		source.Restart("second")
 		tail.Expect("Lost the connection")
-		tail.Expect("caught up on 0 exchanges")
+		tail.Expect("caught up on 0 requests")
 		source.Send("request", "1", "after the restart")
 		source.Send("response", "1", "done")
 		tail.Expect("after the restart")
@@ -71,7 +71,7 @@ func TestTailPrintsWhatCompletedWhileItWasDisconnected(t *testing.T) {
 		source := clitest.NewRestartableTable(t)
 		source.Complete("old", "invoice old")
 		tail := startTail(t, "invoice", "--from", source.URL, "--output", format)
-		tail.Expect("Waiting for exchanges")
+		tail.Expect("Waiting for requests")
 		source.Send("request", "long", "invoice long")
 		source.Send("request", "pending", "invoice pending")
 		source.Complete("seen", "invoice seen")
@@ -94,7 +94,7 @@ func TestTailPrintsWhatCompletedWhileItWasDisconnected(t *testing.T) {
 		tail.Expect(want + "long")
 		tail.Expect(want + "missed")
 		tail.Expect(want + "both")
-		tail.Expect("caught up on 3 exchanges")
+		tail.Expect("caught up on 3 requests")
 
 		source.Send("response", "pending", "done")
 		tail.Expect(want + "pending")
@@ -106,7 +106,7 @@ func TestTailPrintsWhatCompletedWhileItWasDisconnected(t *testing.T) {
 func TestTailStatesTheGapUntilItCanCatchUp(t *testing.T) {
 	source := clitest.NewRestartableTable(t)
 	tail := startTail(t, "--from", source.URL, "-o", "json")
-	tail.Expect("Waiting for exchanges")
+	tail.Expect("Waiting for requests")
 
 	source.Reopen()
 	source.Complete("1", "missed")
@@ -119,7 +119,7 @@ func TestTailStatesTheGapUntilItCanCatchUp(t *testing.T) {
 	source.Restart("first")
 	tail.Expect("Lost the connection")
 	tail.Expect(`"request":"missed"`)
-	tail.Expect("caught up on 1 exchange\n")
+	tail.Expect("caught up on 1 request\n")
 	tail.Interrupt()
 	tail.Expect("succeeded")
 }
@@ -161,7 +161,7 @@ func TestTailRefusesAnUnknownAttribute(t *testing.T) {
 	startTail(t, "--from", source.URL, "teem=risk").Expect(`unknown column or attribute "teem": use team`)
 
 	tail := startTail(t, "--from", source.URL, "team=risk", "team=search")
-	tail.Expect("Waiting for exchanges")
+	tail.Expect("Waiting for requests")
 	tail.Interrupt()
 	tail.Expect("succeeded")
 }
@@ -187,8 +187,8 @@ func TestTailSaysHowManyExchangesItMissed(t *testing.T) {
 		<-r.Context().Done()
 	}))
 	tail := startTail(t, "--from", source.URL)
-	tail.Expect("Waiting for exchanges")
-	tail.Expect("Missed up to 3 exchanges")
+	tail.Expect("Waiting for requests")
+	tail.Expect("Missed up to 3 requests")
 	tail.Interrupt()
 	tail.Expect("succeeded")
 }
@@ -196,7 +196,7 @@ func TestTailSaysHowManyExchangesItMissed(t *testing.T) {
 func TestTailSaysOnceWhyItCannotReconnect(t *testing.T) {
 	source := clitest.NewRestartableTable(t)
 	tail := startTail(t, "--from", source.URL)
-	tail.Expect("Waiting for exchanges")
+	tail.Expect("Waiting for requests")
 
 	var attempts atomic.Int64
 	ui := source.Current.UIHandler(access.Guard{Token: "first"})
@@ -217,7 +217,7 @@ func TestTailSaysOnceWhyItCannotReconnect(t *testing.T) {
 func TestTailFailsIfItCannotFindTheNewToken(t *testing.T) {
 	source := clitest.NewRestartableTable(t)
 	tail := startTail(t, "--from", source.URL)
-	tail.Expect("Waiting for exchanges")
+	tail.Expect("Waiting for requests")
 	source.Restart("unpublished")
 	tail.Expect("Lost the connection")
 	tail.Expect("set --from to the URL that it printed")

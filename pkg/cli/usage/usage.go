@@ -125,7 +125,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	}
 
 	if len(report.Rows) == 0 {
-		fmt.Fprintln(stderr, "No exchange matches in", source.Name)
+		fmt.Fprintln(stderr, "No request matches in", source.Name)
 	} else if report.Prices == nil {
 		fmt.Fprintln(stderr, "To see costs, set --prices here or on the table server.")
 	}

@@ -141,7 +141,7 @@ func TestFlags(t *testing.T) {
 		{"--by team -o json", 0, `"cost":null,`},
 		{"--by team -o json", 0, `"group":{"team":null},"input_tokens":null,`},
 		{"--where team!=(any) --by team -o csv", 0, "until\n,1,0,,"},
-		{"--where team=none --step day", 0, "No exchange matches"},
+		{"--where team=none --step day", 0, "No request matches"},
 		{"--by taem", 2, "use team"},
 		{"taem=risk", 2, "use team"},
 		{"--time-zone Europe/Berlin", 0, "Times are in Europe/Berlin."},

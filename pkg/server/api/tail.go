@@ -57,7 +57,7 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 		return err
 	}
 	if conditions := query.Filter.ScoreConditions(); len(conditions) > 0 {
-		return table.Invalidf("cannot follow exchanges by %.100s, because they complete before they are scored: "+
+		return table.Invalidf("cannot follow requests by %.100s, because they complete before they are scored: "+
 			"search for them instead", conditions[0].Field)
 	}
 	if err := params.checkFields(r.Context(), s.store); err != nil {

@@ -277,7 +277,7 @@ func (db *DB) erase(
 	result.KnowsAttributes = db.attributes.hasAll(matcher.Filter())
 	if others := db.options.Servers - 1; others > 0 && !request.AllServers {
 		result.Remains = append(result.Remains,
-			fmt.Sprintf("the unflushed exchanges of the other table servers (%d): run erase against each", others))
+			fmt.Sprintf("the unflushed requests of the other table servers (%d): run erase against each", others))
 	}
 	if err != nil {
 		return result, err

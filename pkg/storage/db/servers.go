@@ -193,7 +193,7 @@ func (v *volumeTracker) describeRemoved(ctx context.Context) (remains []string, 
 			return nil, err
 		}
 		if status.Shard >= v.options.Servers && !status.IsDrained {
-			remains = append(remains, fmt.Sprintf("the unflushed exchanges of the removed table server %d: "+
+			remains = append(remains, fmt.Sprintf("the unflushed requests of the removed table server %d: "+
 				"drain it, or delete its volume and %s/%s", status.Shard, objstore.JournalName, object.Name))
 		}
 	}

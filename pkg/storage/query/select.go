@@ -76,7 +76,7 @@ type selector struct {
 }
 
 // errPurged ends a run whose snapshot may have erased rows.
-var errPurged = fmt.Errorf("exchanges were erased during the query: %w", table.ErrConflict)
+var errPurged = fmt.Errorf("requests were erased during the query: %w", table.ErrConflict)
 
 // run returns nil if there are no more exchanges, or the caller has stopped.
 func (s *selector) run(ctx context.Context) error {

@@ -70,7 +70,7 @@ func (w *walker) readBatches(ctx context.Context, filter table.Filter, handle fu
 	for hasMore := true; hasMore; {
 		batch, err := firstBatch(table.SkipUnreadable(w.Querier.Select(ctx, query), &w.unreadable))
 		if err != nil {
-			return fmt.Errorf("find the exchanges to erase: %w", err)
+			return fmt.Errorf("find the requests to erase: %w", err)
 		}
 		if len(batch) == 0 {
 			return nil

@@ -111,7 +111,7 @@ func (t Table) Erase(ctx context.Context, request table.EraseRequest) (table.Era
 	e.result.AddUnreadable(w.unreadable...)
 	e.result.Kept = w.listKept()
 	if w.isKeptFull {
-		e.result.Remains = append(e.result.Remains, fmt.Sprintf("linked exchanges beyond the first %d", maxKept))
+		e.result.Remains = append(e.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
 	}
 	return e.result, err
 }
@@ -168,7 +168,7 @@ func (e *linkEraser) eraseScores(ctx context.Context, targets []*table.Exchange)
 func (e *linkEraser) dropOtherEvents(ctx context.Context, halves []*table.Exchange) error {
 	for _, server := range e.Servers {
 		if err := server.DropOtherEvents(ctx, halves); err != nil {
-			return fmt.Errorf("drop the other events of split exchanges: %w", err)
+			return fmt.Errorf("drop the other events of split requests: %w", err)
 		}
 	}
 	return nil
@@ -179,7 +179,7 @@ func (e *linkEraser) eraseRows(ctx context.Context, rows []*table.Exchange) erro
 		erasure, err := server.EraseRows(ctx, rows, e.request.Reason)
 		e.result.Add(erasure)
 		if err != nil {
-			return fmt.Errorf("erase linked exchanges: %w", err)
+			return fmt.Errorf("erase linked requests: %w", err)
 		}
 	}
 	return nil

@@ -289,7 +289,7 @@ func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]
 		found := w.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns})
 		for x, err := range table.SkipUnreadable(found, &w.unreadable) {
 			if err != nil {
-				return nil, fmt.Errorf("search linked exchanges: %w", err)
+				return nil, fmt.Errorf("search linked requests: %w", err)
 			}
 			matches = append(matches, x)
 		}

@@ -108,7 +108,7 @@ func (a *Aggregator) scan(ctx context.Context, set table.RowSet, rows table.Sele
 		return nil, fmt.Errorf("group by time: %w", err)
 	}
 	if err := s.count(ctx); err != nil {
-		return nil, fmt.Errorf("count exchanges: %w", err)
+		return nil, fmt.Errorf("count requests: %w", err)
 	}
 	for n, name := range a.query.Sums {
 		if err := s.sum(ctx, n, name); err != nil {

@@ -91,7 +91,7 @@ func TestTRL(t *testing.T) {
 		}
 	}
 	// The recording has three customers and two sub-agents, in 15 requests.
-	run("Wrote 9 chats from 19 exchanges",
+	run("Wrote 9 chats from 19 requests",
 		dev.sidenoteBinary, "export", "--from", dev.uiURL, "--output", "chats.jsonl")
 	run("trained on 19 answers of 9 conversations", python, script, string(example[1]))
 }

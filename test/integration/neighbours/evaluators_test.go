@@ -61,7 +61,7 @@ func TestEvaluators(t *testing.T) {
 	send(`{"messages":[{"role":"user","content":[{"type":"image_url","image_url":{"url":"http://example.com/a.png"}}]}]}`)
 	export := func(want string) {
 		output := e.run(t, dev.sidenoteBinary+" export --format evals --output cases.jsonl --from '"+dev.uiURL+"'")
-		if !strings.Contains(output, want) || !strings.Contains(output, "Skipped 1 exchange: image") {
+		if !strings.Contains(output, want) || !strings.Contains(output, "Skipped 1 request: image") {
 			t.Fatalf("got %s, want %q and a skipped image", output, want)
 		}
 	}
@@ -111,7 +111,7 @@ func TestScoresGuide(t *testing.T) {
 	dev.waitForRows(t, 2)
 	assertOutput("sidenote score", false, "1 score")
 	agenttest.Eventually(t, "the thumbs-down", func() bool { return strings.Contains(follow("sidenote find"), "1057") })
-	assertOutput("sidenote export", false, "Wrote 1 test case from 1 exchange")
+	assertOutput("sidenote export", false, "Wrote 1 test case from 1 request")
 	assertOutput("sidenote replay", true, "1 changed", "Your toaster arrives today.", "exit status 1")
 
 	question := []string{`{"messages":[{"role":"user","content":"Where is my order 1057?"}]}`}

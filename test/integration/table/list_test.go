@@ -62,7 +62,7 @@ func TestListGroupsConversations(t *testing.T) {
 			.map(link => link.pathname)
 			.filter(path => path.startsWith("/exchange/"))).size`)
 		if linkedExchanges != 2 {
-			t.Errorf("conversation %q: got links to %d exchanges, want 2", row, linkedExchanges)
+			t.Errorf("conversation %q: got links to %d requests, want 2", row, linkedExchanges)
 		}
 	}
 }

@@ -281,7 +281,7 @@ func (k *killTest) checkFinalBucket() {
 	kept := append(k.keptIDs(), k.victim.id(k.erased))
 	k.checkCounts("the versions", counts, kept)
 	if len(counts) != len(kept) {
-		t.Errorf("got %d exchanges in the versions, want %d and no expired one", len(counts), len(kept))
+		t.Errorf("got %d requests in the versions, want %d and no expired one", len(counts), len(kept))
 	}
 }
 

@@ -148,6 +148,6 @@ func wantCount(t *testing.T, querier table.Querier, filter table.Filter, want in
 	t.Helper()
 	count, err := table.Count(t.Context(), querier, filter)
 	if count.Exchanges != want || len(count.Unreadable) > 0 || err != nil {
-		t.Errorf("got %+v, %v, want %d exchanges", count, err, want)
+		t.Errorf("got %+v, %v, want %d requests", count, err, want)
 	}
 }

@@ -92,7 +92,7 @@ func (s server) erase(text string, wantExchanges, wantRemains int) {
 	s.t.Helper()
 	got, err := s.tryErase(text)
 	if got.Exchanges != wantExchanges || len(got.Remains) != wantRemains || len(got.Unreadable) > 0 || err != nil {
-		s.t.Errorf("erase %q: got %+v, %v, want %d exchanges and %d remains", text, got, err, wantExchanges, wantRemains)
+		s.t.Errorf("erase %q: got %+v, %v, want %d requests and %d remains", text, got, err, wantExchanges, wantRemains)
 	}
 }
 
@@ -100,7 +100,7 @@ func (s server) wantCount(filter table.Filter, want int) {
 	s.t.Helper()
 	got, err := table.Count(s.t.Context(), s, filter)
 	if got.Exchanges != want || len(got.Unreadable) > 0 || err != nil {
-		s.t.Errorf("got %+v, %v, want %d exchanges", got, err, want)
+		s.t.Errorf("got %+v, %v, want %d requests", got, err, want)
 	}
 }
 

@@ -206,7 +206,7 @@ func TestValuesAreNotSQL(t *testing.T) {
 		}
 		selected, others := len(f.compare(t, selecting).Groups), len(f.compare(t, excluding).Groups)
 		if selected != len(some) || others != len(values)-len(some) {
-			t.Errorf("%.20q select %d exchanges and leave %d", some, selected, others)
+			t.Errorf("%.20q select %d requests and leave %d", some, selected, others)
 		}
 	}
 	// The order of the values decides which are beyond the limit, and a long one counts as many groups.

@@ -144,7 +144,7 @@ func (l *load) expectReport(t *testing.T, server *tableServer, erasedUser string
 	if diff := cmp.Diff(want, got); diff != "" || len(want) == 0 {
 		t.Fatalf("usage of %d teams (-sent +reported):\n%s", len(want), diff)
 	}
-	t.Logf("the report has all %d exchanges", result.Total.Requests)
+	t.Logf("the report has all %d requests", result.Total.Requests)
 	return result
 }
 

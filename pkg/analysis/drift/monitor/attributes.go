@@ -72,7 +72,7 @@ func (m *Monitor) latestExchange(
 			return x, nil
 		}
 	}
-	return nil, errors.New("its exchanges have changed during the check")
+	return nil, errors.New("its requests have changed during the check")
 }
 
 // isConstant tells an annotation from a request header, which the table does not record: today's exchanges have the

@@ -107,7 +107,7 @@ func (t *ClusterTable) Announce(stderr io.Writer) {
 		fmt.Fprintf(stderr, " (%d servers)", len(t.Servers))
 	}
 	if t.IsShared() {
-		fmt.Fprintf(stderr, ", and only its exchanges of namespace %s", t.Namespace)
+		fmt.Fprintf(stderr, ", and only its requests of namespace %s", t.Namespace)
 	}
 	fmt.Fprintln(stderr)
 }

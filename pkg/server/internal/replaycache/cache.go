@@ -33,7 +33,7 @@ var (
 	ErrDropped = fmt.Errorf("replay %w: the table server keeps only recent results, in memory, "+
 		"and drops them at a restart or an erasure. Run the replay again", table.ErrNotFound)
 
-	errErased = fmt.Errorf("exchanges were erased during the replay, so its results were discarded: %w",
+	errErased = fmt.Errorf("requests were erased during the replay, so its results were discarded: %w",
 		table.ErrConflict)
 )
 

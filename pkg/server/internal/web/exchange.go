@@ -130,7 +130,7 @@ func (r *request) exchange() (*table.Exchange, error) {
 func (r *request) selectExchange(query table.Query) (*table.Exchange, error) {
 	key, err := table.ParseKey(r.PathValue("key"))
 	if err != nil {
-		return nil, fmt.Errorf("exchange %w", table.ErrNotFound)
+		return nil, fmt.Errorf("request %w", table.ErrNotFound)
 	}
 	query.Filter = key.Filter()
 	return table.First(r.Context(), r.querier, query)
