@@ -158,7 +158,9 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	attributes = slices.DeleteFunc(attributes, metadata.IsReserved)
+	attributes = slices.DeleteFunc(attributes, func(attribute string) bool {
+		return metadata.IsReserved(attribute) || attribute == table.FeatureNamesAttribute
+	})
 	teamField := chooseTokensBy(attributes)
 	if s.teamBy != "" {
 		teamField = attributeField(s.teamBy)
