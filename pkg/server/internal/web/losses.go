@@ -65,7 +65,7 @@ func (s *Server) lossesLink(r *request) link {
 		result.Label = "Whether events are missing is unknown"
 		return result
 	}
-	result.Label = summarizeLosses(verdicts)
+	result.Label = summarizeLosses(verdicts, r.now.Location())
 	// The days can be longer than the range, so a count names those that it comes from.
 	verdicts = slices.DeleteFunc(verdicts, func(c table.Completeness) bool { return len(c.Findings()) == 0 })
 	switch last := len(verdicts) - 1; {
@@ -110,8 +110,8 @@ func (s *Server) lostBodies(r *request) []link {
 
 // summarizeLosses returns the most serious finding in some verdicts, or else the time up to which all of them are
 // proven. It returns "" if there is no finding and no proof.
-func summarizeLosses(verdicts []table.Completeness) string {
-	const timeFormat = "2 Jan 15:04:05 UTC"
+func summarizeLosses(verdicts []table.Completeness, zone *time.Location) string {
+	const timeFormat = "2 Jan 15:04:05"
 
 	// A sum keeps only the earliest limit, which may be harmless.
 	needsAttention := slices.ContainsFunc(verdicts, table.Completeness.NeedsAttention)
@@ -122,7 +122,7 @@ func summarizeLosses(verdicts []table.Completeness) string {
 		}
 	}
 
-	provenUntil := total.ProvenUntil.UTC().Format(timeFormat)
+	provenUntil := total.ProvenUntil.In(zone).Format(timeFormat)
 	switch {
 	case total.Conflicts > 0:
 		return strutil.Count(total.Conflicts, "event") + " may be forged"

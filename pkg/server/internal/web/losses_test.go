@@ -29,17 +29,17 @@ func TestLosses(t *testing.T) {
 		"nothing has arrived": {},
 		"young table": {
 			verdicts: []table.Completeness{running, stopped},
-			wantLink: "No missing events found up to 21 Dec 12:09:00 UTC",
+			wantLink: "No missing events found up to 21 Dec 12:09:00",
 		},
 		"earlier loss": {
 			verdicts:        []table.Completeness{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
-			wantLink:        "No missing events found up to 21 Dec 12:09:00 UTC",
+			wantLink:        "No missing events found up to 21 Dec 12:09:00",
 			wantHighlighted: []int{1},
 		},
 		"nothing recent": {verdicts: []table.Completeness{{Day: day.AddDate(0, 0, -2)}}},
 		"silent agent": {
 			verdicts:        []table.Completeness{running, silent},
-			wantLink:        "Events may be missing after 21 Dec 12:05:00 UTC",
+			wantLink:        "Events may be missing after 21 Dec 12:05:00",
 			wantHighlighted: []int{1},
 		},
 		"missing at the start": {
@@ -99,9 +99,17 @@ func TestLosses(t *testing.T) {
 			p := c.get("/models/losses?since=7d")
 			assertEqual(t, "rows", p.findAll(`<td(?: class="error")?>([^<\n]*)`), wantRows)
 			assertEqual(t, "highlighted rows", p.findAll(`<td class="error">([^<\n]*)`), wantHighlighted)
-			p.assertContains("As of 2026-12-21 12:10:30", "no event and no report arrived", "last report")
+			p.assertContains("As of 21 Dec 12:10:30", "no event and no report arrived", "last report")
 		})
 	}
+}
+
+func TestListShowsTheProofInTheUsersTimeZone(t *testing.T) {
+	store := newStore()
+	store.verdicts = []table.Completeness{{Day: now.UTC().Truncate(oneDay), Service: "chat", ProvenUntil: now}}
+
+	list := newClient(t, store).inZone("Europe/Berlin").get("/")
+	list.assertContains("No missing events found up to 21 Dec 13:10:30")
 }
 
 func TestListCountsTheLossesOfItsRange(t *testing.T) {

@@ -89,13 +89,15 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 		AllTimeURL:     r.filter.allTimeURL(),
 	}
 	for _, service := range services[:min(len(services), maxModelRows)] {
-		view.Rows = append(view.Rows, s.newModelRow(filter, service, steps))
+		view.Rows = append(view.Rows, s.newModelRow(filter, service, steps, r.now.Location()))
 	}
 	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)
 	return nil
 }
 
-func (s *Server) newModelRow(filter urlFilter, service *usage.Service, steps []table.Timestamp) modelRow {
+func (s *Server) newModelRow(
+	filter urlFilter, service *usage.Service, steps []table.Timestamp, zone *time.Location,
+) modelRow {
 	filter.options = filter.query("namespace", service.Namespace, "service", service.Name)
 	row := modelRow{
 		Service:      service,
@@ -108,7 +110,7 @@ func (s *Server) newModelRow(filter urlFilter, service *usage.Service, steps []t
 		row.RequestsURL = filter.url("/", table.SinceParameter, allTime)
 	}
 	if service.HasLosses() {
-		row.Losses = summarizeLosses(service.Verdicts)
+		row.Losses = summarizeLosses(service.Verdicts, zone)
 	}
 	for _, component := range service.Components {
 		usageURL := filter.url(usagePath, "component", component.Name, measureParameter, usage.Requests.Name)

@@ -23,18 +23,16 @@ function setUpCopyButtons() {
 
 // The server renders times in UTC, because only the browser knows the user's time zone.
 function setUpLocalTimes() {
-  // Times that stay in UTC have 24 hours, and one page should not mix two clocks.
-  const newFormat = (options) => new Intl.DateTimeFormat(undefined, { ...options, hourCycle: "h23" });
-  const dayOptions = { day: "numeric", month: "short" };
-  const minuteOptions = { ...dayOptions, hour: "numeric", minute: "2-digit", timeZoneName: "short" };
-  const dayFormat = newFormat(dayOptions);
-  const minuteFormat = newFormat(minuteOptions);
+  // This locale writes "21 Dec" and 24 hours, as the server does.
+  const newFormat = (options) => new Intl.DateTimeFormat("en-GB", options);
+  const dayFormat = newFormat({ day: "numeric", month: "short" });
+  const minuteFormat = newFormat({ timeStyle: "short" });
   const clockFormat = newFormat({ timeStyle: "medium" });
   const exactFormat = newFormat({ dateStyle: "medium", timeStyle: "long" });
 
   function format(date, className) {
     if (className === "exact") return exactFormat.format(date);
-    if (className === "minute") return minuteFormat.format(date);
+    if (className === "minute") return `${dayFormat.format(date)} ${minuteFormat.format(date)}`;
     const isToday = date.toDateString() === new Date().toDateString();
     return isToday ? clockFormat.format(date) : `${dayFormat.format(date)} ${clockFormat.format(date)}`;
   }

@@ -3,7 +3,8 @@
 
 "use strict";
 
-const newTimeFormat = (options) => new Intl.DateTimeFormat(undefined, { ...options, hourCycle: "h23" });
+// This locale writes "21 Dec" and 24 hours, as the server does.
+const newTimeFormat = (options) => new Intl.DateTimeFormat("en-GB", options);
 const dateOptions = { day: "numeric", month: "short" };
 const clockOptions = { hour: "2-digit", minute: "2-digit" };
 
