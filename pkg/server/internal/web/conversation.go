@@ -137,11 +137,7 @@ func (c *conversationReader) query(projection table.Projection) table.Query {
 
 // each passes the result of a query to visit until that returns false. It notes the files that cannot be read.
 func (c *conversationReader) each(ctx context.Context, query table.Query, visit func(*table.Exchange) bool) error {
-	for x, err := range c.querier.Select(ctx, query) {
-		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			c.unreadable = append(c.unreadable, file)
-			continue
-		}
+	for x, err := range table.SkipUnreadable(c.querier.Select(ctx, query), &c.unreadable) {
 		if err != nil {
 			return err
 		}

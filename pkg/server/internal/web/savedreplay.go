@@ -191,10 +191,8 @@ func keyQuery(key table.Key, projection table.Projection) table.Query {
 
 // first returns nil if there is no exchange. It skips unreadable files.
 func first(exchanges iter.Seq2[*table.Exchange, error]) (*table.Exchange, error) {
-	for x, err := range exchanges {
-		if _, isUnreadable := table.AsUnreadable(err); !isUnreadable {
-			return x, err
-		}
+	for x, err := range table.SkipUnreadable(exchanges, nil) {
+		return x, err
 	}
 	return nil, nil
 }
