@@ -95,6 +95,12 @@ var errorKinds = []errorKind{
 	{table.ErrNotFound, "not_found", http.StatusNotFound},
 }
 
+// StatusCode returns the HTTP status for an error of package table, and 500 for any other.
+func StatusCode(err error) int {
+	_, status := newWireError(err)
+	return status
+}
+
 func newWireError(err error) (wire *wireError, status int) {
 	for _, kind := range errorKinds {
 		if errors.Is(err, kind.sentinel) {

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -22,22 +23,10 @@ var errNoResponse = errors.New("no response")
 
 // statusCode maps an error to an HTTP status.
 func statusCode(err error) int {
-	switch {
-	case errors.Is(err, errNoResponse):
+	if errors.Is(err, errNoResponse) {
 		return http.StatusBadGateway
-	case errors.Is(err, table.ErrInvalid):
-		return http.StatusBadRequest
-	case errors.Is(err, table.ErrForbidden):
-		return http.StatusForbidden
-	case errors.Is(err, table.ErrNotFound):
-		return http.StatusNotFound
-	case errors.Is(err, table.ErrConflict):
-		return http.StatusConflict
-	case errors.Is(err, table.ErrUnavailable):
-		return http.StatusServiceUnavailable
-	default:
-		return http.StatusInternalServerError
 	}
+	return api.StatusCode(err)
 }
 
 type errorView struct {
