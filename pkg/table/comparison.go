@@ -245,15 +245,21 @@ func (f *Filter) narrow(since, until time.Time) {
 	}
 }
 
-// parsePeriod returns the period that a value of the time stands for, without its end: START/END, a whole day for a
-// date, and otherwise one microsecond.
+// parsePeriod returns the period that a value of the time stands for, without its end: START/END or "START to END", a
+// whole day for a date, and otherwise one microsecond. As in ISO 8601, an end without a date has the date of the start.
 func parsePeriod(text string, now time.Time) (start, end time.Time, err error) {
-	startText, endText, hasEnd := strings.Cut(text, "/")
+	startText, endText, hasEnd := strings.Cut(strings.Replace(text, " to ", "/", 1), "/")
 	if start, err = parseTime(TimeColumn.Name, startText, now); err != nil {
 		return time.Time{}, time.Time{}, err
 	}
 	if hasEnd {
+		if isClock(endText) {
+			now = start.In(now.Location())
+		}
 		end, err = parseTime(TimeColumn.Name, endText, now)
+		if err == nil && !start.Before(end) {
+			err = Invalidf("invalid value %.100q for time: the start must be before the end", text)
+		}
 		return start, end, err
 	}
 	if _, err := time.Parse(time.DateOnly, resolveDay(text, now)); err == nil {
@@ -270,9 +276,6 @@ func parseTimeRange(text string) (low, high int64, err error) {
 		}
 	}
 	start, end, err := parsePeriod(text, time.Time{})
-	if err == nil && !start.Before(end) {
-		err = Invalidf("invalid value %.100q for time: the start must be before the end", text)
-	}
 	return start.UnixMicro(), end.UnixMicro() - 1, err
 }
 

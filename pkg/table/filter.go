@@ -225,7 +225,7 @@ var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:0
 // resolveDay rewrites today, "yesterday 14:00", "2026-12-21 14:00" and 14:00 in one of timeLayouts.
 func resolveDay(text string, now time.Time) string {
 	day, clock, _ := strings.Cut(text, " ")
-	if hour, _, hasColon := strings.Cut(text, ":"); hasColon && len(hour) <= len("14") {
+	if isClock(text) {
 		day, clock = "today", text
 	}
 	// UTC has no change of the clocks that could move the result to another day.
@@ -240,6 +240,12 @@ func resolveDay(text string, now time.Time) string {
 		return day
 	}
 	return day + "T" + clock
+}
+
+// isClock reports whether a time lacks its date, as 14:00 does.
+func isClock(text string) bool {
+	hour, _, hasColon := strings.Cut(text, ":")
+	return hasColon && len(hour) <= len("14")
 }
 
 // ParseBounds returns the filter of the parameters since and until, each of which may be blank.
