@@ -81,6 +81,11 @@ func TestRangeSurvivesTabsAndTimeZones(t *testing.T) {
 		t.Errorf("got %d rows, want 2", got)
 	}
 
+	typist := newBrowserIn(t, server, "Asia/Tokyo")
+	typist.run(chromedp.Click(chromedp.CSS("#range summary")))
+	typist.run(chromedp.SendKeys(chromedp.CSS("#range [name=time]"), "yesterday 14:00 to 14:10\r"))
+	typist.waitUntil(fmt.Sprintf(`location.href === %q`, link))
+
 	colleague := newBrowserIn(t, server, "America/Lima")
 	evaluate[string](colleague, `document.cookie = "sidenote-time-zone=; path=/; max-age=0"`)
 	colleague.navigateWithoutCookie(link, "America/Lima")
