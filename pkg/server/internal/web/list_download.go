@@ -157,6 +157,8 @@ func checkDownload(summary *export.Summary, chosen downloadFormat) error {
 // downloadMenu is the view of the button Download.
 type downloadMenu struct {
 	Options []downloadOption
+	// Default is the option that one click gives: test cases if the page lists a request to an LLM, and else rows.
+	Default downloadOption
 	MaxRows int
 	// Command exports all requests that match.
 	Command string
@@ -167,14 +169,23 @@ type downloadOption struct {
 	URL string
 }
 
-func newDownloadMenu(r *request) downloadMenu {
+func newDownloadMenu(r *request, listed []table.Conversation) downloadMenu {
 	menu := downloadMenu{MaxRows: maxDownloadRows}
 	if r.filter.sort == costSort {
 		menu.MaxRows = mostExpensiveRows
 	}
-	for _, option := range downloadFormats {
-		menu.Options = append(menu.Options, downloadOption{option, r.filter.url("/download/" + option.Name)})
+	defaultName := "rows"
+	if slices.ContainsFunc(listed, func(c table.Conversation) bool { return isLLMExchange(c.Latest) }) {
+		defaultName = "evals"
 	}
-	menu.Command = filterCommand(r, "export") + " --format evals --output evals.jsonl"
+	for _, choice := range downloadFormats {
+		option := downloadOption{choice, r.filter.url("/download/" + choice.Name)}
+		menu.Options = append(menu.Options, option)
+		if choice.Name == defaultName {
+			menu.Default = option
+		}
+	}
+	file := defaultName + menu.Default.Extension
+	menu.Command = filterCommand(r, "export") + " --format " + defaultName + " --output " + file
 	return menu
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
+const defaultDownload = `id="download-default" href="([^"]*)"`
+
 func (p page) downloadURL(label string) string {
 	return p.find(`href="([^"]*)"><b>` + label)
 }
@@ -51,8 +53,16 @@ func TestDownloadHasTheRowsOfTheList(t *testing.T) {
 	// The score has a menu although none of the listed rows has it.
 	c.get("/?duration_ms<40").assertContains("/values/score.helpful")
 	thumbsDown := c.get(c.get("/values/score.helpful").find(`href="([^"]*)">0 \(thumbs down\)`))
-	assertEqual(t, "thumbs down", c.get(thumbsDown.downloadURL("Test cases")).questions(), []string{"q40"})
+	assertEqual(t, "thumbs down", c.get(thumbsDown.find(defaultDownload)).questions(), []string{"q40"})
 	thumbsDown.assertContains("--since 24h", "--where score.helpful=0", "sidenote export ")
+}
+
+func TestDownloadOfAPredictiveModelIsRows(t *testing.T) {
+	store := newStore()
+	store.rows = append(store.rows, newExchange(0, "/v1/models/m:predict", `{"instances":[[1]]}`, `{"predictions":[2]}`))
+	c := newClient(t, store)
+	file := c.get(c.get("/").find(defaultDownload))
+	assertEqual(t, "name", file.header.Get("Content-Disposition"), "attachment; filename=rows.parquet")
 }
 
 func TestDownloadMergesTurnsInAnyOrder(t *testing.T) {
