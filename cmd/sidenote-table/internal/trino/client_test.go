@@ -33,11 +33,10 @@ var (
 )
 
 // firstPage is the beginning of a result for privateQuery. It takes the URL of the next page.
-const firstPage = `{"id": "1", "nextUri": %q, "data": [[0, 0, 1, 1]], "columns": [
+const firstPage = `{"id": "1", "nextUri": %q, "data": [[0, 1, 1]], "columns": [
 	{"name": "a", "type": "bigint", "typeSignature": {"rawType": "bigint"}},
 	{"name": "b", "type": "bigint", "typeSignature": {"rawType": "bigint"}},
-	{"name": "c", "type": "bigint", "typeSignature": {"rawType": "bigint"}},
-	{"name": "d", "type": "bigint", "typeSignature": {"rawType": "bigint"}}]}`
+	{"name": "c", "type": "bigint", "typeSignature": {"rawType": "bigint"}}]}`
 
 func check(t testing.TB, err error) {
 	t.Helper()
