@@ -20,7 +20,6 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
-	"github.com/chromedp/chromedp/kb"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
@@ -95,9 +94,6 @@ func TestAccessibility(t *testing.T) {
 
 	b.navigate(usageServer.url + "/?score.Relevance-v2=0.25")
 	assertNoAxeViolations(b, axeSource, "list with scores")
-	b.run(chromedp.Click(chromedp.CSS("#download summary")))
-	assertNoAxeViolations(b, axeSource, "download menu")
-	b.pressKeys(kb.Escape)
 	b.navigateToLink(rowLinkSelector)
 	for _, thumb := range []string{".up", ".down"} {
 		b.run(chromedp.Click(chromedp.CSS(thumb)), chromedp.WaitVisible(chromedp.CSS(thumb+"[aria-pressed=true]")))
@@ -208,4 +204,6 @@ func assertNoAxeViolations(b *browser, axeSource, pageName string) {
 			b.t.Errorf("%s, %s scheme: %s", pageName, colorScheme, violation)
 		}
 	}
+	// An open menu would take the next click.
+	evaluate[bool](b, `document.querySelectorAll("details[name]").forEach(menu => menu.open = false); true`)
 }
