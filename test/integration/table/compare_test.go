@@ -77,7 +77,7 @@ func TestCompareFromTheList(t *testing.T) {
 	b.run(chromedp.SetValue(`//input[@name="url"]`, modelURL))
 	b.run(chromedp.SendKeys(`//input[@name="api_key"]`, "secret"), chromedp.SendKeys(`//input[@name="model"]`, "it's"))
 
-	want := "sidenote replay --from " + server.url + " --to " + modelURL + ` --as-model 'it'\''s'`
+	want := "sidenote replay --from " + server.url + " --since 24h --to " + modelURL + ` --as-model 'it'\''s'`
 	if got := evaluate[string](b, `document.getElementById("command").textContent`); got != want {
 		t.Errorf("got the command %q, want %q", got, want)
 	}
