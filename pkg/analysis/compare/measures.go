@@ -64,7 +64,9 @@ func (u Unit) Format(value *float64) string {
 		return format.Money(*value, "")
 	case u == Score:
 		return format.Mean(*value)
-	default:
+	case *value >= 100:
+		return format.Count(*value)
+	default: // The mean of a few tokens needs its decimal.
 		return strconv.FormatFloat(math.Round(10**value)/10, 'f', -1, 64)
 	}
 }
