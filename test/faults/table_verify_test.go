@@ -162,7 +162,7 @@ func (h *tableHarness) verifyExport() {
 // verifyWebUI checks that the list of exchanges, the exchanges that it links to, and the completeness page all load.
 func (h *tableHarness) verifyWebUI(rowCount int) {
 	h.t.Helper()
-	listPage := h.get("/").body
+	listPage := h.get("/?since=all").body
 	// After midnight, the first page may be full before the query reaches a corrupt file.
 	if currentDay().Equal(h.startDay) {
 		h.checkReportsCorruptFiles("web UI", listPage)
