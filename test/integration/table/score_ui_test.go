@@ -29,12 +29,12 @@ func (s *testServer) addScoredConversation() {
 		request := fmt.Sprintf(`{"messages":[{"role":"user","content":%q}]}`, turn[0])
 		response := fmt.Sprintf(`{"choices":[{"message":{"content":%q}}]}`, turn[1])
 		s.addEvents(
-			newEvent("request", 101+i, at, request, "subject", chatPath, "sessionid", "kettle"),
-			newEvent("response", 101+i, at, response, "statuscode", "200", "durationms", "400"),
+			newEvent("request", 1001+i, at, request, "subject", chatPath, "sessionid", "kettle"),
+			newEvent("response", 1001+i, at, response, "statuscode", "200", "durationms", "400"),
 		)
 	}
 	score := table.Score{
-		Exchange: "00000000-0000-4000-8000-000000000101", Name: "Relevance-v2", ID: "judge", Source: table.ScoreSourceLLM,
+		Exchange: "00000000-0000-4000-8000-000000001001", Name: "Relevance-v2", ID: "judge", Source: table.ScoreSourceLLM,
 		Value: new(0.25), Label: "off topic", Explanation: "It names <b>no date</b>. " + strings.Repeat("long", 30),
 	}
 	states, err := s.table.AddScores(s.t.Context(), table.ScoreRequest{Scores: []table.Score{score}, Await: true})
