@@ -47,9 +47,9 @@ type Component struct {
 	Steps []Row
 }
 
-// Failing returns the requests by which a component counts as failing. If most of its latest responses are failures,
-// they are those of the steps since that began. Otherwise they are all, without a Start, and their failure rate must
-// reach [MaxFailureRate].
+// Failing returns the requests by which a component counts as failing. If most responses of the latest step are
+// failures, it returns the requests since that outage began. Otherwise it returns all requests, without a Start, and
+// the component is failing if their failure rate reaches [MaxFailureRate].
 func (c Component) Failing() (outage Row, isFailing bool) {
 	for _, step := range slices.Backward(c.Steps) {
 		if step.Answered() == 0 {

@@ -39,7 +39,7 @@ type chart struct {
 	GroupBy string `json:"-"`
 
 	Kind string `json:"kind"`
-	// Unit is that of a [usage.Measure].
+	// Unit is the unit of a [usage.Measure].
 	Unit   string         `json:"unit"`
 	Axis   *timeAxis      `json:"axis"`
 	Series []chartSeries  `json:"series"`

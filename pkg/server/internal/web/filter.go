@@ -173,7 +173,7 @@ func (f urlFilter) link(label, name, value string) link {
 	return newFilterLink(label, f.url(f.page, name, value), f.parameters.Get(name) == value)
 }
 
-// toggle returns a link that adds a value to those of a field, or removes it.
+// toggle returns a link that adds a value to the selected values of a field, or removes it.
 func (f urlFilter) toggle(field, value string) link {
 	values := slices.DeleteFunc(slices.Clone(f.parameters[field]), func(other string) bool { return other == value })
 	isCurrent := len(values) < len(f.parameters[field])
