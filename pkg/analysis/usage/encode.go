@@ -111,7 +111,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 		header[i].value = header[i].name
 	}
 	write("start", r.By, header, "currency", "since", "until")
-	since, until := r.formatBound(r.Filter.Since), r.formatBound(r.Filter.Until)
+	since, until := r.FormatPeriod()
 	for _, row := range r.Rows {
 		write(r.FormatStart(row), row.Values, row.measures(scores), EscapeFormula(r.Currency()), since, until)
 	}
@@ -119,11 +119,15 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	return writer.Error()
 }
 
-func (r *Report) formatBound(bound time.Time) string {
-	if bound.IsZero() {
-		return ""
+// FormatPeriod returns the bounds of the report in RFC 3339, in its time zone. A missing bound is empty.
+func (r *Report) FormatPeriod() (since, until string) {
+	formatBound := func(bound time.Time) string {
+		if bound.IsZero() {
+			return ""
+		}
+		return bound.In(r.zone).Format(time.RFC3339)
 	}
-	return bound.In(r.zone).Format(time.RFC3339)
+	return formatBound(r.Filter.Since), formatBound(r.Filter.Until)
 }
 
 // formulaStart matches where a spreadsheet may see a formula begin. In many locales it splits cells at semicolons.

@@ -126,7 +126,8 @@ func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 	return w.Flush()
 }
 
-// writeComparisonCSV writes a row for each measure of each pair. An unknown value is an empty cell.
+// writeComparisonCSV writes a row for each measure of each pair, which ends with the period. An unknown value is an
+// empty cell.
 func writeComparisonCSV(out io.Writer, comparison *compare.Comparison) error {
 	number := func(value *float64) string {
 		if value == nil {
@@ -134,13 +135,16 @@ func writeComparisonCSV(out io.Writer, comparison *compare.Comparison) error {
 		}
 		return strconv.FormatFloat(*value, 'f', -1, 64)
 	}
-	records := [][]string{{"scope", "baseline", "candidate", "measure", "baseline_value", "candidate_value", "verdict"}}
+	records := [][]string{
+		{"scope", "baseline", "candidate", "measure", "baseline_value", "candidate_value", "verdict", "since", "until"},
+	}
+	since, until := comparison.Report.FormatPeriod()
 	for _, pair := range comparison.Pairs {
 		for _, m := range pair.Measures {
 			records = append(records, []string{
 				usage.EscapeFormula(pair.Scope),
 				usage.EscapeFormula(pair.Baseline.Value), usage.EscapeFormula(pair.Candidate.Value),
-				m.Name, number(m.Baseline), number(m.Candidate), string(m.Verdict),
+				m.Name, number(m.Baseline), number(m.Candidate), string(m.Verdict), since, until,
 			})
 		}
 	}

@@ -39,6 +39,7 @@ func TestCompare(t *testing.T) {
 	if !slices.Equal(strings.Fields(got.Stdout), strings.Fields(output)) {
 		t.Errorf("want stdout:\n%sgot %s", output, got)
 	}
+	const csvSince2020 = "usage --compare --by version --since 2020-01-01 --time-zone UTC -o csv"
 	for _, test := range []struct {
 		command string
 		status  int
@@ -52,8 +53,8 @@ func TestCompare(t *testing.T) {
 		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, "is better than"},
 		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, "too few requests"},
 		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot judge"},
-		{"usage --compare --by version -o csv", 0, ",v1,v2,duration_p50_ms,40,60,worse\n"},
-		{"usage --compare --by version -o csv", 0, ",v1,'=v3,cost_per_success,,,\n"},
+		{csvSince2020, 0, ",v1,v2,duration_p50_ms,40,60,worse,2020-01-01T00:00:00Z,"},
+		{csvSince2020, 0, ",v1,'=v3,cost_per_success,,,,2020-01-01T00:00:00Z,"},
 		{"usage --compare --by vresion", 2, "use version"},
 		// A script's variables can be empty.
 		{"usage --compare=, --fail-if-worse", 2, "must be OLD,NEW"},
