@@ -8,6 +8,7 @@ package web_test
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -140,4 +141,33 @@ func TestTeamDownloadsOnlyItsOwnRows(t *testing.T) {
 		file.assertLacks("secret")
 	}
 	newTeamClient(t, store, options, "risk", "sales").get("/download/evals").assertContains(`"content":"and"`, "secret")
+}
+
+func TestDownloadLeavesNoFile(t *testing.T) {
+	directory := t.TempDir()
+	t.Setenv("TMPDIR", directory)
+	c := newClient(t, newStore(newChat(1, "a", "b")))
+	c.get("/download/evals")
+	c.do(http.MethodGet, "/download/rows", nil).assertStatus(http.StatusBadRequest)
+
+	files, err := os.ReadDir(directory)
+	if err != nil || len(files) > 0 {
+		t.Errorf("got the files %v and the error %v, want neither", files, err)
+	}
+}
+
+func TestDownloadOfLargeRequestsIsRefused(t *testing.T) {
+	// The rows share one body, which is not text, so that the test needs little memory and time.
+	large := newExchange(1, "/v1/models/m:predict", "", "")
+	large.RequestBinary = make([]byte, 16<<20)
+	store := newStore()
+	for n := range 65 {
+		x := *large
+		x.Time += table.Timestamp(n)
+		store.rows = append(store.rows, &x)
+	}
+
+	p := newClient(t, store).do(http.MethodGet, "/download/evals", nil)
+	p.assertStatus(http.StatusBadRequest)
+	p.assertContains("too large: select fewer")
 }
