@@ -143,6 +143,36 @@ spec:
         description: >-
           {{ $value | printf "%.0f" }} events of the last hour have not arrived, and retries have not brought them.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsmissing
+    - alert: SidenoteEventsStopped
+      # If no event arrives at all, there is no gap to count. The comparison is the same as in SidenoteEventsMissing.
+      expr: |
+        sum by (namespace, model_namespace, service) (
+          (
+            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_silent_agents[10m]))
+              -
+            max by (namespace, model_namespace, service, day) (
+              min_over_time(sidenote_table_silent_agents[30m] offset 30m)
+            )
+              or
+            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_silent_agents[10m]))
+          ) > 0
+        )
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: Events of {{ $labels.model_namespace }}/{{ $labels.service }} have stopped arriving at the table.
+        description: >-
+          {{ $value | printf "%.0f" }} sidecars went silent in the last hour without a final report. They were killed,
+          or none of their events reaches the table.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsstopped
+    - alert: SidenoteTableCountFailing
+      expr: max by (namespace, server) (sidenote_table_missing_events_unknown) > 0
+      for: 15m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot count the missing events.
+        description: SidenoteEventsMissing and SidenoteEventsStopped cannot fire until it can.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablecountfailing
     - alert: SidenoteTableRefusingEvents
       # Senders do not retry these, so each one is lost. Some can be refused before the first scrape, so a new counter
       # counts in full.

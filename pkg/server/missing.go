@@ -37,12 +37,16 @@ var (
 			"It falls when a retry fills a gap. Servers that share a table count the same events, so take their maximum. "+
 			"Beyond 2000 series, the services with the fewest are summed up as _OTHER.",
 		[]string{"day", "model_namespace", "service"}, nil)
+	silentDesc = prometheus.NewDesc("sidenote_table_silent_agents",
+		"Number of a service's agents from which nothing has arrived for two minutes, although they sent no final report. "+
+			"They were killed, or all their events are lost. The day is when their last event was sent.",
+		[]string{"day", "model_namespace", "service"}, nil)
 	missingUnknownDesc = prometheus.NewDesc("sidenote_table_missing_events_unknown",
 		"1 if the server has failed to count the missing events, and has logged why. Otherwise 0.", nil, nil)
 )
 
-// missingCollector exports [table.Completeness.Missing]. Each day has its own series, so that no value falls at midnight
-// and hides a new loss. It is safe for concurrent use.
+// missingCollector exports [table.Completeness.Missing] and [table.Completeness.SilentAgents]. Each day has its own
+// series, so that no value falls at midnight and hides a new loss. It is safe for concurrent use.
 type missingCollector struct {
 	store  table.Store
 	budget *membudget.Budget
@@ -58,6 +62,7 @@ type missingCollector struct {
 
 func (c *missingCollector) Describe(descs chan<- *prometheus.Desc) {
 	descs <- missingDesc
+	descs <- silentDesc
 	descs <- missingUnknownDesc
 }
 
@@ -87,22 +92,28 @@ func (c *missingCollector) count(now time.Time) []prometheus.Metric {
 		return []prometheus.Metric{prometheus.MustNewConstMetric(missingUnknownDesc, prometheus.GaugeValue, 1)}
 	}
 
-	counts := make(map[[3]string]float64)
-	slices.SortStableFunc(verdicts, func(a, b table.Completeness) int { return cmp.Compare(b.Missing, a.Missing) })
+	totals := make(map[[3]string]table.Completeness)
+	slices.SortStableFunc(verdicts, func(a, b table.Completeness) int {
+		return cmp.Or(cmp.Compare(b.Missing, a.Missing), cmp.Compare(b.SilentAgents, a.SilentAgents))
+	})
 	for _, verdict := range verdicts {
-		day := verdict.Day.Format(time.DateOnly)
-		switch {
-		case verdict.Unnumbered && verdict.Missing == 0: // Their number is unknown, and not 0.
-		case len(counts) >= maxMissingSeries:
-			counts[[3]string{day, other, other}] += float64(verdict.Missing)
-		default:
-			namespace, service := strutil.ValidUTF8(verdict.Namespace), strutil.ValidUTF8(verdict.Service)
-			counts[[3]string{day, namespace, service}] += float64(verdict.Missing)
+		if verdict.Unnumbered && verdict.Missing == 0 && verdict.SilentAgents == 0 {
+			continue // The number of missing events is unknown, and not 0.
 		}
+		day := verdict.Day.Format(time.DateOnly)
+		labels := [3]string{day, strutil.ValidUTF8(verdict.Namespace), strutil.ValidUTF8(verdict.Service)}
+		if len(totals) >= maxMissingSeries {
+			labels = [3]string{day, other, other}
+		}
+		total := totals[labels]
+		total.Merge(verdict)
+		totals[labels] = total
 	}
 	metrics := []prometheus.Metric{prometheus.MustNewConstMetric(missingUnknownDesc, prometheus.GaugeValue, 0)}
-	for labels, count := range counts {
-		metrics = append(metrics, prometheus.MustNewConstMetric(missingDesc, prometheus.GaugeValue, count, labels[:]...))
+	for labels, total := range totals {
+		metrics = append(metrics,
+			prometheus.MustNewConstMetric(missingDesc, prometheus.GaugeValue, float64(total.Missing), labels[:]...),
+			prometheus.MustNewConstMetric(silentDesc, prometheus.GaugeValue, float64(total.SilentAgents), labels[:]...))
 	}
 	return metrics
 }

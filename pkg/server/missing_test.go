@@ -24,10 +24,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// scrapeMissing returns the labels and the value of each series of missing events.
-func scrapeMissing(t *testing.T, s *embedded.Server) (series []string) {
+// scrapeSeries returns the labels and the value of each series of a metric.
+func scrapeSeries(t *testing.T, s *embedded.Server, metric string) (series []string) {
 	t.Helper()
-	pattern := regexp.MustCompile(`(?m)^sidenote_table_missing_events(\{.*)`)
+	pattern := regexp.MustCompile(`(?m)^` + metric + `(\{.*)`)
 	for _, match := range pattern.FindAllStringSubmatch(getBody(t, s.EventHandler(), "/metrics"), -1) {
 		series = append(series, match[1])
 	}
@@ -61,7 +61,7 @@ func TestMissingEventsMetric(t *testing.T) {
 	defer func() { mustSucceed(t, s.Close()) }()
 	expect := func(when string, want ...string) {
 		t.Helper()
-		if diff := cmp.Diff(want, scrapeMissing(t, s)); diff != "" {
+		if diff := cmp.Diff(want, scrapeSeries(t, s, "sidenote_table_missing_events")); diff != "" {
 			t.Errorf("%s (-want, +got):\n%s", when, diff)
 		}
 	}
@@ -87,6 +87,26 @@ func TestMissingEventsMetric(t *testing.T) {
 	expect("a day later", second+"1")
 }
 
+func TestSilentAgentsMetric(t *testing.T) {
+	now := time.Date(2026, 12, 21, 14, 0, 0, 0, time.UTC)
+	s, _ := openIdleServer(t, db.Options{Dir: t.TempDir(), Now: func() time.Time { return now }})
+	expect := func(when, want string) {
+		t.Helper()
+		series := []string{`{day="2026-12-21",model_namespace="a",service="chat"} ` + want}
+		if diff := cmp.Diff(series, scrapeSeries(t, s, "sidenote_table_silent_agents")); diff != "" {
+			t.Errorf("%s (-want, +got):\n%s", when, diff)
+		}
+	}
+
+	appendReport(t, s, "chat", 1, now)
+	now = now.Add(time.Minute)
+	expect("while the next report is due", "0")
+	now = now.Add(5 * time.Minute)
+	expect("while the Broker delivers nothing", "1")
+	appendReport(t, s, "chat", 7, now)
+	expect("after the next report has arrived", "0")
+}
+
 func TestMissingEventsMetricIsBounded(t *testing.T) {
 	s, _ := openIdleServer(t, db.Options{Dir: t.TempDir()})
 	now := time.Now()
@@ -95,7 +115,7 @@ func TestMissingEventsMetricIsBounded(t *testing.T) {
 	}
 	appendReport(t, s, "999", 78, now)
 
-	series := scrapeMissing(t, s)
+	series := scrapeSeries(t, s, "sidenote_table_missing_events")
 	hasLoss := slices.ContainsFunc(series, func(text string) bool { return strings.HasSuffix(text, `"999"} 76`) })
 	if len(series) != 2001 || !hasLoss {
 		t.Errorf("got %d series, and the one with a loss: %t, want 2001 and true", len(series), hasLoss)

@@ -78,6 +78,9 @@ type Completeness struct {
 	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
 	// lost, or are older than the table. They may belong to an earlier day.
 	MissingAtStart uint64 `json:"missing_at_start"`
+	// SilentAgents counts the agents whose last event is from this day, and whose next report is overdue. See
+	// [LimitSilent].
+	SilentAgents uint64 `json:"silent_agents,omitempty"`
 	// Conflicts counts the events that have the sequence number of another event. One of the two is not genuine.
 	Conflicts uint64 `json:"conflicts"`
 	// Unnumbered is true if some events have no sequence numbers, because they come from KServe's logger.
@@ -130,6 +133,7 @@ func (c *Completeness) Merge(other Completeness) {
 	c.Missing = SaturatingAdd(c.Missing, other.Missing)
 	c.Shed = SaturatingAdd(c.Shed, other.Shed)
 	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)
+	c.SilentAgents += other.SilentAgents
 	c.Conflicts += other.Conflicts
 	c.Unnumbered = c.Unnumbered || other.Unnumbered
 	c.Unsplit = c.Unsplit || other.Unsplit

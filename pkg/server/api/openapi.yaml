@@ -815,6 +815,9 @@ components:
             How many of the missing events an overloaded agent has shed, and has added to the `sampled_rate` of an
             exchange that has arrived. Absent if it is 0.
         missing_at_start: {type: integer, description: The sequence numbers below the lowest that has arrived.}
+        silent_agents:
+          type: integer
+          description: The agents whose events have ended on this day without a final report. Absent if it is 0.
         conflicts: {type: integer, description: The events that have the sequence number of another event.}
         unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}
         unsplit: {type: boolean, description: Messages of a WebSocket or gRPC stream were not logged one by one.}

@@ -432,6 +432,7 @@ func judgeAgents(byAgent map[string][]table.Event) table.Completeness {
 			silent = append(silent, last.Time)
 		}
 	}
+	verdict.SilentAgents = uint64(len(silent))
 	if len(silent) > 0 {
 		verdict.Limit, verdict.ProvenUntil = table.LimitSilent, slices.MinFunc(silent, time.Time.Compare)
 	} else {

@@ -114,6 +114,48 @@ tests:
         description: 76 events of the last hour have not arrived, and retries have not brought them.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsmissing
 
+- name: the Broker delivers nothing more, after a sidecar was killed earlier that day
+  interval: 1m
+  input_series:
+  - series: sidenote_table_silent_agents{service="chat", day="2026-12-21", pod="a"}
+    values: 1x119 3x120
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
+    eval_time: 119m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
+    eval_time: 145m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
+    eval_time: 185m
+    exp_samples: []
+
+- name: the Broker catches up after a pause
+  interval: 1m
+  input_series:
+  - series: sidenote_table_silent_agents{service="chat", day="2026-12-21", pod="a"}
+    values: 0x59 2x8 0x60
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
+    eval_time: 68m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
+    eval_time: 80m
+    exp_samples: []
+
+- name: the count of missing events fails briefly, and later for good
+  interval: 1m
+  input_series:
+  - series: sidenote_table_missing_events_unknown{server="table", pod="a"}
+    values: 1x5 0x23 1x30
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableCountFailing", alertstate="firing"})
+    eval_time: 5m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableCountFailing", alertstate="firing"})
+    eval_time: 50m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+
 - name: the table begins to refuse a sender
   interval: 1m
   input_series:

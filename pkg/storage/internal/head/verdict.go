@@ -296,6 +296,7 @@ func (v *verdicts) addTail(s *sender) {
 		v.at(s, v.now).AddProof(last, table.LimitRunning) // A new day may have begun.
 	default:
 		v.at(s, last).AddProof(last, table.LimitSilent)
+		v.at(s, last).SilentAgents++
 	}
 }
 
