@@ -65,6 +65,13 @@ func (s *Server) lossesLink(r *request) link {
 		result.Label = "Whether events are missing is unknown"
 		return result
 	}
+	// A proof for the whole day would name a time outside the range.
+	for i, verdict := range verdicts {
+		endsEarlier := !r.filter.Until.IsZero() && r.filter.Until.Before(verdict.ProvenUntil)
+		if endsEarlier && !verdict.NeedsAttention() {
+			verdicts[i].ProvenUntil = r.filter.Until
+		}
+	}
 	result.Label = summarizeLosses(verdicts, r.now.Location())
 	// The days can be longer than the range, so a count names those that it comes from.
 	verdicts = slices.DeleteFunc(verdicts, func(c table.Completeness) bool { return len(c.Findings()) == 0 })

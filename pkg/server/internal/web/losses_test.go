@@ -108,8 +108,9 @@ func TestListShowsTheProofInTheUsersTimeZone(t *testing.T) {
 	store := newStore()
 	store.verdicts = []table.Completeness{{Day: now.UTC().Truncate(oneDay), Service: "chat", ProvenUntil: now}}
 
-	list := newClient(t, store).inZone("Europe/Berlin").get("/")
-	list.assertContains("No missing events found up to 21 Dec 13:10:30")
+	c := newClient(t, store).inZone("Europe/Berlin")
+	c.get("/").assertContains("No missing events found up to 21 Dec 13:10:30")
+	c.get("/?until=2026-12-21T09:00:00Z").assertContains("No missing events found up to 21 Dec 10:00:00")
 }
 
 func TestListCountsTheLossesOfItsRange(t *testing.T) {
