@@ -83,7 +83,8 @@ func TestRangeSurvivesTabsAndTimeZones(t *testing.T) {
 
 	typist := newBrowserIn(t, server, "Asia/Tokyo")
 	typist.run(chromedp.Click(chromedp.CSS("#range summary")))
-	typist.run(chromedp.SendKeys(chromedp.CSS("#range [name=time]"), "yesterday 14:00 to 14:10\r"))
+	typist.waitUntil(`document.activeElement.name === "time"`)
+	typist.pressKeys("yesterday 14:00 to 14:10\r")
 	typist.waitUntil(fmt.Sprintf(`location.href === %q`, link))
 
 	colleague := newBrowserIn(t, server, "America/Lima")

@@ -85,6 +85,10 @@ function setUpMenus() {
       menu.querySelector("summary").focus();
     }
   });
+  // On a touch screen, the focus would open a keyboard that hides the presets.
+  document.getElementById("range")?.addEventListener("toggle", ({ target: picker }) => {
+    if (picker.open && !matchMedia("(pointer: coarse)").matches) picker.querySelector("[name=time]").focus();
+  });
 }
 
 // The indicator says "Live" as long as the polls of the list succeed.
