@@ -83,6 +83,7 @@ func TestFeaturesDivideAFirstTryAtItsPause(t *testing.T) {
 	assertEqual(t, "sample", p.sampleText(),
 		"600 rows from 30 requests, compared with 1200 rows. The requests are divided at their longest pause.")
 	p.assertContains("missing in 60 % of rows, usually 0 %", "Ordinary variation is unknown", ">missing</text>")
+	p.assertContains(">21 Dec 11:53:30 UTC</time> to ")
 	p.assertLacks("<i>plus", "NaN")
 	assertEqual(t, "command", p.find(`id="command"[^>]*>(.*?)</pre>`), "sidenote drift --from http://example.com "+
 		"--where model=my-model --where namespace=default --where service=my-model "+
