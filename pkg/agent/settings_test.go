@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -394,6 +395,29 @@ func TestTurningOffSendsFinalReport(t *testing.T) {
 	}
 	if got := string(report.Data()); !strings.Contains(got, `"final":true`) {
 		t.Errorf("got report %s, want a final report", got)
+	}
+}
+
+// The events wait for the new sink. They do not fall back to the sink from the arguments, and use up no retry.
+func TestUnresolvedSinkIsAnOutage(t *testing.T) {
+	const requests = 10
+	server := newFakeSettingsServer(t)
+	server.setSettings("{sink: {url: unresolved}, delivery: {retry: 0}}")
+	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+
+	for range requests {
+		h.Post("/", `{}`)
+	}
+	waitForStatus(t, h, "the agent reports the outage", func(status admin.Status) bool {
+		return status.Events.FailingSeconds > 0 && status.Sink.LastError.Reason == "noaddress"
+	})
+
+	lateSink := agenttest.NewSink(t)
+	server.setSettings("sink: {url: " + lateSink.URL + "}")
+	h.WaitIdle()
+
+	if got := len(lateSink.Events()); got != 2*requests {
+		t.Errorf("got %d events and the counts %+v, want %d events", got, h.Status().Events, 2*requests)
 	}
 }
 

@@ -415,7 +415,7 @@ func TestMissingSinkDoesNotBlockServing(t *testing.T) {
 			if got := c.isvc().Status.Logger.Sink; got != nil {
 				t.Errorf("got status.logger.sink %+v, want none", got)
 			}
-			c.assertLoggingDisabled(predictorName)
+			c.assertSinkURL(predictorName, agentconfig.Unresolved)
 
 			// The Broker is created.
 			c.putBroker("default", "url: "+defaultBrokerURL)
@@ -434,7 +434,7 @@ func TestMissingSinkDoesNotBlockServing(t *testing.T) {
 			// That address is not used for a different sink.
 			c.updateISVC(Logger("sink: " + Broker("missing")))
 			c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoSink")
-			c.assertLoggingDisabled(predictorName)
+			c.assertSinkURL(predictorName, agentconfig.Unresolved)
 
 			c.updateISVC(Logger("sink: null, url: https://collector.example/in"))
 			c.assertCondition(isvcName, v1beta1.LoggerReady, "True")

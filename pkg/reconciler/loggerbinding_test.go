@@ -342,7 +342,7 @@ func TestBindingResolvesBrokerCreatedLater(t *testing.T) {
 	c.deleteObject("default")
 	c.put(NewLoggerBinding(bindingName, rolloutNow))
 	c.convergeUntilReady("iris")
-	c.assertLoggingDisabled("iris")
+	c.assertSinkURL("iris", agentconfig.Unresolved)
 
 	c.putBroker("default", "url: "+brokerURL)
 	c.converge()

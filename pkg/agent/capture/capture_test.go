@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -77,6 +78,49 @@ func TestReportsCountTowardMemoryLimit(t *testing.T) {
 
 		c.Drain()
 		time.Sleep(time.Minute) // The HTTP client's goroutines exit some time after its connections close.
+	})
+}
+
+// A pod may hold a GPU, and no address can arrive during a shutdown.
+func TestDrainDoesNotWaitForUnresolvedSink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := agentconfig.Default()
+		config.Settings.Sink.URL = agentconfig.Unresolved
+		c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop()})
+		go c.Run(t.Context())
+
+		start := time.Now()
+		c.Drain()
+
+		if waited := time.Since(start); waited != 0 {
+			t.Errorf("Drain advanced the fake clock by %v, want no wait", waited)
+		}
+		if stats := c.Status().Events; stats.Lost["shutdown"] != 1 {
+			t.Errorf("got %+v, want the final report counted as lost", stats)
+		}
+	})
+}
+
+// A new Broker drops events until its Triggers are connected.
+func TestBacklogWaitsForNewSink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "settings")
+		config := agentconfig.Default()
+		config.Settings.Sink.URL = agentconfig.Unresolved
+		config.SettingsURL = "file://" + path
+		c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop()})
+		go c.Run(t.Context())
+		defer c.Drain()
+
+		capture.PollUntil(t.Context(), func() bool { return c.Status().Events.Pending > 0 })
+		if err := os.WriteFile(path, []byte("sink: {url: stdout}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		capture.PollUntil(t.Context(), func() bool { return c.Status().Events.Sent > 0 })
+
+		if waited := time.Since(c.Status().Settings.AppliedAt).Round(time.Second); waited != 10*time.Second {
+			t.Errorf("the backlog waited for %v on the fake clock, want 10s", waited)
+		}
 	})
 }
 

@@ -176,6 +176,8 @@ func describeFailure(failure egress.Failure) string {
 		return "the sink did not answer in time"
 	case egress.ReasonDNS:
 		return "the sink's host name did not resolve"
+	case egress.ReasonNoAddress:
+		return "the agent knows no address for the sink"
 	case egress.ReasonRefused:
 		return "the sink refused the connection"
 	case egress.ReasonTLS:
@@ -209,7 +211,9 @@ func findLaterCause(s *Snapshot, m *Model, failure egress.Failure) Step {
 
 // isUnreachable reports whether a request is known not to have reached the sink.
 func isUnreachable(failure egress.Failure) bool {
-	reasons := []egress.Reason{egress.ReasonDNS, egress.ReasonRefused, egress.ReasonTLS, egress.ReasonForbidden}
+	reasons := []egress.Reason{
+		egress.ReasonNoAddress, egress.ReasonDNS, egress.ReasonRefused, egress.ReasonTLS, egress.ReasonForbidden,
+	}
 	return slices.Contains(reasons, failure.Reason)
 }
 
@@ -243,6 +247,8 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 		return "The agent follows no redirect. Set the sink in " + m.Logger + " to the final URL."
 	case failure.Reason == egress.ReasonStatus:
 		return "Read the log of " + s.describe(sink) + "."
+	case failure.Reason == egress.ReasonNoAddress:
+		return "Create the sink. The agent buffers its events, and sends them about 20 seconds later."
 	case failure.Reason == egress.ReasonTLS:
 		return "Check that the sink serves https under this name, and add its CA to CACerts or a trust bundle."
 	case failure.Reason == egress.ReasonDNS, failure.Reason == egress.ReasonForbidden:

@@ -172,6 +172,9 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		config, _ = agentconfig.Parse(r.args) // The agent reports invalid arguments itself.
 		revision = r.RevisionName
 	}
+	if config.Settings.Sink.URL == agentconfig.Unresolved {
+		config.Settings.Sink.URL = ""
+	}
 	if logger == nil {
 		m.Settings = config.SettingsFor(revision, nil)
 		return
@@ -389,7 +392,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 				withRemedy("Its log says why:\n%s", readLog)
 		case settings.Off && m.SinkResolved.IsFalse():
 			// The next step names the cause.
-			return infof("logging is off until the sink has an address")
+			return infof("logging is off, because the controller refuses the sink")
 		case settings.Off:
 			return failuref("logging is off in the agent").
 				withRemedy("A change takes ten seconds to arrive. After that, read the agent's log:\n%s", readLog)

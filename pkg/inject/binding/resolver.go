@@ -192,6 +192,8 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	if winner.status.ObservedGeneration == winner.meta.Generation {
 		loggedService.Sink = winner.status.Sink
 		loggedService.DeadLetterSink = winner.status.DeadLetterSink
+		sinkResolved := winner.status.GetCondition(v1beta1.SinkResolved)
+		loggedService.SinkRefused = sinkResolved.GetReason() == v1beta1.ReasonSinkNotAllowed
 	}
 
 	return &Match{LoggedService: loggedService, Binding: *winner.meta, NeedsTokens: winner.status.NeedsTokens}

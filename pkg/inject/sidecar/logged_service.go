@@ -40,8 +40,10 @@ type LoggedService struct {
 	Logger *v1beta1.LoggerSpec
 	// MetadataSource supplies the annotations and labels that the logger refers to.
 	MetadataSource metadata.Object
-	// Sink is the resolved sink. If it is nil, no events are sent.
+	// Sink is the resolved sink. While it is nil, the agents buffer their events, unless SinkRefused is set.
 	Sink *duckv1.Addressable
+	// SinkRefused is true if Sink is nil because the sink is forbidden or would form a loop. Logging is then off.
+	SinkRefused bool
 	// DeadLetterSink is the resolved dead-letter sink, or nil.
 	DeadLetterSink *duckv1.Addressable
 	// Limits are the LimitRanges and ResourceQuotas of the namespace.
@@ -92,10 +94,13 @@ func (s LoggedService) Settings(cfg *config.Config) (*agentconfig.Settings, []lo
 	settings.Namespace = s.Namespace
 	settings.Component = string(s.Component)
 
-	if s.Sink == nil {
-		settings.Off = true
-	} else {
+	switch {
+	case s.Sink != nil:
 		settings.Sink = *toAgentDestination(s.Sink)
+	case s.SinkRefused:
+		settings.Off = true
+	default:
+		settings.Sink = agentconfig.Destination{URL: agentconfig.Unresolved}
 	}
 	if s.Logger.Delivery != nil {
 		settings.Delivery.DeadLetterSink = toAgentDestination(s.DeadLetterSink)

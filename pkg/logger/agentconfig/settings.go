@@ -75,9 +75,13 @@ type Settings struct {
 // Stdout is the special Destination URL that prints each event to standard output as one line of JSON.
 const Stdout = "stdout"
 
-// Destination is a resolved sink or dead letter sink.
+// Unresolved is the special Destination URL of a sink without an address, such as a Broker that does not exist yet.
+// The agent buffers events as in any outage, until later settings name the address.
+const Unresolved = "unresolved"
+
+// Destination is a sink or dead letter sink.
 type Destination struct {
-	// URL is an absolute http or https URL, or Stdout.
+	// URL is an absolute http or https URL, Stdout or Unresolved.
 	URL string `yaml:"url,omitempty"`
 	// CACerts are PEM-encoded CA certificates to trust in addition to the system roots.
 	CACerts string `yaml:"caCerts,omitempty"`
@@ -224,7 +228,7 @@ func validateEnum[V ~string](field string, value V, allowed ...V) error {
 }
 
 func (d Destination) validateURL() error {
-	if d.URL == "" || d.URL == Stdout {
+	if d.URL == "" || d.URL == Stdout || d.URL == Unresolved {
 		return nil
 	}
 	_, err := ParseURL(d.URL)

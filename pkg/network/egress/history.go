@@ -25,6 +25,7 @@ const (
 	ReasonTLS       Reason = "tls"       // The server's certificate is not trusted, or the server does not speak TLS.
 	ReasonForbidden Reason = "forbidden" // The host resolves to an address that Dial does not connect to.
 	ReasonUntrusted Reason = "untrusted" // The response lacks a valid signature, or is too large to verify.
+	ReasonNoAddress Reason = "noaddress" // The controller has found no address for the sink.
 	ReasonOther     Reason = "other"     // Anything else, such as a broken connection or a malformed response.
 )
 

@@ -352,6 +352,18 @@ func TestReconcileSinks(t *testing.T) {
 			},
 		}
 	}
+	// The model is deployed with an agent that buffers its events.
+	unusable := func(name, brokerAddress, message string) TableRow {
+		row := refused(name, "", brokerAddress, "SinkUnusable", message)
+		row.WantCreates = []runtime.Object{predictor(WithAgent(
+			settingsURLArg, "--metadata=owner=ml-ops", "--metadata=team=ai-platform",
+			strings.Replace(settingsArg, "http://broker.models", "unresolved", 1)))}
+		row.PostConditions = []func(*testing.T, *TableRow){
+			wantTracked(defaultBroker),
+			wantSettings(func(s *agentconfig.Settings) bool { return !s.Off && s.Sink.URL == agentconfig.Unresolved }),
+		}
+		return row
+	}
 	// The sink is used, and the warning does not quote its URL.
 	warned := func(name, logger, brokerAddress, loggerStatus, sink string) TableRow {
 		condition := QueryWarning(sink)
@@ -369,12 +381,10 @@ func TestReconcileSinks(t *testing.T) {
 	}
 
 	table := TableTest{
-		refused("unsupported scheme", "", "url: ftp://broker", "SinkUnusable", invalidURL, defaultBroker),
-		refused("URL with a fragment", "", `url: "http://broker#x"`, "SinkUnusable", invalidURL, defaultBroker),
-		refused("URL with a password", "", `url: "http://user:hunter2@broker"`,
-			"SinkUnusable", invalidURL, defaultBroker),
-		refused("invalid CA certificates", "", "url: https://broker, CACerts: not PEM",
-			"SinkUnusable", invalidAddress+"CACerts must contain a PEM-encoded certificate", defaultBroker),
+		unusable("unsupported scheme", "url: ftp://broker", invalidURL),
+		unusable("URL with a fragment", `url: "http://broker#x"`, invalidURL),
+		unusable("URL with a password", `url: "http://user:hunter2@broker"`, invalidURL),
+		unusable("invalid CA certificates", "url: https://broker, CACerts: not PEM", invalidAddress+"CACerts must contain a PEM-encoded certificate"),
 		refused("URL points at the predictor", "url: http://"+predictorName+".models", "",
 			"SinkIsSelf", "the sink "+v1beta1.SinkLoopMessage),
 		refused("Broker points at the predictor", "", "url: http://"+predictorName+".models.svc.cluster.local",

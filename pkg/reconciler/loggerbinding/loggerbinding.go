@@ -227,6 +227,7 @@ func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects [
 			sinks = resolveInNamespace(s.service.Namespace)
 		}
 		s.match.Sink = sinks.Sink
+		s.match.SinkRefused = sinks.SinkRefused
 		s.match.DeadLetterSink = sinks.DeadLetterSink
 		if requiresToken(sinks.Sink) || requiresToken(sinks.DeadLetterSink) {
 			needsTokens = true

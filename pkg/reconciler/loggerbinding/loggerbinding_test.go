@@ -194,7 +194,7 @@ func TestReconcile(t *testing.T) {
 		WantErr: true, // A requeue.
 		WantUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: iris(withBoundAgent("LoggerBinding payloads", settingsURLArg, "--metadata=team=ai",
-				strings.Replace(settingsArg, "sink:\n    url: http://broker.models", `"off": true`, 1))),
+				strings.Replace(settingsArg, "http://broker.models", "unresolved", 1))),
 		}},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(rolloutNow, observed, withSink("null"),

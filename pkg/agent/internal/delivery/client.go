@@ -18,13 +18,19 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 // newClient returns the client for a destination. Each call to Send makes one attempt. It returns a *sendResult if
-// the destination responded, also on success, and any other error if it did not.
+// the destination responded, also on success, or is unresolved. Any other error means that there was no response.
 func newClient(destination agentconfig.Destination, config Config, tokenFile string) protocol.Sender {
-	if destination.URL == agentconfig.Stdout {
+	switch destination.URL {
+	case agentconfig.Stdout:
 		return senderFunc(writeToStdout)
+	case agentconfig.Unresolved:
+		return senderFunc(func(context.Context, *event.Event) protocol.Result {
+			return &sendResult{status: statusNoResponse, reason: egress.ReasonNoAddress}
+		})
 	}
 
 	sinkURL, err := agentconfig.ParseURL(destination.URL)

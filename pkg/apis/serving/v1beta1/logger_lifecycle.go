@@ -36,6 +36,9 @@ const (
 // ReasonNotResolved is the condition reason for a sink that has no address.
 const ReasonNotResolved = "NotResolved"
 
+// ReasonSinkNotAllowed is the condition reason for a sink that the cluster's policy forbids.
+const ReasonSinkNotAllowed = "SinkNotAllowed"
+
 // SinkLoopMessage completes a condition message about a sink that points to the logged service itself. The caller
 // prepends a description of the sink, such as "the sink ".
 const SinkLoopMessage = "is this service itself, which would cause an infinite loop: use another sink"

@@ -57,13 +57,13 @@ func (b *Builder) ResolveSinks(
 		sink.role = "the cluster's default sink"
 		sink.isClusterDefault = true
 	}
-	loggedService.Sink = r.resolve(ctx, sink)
+	loggedService.Sink, loggedService.SinkRefused = r.resolve(ctx, sink)
 
 	if deadLetterDestination == nil {
 		loggedService.DeadLetterSink = nil
 		return
 	}
-	loggedService.DeadLetterSink = r.resolve(ctx, sinkTarget{
+	loggedService.DeadLetterSink, _ = r.resolve(ctx, sinkTarget{
 		role:          "the dead letter sink",
 		destination:   *deadLetterDestination,
 		lastAddress:   loggedService.DeadLetterSink,
@@ -113,49 +113,49 @@ type sinkResolver struct {
 	problems     v1beta1.Problems
 }
 
-// resolve returns the address of a sink. It returns the last known address if the sink has no usable one at the moment,
-// and nil if the sink must not receive events.
-func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) *duckv1.Addressable {
-	address := r.findAddress(ctx, sink)
+// resolve returns the address of a sink. Without a usable address, it returns the last known one, which may be nil.
+// If the sink must not receive events, the address is nil and isRefused is true.
+func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) (address *duckv1.Addressable, isRefused bool) {
+	address, isRefused = r.findAddress(ctx, sink)
 	// The other place for a secret, the user info, makes an address invalid.
 	if address != nil && address.URL != nil && address.URL.RawQuery != "" {
 		r.problems.Add(v1beta1.SinkShareable, "QueryString", sink.description()+
 			" has a query string in its URL, which any pod can read from the controller: "+
 			"if it holds a secret, revoke that and authenticate with OIDC instead")
 	}
-	return address
+	return address, isRefused
 }
 
-func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) *duckv1.Addressable {
+func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) (address *duckv1.Addressable, isRefused bool) {
 	if !r.checkDestination(sink) {
-		return nil
+		return nil, true
 	}
 
 	address, err := r.uriResolver.AddressableFromDestinationV1(ctx, sink.destination, r.parent)
 	if err != nil || address == nil {
 		r.addProblem(sink, v1beta1.ReasonNotResolved,
 			"could not be resolved: create it or specify a different sink (%v)", err)
-		return sink.lastAddress
+		return sink.lastAddress, false
 	}
 	if r.isSinkLoop(address.URL) {
 		r.addProblem(sink, "SinkIsSelf", "%s", v1beta1.SinkLoopMessage)
-		return nil
+		return nil, true
 	}
 	if err := validateAddress(address); err != nil {
 		r.addProblem(sink, "SinkUnusable", "resolved to an invalid address: %v", err)
-		return sink.lastAddress
+		return sink.lastAddress, false
 	}
 
 	address = address.DeepCopy()
 	address.Audience = r.permittedAudience(sink, address.Audience)
-	return address
+	return address, false
 }
 
 // checkDestination reports whether a sink may be resolved. If not, it records the reason as a problem.
 func (r *sinkResolver) checkDestination(sink sinkTarget) bool {
 	violation := r.loggerConfig.CheckSink(sink.destination, r.namespace)
 	if violation != nil && !sink.isClusterDefault {
-		r.addProblem(sink, "SinkNotAllowed",
+		r.addProblem(sink, v1beta1.ReasonSinkNotAllowed,
 			"is not allowed and receives no events: %s; %s", violation.Message, violation.Remedy)
 		return false
 	}
