@@ -29,6 +29,10 @@ rules:
 - apiGroups: ["serving.knative.dev"]
   resources: ["services"]
   verbs: ["get", "list", "watch", "update"]
+# To see which agent serves the traffic that goes to an older Revision.
+- apiGroups: ["serving.knative.dev"]
+  resources: ["revisions"]
+  verbs: ["get"]
 # Injecting the agent into a new Knative Service supersedes its first Revision, which the controller
 # then deletes. The ValidatingAdmissionPolicy sidenote-controller-revisions restricts this to first
 # Revisions that are not ready.

@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	corev1listers "k8s.io/client-go/listers/core/v1"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
@@ -82,6 +83,8 @@ type fakeCluster struct {
 
 	// services holds the untrimmed Knative Services by name, as the API server stores them.
 	services map[string]*servingv1.Service
+	// revisions holds the Revisions by name.
+	revisions map[string]*servingv1.Revision
 	// revisionCounts holds the number of Revisions of each Knative Service.
 	revisionCounts map[string]int
 	// polledSettings holds the settings that the agents of each Knative Service last received.
@@ -104,6 +107,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 		recorder:       record.NewFakeRecorder(1000),
 		listers:        make(Listers),
 		services:       make(map[string]*servingv1.Service),
+		revisions:      make(map[string]*servingv1.Revision),
 		revisionCounts: make(map[string]int),
 		polledSettings: make(map[string]*agentconfig.Settings),
 	}
@@ -129,6 +133,7 @@ func (c *fakeCluster) startReconcilers(
 ) {
 	servingClient := fakeserving.NewSimpleClientset()
 	servingClient.PrependReactor("*", "services", c.handleServiceAction)
+	servingClient.PrependReactor("get", "revisions", c.handleRevisionGet)
 	sidenoteClient := fakesidenote.NewSimpleClientset()
 	sidenoteClient.PrependReactor("update", "*", c.handleSidenoteUpdate)
 
@@ -140,6 +145,7 @@ func (c *fakeCluster) startReconcilers(
 		SettingsBuilder: settingsBuilder,
 	}
 	bindingReconciler := &loggerbinding.Reconciler{
+		RevisionAgents:  utilcache.NewExpiring(),
 		ServingClient:   servingClient,
 		ServiceLister:   serviceLister,
 		BindingResolver: c.bindingResolver,

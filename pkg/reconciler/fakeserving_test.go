@@ -72,6 +72,9 @@ func (c *fakeCluster) putService(service *servingv1.Service) {
 	}
 	if previous == nil || !equality.Semantic.DeepEqual(previous.Spec.Template, service.Spec.Template) {
 		c.revisionCounts[service.Name]++
+		template := service.Spec.Template.DeepCopy()
+		template.Name = revisionName(service.Name, c.revisionCounts[service.Name])
+		c.revisions[template.Name] = &servingv1.Revision{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	}
 	c.services[service.Name] = service
 
@@ -117,6 +120,12 @@ func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, ru
 		return true, nil, c.serviceWriteErr
 	}
 	return true, service, c.admitAndStoreService(service)
+}
+
+// handleRevisionGet is the reactor for reading a Revision.
+func (c *fakeCluster) handleRevisionGet(action clienttesting.Action) (bool, runtime.Object, error) {
+	revision, exists := c.revisions[action.(clienttesting.GetAction).GetName()]
+	return exists, revision, nil
 }
 
 // markReady updates the status of each Knative Service as if its latest Revision had become ready.

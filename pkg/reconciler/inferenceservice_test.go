@@ -269,27 +269,34 @@ func TestMetadataIsScopedToRevision(t *testing.T) {
 
 func TestOutdatedAgentIsReportedWithoutRevision(t *testing.T) {
 	tests := []struct {
-		name          string
-		changeCluster func(*fakeCluster)
-		wantInMessage string
+		name            string
+		changeCluster   func(*fakeCluster)
+		wantInMessage   string
+		wantCurrent     string
+		wantLoggerReady string
 	}{{
-		name:          "new agent image",
-		changeCluster: func(c *fakeCluster) { c.config.Agent.Image = "agent:v2" },
-		wantInMessage: "agent image",
+		name:            "new agent image",
+		changeCluster:   func(c *fakeCluster) { c.config.Agent.Image = "agent:v2" },
+		wantInMessage:   "agent image",
+		wantCurrent:     "False/Behind",
+		wantLoggerReady: "True",
 	}, {
 		name: "new sink audience",
 		changeCluster: func(c *fakeCluster) {
 			c.config.Logger.AllowedAudiences = []string{"collector"}
 			c.putBroker("default", "url: http://broker, audience: collector")
 		},
-		wantInMessage: "token",
+		wantInMessage:   "token",
+		wantCurrent:     "False/TokenMissing",
+		wantLoggerReady: "False/TokenMissing",
 	}}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			c := newClusterWithReadyISVC(t)
 			test.changeCluster(c)
 			c.assertWrites(c.converge(), statusUpdate)
-			c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/Behind", test.wantInMessage)
+			c.assertCondition(isvcName, v1beta1.AgentCurrent, test.wantCurrent, test.wantInMessage)
+			c.assertCondition(isvcName, v1beta1.LoggerReady, test.wantLoggerReady)
 			c.assertCondition(isvcName, apis.ConditionReady, "True")
 			c.assertEqual("status.logger.agentImage", c.isvc().Status.Logger.AgentImage, "agent:v1")
 

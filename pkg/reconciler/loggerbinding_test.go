@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package reconciler_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
@@ -334,6 +336,109 @@ func TestBindingReadiness(t *testing.T) {
 	c.markFailed("a")
 	convergeAndCheck("True")
 	c.assertRevisionCount(2, "a")
+}
+
+func (c *fakeCluster) replaceRootKey() {
+	c.ctx = settingsroot.ToContext(c.ctx, settingsroot.Root{PublicKey: "new-root"})
+}
+
+func (c *fakeCluster) requireToken(broker string) {
+	c.putBroker(broker, "url: http://broker, audience: eventing.knative.dev/broker/models/"+broker)
+}
+
+func TestAgentThatCannotApplyBindingIsReplaced(t *testing.T) {
+	changes := map[string]func(*fakeCluster){
+		"new root key":       (*fakeCluster).replaceRootKey,
+		"sink needs a token": func(c *fakeCluster) { c.requireToken("default") },
+		"dead letter sink needs a token": func(c *fakeCluster) {
+			c.requireToken("dead")
+			c.patchBinding(bindingName, "spec: {logger: {delivery: {deadLetterSink: "+Broker("dead")+"}}}")
+		},
+	}
+	for name, changeCluster := range changes {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithBoundServices(t, "iris")
+			c.patchBinding(bindingName, rolloutOnNextChange)
+
+			changeCluster(c)
+			c.assertConvergeUpdatesNothing()
+			c.assertCondition(bindingName, apis.ConditionReady, "False", "set rollout: Now in the binding")
+			c.assertEqual("status.newRevisions", c.bindingStatus(bindingName).NewRevisions, []string{"iris"})
+
+			c.patchBinding(bindingName, rolloutNow)
+			c.assertConvergeUpdates("iris")
+			c.assertCondition(bindingName, apis.ConditionReady, "Unknown")
+			c.convergeUntilReady("iris")
+			c.assertCondition(bindingName, apis.ConditionReady, "True")
+
+			// A rollback brings the old agent back, and no Revision of the current template would help.
+			c.patchService("iris", "spec: {traffic: [{revisionName: iris-00002, percent: 100}]}")
+			c.convergeUntilReady("iris")
+			c.assertCondition(bindingName, apis.ConditionReady, "False", "Revision iris-00002", "deploy that version")
+			c.assertRevisionCount(3, "iris")
+		})
+	}
+}
+
+// Although the binding has rollout: Now, a Revision is created only if its agent would do better.
+func TestReadinessWithoutReplacement(t *testing.T) {
+	tests := map[string]struct {
+		changeCluster func(*fakeCluster)
+		wantReady     string
+	}{
+		"old image": {
+			changeCluster: func(c *fakeCluster) { c.config.Agent.Image = "agent:v2" },
+			wantReady:     "True",
+		},
+		"sink no longer needs a token": {
+			changeCluster: func(c *fakeCluster) { c.putBroker("default", "url: http://broker") },
+			wantReady:     "True",
+		},
+		"lost root key": {
+			changeCluster: func(c *fakeCluster) {
+				c.ctx = settingsroot.ToContext(c.ctx, settingsroot.Root{PublicKey: "a", Err: errors.New("no Secret")})
+			},
+			wantReady: "False",
+		},
+		"invalid logger": {
+			changeCluster: func(c *fakeCluster) { c.patchBinding(bindingName, "spec: {logger: {paths: [v1]}}") },
+			wantReady:     "False",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithServices(t, "iris")
+			c.requireToken("default")
+			c.put(NewLoggerBinding(bindingName, rolloutNow))
+			c.convergeUntilReady("iris")
+
+			test.changeCluster(c)
+
+			c.assertConvergeUpdatesNothing()
+			c.assertCondition(bindingName, apis.ConditionReady, test.wantReady)
+		})
+	}
+}
+
+// The old agent keeps serving if the owner's next Revision fails.
+func TestFailedReplacementIsNotReady(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.replaceRootKey()
+	c.deployNewImage("iris")
+	c.markFailed("iris")
+
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, apis.ConditionReady, "False", "Revision iris-00002")
+}
+
+func TestRollbackToCurrentAgentIsBound(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.deployNewImage("iris")
+	c.patchService("iris", "spec: {traffic: [{revisionName: iris-00002, percent: 100}]}")
+
+	c.convergeUntilReady("iris")
+
+	c.assertSubjects(bindingName, "iris Bound")
 }
 
 func TestBindingResolvesBrokerCreatedLater(t *testing.T) {

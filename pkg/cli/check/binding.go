@@ -239,7 +239,7 @@ func (m *boundModel) readBindingStatus(s *Snapshot) {
 
 var (
 	// subjectProblem matches the start of a message about one subject, and captures its name.
-	subjectProblem = regexp.MustCompile(`^(?:the agents of )?([a-z0-9-]+)(?:: | has | keep | accept )`)
+	subjectProblem = regexp.MustCompile(`^(?:the agents of )?([a-z0-9-]+)(?:: | has | keep | accept | lack )`)
 	// omittedProblems matches the end of a condition that has no room for all messages.
 	omittedProblems = regexp.MustCompile(`; and \d+ more$`)
 )

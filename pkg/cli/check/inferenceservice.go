@@ -127,7 +127,7 @@ func (m *managedModel) readComponentStatus(isvc *InferenceService, component str
 	}
 
 	m.SinkResolved = m.conditions.Condition("SinkResolved")
-	if ready := m.conditions.Condition("LoggerReady"); ready.IsFalse() && ready.Reason == "NoAgent" {
+	if ready := m.conditions.Condition("LoggerReady"); ready.IsFalse() && ready.Reason != "NoSink" {
 		m.agentProblem = ready.Message
 	}
 }

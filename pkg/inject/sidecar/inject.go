@@ -14,6 +14,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -118,35 +119,53 @@ func HasAgent(template *Template) bool {
 	return findAgentContainer(template) != nil || hasQueueProxyAgent(template)
 }
 
-// ReportProblems adds a problem if the injected agent has an outdated root key, image or token audience, which only
-// the next Revision can update, and one for each probe of the model that injection disabled. The given name identifies
-// the template in the messages. The template must have an injection record with an agent.
-func ReportProblems(name string, template *Template, desired *Agent, problems v1beta1.Problems) {
-	current := GetInjectionRecord(template).Agent
-	reportOutdated := func(part string) {
-		message := fmt.Sprintf("%s has an outdated %s: it is updated with the next Revision", name, part)
-		problems.Add(v1beta1.AgentCurrent, "Behind", message)
+// FindMismatch returns why an injected agent cannot apply the settings of the desired agent, or nil if it can. Another
+// image, other resources or a token that the sink no longer requires are no mismatch. The message names the remedy,
+// and refers to the agent's Knative Service or Revision by the given name.
+func FindMismatch(name string, injected *ContainerOptions, desired *Agent) *v1beta1.Problem {
+	mismatch := func(reason, predicate string) *v1beta1.Problem {
+		return &v1beta1.Problem{Reason: reason, Message: "the agents of " + name + " " + predicate}
 	}
+	firstInvalid := slices.IndexFunc(desired.Problems, func(problem loggerspec.Problem) bool {
+		return problem.Reason == loggerspec.Invalid
+	})
 
 	switch {
 	case desired.RootErr != nil:
-		problems.Add(v1beta1.AgentCurrent, "RootLost",
-			fmt.Sprintf("the agents of %s keep their last settings, because %v", name, desired.RootErr))
-	case current.SettingsRoot == "" && desired.SettingsRoot != "":
-		problems.Add(v1beta1.AgentCurrent, "RootChanged",
-			fmt.Sprintf("the agents of %s accept no settings, because they were injected without a root key: "+
-				"create a new Revision", name))
-	case current.SettingsRoot != desired.SettingsRoot:
-		problems.Add(v1beta1.AgentCurrent, "RootChanged",
-			fmt.Sprintf("the agents of %s keep their last settings, because they do not trust the key "+
-				"in the Secret %s: restore the previous Secret, or create a new Revision",
-				name, settingsroot.SecretName))
+		return mismatch("RootLost", "keep their last settings, because "+desired.RootErr.Error())
+	case injected.SettingsRoot == "" && desired.SettingsRoot != "":
+		return mismatch("RootChanged",
+			"accept no settings, because they were injected without a root key: create a new Revision")
+	case injected.SettingsRoot != desired.SettingsRoot:
+		return mismatch("RootChanged", "keep their last settings, because they do not trust the key in the Secret "+
+			settingsroot.SecretName+": restore the previous Secret, or create a new Revision")
+	case firstInvalid >= 0:
+		return mismatch("LoggerInvalid", "accept no invalid settings: "+desired.Problems[firstInvalid].String())
+	case lacksToken(injected.Audience, &desired.Settings.Sink):
+		return mismatch("TokenMissing", "lack the OIDC token that the sink requires: create a new Revision")
+	case lacksToken(injected.DeadLetterAudience, desired.Settings.Delivery.DeadLetterSink):
+		return mismatch("TokenMissing", "lack the OIDC token that the dead letter sink requires: create a new Revision")
+	default:
+		return nil
+	}
+}
+
+// lacksToken reports whether a destination, which may be nil, requires a token for another audience.
+func lacksToken(mountedAudience string, destination *agentconfig.Destination) bool {
+	return destination != nil && destination.Audience != "" && destination.Audience != mountedAudience
+}
+
+// ReportProblems adds a problem for the result of FindMismatch, for an outdated image, and for each probe of the model
+// that injection disabled. The given name identifies the template in the messages. The template must have an injection
+// record with an agent.
+func ReportProblems(name string, template *Template, desired *Agent, problems v1beta1.Problems) {
+	current := GetInjectionRecord(template).Agent
+	if mismatch := FindMismatch(name, current, desired); mismatch != nil {
+		problems.Add(v1beta1.AgentCurrent, mismatch.Reason, mismatch.Message)
 	}
 	if !current.InQueueProxy && current.Image != desired.Image {
-		reportOutdated("agent image")
-	}
-	if current.Audience != desired.Audience || current.DeadLetterAudience != desired.DeadLetterAudience {
-		reportOutdated("sink token audience")
+		problems.Add(v1beta1.AgentCurrent, "Behind",
+			name+" has an outdated agent image: it is updated with the next Revision")
 	}
 
 	for _, probe := range DisabledProbes(template) {

@@ -163,6 +163,9 @@ func (r *componentReconciler) updateAgentStatus(service *servingv1.Service, desi
 	if err != nil {
 		r.problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
 	}
+	if mismatch := sidecar.FindMismatch("the template", record.Agent, desiredAgent); mismatch != nil {
+		r.problems.Add(v1beta1.LoggerReady, mismatch.Reason, mismatch.Message)
+	}
 	status.AgentImage = record.Agent.Image
 	status.AgentPlace = placement
 	sidecar.ReportProblems("the template", template, desiredAgent, r.problems)

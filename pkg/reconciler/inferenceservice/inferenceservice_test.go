@@ -80,8 +80,8 @@ var factory = MakeFactory(func(ctx context.Context, listers Listers) controller.
 
 func TestReconcile(t *testing.T) {
 	const (
-		invalidMode = `agents keep their last settings: mode: must be one of ["all" "request" "response"]`
-		invalidPath = "agents keep their last settings: paths: pattern 1: " +
+		invalidMode = `mode: must be one of ["all" "request" "response"]`
+		invalidPath = "paths: pattern 1: " +
 			"must start with / or * and must not contain ?, # or %, for example /v1/models/*:predict"
 		invalidValue = `an attribute is omitted from events: owner: attribute "owner": value contains the control ` +
 			"character U+000A: must be one line of printable characters: " +
@@ -148,9 +148,9 @@ spec:
 		Objects: []runtime.Object{namespace, broker, readyPredictor, readyISVC(withLogger("mode: everything"))},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: readyISVC(withLogger("mode: everything"), withLoggerStatus("mode: everything, attributes: null"),
-				withFalse(v1beta1.LoggerValid, "Ignored", invalidMode)),
+				withInvalidLogger(invalidMode)),
 		}},
-		WantEvents: []string{WarningEvent("Ignored", invalidMode)},
+		WantEvents: invalidLoggerEvents(invalidMode),
 		PostConditions: []func(*testing.T, *TableRow){
 			wantSettings(func(s *agentconfig.Settings) bool { return s == nil }),
 		},
@@ -162,9 +162,9 @@ spec:
 		},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: readyISVC(withLogger("paths: [predict], payload: None"), withLoggerStatus("attributes: null"),
-				withFalse(v1beta1.LoggerValid, "Ignored", invalidPath)),
+				withInvalidLogger(invalidPath)),
 		}},
-		WantEvents: []string{WarningEvent("Ignored", invalidPath)},
+		WantEvents: invalidLoggerEvents(invalidPath),
 		PostConditions: []func(*testing.T, *TableRow){wantSettings(func(s *agentconfig.Settings) bool {
 			return s != nil && s.Payload == agentconfig.PayloadNone
 		})},
@@ -548,4 +548,22 @@ func wantSettings(isExpected func(*agentconfig.Settings) bool) func(*testing.T, 
 			t.Errorf("Unexpected settings %+v, error %v", settings, err)
 		}
 	}
+}
+
+// The prefixes of the messages about an invalid logger.
+const (
+	keptSettings    = "agents keep their last settings: "
+	refusedSettings = "the agents of the template accept no invalid settings: "
+)
+
+func withInvalidLogger(problem string) Option[v1beta1.InferenceService] {
+	return func(isvc *v1beta1.InferenceService) {
+		withFalse(v1beta1.LoggerValid, "Ignored", keptSettings+problem)(isvc)
+		withFalse(v1beta1.AgentCurrent, "LoggerInvalid", refusedSettings+problem)(isvc)
+		withFalse(v1beta1.LoggerReady, "LoggerInvalid", refusedSettings+problem)(isvc)
+	}
+}
+
+func invalidLoggerEvents(problem string) []string {
+	return []string{WarningEvent("Ignored", keptSettings+problem), WarningEvent("LoggerInvalid", refusedSettings+problem)}
 }

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/tools/cache"
 	limitrangeinformer "knative.dev/pkg/client/injection/kube/informers/core/v1/limitrange"
 	namespaceinformer "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace"
@@ -98,6 +99,7 @@ func newReconciler(ctx context.Context) *Reconciler {
 		ServingClient:   servingclient.Get(ctx),
 		ServiceLister:   servicecache.Get(ctx).Lister(),
 		BindingResolver: binding.NewResolver(ctx),
+		RevisionAgents:  utilcache.NewExpiring(),
 	}
 }
 

@@ -24,6 +24,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/controller"
@@ -52,6 +53,8 @@ type Reconciler struct {
 	ServiceLister   servingv1listers.ServiceLister
 	BindingResolver binding.Resolver
 	SettingsBuilder *settingsserver.Builder
+	// RevisionAgents caches the agents of the older Revisions that get traffic.
+	RevisionAgents *utilcache.Expiring
 }
 
 // NamespacedReconciler reconciles LoggerBindings.
@@ -131,7 +134,7 @@ func (r *Reconciler) reconcile(
 	oldStatus := b.status.DeepCopy()
 	problems := make(v1beta1.Problems)
 
-	subjects, err := r.matchSubjects(services)
+	subjects, err := r.matchSubjects(ctx, services)
 	if err != nil {
 		return err
 	}
@@ -161,7 +164,7 @@ func (r *Reconciler) reconcile(
 
 // matchSubjects pairs each Knative Service with the binding that takes precedence for it, sorted by namespace and name.
 // It skips those that are being deleted or that no binding applies to.
-func (r *Reconciler) matchSubjects(services []*servingv1.Service) ([]*subject, error) {
+func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Service) ([]*subject, error) {
 	slices.SortFunc(services, func(a, b *servingv1.Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
@@ -179,9 +182,14 @@ func (r *Reconciler) matchSubjects(services []*servingv1.Service) ([]*subject, e
 		}
 
 		match := resolver.Resolve(service)
-		if match != nil && service.DeletionTimestamp == nil {
-			subjects = append(subjects, &subject{service: service, match: match})
+		if match == nil || service.DeletionTimestamp != nil {
+			continue
 		}
+		olderRevisions, err := r.listOlderRevisions(ctx, service)
+		if err != nil {
+			return nil, err
+		}
+		subjects = append(subjects, &subject{service: service, match: match, olderRevisions: olderRevisions})
 	}
 	return subjects, nil
 }

@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	clientgotesting "k8s.io/client-go/testing"
 	"knative.dev/pkg/apis"
 	"knative.dev/pkg/controller"
@@ -77,6 +78,7 @@ func newTestReconciler(ctx context.Context, listers Listers) *Reconciler {
 		ServiceLister:   listers.GetServiceLister(),
 		BindingResolver: listers.GetBindingResolver(),
 		SettingsBuilder: settingsserver.NewBuilder(ctx, GetTracker(ctx)),
+		RevisionAgents:  utilcache.NewExpiring(),
 	}
 }
 
@@ -310,8 +312,8 @@ func TestReconcileBlockedSubject(t *testing.T) {
 			"spec.traffic routes no traffic to the latest Revision: "+onNextChange,
 			iris(WithServicePatch("spec: {traffic: [{revisionName: iris-00001, percent: 100}]}"))),
 		waiting("traffic goes to the Revision without the agent",
-			"100% of the traffic goes to Revision iris-00001, which may not have the agent: "+
-				"route all traffic to the latest Revision",
+			"100% of the traffic goes to Revision iris-00001, which runs no agent: "+
+				"deploy that version of the model again, and give its traffic to the copy",
 			Patched(boundIris, "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")),
 
 		notBound("KServe's logger is enabled",

@@ -12,6 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
+	"knative.dev/pkg/ptr"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
@@ -26,12 +27,18 @@ import (
 // Knative Service a few seconds before its binding.
 const maxNewServiceAge = time.Minute
 
+// redeployRemedy gives an older Revision's traffic a current agent. Moving the traffic to the latest Revision is no
+// remedy, because that Revision may be a rejected canary.
+const redeployRemedy = "deploy that version of the model again, and give its traffic to the copy"
+
 // subject is a Knative Service that a binding selects.
 type subject struct {
 	service *servingv1.Service
 	// match is the binding that takes precedence for the Knative Service. It might differ from the one being
 	// reconciled.
 	match *binding.Match
+	// olderRevisions serve beside the Revision of the current template, or in its place.
+	olderRevisions []olderRevision
 	// desiredAgent is the agent to inject into the next template. It is set by evaluate.
 	desiredAgent *sidecar.Agent
 }
@@ -57,8 +64,8 @@ func waiting(message string) evaluation {
 	return evaluation{state: v1alpha1.SubjectWaiting, message: message}
 }
 
-// evaluate computes the subject's desired agent and compares it with the current template. It adds anything wrong with
-// the logger to problems.
+// evaluate computes the subject's desired agent and compares it with the current template and the older Revisions. It
+// adds anything wrong with the logger to problems.
 func (s *subject) evaluate(ctx context.Context, isNew bool, problems v1beta1.Problems) evaluation {
 	service := s.service
 	ctx = withServingContext(ctx, service)
@@ -73,24 +80,72 @@ func (s *subject) evaluate(ctx context.Context, isNew bool, problems v1beta1.Pro
 		problems.Add(v1beta1.LoggerValid, "SinkIsSelf", service.Name+": the dead letter sink "+v1beta1.SinkLoopMessage)
 	}
 
-	record := sidecar.GetInjectionRecord(&service.Spec.Template)
-	switch {
-	case record == nil || record.Agent == nil:
-		return s.evaluateInjection(ctx, sidecar.ExtractUserTemplate(ctx, nil, &service.Spec.Template), isNew)
-	case !record.Agent.SameUserOptions(&s.desiredAgent.ContainerOptions):
-		// The cached spec of an injected template is trimmed, so take the user's template from the record.
-		return s.evaluateInjection(ctx, &record.Template, isNew)
-	default:
-		return s.evaluateServing(problems)
+	result := s.evaluateTemplate(ctx, isNew, problems)
+	if message := s.describeOlderMismatch(); message != "" && result.state != v1alpha1.SubjectNotBound {
+		result.state = v1alpha1.SubjectNotBound
+		result.message = message
 	}
+	return result
+}
+
+// evaluateTemplate compares the agent in the current template with the desired agent.
+func (s *subject) evaluateTemplate(ctx context.Context, isNew bool, problems v1beta1.Problems) evaluation {
+	template := &s.service.Spec.Template
+	record := sidecar.GetInjectionRecord(template)
+	if record == nil || record.Agent == nil {
+		return s.evaluateInjection(ctx, sidecar.ExtractUserTemplate(ctx, nil, template), isNew)
+	}
+	sidecar.ReportProblems(s.service.Name, template, s.desiredAgent, problems)
+
+	// The cached spec of an injected template is trimmed, so take the user's template from the record.
+	if mismatch := sidecar.FindMismatch("the template", record.Agent, s.desiredAgent); mismatch != nil {
+		return s.evaluateMismatch(ctx, &record.Template, mismatch)
+	}
+	if !record.Agent.SameUserOptions(&s.desiredAgent.ContainerOptions) {
+		return s.evaluateInjection(ctx, &record.Template, isNew)
+	}
+	return s.evaluateServing()
+}
+
+// evaluateMismatch handles a subject whose agent cannot apply the binding. Such an agent may send what the binding
+// forbids, so the subject is not bound while it waits for a replacement.
+func (s *subject) evaluateMismatch(
+	ctx context.Context, userTemplate *sidecar.Template, mismatch *v1beta1.Problem,
+) evaluation {
+	result := notBound(mismatch.Message)
+	wouldReplacementHelp := sidecar.FindMismatch("", &s.desiredAgent.ContainerOptions, s.desiredAgent) == nil
+	if wouldReplacementHelp {
+		// Only rollout: Now pays for a Revision here, even if the Knative Service is new.
+		replacement := s.evaluateInjection(ctx, userTemplate, false)
+		result.message += "; " + replacement.message
+		result.canInject = replacement.canInject
+	}
+	return result
+}
+
+// describeOlderMismatch explains why the agent of an older Revision cannot apply the binding. It returns "" if all can.
+func (s *subject) describeOlderMismatch() string {
+	for _, revision := range s.olderRevisions {
+		if revision.agent == nil {
+			continue
+		}
+		mismatch := sidecar.FindMismatch("Revision "+revision.RevisionName, revision.agent, s.desiredAgent)
+		if mismatch == nil {
+			continue
+		}
+		if ptr.BoolValue(revision.LatestRevision) {
+			return mismatch.Message + "; these agents serve until a new Revision is ready"
+		}
+		return mismatch.Message + "; spec.traffic names the old Revision, so " + redeployRemedy
+	}
+	return ""
 }
 
 // evaluateServing handles a subject whose template needs no update. The subject is bound once all its traffic goes to
-// the Revision with the agent.
-func (s *subject) evaluateServing(problems v1beta1.Problems) evaluation {
+// Revisions with the agent.
+func (s *subject) evaluateServing() evaluation {
 	service := s.service
 
-	sidecar.ReportProblems(service.Name, &service.Spec.Template, s.desiredAgent, problems)
 	placement, err := sidecar.DescribePlacement(&service.Spec.Template, s.desiredAgent)
 	if err != nil {
 		return notBound(err.Error())
@@ -104,17 +159,17 @@ func (s *subject) evaluateServing(problems v1beta1.Problems) evaluation {
 		return waiting(message)
 	}
 
-	for _, target := range service.Status.Traffic {
-		hasTraffic := target.Percent != nil && *target.Percent > 0
-		if hasTraffic && target.RevisionName != service.Status.LatestReadyRevisionName {
-			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which may not have the agent: "+
-				"route all traffic to the latest Revision", *target.Percent, target.RevisionName))
+	for _, revision := range s.olderRevisions {
+		runsAgent := revision.agent != nil && (!revision.agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
+		if percent := ptr.Int64Value(revision.Percent); percent > 0 && !runsAgent {
+			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which runs no agent: %s",
+				percent, revision.RevisionName, redeployRemedy))
 		}
 	}
 	return evaluation{state: v1alpha1.SubjectBound, message: placement}
 }
 
-// evaluateInjection handles a subject whose template has no agent, or an agent with outdated resources or spool. It
+// evaluateInjection handles a subject whose template has no agent, or an agent that must be replaced. It
 // determines whether the desired agent can be injected into userTemplate, and when.
 func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.Template, isNew bool) evaluation {
 	service := s.service
@@ -133,7 +188,7 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 
 	action := "the agent will be injected"
 	if sidecar.HasAgent(&service.Spec.Template) {
-		action = "the agent's resources or spool will be updated"
+		action = "the agent will be replaced"
 	}
 	onNextChange := action + " on the next template change"
 

@@ -19,7 +19,8 @@ import (
 // Ready.
 const (
 	// SubjectsBound: every selected Knative Service is running with the agent or, depending on rollout, is waiting for
-	// the next change to its template. status.waiting counts the latter.
+	// the next change to its template. status.waiting counts the latter. It is false while an agent cannot apply the
+	// binding, for example because the agent lacks the current root key or the token for the sink.
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 

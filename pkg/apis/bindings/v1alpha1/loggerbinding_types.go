@@ -83,7 +83,8 @@ type CommonSpec struct {
 	// Rollout controls when the agent is injected into existing Knative Services. OnNextChange waits for the next
 	// change to the template, which creates a Revision anyway. Now creates new Revisions, a few at a time, and waits
 	// for them to become ready; status.newRevisions previews which Knative Services are affected. Switching back to
-	// OnNextChange pauses the rollout. Defaults to OnNextChange.
+	// OnNextChange pauses the rollout. The same applies to replacing an agent that lacks the current root key or the
+	// token for the sink. Defaults to OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
 }

@@ -18,15 +18,15 @@ import (
 
 // The conditions of a logger. The model keeps serving regardless of them.
 const (
-	// SinkResolved: the sink has an address, and the agents have an OIDC token for it if it requires one.
+	// SinkResolved: the sink has an address, and agents may request the OIDC token that it requires.
 	SinkResolved apis.ConditionType = "SinkResolved"
 	// MetadataReady: every metadata attribute that the logger lists is added to events.
 	MetadataReady apis.ConditionType = "MetadataReady"
 	// LoggerValid: all other logger settings, such as the dead letter sink, are in effect, and the agent disables
 	// none of the model's probes without the user's consent.
 	LoggerValid apis.ConditionType = "LoggerValid"
-	// AgentCurrent: running agents use the current settings, and have the same image and token as a newly injected
-	// agent would.
+	// AgentCurrent: running agents can apply the current settings, and have the same image as a newly injected agent
+	// would.
 	AgentCurrent apis.ConditionType = "AgentCurrent"
 	// SinkShareable: the URLs of the sink and the dead letter sink have no query string. Any pod can read these URLs,
 	// so they must not hold a secret. This is only a warning: events are still sent.
