@@ -146,7 +146,7 @@ func TestCheckRevision(t *testing.T) {
 			in.kubectl("wait", "ksvc/pinned", "--for=jsonpath={.status.traffic[0].revisionName}=pinned-00001",
 				"--timeout=4m")
 		},
-		want: cause{step: "agent", message: []string{"without the agent: pinned-00001"}, remedy: []string{"-00002"}},
+		want: cause{step: "agent", message: []string{"without the agent: pinned-00001"}, remedy: []string{"again"}},
 	}, fault{
 		name: "quota that the agent does not meet",
 		inject: func(in *installation) {

@@ -188,7 +188,8 @@ func (m *boundModel) explainUnbound(s *Snapshot) Result {
 			withRemedy("Add spec.%s.logger to the InferenceService, or create a LoggerBinding.",
 				cmp.Or(m.Component, "predictor"))
 	case s.Bindings.IsAbsent:
-		return notLoggedf("it has no agent").withRemedy("Install the control plane, and create a LoggerBinding.")
+		return notLoggedf("the control plane is not installed").
+			withRemedy("Install the control plane, and create a LoggerBinding.")
 	case len(s.Bindings.Items) > 0:
 		return notLoggedf("no LoggerBinding selects it").
 			withRemedy("Compare its labels with spec.subject of the LoggerBindings:\n"+

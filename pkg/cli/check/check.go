@@ -40,6 +40,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
 // Step is the stable ID of a step. It is also the step's anchor in docs/guides/check.md.
@@ -144,6 +146,9 @@ func checkModel(s *Snapshot, model *Model) []Result {
 	for i, rule := range rules {
 		found := rule.run(s, model)
 		for _, result := range found {
+			if result.Status == notLogged {
+				result = confirmNotLogged(model, result)
+			}
 			results = append(results, result.at(rule.step, model))
 		}
 
@@ -158,6 +163,28 @@ func checkModel(s *Snapshot, model *Model) []Result {
 		}
 	}
 	return results
+}
+
+// confirmNotLogged compares a notLogged result with the model's pods. An agent outlives its logger, and stops only when
+// a controller that it trusts says so.
+func confirmNotLogged(model *Model, result Result) Result {
+	reported := model.reportedSettings()
+	logging := findFunc(reported, func(settings *admin.SettingsStatus) bool { return !settings.Off })
+	haveAllAnswered := len(reported) > 0 && len(reported) == len(model.Agents)
+
+	switch {
+	case logging != nil && logging.Polls.IsFailing():
+		return failuref("%s, but its agent cannot get new settings, and still logs %s",
+			result.Message, describeSettings(logging.Mode, logging.Payload, nil)).
+			withRemedy("Deploy the model again from a changed manifest without the agent.")
+	case logging != nil:
+		result.Message += ", but its agent has not stopped logging yet"
+	case model.deploysAgent && !haveAllAnswered:
+		result.Message += ", but an agent remains, and may still log"
+	default:
+		result.Message = "not logged: " + result.Message
+	}
+	return result
 }
 
 // findBlockingStep returns the failed step that keeps the steps after step from running, given the results of step.

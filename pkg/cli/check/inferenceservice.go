@@ -62,6 +62,11 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 		Metadata: metadata.Object{Annotations: isvc.Annotations, Labels: isvc.Labels},
 		Logger:   "the InferenceService",
 	}
+	service := findFunc(s.KnativeServices.Items, func(k *KnativeService) bool {
+		return k.Name == model.Workload && selection.IsOwnedBySidenote(k)
+	})
+	m := newManagedModel(s, model, service)
+
 	logger := isvc.Spec[component].Logger
 	if logger == nil {
 		model.rules = []rule{always(StepLogger, notLoggedf("the InferenceService has no logger").
@@ -78,11 +83,6 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 		status = new(LoggerStatus)
 	}
 	model.controller = inferenceServiceController
-	service := findFunc(s.KnativeServices.Items, func(k *KnativeService) bool {
-		return k.Name == model.Workload && selection.IsOwnedBySidenote(k)
-	})
-
-	m := newManagedModel(s, model, service)
 	m.readComponentStatus(isvc, component)
 	m.setSettings(s, logger, status.Sink)
 	if len(m.routes) > 0 && m.routes[0].RevisionName == service.Status.LatestCreatedRevisionName {

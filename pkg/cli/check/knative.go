@@ -29,6 +29,9 @@ const (
 	sidecarContainer    = "sidenote-agent"
 	queueProxyContainer = "queue-proxy"
 
+	// redeployRemedy does not mention the latest Revision, which may be a rejected canary.
+	redeployRemedy = "Deploy that version of the model again, and give its traffic to the copy."
+
 	// reconcileGrace is how long a controller may take to process a change.
 	reconcileGrace = 15 * time.Second
 	// startGrace is how long a Revision may take to start. It is Knative's default progress deadline.
@@ -126,6 +129,9 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 		r.revision = findNamed(s.Revisions.Items, r.RevisionName)
 		if r.revision != nil {
 			r.container, r.args = findAgent(r.revision)
+		}
+		if r.container != "" || hasKServeLogger(r.revision) {
+			m.deploysAgent = true
 		}
 		m.addPods(s, r)
 	}
@@ -319,8 +325,7 @@ func (m *managedModel) checkTraffic(s *Snapshot) []Result {
 	result := failuref("%d%% of the traffic goes to a Revision without the agent: %s",
 		percent, strings.Join(without, ", "))
 	if m.service.Status.Condition("ConfigurationsReady").IsTrue() {
-		return []Result{result.withRemedy("Route all traffic to %s, which has the agent.",
-			m.service.Status.LatestCreatedRevisionName)}
+		return []Result{result.withRemedy(redeployRemedy)}
 	}
 	return []Result{result.withRemedy("The Revision with the agent is not ready. Wait for it, or see why:\n"+
 		"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)}

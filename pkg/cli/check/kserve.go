@@ -176,6 +176,8 @@ func newStandardModeModel(s *Snapshot, config kserveConfig, deployment *appsv1.D
 		model.Component = component
 	}
 	if !hasKServeLogger(&deployment.Spec.Template) {
+		hasLogger := func(pod *corev1.Pod) bool { return hasKServeLogger(podAsTemplate(pod)) }
+		model.deploysAgent = slices.ContainsFunc(selectPods(s, deployment.Spec.Selector), hasLogger)
 		model.rules = []rule{always(StepLogger, notLoggedf("it has no logger").
 			withRemedy("Add spec.%s.logger to the InferenceService.", cmp.Or(model.Component, "predictor")))}
 		return model
@@ -394,7 +396,7 @@ func (m *kserveModel) checkRoutes(s *Snapshot) []Result {
 		if !hasKServeLogger(r.revision) {
 			return []Result{
 				failuref("%d%% of the traffic goes to a Revision without the logger: %s", r.Percent, r.RevisionName).
-					withRemedy("Remove canaryTrafficPercent, or see why the latest Revision is not ready:\n"+
+					withRemedy("Deploy that version of the model again with the logger. To see the Revisions:\n"+
 						"kubectl -n %s describe ksvc %s", s.Namespace, workloadName),
 			}
 		}

@@ -48,6 +48,8 @@ type Model struct {
 	// Snapshot.Pods could not be read.
 	Agents []*Agent
 
+	// deploysAgent is true if a Revision or a pod that gets traffic contains an agent, even if no logger asks for one.
+	deploysAgent bool
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
 	rules []rule
 	// formatRemedy says how to switch to Sidenote's format, if the logger has no field profile.

@@ -80,8 +80,9 @@ func newResult(status Status, format string, args ...any) Result {
 	return Result{Status: status, Message: fmt.Sprintf(format, args...)}
 }
 
+// notLoggedf says why no logger applies to a model. confirmNotLogged completes the message.
 func notLoggedf(format string, args ...any) Result {
-	return newResult(notLogged, "not logged: "+format, args...)
+	return newResult(notLogged, format, args...)
 }
 
 // fromController splits a controller's message, which has the form "cause: remedy".
