@@ -54,6 +54,9 @@ webhooks:
   # Finalizers must be removable while the webhook is down.
   - name: not-being-deleted
     expression: 'object == null || !has(object.metadata.deletionTimestamp)'
+  # The webhook changes only the template, so a rollback of the traffic need not depend on it.
+  - name: template-changed
+    expression: 'object == null || oldObject == null || object.?spec.?template != oldObject.?spec.?template'
   # A Sidenote InferenceService configures its own logger.
   - name: not-owned-by-inferenceservice
     expression: >-

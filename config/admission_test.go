@@ -128,6 +128,7 @@ func TestWebhookMatchConditions(t *testing.T) {
 	type testCase struct {
 		request   string
 		object    string
+		oldObject string
 		wantMatch bool
 	}
 	testsByWebhook := map[string]map[string]testCase{
@@ -172,6 +173,23 @@ func TestWebhookMatchConditions(t *testing.T) {
 				object:  plainObject,
 			},
 			"being deleted": {request: kserveRequest, object: deletedObject},
+			"patch of the traffic": {
+				request:   kserveRequest,
+				object:    plainObject + "\nspec: {template: {spec: {containers: [{image: a}]}}, traffic: [{tag: b}]}",
+				oldObject: plainObject + "\nspec: {template: {spec: {containers: [{image: a}]}}}",
+			},
+			"template without the agent": {
+				request:   kserveRequest,
+				object:    plainObject + "\nspec: {template: {spec: {containers: [{image: a}]}}}",
+				oldObject: plainObject + "\nspec: {template: {spec: {containers: [{image: a}, {image: agent}]}}}",
+				wantMatch: true,
+			},
+			"update without a spec": {
+				request:   kserveRequest,
+				object:    plainObject,
+				oldObject: plainObject + recordSpec,
+				wantMatch: true,
+			},
 			"controlled by a Sidenote InferenceService": {
 				request: kserveRequest,
 				object:  ownedService("a", sidenoteOwner),
@@ -208,7 +226,7 @@ func TestWebhookMatchConditions(t *testing.T) {
 
 		for name, test := range tests {
 			t.Run(webhook+"/"+name, func(t *testing.T) {
-				input := admissionInput{request: test.request, object: test.object}
+				input := admissionInput{request: test.request, object: test.object, oldObject: test.oldObject}
 				if got := matchesAll(t, conditions, input); got != test.wantMatch {
 					t.Errorf("got match %t, want %t", got, test.wantMatch)
 				}
