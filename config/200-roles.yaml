@@ -66,6 +66,21 @@ aggregationRule:
   - matchLabels:
       duck.knative.dev/addressable: "true"
 ---
+# Knative Eventing's controller watches every kind of Source.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: sidenote-source-observer
+  labels:
+    app.kubernetes.io/name: sidenote
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: devel
+    duck.knative.dev/source: "true"
+rules:
+- apiGroups: ["bindings.sidenote.dev"]
+  resources: ["loggerbindings"]
+  verbs: ["get", "list", "watch"]
+---
 # The webhook's cluster-wide permissions: it reads bindings, and updates the CA bundle in its own
 # webhook configurations.
 apiVersion: rbac.authorization.k8s.io/v1

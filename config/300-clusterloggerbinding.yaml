@@ -472,7 +472,9 @@ spec:
                   template, which creates a Revision anyway. Now creates new Revisions,
                   a few at a time, and waits for them to become ready; status.newRevisions
                   previews which Knative Services are affected. Switching back to
-                  OnNextChange pauses the rollout. Defaults to OnNextChange.
+                  OnNextChange pauses the rollout. The same applies to replacing an
+                  agent that lacks the current root key or the token for the sink.
+                  Defaults to OnNextChange.
                 enum:
                 - OnNextChange
                 - Now
@@ -643,6 +645,10 @@ spec:
                     description: URL is the resolved URL.
                     type: string
                 type: object
+              sinkUri:
+                description: SinkURI is the URL of sink, under the name that Knative's
+                  Source duck type requires.
+                type: string
               subjects:
                 description: Subjects lists the state of up to 100 selected Knative
                   Services, sorted by name. If more are selected, those in a state

@@ -7,11 +7,31 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.20.0
+    registry.knative.dev/eventTypes: |
+      [
+        {
+          "type": "io.kubeflow.serving.inference.request",
+          "description": "A request to a model"
+        },
+        {
+          "type": "io.kubeflow.serving.inference.response",
+          "description": "The successful response of a model"
+        },
+        {
+          "type": "io.kubeflow.serving.inference.failure",
+          "description": "A request that got no usable response"
+        },
+        {
+          "type": "io.kubeflow.serving.inference.report",
+          "description": "An agent's counts of sent, lost and filtered events"
+        }
+      ]
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/name: sidenote
     app.kubernetes.io/version: devel
     duck.knative.dev/binding: "true"
+    duck.knative.dev/source: "true"
     knative.dev/crd-install: "true"
   name: loggerbindings.bindings.sidenote.dev
 spec:
@@ -21,6 +41,7 @@ spec:
     - all
     - knative
     - bindings
+    - sources
     kind: LoggerBinding
     listKind: LoggerBindingList
     plural: loggerbindings
@@ -427,7 +448,9 @@ spec:
                   template, which creates a Revision anyway. Now creates new Revisions,
                   a few at a time, and waits for them to become ready; status.newRevisions
                   previews which Knative Services are affected. Switching back to
-                  OnNextChange pauses the rollout. Defaults to OnNextChange.
+                  OnNextChange pauses the rollout. The same applies to replacing an
+                  agent that lacks the current root key or the token for the sink.
+                  Defaults to OnNextChange.
                 enum:
                 - OnNextChange
                 - Now
@@ -631,6 +654,10 @@ spec:
                     description: URL is the resolved URL.
                     type: string
                 type: object
+              sinkUri:
+                description: SinkURI is the URL of sink, under the name that Knative's
+                  Source duck type requires.
+                type: string
               subjects:
                 description: Subjects lists the state of up to 100 selected Knative
                   Services, sorted by name. If more are selected, those in a state

@@ -122,6 +122,7 @@ func TestClusterRolesAreAggregated(t *testing.T) {
 		"rbac.authorization.k8s.io/aggregate-to-edit",
 		"rbac.authorization.k8s.io/aggregate-to-view",
 		"duck.knative.dev/addressable",
+		"duck.knative.dev/source",
 	}
 	for _, label := range aggregationLabels {
 		if !slices.ContainsFunc(roles, func(role rbacv1.ClusterRole) bool { return role.Labels[label] == "true" }) {

@@ -80,6 +80,8 @@ func validateExample(t *testing.T, example string) error {
 		return admit(t, example, &v1alpha1.LoggerBinding{})
 	case strings.Contains(example, "kind: ClusterLoggerBinding\n"):
 		return admit(t, example, &v1alpha1.ClusterLoggerBinding{})
+	case strings.Contains(example, "kind: EventPolicy\n"):
+		return nil // TestStrictTLSEventPolicy applies it to a cluster with OIDC.
 	case strings.Contains(example, "kind: Trigger\n"):
 		return admit(t, example, &eventingv1.Trigger{})
 	case strings.Contains(example, "kind: Broker\n"):

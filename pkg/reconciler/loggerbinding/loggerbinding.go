@@ -221,7 +221,7 @@ func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects [
 	if !hasPerNamespaceSinks {
 		sinks = resolveInNamespace(b.meta.Namespace)
 	}
-	b.status.Sink = sinks.Sink
+	b.status.SetSink(sinks.Sink)
 	b.status.DeadLetterSink = sinks.DeadLetterSink
 
 	// NeedsTokens is sticky: it stays set while no Knative Service is selected, so that the next Service gets its token

@@ -530,7 +530,10 @@ func withLogger(fields string) bindingOption {
 }
 
 func withSink(address string) bindingOption {
-	return withPatch("status: {sink: " + address + "}")
+	return func(b *v1alpha1.LoggerBinding) {
+		withPatch("status: {sink: " + address + "}")(b)
+		b.Status.SetSink(b.Status.Sink)
+	}
 }
 
 // observed sets the status of a binding that has been reconciled, and that selected nothing then.

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
@@ -40,6 +41,15 @@ func (b *LoggerBinding) IsReady() bool {
 // MarkLogger sets each logger condition to false if problems has an entry for it, and to true otherwise.
 func (s *LoggerBindingStatus) MarkLogger(problems v1beta1.Problems) {
 	problems.Mark(conditionSet.Manage(s), v1beta1.LoggerConditions()...)
+}
+
+// SetSink records the address of the sink, which may be nil.
+func (s *LoggerBindingStatus) SetSink(address *duckv1.Addressable) {
+	s.Sink = address
+	s.SinkURI = nil
+	if address != nil {
+		s.SinkURI = address.URL
+	}
 }
 
 // FullName returns "namespace/name", or just the name if the namespace is not set.

@@ -25,7 +25,7 @@ import (
 // +genreconciler
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +kubebuilder:object:root=true
-// +kubebuilder:resource:path=loggerbindings,singular=loggerbinding,shortName=lb,categories={all,knative,bindings}
+// +kubebuilder:resource:path=loggerbindings,singular=loggerbinding,shortName=lb,categories={all,knative,bindings,sources}
 // +kubebuilder:subresource:status
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=='Ready')].status`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=='Ready')].reason`
@@ -182,6 +182,9 @@ type LoggerBindingStatus struct {
 	// set if the sink is resolved per namespace.
 	// +optional
 	Sink *duckv1.Addressable `json:"sink,omitempty"`
+	// SinkURI is the URL of sink, under the name that Knative's Source duck type requires.
+	// +optional
+	SinkURI *apis.URL `json:"sinkUri,omitempty"`
 	// DeadLetterSink is the resolved address of the dead letter sink, which receives the events that could not be
 	// delivered.
 	// +optional

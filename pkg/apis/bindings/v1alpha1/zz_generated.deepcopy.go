@@ -14,6 +14,7 @@ import (
 	v1beta1 "github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	runtime "k8s.io/apimachinery/pkg/runtime"
+	apis "knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 )
 
@@ -222,6 +223,11 @@ func (in *LoggerBindingStatus) DeepCopyInto(out *LoggerBindingStatus) {
 	if in.Sink != nil {
 		in, out := &in.Sink, &out.Sink
 		*out = new(duckv1.Addressable)
+		(*in).DeepCopyInto(*out)
+	}
+	if in.SinkURI != nil {
+		in, out := &in.SinkURI, &out.SinkURI
+		*out = new(apis.URL)
 		(*in).DeepCopyInto(*out)
 	}
 	if in.DeadLetterSink != nil {
