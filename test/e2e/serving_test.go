@@ -122,20 +122,43 @@ func TestTriggerFilters(t *testing.T) {
 	}
 }
 
-// TestBrokerCreatedLater verifies that a model serves without its Broker, and that the same Revision delivers events
-// once the Broker exists.
+// TestBrokerCreatedLater verifies that a model serves for 30 s without its Broker, and that the same Revision delivers
+// the events of that time once the Broker exists.
 func TestBrokerCreatedLater(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
-	model := ns.deployInferenceService(inferenceServiceOptions{name: "my-model", predictor: "logger: {}"})
+	ns.createSubscriber("all")
+	ns.apply(`
+apiVersion: eventing.knative.dev/v1
+kind: Trigger
+metadata: {name: all}
+spec: {broker: default, subscriber: {ref: {apiVersion: v1, kind: Service, name: all}}}
+`)
+	model := ns.deployInferenceService(inferenceServiceOptions{name: "my-model", predictor: "minReplicas: 1, logger: {}"})
 	ns.waitFor("LoggerReady=False", func() error {
 		return checkCondition(model.getObject(), "LoggerReady", "False")
 	})
+	stopLoad := model.startLoad(1, 500*time.Millisecond)
+	defer stopLoad()
+	model.waitForAgent("an outage of 30 s", func(s admin.Status) bool { return s.Events.FailingSeconds >= 30 })
 
 	ns.createBroker()
-	ns.subscribe("all", "")
-
 	model.predictUntilReceived("all")
+
+	requestIDs := stopLoad()
+	ns.waitFor("both events of each request", func() error {
+		received := make(map[string]bool)
+		for _, event := range ns.receivedEvents("all") {
+			received[event.Attribute("requestid")+" "+event.Kind()] = true
+		}
+		for i, id := range requestIDs {
+			if !received[id+" request"] || !received[id+" response"] {
+				return fmt.Errorf("request %d of %d lacks an event", i+1, len(requestIDs))
+			}
+		}
+		return nil
+	})
+	t.Logf("all %d requests have arrived", len(requestIDs))
 	ns.waitFor("LoggerReady=True", func() error {
 		return checkCondition(model.getObject(), "LoggerReady", "True")
 	})

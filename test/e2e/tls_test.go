@@ -10,8 +10,12 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
 // TestStrictTLS verifies delivery to a Broker that accepts only HTTPS and OIDC tokens for its own audience. It requires
@@ -28,6 +32,41 @@ func TestStrictTLS(t *testing.T) {
 	if !strings.HasPrefix(sinkURL, "https://") {
 		t.Errorf("got sink URL %q, want an https URL", sinkURL)
 	}
+}
+
+// TestStrictTLSMissingToken moves a running sidecar to a sink that requires a token.
+func TestStrictTLSMissingToken(t *testing.T) {
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	ns.applyLoggerBinding("")
+	ns.kubectl("patch", payloadsBinding, "--type=merge", "--patch", "spec: {logger: {url: 'http://all'}}")
+	ns.kubectl("wait", payloadsBinding, "--for=jsonpath={.status.sinkUri}=http://all", "--timeout=4m")
+	model := ns.applyKnativeService(knativeServiceOptions{name: "fraud", templateAnnotations: minScaleOne})
+	model.waitUntilServing()
+	in := &installation{testNamespace: ns, model: model}
+
+	ns.kubectl("patch", payloadsBinding, "--type=merge", "--patch", "spec: {logger: {url: null}}")
+	in.waitForUnreadyBinding("lack the OIDC token", "rollout: Now")
+	model.waitForAgent("a 401", func(s admin.Status) bool { return s.Sink.LastError.Status == http.StatusUnauthorized })
+
+	in.rollOut("fraud")
+	ns.waitForReady(payloadsBinding)
+	model.sendUntilReceived("all", []string{"request", "response"}, model.tryPrediction)
+	model.assertRevisionCount(2)
+}
+
+// TestStrictTLSEventPolicy applies the EventPolicy of docs/guides/brokers.md.
+func TestStrictTLSEventPolicy(t *testing.T) {
+	in := newInstallation(t)
+	example := regexp.MustCompile("apiVersion: .*\nkind: EventPolicy\n[^`]*")
+	policy := strings.ReplaceAll(example.FindString(readPage(t, "docs/guides/brokers.md")), "team-a", in.name)
+
+	in.apply(strings.Replace(policy, in.name+":default", in.name+":someone-else", 1))
+	in.model.waitForAgent("a 403", func(s admin.Status) bool { return s.Sink.LastError.Status == http.StatusForbidden })
+
+	in.apply(policy)
+	in.model.predictUntilReceived("risk")
 }
 
 // TestStrictTLSTable verifies --issuer and --sender with the tokens that Knative Eventing sends for a Trigger.
