@@ -200,6 +200,14 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer stopCapture()
 	background.Go(func() { a.capture.Run(captureCtx) })
 
+	openProxyPort := sync.OnceValues(a.listenForRequests)
+	if a.config.ListenEarly {
+		listener, err := openProxyPort()
+		if err != nil {
+			return err
+		}
+		defer listener.Close()
+	}
 	if a.env.ExternalTarget == nil && !a.waitForModel(ctx) {
 		return nil
 	}
@@ -212,7 +220,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	// Wait for the dynamic settings, which might have turned off payloads since the pod's arguments were written.
 	<-a.capture.SettingsSynced()
 
-	listener, err := a.listenForRequests()
+	listener, err := openProxyPort()
 	if err != nil {
 		return err
 	}
@@ -367,11 +375,11 @@ func (a *Agent) waitForKeyPair(ctx context.Context) bool {
 }
 
 // waitForModel blocks until the model server accepts a connection or Drain is called. It returns false if ctx is done
-// first. The proxy port stays closed in the meantime, so a probe of that port fails until the model server is up.
+// first. No request is served in the meantime, so a probe of the proxy port fails until the model server is up.
 func (a *Agent) waitForModel(ctx context.Context) bool {
 	address := proxy.DialAddress(a.config.Target)
 	logTimer := time.AfterFunc(modelWaitLogDelay, func() {
-		a.logger.Info("waiting for the model server before opening the proxy port", zap.String("model", address))
+		a.logger.Info("waiting for the model server before serving requests", zap.String("model", address))
 	})
 	defer logTimer.Stop()
 

@@ -6,6 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package agent_test
 
 import (
+	"bufio"
+	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -106,6 +109,52 @@ func TestAgentWaitsForModelServer(t *testing.T) {
 	if status, _ := h.AdminGet("/readyz"); status != http.StatusOK {
 		t.Errorf("/readyz: got status %d, want 200", status)
 	}
+}
+
+// KServe lets queue-proxy probe the model server, so a request can arrive before the agent has seen the model server.
+// Everywhere else, a TCP probe of the agent relies on the closed port.
+func TestProxyPortBeforeModelServerStarts(t *testing.T) {
+	for modelFlag, wantOpen := range map[string]bool{"--component-port=": true, "--target=http://127.0.0.1:": false} {
+		t.Run(modelFlag, func(t *testing.T) {
+			t.Parallel()
+			modelAddress, modelPort := reservePort(t)
+			proxyAddress, proxyPort := reservePort(t)
+			newInstance := func(args []string, proxy, admin net.Listener, logs io.Writer) agenttest.Instance {
+				proxy.Close() // The agent opens its own port.
+				return newAgent(args, nil, admin, logs)
+			}
+			agent := agenttest.InProcess(newInstance)(t, []string{modelFlag + modelPort, "--port=" + proxyPort})
+			agenttest.Eventually(t, "the agent waits for the model server", func() bool {
+				return strings.Contains(agent.Logs.String(), modelAddress)
+			})
+
+			conn, err := net.Dial("tcp", proxyAddress)
+			if isOpen := err == nil; isOpen != wantOpen {
+				t.Fatalf("got the dial error %v, want an open port: %t", err, wantOpen)
+			}
+			if !wantOpen {
+				return
+			}
+			defer conn.Close()
+			if _, err := io.WriteString(conn, "GET /v1/x HTTP/1.0\r\n\r\n"); err != nil {
+				t.Fatal(err)
+			}
+			agenttest.ServeAt(t, modelAddress, agenttest.Predictor())
+			if status, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(status, "200 OK") {
+				t.Errorf("got the status line %q and the error %v, want 200", status, err)
+			}
+		})
+	}
+}
+
+func reservePort(t *testing.T) (address, port string) {
+	t.Helper()
+	address, err := freeport.Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, port, _ = strings.Cut(address, ":")
+	return address, port
 }
 
 // A pod can be deleted before its model server has ever started.

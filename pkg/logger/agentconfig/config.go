@@ -44,6 +44,9 @@ type Config struct {
 	Listen string
 	// Port is the port that proxies requests to the model server. 0 picks a free port.
 	Port int
+	// ListenEarly opens Port before the model server is up. Connections then wait in the listen backlog instead of
+	// being refused. Only KServe's arguments set this field.
+	ListenEarly bool
 	// AdminListen is the IP address that AdminPort binds to. If it is empty, AdminHost chooses one.
 	AdminListen string
 	// AdminPort is the port of the health, metrics and status endpoints. 0 picks a free port.

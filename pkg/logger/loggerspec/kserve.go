@@ -107,6 +107,9 @@ func (p *kserveParser) parseProxyConfig() agentconfig.Config {
 	config := agentconfig.Default()
 	// Listen on all interfaces: when KServe runs without Knative, clients connect to the pod IP directly.
 	config.Listen = ""
+	// KServe leaves queue-proxy's probe on the model server (kserve/kserve#5569), so a request can arrive as soon as
+	// the model server listens. KServe probes the agent over HTTP, so an open port does not make the pod ready.
+	config.ListenEarly = true
 	config.CACertsFile = kserveCACertDir + cmp.Or(p.flags["logger-ca-cert-file"], kserveDefaultCACertFile)
 
 	if err := config.SetTarget("http://127.0.0.1:" + p.flags["component-port"]); err != nil {
