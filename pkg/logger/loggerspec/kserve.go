@@ -31,6 +31,18 @@ var unsupportedKServeFlags = map[string]string{
 	"log-store-path": "logging to a bucket is not supported: use the URL of a Broker or another CloudEvents sink",
 }
 
+// knownKServeFlags are the flags that need no warning.
+var knownKServeFlags = []string{
+	// kserveParser reads these flags.
+	"component", "component-port", "inference-service", "log-mode", "log-url", "logger-ca-cert-file",
+	"logger-tls-skip-verify", "metadata-annotations", "metadata-headers", "namespace", "port",
+	// KServe always passes these flags. docs/install/kserve.md lists their attributes as differences.
+	"endpoint", "source-uri",
+	// These flags only tune the features in unsupportedKServeFlags.
+	"config-dir", "model-dir", "max-batchsize", "max-latency",
+	"log-batch-interval", "log-batch-size", "log-marshaller-port", "log-marshaller-url", "log-store-format",
+}
+
 // kserveFlagByField maps logger fields to the KServe flags that they are built from.
 var kserveFlagByField = map[string]string{
 	"url":                 "log-url",
@@ -95,9 +107,11 @@ func (p *kserveParser) report(flag string, err error) {
 }
 
 func (p *kserveParser) reportUnsupportedFlags() {
-	for _, flag := range slices.Sorted(maps.Keys(unsupportedKServeFlags)) {
-		if _, isSet := p.flags[flag]; isSet {
-			p.report(flag, errors.New(unsupportedKServeFlags[flag]))
+	for _, flag := range slices.Sorted(maps.Keys(p.flags)) {
+		if warning, isUnsupported := unsupportedKServeFlags[flag]; isUnsupported {
+			p.report(flag, errors.New(warning))
+		} else if !slices.Contains(knownKServeFlags, flag) {
+			p.report(flag, fmt.Errorf("the unknown flag --%s is ignored: use KServe's own agent if you need it", flag))
 		}
 	}
 }

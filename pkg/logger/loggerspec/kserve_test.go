@@ -141,6 +141,15 @@ func TestParseKServeArguments(t *testing.T) {
 			wantConfig:  "mode=all",
 			wantProblem: "log-mode",
 		},
+		"unknown flag": {
+			args:        append(kserveArgs(), "--log-all-responses=true"),
+			wantConfig:  "mode=all sink=http://broker-ingress",
+			wantProblem: "unknown flag --log-all-responses is ignored",
+		},
+		"optional flags that need no warning": {
+			args:       kserveArgs("--port", "9000", "--logger-ca-cert-file", "ca.crt", "--log-batch-size", "1"),
+			wantConfig: "listen=:9000",
+		},
 		"unsupported batcher": {
 			args:        append([]string{"--enable-batcher", "--max-batchsize", "32"}, kserveArgs()...),
 			wantConfig:  "target=http://127.0.0.1:8080",
