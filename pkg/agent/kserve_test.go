@@ -360,3 +360,59 @@ func TestKServeLoggerCompatibility(t *testing.T) {
 		})
 	}
 }
+
+func TestKServeMetadataHasListedHeaders(t *testing.T) {
+	long := strings.Repeat("x", 1000)
+	tests := map[string]struct {
+		// The request has both sets of headers, and the logger lists all of them.
+		logged, dropped http.Header
+		wantPartial     bool
+	}{
+		"reserved and long names": {
+			logged: http.Header{"Correlation-Id": {"a"}, "Traceparent": {"b"}, "X-Envoy-External-Address": {"c"}},
+		},
+		"names of the same attribute": {logged: http.Header{"X-Tenant": {"a"}, "Xtenant": {"b"}}},
+		"repeated and unusual values": {logged: http.Header{"A": {"one", "two"}, "B": {""}, "C": {"é\t1"}}},
+		"values that fit only once":   {logged: http.Header{"A": {long}, "B": {long}, "C": {long}}},
+		"secrets": {
+			logged: http.Header{"X-Tenant": {"a"}},
+			dropped: http.Header{
+				"Authorization": {"a"}, "Cookie": {"b"}, "X-Forwarded-Access-Token": {"c"},
+				"Request-Id": {"d", "Bearer 0123456789abcdefghij"},
+			},
+		},
+		"oversized value": {
+			logged:      http.Header{"X-Tenant": {"a"}},
+			dropped:     http.Header{"Request-Id": {strings.Repeat("<", 1000)}},
+			wantPartial: true,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			header := test.logged.Clone()
+			maps.Copy(header, test.dropped)
+			list := strings.ToLower(strings.Join(slices.Sorted(maps.Keys(header)), ","))
+			header.Set("X-Unlisted", "a")
+
+			sink := agenttest.NewSink(t)
+			agent := agenttest.InProcess(newAgent)(t, []string{
+				"--log-url", sink.URL,
+				"--metadata-headers", list + ",x-absent",
+				"--component-port", agenttest.Serve(t, agenttest.Predictor()).Port(),
+			})
+			agent.Do(http.MethodPost, "/", header, strings.NewReader("{}"))
+
+			for _, e := range sink.WaitForEvents(2) {
+				var got http.Header
+				err := json.Unmarshal([]byte(e.Attribute("metadata")), &got)
+				if err != nil || !maps.EqualFunc(got, test.logged, slices.Equal) {
+					t.Errorf("got the metadata %q (error: %v), want %q", got, err, test.logged)
+				}
+				omitted := e.Attribute("omittedattributes")
+				if strings.Contains(omitted, "metadata") != test.wantPartial {
+					t.Errorf("got the omitted attributes %q, want metadata among them: %t", omitted, test.wantPartial)
+				}
+			}
+		})
+	}
+}

@@ -51,6 +51,7 @@ type Builder struct {
 	deniedValues            metadata.DeniedValues
 	// kserveAnnotations is the value of the annotations attribute of the kserve profile, or empty.
 	kserveAnnotations string
+	kserveHeaders     []string
 	usageDeduplicator usageDeduplicator
 }
 
@@ -70,6 +71,7 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 		deniedValues:            metadata.DefaultDeniedValues(),
 		sessionHeaders:          sessionHeaders(settings),
 		kserveAnnotations:       formatKServeAnnotations(settings),
+		kserveHeaders:           kserveHeaders(settings),
 	}
 	if len(settings.DeniedValues) > 0 {
 		// The patterns were validated with the settings.

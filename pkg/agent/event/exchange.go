@@ -64,6 +64,8 @@ type Exchange struct {
 	headerAttributes []Attribute
 	// omittedHeaderAttributes names the attributes whose request header was invalid or too large.
 	omittedHeaderAttributes []string
+	// kserveMetadata is the value of the metadata attribute of the kserve profile, or empty.
+	kserveMetadata string
 	// mcpAttributes describe an MCP call. Builder.Request sets them, and Builder.Response repeats them.
 	mcpAttributes []Attribute
 	// maxExtensions is an upper bound for the number of extensions of each event.
@@ -124,6 +126,11 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	}
 	if b.usesKServeProfile() {
 		exchange.maxExtensions += maxKServeExtensions
+		encoded, isPartial := b.formatKServeMetadata(request)
+		exchange.kserveMetadata = encoded
+		if isPartial {
+			exchange.omittedHeaderAttributes = append(exchange.omittedHeaderAttributes, "metadata")
+		}
 	}
 	return exchange
 }
@@ -209,11 +216,15 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 
 // headerValue returns the comma-separated values of a header, given its canonical name.
 func headerValue(request *http.Request, name string) string {
+	return strings.Join(headerValues(request, name), ", ")
+}
+
+func headerValues(request *http.Request, name string) []string {
 	if name == "Host" {
 		// net/http removes this header from the map.
-		return request.Host
+		return []string{request.Host}
 	}
-	return strings.Join(request.Header[name], ", ")
+	return request.Header[name]
 }
 
 // requestPath returns the path as the client sent it, because net/http may escape it differently. If that is not a
@@ -266,6 +277,7 @@ func (x *Exchange) BuiltEventOverhead(e *Event) int64 {
 
 func (x *Exchange) stringBytes() int64 {
 	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
+	stringBytes += len(x.kserveMetadata)
 	for _, attribute := range x.headerAttributes {
 		stringBytes += len(attribute.Value)
 	}

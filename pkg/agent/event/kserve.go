@@ -6,6 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
+	"maps"
+	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
@@ -51,19 +54,48 @@ func (b *Builder) keepGRPCFrames(c *content, body *Body) {
 
 // appendKServeAttributes appends the extensions that only KServe's logger has.
 func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Exchange, timestamp string) []Attribute {
-	headers := make(map[string][]string)
-	for _, mapping := range b.headerMappings {
-		for _, attribute := range exchange.headerAttributes {
-			if attribute.Name == mapping.attribute {
-				headers[mapping.header] = []string{attribute.Value}
-				break
-			}
-		}
+	attributes = appendAttribute(attributes, "recordedtime", timestamp)
+	attributes = appendAttribute(attributes, "metadata", exchange.kserveMetadata)
+	return appendAttribute(attributes, "annotations", b.kserveAnnotations)
+}
+
+// kserveHeaders returns the sorted, canonical names of the headers for the metadata extension.
+func kserveHeaders(settings agentconfig.Settings) []string {
+	names := slices.AppendSeq(slices.Clone(settings.KServeHeaders), maps.Values(settings.Headers))
+	for i, name := range names {
+		names[i] = http.CanonicalHeaderKey(name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// formatKServeMetadata returns the value of the metadata extension, such as {"X-Tenant":["north","south"]}. It skips a
+// header with a denied value. isPartial reports whether a header was too large for the remaining metadata size limit.
+func (b *Builder) formatKServeMetadata(request *http.Request) (encoded string, isPartial bool) {
+	isDenied := func(value string) bool {
+		_, matches := b.deniedValues.Match(value)
+		return matches
 	}
 
-	attributes = appendAttribute(attributes, "recordedtime", timestamp)
-	attributes = appendAttribute(attributes, "metadata", metadata.MarshalASCIIJSON(headers))
-	return appendAttribute(attributes, "annotations", b.kserveAnnotations)
+	headers := make(map[string][]string)
+	remainingBytes := b.maxHeaderAttributeBytes
+	for _, name := range b.kserveHeaders {
+		values := headerValues(request, name)
+		if len(values) == 0 {
+			continue
+		}
+		size := len(headerValue(request, name))
+		if size <= remainingBytes { // Escaping a huge header would take six times its size.
+			size = len(metadata.MarshalASCIIJSON(map[string][]string{name: values}))
+		}
+		if size > remainingBytes {
+			isPartial = true
+		} else if !slices.ContainsFunc(values, isDenied) {
+			headers[name] = values
+			remainingBytes -= size
+		}
+	}
+	return metadata.MarshalASCIIJSON(headers), isPartial
 }
 
 // formatKServeAnnotations returns the value of the annotations extension, or an empty string if there are none.

@@ -38,6 +38,7 @@ const (
 	priorityRequired attributePriority = iota
 	priorityKServeAnnotations
 	priorityMetadata
+	priorityKServeHeaders
 	priorityHeaderMetadata
 	// priorityOptional attributes have values that the client or the model chooses.
 	priorityOptional
@@ -52,6 +53,8 @@ func (b *Builder) priority(name string) attributePriority {
 		return priorityRequired
 	case "annotations":
 		return priorityKServeAnnotations
+	case "metadata":
+		return priorityKServeHeaders
 	}
 	if _, isMetadata := b.settings.Metadata[name]; isMetadata {
 		return priorityMetadata
@@ -98,7 +101,7 @@ func (b *Builder) limitAttributes(attributes []Attribute, alreadyOmitted []strin
 	}
 
 	slices.Sort(omitted)
-	return appendAttribute(kept, metadata.OmittedAttributes, strings.Join(omitted, ","))
+	return appendAttribute(kept, metadata.OmittedAttributes, strings.Join(slices.Compact(omitted), ","))
 }
 
 func listEntryBytes(name string) int {

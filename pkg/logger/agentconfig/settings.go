@@ -34,6 +34,9 @@ type Settings struct {
 	Annotations map[string]string `yaml:"-"`
 	// Headers maps the name of an extension attribute to the request header that provides its value.
 	Headers map[string]string `yaml:"headers,omitempty"`
+	// KServeHeaders are the request headers in the "metadata" attribute of the kserve profile, in addition to those of
+	// Headers. Only KServe's arguments set this field, because only they can list a header without an attribute name.
+	KServeHeaders []string `yaml:"-"`
 	// DeniedValues are regular expressions. An attribute from Metadata or Headers is dropped if its value matches one
 	// of them. Defaults to metadata.DefaultDeniedValues.
 	DeniedValues []string `yaml:"deniedValues,omitempty"`

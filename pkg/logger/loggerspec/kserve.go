@@ -153,12 +153,13 @@ func (p *kserveParser) parseSettings() agentconfig.Settings {
 	spec.Mode = p.parseMode()
 	spec.Profile = p.parseProfile(fragment)
 	spec.MetadataAnnotations = slices.Sorted(maps.Keys(annotations))
-	spec.Metadata = parseKServeHeaders(p.flags["metadata-headers"])
 	if sinkURL != "" {
 		spec.URL = new(sinkURL)
 	}
 
 	policy := DefaultPolicy()
+	sources, headers := parseKServeHeaders(p.flags["metadata-headers"], spec.Profile, policy.DeniedAnnotations)
+	spec.Metadata = sources
 	settings, problems := Resolve(spec, metadata.Object{Annotations: annotations}, policy)
 	for _, problem := range problems {
 		p.reportLoggerProblem(problem)
@@ -185,6 +186,7 @@ func (p *kserveParser) parseSettings() agentconfig.Settings {
 		return isKeyDenied || isValueDenied
 	})
 	settings.Annotations = annotations
+	settings.KServeHeaders = headers
 	return *settings
 }
 
@@ -242,13 +244,23 @@ func parseKServeAnnotations(list string) map[string]string {
 	return annotations
 }
 
-// parseKServeHeaders parses a list of header names separated by commas or spaces.
-func parseKServeHeaders(list string) []MetadataSource {
+// parseKServeHeaders parses a list of header names separated by commas or spaces. sources are for Resolve, which turns
+// each into an attribute or a problem. headers is agentconfig.Settings.KServeHeaders.
+func parseKServeHeaders(
+	list string, profile agentconfig.Profile, denied metadata.Denylist,
+) (sources []MetadataSource, headers []string) {
 	isSeparator := func(r rune) bool { return r == ',' || r == ' ' }
 
-	var sources []MetadataSource
 	for _, header := range strings.FieldsFunc(list, isSeparator) {
-		sources = append(sources, MetadataSource{Attribute: metadata.DefaultName(header), Header: header})
+		_, isDenied := denied.Match(header)
+		isSentAsJSON := profile == agentconfig.ProfileKServe && !isDenied && metadata.ValidateHeader(header) == nil
+		if isSentAsJSON {
+			headers = append(headers, header)
+		}
+		// A header that is sent as JSON needs no attribute, so an unusable name is no problem.
+		if name := metadata.DefaultName(header); !isSentAsJSON || metadata.ValidateName(name) == nil {
+			sources = append(sources, MetadataSource{Attribute: name, Header: header})
+		}
 	}
-	return sources
+	return sources, headers
 }

@@ -121,6 +121,14 @@ func TestParseKServeArguments(t *testing.T) {
 			wantConfig:  "map[xtenant:X-Tenant]",
 			wantProblem: "metadata-headers",
 		},
+		"header without an attribute name": {
+			args:       kserveArgs("--metadata-headers", "x-tenant,Correlation-Id"),
+			wantConfig: "map[xtenant:X-Tenant]",
+		},
+		"header without an attribute name in the sidenote profile": {
+			args:        kserveArgs("--metadata-headers", "Correlation-Id", "--log-url", "http://table#sidenote"),
+			wantProblem: "Correlation-Id",
+		},
 		"bucket URL": {
 			args:        kserveArgs("--log-url", "s3://bucket"),
 			wantConfig:  "sink= ",
