@@ -244,7 +244,8 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	case failure.Status == http.StatusRequestEntityTooLarge:
 		return "Lower maxPayloadBytes in " + m.Logger + ", or raise the sink's limit."
 	case failure.Status/100 == 3:
-		return "The agent follows no redirect. Set the sink in " + m.Logger + " to the final URL."
+		return "The agent follows only one 307 or 308, to the same scheme, host and port. " +
+			"Set the sink in " + m.Logger + " to the final URL."
 	case failure.Reason == egress.ReasonStatus:
 		return "Read the log of " + s.describe(sink) + "."
 	case failure.Reason == egress.ReasonNoAddress:

@@ -622,10 +622,14 @@ func TestDirectSinkIsJudgedByItsStatus(t *testing.T) {
 			"Ce-Specversion": {"1.0"}, "Ce-Id": {"1"}, "Ce-Type": {"reply"}, "Ce-Source": {"sink"},
 		}},
 		"a redirect": {status: http.StatusFound, header: http.Header{"Location": {"/login"}}, wantErr: true},
+		"a 307":      {status: http.StatusTemporaryRedirect, header: http.Header{"Location": {"/final"}}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			sink := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/final" {
+					return
+				}
 				if r.URL.Path != "/" || r.Header.Get("Ce-Type") == "reply" {
 					t.Errorf("got a request for %s of type %q", r.URL, r.Header.Get("Ce-Type"))
 					return

@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 const (
@@ -136,11 +137,16 @@ func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destina
 	}
 }
 
-// actAsSink makes the subscriber behave as the agent does: it chooses the same content mode, follows no redirect, and
-// takes any 2xx without reading a reply.
+// actAsSink makes the subscriber behave as the agent does: it chooses the same content mode, follows the same
+// redirects, and takes any 2xx without reading a reply.
 func (s *httpSubscriber) actAsSink() {
 	s.isSink = true
-	s.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	s.client.CheckRedirect = func(next *http.Request, via []*http.Request) error {
+		if len(via) > 1 || !egress.IsSafeRedirect(next.Response.StatusCode, via[0].URL, next.URL) {
+			return http.ErrUseLastResponse
+		}
+		return nil
+	}
 }
 
 // deliver posts an event and returns the subscriber's reply, if any. A failure is printed, and is not retried.
@@ -196,6 +202,8 @@ func writeAsAgent(ctx context.Context, event *cloudevents.Event, request *http.R
 	if err := message.Write(&wire); err != nil {
 		return err
 	}
+	_, body, _ := bytes.Cut(wire.Bytes(), []byte("\r\n\r\n"))
+	request.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 	encoded, err := http.ReadRequest(bufio.NewReader(&wire))
 	if err != nil {
 		return err

@@ -57,14 +57,15 @@ var (
 	errMalformedResponse    = errors.New("malformed or truncated HTTP response from the sink")
 )
 
-// httpClient posts events to one URL over HTTP/1.1. It does not follow redirects.
+// httpClient posts events to one URL over HTTP/1.1. Each attempt follows at most one redirect.
 //
 // It replaces the SDK's HTTP protocol, which is built on net/http's client and needs more CPU per event.
 type httpClient struct {
 	// pool is used only to manage connections. Its Do method mistakes a 1xx response for the final one, and an
 	// unsolicited response for the response to the next event.
-	pool fasthttp.HostClient
-	// requestPrefix is the request line and the headers that all requests have.
+	pool    fasthttp.HostClient
+	sinkURL *url.URL
+	// requestPrefix is the result of formatRequestPrefix for sinkURL.
 	requestPrefix string
 	// tokenSource is nil if requests are not authenticated.
 	tokenSource   *tokenSource
@@ -91,9 +92,8 @@ func newHTTPClient(sinkURL *url.URL, destination agentconfig.Destination, config
 			WriteTimeout:   timeout,
 			ReadBufferSize: maxResponseHeaderBytes,
 		},
-		requestPrefix: "POST " + sinkURL.RequestURI() + " HTTP/1.1\r\n" +
-			"Host: " + sinkURL.Host + "\r\n" +
-			"User-Agent: sidenote-agent\r\n",
+		sinkURL:       sinkURL,
+		requestPrefix: formatRequestPrefix(sinkURL),
 		timeout:       timeout,
 		maxRetryAfter: defaultMaxRetryAfter,
 	}
@@ -127,24 +127,17 @@ func newCertPool(extraCerts string) *x509.CertPool {
 // post sends one event. The attempt is bounded by the client's timeout: canceling ctx does not abort it.
 func (c *httpClient) post(ctx context.Context, e *event.Event) protocol.Result {
 	startTime := time.Now()
-
-	buffer := memory.GetBuffer(event.SmallMessageBytes)
-	defer memory.PutBuffer(buffer)
-	request, err := event.EncodeHTTP(ctx, c.appendRequestPrefix(buffer, startTime), e)
-	if err != nil {
-		return err
-	}
-
 	response := fasthttp.AcquireResponse()
 	defer fasthttp.ReleaseResponse(response)
-	err = c.roundTrip(startTime, request, response)
-	if errors.Is(err, io.EOF) {
-		// EOF without a response usually means that the server closed an idle connection as the request was sent.
-		err = c.roundTrip(startTime, request, response)
-	}
-	// The status of a response is valid even if its body is too large.
-	if err != nil && !errors.Is(err, fasthttp.ErrBodyTooLarge) {
+
+	if err := c.postTo(ctx, c.requestPrefix, e, startTime, response); err != nil {
 		return err
+	}
+	if target, ok := c.redirectTarget(response); ok {
+		response.Reset()
+		if err := c.postTo(ctx, formatRequestPrefix(target), e, startTime, response); err != nil {
+			return err
+		}
 	}
 
 	result := &sendResult{status: response.StatusCode()}
@@ -158,9 +151,48 @@ func (c *httpClient) post(ctx context.Context, e *event.Event) protocol.Result {
 	return result
 }
 
-// appendRequestPrefix appends the request line and the headers that do not depend on the event.
-func (c *httpClient) appendRequestPrefix(buffer []byte, now time.Time) []byte {
-	buffer = append(buffer, c.requestPrefix...)
+// postTo sends an event to the URL in requestPrefix, and fills in response. The timeout counts from startTime.
+func (c *httpClient) postTo(
+	ctx context.Context, requestPrefix string, e *event.Event, startTime time.Time, response *fasthttp.Response,
+) error {
+	buffer := memory.GetBuffer(event.SmallMessageBytes)
+	defer memory.PutBuffer(buffer)
+	request, err := event.EncodeHTTP(ctx, c.appendAuthorization(append(buffer, requestPrefix...), startTime), e)
+	if err != nil {
+		return err
+	}
+
+	err = c.roundTrip(startTime, request, response)
+	if errors.Is(err, io.EOF) {
+		// EOF without a response usually means that the server closed an idle connection as the request was sent.
+		err = c.roundTrip(startTime, request, response)
+	}
+	if errors.Is(err, fasthttp.ErrBodyTooLarge) {
+		return nil // The status and the headers are valid.
+	}
+	return err
+}
+
+// redirectTarget returns the URL to which a response redirects the event, if the event may be sent there.
+func (c *httpClient) redirectTarget(response *fasthttp.Response) (target *url.URL, ok bool) {
+	location := response.Header.Peek("Location")
+	// A space in the query would end the URL in the request line.
+	if len(location) == 0 || bytes.ContainsRune(location, ' ') {
+		return nil, false
+	}
+	target, err := c.sinkURL.Parse(string(location))
+	return target, err == nil && egress.IsSafeRedirect(response.StatusCode(), c.sinkURL, target)
+}
+
+// formatRequestPrefix returns the request line and the constant headers for a URL.
+func formatRequestPrefix(target *url.URL) string {
+	return "POST " + target.RequestURI() + " HTTP/1.1\r\n" +
+		"Host: " + target.Host + "\r\n" +
+		"User-Agent: sidenote-agent\r\n"
+}
+
+// appendAuthorization appends the header with the token, if there is one.
+func (c *httpClient) appendAuthorization(buffer []byte, now time.Time) []byte {
 	if c.tokenSource == nil {
 		return buffer
 	}
