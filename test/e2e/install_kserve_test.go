@@ -68,6 +68,7 @@ func testPreflight(t *testing.T, path string) {
 		"default": `logger: {mode: all},`,
 		"batched": `batcher: {maxBatchSize: 8},`,
 		"bucket":  `logger: {mode: all, url: "s3://logs"},`,
+		"basic":   `logger: {mode: all, url: "http://user:password@subscriber"},`,
 	}
 	for name, fields := range predictors {
 		ns.applyKServeInferenceService(name, "", "predictor: {"+fields+fmt.Sprintf(containers, 0)+"}")
@@ -75,6 +76,11 @@ func testPreflight(t *testing.T, path string) {
 	// KServe sets this annotation itself for a runtime that serves several models.
 	ns.applyKServeInferenceService("pulled", `internal.serving.kserve.io/agent: "true"`,
 		"predictor: {"+fmt.Sprintf(containers, 0)+"}")
+	// KServe has no setting for a proxy. A cluster's own webhook adds the variable to the pod.
+	ns.kubectl("run", "proxied-predictor", "--image=registry.invalid/none", "--env=HTTP_PROXY=http://proxy.invalid",
+		"--labels=serving.kserve.io/inferenceservice=proxied", "--override-type=json",
+		`--overrides=[{"op":"replace","path":"/spec/containers/0/name","value":"agent"}]`)
+	defer ns.kubectl("delete", "pod", "proxied-predictor")
 	ns.waitFor("a Deployment for each model", func() error {
 		if got := strings.Count(ns.kubectl("get", "deployments", "--output=name"), "\n"); got <= len(predictors) {
 			return fmt.Errorf("got %d", got)
@@ -91,7 +97,11 @@ func testPreflight(t *testing.T, path string) {
 		got = append(got, match[1]+match[2])
 	}
 	slices.Sort(got)
-	if want := []string{"batched: batcher", "bucket: bucket", "pulled: model puller"}; !slices.Equal(got, want) {
+	want := []string{
+		"basic: credentials in the URL", "batched: batcher", "bucket: bucket",
+		"proxied: HTTP_PROXY", "pulled: model puller",
+	}
+	if !slices.Equal(got, want) {
 		t.Errorf("got the models %q, want %q", got, want)
 	}
 }
