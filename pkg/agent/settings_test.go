@@ -421,6 +421,25 @@ func TestUnresolvedSinkIsAnOutage(t *testing.T) {
 	}
 }
 
+func TestShutdownReportsRequestsWhileOff(t *testing.T) {
+	server := newFakeSettingsServer(t)
+	server.setSettings("off: true")
+	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	h.Sink.WaitForKind("report")
+
+	h.Post("/", `{}`)
+	h.Terminate()
+	h.Wait()
+
+	events := h.Sink.Events()
+	if len(events) != 2 {
+		t.Fatalf("got the events %v, want two reports", events)
+	}
+	if got := string(events[1].Data()); !strings.Contains(got, `"off":2`) || !strings.Contains(got, `"final":true`) {
+		t.Errorf("got the report %s, want a final one that counts the request's two events", got)
+	}
+}
+
 // An agent container that was copied from another Knative Service must not send events to that service's sink.
 func TestSettingsURLForOtherServiceDisablesLogging(t *testing.T) {
 	server := newFakeSettingsServer(t)

@@ -185,7 +185,7 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		name:          "denied cross-namespace sink",
 		isvcPatch:     Logger("sink: " + Broker("default, namespace: other")),
 		changeCluster: func(c *fakeCluster) { c.config.Logger.CrossNamespaceSinks = config.CrossNamespaceDenied },
-		wantChange:    `"Off": true`,
+		wantChange:    `{"Off": true, SinkRefused: true}`,
 	}}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

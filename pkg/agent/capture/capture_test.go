@@ -7,6 +7,7 @@ package capture_test
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
@@ -122,6 +123,52 @@ func TestBacklogWaitsForNewSink(t *testing.T) {
 			t.Errorf("the backlog waited for %v on the fake clock, want 10s", waited)
 		}
 	})
+}
+
+// While logging is off, a report follows each minute with requests, but none piles up for a sink that is gone.
+func TestReportsWhileOff(t *testing.T) {
+	tests := map[string]struct {
+		sinkURL, settings string
+		wantReports       uint64
+	}{
+		"healthy sink":   {sinkURL: agentconfig.Stdout, settings: "off: true", wantReports: 3},
+		"deleted sink":   {sinkURL: "http://127.0.0.1:1", settings: "off: true", wantReports: 1},
+		"forbidden sink": {sinkURL: agentconfig.Stdout, settings: "{off: true, sinkRefused: true}", wantReports: 1},
+	}
+	for name, test := range tests {
+		synctest.Test(t, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "settings")
+			if err := os.WriteFile(path, []byte(test.settings), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			config := agentconfig.Default()
+			config.Settings.Sink.URL = test.sinkURL
+			config.SettingsURL = "file://" + path
+			c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop()})
+			go c.Run(t.Context())
+			transport := c.Transport(http.NewFileTransport(http.Dir(t.TempDir())))
+
+			time.Sleep(30 * time.Second)
+			for range 2 {
+				response, err := transport.RoundTrip(httptest.NewRequest(http.MethodPost, "/predict", nil))
+				if err != nil {
+					t.Fatal(err)
+				}
+				agenttest.ReadAll(t, response)
+				time.Sleep(5 * time.Minute)
+			}
+			if got := c.Status().Reports; got != test.wantReports {
+				t.Errorf("%s: got %d reports, want %d", name, got, test.wantReports)
+			}
+
+			start := time.Now()
+			c.Drain()
+			if got := time.Since(start); got > 6*time.Second {
+				t.Errorf("%s: got a shutdown of %s on the fake clock, want 5s at most", name, got)
+			}
+			time.Sleep(time.Minute) // The HTTP client's goroutines exit some time after its connections close.
+		})
+	}
 }
 
 // A FIFO without a writer blocks reads, like a file on a hung network mount.

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package capture
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -59,10 +58,10 @@ func (p *drainPolicy) isDone(now time.Time, pending pendingEvents) bool {
 
 // waitForDelivery blocks until drainPolicy or ctx ends the wait. The kubelet may kill the process at any time, so the
 // log says what that would lose.
-func (c *Capture) waitForDelivery(ctx context.Context, timeoutStart time.Time) {
+func (c *Capture) waitForDelivery(ctx context.Context, deadline time.Time) {
 	start := time.Now()
 	policy := drainPolicy{
-		deadline:    timeoutStart.Add(cmp.Or(c.env.DrainTimeout, defaultDrainTimeout)),
+		deadline:    deadline,
 		maxDeadline: start.Add(maxDrainDuration),
 	}
 	nextLogAt := start.Add(firstDrainLogDelay)

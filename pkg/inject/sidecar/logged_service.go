@@ -99,6 +99,7 @@ func (s LoggedService) Settings(cfg *config.Config) (*agentconfig.Settings, []lo
 		settings.Sink = *toAgentDestination(s.Sink)
 	case s.SinkRefused:
 		settings.Off = true
+		settings.SinkRefused = true
 	default:
 		settings.Sink = agentconfig.Destination{URL: agentconfig.Unresolved}
 	}

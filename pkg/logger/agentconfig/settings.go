@@ -54,6 +54,9 @@ type Settings struct {
 	Sink Destination `yaml:"sink,omitempty"`
 	// Off disables logging. The agent still proxies requests.
 	Off bool `yaml:"off,omitempty"`
+	// SinkRefused means that Off is set because the sink is forbidden or would form a loop. The agent then does not
+	// report later requests to its previous sink, which may be the same one.
+	SinkRefused bool `yaml:"sinkRefused,omitempty"`
 	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
 	Mode Mode `yaml:"mode,omitempty"`
 	// Paths selects the requests to log. By default, all are logged except health checks, probes and the routes

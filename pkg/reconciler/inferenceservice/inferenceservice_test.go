@@ -328,7 +328,7 @@ func TestReconcileSinks(t *testing.T) {
 		noSink = "the sink is not resolved: the model is served, but no events are sent"
 	)
 	withDisabledAgent := WithAgent(settingsURLArg, "--metadata=owner=ml-ops", "--metadata=team=ai-platform",
-		strings.Replace(settingsArg, "sink:\n    url: http://broker.models", `"off": true`, 1))
+		strings.Replace(settingsArg, "sink:\n    url: http://broker.models", "\"off\": true\nsinkRefused: true", 1))
 
 	// The model is deployed with an agent that is switched off.
 	refused := func(name, logger, brokerAddress, reason, message string, tracked ...tracker.Reference) TableRow {
