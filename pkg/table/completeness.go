@@ -78,6 +78,9 @@ type Completeness struct {
 	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
 	// lost, or are older than the table. They may belong to an earlier day.
 	MissingAtStart uint64 `json:"missing_at_start"`
+	// RequestsWhileOff counts the requests that agents have served while logging was off, by the day of their report.
+	// These requests have no events, and leave no gap.
+	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
 	// SilentAgents counts the agents whose last event is from this day, and whose next report is overdue. See
 	// [LimitSilent].
 	SilentAgents uint64 `json:"silent_agents,omitempty"`
@@ -133,6 +136,7 @@ func (c *Completeness) Merge(other Completeness) {
 	c.Missing = SaturatingAdd(c.Missing, other.Missing)
 	c.Shed = SaturatingAdd(c.Shed, other.Shed)
 	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)
+	c.RequestsWhileOff = SaturatingAdd(c.RequestsWhileOff, other.RequestsWhileOff)
 	c.SilentAgents += other.SilentAgents
 	c.Conflicts += other.Conflicts
 	c.Unnumbered = c.Unnumbered || other.Unnumbered

@@ -31,6 +31,9 @@ type Event struct {
 	// ReportsUnsplit is true for a report which says that, since the previous one, a connection was open whose messages
 	// were not logged one by one.
 	ReportsUnsplit bool
+	// RequestsWhileOff is a report's count of the requests that the agent has served while logging was off, since the
+	// agent started.
+	RequestsWhileOff uint64
 	// ShedEvents is how many earlier events the agent has shed under overload, and has added to the weight of this
 	// event's exchange.
 	ShedEvents uint64

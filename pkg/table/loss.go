@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // LossReason is why the table lacks something of an event that has arrived.
@@ -123,6 +125,9 @@ func (c Completeness) Findings() []string {
 		} else {
 			findings = append(findings, fmt.Sprintf("%d without a body (%s)", c.Losses[reason], reason))
 		}
+	}
+	if c.RequestsWhileOff > 0 {
+		findings = append(findings, "logging was off for "+strutil.Count(c.RequestsWhileOff, "request"))
 	}
 	if c.Unsplit {
 		findings = append(findings, "messages of a WebSocket or gRPC stream were not logged one by one")

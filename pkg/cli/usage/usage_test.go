@@ -129,6 +129,21 @@ func TestShedEvents(t *testing.T) {
 		"too low. Events on these days, of all teams: 2 missing.", "Events known to be lost: 2")
 }
 
+func TestWarnsThatLoggingWasOff(t *testing.T) {
+	report := cloudevents.New()
+	report.SetID("1")
+	report.SetSource("my-model")
+	report.SetType("io.kubeflow.serving.inference.report")
+	report.SetExtension("agentinstance", "a")
+	report.SetExtension("agentsequence", "1")
+	report.DataEncoded = []byte(`{"filtered":{"off":40},"final":true}`)
+	tt := clitest.NewTable(t)
+	if err := tt.Handler.Ingest(t.Context(), &report); err != nil {
+		t.Fatal(err)
+	}
+	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "too low", "logging was off for 20 requests")
+}
+
 func TestFlags(t *testing.T) {
 	tt := clitest.NewTable(t)
 	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=risk", stream)

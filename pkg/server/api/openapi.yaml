@@ -815,6 +815,9 @@ components:
             How many of the missing events an overloaded agent has shed, and has added to the `sampled_rate` of an
             exchange that has arrived. Absent if it is 0.
         missing_at_start: {type: integer, description: The sequence numbers below the lowest that has arrived.}
+        requests_while_off:
+          type: integer
+          description: The requests that agents have served while logging was off. Absent if it is 0.
         silent_agents:
           type: integer
           description: The agents whose events have ended on this day without a final report. Absent if it is 0.

@@ -69,10 +69,14 @@ func convertEvent(cloudEvent *cloudevents.Event, kind table.EventKind, now, late
 	case table.KindResponse, table.KindFailure:
 		setResponseColumns(event, cloudEvent, attributes)
 	case table.KindReport:
-		var report struct{ Final, UnsplitSinceLastReport bool }
+		var report struct {
+			Final, UnsplitSinceLastReport bool
+			Filtered                      struct{ Off uint64 }
+		}
 		_ = json.Unmarshal(cloudEvent.Data(), &report) // Its sequence number counts even if its data is unreadable.
 		event.IsFinal = report.Final
 		event.ReportsUnsplit = report.UnsplitSinceLastReport
+		event.RequestsWhileOff = report.Filtered.Off / 2 // In every mode, the agent counts two events for a request.
 	}
 	return event
 }

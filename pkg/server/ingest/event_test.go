@@ -94,6 +94,13 @@ func TestReports(t *testing.T) {
 	}
 }
 
+func TestReportCountsRequestsWhileOff(t *testing.T) {
+	report := newEvent(table.KindReport, 2, "", `{"filtered":{"off":40,"sampling":6}}`)
+	if got := newFixture(t, PipelineOptions{}).ingest(report).RequestsWhileOff; got != 20 {
+		t.Errorf("got %d requests, want 20", got)
+	}
+}
+
 func TestReportTellsOfUnsplitConnections(t *testing.T) {
 	for data, want := range map[string]bool{`{"unsplitSinceLastReport":true}`: true, `{"unsplit":{"frame":1}}`: false} {
 		got := newFixture(t, PipelineOptions{}).ingest(newEvent(table.KindReport, 2, "", data))

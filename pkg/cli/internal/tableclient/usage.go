@@ -71,6 +71,7 @@ func chooseVerdicts(verdicts []table.Completeness) []table.Completeness {
 		return cmp.Or(
 			bySubject(a, b),
 			cmp.Compare(losses(b), losses(a)),
+			cmp.Compare(b.RequestsWhileOff, a.RequestsWhileOff),
 			cmp.Compare(b.Losses.Bodies(), a.Losses.Bodies()),
 			b.ProvenUntil.Compare(a.ProvenUntil),
 		)

@@ -137,6 +137,8 @@ func summarizeLosses(verdicts []table.Completeness, zone *time.Location) string 
 		return strutil.Count(total.Losses.Rows(), "row") + " lost in storage"
 	case total.Missing > 0:
 		return strutil.Count(total.Missing, "event") + " missing"
+	case total.RequestsWhileOff > 0:
+		return "Logging was off for " + strutil.Count(total.RequestsWhileOff, "request")
 	case total.Losses.Bodies() > 0:
 		return strutil.Count(total.Losses.Bodies(), "event") + " without a body"
 	case total.MissingAtStart > 0:

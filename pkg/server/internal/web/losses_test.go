@@ -69,6 +69,11 @@ func TestLosses(t *testing.T) {
 			wantLink:        "1 row lost in storage on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
+		"logging was off": {
+			verdicts:        []table.Completeness{{RequestsWhileOff: 20}, running},
+			wantLink:        "Logging was off for 20 requests on 21 Dec (UTC)",
+			wantHighlighted: []int{0},
+		},
 		"unsplit connection": {
 			verdicts:        []table.Completeness{{Unsplit: true}, running},
 			wantLink:        "Some messages were not logged one by one on 21 Dec (UTC)",

@@ -114,6 +114,7 @@ func newEvent(line string, now time.Time) *table.Event {
 		x.Failed = new(event.Kind == table.KindFailure)
 	case table.KindReport:
 		event.ReportsUnsplit, x.Unsplit = x.Unsplit != "", ""
+		event.RequestsWhileOff, _ = strconv.ParseUint(options["off"], 10, 64)
 	}
 	return event
 }

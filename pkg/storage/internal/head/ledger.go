@@ -81,6 +81,8 @@ type receipt struct {
 	bodyLoss table.LossReason
 	// shedEvents is table.Event.ShedEvents.
 	shedEvents uint64
+	// requestsWhileOff is table.Event.RequestsWhileOff.
+	requestsWhileOff uint64
 	// isCorrupt means that the receipt is from a corrupt record. It is not stored.
 	isCorrupt bool
 	// isImported means that the receipt is from the journal. It is not stored.
@@ -118,6 +120,8 @@ func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 		lacksBody:  lacksRequestBody(x) || lacksResponseBody(x),
 		bodyLoss:   table.BodyLoss(cmp.Or(x.RequestOmitted, x.ResponseOmitted)),
 		shedEvents: event.ShedEvents,
+
+		requestsWhileOff: event.RequestsWhileOff,
 	}
 	if event.HasScopedID {
 		r.eventID = event.ID

@@ -251,16 +251,24 @@ func (r *record) receipts() string {
 	return string(appendReceipt([]byte(r.carried), r.receipt))
 }
 
+// storedCount returns the field for the one count in an encoded receipt. A report never stands for shed events.
+func (r *receipt) storedCount() *uint64 {
+	if r.isReport {
+		return &r.requestsWhileOff
+	}
+	return &r.shedEvents
+}
+
 func appendReceipt(buf []byte, c *receipt) []byte {
 	hasBodyLoss := c.bodyLoss != ""
-	hasShedEvents := c.shedEvents > 0
+	hasCount := *c.storedCount() > 0
 	buf = append(buf, packFlags(
-		c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit, hasBodyLoss, hasShedEvents))
+		c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit, hasBodyLoss, hasCount))
 	if hasBodyLoss {
 		buf = appendString(buf, string(c.bodyLoss))
 	}
-	if hasShedEvents {
-		buf = binary.AppendUvarint(buf, c.shedEvents)
+	if hasCount {
+		buf = binary.AppendUvarint(buf, *c.storedCount())
 	}
 	buf = append(buf, c.eventID[:]...)
 	buf = append(buf, c.sender[:]...)
@@ -414,14 +422,14 @@ func decodeReceipts(encoded string) (receipts []*receipt, err error) {
 
 func (d *decoder) receipt() *receipt {
 	c := new(receipt)
-	var hasBodyLoss, hasShedEvents bool
+	var hasBodyLoss, hasCount bool
 	d.flags(
-		&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss, &hasShedEvents)
+		&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss, &hasCount)
 	if hasBodyLoss {
 		c.bodyLoss = table.LossReason(strings.Clone(d.string()))
 	}
-	if hasShedEvents {
-		c.shedEvents = d.uint()
+	if hasCount {
+		*c.storedCount() = d.uint()
 	}
 	d.fill(c.eventID[:])
 	d.fill(c.sender[:])

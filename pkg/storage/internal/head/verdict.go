@@ -47,6 +47,9 @@ type senderDay struct {
 	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
 	// Shed sums the shed events for which this day's events stand.
 	Shed uint64 `json:"shed,omitempty"`
+	// RequestsWhileOff is the highest count in this day's reports. That count includes the agent's earlier days, so a
+	// lost, repeated or reordered report changes no total.
+	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
 	// Losses counts the events that have lost their body.
 	Losses table.Losses `json:"losses,omitempty"`
 	// IsShared means that some of the events arrived at another volume.
@@ -73,6 +76,7 @@ func (h *senderHistory) add(r *receipt) {
 	day.Highest = max(day.Highest, r.sequence)
 	day.First = min(day.First, r.sentAt)
 	day.Last = max(day.Last, r.sentAt)
+	day.RequestsWhileOff = max(day.RequestsWhileOff, r.requestsWhileOff)
 	day.IsShared = day.IsShared || r.isImported
 	if !r.isReport {
 		day.LastExchange = max(day.LastExchange, r.sentAt)
@@ -236,6 +240,19 @@ func (v *verdicts) addSender(s *sender) {
 		}
 	}
 	v.addTail(s)
+	v.addRequestsWhileOff(s)
+}
+
+// addRequestsWhileOff counts each request on the day of the first report that includes the request.
+func (v *verdicts) addRequestsWhileOff(s *sender) {
+	var counted uint64
+	for _, day := range s.Days {
+		if day.RequestsWhileOff > counted {
+			verdict := v.at(s, day.First.Time())
+			verdict.RequestsWhileOff = table.SaturatingAdd(verdict.RequestsWhileOff, day.RequestsWhileOff-counted)
+			counted = day.RequestsWhileOff
+		}
+	}
 }
 
 // awaitsOtherServers reports whether another server may hold a day's events up to a time, which then look like gaps.
