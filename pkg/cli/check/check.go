@@ -169,15 +169,18 @@ func checkModel(s *Snapshot, model *Model) []Result {
 // a controller that it trusts says so.
 func confirmNotLogged(model *Model, result Result) Result {
 	reported := model.reportedSettings()
-	logging := findFunc(reported, func(settings *admin.SettingsStatus) bool { return !settings.Off })
+	isLogging := func(settings admin.SettingsStatus) bool { return !settings.Off }
+	frozen := findFunc(reported, func(settings *admin.SettingsStatus) bool {
+		return isLogging(*settings) && isCutOff(settings.Polls)
+	})
 	haveAllAnswered := len(reported) > 0 && len(reported) == len(model.Agents)
 
 	switch {
-	case logging != nil && logging.Polls.IsFailing():
+	case frozen != nil:
 		return failuref("%s, but its agent cannot get new settings, and still logs %s",
-			result.Message, describeSettings(logging.Mode, logging.Payload, nil)).
+			result.Message, describeSettings(frozen.Mode, frozen.Payload, nil)).
 			withRemedy("Deploy the model again from a changed manifest without the agent.")
-	case logging != nil:
+	case slices.ContainsFunc(reported, isLogging):
 		result.Message += ", but its agent has not stopped logging yet"
 	case model.deploysAgent && !haveAllAnswered:
 		result.Message += ", but an agent remains, and may still log"

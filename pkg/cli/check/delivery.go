@@ -249,7 +249,7 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	case failure.Reason == egress.ReasonStatus:
 		return "Read the log of " + s.describe(sink) + "."
 	case failure.Reason == egress.ReasonNoAddress:
-		return "Create the sink. The agent buffers its events, and sends them about 20 seconds later."
+		return "Create the sink. The agent learns its address within ten seconds."
 	case failure.Reason == egress.ReasonTLS:
 		return "Check that the sink serves https under this name, and add its CA to CACerts or a trust bundle."
 	case failure.Reason == egress.ReasonDNS, failure.Reason == egress.ReasonForbidden:

@@ -411,10 +411,14 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 
 // cannotPoll reports whether the failed polls of an agent matter.
 func (m *Model) cannotPoll(settings admin.SettingsStatus) bool {
-	polls := settings.Polls
-	mayPass := m.controller != "" && polls.ConsecutiveErrors <= maxMissedPolls &&
-		polls.LastError.Reason != egress.ReasonUntrusted
-	return polls.IsFailing() && (!mayPass || settings.Off)
+	mayPass := m.controller != "" && !isCutOff(settings.Polls)
+	return settings.Polls.IsFailing() && (!mayPass || settings.Off)
+}
+
+// isCutOff reports whether an agent's polls fail in a way that a restart of the controller does not explain.
+func isCutOff(polls egress.History) bool {
+	isUntrusted := polls.IsFailing() && polls.LastError.Reason == egress.ReasonUntrusted
+	return isUntrusted || polls.ConsecutiveErrors > maxMissedPolls
 }
 
 func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, readLog string) Result {
