@@ -20,7 +20,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	corev1listers "k8s.io/client-go/listers/core/v1"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/cache"
@@ -49,6 +48,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 )
@@ -140,13 +140,14 @@ func (c *fakeCluster) startReconcilers(
 	settingsBuilder := settingsserver.NewBuilder(c.ctx, new(reconcilertesting.FakeTracker))
 	isvcReconciler := &inferenceservice.Reconciler{
 		ServingClient:   servingClient,
+		RevisionCache:   revisioncache.New(servingClient),
 		ServiceLister:   serviceLister,
 		BindingResolver: c.bindingResolver,
 		SettingsBuilder: settingsBuilder,
 	}
 	bindingReconciler := &loggerbinding.Reconciler{
-		RevisionAgents:  utilcache.NewExpiring(),
 		ServingClient:   servingClient,
+		RevisionCache:   revisioncache.New(servingClient),
 		ServiceLister:   serviceLister,
 		BindingResolver: c.bindingResolver,
 		SettingsBuilder: settingsBuilder,

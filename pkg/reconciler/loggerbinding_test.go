@@ -367,7 +367,7 @@ func TestAgentThatCannotApplyBindingIsReplaced(t *testing.T) {
 
 			c.patchBinding(bindingName, rolloutNow)
 			c.assertConvergeUpdates("iris")
-			c.assertCondition(bindingName, apis.ConditionReady, "Unknown")
+			c.assertCondition(bindingName, apis.ConditionReady, "False", "the latest Revision is not ready")
 			c.convergeUntilReady("iris")
 			c.assertCondition(bindingName, apis.ConditionReady, "True")
 
@@ -429,6 +429,22 @@ func TestFailedReplacementIsNotReady(t *testing.T) {
 
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, apis.ConditionReady, "False", "Revision iris-00002")
+}
+
+// The remedy concerns the Revision that serves, and not the rejected canary in the template.
+func TestRemedyForOlderRevision(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.deployNewImage("iris")
+	c.patchService("iris", "spec: {traffic: [{revisionName: iris-00002, percent: 100}]}")
+	c.replaceRootKey()
+	c.convergeUntilReady("iris")
+	c.assertCondition(bindingName, apis.ConditionReady, "False", "Revision iris-00002", "deploy that version")
+	c.assertRevisionCount(3, "iris")
+
+	c.deployNewImage("iris")
+	c.patchService("iris", "spec: {traffic: [{percent: 100}, {revisionName: iris-00002, tag: old}]}")
+	c.convergeUntilReady("iris")
+	c.assertCondition(bindingName, apis.ConditionReady, "False", "removing the tag")
 }
 
 func TestRollbackToCurrentAgentIsBound(t *testing.T) {

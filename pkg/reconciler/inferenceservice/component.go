@@ -65,6 +65,26 @@ func (r *componentReconciler) reconcile(ctx context.Context) error {
 
 	isvc.Status.PropagateService(r.Type, service)
 	r.updateAgentStatus(service, desiredAgent)
+	return r.checkOlderRevisions(ctx, service, desiredAgent)
+}
+
+// checkOlderRevisions reports the agents that cannot apply the logger, and still serve beside a canary or until a new
+// Revision is ready.
+func (r *componentReconciler) checkOlderRevisions(
+	ctx context.Context, service *servingv1.Service, desiredAgent *sidecar.Agent,
+) error {
+	if desiredAgent == nil {
+		return nil
+	}
+	revisions, err := r.RevisionCache.ListOlder(ctx, service)
+	if err != nil {
+		return err
+	}
+	for _, revision := range revisions {
+		if mismatch := revision.FindMismatch(desiredAgent); mismatch != nil {
+			r.problems.Add(v1beta1.LoggerReady, mismatch.Reason, mismatch.Message)
+		}
+	}
 	return nil
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
@@ -35,6 +36,7 @@ type Reconciler struct {
 	ServiceLister   servingv1listers.ServiceLister
 	BindingResolver binding.Resolver
 	SettingsBuilder *settingsserver.Builder
+	RevisionCache   *revisioncache.Cache
 }
 
 var _ inferenceservicereconciler.Interface = (*Reconciler)(nil)

@@ -32,6 +32,7 @@ import (
 	inferenceservicereconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/serving/v1beta1/inferenceservice"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
@@ -70,6 +71,7 @@ var (
 var factory = MakeFactory(func(ctx context.Context, listers Listers) controller.Reconciler {
 	r := &Reconciler{
 		ServingClient:   servingclient.Get(ctx),
+		RevisionCache:   revisioncache.New(servingclient.Get(ctx)),
 		ServiceLister:   listers.GetServiceLister(),
 		BindingResolver: listers.GetBindingResolver(),
 		SettingsBuilder: settingsserver.NewBuilder(ctx, GetTracker(ctx)),

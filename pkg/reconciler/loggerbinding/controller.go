@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
-	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"k8s.io/client-go/tools/cache"
 	limitrangeinformer "knative.dev/pkg/client/injection/kube/informers/core/v1/limitrange"
 	namespaceinformer "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace"
@@ -32,6 +31,7 @@ import (
 	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
@@ -97,9 +97,9 @@ func NewClusterController(ctx context.Context, watcher configmap.Watcher) *contr
 func newReconciler(ctx context.Context) *Reconciler {
 	return &Reconciler{
 		ServingClient:   servingclient.Get(ctx),
+		RevisionCache:   revisioncache.New(servingclient.Get(ctx)),
 		ServiceLister:   servicecache.Get(ctx).Lister(),
 		BindingResolver: binding.NewResolver(ctx),
-		RevisionAgents:  utilcache.NewExpiring(),
 	}
 }
 

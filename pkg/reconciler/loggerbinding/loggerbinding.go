@@ -24,7 +24,6 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
-	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/controller"
@@ -44,6 +43,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
@@ -53,8 +53,7 @@ type Reconciler struct {
 	ServiceLister   servingv1listers.ServiceLister
 	BindingResolver binding.Resolver
 	SettingsBuilder *settingsserver.Builder
-	// RevisionAgents caches the agents of the older Revisions that get traffic.
-	RevisionAgents *utilcache.Expiring
+	RevisionCache   *revisioncache.Cache
 }
 
 // NamespacedReconciler reconciles LoggerBindings.
@@ -185,7 +184,7 @@ func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Se
 		if match == nil || service.DeletionTimestamp != nil {
 			continue
 		}
-		olderRevisions, err := r.listOlderRevisions(ctx, service)
+		olderRevisions, err := r.RevisionCache.ListOlder(ctx, service)
 		if err != nil {
 			return nil, err
 		}

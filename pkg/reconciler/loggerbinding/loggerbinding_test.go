@@ -16,7 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	utilcache "k8s.io/apimachinery/pkg/util/cache"
 	clientgotesting "k8s.io/client-go/testing"
 	"knative.dev/pkg/apis"
 	"knative.dev/pkg/controller"
@@ -34,6 +33,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/reconciler/internal/reconcilertest"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	. "github.com/sidenote-dev/sidenote/test/lib/fixture"
 )
@@ -75,10 +75,10 @@ var (
 func newTestReconciler(ctx context.Context, listers Listers) *Reconciler {
 	return &Reconciler{
 		ServingClient:   servingclient.Get(ctx),
+		RevisionCache:   revisioncache.New(servingclient.Get(ctx)),
 		ServiceLister:   listers.GetServiceLister(),
 		BindingResolver: listers.GetBindingResolver(),
 		SettingsBuilder: settingsserver.NewBuilder(ctx, GetTracker(ctx)),
-		RevisionAgents:  utilcache.NewExpiring(),
 	}
 }
 

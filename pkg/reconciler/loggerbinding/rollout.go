@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -66,11 +67,21 @@ func planRollout(
 	ctx context.Context, b bindingView, subjects []*subject, now time.Time, problems v1beta1.Problems,
 ) *rolloutPlan {
 	plan := &rolloutPlan{rolloutNow: b.spec.Rollout == v1alpha1.RolloutNow}
-	for _, s := range subjects {
-		plan.addSubject(ctx, b, s, now, problems)
+	mismatches := make([]string, len(subjects))
+	for i, s := range subjects {
+		mismatches[i] = plan.addSubject(ctx, b, s, now, problems).mismatch
 	}
 	if plan.rolloutNow {
 		plan.markPendingRollingOut()
+	}
+
+	// An agent with a mismatch may send what the binding forbids, however far its replacement has come.
+	for i, mismatch := range mismatches {
+		if mismatch != "" {
+			status := &plan.statuses[i]
+			status.State = v1alpha1.SubjectNotBound
+			status.Message = strings.TrimSuffix(mismatch+"; "+status.Message, "; ")
+		}
 	}
 	return plan
 }
@@ -78,7 +89,7 @@ func planRollout(
 // addSubject evaluates one subject, appends its status and assigns it to a stage of the rollout.
 func (p *rolloutPlan) addSubject(
 	ctx context.Context, b bindingView, s *subject, now time.Time, problems v1beta1.Problems,
-) {
+) evaluation {
 	service := s.service
 	isNew := isNewService(service, now)
 
@@ -119,6 +130,7 @@ func (p *rolloutPlan) addSubject(
 		p.boundCount++
 	}
 	p.statuses = append(p.statuses, status)
+	return result
 }
 
 // markPendingRollingOut sets the state of the pending subjects to RollingOut, with a message that reports whether the

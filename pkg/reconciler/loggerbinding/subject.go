@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/revisioncache"
 )
 
 // maxNewServiceAge is how long a Knative Service without a ready Revision counts as new. Helm and Argo CD create a
@@ -38,7 +39,7 @@ type subject struct {
 	// reconciled.
 	match *binding.Match
 	// olderRevisions serve beside the Revision of the current template, or in its place.
-	olderRevisions []olderRevision
+	olderRevisions []revisioncache.Revision
 	// desiredAgent is the agent to inject into the next template. It is set by evaluate.
 	desiredAgent *sidecar.Agent
 }
@@ -54,6 +55,9 @@ type evaluation struct {
 	message string
 	// canInject is true if the template needs the desired agent and the controller could inject it now.
 	canInject bool
+	// mismatch says why a deployed agent cannot apply the binding, if one cannot. state and message then describe the
+	// agent's replacement.
+	mismatch string
 }
 
 func notBound(message string) evaluation {
@@ -81,9 +85,30 @@ func (s *subject) evaluate(ctx context.Context, isNew bool, problems v1beta1.Pro
 	}
 
 	result := s.evaluateTemplate(ctx, isNew, problems)
-	if message := s.describeOlderMismatch(); message != "" && result.state != v1alpha1.SubjectNotBound {
-		result.state = v1alpha1.SubjectNotBound
-		result.message = message
+	isReplaceable := result.canInject && result.mismatch != ""
+	if result.state == v1alpha1.SubjectNotBound || isReplaceable {
+		return result
+	}
+	return s.withOlderMismatch(result)
+}
+
+// withOlderMismatch adds the first older Revision whose agent cannot apply the binding to the template's evaluation.
+func (s *subject) withOlderMismatch(result evaluation) evaluation {
+	for _, revision := range s.olderRevisions {
+		mismatch := revision.FindMismatch(s.desiredAgent)
+		if mismatch == nil {
+			continue
+		}
+		result.mismatch = mismatch.Message
+		switch {
+		case ptr.BoolValue(revision.LatestRevision):
+			// The traffic follows the template, so the template's message applies.
+		case ptr.Int64Value(revision.Percent) == 0:
+			result.message = "only the tag " + revision.Tag + " reaches the old Revision, so removing the tag is enough"
+		default:
+			result.message = "spec.traffic names the old Revision, so " + redeployRemedy
+		}
+		break
 	}
 	return result
 }
@@ -107,38 +132,18 @@ func (s *subject) evaluateTemplate(ctx context.Context, isNew bool, problems v1b
 	return s.evaluateServing()
 }
 
-// evaluateMismatch handles a subject whose agent cannot apply the binding. Such an agent may send what the binding
-// forbids, so the subject is not bound while it waits for a replacement.
+// evaluateMismatch handles a subject whose template has an agent that cannot apply the binding.
 func (s *subject) evaluateMismatch(
 	ctx context.Context, userTemplate *sidecar.Template, mismatch *v1beta1.Problem,
 ) evaluation {
-	result := notBound(mismatch.Message)
 	wouldReplacementHelp := sidecar.FindMismatch("", &s.desiredAgent.ContainerOptions, s.desiredAgent) == nil
-	if wouldReplacementHelp {
-		// Only rollout: Now pays for a Revision here, even if the Knative Service is new.
-		replacement := s.evaluateInjection(ctx, userTemplate, false)
-		result.message += "; " + replacement.message
-		result.canInject = replacement.canInject
+	if !wouldReplacementHelp {
+		return notBound(mismatch.Message)
 	}
+	// Only rollout: Now pays for a Revision here, even if the Knative Service is new.
+	result := s.evaluateInjection(ctx, userTemplate, false)
+	result.mismatch = mismatch.Message
 	return result
-}
-
-// describeOlderMismatch explains why the agent of an older Revision cannot apply the binding. It returns "" if all can.
-func (s *subject) describeOlderMismatch() string {
-	for _, revision := range s.olderRevisions {
-		if revision.agent == nil {
-			continue
-		}
-		mismatch := sidecar.FindMismatch("Revision "+revision.RevisionName, revision.agent, s.desiredAgent)
-		if mismatch == nil {
-			continue
-		}
-		if ptr.BoolValue(revision.LatestRevision) {
-			return mismatch.Message + "; these agents serve until a new Revision is ready"
-		}
-		return mismatch.Message + "; spec.traffic names the old Revision, so " + redeployRemedy
-	}
-	return ""
 }
 
 // evaluateServing handles a subject whose template needs no update. The subject is bound once all its traffic goes to
@@ -160,7 +165,7 @@ func (s *subject) evaluateServing() evaluation {
 	}
 
 	for _, revision := range s.olderRevisions {
-		runsAgent := revision.agent != nil && (!revision.agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
+		runsAgent := revision.Agent != nil && (!revision.Agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
 		if percent := ptr.Int64Value(revision.Percent); percent > 0 && !runsAgent {
 			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which runs no agent: %s",
 				percent, revision.RevisionName, redeployRemedy))
