@@ -109,6 +109,8 @@ func runUp(ctx context.Context, cfg clusterConfig, addons ...addon) error {
 
 	fmt.Printf("\nThe cluster is up. To use it from this shell:\n\n%s\n", shellExports(cfg, ""))
 	fmt.Println(`or: eval "$(go -C hack/cluster run . env)"`)
+	fmt.Printf("\nThe ingress is not on port 80. To reach a model's URL, as in the README, use:\n\n"+
+		"curl --noproxy '*' --connect-to :80:%s ...\n", loopbackAddress(cfg.ingressHostPort))
 	return nil
 }
 
