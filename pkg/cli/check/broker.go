@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,6 +27,10 @@ const (
 
 // dispatcherName is the Deployment through which the events of all in-memory Brokers pass.
 const dispatcherName = "imc-dispatcher"
+
+// asyncAnnotationKey makes an in-memory Broker answer before it calls its subscribers. The dispatcher reads the
+// annotation only when it first sees the Broker (reconcile in Eventing's pkg/reconciler/inmemorychannel/dispatcher).
+const asyncAnnotationKey = "messaging.knative.dev/async-handler"
 
 // Channel is an InMemoryChannel of Knative Eventing.
 type Channel struct {
@@ -58,10 +63,29 @@ func (b *Broker) class() string {
 	return b.Annotations["eventing.knative.dev/broker.class"]
 }
 
-// isInMemory reports whether the Broker uses the in-memory channel, which answers a sender only after its subscribers
-// have, and passes their failures on.
+// isInMemory reports whether the Broker uses the in-memory channel.
 func (b *Broker) isInMemory() bool {
 	return b != nil && b.Status.Annotations["knative.dev/channelKind"] == "InMemoryChannel"
+}
+
+// waitsForSubscribers reports whether the Broker answers a sender only after its subscribers have, and passes their
+// failures on.
+func (b *Broker) waitsForSubscribers() bool {
+	if !b.isInMemory() {
+		return false
+	}
+	isAsync, _ := strconv.ParseBool(b.Annotations[asyncAnnotationKey])
+	return !isAsync
+}
+
+// systemNamespace returns the namespace of an in-memory Broker's ingress, filter and dispatcher.
+func (b *Broker) systemNamespace() string {
+	ingress := parseDestination(b.Status.Address.URL, "").origin
+	return cmp.Or(parseDestination(ingress, "").namespace, "knative-eventing")
+}
+
+func (b *Broker) restartDispatcherCommand() string {
+	return "kubectl -n " + b.systemNamespace() + " rollout restart deploy " + dispatcherName
 }
 
 // findBroker returns the Broker that is a sink. It returns nil for other sinks, and if it is missing or unreadable.
@@ -104,6 +128,12 @@ func checkBroker(s *Snapshot, m *Model) []Result {
 			return []Result{failuref("%s cannot deliver: its dispatcher, %s, has no ready pod", name, dispatcherName).
 				withRemedy("%s", remedy)}
 		}
+	}
+	if triggers := len(s.triggersFor(sink)); triggers > 1 && broker.waitsForSubscribers() {
+		return []Result{warningf("%s is in memory and has %d Triggers: one subscriber that fails stops all", name, triggers).
+			withRemedy("Let it answer without waiting for them. The restart drops the events that Brokers with this "+
+				"annotation are still retrying.\nkubectl -n %s annotate --overwrite broker %s %s=true\n%s",
+				sink.namespace, sink.name, asyncAnnotationKey, broker.restartDispatcherCommand())}
 	}
 	return []Result{okf("%s is ready", name)}
 }

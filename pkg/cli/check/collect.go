@@ -43,6 +43,7 @@ var errNotAsked = errors.New("not asked, because many pods run: name a model, or
 // errors of k8s.io/apimachinery/pkg/api/errors.
 type Cluster interface {
 	// Get decodes the JSON at a path of the API server, such as /api/v1/namespaces/demo/pods. query may be nil.
+	// If into is a *[]byte, it gets the body undecoded.
 	Get(ctx context.Context, path string, query url.Values, into any) error
 	// GetFromPod returns the body of a successful GET of a path on a port of a pod.
 	GetFromPod(ctx context.Context, namespace, pod string, port int, path string) ([]byte, error)
@@ -73,6 +74,12 @@ func Collect(ctx context.Context, cluster Cluster, options Options, now time.Tim
 	for _, receiver := range c.readDestinations(s) {
 		if server := s.findTable(receiver); server != nil {
 			c.askTable(server)
+		}
+	}
+	for _, model := range s.Models {
+		if broker := s.findBroker(s.sinkDestination(model)); broker.isInMemory() {
+			s.FilterLog = c.readFilterLog(broker)
+			break
 		}
 	}
 	c.reads.Wait()

@@ -116,7 +116,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	if cause := findLaterCause(s, m, failure); cause != "" {
 		return new(infof("%s; the step %s names the cause", result.Message, cause))
 	}
-	if mayBePassedOn(failure) && s.findBroker(s.sinkDestination(m)).isInMemory() {
+	if mayBePassedOn(failure) && s.findBroker(s.sinkDestination(m)).waitsForSubscribers() {
 		result.Message += "; a subscriber of the Broker probably fails"
 	}
 	return &result
@@ -198,7 +198,7 @@ func findLaterCause(s *Snapshot, m *Model, failure egress.Failure) Step {
 	}
 
 	isRefusedByBroker := failure.Reason == egress.ReasonStatus && failure.Status < http.StatusInternalServerError
-	isPassedOn := s.findBroker(sink).isInMemory() && !isRefusedByBroker && !isUnreachable(failure)
+	isPassedOn := s.findBroker(sink).waitsForSubscribers() && !isRefusedByBroker && !isUnreachable(failure)
 	switch {
 	case isPassedOn && hasFailure(checkSubscribers(s, m)):
 		return StepSubscriber
@@ -235,10 +235,14 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	case isDenied:
 		return "Let " + s.describe(sink) + " accept events from the model's pods. Its log should say why it does not." +
 			meshRemedy(failure, "the sink's namespace")
-	case mayBePassedOn(failure) && broker.isInMemory():
+	case mayBePassedOn(failure) && broker.waitsForSubscribers():
 		return "This Broker fails if a subscriber does. After a fix, this error can take a minute to clear. " +
 			"Check that no NetworkPolicy or AuthorizationPolicy blocks the way to the Broker or to the subscribers, " +
-			"and read their logs." + subscriberLogs(s, m)
+			"and read their logs." + subscriberCommands(s, m)
+	case mayBePassedOn(failure) && broker.isInMemory():
+		return "Check that no NetworkPolicy or AuthorizationPolicy blocks the way to the Broker. If " + asyncAnnotationKey +
+			" was added to an existing Broker, it still fails with its subscribers until you run:\n" +
+			broker.restartDispatcherCommand()
 	case failure.Status == http.StatusNotFound, failure.Status == http.StatusMethodNotAllowed:
 		return "Correct the path of the sink in " + m.Logger + "."
 	case failure.Status == http.StatusRequestEntityTooLarge:
@@ -271,18 +275,13 @@ func meshRemedy(failure egress.Failure, sinkNamespace string) string {
 		" must allow them."
 }
 
-// subscriberLogs returns a line with a command for each of the first subscribers that get the model's events.
-func subscriberLogs(s *Snapshot, m *Model) string {
+// subscriberCommands returns a line with a command for each of the first subscribers that get the model's events. It
+// omits table servers, whose own step reports their failures.
+func subscriberCommands(s *Snapshot, m *Model) string {
 	var lines []string
 	for _, match := range s.matchTriggers(m) {
-		var line string
-		switch subscriber := s.refine(match.subscriber()); subscriber.kind {
-		case kindService:
-			line = fmt.Sprintf("\nkubectl -n %s logs service/%s", subscriber.namespace, subscriber.name)
-		case kindKnativeService:
-			line = fmt.Sprintf("\nkubectl -n %s logs -l %s=%s", subscriber.namespace, serviceLabelKey, subscriber.name)
-		}
-		if line != "" && match.getsEvents() && !slices.Contains(lines, line) {
+		line := "\n" + subscriberCommand(s, match.Trigger)
+		if match.getsEvents() && s.findTable(match.subscriber()) == nil && !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}
 	}
@@ -291,7 +290,8 @@ func subscriberLogs(s *Snapshot, m *Model) string {
 
 // suspectsSubscriber reports whether the model's Broker may be passing on the failure of a subscriber.
 func suspectsSubscriber(s *Snapshot, m *Model) bool {
-	return s.findBroker(s.sinkDestination(m)).isInMemory() && slices.ContainsFunc(m.Agents, func(agent *Agent) bool {
+	broker := s.findBroker(s.sinkDestination(m))
+	return broker.waitsForSubscribers() && slices.ContainsFunc(m.Agents, func(agent *Agent) bool {
 		if agent.Status == nil {
 			return false
 		}

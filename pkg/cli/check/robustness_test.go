@@ -32,6 +32,8 @@ apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
 metadata: {name: table, namespace: demo, labels: {kubernetes.io/service-name: sidenote-table}}
 endpoints: [{}]`)
+	cluster.merge(t, cluster.find(t, "Broker", "default"),
+		`metadata: {annotations: {messaging.knative.dev/async-handler: "true"}}`)
 	for _, pod := range cluster.names("/pods/") {
 		cluster.serve(t, pod, "9082", "/status", `{"time": "2026-12-26T12:00:00Z", "ready": true}`)
 		cluster.serve(t, pod, "8080", "/metrics", "")

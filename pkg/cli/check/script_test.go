@@ -50,6 +50,7 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	role view|edit         give the user only this role in the namespace demo
 //	serve POD PORT PATH    answer with the input on the pods whose names start with POD; a /status without settings
 //	                       gets the usual ones
+//	log POD                set the log of a pod
 //	locate                 print the namespaces of the tables of demo, and why there may be more
 //	check [NAME]           print the report; n=NAMESPACE, trigger=NAME, max-pods=N and json are the command's flags,
 //	                       and from=STEP and to=STEP print only those steps, without the summary
@@ -90,6 +91,8 @@ func TestScripts(t *testing.T) {
 				}
 			case "serve":
 				cluster.serve(t, args[0], args[1], args[2], d.Input)
+			case "log":
+				cluster.objects[cluster.find(t, "Pod", args[0])+"/log"] = []byte(d.Input)
 			case "locate":
 				podReads := cluster.podReads.Load()
 				found, err := check.LocateTables(t.Context(), cluster, "demo")
@@ -250,6 +253,10 @@ func (c *scriptedCluster) Get(ctx context.Context, apiPath string, query url.Val
 	body, err := c.get(apiPath, query)
 	if err != nil {
 		return err
+	}
+	if raw, isRaw := into.(*[]byte); isRaw {
+		*raw = body
+		return nil
 	}
 	return json.Unmarshal(body, into)
 }

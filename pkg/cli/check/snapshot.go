@@ -66,6 +66,8 @@ type Snapshot struct {
 
 	// Destinations has the objects of Options.Namespace, and of the namespaces of sinks and subscribers, by namespace.
 	Destinations map[string]*NamespaceObjects
+	// FilterLog is empty unless a model's sink is an in-memory Broker.
+	FilterLog FilterLog
 }
 
 // List is the outcome of listing a resource. A step must not conclude anything from Items if Err is set.

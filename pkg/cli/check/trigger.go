@@ -479,9 +479,18 @@ func checkSubscribers(s *Snapshot, m *Model) []Result {
 			result = failuref("Knative cannot resolve %s", name).
 				withRemedy("See why:\nkubectl -n %s describe trigger %s", match.Namespace, match.Name)
 		}
-		if result.Status == Failure || s.findTable(subscriber) == nil {
+		isTable := s.findTable(subscriber) != nil
+		isExplained := result.Status == Failure || (isTable && hasFailure(checkTables(s, m)))
+		switch logged := findSubscriberFailure(s, m, match.Trigger, name); {
+		case logged != nil && !isExplained:
+			results = append(results, logged.about(trigger))
+		case result.Status == Failure || !isTable:
 			results = append(results, result.about(trigger))
 		}
+	}
+	// Behind a Broker that waits, the agents notice a failure even if the log is unreadable.
+	if broker := s.findBroker(sink); s.FilterLog.Err != nil && broker.isInMemory() && !broker.waitsForSubscribers() {
+		results = append(results, unread(s.FilterLog.Err))
 	}
 
 	// A subscriber that is ready can still answer with errors.

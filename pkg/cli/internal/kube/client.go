@@ -93,7 +93,8 @@ func (c *Client) Namespace() string {
 	return c.namespace
 }
 
-// GetPath decodes the JSON at a path of the API server, such as /version, into result. query may be nil.
+// GetPath decodes the JSON at a path of the API server, such as /version, into result. A result of the type *[]byte
+// gets the body undecoded, as a pod's log requires. query may be nil.
 func (c *Client) GetPath(ctx context.Context, path string, query url.Values, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -109,6 +110,10 @@ func (c *Client) GetPath(ctx context.Context, path string, query url.Values, res
 	body, err := response.Raw()
 	if err != nil {
 		return err
+	}
+	if raw, isRaw := result.(*[]byte); isRaw {
+		*raw = body
+		return nil
 	}
 	if err := json.Unmarshal(body, result); err != nil {
 		return fmt.Errorf("decode %s: %w", path, err)
