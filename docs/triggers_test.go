@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package docs
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"testing"
 
 	eventingv1 "knative.dev/eventing/pkg/apis/eventing/v1"
+	messagingv1 "knative.dev/eventing/pkg/apis/messaging/v1"
 	"sigs.k8s.io/yaml"
 )
 
@@ -47,6 +49,27 @@ func TestTriggersAvoidFilters(t *testing.T) {
 	}
 	if triggers < 10 {
 		t.Errorf("got %d Triggers, want at least 10", triggers)
+	}
+}
+
+// Without the annotation, one subscriber of an in-memory Broker that fails stops all others.
+func TestBrokersDoNotWaitForSubscribers(t *testing.T) {
+	// Pages create their Brokers in shell blocks.
+	files := readExampleManifests(t)
+	maps.Copy(files, readMarkdownFiles(t))
+	brokerManifest := regexp.MustCompile("(?s)kind: Broker\n *metadata:.*?(---|EOF|```|$)")
+
+	brokers := 0
+	for path, content := range files {
+		for _, manifest := range brokerManifest.FindAllString(content, -1) {
+			brokers++
+			if want := messagingv1.AsyncHandlerAnnotation + `: "true"`; !strings.Contains(manifest, want) {
+				t.Errorf("%s: a Broker lacks the annotation %s", path, want)
+			}
+		}
+	}
+	if brokers < 7 {
+		t.Errorf("got %d Brokers, want at least 7", brokers)
 	}
 }
 

@@ -30,8 +30,8 @@ const (
 	maxNamespaceBytes = maxPendingBytes / 4
 	// rowOverheadBytes is the weight of a row's goroutine.
 	rowOverheadBytes = 8 << 10
-	// maxSends bounds the requests in flight, each with its encoded event. The in-memory Broker responds only after its
-	// subscribers have, so a request lasts as long as a judge's model takes.
+	// maxSends bounds the requests in flight, each with its encoded event. By default, the in-memory Broker responds
+	// only after its subscribers have, so a request lasts as long as a judge's model takes.
 	maxSends          = 64
 	maxNamespaceSends = maxSends / 4
 	sendTimeout       = time.Minute
