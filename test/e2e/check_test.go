@@ -228,7 +228,7 @@ func isFailing(status admin.Status) bool {
 	return status.Sink.IsFailing()
 }
 
-// TestCheckBroker breaks the Broker and what follows it. The agent then fails to deliver too, which is not the cause.
+// TestCheckBroker breaks the Broker and what follows it. If the agent fails to deliver too, that is not the cause.
 func TestCheckBroker(t *testing.T) {
 	t.Parallel()
 	newInstallation(t).testFaults(fault{
@@ -243,8 +243,6 @@ func TestCheckBroker(t *testing.T) {
 		name: "subscriber down",
 		inject: func(in *installation) {
 			in.stopUntilRepair(in.name, "risk")
-			// The in-memory Broker responds only after its last attempt to deliver.
-			in.model.waitForAgent("an error", isFailing)
 		},
 		want: cause{step: "subscriber", message: []string{"Service risk has no ready endpoint"}},
 	})
@@ -340,7 +338,6 @@ func TestCheckTable(t *testing.T) {
 		name: "table down",
 		inject: func(in *installation) {
 			in.stopUntilRepair(in.name, "sidenote-table")
-			in.model.waitForAgent("an error", isFailing)
 		},
 		want: cause{step: "table", message: []string{"sidenote-table is scaled to zero"}},
 	})

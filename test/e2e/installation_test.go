@@ -194,7 +194,6 @@ func newInstallation(t *testing.T) *installation {
 	ns := newTestNamespace(t)
 	ns.createBroker()
 	ns.subscribe("risk", "exact: {team: risk}")
-	// The short timeout lets a test see the agent give up on a Broker that waits for a subscriber.
 	ns.apply(`
 apiVersion: bindings.sidenote.dev/v1alpha1
 kind: LoggerBinding
@@ -204,7 +203,6 @@ spec:
   logger:
     metadataAnnotations: [team]
     metadata: [{attribute: tenant, header: X-Tenant}]
-    delivery: {timeout: PT5S}
 `)
 	// Once the binding is Ready, the webhook has seen it too.
 	ns.waitForReady("loggerbinding/payloads")

@@ -245,8 +245,15 @@ func checkCondition(object *unstructured.Unstructured, conditionType, status str
 	return fmt.Errorf("got conditions %v, want %s=%s", conditions, conditionType, status)
 }
 
-// createBroker creates the Broker "default", which is the default sink of a logger.
+// createBroker creates the Broker "default" of samples/quickstart, which is the default sink of a logger.
 func (ns *testNamespace) createBroker() {
+	ns.t.Helper()
+	ns.apply(strings.ReplaceAll(readPage(ns.t, "samples/quickstart/200-broker.yaml"), "sidenote-quickstart", ns.name))
+	ns.waitForReady("broker/default")
+}
+
+// createWaitingBroker creates the Broker "default" with Knative's defaults, so it answers only after its subscribers.
+func (ns *testNamespace) createWaitingBroker() {
 	ns.t.Helper()
 	ns.apply("{apiVersion: eventing.knative.dev/v1, kind: Broker, metadata: {name: default}}")
 	ns.waitForReady("broker/default")

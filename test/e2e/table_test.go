@@ -89,14 +89,26 @@ func TestInferenceTable(t *testing.T) {
 }
 
 // TestPodEndsWhileTableIsDown deletes a model's pod under load, as a node drain does together with the table's pod.
-// Every answered request must be stored. The in-memory Broker keeps no event whose sender has left.
+// Every answered request must be stored.
 func TestPodEndsWhileTableIsDown(t *testing.T) {
 	t.Parallel()
-	// This is well beyond the 30 s for which queue-proxy drains, plus the 30 s for which the agent waits for any sink.
-	const outageAfterDeletion = 75 * time.Second
+	for name, createBroker := range map[string]func(*testNamespace){
+		"the Broker retries": (*testNamespace).createBroker,
+		// This Broker keeps no event whose sender has left.
+		"the agent retries": (*testNamespace).createWaitingBroker,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ns := newTestNamespace(t)
+			createBroker(ns)
+			ns.checkPodEndsWhileTableIsDown()
+		})
+	}
+}
 
-	ns := newTestNamespace(t)
-	ns.createBroker()
+// deployStoredModel deploys a table server and a model with one pod, and waits until the table has an exchange.
+func (ns *testNamespace) deployStoredModel() *testModel {
+	ns.t.Helper()
 	model := ns.deployInferenceService(inferenceServiceOptions{
 		name:        "my-model",
 		annotations: "team: risk",
@@ -104,12 +116,19 @@ func TestPodEndsWhileTableIsDown(t *testing.T) {
 	})
 	ns.installTableWithRoute()
 	model.predictUntilStored()
+	return model
+}
 
+func (ns *testNamespace) checkPodEndsWhileTableIsDown() {
+	// This is well beyond the 30 s for which queue-proxy drains, plus the 30 s for which the agent waits for any sink.
+	const outageAfterDeletion = 75 * time.Second
+
+	model := ns.deployStoredModel()
 	ns.kubectl("scale", tableDeployment, "--replicas=0")
 	ns.kubectl("wait", "pods", "--selector=app=sidenote-table", "--for=delete", "--timeout=4m")
 	stopLoad := model.startLoad(2, 200*time.Millisecond)
 	defer stopLoad()
-	model.waitForAgent("100 pending events", func(status admin.Status) bool { return status.Events.Pending >= 100 })
+	model.waitForAgent("200 events", func(status admin.Status) bool { return status.Events.Numbered >= 200 })
 
 	pod := model.podName()
 	ns.kubectl("delete", "pod", pod, "--wait=false")
@@ -119,7 +138,7 @@ func TestPodEndsWhileTableIsDown(t *testing.T) {
 
 	ns.kubectl("wait", "pod/"+pod, "--for=delete", "--timeout=4m")
 	ns.waitForPredictions(requestIDs)
-	t.Logf("all %d answered requests are stored", len(requestIDs))
+	ns.t.Logf("all %d answered requests are stored", len(requestIDs))
 }
 
 // checkDriftEvents posts a week of traffic to a route of the table server, and expects an alarm through the Broker.
