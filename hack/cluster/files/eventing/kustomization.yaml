@@ -22,3 +22,9 @@ patches:
   - target: {kind: Deployment, name: eventing-.*|mt-broker-.*}
     patch: |-
       - {op: replace, path: /spec/template/spec/containers/0/resources/requests/cpu, value: 20m}
+  # Upstream requests no CPU for the dispatcher, and restarts it after six seconds
+  # without an answer. On a busy node, that drops the events of every test.
+  - target: {kind: Deployment, name: imc-dispatcher}
+    patch: |-
+      - {op: add, path: /spec/template/spec/containers/0/resources, value: {requests: {cpu: 50m}}}
+      - {op: add, path: /spec/template/spec/containers/0/livenessProbe/failureThreshold, value: 60}
