@@ -25,13 +25,13 @@ import (
 // TestSchedulerUnderLoad runs the scripts in testdata/load against a scheduler with simulated traffic, destinations
 // and time. Sizes are in KiB. The commands are:
 //
-//	init [retry=2] [delay=1s] [dead-letter-sink] [kserve] [memory=32768] [max-connections=64]
-//	    Create the scheduler. With kserve, events have that profile and there are no probes.
+//	init [retry=2] [delay=1s] [dead-letter-sink] [kserve] [reports] [memory=32768] [max-connections=64]
+//	    Create the scheduler. With kserve, events have that profile. With reports, one is added every minute.
 //	sink [latency=10ms] [status=202] [max-size=1024] [too-large=503] [fail-percent=50] [fail-every=2] [flap=1s]
-//	     [jitter] [workers=20] [max-requests=20] [probe-status=202]
+//	     [jitter] [workers=20] [max-requests=20] [report-status=202]
 //	    Replace the sink's behavior. With flap, it is down and up in turns for that long. With jitter, the latency is
 //	    exponentially distributed. Requests wait for one of the workers. Beyond max-requests, they get too-many=429.
-//	    With probe-status, probes get that status whatever happens to the other events.
+//	    With report-status, reports get that status whatever happens to the other events.
 //	dead-letter-sink ...
 //	    The same for the dead letter sink.
 //	run duration=60s [rate=10 sizes=(2048,1)] [restored]
@@ -78,7 +78,7 @@ type simulatedDestination struct {
 	failPercent    int
 	failEvery      int
 	flap           time.Duration
-	probeStatus    int
+	reportStatus   int
 
 	hasJitter     bool
 	maxRequests   int
@@ -109,7 +109,7 @@ func scanDestination(t *testing.T, d *datadriven.TestData) *simulatedDestination
 	d.MaybeScanArgs(t, "fail-percent", &destination.failPercent)
 	d.MaybeScanArgs(t, "fail-every", &destination.failEvery)
 	d.MaybeScanArgs(t, "flap", &destination.flap)
-	d.MaybeScanArgs(t, "probe-status", &destination.probeStatus)
+	d.MaybeScanArgs(t, "report-status", &destination.reportStatus)
 	if d.HasArg("status") {
 		destination.status = scanStatus(t, d)
 	}
@@ -167,6 +167,7 @@ type loadSimulation struct {
 	sink           *simulatedDestination
 	deadLetterSink *simulatedDestination
 	isKServe       bool
+	sendsReports   bool
 	rng            *rand.Rand
 	elapsed        time.Duration
 	// responses is indexed by the value of elapsed at which they arrive.
@@ -193,6 +194,7 @@ func newLoadSimulation(t *testing.T, d *datadriven.TestData) *loadSimulation {
 		sink:           scanDestination(t, d),
 		deadLetterSink: scanDestination(t, d),
 		isKServe:       d.HasArg("kserve"),
+		sendsReports:   d.HasArg("reports"),
 		rng:            rng,
 		responses:      make(map[time.Duration][]simulatedResponse),
 	}
@@ -269,9 +271,10 @@ func (s *loadSimulation) step() {
 	if s.elapsed%tickInterval == 0 {
 		s.scheduler.expire(s.now())
 		s.startAttempts()
-		if s.scheduler.needsProbe(s.now()) && !s.isKServe {
-			s.scheduler.add(&entry{event: event.New(nil, "", nil), isProbe: true, enqueuedAt: s.now()})
-		}
+	}
+	if s.sendsReports && s.elapsed%time.Minute == time.Minute-loadStep {
+		reportType := []event.Attribute{{Name: "type", Value: "io.kubeflow.serving.inference.report"}}
+		s.scheduler.add(&entry{event: event.New(reportType, "", nil), enqueuedAt: s.now()})
 	}
 	s.startAttempts()
 
@@ -288,8 +291,8 @@ func (s *loadSimulation) startAttempts() {
 			destination = s.deadLetterSink
 		}
 		status, latency := destination.respond(s.elapsed, e.dataBytes(), s.rng)
-		if e.isProbe && destination.probeStatus != 0 {
-			status = destination.probeStatus
+		if e.isReport && destination.reportStatus != 0 {
+			status = destination.reportStatus
 		}
 		arrival := s.elapsed + latency.Round(loadStep)
 		s.responses[arrival] = append(s.responses[arrival], simulatedResponse{entry: e, status: status})
@@ -307,8 +310,8 @@ func (s *loadSimulation) finishAttempt(response simulatedResponse) {
 		if reason, ok := e.outgoingEvent().Extensions()["omitted"]; ok {
 			content = fmt.Sprint("omitted: ", reason)
 		}
-		if e.isProbe {
-			content = "probe"
+		if e.isReport {
+			content = "report"
 		}
 		s.outcomes[destination+" got "+content]++
 	}

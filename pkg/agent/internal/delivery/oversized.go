@@ -1,0 +1,47 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
+)
+
+const (
+	// minLargeBytes is the size of the data from which a 5xx status may mean that an event is too large.
+	minLargeBytes = 16 << 10
+	// maxSizeFailures is the number of such failures in a row after which an event can count as too large.
+	maxSizeFailures = 5
+	// sizeBackoffDelay is the delay after the first of those failures. It is short because the event holds memory.
+	sizeBackoffDelay = 50 * time.Millisecond
+)
+
+// mayBeOversized reports whether an event may have failed because of its size. Knative's Kafka Broker answers 503 both
+// to an event that is too large and during an outage. So a 5xx status for an event that is larger than any delivered
+// one does not count against the destination, and cannot open its circuit breaker.
+func (q *queue) mayBeOversized(e *entry, result sendResult) bool {
+	isServerError := result.status >= http.StatusInternalServerError && result.retryAfter == 0
+	isLargestSoFar := e.dataBytes() >= minLargeBytes && e.dataBytes() > q.breaker.maxDeliveredBytes
+	return isServerError && isLargestSoFar && !q.breaker.isTripped()
+}
+
+// scheduleSizeRetry requeues an event that may be oversized, without using up one of its retries. It returns false
+// instead once the event counts as too large: it keeps failing, although another event has overtaken it.
+func (q *queue) scheduleSizeRetry(now time.Time, e *entry) bool {
+	e.sizeFailures++
+
+	isOvertaken := !q.breaker.lastDeliveredAttemptAt.Before(e.enqueuedAt)
+	isDestinationUp := isOvertaken && q.breaker.consecutiveFailures == 0
+	if e.sizeFailures >= maxSizeFailures && isDestinationUp {
+		e.sizeFailures = 0
+		return false
+	}
+	e.notBefore = now.Add(retry.Backoff(sizeBackoffDelay, maxCooldown, e.sizeFailures))
+	q.requeue(e)
+	return true
+}
