@@ -1,0 +1,204 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package media removes pictures, documents and sound from JSON and server-sent events, and keeps the text. It knows no
+// field and no API: media is any long run of base64 within a string. docs/reference/events.md specifies the rule.
+package media
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+)
+
+const (
+	// minRunChars is the length from which a run is cut. It is low because a chat resends many small screenshots.
+	minRunChars = 4096
+	// minLineChars and maxLineChars bound the lengths at which encoders wrap base64, such as 76 for MIME.
+	minLineChars, maxLineChars = 60, 80
+
+	notePrefix = "[bytes omitted by Sidenote: "
+)
+
+// Cutter copies a body as it arrives, and replaces each run of 4096 or more base64 characters within a string by
+// "[bytes omitted by Sidenote: N]", where N is the decoded size. All other bytes are unchanged. Valid JSON stays valid,
+// and the output does not depend on how the body is divided into chunks.
+//
+// The zero value is ready to use. A Cutter is not safe for concurrent use.
+type Cutter struct {
+	inString bool
+	run      run
+	// escape is the unfinished escape sequence with which the output ends.
+	escape     []byte
+	savedBytes int64
+}
+
+// run is the base64 with which the input ends. The output holds its first minRunChars characters until it ends.
+type run struct {
+	// chars counts all characters but line breaks, lineChars those of the last line, and padding the final "=".
+	chars, lineChars, padding int64
+	// inputBytes and outputBytes are the sizes of the run with its escapes.
+	inputBytes             int64
+	outputBytes            int
+	endsWithCarriageReturn bool
+}
+
+// Append appends the next chunk to out, which must be the result of the previous call. out grows by at most len(chunk),
+// so Append(data[:0], data) cuts in place. After any call, out and the rest of a valid body are a valid body too.
+func (c *Cutter) Append(out, chunk []byte) []byte {
+	for len(chunk) > 0 {
+		var consumed int
+		switch {
+		case len(c.escape) > 0 || chunk[0] == '\\':
+			out, consumed = c.appendEscape(out, chunk)
+		case c.inString && isBase64[chunk[0]]:
+			out, consumed = c.appendBase64(out, chunk)
+		default:
+			out, consumed = c.appendText(c.endRun(out), chunk)
+		}
+		chunk = chunk[consumed:]
+	}
+	return out
+}
+
+// SavedBytes returns by how much the notes so far are shorter than their runs. A run that has not ended does not count.
+func (c *Cutter) SavedBytes() int64 {
+	return c.savedBytes
+}
+
+// PendingBytes returns how many bytes at the end of the output a note may still replace. It is less than 64 KiB.
+func (c *Cutter) PendingBytes() int {
+	return c.run.outputBytes + len(c.escape)
+}
+
+// appendText copies the beginning of chunk, as far as it is too short to contain a long run, and no run crosses its
+// end. That takes one step for 4 KiB of prose, instead of one for each word.
+func (c *Cutter) appendText(out, chunk []byte) (_ []byte, consumed int) {
+	text := chunk[:base64Length(chunk)] // This is a number or a literal, outside of strings.
+	if len(text) == 0 {
+		end := min(len(chunk), minRunChars)
+		for isBase64[chunk[end-1]] || chunk[end-1] == '\\' {
+			end--
+		}
+		text = chunk[:end]
+	}
+	c.inString = endsInString(text, c.inString)
+	return append(out, text...), len(text)
+}
+
+func (c *Cutter) appendBase64(out, chunk []byte) (_ []byte, consumed int) {
+	length := base64Length(chunk)
+	kept := int(min(int64(length), max(minRunChars-c.run.chars, 0)))
+	// PHP and .NET escape one character in 64. Skipping those here is several times as fast as appendEscape.
+	extraBytes := 0
+	for kept == 0 {
+		escapeBytes := commonEscapeLength(chunk[length:])
+		isPending := length+escapeBytes == len(chunk) // appendEscape ends an escape only at the next byte.
+		if escapeBytes == 0 || isPending {
+			break
+		}
+		extraBytes += escapeBytes - 1
+		length += escapeBytes + base64Length(chunk[length+escapeBytes:])
+	}
+	c.run.addChars(chunk[:length], length-extraBytes)
+	c.run.inputBytes += int64(length)
+	c.run.outputBytes += kept
+	return append(out, chunk[:kept]...), length
+}
+
+func (c *Cutter) appendEscape(out, chunk []byte) (_ []byte, consumed int) {
+	out = out[:len(out)-len(c.escape)]
+	for consumed < len(chunk) && continuesEscape(c.escape, chunk[consumed]) {
+		c.escape = append(c.escape, chunk[consumed])
+		consumed++
+	}
+	escape := c.escape
+	if consumed == len(chunk) {
+		return append(out, escape...), consumed
+	}
+
+	c.escape = c.escape[:0]
+	isLong := c.run.chars >= minRunChars
+	if !c.inString || !c.run.tryAdd(decodeEscape(escape)) {
+		return append(c.endRun(out), escape...), consumed
+	}
+	c.run.inputBytes += int64(len(escape))
+	if isLong {
+		return out, consumed
+	}
+	c.run.outputBytes += len(escape)
+	return append(out, escape...), consumed
+}
+
+// endRun replaces the run at the end of out by its note, if the run is long.
+func (c *Cutter) endRun(out []byte) []byte {
+	if c.run.chars >= minRunChars {
+		note := notePrefix + strconv.FormatInt((c.run.chars-c.run.padding)*3/4, 10) + "]"
+		out = append(out[:len(out)-c.run.outputBytes], note...)
+		c.savedBytes += c.run.inputBytes - int64(len(note))
+	}
+	c.run = run{}
+	return out
+}
+
+// addChars adds a text that stands for count characters.
+func (r *run) addChars(text []byte, count int) {
+	unpadded := bytes.TrimRight(text, "=")
+	if len(unpadded) > 0 {
+		r.padding = 0
+	}
+	r.padding += int64(len(text) - len(unpadded))
+	r.chars += int64(count)
+	r.lineChars += int64(count)
+	r.endsWithCarriageReturn = false
+}
+
+// tryAdd adds a character if it continues the run. A line break does so only after a full line, so a list of words is
+// not a run.
+func (r *run) tryAdd(char byte) bool {
+	isFullLine := r.lineChars >= minLineChars && r.lineChars <= maxLineChars
+	switch {
+	case isBase64[char]:
+		r.addChars([]byte{char}, 1)
+	case char == '\r' && isFullLine, char == '\n' && (isFullLine || r.endsWithCarriageReturn):
+		r.lineChars = 0
+		r.endsWithCarriageReturn = char == '\r'
+	default:
+		return false
+	}
+	return true
+}
+
+// CutText returns a decoded string as it would be in a body that was cut. A chat resends its messages until the request
+// is too large, so a message must be compared in this form to be recognised in later turns.
+func CutText(text string) string {
+	if !mayContainRun(text) {
+		return text
+	}
+	var cutter Cutter
+	quoted, _ := json.Marshal(text) // A string cannot fail.
+	quoted = cutter.Append(quoted[:0], quoted)
+	if cutter.SavedBytes() > 0 {
+		_ = json.Unmarshal(quoted, &text) // Valid JSON stays valid.
+	}
+	return text
+}
+
+// mayContainRun rules out prose by reading a few of its bytes: a long run covers a whole block of half its length.
+func mayContainRun(text string) bool {
+	const blockBytes = minRunChars / 2
+	for ; len(text) >= blockBytes; text = text[blockBytes:] {
+		if !strings.Contains(text[:blockBytes], " ") {
+			return true
+		}
+	}
+	return false
+}
+
+// HasNote reports whether a text contains the note of a Cutter.
+func HasNote(text string) bool {
+	return strings.Contains(text, notePrefix)
+}
