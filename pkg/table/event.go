@@ -65,6 +65,8 @@ const MaxSearchTextBytes = MaxEventBytes
 const (
 	// OmittedSize is the only reason for which another delivery of the same event can have the omitted body.
 	OmittedSize = "size"
+	// OmittedMedia is the only reason with which a body is stored. Notes have replaced its long runs of base64.
+	OmittedMedia = "media"
 	// OmittedRedaction means that the event had a body, which could not be redacted.
 	OmittedRedaction = "redaction"
 	// OmittedExpired means that the row had a body until it was older than the body retention.

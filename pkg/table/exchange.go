@@ -119,11 +119,11 @@ type Exchange struct {
 	RequestBinary []byte `json:"request_binary,omitempty" column:"33,body"`
 	// RequestType is the content type of the request body. NULL if the request event has no body.
 	RequestType string `json:"request_type,omitempty" column:"34,label"`
-	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. NULL if the body was
-	// omitted, and without a request event.
+	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. NULL if the body or
+	// its media was omitted, and without a request event.
 	RequestBytes *int64 `json:"request_bytes,omitempty" column:"35,scalar"`
 	// RequestOmitted is why the request body is not stored: size, memory, encoding, policy, incomplete, redaction or
-	// expired. NULL if it was not omitted.
+	// expired. It is media if the body is stored without its media. NULL if nothing was omitted.
 	RequestOmitted string `json:"request_omitted,omitempty" column:"36,label"`
 	// RequestJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference Protocol
 	// request, from the header Inference-Header-Content-Length. NULL without that header.
@@ -138,10 +138,10 @@ type Exchange struct {
 	// the response event has no body.
 	ResponseType string `json:"response_type,omitempty" column:"40,label"`
 	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. NULL if the body
-	// was omitted, and without a response event.
+	// or its media was omitted, and without a response event.
 	ResponseBytes *int64 `json:"response_bytes,omitempty" column:"41,scalar"`
 	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket),
-	// redaction or expired. NULL if it was not omitted.
+	// redaction or expired. It is media if the body is stored without its media. NULL if nothing was omitted.
 	ResponseOmitted string `json:"response_omitted,omitempty" column:"42,label"`
 	// ResponseJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference
 	// Protocol response, from the header Inference-Header-Content-Length. NULL without that header.

@@ -29,10 +29,10 @@ const (
 )
 
 // BodyLoss returns the reason for a value of the attribute omitted, which docs/reference/events.md lists. It returns ""
-// if no body is omitted, if one is omitted on purpose, and for the handshake of an upgrade, which has none.
+// if no body is omitted, if a body or its media is omitted on purpose, and for the handshake of an upgrade.
 func BodyLoss(omitted string) LossReason {
 	switch reason := LossReason(omitted); reason {
-	case "", "policy", OmittedRedaction, OmittedExpired, "upgrade":
+	case "", "policy", OmittedMedia, OmittedRedaction, OmittedExpired, "upgrade":
 		return ""
 	case LossSize, LossMemory, LossEncoding, LossIncomplete:
 		return reason

@@ -26,6 +26,7 @@ const (
 	reasonNoChat         = "not a chat"
 	reasonChatFailed     = "failed"
 	reasonChatNotStored  = "body not stored"
+	reasonChatNoMedia    = "media not stored"
 	reasonChatRedacted   = "redacted message, tool name or body"
 	reasonChatPrefill    = "prefilled answer"
 	reasonChatUnfinished = "unfinished answer"
@@ -125,6 +126,8 @@ func checkBody(body payload.Body, omitted string) (reason string) {
 	switch {
 	case omitted == table.OmittedRedaction:
 		return reasonChatRedacted
+	case omitted == table.OmittedMedia:
+		return reasonChatNoMedia
 	case len(body.Data) == 0:
 		return reasonChatNotStored
 	}

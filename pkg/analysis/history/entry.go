@@ -78,7 +78,7 @@ func newInputEntry(x *table.Exchange) *entry {
 		origin:     newOrigin(x),
 		previousID: previousID,
 		items:      newItems(input, x.RequestRedacted),
-		isWhole:    isWhole,
+		isWhole:    isWhole && x.RequestOmitted == "",
 	}
 }
 
@@ -93,7 +93,7 @@ func newEntries(x *table.Exchange, ofItems bool) []*entry {
 	if !ofItems {
 		response := newInputEntry(x)
 		response.items = append(response.items, output...)
-		response.isWhole = response.isWhole && isWhole
+		response.isWhole = response.isWhole && isWhole && x.ResponseOmitted == ""
 		return []*entry{response}
 	}
 
@@ -101,7 +101,7 @@ func newEntries(x *table.Exchange, ofItems bool) []*entry {
 	entries := make([]*entry, len(output))
 	for i, current := range output {
 		id := reference{id: current.ID, isItem: true}
-		entries[i] = &entry{reference: id, origin: origin, items: []item{current}, isWhole: true}
+		entries[i] = &entry{reference: id, origin: origin, items: []item{current}, isWhole: x.ResponseOmitted == ""}
 	}
 	return entries
 }

@@ -67,7 +67,7 @@ func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Excha
 				if err != nil {
 					return nil, err
 				}
-				if stored != nil {
+				if stored != nil && stored.isWhole {
 					current = stored.items[0]
 				} else {
 					maySearch = false

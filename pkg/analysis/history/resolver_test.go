@@ -130,6 +130,17 @@ func TestResolve(t *testing.T) {
 		want       string
 		isRedacted bool
 	}{
+		"request without its media": {
+			rows: table.Rows{first(func(x *table.Exchange) { x.RequestOmitted = table.OmittedMedia }), next},
+		},
+		"response without its media": {
+			rows: table.Rows{first(func(x *table.Exchange) { x.ResponseOmitted = table.OmittedMedia }), next},
+		},
+		"item of a response without its media": {
+			rows: table.Rows{
+				first(func(x *table.Exchange) { x.ResponseOmitted = table.OmittedMedia }), newTurn(2, referring(1), ""),
+			},
+		},
 		"chain": {
 			rows: table.Rows{first(), next, newTurn(6, continuing(5, "e"), "")},
 			want: resent("a", "b", "c", "d", "e"),

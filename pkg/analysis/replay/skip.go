@@ -41,6 +41,8 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 		return "refused with 401, 403, 404 or 405"
 	case x.RequestRedacted:
 		return "request was redacted"
+	case x.RequestOmitted == table.OmittedMedia:
+		return "media of the request not stored"
 	case x.RequestBytes == nil:
 		return "request body not stored"
 	case x.Path == "":

@@ -48,6 +48,10 @@ func TestSkipReason(t *testing.T) {
 			path: "/", want: "query parameters not recorded",
 			modify: func(x *table.Exchange) { x.QueryPartial = true },
 		},
+		"omitted media": {
+			path: "/", want: "media of the request not stored",
+			modify: func(x *table.Exchange) { x.RequestBytes, x.RequestOmitted = nil, table.OmittedMedia },
+		},
 		"omitted body": {
 			path: "/", want: "request body not stored",
 			modify: func(x *table.Exchange) { x.RequestBytes = nil },

@@ -268,12 +268,13 @@ func (p *eventPrinter) formatHeading(x exchange) string {
 func (p *eventPrinter) formatBody(
 	event *cloudevents.Event, decode func(payload.Body) payload.Payload, readableText func(payload.Payload) string,
 ) string {
+	var note string
 	if reason := extension(event, "omitted"); reason != "" {
-		return "(omitted: " + reason + ")"
+		note = "(omitted: " + reason + ")"
 	}
 	body := event.Data()
 	if len(body) == 0 {
-		return ""
+		return note
 	}
 
 	formatted := string(body)
@@ -287,6 +288,9 @@ func (p *eventPrinter) formatBody(
 	}
 	if formatted == "" || !utf8.ValidString(formatted) {
 		return fmt.Sprintf("(%s, %s)", format.Bytes(len(body)), event.DataContentType())
+	}
+	if note != "" {
+		return note + " " + formatted
 	}
 	return formatted
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
 // parser parses one body at a time.
@@ -125,9 +126,9 @@ func (p *parser) arraySet(hasTensorNames bool) arraySet {
 	return arraySet{arrays: p.arrays, hasTensorNames: hasTensorNames, maxCells: p.maxCells}
 }
 
-// textCell returns a category, or an odd cell for an image in base64.
+// textCell returns a category, or an odd cell for an image in base64 and for media that was omitted.
 func (p *parser) textCell(value string) Cell {
-	if isImage(value) {
+	if isImage(value) || media.HasNote(value) {
 		return oddCell(ProblemBinary)
 	}
 	return Cell{Kind: CellCategory, Category: p.categories.intern(value)}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
 const (
@@ -67,7 +69,8 @@ func yieldBlobs(key, value string, yield func(Blob) bool) {
 		}
 		return
 	}
-	if key == "b64" && len(value) >= minUndeclaredChars && !strings.Contains(value, dataURLMarker) {
+	isKServeFile := key == "b64" && len(value) >= minUndeclaredChars
+	if isKServeFile && !strings.Contains(value, dataURLMarker) && !media.HasNote(value) {
 		yield(Blob{End: len(value)})
 		return
 	}

@@ -82,6 +82,7 @@ func TestBlobs(t *testing.T) {
 		{"list of words", "content", strings.Repeat("Item1\n", 20), nil},
 		{"signature", "thoughtSignature", image, nil},
 		{"embedding", "embedding", image, nil},
+		{"omitted media", "b64", "[bytes omitted by Sidenote: 6000]", nil},
 		{"empty", "b64", "", nil},
 	}
 	for _, test := range tests {

@@ -187,6 +187,12 @@ var (
 	second   = followUp(question, reply)
 )
 
+func TestOpeningIsRecognisedWithoutItsMedia(t *testing.T) {
+	whole, cut := "See "+strings.Repeat("A", 8000), "See [bytes omitted by Sidenote: 6000]"
+	turns := []turn{chat(user(whole), assistant(whole)), followUp(user(cut), assistant(cut))}
+	checkStateless(t, PipelineOptions{}, "aa", turns)
+}
+
 func TestResentOpeningIsRecognised(t *testing.T) {
 	const (
 		toolResult   = `{"role":"tool","tool_call_id":"1","content":"Snow"}`

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -204,7 +205,7 @@ func findOpening(request payload.Payload) opening {
 		if message.Role == llm.RoleUser {
 			result.hasQuestion = true
 			for _, part := range message.Parts {
-				result.parts = append(result.parts, withoutElements(part.String(), "system-reminder"))
+				result.parts = append(result.parts, withoutElements(media.CutText(part.String()), "system-reminder"))
 			}
 		}
 	}
@@ -233,6 +234,7 @@ func answerParts(protocol payload.Protocol, message llm.Message) []llm.Part {
 		if !protocol.AssignsCallIDs() {
 			part.ToolCallID = ""
 		}
+		part.Text = media.CutText(part.Text)
 		isText := part.Kind == llm.PartText && llm.NormalForm(llm.RoleAssistant, part) != ""
 		if isText || part.Kind == llm.PartToolCall {
 			parts = append(parts, part)

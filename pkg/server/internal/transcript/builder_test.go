@@ -509,3 +509,14 @@ func BenchmarkBuilder(b *testing.B) {
 		builder.Flush()
 	}
 }
+
+func TestOmittedMediaDoesNotChangeTheHistory(t *testing.T) {
+	whole, cut := "See "+strings.Repeat("A", 8000), "See [bytes omitted by Sidenote: 6000]"
+	got := build(chatPath, []exchange{
+		{chat(say("system", whole), user(whole)), reply(assistant(whole))},
+		{chat(say("system", cut), user(cut), assistant(cut), user("a")), reply(assistant("b"))},
+	})
+	if want := string(transcript.Continues) + " 1 user:a => assistant:b"; len(got) != 2 || got[1] != want {
+		t.Errorf("got %.200q, want the second turn %q", got, want)
+	}
+}

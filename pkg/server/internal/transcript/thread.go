@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
 // maxAnswerParts bounds what a thread remembers of responses while its requests have no bodies.
@@ -54,7 +55,17 @@ type itemKey struct {
 }
 
 func (i item) equal(other item) bool {
-	return i.itemKey == other.itemKey
+	return i.itemKey == other.itemKey || i.keyWithoutMedia() == other.keyWithoutMedia()
+}
+
+func (i item) keyWithoutMedia() itemKey {
+	return itemKey{i.role, withoutMedia(i.part)}
+}
+
+// withoutMedia returns a part as a later request has it, once the history has become too large.
+func withoutMedia(part llm.Part) llm.Part {
+	part.Text = media.CutText(part.Text)
+	return part
 }
 
 // answerPart is a part of a response in its [llm.NormalForm].
@@ -102,8 +113,9 @@ func isInstruction(role string) bool {
 }
 
 func (t *thread) hasInstructions(instructions []llm.Message) bool {
+	isSamePart := func(a, b llm.Part) bool { return withoutMedia(a) == withoutMedia(b) }
 	return slices.EqualFunc(t.instructions, instructions, func(a, b llm.Message) bool {
-		return a.Role == b.Role && slices.Equal(a.Parts, b.Parts)
+		return a.Role == b.Role && slices.EqualFunc(a.Parts, b.Parts, isSamePart)
 	})
 }
 
@@ -140,7 +152,7 @@ func (t *thread) addAnswer(turn *Turn) {
 }
 
 func (t *thread) addAnswerPart(part llm.Part, call *Part) {
-	t.answer = append(t.answer, answerPart{text: llm.NormalForm(llm.RoleAssistant, part), call: call})
+	t.answer = append(t.answer, answerPart{text: llm.NormalForm(llm.RoleAssistant, withoutMedia(part)), call: call})
 }
 
 func (t *thread) awaitsResults(turn *Turn) bool {
@@ -226,11 +238,12 @@ func compare(old *thread, items []item) difference {
 func (d *difference) findKept(old, items []item) {
 	positions := make(map[itemKey][]int)
 	for i := d.prefix; i < len(old); i++ {
-		positions[old[i].itemKey] = append(positions[old[i].itemKey], i)
+		key := old[i].keyWithoutMedia()
+		positions[key] = append(positions[key], i)
 	}
 	next := d.prefix
 	for i := d.prefix; i < d.lastInput; i++ {
-		candidates := positions[items[i].itemKey]
+		candidates := positions[items[i].keyWithoutMedia()]
 		if index, _ := slices.BinarySearch(candidates, next); index < len(candidates) {
 			next = candidates[index] + 1
 			d.repeated[i] = nil
@@ -263,7 +276,7 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 		if _, isKept := d.repeated[i]; isKept || items[i].role != llm.RoleAssistant {
 			continue
 		}
-		form := llm.NormalForm(llm.RoleAssistant, part)
+		form := llm.NormalForm(llm.RoleAssistant, withoutMedia(part))
 		if part.Kind != llm.PartToolCall {
 			if _, rest, isFound := strings.Cut(unmatched, form); isFound {
 				unmatched = rest

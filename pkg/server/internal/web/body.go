@@ -34,7 +34,7 @@ type body struct {
 	URL         string
 	ContentType string
 	Size        *int64
-	// Omitted is the reason why the body is not stored.
+	// Omitted is the reason why the body, or its media, is not stored.
 	Omitted string
 
 	text       string
@@ -217,10 +217,14 @@ func detectImageType(data []byte) string {
 	}
 }
 
-// describeOmission returns the sentence that stands in for a body. noun is body, request or response.
+// describeOmission returns the sentence that stands in for a body or its media. noun is body, request or response.
 func describeOmission(noun, reason string) string {
-	if reason == table.OmittedExpired {
+	switch reason {
+	case table.OmittedExpired:
 		return "The " + noun + " has expired."
+	case table.OmittedMedia:
+		return "Files were left out of the " + noun + ", because it exceeded maxPayloadBytes."
+	default:
+		return "The " + noun + " was omitted. Reason: " + reason + "."
 	}
-	return "The " + noun + " was omitted. Reason: " + reason + "."
 }

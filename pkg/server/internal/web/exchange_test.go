@@ -225,6 +225,17 @@ func TestOmittedBodyIsExplained(t *testing.T) {
 	}
 }
 
+func TestOmittedMediaIsExplained(t *testing.T) {
+	x := &table.Exchange{CorrelationID: "1", Time: table.NewTimestamp(now)}
+	x.Request, x.RequestOmitted = `{"question":"marigold"}`, table.OmittedMedia
+	x.Response, x.ResponseOmitted = `{}`, table.OmittedMedia
+	p := getExchange(t, x, "")
+	p.assertContains("marigold")
+	p.assertContains("Files were left out of the request")
+	p.assertContains("Files were left out of the response")
+	assertEqual(t, "calls the body missing", strings.Contains(p.body, "body not stored"), false)
+}
+
 func TestToolResultNamesItsTool(t *testing.T) {
 	const request = `{"messages":[{"role":"user","content":"Price?"},
 		{"role":"assistant","tool_calls":[{"id":"1","function":{"name":"get_fare","arguments":"{}"}},

@@ -75,7 +75,8 @@ func hadBody(event *table.Event) bool {
 	if event.Kind == table.KindRequest {
 		omitted, size = x.RequestOmitted, len(x.Request)+len(x.RequestBinary)
 	}
-	return omitted == table.OmittedRedaction || omitted == "" && size > 0
+	isKept := omitted == "" || omitted == table.OmittedMedia
+	return omitted == table.OmittedRedaction || isKept && size > 0
 }
 
 // addBody copies the body of a duplicate to an exchange with the same join key. The columns that derive from the body

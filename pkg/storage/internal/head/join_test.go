@@ -37,3 +37,17 @@ func TestAddBodyFillsEveryColumn(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyWithoutMediaRepairsLostBody(t *testing.T) {
+	x := &table.Exchange{RequestOmitted: table.OmittedSize}
+	duplicate := &table.Event{Kind: table.KindRequest}
+	duplicate.Exchange.Request, duplicate.Exchange.RequestOmitted = "{}", table.OmittedMedia
+	if !hadBody(duplicate) {
+		t.Fatal("the copy counts as one without a body")
+	}
+
+	repaired, _ := addBody(x, duplicate)
+	if loss := table.BodyLoss(x.RequestOmitted); repaired != table.LossSize || loss != "" || x.Request != "{}" {
+		t.Errorf("got the body %q and the loss %q after repairing %q, want a body and no loss", x.Request, loss, repaired)
+	}
+}
