@@ -173,10 +173,10 @@ spec:
                     type: object
                   maxPayloadBytes:
                     description: 'MaxPayloadBytes is the maximum size of a body in
-                      an event, in bytes. A larger body is omitted: the event has
-                      no data and has the attribute "omitted". Must be between 1 and
-                      16777216, and at most one eighth of the agent''s memory limit.
-                      Default: max-payload-bytes in the ConfigMap config-agent (716800).'
+                      an event, in bytes. A larger body loses its media or is omitted,
+                      as the attribute "omitted" says. Must be between 1 and 16777216,
+                      and at most one eighth of the agent''s memory limit. Default:
+                      max-payload-bytes in the ConfigMap config-agent (716800).'
                     format: int64
                     maximum: 16777216
                     minimum: 1

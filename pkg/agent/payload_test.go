@@ -237,7 +237,7 @@ func TestOutcomeFromBody(t *testing.T) {
 
 // Many clients send the model after the messages or the file.
 func TestOmittedRequestHasItsModel(t *testing.T) {
-	chat := `{"messages":[{"role":"user","content":` + jsonString(1<<20) + `}],"model":"m"}`
+	chat := `{"messages":[{"role":"user","content":"` + strings.Repeat("a b ", 1<<18) + `"}],"model":"m"}`
 	form := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.wav\"\r\n\r\n" + jsonString(1<<20) +
 		"\r\n--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\nm\r\n--b--\r\n"
 

@@ -118,10 +118,11 @@ func stableContent(e agenttest.Event) map[string]string {
 func TestTurnHasTheEventsOfAnHTTPRequest(t *testing.T) {
 	const large = 3 << 20
 	answer := responsesEvents(3)
-	hugeAnswer := strings.Replace(answer[3], `"text":"`, `"text":"`+strings.Repeat("x", large), 1)
+	hugeAnswer := strings.Replace(answer[3], `"text":"`, `"text":"`+strings.Repeat(".", large), 1)
+	picture := strings.Replace(answer[3], `"text":"`, `"text":"`+strings.Repeat("x", large), 1)
 	tests := []struct {
 		name, path, settings string
-		inputBytes           int
+		input                string
 		events               []string
 		// want is the start of the description of the second event.
 		want string
@@ -131,7 +132,9 @@ func TestTurnHasTheEventsOfAnHTTPRequest(t *testing.T) {
 		{name: "frames", settings: "streams: frames", events: answer, want: "response statuscode=200 genaiinputtokens=7"},
 		{name: "long", settings: "maxPayloadBytes: 20000", events: responsesEvents(500), want: "response statuscode=200 g"},
 		{name: "no payloads", settings: "payload: None", events: answer, want: "response statuscode=200 omitted=policy g"},
-		{name: "large request", inputBytes: large, events: answer, want: "response statuscode=200 g"},
+		{name: "large request", input: strings.Repeat(".", large), events: answer, want: "response statuscode=200 g"},
+		{name: "request with media", input: strings.Repeat("x", large), events: answer, want: "response statuscode=200 g"},
+		{name: "event with media", events: []string{answer[0], picture}, want: "response statuscode=200 omitted=media"},
 		{name: "large event", events: []string{answer[0], hugeAnswer}, want: "response statuscode=200 omitted=size g"},
 		{name: "rejected", events: []string{rejection}, want: "failure statuscode=429 application/json"},
 		{
@@ -148,7 +151,7 @@ func TestTurnHasTheEventsOfAnHTTPRequest(t *testing.T) {
 					agenttest.WithSettings(test.settings),
 					agenttest.WithArgs("--metadata=team=x"))
 				path := cmp.Or(test.path, responsesPath) + "?api-version=1"
-				request := createRequest("Hello" + strings.Repeat("o", test.inputBytes))
+				request := createRequest("Hello" + test.input)
 
 				header := http.Header{"Session-Id": {"s1"}, "Content-Type": {contentTypeJSON}}
 				h.Do(http.MethodPost, path, header, strings.NewReader(request))

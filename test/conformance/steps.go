@@ -220,6 +220,12 @@ func checkOmitted(f *Fixture) {
 
 	oversized := Exchange{Path: predictPath, Body: strings.Repeat(" ", 800_000) + predictRequest}
 	f.Expect(f.Call(oversized)["request"], map[string]string{"omitted": "size", "data": ""})
+
+	photo := Exchange{Path: predictPath, Body: `{"instances":[{"b64":"` + strings.Repeat("A", 800_000) + `"}]}`}
+	f.Expect(f.Call(photo)["request"], map[string]string{
+		"omitted": "media",
+		"data":    `{"instances":[{"b64":"[bytes omitted by Sidenote: 600000]"}]}`,
+	})
 }
 
 func checkUnsplit(f *Fixture) {

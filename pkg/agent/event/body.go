@@ -43,15 +43,18 @@ type Body struct {
 	// of the JSON that precedes the binary tensors.
 	InferenceHeaderLength string
 
-	// Data is the captured body. It is only a prefix if Size is larger than its length.
+	// Data is the captured body. It is only a prefix unless IsCapturedInFull is true.
 	Data []byte
 	// ScannedMetadata is the metadata of a request that was not captured in full, or nil.
 	ScannedMetadata *payload.Metadata
 	// Size is the number of bytes that passed through the agent.
 	Size int64
+	// MediaBytes is by how much Data has shrunk because notes have replaced its media.
+	MediaBytes int64
 	// Complete is true if the body ended normally, and false if it was interrupted.
 	Complete bool
-	// Omitted is one of the Omitted* reasons if the event must not carry the body, and empty otherwise.
+	// Omitted is one of the Omitted* reasons if the event must not carry the body, and empty otherwise. With
+	// OmittedMedia, the body had lost its media before it was captured, and the event can carry the rest.
 	Omitted string
 	// Unsplit is one of the Unsplit* reasons if messages of the connection were not logged one by one, and empty
 	// otherwise.
@@ -70,6 +73,11 @@ func NewBody(header http.Header) Body {
 		MessageEncoding:       header.Get("Grpc-Encoding"),
 		InferenceHeaderLength: header.Get("Inference-Header-Content-Length"),
 	}
+}
+
+// IsCapturedInFull reports whether Data is all that has passed through the agent, apart from media.
+func (b *Body) IsCapturedInFull() bool {
+	return b.Size <= int64(len(b.Data))+b.MediaBytes
 }
 
 // IsCompressed reports whether the body has a content encoding.
@@ -266,7 +274,7 @@ func (r *reservingReader) Read(p []byte) (int, error) {
 // For a gRPC response, the status reveals a failure.
 func (b *Body) looksComplete(decodedData []byte) bool {
 	switch {
-	case b.Size > int64(len(b.Data)) || len(decodedData) == 0:
+	case !b.IsCapturedInFull() || len(decodedData) == 0:
 		return false
 	case isGRPC(b.ContentType):
 		return endsAtGRPCMessageBoundary(b.Data)

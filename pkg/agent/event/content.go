@@ -14,7 +14,7 @@ import (
 
 // content is a decoded body, and the decision whether the event carries it.
 type content struct {
-	// data is the event's data. It is nil if the body is omitted.
+	// data is the event's data. It is nil if the body is omitted as a whole.
 	data        []byte
 	contentType string
 	// inferenceHeaderLength is Body.InferenceHeaderLength.
@@ -28,6 +28,8 @@ type content struct {
 	partialData []byte
 	// isPartial is true if data is only a part of the body.
 	isPartial bool
+	// lacksMedia is true if notes have replaced the media in data or partialData.
+	lacksMedia bool
 
 	// isComplete is true if the body was not interrupted, or is usable although it was.
 	isComplete bool
@@ -71,6 +73,7 @@ func (b *Builder) decodeResponse(exchange *Exchange, response *Response) content
 func (c *content) classify(body *Body, decodeErr error) {
 	c.inferenceHeaderLength = body.InferenceHeaderLength
 	c.unsplitReason = body.Unsplit
+	c.lacksMedia = body.MediaBytes > 0 || body.Omitted == OmittedMedia
 
 	// For an LLM response, valid JSON is not enough: it may be the first line of a stream.
 	isLLMResponse := c.decoded.Operation != payload.OperationNone
@@ -82,9 +85,9 @@ func (c *content) classify(body *Body, decodeErr error) {
 	}
 
 	switch {
-	case body.Omitted != "":
+	case body.Omitted != "" && body.Omitted != OmittedMedia:
 		c.omittedReason = body.Omitted
-	case body.Size > int64(len(body.Data)), errors.Is(decodeErr, errBodyTooLarge):
+	case !body.IsCapturedInFull(), errors.Is(decodeErr, errBodyTooLarge):
 		c.omittedReason = OmittedSize
 	case errors.Is(decodeErr, errMemoryLimit):
 		c.omittedReason = OmittedMemory
@@ -92,6 +95,9 @@ func (c *content) classify(body *Body, decodeErr error) {
 		c.omittedReason = OmittedIncomplete
 	case decodeErr != nil:
 		c.omittedReason = OmittedEncoding
+	case c.lacksMedia:
+		c.omittedReason = OmittedMedia
+		return
 	}
 
 	if errors.Is(decodeErr, errBodyTooLarge) {
@@ -111,6 +117,9 @@ func (c *content) usePartialData() {
 		c.data = c.partialData
 		c.contentType = contentTypeOctetStream
 		c.omittedReason = ""
+		if c.lacksMedia {
+			c.omittedReason = OmittedMedia
+		}
 		c.isPartial = true
 	case c.omittedReason == OmittedIncomplete:
 		// No bytes arrived, so nothing was omitted.

@@ -148,7 +148,7 @@ func OmitData(e *Event, reason string) (withoutData *Event, ok bool) {
 
 	attributes := []Attribute{{Name: "omitted", Value: reason}}
 	for name, value := range Attributes(e) {
-		if name != "partial" && name != "inferenceheaderlen" && name != mergedAttribute {
+		if name != "omitted" && name != "partial" && name != "inferenceheaderlen" && name != mergedAttribute {
 			attributes = append(attributes, Attribute{Name: name, Value: value})
 		}
 	}

@@ -5,9 +5,10 @@ SPDX-License-Identifier: Apache-2.0
 
 package event
 
-// Reasons why an event has no data. They are the values of the omitted attribute.
+// Reasons why an event lacks its data, or a part of it. They are the values of the omitted attribute.
 const (
 	OmittedSize       = "size"       // The body, compressed or not, exceeds maxPayloadBytes or the sink's limit.
+	OmittedMedia      = "media"      // The body exceeds maxPayloadBytes. The event has it without its long base64.
 	OmittedMemory     = "memory"     // The memory limit was reached.
 	OmittedEncoding   = "encoding"   // The body's Content-Encoding could not be decoded.
 	OmittedUpgrade    = "upgrade"    // The connection was upgraded, for example to a WebSocket.

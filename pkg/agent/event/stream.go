@@ -52,7 +52,7 @@ func (b *Builder) canMerge(exchange *Exchange) bool {
 // Body.decode.
 func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c *content, decodeErr error) {
 	body := &response.Body
-	isCapturedInFull := body.Size == int64(len(body.Data))
+	isCapturedInFull := body.IsCapturedInFull()
 	isDecodedInFull := isCapturedInFull && decodeErr == nil
 	outgrewLimit := errors.Is(decodeErr, errBodyTooLarge) || errors.Is(decodeErr, errMemoryLimit)
 	isJSON := bytes.HasPrefix(c.data, []byte("{")) || bytes.HasPrefix(c.data, []byte("["))
@@ -143,11 +143,16 @@ func reserveForStream(stream *payload.Stream, body *Body, heldBytes int64) bool 
 // is one, unless the streams setting asks for the frames and they fit.
 func (b *Builder) applyStreamFormat(response *Response, c *content) {
 	isRequested := b.mergesStreams()
-	framesDoNotFit := c.omittedReason == OmittedSize || c.omittedReason == OmittedMemory
-	if framesDoNotFit || isRequested && c.omittedReason == "" {
+	reason := c.omittedReason
+	if reason == OmittedMedia && response.Stream != nil {
+		// That decoder has read the frames with their media, so its merged form lacks nothing.
+		reason = OmittedSize
+	}
+	framesDoNotFit := reason == OmittedSize || reason == OmittedMemory
+	if framesDoNotFit || isRequested && reason == "" {
 		if merged, ok := c.merge(response); ok {
 			if !isRequested {
-				c.mergedReason = c.omittedReason
+				c.mergedReason = reason
 			}
 			c.data = merged
 			c.contentType = contentTypeJSON

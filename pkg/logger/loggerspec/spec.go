@@ -74,7 +74,7 @@ type EventSpec struct {
 	// +kubebuilder:validation:Enum=All;None
 	Payload agentconfig.Payload `json:"payload,omitempty"`
 	// MaxPayloadBytes is the maximum size of a body in an event, in bytes. A larger
-	// body is omitted: the event has no data and has the attribute "omitted". Must be
+	// body loses its media or is omitted, as the attribute "omitted" says. Must be
 	// between 1 and 16777216, and at most one eighth of the agent's memory limit.
 	// Default: max-payload-bytes in the ConfigMap config-agent (716800).
 	// +optional

@@ -18,7 +18,7 @@ import (
 const maxPayloadBytes = 16 << 10
 
 var (
-	omissionNames = []string{"", "too-large:", "no-memory:", "truncated:"}
+	omissionNames = []string{"", "too-large:", "no-memory:", "truncated:", "without-media:"}
 	outcomeNames  = []string{"finished", "failed", "interrupted", "unpaired", "abandoned"}
 )
 

@@ -11,6 +11,7 @@ import (
 	"iter"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
 const (
@@ -28,7 +29,7 @@ type messageReader struct {
 	deliver func(Message) error
 	// maxBytes returns the size above which a message is TooLarge.
 	maxBytes func() int64
-	// isJSON says that a message that is not whole is abridged. Otherwise only its start is kept.
+	// isJSON says that a message that does not fit loses its media, or is abridged. Otherwise only its start is kept.
 	isJSON bool
 
 	resume  func() (struct{}, bool)
@@ -87,7 +88,10 @@ func (r *messageReader) readMessage(content io.Reader, skip func() error) error 
 	}()
 
 	m, err := r.buffer(content)
-	if err == nil && m.Omission != NotOmitted && r.isJSON {
+	if err == nil && m.Omission == TooLarge && r.isJSON {
+		m, err = r.cutMedia(m.Data, content)
+	}
+	if err == nil && (m.Omission == TooLarge || m.Omission == NoMemory) && r.isJSON {
 		m.Data, err = r.abridge(m.Data, content)
 	}
 	if err == nil {
@@ -113,13 +117,9 @@ func (r *messageReader) buffer(content io.Reader) (Message, error) {
 			if capacity <= len(data) {
 				return Message{Data: data, Omission: TooLarge}, nil
 			}
-			// Both buffers exist during the copy.
-			if !r.memory.addForBody(capacity) {
+			if !r.tryGrow(&data, capacity) {
 				return Message{Data: data, Omission: NoMemory}, nil
 			}
-			data = append(make([]byte, 0, capacity), data...)
-			r.memory.release(r.messageBytes)
-			r.messageBytes = capacity
 		}
 
 		n, err := content.Read(data[len(data):cap(data)])
@@ -131,6 +131,43 @@ func (r *messageReader) buffer(content io.Reader) (Message, error) {
 			return Message{Data: data}, err
 		}
 	}
+}
+
+// tryGrow moves the current message to a larger buffer, and returns false if the memory limit does not allow that.
+func (r *messageReader) tryGrow(data *[]byte, capacity int) bool {
+	// Both buffers exist during the copy.
+	if !r.memory.addForBody(capacity) {
+		return false
+	}
+	*data = append(make([]byte, 0, capacity), *data...)
+	r.memory.release(r.messageBytes)
+	r.messageBytes = capacity
+	return true
+}
+
+// cutMedia reads a JSON message that begins with start, and continues in rest, as far as it fits without its media.
+func (r *messageReader) cutMedia(start []byte, rest io.Reader) (Message, error) {
+	var cutter media.Cutter
+	data := cutter.Append(start[:0], start)
+	for int64(len(data)-cutter.PendingBytes()) <= r.maxBytes() {
+		isNearlyFull := cap(data)-len(data) < smallMessageBytes
+		if isNearlyFull && !r.tryGrow(&data, cap(data)+2*smallMessageBytes) {
+			break
+		}
+		spare := data[len(data):cap(data)]
+		n, err := rest.Read(spare)
+		data = cutter.Append(data, spare[:n])
+		if errors.Is(err, io.EOF) {
+			if cutter.PendingBytes() > 0 || int64(len(data)) > r.maxBytes() {
+				break
+			}
+			return Message{Data: data, Omission: WithoutMedia}, nil
+		}
+		if err != nil {
+			return Message{Data: data}, err
+		}
+	}
+	return Message{Data: data, Omission: TooLarge}, nil
 }
 
 // abridge returns the abridged form of a JSON message that begins with start, and continues in rest.

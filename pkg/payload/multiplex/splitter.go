@@ -49,13 +49,15 @@ const (
 	NoMemory
 	// Truncated is a message during which the connection ended.
 	Truncated
+	// WithoutMedia is JSON that fits because notes have replaced its media. All its other bytes are unchanged.
+	WithoutMedia
 )
 
 // Message is a request, or a part of a response, as it would be in the body of an HTTP exchange: JSON, a server-sent
 // event, or an uncompressed gRPC message with its prefix.
 type Message struct {
-	// Data is only valid during the call that receives it. If the message is not whole, Data is good for its metadata
-	// alone: it is abridged JSON, or the start of a protobuf message.
+	// Data is only valid during the call that receives it. If the message lacks more than media, Data is good for its
+	// metadata alone: it is abridged JSON, or the start of a protobuf message.
 	Data     []byte
 	Omission Omission
 	// Status is the HTTP status with which the server rejects a request, or 0. Data is then the whole body, as JSON.

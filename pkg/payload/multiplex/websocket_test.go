@@ -130,7 +130,8 @@ func status(name, responseID string, fields ...string) string {
 func padding(size int) string {
 	random := make([]byte, size/2)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
-	return fmt.Sprintf(`"padding":"%x"`, random)
+	// The dots keep it from being media.
+	return strings.ReplaceAll(fmt.Sprintf(`"padding":"%x"`, random), "0", ".")
 }
 
 var responsesTests = map[string]struct {
@@ -213,6 +214,10 @@ var responsesTests = map[string]struct {
 			create("b", padding(maxPayloadBytes/2)), status("completed", "2", padding(2*maxPayloadBytes)),
 		},
 		want: []string{"too-large:a -> too-large:completed finished", "b -> completed finished", "close"},
+	},
+	"a large message loses only its media": {
+		messages: []string{create("a", `"image":"`+strings.Repeat("A", 4*maxPayloadBytes)+`"`), status("completed", "1")},
+		want:     []string{"without-media:a -> completed finished", "close"},
 	},
 	"another path": {
 		path:     "/ws",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
 const (
@@ -30,11 +31,17 @@ type bodyBuffer struct {
 	maxBytes int64
 	// contentLength is the declared length of the body, or -1 if it is unknown.
 	contentLength int64
+	// cutter is nil unless the media of a body that is too large is being removed.
+	cutter *media.Cutter
 }
 
 // write records the next chunk of the body.
 func (b *bodyBuffer) write(chunk []byte) {
 	b.Size += int64(len(chunk))
+	if b.cutter != nil {
+		b.writeWithoutMedia(chunk)
+		return
+	}
 
 	buffered := int64(len(b.Data))
 	n := min(int64(len(chunk)), b.maxBytes-buffered)
@@ -77,7 +84,7 @@ func (b *bodyBuffer) tryGrow(minCapacity int64) bool {
 	if b.contentLength >= minCapacity {
 		newCapacity = min(max(newCapacity, maxPreallocBytes), b.contentLength)
 	}
-	newCapacity = memory.BufferCapacity(min(newCapacity, b.maxBytes))
+	newCapacity = memory.BufferCapacity(min(newCapacity, max(b.maxBytes, minCapacity)))
 
 	// Both buffers exist during the copy.
 	if !b.reservation.ResizeWithHeadroom(oldCapacity + newCapacity) {
@@ -102,5 +109,6 @@ func (b *bodyBuffer) updateComplete(readErr error) {
 func (b *bodyBuffer) discard() {
 	b.reservation.Release()
 	b.Data = nil
+	b.cutter = nil
 	b.maxBytes = 0
 }

@@ -195,6 +195,7 @@ func (x *exchange) finish(trailer http.Header) {
 func (x *exchange) finishRequestLocked() {
 	x.detectProtocolLocked(x.requestBody.Data)
 	defer x.requestScanner.stop()
+	x.requestBody.stopCutting()
 
 	switch {
 	case x.skipIfEmpty && x.requestBody.Size == 0:
@@ -232,6 +233,7 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	x.response.ReadGRPCStatus(trailer)
 	// The error message may repeat the input, so it becomes a part of the body, and obeys the same settings and limits.
 	x.responseBody.write(x.response.TakeGRPCError(x.responseBody.ContentType))
+	x.responseBody.stopCutting()
 	x.finishDecodingLocked()
 	defer x.responseDecoder.stop()
 	response := x.response

@@ -54,6 +54,10 @@ func (x *exchange) recordRequestChunkLocked(chunk []byte) {
 			scan.scanner.Write(body.Data)
 		}
 	}
+	isTooLarge := max(body.contentLength, body.Size+int64(len(chunk))) > body.maxBytes
+	if isTooLarge && x.config.cutsMedia() && x.config.hasRequestEvent(x.info) {
+		body.startCutting(chunk)
+	}
 	body.write(chunk)
 
 	if scan.scanner != nil {

@@ -60,6 +60,10 @@ func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 	if !decoder.hasStarted && x.needsResponseDecoderLocked(chunk) {
 		x.startDecodingLocked()
 	}
+	// Content-Length does not count here. Until the limit, the decoder may still start, and needs the original bytes.
+	if body.Size+int64(len(chunk)) > body.maxBytes && x.config.cutsMedia() {
+		body.startCutting(chunk)
+	}
 	body.write(chunk)
 	if decoder.stream == nil {
 		return
@@ -218,7 +222,7 @@ func (x *exchange) finishDecodingLocked() {
 	x.decodePendingLocked()
 	x.finishDecompressingLocked()
 	stream, body := x.responseDecoder.stream, &x.responseBody
-	if stream == nil || body.Size <= x.config.MaxPayloadBytes {
+	if stream == nil || body.Size <= x.config.MaxPayloadBytes || body.IsCapturedInFull() {
 		return
 	}
 

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
+	"cmp"
 	"io"
 	"net/http"
 	"time"
@@ -16,9 +17,10 @@ import (
 
 var (
 	omittedReasons = map[multiplex.Omission]string{
-		multiplex.TooLarge:  event.OmittedSize,
-		multiplex.NoMemory:  event.OmittedMemory,
-		multiplex.Truncated: event.OmittedIncomplete,
+		multiplex.TooLarge:     event.OmittedSize,
+		multiplex.NoMemory:     event.OmittedMemory,
+		multiplex.WithoutMedia: event.OmittedMedia,
+		multiplex.Truncated:    event.OmittedIncomplete,
 	}
 
 	// One exchange of a gRPC stream has no status of its own. These are the ones that it would have as a call: OK, and
@@ -97,7 +99,7 @@ type ignoredExchange struct{}
 func (ignoredExchange) Respond(multiplex.Message) {}
 func (ignoredExchange) End(multiplex.Outcome)     {}
 
-// onRequestMessage records a request that is one message. If omittedReason is set, data only provides the metadata.
+// onRequestMessage records a request that is one message. omittedReason says what data lacks, if anything.
 func (x *exchange) onRequestMessage(data []byte, omittedReason string) {
 	x.mu.Lock()
 	x.requestBody.Omitted = omittedReason
@@ -122,17 +124,23 @@ func (x *exchange) setUnsplit(reason string) {
 	x.responseBody.Unsplit = reason
 }
 
-// omitResponse gives up the body of the response. What follows is still decoded for its metadata.
+// omitResponse gives up the merged form of the response, and its frames unless they lack only media. What follows is
+// still decoded for its metadata.
 func (x *exchange) omitResponse(reason string) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
 
 	body, decoder := &x.responseBody, &x.responseDecoder
-	if !decoder.hasStarted && body.maxBytes > 0 && x.info.Decoder().HasMetadata() {
+	keepsFrames := reason == event.OmittedMedia
+	if !decoder.hasStarted && body.maxBytes > 0 && (keepsFrames || x.info.Decoder().HasMetadata()) {
 		x.startDecodingLocked()
 	}
 	if decoder.stream != nil {
 		decoder.stream.DiscardMerged()
+	}
+	if keepsFrames {
+		body.Omitted = cmp.Or(body.Omitted, reason)
+		return
 	}
 	body.discard()
 	body.Omitted = reason

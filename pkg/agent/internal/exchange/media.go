@@ -1,0 +1,69 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"regexp"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
+)
+
+// minCutBytes is the least that is cut at a time, however little of the limit is left.
+const minCutBytes = 1 << 10
+
+// jsonOrEvents matches the beginning of JSON or of server-sent events. Content types are unreliable: curl -d declares a
+// form.
+var jsonOrEvents = regexp.MustCompile(`^\x{FEFF}?\s*([{[]|(data|event|id|retry)?:)`)
+
+// cutsMedia reports whether an event can carry a body without its media.
+func (c *configSnapshot) cutsMedia() bool {
+	return c.Payload == agentconfig.PayloadAll && c.Profile != agentconfig.ProfileKServe
+}
+
+// startCutting removes the media from Data and from all later writes, if the format of the body allows that. Call it
+// before the next chunk is written, once the body is known to be too large.
+func (b *bodyBuffer) startCutting(chunk []byte) {
+	isBinary := b.IsCompressed() || b.InferenceHeaderLength != ""
+	if b.cutter != nil || b.maxBytes == 0 || isBinary || !b.IsCapturedInFull() {
+		return
+	}
+	if head := b.head(chunk); jsonOrEvents.Match(head[:min(len(head), detectionBytes)]) {
+		b.cutter = &media.Cutter{}
+		b.Data = b.cutter.Append(b.Data[:0], b.Data)
+		b.MediaBytes = b.cutter.SavedBytes()
+	}
+}
+
+// writeWithoutMedia captures a chunk, until the rest of the body exceeds maxBytes too. Base64 that may still be cut
+// does not count, so Data can be longer than maxBytes until stopCutting is called.
+func (b *bodyBuffer) writeWithoutMedia(chunk []byte) {
+	for len(chunk) > 0 {
+		freeBytes := b.maxBytes - int64(len(b.Data)-b.cutter.PendingBytes())
+		if freeBytes <= 0 {
+			b.stopCutting()
+			return
+		}
+		n := min(int64(len(chunk)), max(freeBytes, minCutBytes))
+		if !b.tryGrow(int64(len(b.Data)) + n) {
+			b.discard()
+			b.Omitted = event.OmittedMemory
+			return
+		}
+		b.Data = b.cutter.Append(b.Data, chunk[:n])
+		b.MediaBytes = b.cutter.SavedBytes()
+		chunk = chunk[n:]
+	}
+}
+
+// stopCutting truncates Data to maxBytes.
+func (b *bodyBuffer) stopCutting() {
+	if b.cutter != nil {
+		b.cutter = nil
+		b.Data = b.Data[:min(int64(len(b.Data)), b.maxBytes)]
+	}
+}
