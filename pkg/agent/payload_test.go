@@ -235,6 +235,36 @@ func TestOutcomeFromBody(t *testing.T) {
 	}
 }
 
+func TestErrorWithStatus200(t *testing.T) {
+	const failed = `{"error":"KeyError","id":"1","status":"failed"}`
+	text := `"` + strings.Repeat("a ", 10_000) + `"`
+	for name, test := range map[string]struct{ contentType, encoding, response string }{
+		"JSON":        {contentTypeJSON, "", failed},
+		"gzip":        {contentTypeJSON, "gzip", compress(t, "gzip", failed)},
+		"after input": {contentTypeJSON, "", `{"input":` + text + `,` + failed[1:]},
+		"oversized":   {contentTypeJSON, "", `{"error":"no","logs":[` + strings.Repeat("1,", 1<<19) + `1],"status":"error"}`},
+		"events":      {contentTypeSSE, "", "data: {}\n\ndata: " + failed + "\n\n"},
+		"lines":       {"application/x-ndjson", "", strings.Repeat(`{"token":"a"}`+"\n", 10_000) + failed},
+	} {
+		for _, settings := range []string{"", "payload: None", "sampling: {percent: 0.000001}"} {
+			t.Run(name+"/"+settings, func(t *testing.T) {
+				model := respondEncoded(http.StatusOK, test.contentType, test.encoding, test.response)
+				h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings("mode: response", settings))
+
+				h.Post("/predictions", `{"input":{}}`)
+				h.Post("/v1/models/m:predict", `{"instances":[1]}`)
+				h.WaitIdle()
+
+				for _, e := range h.Sink.WaitForEvents(2) {
+					if e.Kind() != "failure" || e.Attribute("genaierrortype") != "_OTHER" {
+						t.Errorf("%s: got a %s event with the error %q", e.Subject(), e.Kind(), e.Attribute("genaierrortype"))
+					}
+				}
+			})
+		}
+	}
+}
+
 // Many clients send the model after the messages or the file.
 func TestOmittedRequestHasItsModel(t *testing.T) {
 	chat := `{"messages":[{"role":"user","content":"` + strings.Repeat("a b ", 1<<18) + `"}],"model":"m"}`

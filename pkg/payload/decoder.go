@@ -222,7 +222,7 @@ func (d Decoder) RequestMetadata(body Body) Metadata {
 }
 
 // ResponseMetadata returns the metadata of a response, which may be a stream whatever its content type is. Its shape
-// counts as in ForResponse. Unless MayDecode is true, only server-sent events are read.
+// counts as in ForResponse. Unless MayDecode or MayReportError is true, only server-sent events are read.
 func (d Decoder) ResponseMetadata(body Body) Metadata {
 	return d.readStream(body, 0).Metadata()
 }

@@ -52,7 +52,7 @@ func (generic) inferencePaths() []string {
 	}
 }
 
-// observe ignores a field named error, whose meaning is unknown, unless the stream has the frames of an LLM API.
+// observe leaves a field named error to ReportsError, unless the stream has the frames of an LLM API.
 func (generic) observe(frame gjson.Result, s *summary) {
 	if !observeLLMFrame(frame, s) && s.hasLLMFrame {
 		s.observeError(frame.Get("error"))

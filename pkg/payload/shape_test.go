@@ -136,7 +136,8 @@ func TestShapes(t *testing.T) {
 			if fmt.Sprint(streamed) != fmt.Sprint(answer.Metadata) {
 				t.Errorf("got %+v without ForResponse, and %+v with it", streamed, answer.Metadata)
 			}
-			if decoder.Family() != payload.FamilyLLM && streamed.Failure() != "" {
+			isError := strings.HasPrefix(test.response, `{"error"`)
+			if decoder.Family() != payload.FamilyLLM && (streamed.Failure() != "") != isError {
 				t.Errorf("got the failure %q", streamed.Failure())
 			}
 		})

@@ -69,7 +69,6 @@ func (d Decoder) NewStream(options StreamOptions) *Stream {
 	s.setProtocol(d.protocol)
 	s.merger.maxBytes = min(options.MaxMergedBytes, math.MaxInt32/8)
 	s.splitter.consumer = s
-	s.splitter.eventsOnly = s.readsOnlyEvents() && !d.isTentative
 	s.splitter.maxFrameBytes = baseFrameBytes
 
 	switch {
@@ -93,7 +92,7 @@ func (s *Stream) setProtocol(p protocol) {
 func (d Decoder) readStream(body Body, maxMergedBytes int64) *Stream {
 	s := d.NewStream(StreamOptions{ContentType: body.ContentType, MaxMergedBytes: maxMergedBytes})
 	s.splitter.maxFrameBytes = math.MaxInt
-	s.splitter.eventsOnly = s.readsOnlyEvents() && !d.MayDecode(body.Data)
+	s.splitter.eventsOnly = s.readsOnlyEvents() && !d.MayDecode(body.Data) && !MayReportError(body.Data)
 	s.splitter.write(body.Data, true)
 	s.isClosed = true
 	return s
@@ -185,7 +184,7 @@ func (s *Stream) hasUnknownPath() bool {
 	return s.decoder.path == ""
 }
 
-// readsOnlyEvents reports whether a JSON document says nothing about the outcome, even if it has a field named error.
+// readsOnlyEvents reports whether the protocol takes nothing from a JSON document. ReportsError still applies.
 func (s *Stream) readsOnlyEvents() bool {
 	return !s.decoder.HasMetadata() && !s.hasUnknownPath()
 }
@@ -261,6 +260,10 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 	frame := gjson.Parse(data)
 	if !s.isRecognized {
 		s.recognize(frame)
+	}
+	// An element of an array is the result for one input of a batch.
+	if !s.hasDefinedEnd() && !s.splitter.isArray && ReportsError(frame) {
+		s.summary.observeError(frame.Get("error"))
 	}
 	if !s.splitter.hasEvents && s.readsOnlyEvents() {
 		s.merger.fail(ErrNotMergeable)

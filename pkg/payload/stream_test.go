@@ -468,7 +468,7 @@ func TestFailureOfUnknownFormats(t *testing.T) {
 		{"/api/chat", events, "", true},
 		{"/api/chat", events, "dat", true},
 		{"/predict", events, `data: {"y":1,"error":0.03}` + "\n\n", false},
-		{"/predict", events, `data: {"error":"out of memory"}` + "\n\n", false},
+		{"/predict", events, `data: {"error":"out of memory"}` + "\n\n", true},
 		{"/predict", events, `data: {"choices":[]}` + "\n\n" + `data: {"error":"out of memory"}` + "\n\n", true},
 		{"/v2/models/m/generate_stream", events, `data: {"error":"out of memory"}` + "\n\n", true},
 		{"/predict", events, "data: It is\n\nevent: error\ndata: out of memory\n\n", true},

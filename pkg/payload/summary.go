@@ -202,7 +202,7 @@ func (s *summary) addChoiceOutput() {
 
 // observeError reads the value of an error field. The first error counts.
 func (s *summary) observeError(value gjson.Result) {
-	if isEmpty(value) || value.Type == gjson.False || value.Type == gjson.Number && value.Num == 0 {
+	if !isErrorValue(value) {
 		return
 	}
 	var errorType, code gjson.Result

@@ -32,7 +32,7 @@ type Exchange struct {
 	// GRPCStatus is the gRPC status code, where 0 means OK. NULL if the response has none, as for plain HTTP.
 	GRPCStatus *int64 `json:"grpc_status,omitempty" column:"5,label"`
 	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
-	// stream with status 200. NULL without a response or failure event.
+	// body with status 200. NULL without a response or failure event.
 	Failed *bool `json:"failed,omitempty" column:"6,scalar"`
 	// Method is the HTTP method of the request. NULL without a request event, and for KServe's logger.
 	Method string `json:"method,omitempty" column:"7,label"`
@@ -90,8 +90,8 @@ type Exchange struct {
 	// FinishReason is why the LLM stopped generating, such as stop or length. The reasons of several choices are
 	// separated by commas. NULL if the response has no choices.
 	FinishReason string `json:"finish_reason,omitempty" column:"26,label"`
-	// ErrorType is the type or code of an error in a stream, or in the response of an LLM or an MCP tool, which can occur
-	// with status 200. It is _OTHER for an error without a type. NULL if the response contains no error.
+	// ErrorType is the type or code of an error in the response body, which can occur with status 200. It is
+	// _OTHER for an error without a type. NULL if the response contains no error.
 	ErrorType string `json:"error_type,omitempty" column:"27,label"`
 	// InferenceStatus is auxiliary for a call that only tokenizes, renders or counts, and so is no inference. Otherwise it
 	// says how the generation of an LLM ended: finished, cut_off by a limit or a filter, empty, interrupted before its

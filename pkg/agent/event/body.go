@@ -95,6 +95,12 @@ func (b *Body) IsJSON() bool {
 	return parseMediaType(b.ContentType) == contentTypeJSON
 }
 
+// IsJSONLines reports whether the content type announces one JSON value per line.
+func (b *Body) IsJSONLines() bool {
+	mediaType := parseMediaType(b.ContentType)
+	return mediaType == "application/x-ndjson" || mediaType == "application/jsonl"
+}
+
 // IsGRPC reports whether the body has gRPC's content type, and so is a sequence of length-prefixed messages.
 func (b *Body) IsGRPC() bool {
 	return isGRPC(b.ContentType)

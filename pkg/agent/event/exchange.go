@@ -285,10 +285,13 @@ func (x *Exchange) stringBytes() int64 {
 }
 
 // HasSuccessStatus reports whether the response is known to be a success without parsing its body. It is false for
-// LLM and agent protocols and for event streams, whose bodies can contain an error despite a 2xx status.
+// LLM and agent protocols, for event streams, and for JSON that may report an error despite a 2xx status.
 func (r *Response) HasSuccessStatus(exchange *Exchange) bool {
-	bodyMayContainError := r.IsEventStream() || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
-	return r.Complete && !r.hasErrorStatus() && !bodyMayContainError
+	// An error is short. Decompressing every prediction would undo what sampling saves.
+	const maxCompressedErrorBytes = 4 << 10
+	isDecoded := r.IsEventStream() || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
+	mayHideError := r.IsCompressed() && r.Size <= maxCompressedErrorBytes
+	return r.Complete && !r.hasErrorStatus() && !isDecoded && !mayHideError && !payload.MayReportError(r.Data)
 }
 
 // hasErrorStatus reports whether the HTTP or gRPC status is an error or is missing.

@@ -63,7 +63,9 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 		c.stream = response.Stream
 		isDecodedInFull = true
 	case !mayDecode && (isJSON || len(c.data) == 0):
-		return // Of other protocols, only server-sent events can report an error.
+		if response.hasErrorStatus() || !payload.MayReportError(c.data) {
+			return
+		}
 	case outgrewLimit && mayDecode:
 		c.data = nil
 		c.stream = b.NewStream(exchange, c.contentType)

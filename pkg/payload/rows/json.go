@@ -66,6 +66,9 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 	if !document.IsObject() {
 		return p.parseBatch(document)
 	}
+	if payload.ReportsError(document) {
+		return noLayout(ProblemFailed)
+	}
 	for name, value := range rawjson.Fields(document) {
 		switch {
 		case name == "outputs" && isTensorList(value):

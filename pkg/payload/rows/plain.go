@@ -29,10 +29,6 @@ func (p *parser) parsePlainRequest(document gjson.Result) layouts {
 // parsePlainResponse parses an object without the envelope of a protocol. In the answer to a batch, the lists with one
 // element per row are the outputs. The other fields, such as a count or a version, describe the whole batch.
 func (p *parser) parsePlainResponse(object gjson.Result, batchRows int) layouts {
-	// Applications catch exceptions and return them with status 200. A number may be the error of an estimate.
-	if message := object.Get("error"); message.Str != "" || startsWith(message.Raw, `{"`) {
-		return noLayout(ProblemFailed)
-	}
 	if startsWith(object.Raw, `{"explanations"`) { // KServe's :explain must not mix with the predictions.
 		return noLayout(ProblemFormat)
 	}

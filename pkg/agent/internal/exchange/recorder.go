@@ -286,10 +286,8 @@ func (c *configSnapshot) responseCaptureLimit(info *event.Exchange) int64 {
 		return 0
 	case c.needsBodies(info):
 		return c.MaxPayloadBytes
-	case info.Decoder().IsTentative():
-		return detectionBytes
 	default:
-		return 0
+		return outcomeBytes
 	}
 }
 

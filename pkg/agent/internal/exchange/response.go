@@ -16,6 +16,9 @@ import (
 )
 
 const (
+	// outcomeBytes is how much of a response is captured only to recognise its protocol and an error. An error can
+	// follow a copy of the input, and logs.
+	outcomeBytes = 64 << 10
 	// longStreamBytes is the size from which a stream is decoded as it arrives. A shorter one is decoded when its
 	// event is built. Waiting until the frames no longer fit would pause the stream while they are all decoded.
 	longStreamBytes = 16 << 10
@@ -118,7 +121,7 @@ func (x *exchange) decodeLocked(chunk []byte, isLast bool) {
 	}
 
 	for decompressed := range decoder.decompressor.Decompress(chunk, isLast) {
-		if decoder.isSpeculative && !x.info.Decoder().MayDecode(decompressed) {
+		if decoder.isSpeculative && !x.isWorthDecodingLocked(decompressed) {
 			decoder.stop()
 			return
 		}
@@ -155,7 +158,7 @@ func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	if !hasMetadata && !hasEvents {
 		// The shape is judged once, by all that fits.
 		isWhole := body.Size == int64(len(body.Data))
-		return isWhole && !body.makeRoom(len(chunk)) && x.info.Decoder().MayDecode(body.head(chunk))
+		return isWhole && !body.makeRoom(len(chunk)) && x.isWorthDecodingLocked(body.head(chunk))
 	}
 	if isTooLarge || !body.makeRoom(len(chunk)) {
 		return true
@@ -164,6 +167,11 @@ func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	isJSONDocument := body.IsJSON() && bytes.HasPrefix(start, []byte("{"))
 	mayOutgrowLimit := body.contentLength < 0 && !isJSONDocument
 	return mayOutgrowLimit && len(body.Data)+len(chunk) > longStreamBytes
+}
+
+// isWorthDecodingLocked reports whether a response that begins with head may have metadata or an error.
+func (x *exchange) isWorthDecodingLocked(head []byte) bool {
+	return x.info.Decoder().MayDecode(head) || payload.MayReportError(head) || x.responseBody.IsJSONLines()
 }
 
 // decodePendingLocked decodes the pending chunks, if there are any.

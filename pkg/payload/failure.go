@@ -1,0 +1,85 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// MayReportError reads the first maxLeadingNames field names of a body, and those in its last trailingBytes.
+const (
+	maxLeadingNames = 64
+	trailingBytes   = 1 << 10
+)
+
+// ReportsError reports whether a JSON object is an error, if its protocol defines no errors with status 200. That takes
+// a field "error" that is not empty, either alone or beside a "status" of failed or error, as Cog sends it. Any other
+// such field may be a prediction, and so may a number alone: the error of an estimate.
+func ReportsError(object gjson.Result) bool {
+	if !mayReportError(object.Raw) {
+		return false
+	}
+	var details, status gjson.Result
+	isAlone := true
+	for name, value := range fields(object) {
+		switch name {
+		case "error":
+			details = value
+		case "status":
+			status = value
+		}
+		isAlone = isAlone && name == "error"
+	}
+	return isErrorValue(details) && (isFailedStatus(status.Raw) || isAlone && details.Type != gjson.Number)
+}
+
+// MayReportError rules out most responses for ReportsError, without parsing them. data may be the beginning of a JSON
+// object or of JSON lines.
+func MayReportError(data []byte) bool {
+	return mayReportError(view(data))
+}
+
+// mayReportError reads the first and the last field names, at any depth. It finds them by their colons, which skips
+// long strings and tensors at the speed of memory.
+func mayReportError(text string) bool {
+	if !strings.HasPrefix(strings.TrimLeft(text, leadingSpace), "{") {
+		return false
+	}
+	for count := 0; ; count++ {
+		if count == maxLeadingNames {
+			text = text[max(len(text)-trailingBytes, 0):]
+		}
+		colon := strings.IndexByte(text, ':')
+		if colon < 0 {
+			return false
+		}
+		name := strings.TrimSuffix(text[:colon], " ")
+		text = strings.TrimPrefix(text[colon+1:], " ")
+		hasError := strings.HasSuffix(name, `"error"`) && !hasAnyPrefix(text, "null", "false", `""`)
+		if hasError || strings.HasSuffix(name, `"status"`) && isFailedStatus(text) {
+			return true
+		}
+	}
+}
+
+// isFailedStatus reports whether JSON begins with the string "failed" or "error", in any case.
+func isFailedStatus(text string) bool {
+	return hasAnyPrefix(strings.ToLower(text[:min(len(text), len(`"failed"`))]), `"failed"`, `"error"`)
+}
+
+// isErrorValue is false for the values with which servers say that there is no error.
+func isErrorValue(value gjson.Result) bool {
+	switch value.Type {
+	case gjson.JSON:
+		return strings.Trim(value.Raw, "{}[] \t\r\n") != ""
+	case gjson.Number:
+		return value.Num != 0
+	default:
+		return value.Type == gjson.True || value.Str != ""
+	}
+}
