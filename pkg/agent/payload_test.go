@@ -301,6 +301,68 @@ func TestOmittedRequestHasItsModel(t *testing.T) {
 	}
 }
 
+func TestOmittedRequestHasItsUserAndSession(t *testing.T) {
+	text := strings.Repeat("a ", 1<<19)
+	chat := func(user string) string { return `{"prompt":"` + text + `","user":"` + user + `"}` }
+	task := `{"message":{"parts":[{"text":"` + text + `"}],"contextId":"c"}}`
+	form := "--b\r\nContent-Disposition: form-data; name=image; filename=a\r\n\r\n" + text +
+		"\r\n--b\r\nContent-Disposition: form-data; name=user\r\n\r\nada\r\n--b--\r\n"
+	const short, configured = `{"user":"ada"}`, "headers: {userid: X-User}"
+	refuseBodies := agenttest.WithSinkResponder(func(a agenttest.Attempt, w http.ResponseWriter, r *http.Request) {
+		if len(a.Event.Data()) > 0 {
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+			return
+		}
+		agenttest.Accept(a, w, r)
+	})
+
+	for name, test := range map[string]struct {
+		path, body, settings string
+		header               http.Header
+		option               agenttest.Option
+		// want joins omitted, userid, sessionid, bodyattributes and omittedattributes.
+		want string
+	}{
+		"whole": {body: short},
+		"size":  {body: chat("ada"), want: "size ada userid=user"},
+		"memory": {
+			body: chat("ada"), option: agenttest.WithArgs("--buffer-bytes=200000"), want: "memory ada userid=user",
+		},
+		"sink's limit":             {body: short, option: refuseBodies, want: "size ada userid=user"},
+		"sink's limit, configured": {body: short, option: refuseBodies, settings: configured, want: "size"},
+		"configured":               {body: chat("ada"), settings: configured, want: "size"},
+		"bodies off":               {body: chat("ada"), settings: "payload: None", want: "policy"},
+		"denied":                   {body: chat("sk-" + strings.Repeat("a", 32)), want: "size"},
+		"invalid":                  {body: chat(`a\nb`), want: "size userid"},
+		"form":                     {path: "/v1/images/edits", body: form, want: "size ada userid=user"},
+		"session":                  {path: "/message:send", body: task, want: "size c sessionid=contextId"},
+		"session header": {
+			path: "/message:send", body: task, header: http.Header{"Session-Id": {"h"}}, want: "size h",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			model := respondWith(http.StatusOK, contentTypeJSON, "{}")
+			options := []agenttest.Option{agenttest.WithModel(model), agenttest.WithSettings(test.settings)}
+			if test.option != nil {
+				options = append(options, test.option)
+			}
+			h := newHarness(t, options...)
+
+			h.Do(http.MethodPost, cmp.Or(test.path, chatPath), test.header, strings.NewReader(test.body))
+			h.WaitIdle()
+
+			e := h.Sink.WaitForKind("request")
+			var values []string
+			for _, attribute := range []string{"omitted", "userid", "sessionid", "bodyattributes", "omittedattributes"} {
+				values = append(values, strings.Fields(e.Attribute(attribute))...)
+			}
+			if got := strings.Join(values, " "); got != test.want {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+		})
+	}
+}
+
 func TestSessionHeaders(t *testing.T) {
 	claude := http.Header{"X-Claude-Code-Session-Id": {"claude"}}
 	both := http.Header{"X-Claude-Code-Session-Id": {"claude"}, "Session-Id": {"codex"}}

@@ -213,11 +213,14 @@ func (d Decoder) Operation() Operation {
 	return d.operation
 }
 
-// RequestMetadata returns the metadata of a request. A truncated body gives its model if that field is whole. Only the
-// bodies of FamilyLLM and FamilyAgent are read.
+// RequestMetadata returns the metadata of a request. A truncated body gives its model if that field is whole. Only
+// forms, and the bodies of FamilyLLM and FamilyAgent are read.
 func (d Decoder) RequestMetadata(body Body) Metadata {
 	metadata := Metadata{Protocol: d.Protocol(), Operation: d.operation}
 	d.protocol.readRequestMetadata(d, body, &metadata)
+	if metadata.RequestModel == "" && body.IsForm() {
+		metadata.RequestModel = formLabel(body.Data, "model")
+	}
 	return metadata
 }
 
@@ -236,6 +239,9 @@ func (d Decoder) Merge(body Body) ([]byte, error) {
 func (d Decoder) DecodeRequest(body Body) Payload {
 	p := Payload{Metadata: d.RequestMetadata(body)}
 	d.protocol.decodeRequest(d, body, &p)
+	if body.IsForm() {
+		p.User = d.RequestClaims(body).User.Value
+	}
 	if len(p.Messages) == 0 && p.Text == "" && !p.IsWarmUp {
 		decodeGeneric(body, false, &p)
 	}

@@ -55,7 +55,14 @@ func (openAIStyle) continuesText(item *node, element gjson.Result) bool {
 
 func (openAIStyle) readSettings(_ Decoder, request gjson.Result, s *Settings) {
 	walkSettings(request, maxSettingDepth, s.readField)
-	s.Content.User = claimedUser(request.Get("user"), request.Get("safety_identifier"), request.Get("metadata"))
+}
+
+func (openAIStyle) readClaims(request gjson.Result) Claims {
+	var user userFields
+	for name, value := range fields(request) {
+		user.read(name, value)
+	}
+	return Claims{User: user.claim()}
 }
 
 func (openAIStyle) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
@@ -86,17 +93,12 @@ var promptFields = [...]promptField{
 
 func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 	var values [len(promptFields)]gjson.Result
-	var user, safetyIdentifier, metadata gjson.Result
+	var user userFields
 	for name, value := range fields(parseCopy(body.Data)) {
+		user.read(name, value)
 		switch name {
 		case "model":
 			continue
-		case "user":
-			user = value
-		case "safety_identifier":
-			safetyIdentifier = value
-		case "metadata":
-			metadata = value
 		case "previous_response_id":
 			p.PreviousResponseID = label(value)
 		case "conversation":
@@ -114,7 +116,7 @@ func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 		}
 	}
 	p.sortParameters()
-	p.User = claimedUser(user, safetyIdentifier, metadata)
+	p.User = user.claim().Value
 
 	for i, value := range values {
 		name, role := promptFields[i].name, promptFields[i].role
@@ -140,11 +142,6 @@ func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 			}
 		}
 	}
-}
-
-// claimedUser returns the end user that the fields of these names identify.
-func claimedUser(user, safetyIdentifier, metadata gjson.Result) string {
-	return cmp.Or(label(user), label(safetyIdentifier), label(metadata.Get("user_id")))
 }
 
 func (openAIStyle) collectTurn(c *collector, turn gjson.Result, p *Payload) {

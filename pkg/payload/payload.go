@@ -117,7 +117,7 @@ func (m Metadata) IsLLM() bool {
 }
 
 // Attributes yields the names and values of the event attributes that are set. The models and the error type are
-// attributes only if IsLLM.
+// attributes only if IsLLM, except for the model of a form.
 func (m Metadata) Attributes() iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		isLLM := m.IsLLM()
@@ -126,7 +126,7 @@ func (m Metadata) Attributes() iter.Seq2[string, string] {
 			applies     bool
 		}{
 			{"genaioperation", string(m.Operation), isLLM},
-			{"genairequestmodel", m.RequestModel, isLLM},
+			{"genairequestmodel", m.RequestModel, isLLM || m.Protocol == ProtocolGeneric},
 			{"genairesponsemodel", m.ResponseModel, isLLM},
 			{"genaifinishreasons", strings.Join(m.FinishReasons, ","), true},
 			{"genaiinputtokens", formatCount(m.Usage.InputTokens), isLLM},

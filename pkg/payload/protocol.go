@@ -42,6 +42,7 @@ type protocol interface {
 	routes() []Route
 
 	readRequestMetadata(d Decoder, body Body, metadata *Metadata)
+	readClaims(request gjson.Result) Claims
 	readSettings(d Decoder, request gjson.Result, s *Settings)
 	// observe adds the metadata of a response, or of a frame of one, to the summary.
 	observe(frame gjson.Result, s *summary)
@@ -170,6 +171,7 @@ func (baseProtocol) matchPath(string) (Operation, bool)                { return 
 func (baseProtocol) matchResponse(gjson.Result) bool                   { return false }
 func (baseProtocol) routes() []Route                                   { return nil }
 func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata)      {}
+func (baseProtocol) readClaims(gjson.Result) Claims                    { return Claims{} }
 func (baseProtocol) readSettings(Decoder, gjson.Result, *Settings)     {}
 func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
 func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}

@@ -130,9 +130,15 @@ func (a2a) observe(frame gjson.Result, s *summary) {
 	}
 }
 
-func (a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
-	message := firstField(parseCopy(body.Data), "params.message", "message")
-	p.Session = label(message.Get("contextId"))
+func (a2a) readClaims(request gjson.Result) Claims {
+	message := firstField(request, "params.message", "message")
+	return Claims{Session: newClaim("contextId", label(message.Get("contextId")))}
+}
+
+func (a a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
+	request := parseCopy(body.Data)
+	message := firstField(request, "params.message", "message")
+	p.Session = a.readClaims(request).Session.Value
 	c := collector{isStream: true}
 	collectA2AParts(&c, position{}, message)
 	c.flushMessage(llm.RoleUser, p)

@@ -165,6 +165,8 @@ func (gemini) finishMerge(m *merger, _ *summary) {
 	m.root.field("candidates").sortedObjects()
 }
 
+func (gemini) readClaims(gjson.Result) Claims { return Claims{} }
+
 func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 	request := parseCopy(body.Data)
 	c := collector{isStream: true, isVerbatim: d.isVerbatim, isOutsideHistory: true}

@@ -45,19 +45,6 @@ func (openAIAudio) matchResponse(frame gjson.Result) bool {
 	return hasAnyPrefix(frame.Get("type").Str, "transcript.text.", "speech.audio.")
 }
 
-func (a openAIAudio) readRequestMetadata(d Decoder, body Body, metadata *Metadata) {
-	if !isForm(body.Data) {
-		a.openAIStyle.readRequestMetadata(d, body, metadata)
-		return
-	}
-	for field := range formFields(body.Data) {
-		if field.name == "model" && len(field.text) <= maxLabelBytes {
-			metadata.RequestModel = field.text
-			return
-		}
-	}
-}
-
 func (a openAIAudio) observe(frame gjson.Result, s *summary) {
 	a.openAIStyle.observe(frame, s)
 	if eventType := frame.Get("type").Str; eventType == "transcript.text.done" || eventType == "speech.audio.done" {

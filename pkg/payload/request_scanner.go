@@ -12,19 +12,25 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
-// formEdgeBytes is how much of each end of a form is kept. The file is usually either its first or its last part.
-const formEdgeBytes = 4 << 10
+const (
+	// formPartBytes is how much is kept of the beginning of each part of a form: its header, and more than a label.
+	formPartBytes = 2 << 10
+	// maxScannedFormBytes limits what is kept of all parts.
+	maxScannedFormBytes = 128 << 10
+)
 
-// RequestScanner finds the metadata of a request that is too large to keep. Many clients send the model after the
-// messages or the file, so the beginning of such a request is not enough.
+// RequestScanner finds the metadata and the claims of a request that is too large to keep. Many clients send them after
+// the messages or the file, so the beginning of such a request is not enough.
 //
 // A RequestScanner is not safe for concurrent use.
 type RequestScanner struct {
 	decoder     Decoder
 	contentType string
-	// abridger has a JSON body. head and tail have the ends of any other body, and do not overlap.
-	abridger   *rawjson.Abridger
-	head, tail []byte
+	// abridger shortens a JSON object. form holds a shortened form, or the beginning of any other body.
+	abridger *rawjson.Abridger
+	form     []byte
+	// partStart is where the current part begins in form.
+	partStart int
 }
 
 // NewRequestScanner returns a RequestScanner for a body of the given content type.
@@ -34,7 +40,7 @@ func (d Decoder) NewRequestScanner(contentType string) *RequestScanner {
 
 // Write scans the next chunk, which it does not retain.
 func (s *RequestScanner) Write(chunk []byte) {
-	if s.abridger == nil && len(s.head) == 0 {
+	if s.abridger == nil && len(s.form) == 0 {
 		chunk = bytes.TrimLeft(chunk, leadingSpace)
 		if bytes.HasPrefix(chunk, []byte("{")) {
 			s.abridger = &rawjson.Abridger{}
@@ -45,15 +51,33 @@ func (s *RequestScanner) Write(chunk []byte) {
 		return
 	}
 
-	n := min(len(chunk), formEdgeBytes-len(s.head))
-	s.head = append(s.head, chunk[:n]...)
-	s.tail = append(s.tail, chunk[max(n, len(chunk)-formEdgeBytes):]...)
-	s.tail = slices.Delete(s.tail, 0, max(0, len(s.tail)-formEdgeBytes))
+	for piece := range slices.Chunk(chunk, formPartBytes) {
+		if len(s.form) < formPartBytes || isForm(s.form) && len(s.form) < maxScannedFormBytes {
+			s.writeForm(piece)
+		}
+	}
 }
 
-// Metadata returns the metadata of the body so far, whose shape counts as in ForRequest.
-func (s *RequestScanner) Metadata() Metadata {
-	body := Body{ContentType: s.contentType, Data: slices.Concat(s.head, s.tail)}
+// writeForm appends a piece, and removes the middle of a long part. The end stays, because a boundary may begin there.
+func (s *RequestScanner) writeForm(piece []byte) {
+	const maxLineBytes = len("--\r\n") + maxBoundaryBytes
+	searchStart := max(len(s.form)-maxLineBytes, s.partStart)
+	s.form = append(s.form, piece...)
+	boundary, _, found := bytes.Cut(s.form[:min(len(s.form), maxLineBytes)], []byte("\r\n"))
+	if !found || !isForm(boundary) {
+		return
+	}
+	if recent := s.form[searchStart:]; bytes.Contains(recent, boundary) { // Contains is much faster than LastIndex.
+		s.partStart = searchStart + bytes.LastIndex(recent, boundary)
+	}
+	if start, end := s.partStart+formPartBytes, len(s.form)-maxLineBytes; start < end {
+		s.form = slices.Delete(s.form, start, end)
+	}
+}
+
+// Result returns the metadata and the claims of the body so far, whose shape counts as in ForRequest.
+func (s *RequestScanner) Result() (Metadata, Claims) {
+	body := Body{ContentType: s.contentType, Data: s.form}
 	if s.abridger != nil {
 		body.Data = s.abridger.Bytes()
 	}
@@ -61,12 +85,12 @@ func (s *RequestScanner) Metadata() Metadata {
 	if !decoder.HasMetadata() {
 		decoder = decoder.ForRequest(nil, body)
 	}
-	return decoder.RequestMetadata(body)
+	return decoder.RequestMetadata(body), decoder.RequestClaims(body)
 }
 
 // MemoryBytes returns an upper estimate of the memory that the RequestScanner holds. It is at most 256 KiB.
 func (s *RequestScanner) MemoryBytes() int64 {
-	size := cap(s.head) + cap(s.tail)
+	size := cap(s.form)
 	if s.abridger != nil {
 		size += s.abridger.MemoryBytes()
 	}

@@ -56,8 +56,6 @@ type Settings struct {
 type SettingsContent struct {
 	// StopSequences has the first 64.
 	StopSequences []string
-	// User is the same as [Identity.User].
-	User string
 	// CallID is the ID of an MCP request, if that is a string. ResourceURI is the resource that it names.
 	CallID, ResourceURI string
 }

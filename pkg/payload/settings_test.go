@@ -28,7 +28,7 @@ func TestRequestSettings(t *testing.T) {
 			payload.Settings{
 				Temperature: new(0.0), TopP: new(0.9), FrequencyPenalty: new(-1.0), PresencePenalty: new(2.0),
 				MaxTokens: new(int64(7)), Seed: new(int64(9007199254740993)), Choices: new(int64(2)), Stream: true,
-				OutputType: "json", ReasoningLevel: "low", Content: content{StopSequences: []string{"END"}, User: "ada"},
+				OutputType: "json", ReasoningLevel: "low", Content: content{StopSequences: []string{"END"}},
 			},
 		},
 		"OpenAI Responses": {
@@ -47,7 +47,7 @@ func TestRequestSettings(t *testing.T) {
 			`{"top_k":5,"stop_sequences":["a","b"],"metadata":{"user_id":"ada"},"output_config":{"effort":"max"}}`,
 			payload.Settings{
 				TopK: new(int64(5)), ReasoningLevel: "max",
-				Content: content{StopSequences: []string{"a", "b"}, User: "ada"},
+				Content: content{StopSequences: []string{"a", "b"}},
 			},
 		},
 		"Gemini": {

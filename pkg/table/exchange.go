@@ -57,7 +57,8 @@ type Exchange struct {
 	// Revision is the Knative Revision that served the request. NULL outside Knative Serving, and for KServe's logger.
 	Revision string `json:"revision,omitempty" column:"15,label"`
 	// UserID is the end user's ID, from the metadata attribute userid, or else from the field user, safety_identifier or
-	// metadata.user_id of an LLM request. A value from the body is the client's claim. NULL if there is none.
+	// metadata.user_id of an LLM request, or user of a form. A value from the body is the client's claim. NULL if there
+	// is none.
 	UserID string `json:"user_id,omitempty" column:"16,label" attribute:"userid"`
 	// SessionID is the ID of the user's session, from the metadata attribute sessionid or threadid, or else from A2A's
 	// contextId. A value from the body is the client's claim. NULL if there is none.
@@ -74,7 +75,7 @@ type Exchange struct {
 	// predictive model it is the name in the path or the gRPC request, or else the model_name of the response. NULL if
 	// there is none.
 	Model string `json:"model,omitempty" column:"19,label"`
-	// RequestModel is the LLM named in the request. NULL if the request names none.
+	// RequestModel is the model named in an LLM request or a form. NULL if the request names none.
 	RequestModel string `json:"request_model,omitempty" column:"20,label"`
 	// InputTokens is the number of prompt tokens, including cached tokens. NULL if the response does not report it.
 	InputTokens *int64 `json:"input_tokens,omitempty" column:"21,scalar"`

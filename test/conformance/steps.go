@@ -63,6 +63,7 @@ var Steps = []Step{
 	{Row: "requestid, traceparent, clienttraceparent", Check: checkTraceContext},
 	{Row: "derivedfrom", Check: checkDerivedFrom},
 	{Row: "sessionid, threadid, parentthreadid", Check: checkSessionID},
+	{Row: "userid, bodyattributes", Check: checkBodyAttributes},
 	{Row: "sampledrate, shedevents", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "unpaired", Settings: []string{"mode: response"}, Check: checkUnpaired},
 	{Row: "unsplit", Check: checkUnsplit},
@@ -365,6 +366,11 @@ func checkSessionID(f *Fixture) {
 	header := http.Header{"Session-Id": {"s-1"}, "Thread-Id": {"t-2"}, "X-Codex-Parent-Thread-Id": {"t-1"}}
 	want := map[string]string{"sessionid": "s-1", "threadid": "t-2", "parentthreadid": "t-1"}
 	f.ExpectAll(f.Call(Exchange{Header: header}), want)
+}
+
+func checkBodyAttributes(f *Fixture) {
+	oversized := echoExchange(chatPath, `{"prompt":"`+strings.Repeat(" ", 800_000)+`","user":"u-1"}`)
+	f.Expect(f.Call(oversized)["request"], map[string]string{"userid": "u-1", "bodyattributes": "userid=user"})
 }
 
 func checkSampledRate(f *Fixture) {

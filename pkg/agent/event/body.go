@@ -47,6 +47,8 @@ type Body struct {
 	Data []byte
 	// ScannedMetadata is the metadata of a request that was not captured in full, or nil.
 	ScannedMetadata *payload.Metadata
+	// ScannedClaims is set along with ScannedMetadata.
+	ScannedClaims *payload.Claims
 	// Size is the number of bytes that passed through the agent.
 	Size int64
 	// MediaBytes is by how much Data has shrunk because notes have replaced its media.

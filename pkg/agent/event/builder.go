@@ -145,7 +145,7 @@ func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason stri
 	attributes = appendNonZero(attributes, metadata.ShedEvents, exchange.ShedEvents)
 
 	e = b.build(exchange, kindRequest, exchange.ReceivedAt, &c, attributes)
-	return e, c.omittedReason
+	return b.withClaims(e, c.claims), c.omittedReason
 }
 
 // Response builds the response event, or the failure event if the exchange failed. The results are as for Request.

@@ -35,6 +35,8 @@ type content struct {
 	isComplete bool
 	// decoded is what the body says about itself.
 	decoded payload.Metadata
+	// claims are set only for a request that is omitted as a whole, and not by policy.
+	claims payload.Claims
 	// stream has decoded the response, and may have its merged form. It is nil if that was done in one piece.
 	stream *payload.Stream
 	// mergedReason is OmittedSize or OmittedMemory if data is the merged form because the frames did not fit.
@@ -54,8 +56,15 @@ func (b *Builder) decodeRequest(exchange *Exchange, body *Body) content {
 	switch {
 	case body.ScannedMetadata != nil:
 		c.decoded = *body.ScannedMetadata
-	case decoder.HasMetadata():
+	case decoder.HasMetadata(), request.IsForm():
 		c.decoded = decoder.RequestMetadata(request)
+	}
+	switch {
+	case len(c.data) > 0: // A subscriber can read the claims in the data.
+	case body.ScannedClaims != nil:
+		c.claims = *body.ScannedClaims
+	default:
+		c.claims = decoder.RequestClaims(request)
 	}
 	return c
 }
@@ -129,6 +138,7 @@ func (c *content) usePartialData() {
 
 // omitByPolicy removes the data for payload: None. An empty body is not marked as omitted.
 func (c *content) omitByPolicy() {
+	c.claims = payload.Claims{}
 	if len(c.data) > 0 || c.omittedReason != "" {
 		c.data = nil
 		c.omittedReason = OmittedPolicy

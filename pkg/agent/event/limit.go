@@ -49,7 +49,8 @@ func (b *Builder) priority(name string) attributePriority {
 	case "id", "source", "type", "time", "recordedtime", "correlationid", "agentinstance", HopsAttribute,
 		"inferenceservicename", "namespace", "component", "revision",
 		"statuscode", "durationms", "sampledrate", "omitted", "partial", "inferenceheaderlen", mergedAttribute,
-		"urlquerypartial", ChainAttribute, metadata.Unpaired, metadata.Unsplit, metadata.ShedEvents:
+		"urlquerypartial", ChainAttribute, metadata.Unpaired, metadata.Unsplit, metadata.ShedEvents,
+		metadata.BodyAttributes, sequenceAttribute:
 		return priorityRequired
 	case "annotations":
 		return priorityKServeAnnotations

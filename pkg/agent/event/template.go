@@ -79,6 +79,13 @@ func (b *Builder) exchangeTemplate(kind string, varying []string) Template {
 			template.Varying = append(template.Varying, header.Attribute)
 		}
 	}
+	if kind == kindRequest && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile() {
+		for _, name := range []string{metadata.UserID, metadata.SessionID, metadata.BodyAttributes} {
+			if !b.isConfigured(name) && !slices.Contains(template.Varying, name) {
+				template.Varying = append(template.Varying, name)
+			}
+		}
+	}
 	for _, attribute := range b.metadataAttributes {
 		template.Fixed[attribute.Name] = attribute.Value
 	}

@@ -14,6 +14,10 @@ const reservedPrefix = "knative"
 // OmittedAttributes is the name of the extension that lists the attributes that the agent could not add to an event.
 const OmittedAttributes = "omittedattributes"
 
+// BodyAttributes is the name of the extension that lists the attributes that the agent took from an omitted request,
+// each with its field in the body. It has the form of a URL query, such as "userid=metadata.user_id".
+const BodyAttributes = "bodyattributes"
+
 // Unpaired is the name of the extension that is "true" if the agent sends no other event for the same exchange.
 const Unpaired = "unpaired"
 
@@ -42,7 +46,7 @@ var reservedNames = toSet(
 	// Attributes that the agent sets (docs/reference/events.md).
 	"agentchain", "agenthops", "agentinstance", "agentsequence",
 	"clientrequestid", ClientTraceParent, "component", "durationms", EncodedAttributes, "grpcstatus",
-	DerivedFrom,
+	BodyAttributes, DerivedFrom,
 	"genaicachedtokens", "genaicachewritetokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms",
 	"genaifirsttokenms", "genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",

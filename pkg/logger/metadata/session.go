@@ -5,6 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 
 package metadata
 
+// UserID is the name of the metadata attribute that identifies the end user.
+const UserID = "userid"
+
 // These attributes say to which conversation an exchange belongs. They are ordinary metadata, which the agent sets
 // from [SessionHeaders] unless the owner defines them.
 const (

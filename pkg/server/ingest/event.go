@@ -8,6 +8,7 @@ package ingest
 import (
 	"cmp"
 	"encoding/json"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -118,7 +120,7 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 	x.Path = cmp.Or(attributes.decoded["subject"], cloudEvent.Subject())
 
 	x.Metadata = attributes.metadata()
-	x.UserID = x.Metadata["userid"]
+	x.UserID = x.Metadata[metadata.UserID]
 	x.SessionID = cmp.Or(x.Metadata[metadata.SessionID], x.Metadata[metadata.ThreadID])
 
 	x.RequestID = attributes.text("requestid")
@@ -272,5 +274,26 @@ func (a attributes) metadata() map[string]string {
 			pairs[name] = a.text(name)
 		}
 	}
+	// As in a stored body, a client's claim is no metadata, which decides the team.
+	for name := range a.bodyFields() {
+		delete(pairs, name)
+	}
 	return pairs
+}
+
+// bodyFields maps the attributes that the agent took from an omitted request to their fields in the body.
+func (a attributes) bodyFields() url.Values {
+	fields, _ := url.ParseQuery(a.text(metadata.BodyAttributes)) // The valid pairs are returned despite an error.
+	return fields
+}
+
+// setClaimedColumns gives an omitted request the user and the session that its redacted body would have given it.
+func setClaimedColumns(x *table.Exchange, attributes attributes, redactor *redact.Redactor) {
+	fields := attributes.bodyFields()
+	if fields.Has(metadata.UserID) && !redactor.IsSensitiveField(fields.Get(metadata.UserID)) {
+		x.UserID = attributes.text(metadata.UserID)
+	}
+	if fields.Has(metadata.SessionID) {
+		x.SessionID = cmp.Or(x.SessionID, redactor.RedactValues(attributes.text(metadata.SessionID)))
+	}
 }

@@ -183,6 +183,9 @@ func (h *Handler) storeEvent(
 	if isFromKServeLogger(x) {
 		setKServeColumns(event, newAttributes(cloudEvent), pipeline)
 	}
+	if x.RequestOmitted != "" {
+		setClaimedColumns(x, newAttributes(cloudEvent), pipeline.Redactor)
+	}
 	isTruncated := x.Sanitize()
 
 	// Redact. A report has no body.

@@ -41,7 +41,7 @@ func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipel
 
 	switch event.Kind {
 	case table.KindRequest:
-		if decoder := x.Decoder(); decoder.Family() == payload.FamilyLLM {
+		if decoder := x.Decoder(); decoder.Family() == payload.FamilyLLM || x.RequestBody().IsForm() {
 			x.RequestModel = cmp.Or(x.RequestModel, decoder.RequestMetadata(x.RequestBody()).RequestModel)
 			x.Model = x.RequestModel
 		}

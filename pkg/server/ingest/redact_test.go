@@ -161,3 +161,30 @@ func TestInvalidNamesAreErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestOmittedRequestHasTheIdentityOfItsBody(t *testing.T) {
+	const id = "ada@mail.test"
+	const form = "--b\r\nContent-Disposition: form-data; name=user\r\n\r\n" + id + "\r\n--b--\r\n"
+	for _, test := range []struct{ path, body, attribute, field string }{
+		{chatPath, `{"user":"` + id + `"}`, "userid", "user"},
+		{responsesPath, `{"safety_identifier":"` + id + `"}`, "userid", "safety_identifier"},
+		{anthropicPath, `{"metadata":{"user_id":"` + id + `"}}`, "userid", "metadata.user_id"},
+		{"/v1/images/edits", form, "userid", "user"},
+		{"/message:send", `{"message":{"contextId":"` + id + `"}}`, "sessionid", "contextId"},
+	} {
+		for _, options := range []PipelineOptions{
+			{}, redacting("user"), redacting("user_id"), redacting("metadata"), redacting("context_id"),
+			{Redact: redact.Options{Values: []string{"email"}}},
+		} {
+			response := newEvent(table.KindResponse, 1, test.path, "{}")
+			want := newFixture(t, options).row(newEvent(table.KindRequest, 1, test.path, test.body), response)
+			omitted := newEvent(table.KindRequest, 1, test.path, "",
+				"omitted", "size", test.attribute, id, "bodyattributes", test.attribute+"="+test.field)
+			got := newFixture(t, options).row(omitted, response)
+			identity := func(x *table.Exchange) []any { return []any{x.UserID, x.SessionID, x.Metadata} }
+			if diff := cmp.Diff(identity(want), identity(got)); diff != "" {
+				t.Errorf("%s with %+v (-whole +omitted):\n%s", test.path, options.Redact, diff)
+			}
+		}
+	}
+}

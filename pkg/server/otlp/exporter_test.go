@@ -146,7 +146,7 @@ func TestQueueIsBoundedWhileTheBackendHangs(t *testing.T) {
 	}{
 		"small rows":            {table.Exchange{}, false, maxPendingBytes/minRowBytes + 2, 2},
 		"long outputs":          {table.Exchange{Output: long}, true, 9, 2},
-		"long labels":           {table.Exchange{UserID: long}, false, 9, 2},
+		"long labels":           {table.Exchange{SessionID: long}, false, 9, 2},
 		"long responses":        {table.Exchange{Response: long}, true, 9, 2},
 		"content is not needed": {table.Exchange{Request: long, Response: long, Input: long, Output: long}, false, 9, 0},
 		"reasoning is not kept": {table.Exchange{Reasoning: long, SearchText: long}, true, 9, 0},

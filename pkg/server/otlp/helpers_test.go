@@ -53,7 +53,7 @@ func newChat() *table.Exchange {
 		CorrelationID: "exchange-1",
 		TraceID:       clientTraceID,
 		SpanID:        clientSpanID,
-		Metadata:      map[string]string{"team": "risk"},
+		Metadata:      map[string]string{"team": "risk", "userid": "user-1"},
 	}
 	decode.Bodies(x)
 	return x

@@ -19,6 +19,7 @@ import (
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -65,8 +66,8 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 	row.Request, row.RequestBinary = "", nil
 	row.Response, row.ResponseBinary = "", nil
 	row.Input, row.Output = "", ""
-	// The row does not say whether its user is from an attribute, or from the body, where it is often an email address.
-	if row.UserID == r.settings.Content.User {
+	// A user that no attribute names comes from the body, where it is often an email address.
+	if row.UserID != x.Metadata[metadata.UserID] {
 		row.UserID = ""
 	}
 	r.settings.Content = payload.SettingsContent{}

@@ -65,6 +65,7 @@ func TestChatSpanHasNoContentByDefault(t *testing.T) {
 		"gen_ai.response.id":                       "chatcmpl-1",
 		"gen_ai.conversation.id":                   "conversation-1",
 		"user.id":                                  "user-1",
+		"sidenote.userid":                          "user-1",
 		"session.id":                               "session-1",
 		"sidenote.team":                            "risk",
 		"sidenote.correlationid":                   "exchange-1",

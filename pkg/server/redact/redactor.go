@@ -113,9 +113,19 @@ func (r *Redactor) IsSensitiveHeader(name, value string) bool {
 	return r.isEnabled && (r.rules.HasName(name) || redactText(r.rules, value) != value)
 }
 
+// IsSensitiveField reports whether a path of fields, such as metadata.user_id, includes a sensitive name.
+func (r *Redactor) IsSensitiveField(path string) bool {
+	return r.rules.HasName(path)
+}
+
+// RedactValues redacts an identifier, to which sensitive names do not apply.
+func (r *Redactor) RedactValues(text string) string {
+	return redactText(rules{finder: r.rules.finder}, text)
+}
+
 func (r *Redactor) redactURL(x *table.Exchange) {
 	// Names do not apply to a path: /v1/models/email:predict has no value.
-	if path := redactText(rules{finder: r.rules.finder}, x.Path); path != x.Path {
+	if path := r.RedactValues(x.Path); path != x.Path {
 		x.Path = path
 		x.RequestRedacted = true
 	}
@@ -180,14 +190,9 @@ func redactCredentials(body payload.Body) payload.Body {
 // keepUser sets user_id from the request as it arrived, because an erasure needs it even if it is an email address. A
 // user stays unknown only if the field that names them has a sensitive name.
 func (r *Redactor) keepUser(x, original *table.Exchange) {
-	decoder := original.Decoder().Brief()
-	if x.UserID != "" || !decoder.HasMetadata() {
-		return
-	}
-	stored := decoder.DecodeRequest(x.RequestBody()).User
-	isNamed := stored == table.RedactedValue || stored == "" && r.rules.HasName("user_id")
-	if !isNamed {
-		x.UserID = decoder.DecodeRequest(original.RequestBody()).User
+	user := original.Decoder().RequestClaims(original.RequestBody()).User
+	if x.UserID == "" && !r.IsSensitiveField(user.Field) {
+		x.UserID = user.Value
 	}
 }
 

@@ -211,7 +211,8 @@ func (x *exchange) finishRequestLocked() {
 	default:
 		body := x.requestBody.Body
 		if scanner := x.requestScanner.scanner; scanner != nil {
-			scanned := scanner.Metadata()
+			scanned, claims := scanner.Result()
+			body.ScannedClaims = &claims
 			body.ScannedMetadata = &scanned
 		}
 		// Drop the reference, because the exchange can outlive the event by a long time.

@@ -14,7 +14,7 @@ import (
 // detectionBytes is how much of a body is captured only to recognise its protocol.
 const detectionBytes = 4 << 10
 
-// requestScanner finds the model of a request that is not captured in full.
+// requestScanner finds the model, the user and the session of a request that is not captured in full.
 type requestScanner struct {
 	// scanner is nil until the request stops fitting, and if there is no memory for it.
 	scanner     *payload.RequestScanner
@@ -48,7 +48,8 @@ func (x *exchange) recordRequestChunkLocked(chunk []byte) {
 		scan.hasStarted = true
 		head := body.head(chunk)
 		x.detectProtocolLocked(head)
-		if x.config.hasRequestEvent(x.info) && !body.IsCompressed() && x.info.Decoder().MayDecode(head) {
+		mayHaveMetadata := x.info.Decoder().MayDecode(head) || payload.Body{Data: head}.IsForm()
+		if x.config.hasRequestEvent(x.info) && !body.IsCompressed() && mayHaveMetadata {
 			scan.reservation = x.recorder.limiter.Reserve(0)
 			scan.scanner = x.info.Decoder().NewRequestScanner(body.ContentType)
 			scan.scanner.Write(body.Data)

@@ -22,7 +22,7 @@ import (
 const maxHistoricValues = 2
 
 // personalAttributes describe a caller even if there is only one.
-var personalAttributes = []string{"userid", metadata.SessionID, metadata.ThreadID, metadata.ParentThreadID}
+var personalAttributes = []string{metadata.UserID, metadata.SessionID, metadata.ThreadID, metadata.ParentThreadID}
 
 // modelAttributes returns the identifying attributes of a model's latest exchange, and the metadata attributes that
 // describe the model and not a single request.

@@ -5,9 +5,14 @@ SPDX-License-Identifier: Apache-2.0
 
 package rawjson
 
+// Ellipsis is the value that an Abridger gives a long string.
+const Ellipsis = "..."
+
 const (
 	maxAbridgedDepth       = 32
 	maxAbridgedStringBytes = 256
+	// maxAbridgedLabelBytes limits a string on the first two levels, such as the ID of a user, with its escapes.
+	maxAbridgedLabelBytes = 2 << 10
 	// maxAbridgedArrayBytes limits a nested array. maxAbridgedObjectBytes limits an object below the second level,
 	// and an array on the second level, such as the choices.
 	maxAbridgedArrayBytes  = 4 << 10
@@ -69,8 +74,9 @@ func (a *Abridger) writeString(c byte, isFirst bool) {
 		return
 	}
 	a.output = append(a.output, c)
-	if len(a.output)-a.stringStart > maxAbridgedStringBytes {
-		a.output = append(a.output[:a.stringStart], `"..."`...)
+	size := len(a.output) - a.stringStart
+	if size > maxAbridgedLabelBytes || size > maxAbridgedStringBytes && a.depth > 2 {
+		a.output = append(a.output[:a.stringStart], `"`+Ellipsis+`"`...)
 		a.isSkippingString = true
 	}
 }

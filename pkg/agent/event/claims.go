@@ -1,0 +1,66 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"net/url"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// KeepClaims returns withoutData, which is the result of OmitData for original, with the user and the session that the
+// body of a request names. original may come from the spool.
+func (b *Builder) KeepClaims(original, withoutData *Event) *Event {
+	if original.Type() != typePrefix+kindRequest {
+		return withoutData
+	}
+	method, _ := extensions(original)["httpmethod"].(string)
+	body := payload.Body{ContentType: original.DataContentType(), Data: original.Data()}
+	decoder := payload.Detect(payload.Request{Method: method, Path: original.Subject(), Body: body})
+	return b.withClaims(withoutData, decoder.RequestClaims(body))
+}
+
+// withClaims returns a copy of an event without data, with the claims as attributes. Without claims, it returns e.
+func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
+	if claims == (payload.Claims{}) {
+		return e
+	}
+	var attributes []Attribute
+	var omitted []string
+	for name, value := range Attributes(e) {
+		if name == metadata.OmittedAttributes {
+			omitted = strings.Split(value, ",")
+		} else {
+			attributes = append(attributes, Attribute{Name: name, Value: value})
+		}
+	}
+
+	fields := url.Values{}
+	for name, claim := range map[string]payload.Claim{metadata.UserID: claims.User, metadata.SessionID: claims.Session} {
+		_, isSet := extensions(e)[name]
+		_, isDenied := b.deniedValues.Match(claim.Value)
+		switch {
+		case claim.Value == "", isSet, isDenied:
+		case b.isConfigured(name): // Subscribers may trust the attribute, so a body must not stand in for its header.
+		case metadata.ValidateValue(claim.Value) != nil:
+			omitted = append(omitted, name)
+		default:
+			attributes = appendAttribute(attributes, name, claim.Value)
+			fields.Set(name, claim.Field)
+		}
+	}
+	attributes = appendAttribute(attributes, metadata.BodyAttributes, fields.Encode())
+	return New(b.limitAttributes(attributes, omitted, ""), "", nil)
+}
+
+// isConfigured reports whether the owner defines an attribute, by a value or by a header.
+func (b *Builder) isConfigured(name string) bool {
+	_, isMetadata := b.settings.Metadata[name]
+	_, isHeader := b.settings.Headers[name]
+	return isMetadata || isHeader
+}

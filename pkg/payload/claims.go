@@ -1,0 +1,73 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// Claims are the user and the session that a request names. Their values are those of [Identity].
+type Claims struct {
+	User, Session Claim
+}
+
+// Claim is a value of at most 1 KiB, and the field that holds it, such as metadata.user_id. It is zero without a value.
+type Claim struct {
+	Field, Value string
+}
+
+func newClaim(field, value string) Claim {
+	if value == "" || value == rawjson.Ellipsis {
+		return Claim{}
+	}
+	return Claim{Field: field, Value: value}
+}
+
+// RequestClaims returns the claims of a request without copying it. A truncated body gives the fields that are whole.
+func (d Decoder) RequestClaims(body Body) Claims {
+	if body.IsForm() {
+		return Claims{User: newClaim("user", formLabel(body.Data, "user"))}
+	}
+	return d.protocol.readClaims(parseView(body.Data))
+}
+
+// userFields collects the top-level fields that can name the end user of an LLM.
+type userFields struct {
+	user, safetyIdentifier, inMetadata Claim
+}
+
+func (u *userFields) read(name string, value gjson.Result) {
+	switch name {
+	case "user":
+		u.user = newClaim("user", label(value))
+	case "safety_identifier":
+		u.safetyIdentifier = newClaim("safety_identifier", label(value))
+	case "metadata":
+		u.inMetadata = newClaim("metadata.user_id", label(value.Get("user_id")))
+	}
+}
+
+func (u *userFields) claim() Claim {
+	return cmp.Or(u.user, u.safetyIdentifier, u.inMetadata)
+}
+
+// formLabel is label for a field of a multipart form. It ignores a file, and a value that is truncated.
+func formLabel(form []byte, name string) string {
+	for part := range FormParts(form) {
+		value := form[part.Content.Start:part.Content.End]
+		isFile := bytes.Contains(form[part.Header.Start:part.Header.End], []byte("filename"))
+		isWhole := part.Content.End < len(form)
+		if part.Name == name && !isFile && isWhole && len(value) <= maxLabelBytes {
+			return validUTF8(string(value))
+		}
+	}
+	return ""
+}
