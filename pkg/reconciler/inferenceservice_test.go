@@ -158,6 +158,10 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		isvcPatch:  Logger(`sampling: {percent: "0.5"}`),
 		wantChange: "Sampling: {Percent: 0.5}",
 	}, {
+		name:       "sampling key",
+		isvcPatch:  Logger(`sampling: {percent: "0.5", by: sessionid}`),
+		wantChange: "Sampling: {Percent: 0.5, By: sessionid}",
+	}, {
 		name:       "sink URL",
 		isvcPatch:  Logger("url: http://other"),
 		wantChange: "Sink: {URL: http://other}",

@@ -46,6 +46,8 @@ type Builder struct {
 	headerMappings     []headerMapping
 	// sessionHeaders can provide attributes that the owner does not define.
 	sessionHeaders []metadata.SessionHeader
+	// samplingHeaders can provide the attribute of sampling.by.
+	samplingHeaders []string
 	// maxHeaderAttributeBytes is the part of metadata.MaxTotalBytes that metadataAttributes leave for headerMappings.
 	maxHeaderAttributeBytes int
 	deniedValues            metadata.DeniedValues
@@ -77,6 +79,7 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 		// The patterns were validated with the settings.
 		b.deniedValues, _ = metadata.ParseDeniedValues(settings.DeniedValues)
 	}
+	b.samplingHeaders, _ = settings.SamplingHeaders() // Validated with the settings.
 
 	b.identityAttributes = appendAttribute(b.identityAttributes, "inferenceservicename", settings.InferenceService)
 	b.identityAttributes = appendAttribute(b.identityAttributes, "namespace", settings.Namespace)

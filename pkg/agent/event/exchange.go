@@ -135,6 +135,21 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	return exchange
 }
 
+// SamplingKey returns the request's value for the attribute of sampling.by, or an empty string if there is none. Of a
+// traceparent it returns the trace ID, because the span ID changes from hop to hop.
+func (b *Builder) SamplingKey(request *http.Request) string {
+	for _, name := range b.samplingHeaders {
+		value := headerValue(request, http.CanonicalHeaderKey(name))
+		if metadata.IsValidTraceParent(value) {
+			return strings.Split(value, "-")[1]
+		}
+		if value != "" {
+			return value
+		}
+	}
+	return ""
+}
+
 // DetectByBody lets the shape of the request body, which may be truncated, decide the protocol. It must not be called
 // once an event of the exchange is being built.
 func (x *Exchange) DetectByBody(body []byte) {

@@ -451,6 +451,9 @@ func describeEvents(settings agentconfig.Settings) string {
 	}
 	if percent := settings.Sampling.Percent; percent > 0 && percent < 100 {
 		description += fmt.Sprintf("; samples %g%%", percent)
+		if settings.Sampling.By != "" {
+			description += " by " + settings.Sampling.By
+		}
 	}
 	if len(settings.Paths) > 0 {
 		description += "; paths " + strings.Join(settings.Paths, " ")

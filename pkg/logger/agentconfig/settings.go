@@ -68,7 +68,7 @@ type Settings struct {
 	Payload Payload `yaml:"payload,omitempty"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to DefaultMaxPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty"`
-	// Sampling logs only a random fraction of the exchanges.
+	// Sampling logs only a fraction of the exchanges.
 	Sampling Sampling `yaml:"sampling,omitempty"`
 	// Streams selects how a streaming response is logged. Defaults to StreamMerged.
 	Streams Streams `yaml:"streams,omitempty"`
@@ -97,10 +97,13 @@ type Destination struct {
 	Audience string `yaml:"audience,omitempty"`
 }
 
-// Sampling selects exchanges at random. The zero value selects all of them.
+// Sampling selects a share of the exchanges. The zero value selects all of them.
 type Sampling struct {
 	// Percent is the percentage of exchanges to log, greater than 0 and at most 100.
 	Percent float64 `yaml:"percent,omitempty"`
+	// By names an attribute. Exchanges with the same value are sampled together, and those without one at random. See
+	// Settings.SamplingHeaders for the valid names.
+	By string `yaml:"by,omitempty"`
 }
 
 // Delivery is the retry and dead letter policy. It mirrors Knative Eventing's DeliverySpec, except that durations use
@@ -218,11 +221,40 @@ func (s Settings) Validate() error {
 	if s.Sampling.Percent < 0 || s.Sampling.Percent > 100 {
 		errs = append(errs, errors.New("sampling.percent: must be greater than 0 and at most 100"))
 	}
+	if s.Sampling.By != "" && s.Sampling.Percent == 0 {
+		errs = append(errs, errors.New("sampling.percent: must be set together with sampling.by"))
+	}
+	if _, err := s.SamplingHeaders(); err != nil {
+		errs = append(errs, fmt.Errorf("sampling.by: %w", err))
+	}
 	errs = append(errs, s.Paths.Validate())
 	if _, err := metadata.ParseDeniedValues(s.DeniedValues); err != nil {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// SamplingHeaders returns the request headers that can provide the value of Sampling.By, in order of precedence, or nil
+// if By is empty. It returns an error if no header provides the attribute.
+//
+// The result does not depend on Payload, Profile or the deny lists, which can keep the attribute out of events. Hops
+// that differ in those settings must still decide alike.
+func (s Settings) SamplingHeaders() ([]string, error) {
+	attribute := s.Sampling.By
+	if attribute == "" {
+		return nil, nil
+	}
+
+	headers := metadata.BuiltInHeaders(attribute)
+	if header, isMapped := s.Headers[attribute]; isMapped {
+		headers = []string{header}
+	}
+	_, isFixed := s.Metadata[attribute]
+	if isFixed || len(headers) == 0 {
+		return nil, errors.New("the attribute must come from a request header, because a request is sampled on arrival: " +
+			"map a header to it, or use sessionid, threadid, requestid, clientrequestid or traceparent")
+	}
+	return headers, nil
 }
 
 // validateEnum checks that value is empty or one of the allowed values.

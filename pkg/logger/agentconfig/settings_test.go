@@ -36,6 +36,8 @@ func TestParseSettings(t *testing.T) {
 		{name: "path with query", yaml: "paths: ['/a?b']", wantErr: true},
 		{name: "denied value pattern that matches everything", yaml: "deniedValues: ['']", wantErr: true},
 		{name: "sampling above 100 percent", yaml: "sampling: {percent: 101}", wantErr: true},
+		{name: "sampling key without a percentage", yaml: "sampling: {by: sessionid}", wantErr: true},
+		{name: "sampling key without a header", yaml: "sampling: {percent: 1, by: userid}", wantErr: true},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -97,11 +97,11 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 	}
 
 	r.resolvePayload()
-	r.resolveSampling()
 	r.validatePaths()
 	r.validateSinks()
 	r.resolveDelivery()
 	r.resolveMetadata()
+	r.resolveSampling() // Needs the header attributes.
 	if r.hasInvalidField() {
 		return nil, r.problems
 	}
@@ -160,7 +160,13 @@ func (r *resolver) resolveSampling() {
 			"must be a decimal number greater than 0 and at most 100, with up to four decimal places, such as 0.5")
 		return
 	}
-	r.settings.Sampling.Percent = percent
+
+	r.settings.Sampling = agentconfig.Sampling{Percent: percent, By: sampling.By}
+	if _, err := r.settings.SamplingHeaders(); err != nil {
+		// The cluster may have denied the header since admission. With Invalid, the agents would keep logging it.
+		r.reject(Ignored, fmt.Sprintf("cannot sample by %q: %v", sampling.By, err), "", "sampling.by")
+		r.settings.Sampling.By = ""
+	}
 }
 
 func (r *resolver) validatePaths() {

@@ -81,6 +81,20 @@ func TestResolve(t *testing.T) {
 			logger:       `sampling: {percent: "0.5"}`,
 			wantSettings: `sampling: {percent: 0.5}`,
 		},
+		"sampling by a header attribute": {
+			logger:       `{sampling: {percent: "1", by: userid}, metadata: [{attribute: userid, header: x-user}]}`,
+			wantSettings: `{sampling: {percent: 1, by: userid}, headers: {userid: X-User}}`,
+		},
+		"sampling by an attribute of the body": {
+			logger:       `sampling: {percent: "1", by: genairequestmodel}`,
+			wantSettings: `sampling: {percent: 1}`,
+			wantErrors:   []string{"logger.sampling.by"},
+		},
+		"sampling by a fixed value": {
+			logger:       `{sampling: {percent: "1", by: sessionid}, metadata: [{attribute: sessionid, value: a}]}`,
+			wantSettings: `{sampling: {percent: 1}, metadata: {sessionid: a}}`,
+			wantErrors:   []string{"logger.sampling.by"},
+		},
 		"sampling percent zero": {
 			logger:     `sampling: {percent: "0"}`,
 			wantErrors: []string{"logger.sampling.percent"},

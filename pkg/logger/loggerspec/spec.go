@@ -94,7 +94,7 @@ type EventSpec struct {
 	Sampling *Sampling `json:"sampling,omitempty"`
 }
 
-// Sampling logs a random sample of the exchanges. The attribute "sampledrate" of
+// Sampling logs a sample of the exchanges. The attribute "sampledrate" of
 // each event is the number of exchanges that it represents.
 //
 // +k8s:deepcopy-gen=true
@@ -103,6 +103,12 @@ type Sampling struct {
 	// and at most 100, with up to four decimal places, such as "1" or "0.5". Required.
 	// +kubebuilder:validation:Pattern=`^[0-9]{1,3}(\.[0-9]{1,4})?$`
 	Percent string `json:"percent"`
+	// By names an attribute that comes from a request header, such as sessionid,
+	// requestid or one of metadata. Requests with the same value are sampled
+	// together, by all pods and services. A client that chooses the value can avoid
+	// the log. Default: each request is sampled at random, as is one without a value.
+	// +optional
+	By string `json:"by,omitempty"`
 }
 
 // MetadataSource defines one event attribute and the source of its value. Exactly

@@ -33,6 +33,29 @@ var (
 // credentialHeaders are always rejected, regardless of the cluster's denylist.
 var credentialHeaders = toSet("authorization", "proxy-authorization", "cookie", "set-cookie")
 
+// BuiltInHeaders returns the request headers from which the agent sets an attribute without being configured to, in
+// order of precedence. It returns nil for any other attribute.
+func BuiltInHeaders(attribute string) []string {
+	switch attribute {
+	case "requestid":
+		return []string{"X-Request-Id"}
+	case "clientrequestid":
+		return []string{"X-Client-Request-Id"}
+	case "traceparent", ClientTraceParent:
+		return []string{"Traceparent"}
+	case DerivedFrom:
+		return []string{DerivedFromHeader}
+	}
+
+	var names []string
+	for _, header := range SessionHeaders() {
+		if header.Attribute == attribute {
+			names = append(names, header.Name)
+		}
+	}
+	return names
+}
+
 // ValidateHeader returns an error if the named request header cannot be the source of an attribute: the name is not
 // an HTTP token of at most 256 bytes, or the header carries credentials.
 func ValidateHeader(name string) error {

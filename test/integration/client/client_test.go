@@ -50,7 +50,7 @@ func newLogger() *servingv1beta1.LoggerSpec {
 			Payload:         agentconfig.PayloadNone,
 			MaxPayloadBytes: new(int64(65536)),
 			Streams:         agentconfig.StreamMerged,
-			Sampling:        &loggerspec.Sampling{Percent: "0.5"},
+			Sampling:        &loggerspec.Sampling{Percent: "0.5", By: "sessionid"},
 		},
 		Sink: &duckv1.Destination{
 			Ref: &duckv1.KReference{APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Name: "payloads"},
@@ -87,7 +87,7 @@ const loggerJSON = `{
 	"payload": "None",
 	"maxPayloadBytes": 65536,
 	"streams": "merged",
-	"sampling": {"percent": "0.5"},
+	"sampling": {"percent": "0.5", "by": "sessionid"},
 	"sink": {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": "payloads"}},
 	"url": "https://collector.example.com",
 	"delivery": {

@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
-	"math"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
@@ -15,28 +13,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
-
-// sample decides at random whether to log an exchange. rate is the number of exchanges that a sampled one represents,
-// so the sum of the rates is an unbiased estimate of the total. A percent of 0 disables sampling and returns rate 0.
-//
-// The rate must be an integer. If 100/percent is a fraction, such as 33.3 for 3 percent, one of the two nearest
-// integers is chosen at random, weighted so that the overall probability of being sampled is still percent.
-func sample(percent float64) (sampled bool, rate int) {
-	if percent == 0 {
-		return true, 0
-	}
-
-	exactRate := 100 / percent
-	lowerRate := math.Floor(exactRate)
-	upperRate := lowerRate + 1
-	lowerWeight := (1/exactRate - 1/upperRate) / (1/lowerRate - 1/upperRate)
-
-	rate = int(upperRate)
-	if rand.Float64() < lowerWeight {
-		rate = int(lowerRate)
-	}
-	return rand.IntN(rate) == 0, rate
-}
 
 // healthCheckPaths are the paths on which a GET returns the health, metadata or metrics of a model server. In KServe's
 // V1 protocol and in the Open Inference Protocol, an inference request is always a POST.

@@ -210,7 +210,7 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 		}
 		info.Chain = chain
 	}
-	info.Sampled, info.SampledRate = sample(config.Sampling.Percent)
+	info.Sampled, info.SampledRate = sample(config.Sampling.Percent, config.builder.SamplingKey(request))
 
 	eventsReservation := r.limiter.Reserve(config.eventsBytes(info))
 	// A request that may turn out to be a health check has no weight, and would lose the weight of others.

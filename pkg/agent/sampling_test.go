@@ -1,0 +1,106 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agent_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
+)
+
+// Agents of all versions must agree, so the vectors must never change. They were computed with Python's hashlib.
+func TestSamplingByKey(t *testing.T) {
+	// The keys are the numbers from 1 to 40 as 32 hex digits. The vectors map each sampled one to its rate.
+	vectorsByPercent := map[int]map[int]int{
+		10: {21: 10, 30: 10},
+		30: {3: 3, 5: 3, 20: 4, 21: 3, 22: 4, 26: 3, 27: 3, 30: 3, 34: 4},
+	}
+	tests := []struct{ name, by, header, format, settings string }{
+		{name: "session", by: "sessionid", header: "X-Claude-Code-Session-Id"},
+		{name: "another session header", by: "sessionid", header: "X-Session-Id"},
+		{name: "owner's header", by: "sessionid", header: "X-Chat", settings: "headers: {sessionid: x-chat}"},
+		{name: "request ID", by: "requestid", header: "X-Request-Id"},
+		{name: "client's request ID", by: "clientrequestid", header: "X-Client-Request-Id"},
+		{name: "trace", by: "traceparent", header: "Traceparent", format: "00-%032x-00f067aa0ba902b7-01"},
+		{name: "without bodies", by: "sessionid", header: "Session-Id", settings: "payload: None"},
+		{name: "KServe's format", by: "sessionid", header: "Session-Id", settings: "profile: kserve"},
+	}
+	for _, test := range tests {
+		for percent, want := range vectorsByPercent {
+			t.Run(fmt.Sprintf("%s/%d", test.name, percent), func(t *testing.T) {
+				sampling := fmt.Sprintf("sampling: {percent: %d, by: %s}", percent, test.by)
+				h := newHarness(t, agenttest.WithSettings(sampling, test.settings),
+					agenttest.WithModel(respondWith(http.StatusOK, contentTypeJSON, `{}`)))
+				for key := 1; key <= 40; key++ {
+					header := http.Header{test.header: {fmt.Sprintf(cmp.Or(test.format, "%032x"), key)}}
+					h.Do(http.MethodPost, fmt.Sprintf("/%d", key), header, strings.NewReader(`{}`))
+				}
+				h.WaitIdle()
+
+				got := make(map[int]int)
+				for _, e := range eventsWithoutReports(h.Sink) {
+					key, _ := strconv.Atoi(strings.TrimPrefix(e.Subject(), "/"))
+					got[key], _ = strconv.Atoi(e.Attribute("sampledrate"))
+				}
+				if !maps.Equal(got, want) {
+					t.Errorf("got the rates %v, want %v", got, want)
+				}
+			})
+		}
+	}
+}
+
+func TestRequestWithoutKeyIsSampledAtRandom(t *testing.T) {
+	const exchanges = 64
+	h := newHarness(t, agenttest.WithSettings("sampling: {percent: 50, by: sessionid}", "mode: request"))
+	for range exchanges {
+		h.Post(predictPath, `{}`)
+	}
+	h.WaitIdle()
+	if got := len(eventsWithoutReports(h.Sink)); got == 0 || got == exchanges {
+		t.Errorf("got %d of %d requests, want about half", got, exchanges)
+	}
+}
+
+func TestTurnsAreSampledByTheHandshake(t *testing.T) {
+	const sampledKey, skippedKey = "s7", "s0"
+	const turns = 5
+	tests := []struct {
+		name, key, wantRate string
+		events              []string
+		wantCount           int
+	}{
+		{name: "sampled", key: sampledKey, events: responsesEvents(1), wantCount: 2 * turns, wantRate: "10"},
+		{name: "skipped", key: skippedKey, events: responsesEvents(1)},
+		{name: "failures bypass sampling", key: skippedKey, events: []string{rejection}, wantCount: turns, wantRate: "1"},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			h := newHarness(t, agenttest.WithModel(responsesModel(test.events...)),
+				agenttest.WithSettings("sampling: {percent: 10, by: sessionid}"))
+			conn := dialSocket(t, h, responsesPath, http.Header{"Session-Id": {test.key}}, false)
+			for range turns {
+				takeTurn(t, conn, createRequest("Hello"), test.events)
+			}
+			conn.Close()
+			h.WaitIdle()
+
+			events := eventsWithoutReports(h.Sink)
+			if len(events) != test.wantCount {
+				t.Fatalf("got %d events, want %d", len(events), test.wantCount)
+			}
+			for _, e := range events {
+				checkAttributes(t, e, map[string]string{"sampledrate": test.wantRate})
+			}
+		})
+	}
+}
