@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding/gzip"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -83,6 +84,7 @@ type inferStream struct {
 	grpc.ClientStream
 	t          *testing.T
 	compressor string
+	header     metadata.MD
 	cancel     context.CancelFunc
 	stopModel  func()
 }
@@ -111,7 +113,7 @@ func (s *inferStream) call() {
 	s.t.Cleanup(func() { conn.Close() })
 
 	var ctx context.Context
-	ctx, s.cancel = context.WithCancel(s.t.Context())
+	ctx, s.cancel = context.WithCancel(metadata.NewOutgoingContext(s.t.Context(), s.header))
 	s.ClientStream, err = conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
 		"/inference.GRPCInferenceService/ModelStreamInfer", grpc.UseCompressor(s.compressor))
 	if err != nil {

@@ -162,6 +162,10 @@ func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
 		isvcPatch:  Logger(`sampling: {percent: "0.5", by: sessionid}`),
 		wantChange: "Sampling: {Percent: 0.5, By: sessionid}",
 	}, {
+		name:       "opt-out header",
+		isvcPatch:  Logger("payloadOptOutHeader: X-No-Log"),
+		wantChange: "PayloadOptOutHeader: X-No-Log",
+	}, {
 		name:       "sink URL",
 		isvcPatch:  Logger("url: http://other"),
 		wantChange: "Sink: {URL: http://other}",

@@ -39,6 +39,8 @@ const typicalAttributeCount = 32
 // response event repeats the MCP attributes of the request.
 type Builder struct {
 	settings agentconfig.Settings
+	revision string
+	instance string
 	// identityAttributes identify the agent instance and its model.
 	identityAttributes []Attribute
 	// metadataAttributes hold the user's metadata, such as annotations.
@@ -54,7 +56,7 @@ type Builder struct {
 	// kserveAnnotations is the value of the annotations attribute of the kserve profile, or empty.
 	kserveAnnotations string
 	kserveHeaders     []string
-	usageDeduplicator usageDeduplicator
+	usageDeduplicator *usageDeduplicator
 }
 
 // headerMapping names the request header that provides an attribute's value.
@@ -69,6 +71,9 @@ type headerMapping struct {
 func NewBuilder(settings agentconfig.Settings, revision, instance string) *Builder {
 	b := &Builder{
 		settings:                settings,
+		revision:                revision,
+		instance:                instance,
+		usageDeduplicator:       new(usageDeduplicator),
 		maxHeaderAttributeBytes: metadata.MaxTotalBytes,
 		deniedValues:            metadata.DefaultDeniedValues(),
 		sessionHeaders:          sessionHeaders(settings),
@@ -106,6 +111,14 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 		b.headerMappings = append(b.headerMappings, headerMapping{attribute: name, header: header})
 	}
 	return b
+}
+
+// WithSettings returns a Builder for other valid settings, to be used alongside b. The two count the tokens of a
+// background response once, whichever of them sees the client's polls.
+func (b *Builder) WithSettings(settings agentconfig.Settings) *Builder {
+	variant := NewBuilder(settings, b.revision, b.instance)
+	variant.usageDeduplicator = b.usageDeduplicator
+	return variant
 }
 
 // sessionHeaders returns the headers of coding agents that the settings allow as the source of an attribute.

@@ -12,7 +12,7 @@ const (
 	OmittedMemory     = "memory"     // The memory limit was reached.
 	OmittedEncoding   = "encoding"   // The body's Content-Encoding could not be decoded.
 	OmittedUpgrade    = "upgrade"    // The connection was upgraded, for example to a WebSocket.
-	OmittedPolicy     = "policy"     // The payload setting is None.
+	OmittedPolicy     = "policy"     // The payload setting is None, or the caller has opted out.
 	OmittedIncomplete = "incomplete" // The request was interrupted, or the model responded before reading all of it.
 )
 

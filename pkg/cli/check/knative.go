@@ -458,6 +458,9 @@ func describeEvents(settings agentconfig.Settings) string {
 	if len(settings.Paths) > 0 {
 		description += "; paths " + strings.Join(settings.Paths, " ")
 	}
+	if settings.PayloadOptOutHeader != "" {
+		description += "; the header " + settings.PayloadOptOutHeader + " omits bodies"
+	}
 	return description
 }
 

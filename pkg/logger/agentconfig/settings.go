@@ -66,6 +66,9 @@ type Settings struct {
 	ProbePath string `yaml:"-"`
 	// Payload selects whether events include bodies. Defaults to PayloadAll.
 	Payload Payload `yaml:"payload,omitempty"`
+	// PayloadOptOutHeader names a request header. A request that carries it, with any value, is logged as with
+	// PayloadNone.
+	PayloadOptOutHeader string `yaml:"payloadOptOutHeader,omitempty"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to DefaultMaxPayloadBytes.
 	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty"`
 	// Sampling logs only a fraction of the exchanges.
@@ -213,6 +216,11 @@ func (s Settings) Validate() error {
 	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
 		if err := deadLetterSink.validateURL(); err != nil {
 			errs = append(errs, fmt.Errorf("delivery.deadLetterSink.url: %w", err))
+		}
+	}
+	if s.PayloadOptOutHeader != "" {
+		if err := metadata.ValidateHeader(s.PayloadOptOutHeader); err != nil {
+			errs = append(errs, fmt.Errorf("payloadOptOutHeader: %w", err))
 		}
 	}
 	if s.MaxPayloadBytes < 0 {

@@ -38,6 +38,7 @@ func TestParseSettings(t *testing.T) {
 		{name: "sampling above 100 percent", yaml: "sampling: {percent: 101}", wantErr: true},
 		{name: "sampling key without a percentage", yaml: "sampling: {by: sessionid}", wantErr: true},
 		{name: "sampling key without a header", yaml: "sampling: {percent: 1, by: userid}", wantErr: true},
+		{name: "opt-out header with a value", yaml: "payloadOptOutHeader: 'X-Log: no'", wantErr: true},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -97,6 +97,7 @@ func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Set
 	}
 
 	r.resolvePayload()
+	r.resolveOptOutHeader()
 	r.validatePaths()
 	r.validateSinks()
 	r.resolveDelivery()
@@ -142,6 +143,18 @@ func (r *resolver) resolvePayload() {
 	default:
 		r.settings.MaxPayloadBytes = *r.spec.MaxPayloadBytes
 	}
+}
+
+func (r *resolver) resolveOptOutHeader() {
+	header := r.spec.PayloadOptOutHeader
+	if header == "" {
+		return
+	}
+	if err := metadata.ValidateHeader(header); err != nil {
+		r.rejectInvalid("payloadOptOutHeader", err.Error(), "")
+		return
+	}
+	r.settings.PayloadOptOutHeader = header
 }
 
 // percentPattern is the same pattern as in the CRD schema of Sampling.Percent.

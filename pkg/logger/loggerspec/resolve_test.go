@@ -77,6 +77,14 @@ func TestResolve(t *testing.T) {
 			logger:     `paths: [v1]`,
 			wantErrors: []string{"logger.paths"},
 		},
+		"opt-out header": {
+			logger:       `payloadOptOutHeader: X-No-Log`,
+			wantSettings: `payloadOptOutHeader: X-No-Log`,
+		},
+		"opt-out header with a value": {
+			logger:     `payloadOptOutHeader: "X-Log: no"`,
+			wantErrors: []string{"logger.payloadOptOutHeader"},
+		},
 		"sampling": {
 			logger:       `sampling: {percent: "0.5"}`,
 			wantSettings: `sampling: {percent: 0.5}`,

@@ -73,6 +73,11 @@ type EventSpec struct {
 	// +optional
 	// +kubebuilder:validation:Enum=All;None
 	Payload agentconfig.Payload `json:"payload,omitempty"`
+	// PayloadOptOutHeader is the case-insensitive name of a request header, such as
+	// X-No-Log. A request that carries it, with any value, is logged as if payload
+	// were None. Default: callers cannot opt out.
+	// +optional
+	PayloadOptOutHeader string `json:"payloadOptOutHeader,omitempty"`
 	// MaxPayloadBytes is the maximum size of a body in an event, in bytes. A larger
 	// body loses its media or is omitted, as the attribute "omitted" says. Must be
 	// between 1 and 16777216, and at most one eighth of the agent's memory limit.

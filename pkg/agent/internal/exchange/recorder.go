@@ -70,6 +70,8 @@ type Recorder struct {
 type configSnapshot struct {
 	agentconfig.Settings
 	builder *event.Builder
+	// optedOut is the same configuration with PayloadNone. It is nil if callers cannot opt out.
+	optedOut *configSnapshot
 }
 
 // eventJob is a finished request or response that is waiting to be turned into an event.
@@ -107,7 +109,12 @@ func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *
 // Configure sets the settings, which must be valid, and the event builder for new exchanges. In-flight exchanges are
 // not affected.
 func (r *Recorder) Configure(settings agentconfig.Settings, builder *event.Builder) {
-	r.config.Store(&configSnapshot{Settings: settings, builder: builder})
+	config := &configSnapshot{Settings: settings, builder: builder}
+	if settings.PayloadOptOutHeader != "" {
+		settings.Payload = agentconfig.PayloadNone
+		config.optedOut = &configSnapshot{Settings: settings, builder: builder.WithSettings(settings)}
+	}
+	r.config.Store(config)
 }
 
 // Run builds events until ctx is done. It then processes the jobs that are still queued and returns.
@@ -190,6 +197,7 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 		}
 	}()
 
+	config = config.forRequest(request)
 	decision := filterRequest(request, &config.Settings)
 	switch {
 	case decision == skipRequest:
@@ -244,6 +252,15 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 		x.onRequestRead(nil, nil)
 	}
 	return x
+}
+
+// forRequest applies a caller's opt-out. It replaces the whole configuration, so that no reader of the payload setting
+// needs to know about opt-outs.
+func (c *configSnapshot) forRequest(request *http.Request) *configSnapshot {
+	if c.optedOut != nil && len(request.Header.Values(c.PayloadOptOutHeader)) > 0 {
+		return c.optedOut
+	}
+	return c
 }
 
 func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
