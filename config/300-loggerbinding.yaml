@@ -290,6 +290,12 @@ spec:
                     - All
                     - None
                     type: string
+                  payloadOptOutHeader:
+                    description: 'PayloadOptOutHeader is the case-insensitive name
+                      of a request header, such as X-No-Log. A request that carries
+                      it, with any value, is logged as if payload were None. Default:
+                      callers cannot opt out.'
+                    type: string
                   profile:
                     description: 'Profile selects the event format (types, IDs and
                       attributes): sidenote, or kserve for compatibility with consumers
@@ -349,6 +355,14 @@ spec:
                       (request/response pairs). Failures bypass sampling. Default:
                       every exchange is logged.'
                     properties:
+                      by:
+                        description: 'By names an attribute that comes from a request
+                          header, such as sessionid, requestid or one of metadata.
+                          Requests with the same value are sampled together, by all
+                          pods and services. A client that chooses the value can avoid
+                          the log. Default: each request is sampled at random, as
+                          is one without a value.'
+                        type: string
                       percent:
                         description: 'Percent is the percentage of exchanges to log:
                           a decimal number greater than 0 and at most 100, with up
