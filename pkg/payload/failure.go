@@ -11,12 +11,6 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// MayReportError reads the first maxLeadingNames field names of a body, and those in its last trailingBytes.
-const (
-	maxLeadingNames = 64
-	trailingBytes   = 1 << 10
-)
-
 // ReportsError reports whether a JSON object is an error, if its protocol defines no errors with status 200. That takes
 // a field "error" that is not empty, either alone or beside a "status" of failed or error, as Cog sends it. Any other
 // such field may be a prediction, and so may a number alone: the error of an estimate.
@@ -44,16 +38,13 @@ func MayReportError(data []byte) bool {
 	return mayReportError(view(data))
 }
 
-// mayReportError reads the first and the last field names, at any depth. It finds them by their colons, which skips
+// mayReportError reads the field names at any depth. It finds them by their colons, which skips
 // long strings and tensors at the speed of memory.
 func mayReportError(text string) bool {
 	if !strings.HasPrefix(strings.TrimLeft(text, leadingSpace), "{") {
 		return false
 	}
-	for count := 0; ; count++ {
-		if count == maxLeadingNames {
-			text = text[max(len(text)-trailingBytes, 0):]
-		}
+	for {
 		colon := strings.IndexByte(text, ':')
 		if colon < 0 {
 			return false

@@ -19,6 +19,7 @@ func TestEventsAndRowsAgreeOnErrors(t *testing.T) {
 	for want, responses := range map[bool][]string{
 		true: {
 			`{"error":"no"}`, `{ "error" : {"code":7} }`, `{"error":["no"]}`,
+			`{"logs":` + logs + `,"status":"failed","error":` + text + `}`,
 			`{"error":"no","id":"1","status":"failed"}`, `{"status":"ERROR","error":500}`,
 			`{"predictions":[],"status":"error","error":"no"}`,
 			`{"input":` + text + `,"error":"no","status":"failed","logs":` + text + `}`,
