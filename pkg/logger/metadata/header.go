@@ -41,10 +41,8 @@ func BuiltInHeaders(attribute string) []string {
 		return []string{"X-Request-Id"}
 	case "clientrequestid":
 		return []string{"X-Client-Request-Id"}
-	case "traceparent", ClientTraceParent:
+	case "traceparent":
 		return []string{"Traceparent"}
-	case DerivedFrom:
-		return []string{DerivedFromHeader}
 	}
 
 	var names []string
