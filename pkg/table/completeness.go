@@ -12,6 +12,10 @@ import (
 	"time"
 )
 
+// WatermarkDelay is how long an event may be on its way before it counts as missing. The chart's Trigger retries for
+// about seven minutes.
+const WatermarkDelay = 10 * time.Minute
+
 // ProofLimit is the reason why completeness is not proven for the rest of a day.
 type ProofLimit string
 
@@ -23,6 +27,8 @@ const (
 	LimitStopped ProofLimit = "stopped"
 	// LimitRunning means that an agent's next report is not overdue yet.
 	LimitRunning ProofLimit = "running"
+	// LimitInFlight means that events above the watermark are absent: see [Completeness.InFlight].
+	LimitInFlight ProofLimit = "in_flight"
 	// LimitSilent means that an agent sent no final report. It was killed, or its events no longer arrive.
 	LimitSilent ProofLimit = "silent"
 	// LimitGap means that a gap spans midnight. It is counted on another day, but may belong to this one.
@@ -44,6 +50,8 @@ func (l ProofLimit) String() string {
 		return "every known agent has stopped"
 	case LimitRunning:
 		return "waiting for the next report"
+	case LimitInFlight:
+		return "some events have not arrived yet, and may still be on their way"
 	case LimitSilent:
 		return "an agent went silent without a final report"
 	case LimitGap:
@@ -64,16 +72,24 @@ func (l ProofLimit) String() string {
 // Completeness says whether the table has every event that the known agents of a service created on one UTC day. An
 // agent assigns a sequence number before an event can be lost, so an event proves how many preceded it. Nothing is
 // known about an agent from which no event and no report has arrived.
+//
+// An event is missing if it is absent below the watermark. The watermark is [WatermarkDelay] ago, or the oldest flush
+// watermark of the other table servers if that is earlier. An absent event has no known time, so it is below the
+// watermark once an event with a higher sequence number is. A late event lowers the count, for 14 days.
 type Completeness struct {
 	Day       time.Time `json:"day"`
 	Namespace string    `json:"namespace"`
 	Service   string    `json:"service"`
 	// LastEvent is the time of the latest event that has arrived, other than a report. It is zero if there is none.
 	LastEvent time.Time `json:"last_event,omitzero"`
-	// Missing counts the gaps between the sequence numbers that have arrived.
+	// CountedUntil is the watermark, or the end of Day if that is earlier. It can be before Day.
+	CountedUntil time.Time `json:"counted_until"`
+	// Missing counts the gaps below the watermark, between the sequence numbers that have arrived.
 	Missing uint64 `json:"missing"`
-	// Shed is how many of those events an overloaded agent has shed, and has added to the sampled_rate of an exchange
-	// that has arrived.
+	// InFlight counts the gaps above the watermark. These events may still arrive, or be on another server's volume.
+	InFlight uint64 `json:"in_flight,omitempty"`
+	// Shed is how many of the missing events an overloaded agent has shed, and has added to the sampled_rate of an
+	// exchange that has arrived.
 	Shed uint64 `json:"shed,omitempty"`
 	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
 	// lost, or are older than the table. They may belong to an earlier day.
@@ -81,7 +97,7 @@ type Completeness struct {
 	// RequestsWhileOff counts the requests that agents have served while logging was off, by the day of their report.
 	// These requests have no events, and leave no gap.
 	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
-	// SilentAgents counts the agents whose last event is from this day, and whose next report is overdue. See
+	// SilentAgents counts the agents whose last event is from this day, and whose next report is missing. See
 	// [LimitSilent].
 	SilentAgents uint64 `json:"silent_agents,omitempty"`
 	// Conflicts counts the events that have the sequence number of another event. One of the two is not genuine.
@@ -133,7 +149,11 @@ func (c *Completeness) Merge(other Completeness) {
 	if other.LastEvent.After(c.LastEvent) {
 		c.LastEvent = other.LastEvent
 	}
+	if other.CountedUntil.After(c.CountedUntil) {
+		c.CountedUntil = other.CountedUntil
+	}
 	c.Missing = SaturatingAdd(c.Missing, other.Missing)
+	c.InFlight = SaturatingAdd(c.InFlight, other.InFlight)
 	c.Shed = SaturatingAdd(c.Shed, other.Shed)
 	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)
 	c.RequestsWhileOff = SaturatingAdd(c.RequestsWhileOff, other.RequestsWhileOff)

@@ -802,13 +802,21 @@ components:
     Completeness:
       type: object
       additionalProperties: false
-      required: [day, namespace, service, missing, missing_at_start, conflicts, unnumbered, unsplit, proven_until, limit]
+      required:
+        [day, namespace, service, counted_until, missing, missing_at_start, conflicts, unnumbered, unsplit, proven_until, limit]
       properties:
         day: {type: string, format: date-time}
         namespace: {type: string}
         service: {type: string}
         last_event: {type: string, format: date-time, description: The time of the latest event that is not a report.}
-        missing: {type: integer, description: The gaps between the sequence numbers that have arrived.}
+        counted_until:
+          type: string
+          format: date-time
+          description: >-
+            The watermark, or the end of the day if that is earlier. The watermark is ten minutes ago, or the oldest
+            flush watermark of the other table servers if that is earlier.
+        missing: {type: integer, description: 'The gaps below the watermark, between the sequence numbers that have arrived.'}
+        in_flight: {type: integer, description: 'The gaps above the watermark, which are not missing yet. Absent if it is 0.'}
         shed:
           type: integer
           description: >-
@@ -834,7 +842,7 @@ components:
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}
         limit:
           description: Why the proof ends before the day does. Empty if it does not.
-          enum: ['', stopped, running, silent, gap, corrupt, damaged, other_servers, volume]
+          enum: ['', stopped, running, in_flight, silent, gap, corrupt, damaged, other_servers, volume]
     Erasure:
       description: What was deleted, and where copies may remain.
       type: object

@@ -395,6 +395,7 @@ func completeness(data Dataset, since time.Time) []table.Completeness {
 		if key.day.Add(24 * time.Hour).After(since) {
 			verdict := judgeAgents(byAgent)
 			verdict.Day, verdict.Namespace, verdict.Service = key.day, key.namespace, key.service
+			verdict.CountedUntil = key.day.Add(24 * time.Hour)
 			for _, event := range slices.Concat(slices.Collect(maps.Values(byAgent))...) {
 				if event.Kind != table.KindReport && event.Time.After(verdict.LastEvent) {
 					verdict.LastEvent = event.Time
