@@ -109,7 +109,7 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	report := &table.Event{
 		Kind: table.KindReport, Sequence: 1, Time: now, ReceivedAt: now, Exchange: table.Exchange{Agent: "agent"},
 	}
-	if err := tableServer.Engine.Append(context.Background(), report); err != nil {
+	if err := tableServer.Database.Append(context.Background(), report); err != nil {
 		return nil, errors.Join(err, tableServer.Close())
 	}
 

@@ -28,7 +28,7 @@ func TestDayOfDamagedFileIsNotComplete(t *testing.T) {
 
 	assertDamaged := func(when string, want bool) {
 		t.Helper()
-		verdicts, err := s.Engine.Completeness(t.Context(), time.Now().Add(-time.Hour))
+		verdicts, err := s.Database.Completeness(t.Context(), time.Now().Add(-time.Hour))
 		mustSucceed(t, err)
 		isDamaged := func(verdict table.Completeness) bool { return verdict.Limit == table.LimitDamaged }
 		if got := slices.ContainsFunc(verdicts, isDamaged); got != want {
@@ -37,7 +37,7 @@ func TestDayOfDamagedFileIsNotComplete(t *testing.T) {
 	}
 
 	mustSucceed(t, os.Truncate(files[0], 100))
-	_, err = table.Count(t.Context(), s.Engine, table.Filter{})
+	_, err = table.Count(t.Context(), s.Database, table.Filter{})
 	mustSucceed(t, err)
 	assertDamaged("after a query of a corrupt file", true)
 

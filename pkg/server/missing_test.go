@@ -49,7 +49,7 @@ func appendReport(t *testing.T, s *embedded.Server, service string, sequence uin
 	event := &table.Event{Kind: table.KindReport, Sequence: sequence, Time: at, ReceivedAt: at}
 	event.Exchange = table.Exchange{Namespace: "a", Service: service, Agent: service}
 	copy(event.ID[:], fmt.Sprint(sequence, service))
-	mustSucceed(t, s.Engine.Append(t.Context(), event))
+	mustSucceed(t, s.Database.Append(t.Context(), event))
 }
 
 func TestMissingEventsMetric(t *testing.T) {

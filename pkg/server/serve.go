@@ -80,7 +80,7 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	add := func(actor func() error) { group.Add(actor, func(error) { stop() }) }
 
 	add(func() error {
-		s.Engine.Run(s.budget.Background(ctx))
+		s.Database.Run(s.budget.Background(ctx))
 		return nil
 	})
 	add(func() error {

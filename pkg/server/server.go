@@ -3,14 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package server is the table server, for "sidenote table" and "sidenote dev". It works with any [Engine], and package
+// Package server is the table server, for "sidenote table" and "sidenote dev". It works with any [Database], and package
 // embedded assembles it with the default one:
 //
-//	event port -> ingest -> engine -> modelmetrics, otlp, exchangeevent
+//	event port -> ingest -> database -> modelmetrics, otlp, exchangeevent
 //	                        ^
 //	UI port -> access -> api, web
 //
-// The drift monitor reads the engine in the background.
+// The drift monitor reads the database in the background.
 package server
 
 import (
@@ -48,20 +48,20 @@ const DefaultMemoryLimit = 800 << 20
 // maxReplayBytes is the memory for the results of all replays. The pod in config/table has a limit of 1 GiB.
 const maxReplayBytes = 64 << 20
 
-// Engine stores and queries the rows of a [Server].
-type Engine interface {
+// Database stores and queries the rows of a [Server].
+type Database interface {
 	table.Store
 	table.Appender
 	// LatestTime returns the last reading of the clock, or the trusted time if that is later. It is zero for a new table.
 	LatestTime() time.Time
-	// Run does the engine's background work until ctx is done.
+	// Run does the database's background work until ctx is done.
 	Run(ctx context.Context)
-	// Close flushes the rows, and releases the engine. Run must have returned.
+	// Close flushes the rows, and releases the database. Run must have returned.
 	Close() error
 }
 
-// EngineOptions is what a Server gives to its [Engine].
-type EngineOptions struct {
+// DatabaseOptions is what a Server gives to its [Database].
+type DatabaseOptions struct {
 	// FinalizeRow must be called for each row before it is written: after a join, an expiry or a backfill. It completes
 	// the row's redaction.
 	FinalizeRow func(*table.Exchange)
@@ -92,7 +92,7 @@ type Options struct {
 	Notice string
 	// DriftInterval is how often the models are checked for drift. If it is 0, they are not.
 	DriftInterval time.Duration
-	// DriftLag is how long it can take until the engine's queries see a row.
+	// DriftLag is how long it can take until the database's queries see a row.
 	DriftLag time.Duration
 	// Sink receives an event for each feature that starts to drift.
 	Sink sink.Sink
@@ -104,9 +104,9 @@ type Options struct {
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
 type Server struct {
-	// Engine needs a call of Run, which Serve makes.
-	Engine Engine
-	Ingest *ingest.Handler
+	// Database needs a call of Run, which Serve makes.
+	Database Database
+	Ingest   *ingest.Handler
 	// Drift checks the models for drift. It needs a call of Run too.
 	Drift *monitor.Monitor
 	// Metrics has the sidenote_table_* metrics of all parts.
@@ -127,8 +127,8 @@ type Server struct {
 	droppedConns *prometheus.CounterVec
 }
 
-// Open returns a server for the engine that openEngine returns. It calls openEngine only if the options are valid.
-func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Server, error) {
+// Open returns a server for the database that openDatabase returns. It calls openDatabase only if the options are valid.
+func Open(options Options, openDatabase func(DatabaseOptions) (Database, error)) (*Server, error) {
 	if options.Logger == nil {
 		options.Logger = zap.NewNop()
 	}
@@ -172,7 +172,7 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		})
 	}
 
-	engine, err := openEngine(EngineOptions{
+	database, err := openDatabase(DatabaseOptions{
 		FinalizeRow: pipeline.FinalizeRow,
 		OnCommit:    s.publishRow,
 		OnErase:     s.dropDerivedData,
@@ -183,22 +183,22 @@ func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Ser
 		s.closeSenders()
 		return nil, err
 	}
-	s.Engine = redactingEngine{Engine: engine, redactor: pipeline.Redactor, now: options.Now}
-	s.Metrics.MustRegister(&missingCollector{store: engine, budget: s.budget, now: options.Now, logger: options.Logger})
+	s.Database = redactingDatabase{Database: database, redactor: pipeline.Redactor, now: options.Now}
+	s.Metrics.MustRegister(&missingCollector{store: database, budget: s.budget, now: options.Now, logger: options.Logger})
 	s.Ingest = ingest.NewHandler(ingest.Options{
-		Appender:      engine,
-		Scorer:        s.Engine,
+		Appender:      database,
+		Scorer:        s.Database,
 		Pipeline:      pipeline,
 		Authenticator: options.Authenticator,
 		Routes:        options.Routes,
 		Budget:        s.budget,
 		Now:           options.Now,
-		LatestTime:    engine.LatestTime,
+		LatestTime:    database.LatestTime,
 		Logger:        options.Logger,
 		Registerer:    s.Metrics,
 	})
 	s.Drift = monitor.New(monitor.Options{
-		Querier:    engine,
+		Querier:    database,
 		Budget:     s.budget,
 		Erasures:   s.erasures.Load,
 		TeamBy:     options.TeamBy,
@@ -239,10 +239,10 @@ func (s *Server) dropDerivedData() {
 	s.erasures.Add(1)
 }
 
-// Close closes the engine. No handler may be in use any more.
+// Close closes the database. No handler may be in use any more.
 func (s *Server) Close() error {
 	defer s.closeSenders()
-	return s.Engine.Close()
+	return s.Database.Close()
 }
 
 func (s *Server) closeSenders() {
@@ -302,11 +302,11 @@ func (s *Server) metricsHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	apiServer := api.NewServer(s.Engine, s.replays, s.options.Logger).
+	apiServer := api.NewServer(s.Database, s.replays, s.options.Logger).
 		WithFeed(&s.feed).WithBudget(s.budget).WithPrices(s.options.Prices)
 	mux.Handle(api.Prefix+"/", apiServer)
 	mux.Handle("/", web.New(web.Options{
-		Store:         s.Engine,
+		Store:         s.Database,
 		Replays:       s.replays,
 		Notice:        s.options.Notice,
 		Refusal:       s.Ingest.Refusal,
@@ -322,7 +322,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 
 // teamUIHandler serves the read-only web UI for teams, to an authenticating proxy.
 func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
-	return web.NewForTeams(s.Engine, web.TeamOptions{
+	return web.NewForTeams(s.Database, web.TeamOptions{
 		TeamBy:      s.options.TeamBy,
 		Prices:      s.options.Prices,
 		Proxy:       listeners.TeamProxy,

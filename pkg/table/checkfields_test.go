@@ -16,7 +16,7 @@ import (
 )
 
 func TestCheckFields(t *testing.T) {
-	engine := query.NewEngine(querytest.RowsSource(table.Rows{
+	engine := query.NewExecutor(querytest.RowsSource(table.Rows{
 		{Namespace: "a", Metadata: map[string]string{"team": "risk"}},
 		{Namespace: "a", Time: table.NewTimestamp(table.MinPlausibleTime), Metadata: map[string]string{"tier": "gold"}},
 		{Namespace: "b", Metadata: map[string]string{"secret": "x"}},

@@ -60,7 +60,7 @@ func teamRows(teams ...string) table.Querier {
 			Time: table.NewTimestamp(filterNow), CorrelationID: team, Namespace: team, Metadata: map[string]string{team: "x"},
 		})
 	}
-	return query.NewEngine(querytest.RowsSource(rows))
+	return query.NewExecutor(querytest.RowsSource(rows))
 }
 
 func TestScopedIsLikeATableWithoutTheOtherTeams(t *testing.T) {
@@ -97,7 +97,7 @@ func TestScopedIsLikeATableWithoutTheOtherTeams(t *testing.T) {
 func TestScopedHidesFileNames(t *testing.T) {
 	failing := func(snapshot query.Snapshot, err error) table.Querier {
 		source := func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) { return snapshot, err }
-		return table.Scoped(query.NewEngine(querytest.SourceFunc(source)), table.Scope{Teams: []string{"a"}})
+		return table.Scoped(query.NewExecutor(querytest.SourceFunc(source)), table.Scope{Teams: []string{"a"}})
 	}
 
 	corrupt := query.Snapshot{Unreadable: []*table.UnreadableError{{File: "secret", Reason: "secret"}}}
@@ -133,7 +133,7 @@ func TestScopedConformance(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			open := func(_ *testing.T, data storetest.Dataset) table.Querier {
-				return table.Scoped(querytest.NewEngine(data), scope)
+				return table.Scoped(querytest.NewExecutor(data), scope)
 			}
 			storetest.Run(t, storetest.Backend{Open: open, View: &scope})
 		})

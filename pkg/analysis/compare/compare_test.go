@@ -179,7 +179,7 @@ func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (
 }
 
 func (q rowQuerier) Select(ctx context.Context, selection table.Query) iter.Seq2[*table.Exchange, error] {
-	return query.NewEngine(querytest.RowsSource(q.rows)).Select(ctx, selection)
+	return query.NewExecutor(querytest.RowsSource(q.rows)).Select(ctx, selection)
 }
 
 // revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response.

@@ -82,7 +82,7 @@ func (c *bodyCounter) Select(ctx context.Context, q table.Query) iter.Seq2[*tabl
 }
 
 func newDetector(sets ...table.Rows) (*drift.Detector, *bodyCounter) {
-	counter := &bodyCounter{Querier: query.NewEngine(querytest.RowsSource(sets...))}
+	counter := &bodyCounter{Querier: query.NewExecutor(querytest.RowsSource(sets...))}
 	return &drift.Detector{Querier: counter}, counter
 }
 
@@ -328,7 +328,7 @@ func TestDetectorBoundsInventedNames(t *testing.T) {
 	for i, x := range rows {
 		x.Request = fmt.Sprintf(`{"inputs":{"%0250d":[[0%s]]}}`, i, strings.Repeat(",0", drift.MaxColumns-1))
 	}
-	meter := &heapMeter{Querier: query.NewEngine(querytest.RowsSource(rows))}
+	meter := &heapMeter{Querier: query.NewExecutor(querytest.RowsSource(rows))}
 	before := liveHeap()
 	result := compareOnlyService(t, &drift.Detector{Querier: meter}, nil)
 	if result.Rows != len(rows) || !result.IsPartial {

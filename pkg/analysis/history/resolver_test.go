@@ -33,7 +33,7 @@ type countingQuerier struct {
 }
 
 func newQuerier(rows ...*table.Exchange) *countingQuerier {
-	return &countingQuerier{Querier: query.NewEngine(querytest.RowsSource(rows))}
+	return &countingQuerier{Querier: query.NewExecutor(querytest.RowsSource(rows))}
 }
 
 func (q *countingQuerier) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {

@@ -84,7 +84,7 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 			for _, day := range []int{10, 12, 14} {
 				rows = append(rows, &table.Exchange{Time: table.NewTimestamp(december(day, 1)), Namespace: "a", Failed: new(true)})
 			}
-			var querier table.Querier = countingTable{query.NewEngine(querytest.RowsSource(rows)), test.verdicts, test.removals}
+			var querier table.Querier = countingTable{query.NewExecutor(querytest.RowsSource(rows)), test.verdicts, test.removals}
 			if test.isTeam {
 				querier = table.Scoped(querier, table.Scope{Teams: []string{"a"}})
 			}

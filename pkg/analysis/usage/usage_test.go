@@ -168,7 +168,7 @@ func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 			Metadata:      []map[string]string{nil, {"team": "x"}, {"team": "y"}}[random.IntN(3)],
 		})
 	}
-	engine := query.NewEngine(querytest.RowsSource(rows))
+	engine := query.NewExecutor(querytest.RowsSource(rows))
 	q := usage.Query{By: []string{"team"}, TimeZone: "Europe/Berlin", Prices: mustParse(t, priceFile)}
 	q.Filter = table.Filter{Since: start, Until: start.Add(500 * 15 * time.Minute)}
 
@@ -233,7 +233,7 @@ func TestDoubleCounting(t *testing.T) {
 		if test.service != "" {
 			q.Filter.Where = map[string][]string{"service": {test.service}}
 		}
-		report, err := usage.NewReport(t.Context(), query.NewEngine(querytest.RowsSource(rows)), q)
+		report, err := usage.NewReport(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), q)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -251,7 +251,7 @@ func TestMissingCostHasAWarning(t *testing.T) {
 		"The cost omits 1 request without a price":        {Model: "c", Status: 200, Failed: new(false)},
 	} {
 		x.Time = table.NewTimestamp(start)
-		engine := query.NewEngine(querytest.RowsSource(table.Rows{x}))
+		engine := query.NewExecutor(querytest.RowsSource(table.Rows{x}))
 		report, err := usage.NewReport(t.Context(), engine, usage.Query{Prices: mustParse(t, priceFile)})
 		if err != nil {
 			t.Fatal(err)
@@ -265,7 +265,7 @@ func TestMissingCostHasAWarning(t *testing.T) {
 func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
 	for value, want := range map[string]string{"=1+1": "'=1+1", " @a": "' @a", "a;-1": "a;'-1", "a-b": "a-b"} {
 		rows := table.Rows{{Time: table.NewTimestamp(start), Model: value}}
-		engine := query.NewEngine(querytest.RowsSource(rows))
+		engine := query.NewExecutor(querytest.RowsSource(rows))
 		report, err := usage.NewReport(t.Context(), engine, usage.Query{By: []string{"model"}})
 		if err != nil {
 			t.Fatal(err)

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package embedded assembles a table server with the embedded engine of pkg/storage. No other package below pkg/server
-// knows that engine.
+// Package embedded assembles a table server with the embedded database of pkg/storage. No other package below pkg/server
+// knows that database.
 package embedded
 
 import (
@@ -41,7 +41,7 @@ type Options struct {
 // Server is a table server together with its database.
 type Server struct {
 	*server.Server
-	// DB is for what only this engine can do, such as a flush.
+	// DB is for what only this database can do, such as a flush.
 	DB *db.DB
 
 	logger *zap.Logger
@@ -51,8 +51,8 @@ type Server struct {
 func Open(options Options) (*Server, error) {
 	s := new(Server)
 	var err error
-	s.Server, err = server.Open(options.serverOptions(), func(given server.EngineOptions) (server.Engine, error) {
-		opened, err := openEngine(options, given)
+	s.Server, err = server.Open(options.serverOptions(), func(given server.DatabaseOptions) (server.Database, error) {
+		opened, err := openDatabase(options, given)
 		s.DB = opened.DB
 		s.logger = given.Logger
 		return opened, err
@@ -93,8 +93,8 @@ func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 	return s.Server.Serve(ctx, listeners)
 }
 
-// engine implements [server.Engine] with a database.
-type engine struct {
+// database implements [server.Database] with a [db.DB].
+type database struct {
 	*db.DB
 
 	// unreadable maps the name of each file that a query has skipped to the time at which one last did.
@@ -102,7 +102,7 @@ type engine struct {
 	now        func() time.Time
 }
 
-func openEngine(options Options, given server.EngineOptions) (engine, error) {
+func openDatabase(options Options, given server.DatabaseOptions) (database, error) {
 	storage := options.DB
 	storage.FinalizeRow = given.FinalizeRow
 	storage.OnCommit = given.OnCommit
@@ -114,19 +114,19 @@ func openEngine(options Options, given server.EngineOptions) (engine, error) {
 	storage.OnUnreadable = func(file string) { unreadable.Store(file, storage.Now()) }
 	storage.Logger = given.Logger
 	storage.Registerer = given.Registerer
-	database, err := db.Open(storage)
+	opened, err := db.Open(storage)
 	if err != nil {
-		return engine{}, fmt.Errorf("open the table in %s: %w", storage.Dir, err)
+		return database{}, fmt.Errorf("open the table in %s: %w", storage.Dir, err)
 	}
-	return engine{DB: database, unreadable: unreadable, now: storage.Now}, nil
+	return database{DB: opened, unreadable: unreadable, now: storage.Now}, nil
 }
 
 // Completeness implements [table.Store]. The database counts what has arrived, so this withdraws the proof of each day
 // whose files may no longer have it.
-func (e engine) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
-	verdicts, err := e.DB.Completeness(ctx, since)
+func (d database) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+	verdicts, err := d.DB.Completeness(ctx, since)
 	directories := make(map[string]bool)
-	for _, file := range e.damagedFiles() {
+	for _, file := range d.damagedFiles() {
 		directory, _, _ := strings.Cut(file, "/")
 		directories[directory] = true
 	}
@@ -140,13 +140,13 @@ func (e engine) Completeness(ctx context.Context, since time.Time) ([]table.Comp
 }
 
 // damagedFiles returns the files that a query has skipped recently, and forgets the others.
-func (e engine) damagedFiles() []string {
+func (d database) damagedFiles() []string {
 	var files []string
-	for file, skippedAt := range e.unreadable.Range {
-		if e.now().Sub(skippedAt.(time.Time)) < damageLifetime {
+	for file, skippedAt := range d.unreadable.Range {
+		if d.now().Sub(skippedAt.(time.Time)) < damageLifetime {
 			files = append(files, file.(string))
 		} else {
-			e.unreadable.CompareAndDelete(file, skippedAt)
+			d.unreadable.CompareAndDelete(file, skippedAt)
 		}
 	}
 	return files

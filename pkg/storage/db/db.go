@@ -89,8 +89,8 @@ func Open(options Options) (*DB, error) {
 // assemble runs once the head of the exchanges has locked the directory.
 func (db *DB) assemble() error {
 	options, exchanges := &db.options, db.exchanges
-	exchanges.engine.Scores = db.scores.source
-	db.attacher = newAttacher(options, exchanges.engine, db.scores, exchanges.clock)
+	exchanges.executor.Scores = db.scores.source
+	db.attacher = newAttacher(options, exchanges.executor, db.scores, exchanges.clock)
 	db.cleaner = &cleaner{options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp}
 	db.attributes = erasedAttributes{state: exchanges.state, logger: options.Logger}
 	db.models = &modelRegistry{state: exchanges.state}
@@ -103,7 +103,7 @@ func (db *DB) assemble() error {
 		lock:     semaphore.NewWeighted(1),
 	}
 	db.router = &router{
-		Querier:       exchanges.engine,
+		Querier:       exchanges.executor,
 		options:       options,
 		exchangeFiles: exchanges.files,
 		scoreFiles:    db.scores.files,
@@ -291,7 +291,7 @@ func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result ta
 	db.dropped.take() // These rows belong to earlier erasures.
 	err = db.exchanges.lock.rewrite(ctx, func() error {
 		defer db.options.OnErase()
-		defer db.exchanges.engine.Purge()
+		defer db.exchanges.executor.Purge()
 
 		isCovered, remains, err := db.tombstones.coverLateEvents(ctx, target.matcher, db.options.Now())
 		if err != nil {

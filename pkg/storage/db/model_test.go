@@ -363,7 +363,7 @@ func (s *simulation) retentionOperation() operation {
 func (s *simulation) bodyRetentionOperation() operation {
 	cutoff := noon.Add(-12 * time.Hour)
 	call := func() error {
-		defer s.db.exchanges.engine.Purge()
+		defer s.db.exchanges.executor.Purge()
 		return s.db.exchanges.retention.expireBodiesBefore(s.t.Context(), cutoff)
 	}
 	want := s.model

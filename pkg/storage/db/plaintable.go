@@ -26,7 +26,7 @@ const headDirName = "head"
 // plainTable stores rows in a head and in the blocks of a bucket. It treats exchanges and scores alike.
 type plainTable struct {
 	tableParts
-	engine *query.Engine
+	executor *query.Executor
 
 	flusher   *flusher
 	compactor *compactor
@@ -103,8 +103,8 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 	}
 
 	t := &plainTable{tableParts: parts}
-	t.engine = query.NewEngine(&source{files: parts.files, takeView: t.takeView, teamBy: options.TeamBy})
-	t.engine.OnUnreadable = options.OnUnreadable
+	t.executor = query.NewExecutor(&source{files: parts.files, takeView: t.takeView, teamBy: options.TeamBy})
+	t.executor.OnUnreadable = options.OnUnreadable
 	t.flusher = newFlusher(parts, segmentClosed, config.importErasures)
 	t.lock.beforeRewrite = t.flusher.ensureCaughtUp
 	t.compactor = newCompactor(parts)
@@ -189,13 +189,13 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 		var retentionErr error
 		if days := t.options.RetentionDays; days > 0 {
 			retentionErr = t.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
-			t.engine.Purge()
+			t.executor.Purge()
 		}
 		return errors.Join(retentionErr, t.purger.purgeAll(ctx), t.receipts.expire(ctx, today))
 	})
 	if days := t.options.BodyRetentionDays; days > 0 {
 		err = errors.Join(err, t.retention.expireBodiesBefore(ctx, today.AddDate(0, 0, -days)))
-		t.engine.Purge()
+		t.executor.Purge()
 	}
 	return err
 }

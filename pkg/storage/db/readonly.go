@@ -63,9 +63,9 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 		return nil, err
 	}
 
-	engine := query.NewEngine(r.source())
-	engine.Scores = r.scores.source()
-	r.Querier = engine
+	executor := query.NewExecutor(r.source())
+	executor.Scores = r.scores.source()
+	r.Querier = executor
 	r.models = &modelRegistry{state: saved}
 	r.removals = newRemovalLog(options.Bucket.Journal())
 	return r, nil

@@ -47,7 +47,7 @@ func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ stri
 	matcher := candidates.Narrow(set.Contains)
 	err = e.exchanges.lock.rewrite(ctx, func() error {
 		defer e.options.OnErase()
-		defer e.exchanges.engine.Purge()
+		defer e.exchanges.executor.Purge()
 		target := eraseTarget{matcher: matcher, selectRows: matcher.Select, recordDays: e.recordDays}
 		result, err = e.exchanges.eraser.erase(ctx, target)
 		return err

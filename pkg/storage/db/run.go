@@ -93,7 +93,7 @@ func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 	if store == nil {
 		return err
 	}
-	defer db.exchanges.engine.Purge()
+	defer db.exchanges.executor.Purge()
 	return store.table.cleanUp(ctx, today)
 }
 

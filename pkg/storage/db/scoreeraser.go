@@ -57,7 +57,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			}
 		}
 		candidates := table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
-		rows := store.table.engine.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies})
+		rows := store.table.executor.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies})
 		for row, err := range rows {
 			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
 				err = withScoresPrefix(file)
@@ -91,8 +91,8 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 
 	var erased table.Erasure
 	err = store.table.lock.rewrite(ctx, func() (err error) {
-		defer db.exchanges.engine.Purge()
-		defer store.table.engine.Purge()
+		defer db.exchanges.executor.Purge()
+		defer store.table.executor.Purge()
 		erased, err = store.table.eraser.erase(ctx, eraseTarget{matcher: matcher.Files(), selectRows: matcher.Select})
 		return err
 	})

@@ -72,7 +72,7 @@ func (s *script) printScores(t *testing.T, d *datadriven.TestData) {
 // describeScores returns a sorted line for each stored version, such as "models/x1 helpful=1".
 func describeScores(t testing.TB, scores query.Source) []string {
 	var lines []string
-	for _, row := range selectAll(t, query.NewEngine(scores)) {
+	for _, row := range selectAll(t, query.NewExecutor(scores)) {
 		score, _ := scoring.ParseRow(row)
 		line := row.Namespace + "/" + score.Exchange + " " + score.Name + "=" + table.FormatScoreValue(*score.Value)
 		lines = append(lines, strings.TrimSpace(line+" "+score.Explanation))

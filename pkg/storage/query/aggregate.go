@@ -57,7 +57,7 @@ type aggregation[T partial[T]] struct {
 
 // run merges the results of all partitions, and returns those that it had to skip.
 func (a aggregation[T]) run(
-	ctx context.Context, e *Engine, filter table.Filter,
+	ctx context.Context, e *Executor, filter table.Filter,
 ) (total T, unreadable []*table.UnreadableError, err error) {
 	planner, err := e.newPlanner(ctx, filter)
 	if err != nil {
@@ -94,7 +94,7 @@ func (a aggregation[T]) run(
 }
 
 // mergePlan returns the result for one window, or errLargeResult if that exceeds maxBytes.
-func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan, maxBytes int) (T, error) {
+func (a aggregation[T]) mergePlan(ctx context.Context, e *Executor, p *plan, maxBytes int) (T, error) {
 	filterKeys := map[*rowfilter.Matcher]string{
 		p.matcher:        filterKey(p.matcher),
 		p.untimedMatcher: filterKey(p.untimedMatcher),
@@ -198,7 +198,7 @@ func filterKey(matcher *rowfilter.Matcher) string {
 }
 
 // Aggregate implements [table.Querier].
-func (e *Engine) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+func (e *Executor) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
 	aggregator, err := groupby.NewAggregator(query)
 	if err != nil || query.IsDryRun {
 		return table.Aggregation{}, err
@@ -219,7 +219,7 @@ func (e *Engine) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 }
 
 // MetadataKeys implements [table.Querier]. It collects up to 4 MiB of names.
-func (e *Engine) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
+func (e *Executor) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
 	total, _, err := aggregation[*nameSet]{
 		name: "metadata keys",
 		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*nameSet, error) {

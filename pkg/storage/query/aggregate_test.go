@@ -23,11 +23,11 @@ func TestAggregateBoundsForgedValues(t *testing.T) {
 		return &table.Exchange{UserID: user, InputTokens: &tokens, SampledRate: &rate}
 	}
 	rows := table.Rows{forge("huge", math.MaxInt64, 3), forge("many", 2, math.MaxInt64), forge("negative", -1, -1)}
-	_, engine := newStorage(t, rows, rows)
+	_, executor := newStorage(t, rows, rows)
 	tokens := []string{"input_tokens"}
 	query := table.AggregateQuery{GroupBy: []string{"user_id"}, Sums: tokens, Histograms: tokens, IsWeighted: true}
 
-	got := strings.ReplaceAll(fmt.Sprint(must(engine.Aggregate(t.Context(), query)).Groups), "9223372036854775807", "max")
+	got := strings.ReplaceAll(fmt.Sprint(must(executor.Aggregate(t.Context(), query)).Groups), "9223372036854775807", "max")
 	expectEqual(t, "groups", got, "[{[huge] 0 0 2 6 [{max 6}] [[{9079256848778919936 6}]]} "+
 		"{[many] 0 0 2 max [{max max}] [[{2 max}]]} {[negative] 0 0 2 2 [{0 2}] [[{0 2}]]}]")
 }
@@ -37,9 +37,9 @@ func TestAggregateOrdersAnyValues(t *testing.T) {
 	for _, team := range []string{"a\xff", "a\x00", "a\xfe", "a", "", "a\x01"} {
 		rows = append(rows, &table.Exchange{Status: 200, Metadata: map[string]string{"team": team}})
 	}
-	_, engine := newStorage(t, rows)
+	_, executor := newStorage(t, rows)
 	var got []string
-	for _, group := range must(engine.Aggregate(t.Context(), table.AggregateQuery{GroupBy: []string{"team", "status"}})).Groups {
+	for _, group := range must(executor.Aggregate(t.Context(), table.AggregateQuery{GroupBy: []string{"team", "status"}})).Groups {
 		got = append(got, fmt.Sprint(group.Values, group.Exchanges))
 	}
 	expectEqual(t, "groups", got, []string{"[ 200] 1", "[a 200] 1", "[a\x00 200] 1", "[a\x01 200] 1", "[a\uFFFD 200] 2"})
@@ -51,8 +51,8 @@ func TestLongValuesCountAgainstTheLimit(t *testing.T) {
 		rows = append(rows, &table.Exchange{UserID: fmt.Sprintf("%060000d", 99-i%100)})
 	}
 	for _, sets := range [][]table.Rows{{rows}, {rows[:30], rows[30:]}} {
-		_, engine := newStorage(t, sets...)
-		result := must(table.CountBy(t.Context(), engine, table.Filter{}, "user_id"))
+		_, executor := newStorage(t, sets...)
+		result := must(table.CountBy(t.Context(), executor, table.Filter{}, "user_id"))
 		expectEqual(t, "groups", len(result.Groups), 42)
 		for i, group := range result.Groups {
 			expectEqual(t, "value and count", fmt.Sprint(group.Values[0][59998:], group.Exchanges), fmt.Sprintf("%02d2", i))
@@ -71,14 +71,14 @@ func TestAggregateRefusesTooLargeAResult(t *testing.T) {
 		}
 		files = append(files, rows)
 	}
-	_, engine := newStorage(t, files...)
-	engine.MaxAggregationBytes = 128 << 10
+	_, executor := newStorage(t, files...)
+	executor.MaxAggregationBytes = 128 << 10
 
 	query := table.AggregateQuery{GroupBy: []string{"user_id"}}
-	expectEqual(t, "groups without histograms", len(must(engine.Aggregate(t.Context(), query)).Groups), 100)
+	expectEqual(t, "groups without histograms", len(must(executor.Aggregate(t.Context(), query)).Groups), 100)
 	query.Histograms = []string{"duration_ms"}
 	for _, cache := range []string{"cold", "warm"} {
-		_, err := engine.Aggregate(t.Context(), query)
+		_, err := executor.Aggregate(t.Context(), query)
 		if !errors.Is(err, table.ErrInvalid) || !strings.HasPrefix(err.Error(), "the result takes too much memory: group") {
 			t.Errorf("with a %s cache: got %v, want an error with a remedy", cache, err)
 		}
@@ -86,13 +86,13 @@ func TestAggregateRefusesTooLargeAResult(t *testing.T) {
 }
 
 func TestRepeatedChartReadsOnlyWhatChanged(t *testing.T) {
-	s, engine := newStorage(t, consecutiveFiles(10, 3)...)
+	s, executor := newStorage(t, consecutiveFiles(10, 3)...)
 	s.files[9].isPending = true
 	filter := table.Filter{Since: noon.Add(-day), Until: noon.Add(time.Hour)}
 	expectOpens := func(when string, want int) {
 		t.Helper()
 		clear(s.operations)
-		must(engine.Aggregate(t.Context(), table.AggregateQuery{Filter: filter, GroupBy: []string{"team"}, Step: "30m"}))
+		must(executor.Aggregate(t.Context(), table.AggregateQuery{Filter: filter, GroupBy: []string{"team"}, Step: "30m"}))
 		expectEqual(t, "opened files "+when, s.count("open"), want)
 	}
 
@@ -102,9 +102,9 @@ func TestRepeatedChartReadsOnlyWhatChanged(t *testing.T) {
 	expectOpens("an hour later", 1)
 	s.files[0].erase("0")
 	expectOpens("after a file was replaced", 2)
-	engine.Purge()
+	executor.Purge()
 	s.fail = func(*file, string) error {
-		engine.Purge()
+		executor.Purge()
 		return nil
 	}
 	expectOpens("after a purge", 10)

@@ -28,7 +28,7 @@ var (
 )
 
 // Conversations implements [table.Querier].
-func (e *Engine) Conversations(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
+func (e *Executor) Conversations(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
 	if query.Limit < 1 || query.Limit > table.MaxConversationsPerPage {
 		return table.ConversationPage{}, table.Invalidf("invalid limit %d: must be from 1 to %d",
 			query.Limit, table.MaxConversationsPerPage)

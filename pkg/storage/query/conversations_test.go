@@ -18,12 +18,12 @@ import (
 
 // listPages returns the conversations of all pages. It calls betweenPages before each page but the first.
 func listPages(
-	t *testing.T, engine *query.Engine, q table.ConversationQuery, betweenPages func(),
+	t *testing.T, executor *query.Executor, q table.ConversationQuery, betweenPages func(),
 ) [][]table.Conversation {
 	t.Helper()
 	var pages [][]table.Conversation
 	for range 1000 {
-		page := must(engine.Conversations(t.Context(), q))
+		page := must(executor.Conversations(t.Context(), q))
 		pages = append(pages, page.Conversations)
 		if page.Next == nil {
 			return pages
@@ -72,15 +72,15 @@ func TestConversationPages(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			_, engine := newStorage(t, test.rows)
-			expectEqual(t, "pages", formatPages(listPages(t, engine, table.ConversationQuery{Limit: 2}, nil)), test.want)
+			_, executor := newStorage(t, test.rows)
+			expectEqual(t, "pages", formatPages(listPages(t, executor, table.ConversationQuery{Limit: 2}, nil)), test.want)
 		})
 	}
 }
 
 func TestNewTurnsDoNotReorderPages(t *testing.T) {
-	s, engine := newStorage(t, table.Rows{turn("x", "a", 1), turn("z", "b", 2), turn("y", "c", 3), turn("x", "d", 4)})
-	pages := listPages(t, engine, table.ConversationQuery{Limit: 1}, func() {
+	s, executor := newStorage(t, table.Rows{turn("x", "a", 1), turn("z", "b", 2), turn("y", "c", 3), turn("x", "d", 4)})
+	pages := listPages(t, executor, table.ConversationQuery{Limit: 1}, func() {
 		s.add(turn("x", "new", 5), turn("y", "new", 6), turn("z", "new", 7), turn("w", "new", 8))
 	})
 	expectEqual(t, "pages", formatPages(pages), "d:2 | c:1 | b:1 |")
@@ -96,11 +96,11 @@ func TestLongConversationIsOneLine(t *testing.T) {
 	}
 	// A warm-up has no input.
 	sets[0][0].Input, sets[0][1].Input = "", "First"
-	_, engine := newStorage(t, sets...)
+	_, executor := newStorage(t, sets...)
 
 	latest := *sets[19][9]
 	latest.Input, latest.Request = strings.Repeat("word ", 60)+"…", ""
-	expectEqual(t, "pages", listPages(t, engine, table.ConversationQuery{Limit: 1}, nil), [][]table.Conversation{{{
+	expectEqual(t, "pages", listPages(t, executor, table.ConversationQuery{Limit: 1}, nil), [][]table.Conversation{{{
 		Latest: &latest, FirstInput: "First", Start: table.NewTimestamp(noon),
 		Turns: 200, Failures: 4, InputTokens: 20000, OutputTokens: 19900, TurnsWithTokens: 200,
 	}}})
@@ -109,8 +109,8 @@ func TestLongConversationIsOneLine(t *testing.T) {
 func TestConversationsSaturateForgedTokens(t *testing.T) {
 	forged := turn("x", "a", 1)
 	forged.InputTokens, forged.OutputTokens = new(int64(math.MaxInt64)), new(int64(-5))
-	_, engine := newStorage(t, table.Rows{forged, forged}, table.Rows{forged})
-	got := must(engine.Conversations(t.Context(), table.ConversationQuery{Limit: 1})).Conversations[0]
+	_, executor := newStorage(t, table.Rows{forged, forged}, table.Rows{forged})
+	got := must(executor.Conversations(t.Context(), table.ConversationQuery{Limit: 1})).Conversations[0]
 	expectEqual(t, "tokens", []int64{got.InputTokens, got.OutputTokens}, []int64{math.MaxInt64, 0})
 }
 
@@ -118,8 +118,8 @@ func TestConversationsReadLittle(t *testing.T) {
 	q := table.ConversationQuery{Limit: 3}
 
 	t.Run("rows without an ID need no lookup", func(t *testing.T) {
-		s, engine := newStorage(t, consecutiveFiles(20, 5)...)
-		must(engine.Conversations(t.Context(), q))
+		s, executor := newStorage(t, consecutiveFiles(20, 5)...)
+		must(executor.Conversations(t.Context(), q))
 		expectEqual(t, "prechecks and opened files", []int{s.count("precheck"), s.count("open")}, []int{0, 2})
 	})
 
@@ -130,10 +130,10 @@ func TestConversationsReadLittle(t *testing.T) {
 				x.ConversationID, x.Request = x.CorrelationID, "invoice"
 			}
 		}
-		s, engine := newStorage(t, sets...)
+		s, executor := newStorage(t, sets...)
 		q := q
 		q.Filter.Text = "invoice"
-		must(engine.Conversations(t.Context(), q))
+		must(executor.Conversations(t.Context(), q))
 		expectEqual(t, "opened files", s.count("open"), 3)
 
 		// Now the precheck rules out nothing.
@@ -141,7 +141,7 @@ func TestConversationsReadLittle(t *testing.T) {
 			return map[string]error{"precheck": table.ErrConflict}[operation]
 		}
 		clear(s.operations)
-		must(engine.Conversations(t.Context(), q))
+		must(executor.Conversations(t.Context(), q))
 		expectEqual(t, "opened files and searches", []int{s.count("open"), s.count("request")}, []int{22, 3})
 	})
 
@@ -152,8 +152,8 @@ func TestConversationsReadLittle(t *testing.T) {
 				x.ConversationID = "huge"
 			}
 		}
-		s, engine := newStorage(t, sets...)
-		expectEqual(t, "pages", formatPages(listPages(t, engine, q, nil)), "4999:5000 |")
+		s, executor := newStorage(t, sets...)
+		expectEqual(t, "pages", formatPages(listPages(t, executor, q, nil)), "4999:5000 |")
 		expectEqual(t, "opened files and read rows", []int{s.count("open"), s.readRows}, []int{200, 1})
 		if s.maxHeld > 20 {
 			t.Errorf("%d files were open at once", s.maxHeld)
@@ -167,7 +167,7 @@ func TestModelsOfAConversationAreBounded(t *testing.T) {
 		rows = append(rows, &table.Exchange{Time: table.Timestamp(n + 1), ConversationID: "c", Model: model})
 	}
 
-	page, err := query.NewEngine(querytest.RowsSource(rows)).Conversations(t.Context(), table.ConversationQuery{Limit: 1})
+	page, err := query.NewExecutor(querytest.RowsSource(rows)).Conversations(t.Context(), table.ConversationQuery{Limit: 1})
 	if err != nil || len(page.Conversations) != 1 {
 		t.Fatalf("got %d conversations and error %v, want one conversation", len(page.Conversations), err)
 	}

@@ -53,16 +53,16 @@ func countDistinct(exchanges iter.Seq2[*table.Exchange, error]) (result outcome,
 }
 
 // allMethods adds those that need rows with the input "word", and an attribute of their own.
-func allMethods() map[string]func(context.Context, *query.Engine, table.Filter) (outcome, error) {
+func allMethods() map[string]func(context.Context, *query.Executor, table.Filter) (outcome, error) {
 	all := maps.Clone(methods)
-	all["sorted Select"] = func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+	all["sorted Select"] = func(ctx context.Context, e *query.Executor, filter table.Filter) (outcome, error) {
 		return countDistinct(e.Select(ctx, table.Query{Filter: filter, Sort: table.Sort{By: "input_tokens"}}))
 	}
-	all["Search"] = func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+	all["Search"] = func(ctx context.Context, e *query.Executor, filter table.Filter) (outcome, error) {
 		filter.Search = "word"
 		return countDistinct(table.Exchanges(e.Search(ctx, table.SearchQuery{Query: table.Query{Filter: filter}})))
 	}
-	all["MetadataKeys"] = func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+	all["MetadataKeys"] = func(ctx context.Context, e *query.Executor, filter table.Filter) (outcome, error) {
 		keys, err := e.MetadataKeys(ctx, filter)
 		return outcome{Exchanges: len(keys)}, err
 	}
@@ -80,11 +80,11 @@ func wordRows(count, days int) table.Rows {
 	return rows
 }
 
-var methods = map[string]func(context.Context, *query.Engine, table.Filter) (outcome, error){
-	"Select": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+var methods = map[string]func(context.Context, *query.Executor, table.Filter) (outcome, error){
+	"Select": func(ctx context.Context, e *query.Executor, filter table.Filter) (outcome, error) {
 		return countDistinct(e.Select(ctx, table.Query{Filter: filter}))
 	},
-	"Aggregate": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+	"Aggregate": func(ctx context.Context, e *query.Executor, filter table.Filter) (outcome, error) {
 		aggregation, err := table.CountBy(ctx, e, filter, "correlation_id")
 		result := newOutcome(0, aggregation.Unreadable)
 		for _, group := range aggregation.Groups {
@@ -92,7 +92,7 @@ var methods = map[string]func(context.Context, *query.Engine, table.Filter) (out
 		}
 		return result, err
 	},
-	"Conversations": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+	"Conversations": func(ctx context.Context, e *query.Executor, filter table.Filter) (outcome, error) {
 		page, err := e.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 10})
 		result := newOutcome(0, page.Unreadable)
 		for _, conversation := range page.Conversations {
@@ -103,7 +103,7 @@ var methods = map[string]func(context.Context, *query.Engine, table.Filter) (out
 }
 
 // threeFiles has two exchanges in each file. File 1 has the latest turn of a conversation that is in all of them.
-func threeFiles(t *testing.T) (*storage, *query.Engine) {
+func threeFiles(t *testing.T) (*storage, *query.Executor) {
 	return newStorage(t,
 		table.Rows{turn("long", "a", 1), turn("", "b", 2)},
 		table.Rows{turn("short", "c", 2), turn("long", "d", 9)},
@@ -115,7 +115,7 @@ func failAtEachStep(t *testing.T, fail func(f *file, isFirst bool) error, check 
 	for name, method := range methods {
 		for step, hasFailed := 0, true; hasFailed; step++ {
 			t.Run(fmt.Sprint(name, "/", step), func(t *testing.T) {
-				s, engine := threeFiles(t)
+				s, executor := threeFiles(t)
 				done := 0
 				s.fail = func(f *file, _ string) error {
 					if f.name != "1" {
@@ -127,7 +127,7 @@ func failAtEachStep(t *testing.T, fail func(f *file, isFirst bool) error, check 
 					}
 					return fail(f, done == step+1)
 				}
-				got, err := method(t.Context(), engine, table.Filter{})
+				got, err := method(t.Context(), executor, table.Filter{})
 				hasFailed = done > step
 				if hasFailed {
 					check(t, got, err)
@@ -172,7 +172,7 @@ func TestCompactionDuringAQueryLosesNoRow(t *testing.T) {
 	for name, method := range allMethods() {
 		for _, movedAt := range []string{"open", "read", "time"} {
 			t.Run(name+"/"+movedAt, func(t *testing.T) {
-				s, engine := newStorage(t, slices.Collect(slices.Chunk(wordRows(5*files, 3), 5))...)
+				s, executor := newStorage(t, slices.Collect(slices.Chunk(wordRows(5*files, 3), 5))...)
 				filter := table.Filter{Since: noon, Until: noon.AddDate(0, 0, 3)}
 				// A pending file has no cached results, so each snapshot opens it again.
 				for _, f := range s.files {
@@ -194,7 +194,7 @@ func TestCompactionDuringAQueryLosesNoRow(t *testing.T) {
 						return table.ErrNotFound
 					}
 				}
-				expectEqual(t, "result", must(method(t.Context(), engine, filter)), outcome{Exchanges: 5 * files})
+				expectEqual(t, "result", must(method(t.Context(), executor, filter)), outcome{Exchanges: 5 * files})
 				if movedAt == "open" && len(s.listed) < files {
 					t.Errorf("the query took only %d snapshots", len(s.listed))
 				}
@@ -205,7 +205,7 @@ func TestCompactionDuringAQueryLosesNoRow(t *testing.T) {
 
 func TestMovedFileIsNotOpenedAgain(t *testing.T) {
 	for name, method := range methods {
-		s, engine := threeFiles(t)
+		s, executor := threeFiles(t)
 		s.fail = func(f *file, _ string) error {
 			if f.name != "1" {
 				return nil
@@ -213,7 +213,7 @@ func TestMovedFileIsNotOpenedAgain(t *testing.T) {
 			s.files[1] = &file{name: "merged", rows: f.rows}
 			return query.ErrMoved
 		}
-		expectEqual(t, name, must(method(t.Context(), engine, table.Filter{})), outcome{Exchanges: 6})
+		expectEqual(t, name, must(method(t.Context(), executor, table.Filter{})), outcome{Exchanges: 6})
 		expectEqual(t, name+": attempts to open", s.operations["1 open"], 1)
 	}
 }
@@ -237,12 +237,12 @@ func TestUnavailableStorageEndsAQuery(t *testing.T) {
 func TestEveryMethod(t *testing.T) {
 	for name, method := range methods {
 		t.Run(name, func(t *testing.T) {
-			s, engine := threeFiles(t)
+			s, executor := threeFiles(t)
 			s.corrupt = []*table.UnreadableError{{File: "known"}, {File: "known"}}
 			expectEqual(t, "result with an unreadable file in the snapshot",
-				must(method(t.Context(), engine, table.Filter{})), outcome{Exchanges: 6, Unreadable: []string{"known"}})
+				must(method(t.Context(), executor, table.Filter{})), outcome{Exchanges: 6, Unreadable: []string{"known"}})
 
-			_, err := method(t.Context(), engine, table.Filter{Where: map[string][]string{"status": {"ok"}}})
+			_, err := method(t.Context(), executor, table.Filter{Where: map[string][]string{"status": {"ok"}}})
 			if !errors.Is(err, table.ErrInvalid) {
 				t.Errorf("invalid filter: got %v", err)
 			}
@@ -253,7 +253,7 @@ func TestEveryMethod(t *testing.T) {
 				cancel()
 				return nil
 			}
-			if _, err := method(ctx, engine, table.Filter{Text: "a"}); !errors.Is(err, context.Canceled) {
+			if _, err := method(ctx, executor, table.Filter{Text: "a"}); !errors.Is(err, context.Canceled) {
 				t.Errorf("canceled query: got %v", err)
 			}
 		})

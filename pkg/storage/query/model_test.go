@@ -15,11 +15,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
 
-// The files are more than the engine opens at once, and their rows are in no order.
+// The files are more than the executor opens at once, and their rows are in no order.
 func TestConformance(t *testing.T) {
 	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
 		random := rand.New(rand.NewPCG(1, 1))
-		s, engine := newStorage(t)
+		s, executor := newStorage(t)
 		for _, part := range data.Split(20) {
 			rows, _ := part.Rows()
 			random.Shuffle(len(rows), reflect.Swapper(rows))
@@ -27,7 +27,7 @@ func TestConformance(t *testing.T) {
 		}
 		// The versions of a score are in different files, of which the last is like the head.
 		scores, _ := newStorage(t)
-		engine.Scores = scores
+		executor.Scores = scores
 		for rows := range slices.Chunk(data.ScoreRows(), 7) {
 			scores.add(rows...)
 		}
@@ -35,6 +35,6 @@ func TestConformance(t *testing.T) {
 		_, pending := data.Rows()
 		s.add(pending...)
 		s.files[len(s.files)-1].isPending = true
-		return engine
+		return executor
 	}})
 }

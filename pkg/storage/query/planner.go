@@ -29,7 +29,7 @@ const (
 // planner divides the period of one query into windows, and makes a plan for each. A row has one time, so it is in one
 // window, whichever snapshot that is read from.
 type planner struct {
-	engine *Engine
+	executor *Executor
 	// period is the filter's.
 	period table.TimeRange
 	// untimedMatcher has the rest of the filter.
@@ -44,7 +44,7 @@ type planner struct {
 	hasDays bool
 }
 
-func (e *Engine) newPlanner(ctx context.Context, filter table.Filter) (*planner, error) {
+func (e *Executor) newPlanner(ctx context.Context, filter table.Filter) (*planner, error) {
 	matcher, err := rowfilter.Compile(filter)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (e *Engine) newPlanner(ctx context.Context, filter table.Filter) (*planner,
 	if err != nil {
 		return nil, err
 	}
-	p := &planner{engine: e, period: matcher.TimeRange(), untimedMatcher: untimedMatcher}
+	p := &planner{executor: e, period: matcher.TimeRange(), untimedMatcher: untimedMatcher}
 	p.unreadable.onAdd = e.OnUnreadable
 	return p, nil
 }
@@ -72,7 +72,7 @@ func (p *planner) windows(
 		return []table.TimeRange{period}, nil
 	}
 	if !p.hasDays {
-		days, err := p.engine.source.Days(ctx)
+		days, err := p.executor.source.Days(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("list days: %w", err)
 		}
@@ -123,7 +123,7 @@ func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, e
 	result := &plan{
 		matcher:        matcher,
 		untimedMatcher: p.untimedMatcher,
-		purged:         p.engine.cache.nextPurge(),
+		purged:         p.executor.cache.nextPurge(),
 		unreadable:     &p.unreadable,
 	}
 	if err := p.listPartitions(ctx, result); err != nil {
@@ -138,15 +138,15 @@ func (p *planner) listPartitions(ctx context.Context, result *plan) error {
 	filter := result.matcher.Filter()
 	conditions := filter.ScoreConditions()
 	requiresScore := slices.ContainsFunc(conditions, func(c table.Comparison) bool { return c.Operator != table.NotEqual })
-	if needsScores := len(conditions) > 0 || p.scansScores || p.fillsScores; needsScores && p.engine.Scores != nil {
-		scores, err := result.takeSnapshot(ctx, p.engine.Scores, table.Filter{Since: filter.Since, Until: filter.Until})
+	if needsScores := len(conditions) > 0 || p.scansScores || p.fillsScores; needsScores && p.executor.Scores != nil {
+		scores, err := result.takeSnapshot(ctx, p.executor.Scores, table.Filter{Since: filter.Since, Until: filter.Until})
 		if err != nil || requiresScore && len(scores) == 0 {
 			return err
 		}
-		result.scores = newScoreJoin(p.engine.cache, result, scores, p.fillsScores)
+		result.scores = newScoreJoin(p.executor.cache, result, scores, p.fillsScores)
 	}
 
-	partitions, err := result.takeSnapshot(ctx, p.engine.source, filter.WithoutScores())
+	partitions, err := result.takeSnapshot(ctx, p.executor.source, filter.WithoutScores())
 	window := result.matcher.TimeRange()
 	result.partitions = slices.DeleteFunc(slices.Clone(partitions), func(partition Partition) bool {
 		return !window.Overlaps(partition.Times) || p.skipsPending && partition.IsPending

@@ -41,7 +41,7 @@ func TestSelectWalksTheDaysInGrowingWindows(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			s, engine := newStorage(t, dailyFiles(100)...)
+			s, executor := newStorage(t, dailyFiles(100)...)
 			var want []string
 			for i := min(test.first, test.last); i <= max(test.first, test.last); i++ {
 				want = append(want, strconv.Itoa(i))
@@ -49,15 +49,15 @@ func TestSelectWalksTheDaysInGrowingWindows(t *testing.T) {
 			if test.first > test.last {
 				slices.Reverse(want)
 			}
-			expectEqual(t, "rows", must(selectIDs(t.Context(), engine, test.query, nil)), strings.Join(want, " "))
+			expectEqual(t, "rows", must(selectIDs(t.Context(), executor, test.query, nil)), strings.Join(want, " "))
 			expectEqual(t, "files in each snapshot", s.listed, test.listed)
 		})
 	}
 }
 
 func TestLaterWindowsHaveNoNewRows(t *testing.T) {
-	s, engine := newStorage(t, dailyFiles(2)...)
-	got := must(selectIDs(t.Context(), engine, table.Query{OldestFirst: true, Limit: 10}, func() {
+	s, executor := newStorage(t, dailyFiles(2)...)
+	got := must(selectIDs(t.Context(), executor, table.Query{OldestFirst: true, Limit: 10}, func() {
 		s.add(row("new", daySeconds+10))
 	}))
 	expectEqual(t, "rows", got, "0 1 2 3")
@@ -66,15 +66,15 @@ func TestLaterWindowsHaveNoNewRows(t *testing.T) {
 // A file of another engine, like the head, can have rows of many days.
 func TestFileThatSpansWindowsCountsOnce(t *testing.T) {
 	for name, method := range allMethods() {
-		_, engine := newStorage(t, wordRows(140, 70))
+		_, executor := newStorage(t, wordRows(140, 70))
 		filter := table.Filter{Since: noon, Until: noon.AddDate(0, 0, 70)}
-		expectEqual(t, name, must(method(t.Context(), engine, filter)), outcome{Exchanges: 140})
+		expectEqual(t, name, must(method(t.Context(), executor, filter)), outcome{Exchanges: 140})
 	}
 }
 
 func TestFirstPageSumsUpTurnsSinceTheDayBefore(t *testing.T) {
-	s, engine := newStorage(t, dailyFiles(100)...)
-	page := must(engine.Conversations(t.Context(), table.ConversationQuery{Limit: 1}))
+	s, executor := newStorage(t, dailyFiles(100)...)
+	page := must(executor.Conversations(t.Context(), table.ConversationQuery{Limit: 1}))
 	expectEqual(t, "page", formatPages([][]table.Conversation{page.Conversations}), "199:2 |")
 	expectEqual(t, "since", page.Since, noon.AddDate(0, 0, 98).Truncate(24*time.Hour))
 	expectEqual(t, "files in each snapshot", s.listed, []int{1, 2})

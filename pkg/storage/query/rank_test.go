@@ -29,9 +29,9 @@ func timedFiles(files, rowsPerFile int) []table.Rows {
 }
 
 func TestSortReadsOnlyWhatItNeeds(t *testing.T) {
-	s, engine := newStorage(t, timedFiles(100, 60)...)
+	s, executor := newStorage(t, timedFiles(100, 60)...)
 	q := table.Query{Sort: slowestFirst, Limit: 3, Projection: table.ShortColumns}
-	expectEqual(t, "rows", must(selectIDs(t.Context(), engine, q, nil)), "0 1 2")
+	expectEqual(t, "rows", must(selectIDs(t.Context(), executor, q, nil)), "0 1 2")
 	expectEqual(t, "read rows", s.readRows, 3)
 	expectEqual(t, "passes", s.count("duration_ms"), 100)
 
@@ -42,7 +42,7 @@ func TestSortReadsOnlyWhatItNeeds(t *testing.T) {
 	expectEqual(t, "operations", slices.Sorted(maps.Keys(operations)),
 		[]string{"correlation_id", "duration_ms", "open", "read", "time"})
 
-	ids := must(selectIDs(t.Context(), engine, table.Query{Sort: slowestFirst}, nil))
+	ids := must(selectIDs(t.Context(), executor, table.Query{Sort: slowestFirst}, nil))
 	expectEqual(t, "returned rows", len(strings.Fields(ids)), 6000)
 	if s.maxHeld > 20 {
 		t.Errorf("%d files were open at once", s.maxHeld)
@@ -59,10 +59,10 @@ func TestLongSortLosesNoRowBetweenPasses(t *testing.T) {
 		file := min(i%10, 1)
 		sets[file] = append(sets[file], x)
 	}
-	s, engine := newStorage(t, sets...)
+	s, executor := newStorage(t, sets...)
 
 	var sequences []int64
-	for x, err := range engine.Select(t.Context(), table.Query{Sort: slowestFirst, Projection: table.ShortColumns}) {
+	for x, err := range executor.Select(t.Context(), table.Query{Sort: slowestFirst, Projection: table.ShortColumns}) {
 		sequences = append(sequences, must(x, err).RequestSequence)
 	}
 	expectEqual(t, "rows", len(sequences), rows)
@@ -73,15 +73,15 @@ func TestLongSortLosesNoRowBetweenPasses(t *testing.T) {
 
 func TestSortContinuesAfterAnErasure(t *testing.T) {
 	for _, isPurged := range []bool{false, true} {
-		s, engine := newStorage(t, timedFiles(2, 100)...)
+		s, executor := newStorage(t, timedFiles(2, 100)...)
 		// The erased rows are not the first of their file, so the old row numbers would select others.
 		slices.Reverse(s.files[1].rows)
 		returned := 0
-		got := must(selectIDs(t.Context(), engine, table.Query{Sort: slowestFirst, Limit: 150}, func() {
+		got := must(selectIDs(t.Context(), executor, table.Query{Sort: slowestFirst, Limit: 150}, func() {
 			if returned++; returned == 10 {
 				s.files[1].erase("100", "120")
 				if isPurged {
-					engine.Purge()
+					executor.Purge()
 				}
 			}
 		}))
@@ -98,14 +98,14 @@ func TestSortContinuesAfterAnErasure(t *testing.T) {
 
 func TestSortNamesAnUnreadableFile(t *testing.T) {
 	for _, failing := range []string{"open", "duration_ms", "read"} {
-		s, engine := newStorage(t, timedFiles(2, 3)...)
+		s, executor := newStorage(t, timedFiles(2, 3)...)
 		s.fail = func(f *file, operation string) error {
 			if f.name == "0" && operation == failing {
 				return &table.UnreadableError{File: f.name}
 			}
 			return nil
 		}
-		got := must(selectIDs(t.Context(), engine, table.Query{Sort: slowestFirst, Limit: 2}, nil))
+		got := must(selectIDs(t.Context(), executor, table.Query{Sort: slowestFirst, Limit: 2}, nil))
 		expectEqual(t, failing, got, "!0 3 4")
 	}
 }
@@ -114,8 +114,8 @@ func TestTotalTokensDoNotOverflow(t *testing.T) {
 	forged, plain := row("forged", 1), row("plain", 2)
 	forged.InputTokens, forged.OutputTokens = new(int64(math.MaxInt64)), new(int64(5))
 	plain.OutputTokens = new(int64(5))
-	_, engine := newStorage(t, table.Rows{forged, plain})
-	got := must(selectIDs(t.Context(), engine, table.Query{Sort: table.Sort{By: table.TotalTokens}}, nil))
+	_, executor := newStorage(t, table.Rows{forged, plain})
+	got := must(selectIDs(t.Context(), executor, table.Query{Sort: table.Sort{By: table.TotalTokens}}, nil))
 	expectEqual(t, "rows", got, "plain forged")
 }
 
@@ -123,15 +123,15 @@ func TestNegationOfAnUnknownAttributeIsRefused(t *testing.T) {
 	x, other := row("a", 1), row("b", 2)
 	x.Namespace, x.Metadata = "mine", map[string]string{"team": "risk"}
 	other.Namespace, other.Metadata = "theirs", map[string]string{"secret": "1"}
-	_, engine := newStorage(t, table.Rows{x, other})
+	_, executor := newStorage(t, table.Rows{x, other})
 
 	for _, name := range []string{"staus", "secret"} {
 		filter := table.Filter{
 			Comparisons: []table.Comparison{{Field: name, Operator: table.NotEqual, Value: "200"}},
 			Scope:       &table.Scope{Teams: []string{"mine"}},
 		}
-		_, selectErr := selectIDs(t.Context(), engine, table.Query{Filter: filter}, nil)
-		_, countErr := table.Count(t.Context(), engine, filter)
+		_, selectErr := selectIDs(t.Context(), executor, table.Query{Filter: filter}, nil)
+		_, countErr := table.Count(t.Context(), executor, filter)
 		if !errors.Is(selectErr, table.ErrInvalid) || !errors.Is(countErr, table.ErrInvalid) {
 			t.Errorf("%s: got %v and %v, want an invalid filter", name, selectErr, countErr)
 		}

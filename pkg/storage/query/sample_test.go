@@ -26,7 +26,7 @@ func TestSamplesDivideTheExchanges(t *testing.T) {
 		for i := range count {
 			rows = append(rows, newExchange(i))
 		}
-		engine := query.NewEngine(querytest.RowsSource(rows[:500], rows[500:]))
+		executor := query.NewExecutor(querytest.RowsSource(rows[:500], rows[500:]))
 
 		seen := make(map[table.Key]bool)
 		for _, q := range []table.Query{
@@ -35,7 +35,7 @@ func TestSamplesDivideTheExchanges(t *testing.T) {
 			{Sample: table.Sample{From: 0.5, To: 1}, OldestFirst: true},
 		} {
 			before := len(seen)
-			for x, err := range engine.Select(t.Context(), q) {
+			for x, err := range executor.Select(t.Context(), q) {
 				if err != nil || seen[x.Key()] {
 					t.Fatalf("%s: sample %s has %v, %v, want a new exchange", name, q.Sample, x, err)
 				}

@@ -29,22 +29,22 @@ func thumb(x *table.Exchange, value float64) *table.Exchange {
 	return scoring.Row(x, score, "team")
 }
 
-func newScoredStorage(t *testing.T, sets ...table.Rows) (exchanges, scores *storage, engine *query.Engine) {
-	exchanges, engine = newStorage(t, sets...)
+func newScoredStorage(t *testing.T, sets ...table.Rows) (exchanges, scores *storage, executor *query.Executor) {
+	exchanges, executor = newStorage(t, sets...)
 	scores, _ = newStorage(t)
-	engine.Scores = scores
-	return exchanges, scores, engine
+	executor.Scores = scores
+	return exchanges, scores, executor
 }
 
 // expectUnhelpful counts, so that it sees cached results, and selects, so that it sees cached columns.
-func expectUnhelpful(t *testing.T, engine *query.Engine, unreadable int, want ...string) {
+func expectUnhelpful(t *testing.T, executor *query.Executor, unreadable int, want ...string) {
 	t.Helper()
-	total, err := table.Count(t.Context(), engine, unhelpful)
+	total, err := table.Count(t.Context(), executor, unhelpful)
 	if err != nil || total.Exchanges != len(want) || len(total.Unreadable) != unreadable {
 		t.Errorf("got %+v, %v, want %d exchanges and %d unreadable files", total, err, len(want), unreadable)
 	}
 	var got []string
-	for x, err := range table.SkipUnreadable(engine.Select(t.Context(), table.Query{Filter: unhelpful}), nil) {
+	for x, err := range table.SkipUnreadable(executor.Select(t.Context(), table.Query{Filter: unhelpful}), nil) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func expectUnhelpful(t *testing.T, engine *query.Engine, unreadable int, want ..
 
 func TestExplanationsOfOneExchangeAreBounded(t *testing.T) {
 	x := row("a", 0)
-	_, scores, engine := newScoredStorage(t, table.Rows{x})
+	_, scores, executor := newScoredStorage(t, table.Rows{x})
 	var versions table.Rows
 	explanation := strings.Repeat("x", table.MaxExplanationBytes)
 	for n := range 65 {
@@ -66,7 +66,7 @@ func TestExplanationsOfOneExchangeAreBounded(t *testing.T) {
 		versions = append(versions, scoring.Row(x, score, ""))
 	}
 	scores.add(versions...)
-	got, err := table.First(t.Context(), engine, table.Query{WithScores: true})
+	got, err := table.First(t.Context(), executor, table.Query{WithScores: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,9 +85,9 @@ func TestScoreBelongsToOneTenant(t *testing.T) {
 		}
 	}
 	for _, x := range twins {
-		_, scores, engine := newScoredStorage(t, append(twins, row("other", 0), row("same", 1)))
+		_, scores, executor := newScoredStorage(t, append(twins, row("other", 0), row("same", 1)))
 		scores.add(thumb(x, 0))
-		expectUnhelpful(t, engine, 0, "same"+x.Namespace+x.Metadata["team"])
+		expectUnhelpful(t, executor, 0, "same"+x.Namespace+x.Metadata["team"])
 	}
 }
 
@@ -95,24 +95,24 @@ func TestCacheNoticesChangedScores(t *testing.T) {
 	for _, isHead := range []bool{false, true} {
 		t.Run(fmt.Sprint("head=", isHead), func(t *testing.T) {
 			a, b := row("a", 0), row("b", 1)
-			exchanges, scores, engine := newScoredStorage(t, table.Rows{a, b})
-			expectUnhelpful(t, engine, 0)
+			exchanges, scores, executor := newScoredStorage(t, table.Rows{a, b})
+			expectUnhelpful(t, executor, 0)
 			scores.add(thumb(a, 0), thumb(b, 0))
-			expectUnhelpful(t, engine, 0, "a", "b")
+			expectUnhelpful(t, executor, 0, "a", "b")
 			scores.add(thumb(a, 1))
 			scores.files[1].isPending = isHead
-			expectUnhelpful(t, engine, 0, "b")
+			expectUnhelpful(t, executor, 0, "b")
 			scores.files[1].erase("a")
-			expectUnhelpful(t, engine, 0, "a", "b")
+			expectUnhelpful(t, executor, 0, "a", "b")
 			exchanges.files[0].erase("a")
-			expectUnhelpful(t, engine, 0, "b")
+			expectUnhelpful(t, executor, 0, "b")
 		})
 	}
 }
 
 func TestUnreadableScoresAreReportedEachTime(t *testing.T) {
 	a, b := row("a", 0), row("b", 1)
-	_, scores, engine := newScoredStorage(t, table.Rows{a, b})
+	_, scores, executor := newScoredStorage(t, table.Rows{a, b})
 	scores.add(thumb(a, 0))
 	scores.add(thumb(b, 0))
 	scores.fail = func(f *file, _ string) error {
@@ -121,15 +121,15 @@ func TestUnreadableScoresAreReportedEachTime(t *testing.T) {
 		}
 		return nil
 	}
-	expectUnhelpful(t, engine, 1, "a")
-	expectUnhelpful(t, engine, 1, "a")
+	expectUnhelpful(t, executor, 1, "a")
+	expectUnhelpful(t, executor, 1, "a")
 	scores.fail = nil
-	expectUnhelpful(t, engine, 0, "a", "b")
+	expectUnhelpful(t, executor, 0, "a", "b")
 }
 
 func TestScoresThatMoveAreReadAgain(t *testing.T) {
 	a := row("a", 0)
-	_, scores, engine := newScoredStorage(t, table.Rows{a})
+	_, scores, executor := newScoredStorage(t, table.Rows{a})
 	scores.add(thumb(a, 0))
 	scores.files[0].isPending = true
 	scores.fail = func(*file, string) error {
@@ -138,13 +138,13 @@ func TestScoresThatMoveAreReadAgain(t *testing.T) {
 		}
 		return nil
 	}
-	expectUnhelpful(t, engine, 0, "a")
+	expectUnhelpful(t, executor, 0, "a")
 }
 
 func TestOnlyQueriesAboutScoresPayForThem(t *testing.T) {
 	a, b, c := row("a", 0), row("b", daySeconds), row("c", 2*daySeconds)
-	exchanges, scores, engine := newScoredStorage(t, table.Rows{a}, table.Rows{b}, table.Rows{c})
-	if names, err := table.ScoreNames(t.Context(), engine, table.Filter{}); err != nil || len(names) > 0 {
+	exchanges, scores, executor := newScoredStorage(t, table.Rows{a}, table.Rows{b}, table.Rows{c})
+	if names, err := table.ScoreNames(t.Context(), executor, table.Filter{}); err != nil || len(names) > 0 {
 		t.Fatalf("got %v, %v, want no names", names, err)
 	}
 	if len(exchanges.listed) > 0 {
@@ -154,13 +154,13 @@ func TestOnlyQueriesAboutScoresPayForThem(t *testing.T) {
 	// The head spans the day of b, but has no score for it.
 	scores.add(thumb(a, 0), thumb(c, 0))
 	scores.files[0].isPending = true
-	expectUnhelpful(t, engine, 0, "a", "c")
+	expectUnhelpful(t, executor, 0, "a", "c")
 	if exchanges.operations["1 open"] > 0 {
 		t.Error("a file without scores was opened")
 	}
 
 	scores.listed = nil
-	if _, err := table.Count(t.Context(), engine, table.Filter{}); err != nil || len(scores.listed) > 0 {
+	if _, err := table.Count(t.Context(), executor, table.Filter{}); err != nil || len(scores.listed) > 0 {
 		t.Errorf("a count listed the scores %d times, with the error %v", len(scores.listed), err)
 	}
 }
@@ -188,9 +188,9 @@ func TestScoresOfPartitionsWithTenants(t *testing.T) {
 		{{}: {a, b}},
 	} {
 		for _, tenant := range []query.Tenant{teamA, {}} {
-			engine := query.NewEngine(source(exchanges))
-			engine.Scores = source(map[query.Tenant]table.Rows{tenant: {thumb(a, 0)}})
-			expectUnhelpful(t, engine, 0, "same/a")
+			executor := query.NewExecutor(source(exchanges))
+			executor.Scores = source(map[query.Tenant]table.Rows{tenant: {thumb(a, 0)}})
+			expectUnhelpful(t, executor, 0, "same/a")
 		}
 	}
 }

@@ -28,7 +28,7 @@ var errSearchDone = errors.New("search is done")
 //  1. Select finds the matches, the exchanges that have the words, and returns their short columns.
 //  2. A turnIndex drops the matches that only resend the words.
 //  3. A hitReader reads the other columns of the rest, and adds snippets, which makes them hits.
-func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
+func (e *Executor) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
 	return func(yield func(table.Hit, error) bool) {
 		search, err := rowfilter.NewSearch(query.Filter)
 		if err != nil {
@@ -122,7 +122,7 @@ func (s *searcher) selectBatches(ctx context.Context) iter.Seq2[matchBatch, erro
 		batchRows := s.clampToLimit(minBatchRows)
 		startsAtFirstMatch := s.query.After == nil
 		var matches []*table.Exchange
-		for x, err := range s.planner.engine.Select(ctx, selection) {
+		for x, err := range s.planner.executor.Select(ctx, selection) {
 			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
 				s.planner.unreadable.add(file)
 				continue
@@ -164,7 +164,7 @@ func (s *searcher) yieldFirstHits(ctx context.Context, matches []*table.Exchange
 	ctx, memory := membudget.WithScope(ctx, math.MaxInt64)
 	defer memory.Release()
 
-	purged := s.planner.engine.cache.nextPurge()
+	purged := s.planner.executor.cache.nextPurge()
 	count := s.clampToLimit(countBatchRows(matches))
 	hits, err := s.reader.read(ctx, matches[:count])
 	if err != nil {

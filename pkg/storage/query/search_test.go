@@ -46,8 +46,8 @@ func newAgentRun() []table.Rows {
 }
 
 func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
-	engine := query.NewEngine(querytest.RowsSource(newAgentRun()...))
-	querier := table.Scoped(engine, table.Scope{TeamBy: "team", Teams: []string{"ours"}})
+	executor := query.NewExecutor(querytest.RowsSource(newAgentRun()...))
+	querier := table.Scoped(executor, table.Scope{TeamBy: "team", Teams: []string{"ours"}})
 
 	type searchQuery = *table.SearchQuery
 	tests := []struct {
@@ -102,17 +102,17 @@ func TestSearchYieldsNothingThatWasErasedMeanwhile(t *testing.T) {
 	source := querytest.SourceFunc(func(ctx context.Context, m *rowfilter.Matcher) (query.Snapshot, error) {
 		return querytest.RowsSource(rows).Snapshot(ctx, m)
 	})
-	engine := query.NewEngine(source)
+	executor := query.NewExecutor(source)
 
 	hits := 0
 	search := table.SearchQuery{Query: table.Query{Filter: table.Filter{Search: "word"}}}
-	for _, err := range engine.Search(t.Context(), search) {
+	for _, err := range executor.Search(t.Context(), search) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		hits++
 		rows = nil
-		engine.Purge()
+		executor.Purge()
 	}
 	if hits != 1 {
 		t.Errorf("got %d hits, want only the one from before the erasure", hits)

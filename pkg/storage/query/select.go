@@ -36,7 +36,7 @@ const (
 )
 
 // Select implements [table.Querier].
-func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+func (e *Executor) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		if query.Limit < 0 {
 			yield(nil, table.Invalidf("invalid limit %d: must be positive, or 0 for no limit", query.Limit))

@@ -32,13 +32,13 @@ func consecutiveFiles(files, rowsPerFile int) []table.Rows {
 }
 
 func TestSelectReadsOnlyWhatItReturns(t *testing.T) {
-	s, engine := newStorage(t, consecutiveFiles(100, 60)...)
-	ids := must(selectIDs(t.Context(), engine, table.Query{Limit: 50}, nil))
+	s, executor := newStorage(t, consecutiveFiles(100, 60)...)
+	ids := must(selectIDs(t.Context(), executor, table.Query{Limit: 50}, nil))
 	expectEqual(t, "returned rows", len(strings.Fields(ids)), 50)
 	expectEqual(t, "read rows", s.readRows, 50)
 	expectEqual(t, "opened files", s.count("open"), 2)
 
-	for _, err := range engine.Select(t.Context(), table.Query{}) {
+	for _, err := range executor.Select(t.Context(), table.Query{}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestSelectReadsOnlyWhatItReturns(t *testing.T) {
 	}
 	expectEqual(t, "opened files after a caller stopped at once", s.count("open"), 4)
 
-	ids = must(selectIDs(t.Context(), engine, table.Query{Projection: table.ShortColumns}, nil))
+	ids = must(selectIDs(t.Context(), executor, table.Query{Projection: table.ShortColumns}, nil))
 	expectEqual(t, "returned rows", len(strings.Fields(ids)), 6000)
 	if s.maxHeld > 20 {
 		t.Errorf("%d files were open at once", s.maxHeld)
@@ -56,9 +56,9 @@ func TestSelectReadsOnlyWhatItReturns(t *testing.T) {
 func TestSelectSkipsTheFilesOfOtherConversations(t *testing.T) {
 	sets := consecutiveFiles(10, 2)
 	sets[4][1].ConversationID = "c"
-	s, engine := newStorage(t, sets...)
+	s, executor := newStorage(t, sets...)
 	q := table.Query{Filter: table.Filter{Where: map[string][]string{"conversation_id": {"c"}}}}
-	expectEqual(t, "returned rows", strings.Fields(must(selectIDs(t.Context(), engine, q, nil))), []string{"9"})
+	expectEqual(t, "returned rows", strings.Fields(must(selectIDs(t.Context(), executor, q, nil))), []string{"9"})
 	expectEqual(t, "opened files", s.count("open"), 1)
 }
 
@@ -87,9 +87,9 @@ func TestSelectBoundsTheBytesInMemory(t *testing.T) {
 				sets[i%files] = append(sets[i%files], x)
 				want = append(want, x.CorrelationID)
 			}
-			s, engine := newStorage(t, sets...)
+			s, executor := newStorage(t, sets...)
 
-			got := must(selectIDs(t.Context(), engine, table.Query{}, func() {
+			got := must(selectIDs(t.Context(), executor, table.Query{}, func() {
 				if s.readRows*megabytes > test.maxMegabytes {
 					t.Errorf("a batch has %d MiB", s.readRows*megabytes)
 				}
@@ -107,12 +107,12 @@ func TestSelectResumesAfterAnErasure(t *testing.T) {
 		for i := range 200 {
 			rows = append(rows, row(fmt.Sprintf("%03d", i), i/3))
 		}
-		s, engine := newStorage(t, rows)
+		s, executor := newStorage(t, rows)
 		q := table.Query{OldestFirst: oldestFirst}
 
-		got := must(selectIDs(t.Context(), engine, q, func() { s.files[0].erase("100") }))
+		got := must(selectIDs(t.Context(), executor, q, func() { s.files[0].erase("100") }))
 		expectEqual(t, "number of rows", len(strings.Fields(got)), 199)
-		expectEqual(t, "rows", got, must(selectIDs(t.Context(), engine, q, nil)))
+		expectEqual(t, "rows", got, must(selectIDs(t.Context(), executor, q, nil)))
 	}
 }
 
@@ -123,10 +123,10 @@ func TestSelectResumesAfterAWholeKey(t *testing.T) {
 		for i := range 150 {
 			rows = append(rows, row(fmt.Sprint(i/3), i/3))
 		}
-		s, engine := newStorage(t, rows)
+		s, executor := newStorage(t, rows)
 		q := table.Query{Sort: sort}
-		got := must(selectIDs(t.Context(), engine, q, func() { s.files[0].erase("5") }))
-		expectEqual(t, "rows", got, must(selectIDs(t.Context(), engine, q, nil)))
+		got := must(selectIDs(t.Context(), executor, q, func() { s.files[0].erase("5") }))
+		expectEqual(t, "rows", got, must(selectIDs(t.Context(), executor, q, nil)))
 	}
 }
 
@@ -135,38 +135,38 @@ func TestSelectDoesNotResumeBetweenEqualKeys(t *testing.T) {
 	for range 100 {
 		rows = append(rows, row("same", 0))
 	}
-	s, engine := newStorage(t, rows)
-	_, err := selectIDs(t.Context(), engine, table.Query{}, func() { s.files[0].erase() })
+	s, executor := newStorage(t, rows)
+	_, err := selectIDs(t.Context(), executor, table.Query{}, func() { s.files[0].erase() })
 	if !errors.Is(err, table.ErrConflict) {
 		t.Errorf("got %v, want a conflict", err)
 	}
 }
 
 func TestPurgeRestartsASelectThatCanStillReadErasedRows(t *testing.T) {
-	s, engine := newStorage(t, table.Rows{row("a", 1), row("b", 2), row("c", 2), row("d", 3), row("e", 4)})
+	s, executor := newStorage(t, table.Rows{row("a", 1), row("b", 2), row("c", 2), row("d", 3), row("e", 4)})
 	erased := []string{"b", "d"}
-	got := must(selectIDs(t.Context(), engine, table.Query{OldestFirst: true}, func() {
+	got := must(selectIDs(t.Context(), executor, table.Query{OldestFirst: true}, func() {
 		if len(erased) > 0 {
 			s.files[0].erase(erased[0])
 			erased = erased[1:]
-			engine.Purge()
+			executor.Purge()
 		}
 	}))
 	expectEqual(t, "rows", got, "a c e")
 }
 
 func TestPurgeDoesNotResumeBetweenEqualKeys(t *testing.T) {
-	_, engine := newStorage(t, table.Rows{row("same", 0), row("same", 0)})
-	if _, err := selectIDs(t.Context(), engine, table.Query{}, engine.Purge); !errors.Is(err, table.ErrConflict) {
+	_, executor := newStorage(t, table.Rows{row("same", 0), row("same", 0)})
+	if _, err := selectIDs(t.Context(), executor, table.Query{}, executor.Purge); !errors.Is(err, table.ErrConflict) {
 		t.Errorf("got %v, want a conflict", err)
 	}
 }
 
 func TestPurgeReleasesTheFilesOfAStalledSelect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, engine := newStorage(t, consecutiveFiles(2, 2)...)
-		got := must(selectIDs(t.Context(), engine, table.Query{}, func() {
-			engine.Purge()
+		s, executor := newStorage(t, consecutiveFiles(2, 2)...)
+		got := must(selectIDs(t.Context(), executor, table.Query{}, func() {
+			executor.Purge()
 			synctest.Wait()
 			expectEqual(t, "open snapshots and files", s.held, 0)
 		}))
@@ -175,10 +175,10 @@ func TestPurgeReleasesTheFilesOfAStalledSelect(t *testing.T) {
 }
 
 func TestResumedSelectDoesNotFollowNewRows(t *testing.T) {
-	s, engine := newStorage(t, table.Rows{row("a", 1), row("b", 2)})
-	got := must(selectIDs(t.Context(), engine, table.Query{OldestFirst: true, Limit: 10}, func() {
+	s, executor := newStorage(t, table.Rows{row("a", 1), row("b", 2)})
+	got := must(selectIDs(t.Context(), executor, table.Query{OldestFirst: true, Limit: 10}, func() {
 		s.add(row("new", 2+len(s.files)))
-		engine.Purge()
+		executor.Purge()
 	}))
 	expectEqual(t, "rows", got, "a b")
 }
@@ -200,14 +200,14 @@ func TestSelectOrdersLargeFiles(t *testing.T) {
 		q := table.Query{OldestFirst: oldestFirst, Projection: table.ShortColumns}
 		// The second scan of a file's times is for its second part.
 		for _, failure := range []error{nil, table.ErrNotFound, &table.UnreadableError{File: "0"}} {
-			s, engine := newStorage(t, sets...)
+			s, executor := newStorage(t, sets...)
 			s.fail = func(f *file, operation string) error {
 				if f.name == "0" && operation == "time" && s.operations["0 time"] == 2 {
 					return failure
 				}
 				return nil
 			}
-			got := strings.Fields(must(selectIDs(t.Context(), engine, q, nil)))
+			got := strings.Fields(must(selectIDs(t.Context(), executor, q, nil)))
 			if _, isUnreadable := table.AsUnreadable(failure); isUnreadable {
 				expectEqual(t, "the file is named", slices.Contains(got, "!0"), true)
 			} else {
@@ -236,13 +236,13 @@ func TestSelectShrinksBatchesThatExceedTheirRecordedSize(t *testing.T) {
 	rows := heavyRows{Rows: consecutiveFiles(1, 1000)[0], largestRead: new(int)}
 	partition := querytest.NewPartition("heavy", rows.Rows)
 	partition.Open = func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil }
-	engine := query.NewEngine(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+	executor := query.NewExecutor(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
 		return query.Snapshot{Partitions: []query.Partition{partition}}, nil
 	}))
 	ctx, lease := membudget.New(400<<20, nil).Open(t.Context(), membudget.Read, "")
 	defer lease.Close()
 
-	ids := must(selectIDs(ctx, engine, table.Query{Projection: table.ShortColumns}, nil))
+	ids := must(selectIDs(ctx, executor, table.Query{Projection: table.ShortColumns}, nil))
 	expectEqual(t, "returned rows", len(strings.Fields(ids)), 1000)
 	if *rows.largestRead > 64 {
 		t.Errorf("a batch took %d MiB", *rows.largestRead)

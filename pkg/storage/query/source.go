@@ -17,19 +17,19 @@ import (
 // [table.ErrConflict].
 var ErrMoved = fmt.Errorf("compacted during the query: %w", table.ErrConflict)
 
-// Source is the storage that an [Engine] reads. It must be safe for concurrent use.
+// Source is the storage that an [Executor] reads. It must be safe for concurrent use.
 type Source interface {
 	// Snapshot returns partitions that together have each matching exchange exactly once. The matcher is only a hint for
-	// leaving partitions out: the engine applies it to all that it gets, and prunes by time itself.
+	// leaving partitions out: the executor applies it to all that it gets, and prunes by time itself.
 	Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (Snapshot, error)
-	// Days returns the distinct days that have partitions of their own, in any order. The engine takes a snapshot of a
+	// Days returns the distinct days that have partitions of their own, in any order. The executor takes a snapshot of a
 	// few of them at a time. No result depends on them, so they can be incomplete or out of date.
 	Days(ctx context.Context) ([]table.TimeRange, error)
 }
 
 // Snapshot is the state of a table at one moment.
 type Snapshot struct {
-	// Partitions can be in any order. The engine does not modify the slice.
+	// Partitions can be in any order. The executor does not modify the slice.
 	Partitions []Partition
 	// Unreadable lists the files that are already known to be corrupt.
 	Unreadable []*table.UnreadableError
@@ -65,12 +65,12 @@ type Partition struct {
 	// CacheKey identifies the content of an immutable partition, for example by its name and version. Results are not
 	// cached if it is empty.
 	CacheKey string
-	// Open returns the rows, and a function that the engine calls when it has finished with them, or nil.
+	// Open returns the rows, and a function that the executor calls when it has finished with them, or nil.
 	//
 	// An erasure or retention can replace or delete a partition during a query. Open must then return its current rows,
 	// or an empty [table.Rows] if it is gone. A RowSet whose data has changed since it was opened must fail with
-	// [table.ErrConflict] or [table.ErrNotFound], and the engine opens the partition again. If Open itself keeps
-	// failing like that, for example because the rows moved to another file, the engine takes a new snapshot.
+	// [table.ErrConflict] or [table.ErrNotFound], and the executor opens the partition again. If Open itself keeps
+	// failing like that, for example because the rows moved to another file, the executor takes a new snapshot.
 	Open func(ctx context.Context) (rows table.RowSet, release func(), err error)
 	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
 	// than reading the column. Nil stands for a function that returns true.

@@ -40,7 +40,7 @@ func turn(conversation, id string, seconds int) *table.Exchange {
 	return x
 }
 
-// storage is a Source that records its use, injects failures, and checks that the engine releases what it opens.
+// storage is a Source that records its use, injects failures, and checks that the executor releases what it opens.
 type storage struct {
 	t *testing.T
 
@@ -66,7 +66,7 @@ type file struct {
 }
 
 // newStorage returns files with the names 0, 1, 2 and so on.
-func newStorage(t *testing.T, sets ...table.Rows) (*storage, *query.Engine) {
+func newStorage(t *testing.T, sets ...table.Rows) (*storage, *query.Executor) {
 	s := &storage{t: t, operations: make(map[string]int)}
 	for _, rows := range sets {
 		s.add(rows...)
@@ -76,7 +76,7 @@ func newStorage(t *testing.T, sets ...table.Rows) (*storage, *query.Engine) {
 			t.Errorf("%d snapshots or partitions were not released", s.held)
 		}
 	})
-	return s, query.NewEngine(s)
+	return s, query.NewExecutor(s)
 }
 
 func (s *storage) add(rows ...*table.Exchange) {
@@ -231,9 +231,9 @@ func (o *openFile) Read(
 }
 
 // selectIDs returns the correlation IDs of a result, with !FILE for an unreadable file. It calls onRow after each row.
-func selectIDs(ctx context.Context, engine *query.Engine, q table.Query, onRow func()) (string, error) {
+func selectIDs(ctx context.Context, executor *query.Executor, q table.Query, onRow func()) (string, error) {
 	var ids []string
-	for x, err := range engine.Select(ctx, q) {
+	for x, err := range executor.Select(ctx, q) {
 		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			ids = append(ids, "!"+unreadable.File)
 			continue

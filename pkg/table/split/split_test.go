@@ -52,7 +52,7 @@ func TestFindOthers(t *testing.T) {
 		"much later":               {erased: "q1", stored: "q1 r90"},
 		"much later, of one agent": {agent: "a", erased: "q1", stored: "q1 r90", want: "r90"},
 	} {
-		engine := query.NewEngine(querytest.RowsSource(parse(t, test.stored, test.agent)))
+		engine := query.NewExecutor(querytest.RowsSource(parse(t, test.stored, test.agent)))
 		others, err := split.NewSet("", parse(t, test.erased, test.agent)).FindOthers(t.Context(), engine, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -70,7 +70,7 @@ func TestFindOthers(t *testing.T) {
 func TestOtherTenantsKeepTheirHalves(t *testing.T) {
 	stored := parse(t, "r2", "")
 	stored[0].Metadata = map[string]string{"team": "other"}
-	engine := query.NewEngine(querytest.RowsSource(stored))
+	engine := query.NewExecutor(querytest.RowsSource(stored))
 	others, err := split.NewSet("team", parse(t, "q1", "")).FindOthers(t.Context(), engine, nil)
 	if err != nil || len(others.Rows()) > 0 {
 		t.Errorf("got %v, %v, want no half", others, err)

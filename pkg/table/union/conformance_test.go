@@ -40,7 +40,7 @@ func TestUnionConformance(t *testing.T) {
 		}
 		var queriers []table.Querier
 		for _, namespace := range namespaces {
-			queriers = append(queriers, querytest.NewEngine(servers[namespace]))
+			queriers = append(queriers, querytest.NewExecutor(servers[namespace]))
 		}
 		return union.New(queriers...)
 	}
@@ -55,7 +55,7 @@ func TestUnionHasTheScoresOfAllServers(t *testing.T) {
 	other.ID = "b"
 	var servers []table.Querier
 	for _, score := range []table.Score{old, newer, other} {
-		engine := query.NewEngine(querytest.RowsSource(table.Rows{x}))
+		engine := query.NewExecutor(querytest.RowsSource(table.Rows{x}))
 		engine.Scores = querytest.RowsSource(table.Rows{scoring.Row(x, score, "")})
 		servers = append(servers, engine)
 	}

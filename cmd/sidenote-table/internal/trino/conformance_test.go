@@ -43,7 +43,7 @@ var clockChange = time.Date(2026, 10, 25, 1, 0, 0, 0, time.UTC)
 
 // fixture has the same rows in the embedded engine and in a new namespace of the catalog.
 type fixture struct {
-	*query.Engine
+	*query.Executor
 	client            *trino.Client
 	exchanges, scores [][]string
 }
@@ -53,7 +53,7 @@ func newFixture(t *testing.T, exchanges, scores table.Rows) *fixture {
 	namespace := newNamespace()
 	bucket := openBucket(t, namespace)
 	f := &fixture{
-		Engine:    query.NewEngine(querytest.RowsSource(exchanges)),
+		Executor:  query.NewExecutor(querytest.RowsSource(exchanges)),
 		client:    open(t, lab.trinoURL()),
 		exchanges: flush(t, bucket, namespace, exchanges),
 		scores:    flush(t, bucket.Scores(), namespace+"_scores", scores),
@@ -99,10 +99,10 @@ type router struct {
 
 func (r router) Aggregate(ctx context.Context, q table.AggregateQuery) (table.Aggregation, error) {
 	if q.Filter.HasWords() {
-		return r.Engine.Aggregate(ctx, q)
+		return r.Executor.Aggregate(ctx, q)
 	}
 	key, err := json.Marshal(q)
-	if err := errors.Join(err, table.CheckNegations(ctx, r.Engine, q.Filter)); err != nil {
+	if err := errors.Join(err, table.CheckNegations(ctx, r.Executor, q.Filter)); err != nil {
 		return table.Aggregation{}, err
 	}
 	answer, isKnown := r.answers[string(key)]
@@ -116,9 +116,9 @@ func (r router) Aggregate(ctx context.Context, q table.AggregateQuery) (table.Ag
 
 func (r router) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
 	if filter.HasWords() {
-		return r.Engine.MetadataKeys(ctx, filter)
+		return r.Executor.MetadataKeys(ctx, filter)
 	}
-	if err := table.CheckNegations(ctx, r.Engine, filter); err != nil {
+	if err := table.CheckNegations(ctx, r.Executor, filter); err != nil {
 		return nil, err
 	}
 	return r.client.MetadataKeys(ctx, filter, r.exchanges, r.scores)
@@ -130,7 +130,7 @@ func TestConformance(t *testing.T) {
 		f := newFixture(t, slices.Concat(complete, pending), data.ScoreRows())
 		partitions := []query.Partition{querytest.NewPartition("a", complete), querytest.NewPartition("b", pending)}
 		partitions[1].IsPending = true
-		f.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+		f.Executor = query.NewExecutor(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
 			return query.Snapshot{Partitions: partitions}, nil
 		}))
 		f.Scores = querytest.RowsSource(data.ScoreRows())

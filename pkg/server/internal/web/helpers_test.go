@@ -42,7 +42,7 @@ func fixedClock() time.Time { return now }
 
 // memoryStore is a table in memory, with the real query engine.
 type memoryStore struct {
-	*query.Engine
+	*query.Executor
 	// These are nil: test/integration/table gives thumbs to the real table, and the web UI must not erase.
 	table.Scorer
 	table.ScoreEraser
@@ -61,7 +61,7 @@ type memoryStore struct {
 
 func newStore(rows ...*table.Exchange) *memoryStore {
 	store := &memoryStore{rows: rows, replays: replaycache.New(64<<20, func(*table.Exchange) {})}
-	store.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+	store.Executor = query.NewExecutor(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
 		partitions := []query.Partition{querytest.NewPartition("rows", store.rows)}
 		return query.Snapshot{Partitions: partitions, Unreadable: store.unreadable}, store.err
 	}))
@@ -70,7 +70,7 @@ func newStore(rows ...*table.Exchange) *memoryStore {
 
 func (s *memoryStore) Select(ctx context.Context, q table.Query) iter.Seq2[*table.Exchange, error] {
 	s.queries = append(s.queries, q)
-	return s.Engine.Select(ctx, q)
+	return s.Executor.Select(ctx, q)
 }
 
 func (s *memoryStore) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {

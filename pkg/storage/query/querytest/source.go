@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package querytest has sources in memory, which give a test a real [query.Engine] without files.
+// Package querytest has sources in memory, which give a test a real [query.Executor] without files.
 package querytest
 
 import (
@@ -53,9 +53,9 @@ func RowsSource(sets ...table.Rows) query.Source {
 	return fixedSource(partitions...)
 }
 
-// NewEngine returns an engine that has the rows and the scores of a dataset in memory. It caches results for them as it
+// NewExecutor returns an executor that has the rows and the scores of a dataset in memory. It caches results for them as it
 // does for blocks.
-func NewEngine(data storetest.Dataset) *query.Engine {
+func NewExecutor(data storetest.Dataset) *query.Executor {
 	completeRows, pendingRows := data.Rows()
 	complete := NewPartition("rows", completeRows)
 	complete.CacheKey = complete.Name
@@ -64,9 +64,9 @@ func NewEngine(data storetest.Dataset) *query.Engine {
 	scores := NewPartition("scores", data.ScoreRows())
 	scores.CacheKey = scores.Name
 
-	engine := query.NewEngine(fixedSource(complete, pending))
-	engine.Scores = fixedSource(scores)
-	return engine
+	executor := query.NewExecutor(fixedSource(complete, pending))
+	executor.Scores = fixedSource(scores)
+	return executor
 }
 
 func fixedSource(partitions ...query.Partition) query.Source {

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package query answers queries of the inference table. [Engine] implements [table.Querier] once, against
+// Package query answers queries of the inference table. [Executor] implements [table.Querier] once, against
 // [table.RowSet], so it treats the head and the blocks alike. It knows storage only as a [Source] of partitions.
 //
 // A planner (planner.go) divides a query's period into windows of days. Each window gets a plan (plan.go): a compiled
@@ -31,8 +31,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Engine implements [table.Querier]. It is safe for concurrent use.
-type Engine struct {
+// Executor implements [table.Querier]. It is safe for concurrent use.
+type Executor struct {
 	// OnUnreadable is called with the name of each file that a query skips. It may be nil. Set it before the first query.
 	OnUnreadable func(file string)
 	// MaxAggregationBytes bounds the memory for merging the results of one aggregation. It is 160 MiB unless it is set
@@ -46,16 +46,16 @@ type Engine struct {
 	cache  *resultCache
 }
 
-var _ table.Querier = (*Engine)(nil)
+var _ table.Querier = (*Executor)(nil)
 
-// NewEngine returns an engine that reads source. It caches about 16 MiB of partial results at most.
-func NewEngine(source Source) *Engine {
-	return &Engine{MaxAggregationBytes: maxAggregationBytes, source: source, cache: newResultCache(maxCacheBytes)}
+// NewExecutor returns an executor that reads source. It caches about 16 MiB of partial results at most.
+func NewExecutor(source Source) *Executor {
+	return &Executor{MaxAggregationBytes: maxAggregationBytes, source: source, cache: newResultCache(maxCacheBytes)}
 }
 
 // Purge empties the cache, which holds search phrases, user IDs and other values of rows. Call it after an erasure.
 // Queries that are already running add nothing to the cache afterwards. A running Select releases its files, even if
 // its caller has stalled, and continues from a new snapshot.
-func (e *Engine) Purge() {
+func (e *Executor) Purge() {
 	e.cache.purge()
 }
