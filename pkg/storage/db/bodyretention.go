@@ -24,7 +24,7 @@ import (
 // expireBodiesBefore removes the bodies of the rows from before a midnight, and purges their old copies. Every step
 // runs even if an earlier one fails. The first call can rewrite a year, so it takes the rewrite lock for one day at a
 // time.
-func (r *retention) expireBodiesBefore(ctx context.Context, cutoff time.Time) error {
+func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.Time) error {
 	isExpired, err := rowfilter.Compile(table.Filter{Until: cutoff})
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (r *retention) expireBodiesBefore(ctx context.Context, cutoff time.Time) er
 
 // expireBodiesInFiles opens no file of a day that is as it was when it had no bodies. Anyone can change an old day: a
 // late row, a merge, another server or engine, or a restore. So this compares listings, instead of keeping a date.
-func (r *retention) expireBodiesInFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
+func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (r *retention) expireBodiesInFiles(ctx context.Context, isExpired *rowfilte
 }
 
 // expireBodiesInDirectory returns the files in which it has found nothing to remove, also after an error.
-func (r *retention) expireBodiesInDirectory(
+func (r *retentionEnforcer) expireBodiesInDirectory(
 	ctx context.Context, directory string, isExpired *rowfilter.Matcher,
 ) (unchanged []objstore.Object, err error) {
 	period := isExpired
@@ -114,7 +114,7 @@ func (r *retention) expireBodiesInDirectory(
 }
 
 // purgeBodies needs the rewrite lock. It only logs what remains, as under Object Lock, and the next day tries again.
-func (r *retention) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) (err error) {
+func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) (err error) {
 	job := r.newEraseJob(isExpired)
 	if job.result.Remains, err = r.purger.purge(ctx, isExpired); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (r *retention) purgeBodies(ctx context.Context, isExpired *rowfilter.Matche
 	return err
 }
 
-func (r *retention) newEraseJob(matcher *rowfilter.Matcher) *eraseJob {
+func (r *retentionEnforcer) newEraseJob(matcher *rowfilter.Matcher) *eraseJob {
 	return &eraseJob{
 		eraser:      &eraser{tableParts: r.tableParts, settler: r.settler},
 		eraseTarget: eraseTarget{matcher: matcher, progress: func(table.EraseProgress) {}},

@@ -34,16 +34,16 @@ type DB struct {
 	exchanges *plainTable
 	scores    *scoreKeeper
 
-	attacher   *attacher
-	cleaner    *cleaner
-	tombstones *tombstoneStore
-	removals   *removalLog
-	volumes    *volumeTracker
-	attributes erasedAttributes
-	dropped    droppedRows
-	models     *modelRegistry
-	router     *router
-	status     *statusBoard
+	attacher           *attacher
+	retentionScheduler *retentionScheduler
+	tombstones         *tombstoneStore
+	removals           *removalLog
+	volumes            *volumeTracker
+	attributes         erasedAttributes
+	dropped            droppedRows
+	models             *modelRegistry
+	router             *router
+	status             *statusBoard
 
 	journalFailures atomic.Uint64
 	isClosed        atomic.Bool
@@ -91,7 +91,7 @@ func (db *DB) assemble() error {
 	options, exchanges := &db.options, db.exchanges
 	exchanges.executor.Scores = db.scores.source
 	db.attacher = newAttacher(options, exchanges.executor, db.scores, exchanges.clock)
-	db.cleaner = &cleaner{options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp}
+	db.retentionScheduler = &retentionScheduler{options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp}
 	db.attributes = erasedAttributes{state: exchanges.state, logger: options.Logger}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.status = &statusBoard{options: options, head: exchanges.head}

@@ -12,7 +12,7 @@ SPDX-License-Identifier: Apache-2.0
 // # Structure
 //
 // A [DB] holds two plain tables (plaintable.go): one of exchanges, and one of scores. It adds what concerns both, or
-// only exchanges: ownership of the bucket, tombstones, attaching scores, the day of retention (cleaner.go), and Trino
+// only exchanges: ownership of the bucket, tombstones, attaching scores, the day of retention (retentionscheduler.go), and Trino
 // (router.go).
 //
 // A plain table has five parts. They share its storage (tableParts), and none knows its table or the DB:
@@ -21,7 +21,7 @@ SPDX-License-Identifier: Apache-2.0
 //	compactor   compactDue, compactAll, completeInterrupted
 //	eraser      erase
 //	retention   deleteBefore
-//	expirer     expireDue, run
+//	joinTimer     tick, run
 //
 // # Files
 //

@@ -154,7 +154,7 @@ func (db *DB) registerMetrics() error {
 
 func (db *DB) takeSample() *sample {
 	s := db.exchanges.takeSample()
-	s.retentionDelaySeconds = time.Duration(db.cleaner.retentionDelay.Load()).Seconds()
+	s.retentionDelaySeconds = time.Duration(db.retentionScheduler.retentionDelay.Load()).Seconds()
 	s.journalFailures = db.journalFailures.Load()
 	s.trinoQueries = db.router.queries.Load()
 	s.trinoFailures = db.router.failures.Load()

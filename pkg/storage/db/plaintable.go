@@ -31,11 +31,11 @@ type plainTable struct {
 	flusher   *flusher
 	compactor *compactor
 	eraser    *eraser
-	retention *retention
-	expirer   *expirer
+	retention *retentionEnforcer
+	joinTimer *joinTimer
 }
 
-// tableParts is the storage on which the flusher, the compactor, the eraser, retention and the expirer work. Each of
+// tableParts is the storage on which the flusher, the compactor, the eraser, retention and the joinTimer work. Each of
 // these fields is safe for concurrent use.
 type tableParts struct {
 	options  *Options
@@ -45,7 +45,7 @@ type tableParts struct {
 	clock    *clockGuard
 	lock     *bucketLock
 	viewer   *viewer
-	purger   *purger
+	purger   *versionPurger
 	days     *uncompactedDays
 	receipts *receiptLog
 	// origin is the ID of one of the head's segments. See block.HaveSameOrigin.
@@ -109,8 +109,8 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 	t.lock.beforeRewrite = t.flusher.ensureCaughtUp
 	t.compactor = newCompactor(parts)
 	t.eraser = &eraser{tableParts: parts, settler: t.flusher}
-	t.retention = &retention{tableParts: parts, settler: t.flusher, recordExpiry: config.recordExpiry}
-	t.expirer = &expirer{tableParts: parts}
+	t.retention = &retentionEnforcer{tableParts: parts, settler: t.flusher, recordExpiry: config.recordExpiry}
+	t.joinTimer = &joinTimer{tableParts: parts}
 	return t, nil
 }
 
@@ -137,7 +137,7 @@ func loadParts(config *tableConfig, h *head.Head) (tableParts, error) {
 		clock:   loadClockGuard(options.Dir, options.Syncer),
 		lock:    newBucketLock(config.acquireOwnership),
 		viewer:  newViewer(h, config.files),
-		purger:  &purger{head: h, bucket: options.Bucket, state: state, logger: options.Logger},
+		purger:  &versionPurger{head: h, bucket: options.Bucket, state: state, logger: options.Logger},
 		days:    newUncompactedDays(state, options.Logger),
 		receipts: &receiptLog{
 			options: options, head: h, files: config.files, journal: config.journal, prefix: config.journalPrefix,
@@ -177,7 +177,7 @@ func wake(waiter chan<- struct{}) {
 func (t *plainTable) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { t.flusher.run(ctx) })
-	loops.Go(func() { t.expirer.run(ctx) })
+	loops.Go(func() { t.joinTimer.run(ctx) })
 	interval := min(maxCompactionInterval, t.options.FlushInterval)
 	repeat(ctx, t.options.Logger, interval, "failed to merge files", t.compactor.compactDue)
 	loops.Wait()

@@ -21,8 +21,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// retention deletes whole days, or their bodies.
-type retention struct {
+// retentionEnforcer deletes whole days, or their bodies.
+type retentionEnforcer struct {
 	tableParts
 	settler settler
 	// recordExpiry is tableConfig.recordExpiry.
@@ -31,7 +31,7 @@ type retention struct {
 
 // deleteBefore deletes all data from before a midnight, and needs the rewrite lock. Every step runs even if an earlier
 // one fails, because a full disk makes most of them fail until the files are deleted.
-func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
+func (r *retentionEnforcer) deleteBefore(ctx context.Context, cutoff time.Time) error {
 	isExpired, err := rowfilter.Compile(table.Filter{Until: cutoff})
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 
 // flushExpired turns the expired rows of the head into blocks, and drops the pending events that isDropped matches. It
 // seldom has anything expired, and is then left alone: each retry would otherwise cut a small segment.
-func (r *retention) flushExpired(ctx context.Context, isExpired, isDropped *rowfilter.Matcher) error {
+func (r *retentionEnforcer) flushExpired(ctx context.Context, isExpired, isDropped *rowfilter.Matcher) error {
 	snapshot, err := r.head.Snapshot()
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired, isDropped *rowf
 	return err
 }
 
-func (r *retention) deleteFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
+func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	files, err := r.settler.listSettled(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *rowfilter.Matche
 }
 
 // selectExpired bypasses the cache, so that it reads what is in the bucket now.
-func (r *retention) selectExpired(ctx context.Context, f file, isExpired *rowfilter.Matcher) (table.Selection, error) {
+func (r *retentionEnforcer) selectExpired(ctx context.Context, f file, isExpired *rowfilter.Matcher) (table.Selection, error) {
 	opened, err := block.Open(ctx, r.files.bucket, f.object)
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func isVolumeFull(err error) bool {
 }
 
 // appendError only logs an unreadable file, because a retry cannot help.
-func (r *retention) appendError(errs []error, err error) []error {
+func (r *retentionEnforcer) appendError(errs []error, err error) []error {
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
 		r.options.Logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
 		return errs

@@ -25,7 +25,9 @@ func (db *DB) Run(ctx context.Context) {
 
 	var loops sync.WaitGroup
 	loops.Go(func() { db.exchanges.run(ctx) })
-	loops.Go(func() { repeat(ctx, logger, backgroundInterval, "failed to delete old data", db.cleaner.cleanUpDue) })
+	loops.Go(func() {
+		repeat(ctx, logger, backgroundInterval, "failed to delete old data", db.retentionScheduler.cleanUpDue)
+	})
 	loops.Go(func() { repeat(ctx, logger, backgroundInterval, "failed to close files", db.closeBlocks) })
 	loops.Go(func() {
 		repeat(ctx, logger, statusInterval, "failed to tell the catalog what is flushed", db.status.publish)
@@ -45,11 +47,11 @@ func (db *DB) Run(ctx context.Context) {
 // Open, and must not decrease. Calls must not be concurrent.
 func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
 	tickScores := func(store *scoreStore) error {
-		return errors.Join(store.table.expirer.expireDue(uptime), db.attacher.attachNew(ctx), db.attacher.attachDue(ctx))
+		return errors.Join(store.table.joinTimer.tick(uptime), db.attacher.attachNew(ctx), db.attacher.attachDue(ctx))
 	}
 	return errors.Join(
-		db.exchanges.expirer.expireDue(uptime),
-		db.cleaner.cleanUpDue(ctx),
+		db.exchanges.joinTimer.tick(uptime),
+		db.retentionScheduler.cleanUpDue(ctx),
 		db.scores.ifOpen(tickScores),
 		db.status.publish(ctx),
 		db.importJournal(ctx),

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// cleaner decides when old data is deleted, and up to which day. Calls of its methods must not be concurrent.
-type cleaner struct {
+// retentionScheduler decides when old data is deleted, and up to which day. Calls of its methods must not be concurrent.
+type retentionScheduler struct {
 	options *Options
 	clock   *clockGuard
 	files   *fileStore
@@ -30,35 +30,35 @@ type cleaner struct {
 
 // cleanUpDue cleans up after a start, and then once a day. Nothing brings deleted data back, so it does not follow a
 // clock that has jumped ahead.
-func (c *cleaner) cleanUpDue(ctx context.Context) error {
-	now := c.options.Now()
+func (s *retentionScheduler) cleanUpDue(ctx context.Context) error {
+	now := s.options.Now()
 	if err := checkPlausible(now); err != nil {
 		return err
 	}
-	if err := c.ensureTrustedTime(ctx, now); err != nil {
+	if err := s.ensureTrustedTime(ctx, now); err != nil {
 		return err
 	}
-	clock := c.clock.current().advance(now, 0)
-	c.reportRetentionDelay(clock)
+	clock := s.clock.current().advance(now, 0)
+	s.reportRetentionDelay(clock)
 
 	day := clock.safeDay()
-	if day.Equal(c.cleanedDay) {
+	if day.Equal(s.cleanedDay) {
 		return nil
 	}
-	if err := c.cleanUp(ctx, day); err != nil {
+	if err := s.cleanUp(ctx, day); err != nil {
 		return err
 	}
-	c.cleanedDay = day
+	s.cleanedDay = day
 	return nil
 }
 
 // ensureTrustedTime lets the newest day in the bucket vouch for the clock of a new volume, as after a restore or beside
 // other servers.
-func (c *cleaner) ensureTrustedTime(ctx context.Context, now time.Time) error {
-	if !c.clock.current().Trusted.IsZero() {
+func (s *retentionScheduler) ensureTrustedTime(ctx context.Context, now time.Time) error {
+	if !s.clock.current().Trusted.IsZero() {
 		return nil
 	}
-	days, err := c.files.days(ctx)
+	days, err := s.files.days(ctx)
 	if err != nil {
 		return err
 	}
@@ -66,20 +66,20 @@ func (c *cleaner) ensureTrustedTime(ctx context.Context, now time.Time) error {
 	if len(days) > 0 && days[len(days)-1].Max.Time().Before(now) {
 		trusted = days[len(days)-1].Max.Time()
 	}
-	c.clock.begin(trusted)
-	_ = c.clock.save() // This must not delay retention. expireDue tries again, and reports a failure.
+	s.clock.begin(trusted)
+	_ = s.clock.save() // This must not delay retention. tick tries again, and reports a failure.
 	return nil
 }
 
 // reportRetentionDelay sets the metric, and logs when a delay begins.
-func (c *cleaner) reportRetentionDelay(clock clockRecord) {
-	shortestDays := cmp.Or(c.options.BodyRetentionDays, c.options.RetentionDays)
+func (s *retentionScheduler) reportRetentionDelay(clock clockRecord) {
+	shortestDays := cmp.Or(s.options.BodyRetentionDays, s.options.RetentionDays)
 	if shortestDays == 0 {
 		return
 	}
 	delay := max(clock.jump(), 0)
-	if wasDelayed := c.retentionDelay.Swap(int64(delay)) > 0; delay > 0 && !wasDelayed {
-		c.options.Logger.Warn("retention is held back, because the clock has jumped ahead or the server was off: "+
+	if wasDelayed := s.retentionDelay.Swap(int64(delay)) > 0; delay > 0 && !wasDelayed {
+		s.options.Logger.Warn("retention is held back, because the clock has jumped ahead or the server was off: "+
 			"correct the clock if it is wrong, and otherwise wait, or delete the old days with sidenote erase --until",
 			zap.Time("clock", clock.Reading), zap.Time("trustedTime", clock.Trusted),
 			zap.String("retainedFrom", clock.safeDay().AddDate(0, 0, -shortestDays).Format(time.DateOnly)),

@@ -21,8 +21,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// purger deletes the old versions that a bucket keeps of replaced and deleted files. It is safe for concurrent use.
-type purger struct {
+// versionPurger deletes the old versions that a bucket keeps of replaced and deleted files. It is safe for concurrent use.
+type versionPurger struct {
 	head   *head.Head
 	bucket objstore.Bucket
 	state  *stateFile
@@ -31,7 +31,7 @@ type purger struct {
 
 // schedule durably records that files are about to change. After the change, nothing else would show that their old
 // versions hold erased rows.
-func (p *purger) schedule(files []file) error {
+func (p *versionPurger) schedule(files []file) error {
 	if len(files) == 0 {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (p *purger) schedule(files []file) error {
 // completeMerges deletes the inputs of the interrupted merges in a period, and returns the listing from before that. It
 // needs the rewrite lock, and must precede the removal of rows: the inputs have copies of the rows, and deleting their
 // merged block would make the inputs visible again.
-func (p *purger) completeMerges(ctx context.Context, files *fileStore, period table.TimeRange) (listing, error) {
+func (p *versionPurger) completeMerges(ctx context.Context, files *fileStore, period table.TimeRange) (listing, error) {
 	listed, err := files.list(ctx, period)
 	if err != nil {
 		return listing{}, err
@@ -63,12 +63,12 @@ func (p *purger) completeMerges(ctx context.Context, files *fileStore, period ta
 }
 
 // scheduled returns the sorted names of the files whose old versions may still be in the bucket.
-func (p *purger) scheduled() []string {
+func (p *versionPurger) scheduled() []string {
 	return p.state.get().Purges
 }
 
 // purge is like purgeNames for the scheduled files that may have had a matching row.
-func (p *purger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains []string, err error) {
+func (p *versionPurger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains []string, err error) {
 	return p.purgeNames(ctx, slices.DeleteFunc(slices.Clone(p.scheduled()), func(text string) bool {
 		name, err := block.ParseName(text)
 		return err == nil && !name.MayMatch(matcher)
@@ -76,7 +76,7 @@ func (p *purger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains
 }
 
 // purgeAll purges the old versions of all scheduled files. It needs the rewrite lock.
-func (p *purger) purgeAll(ctx context.Context) error {
+func (p *versionPurger) purgeAll(ctx context.Context) error {
 	remains, err := p.purgeNames(ctx, p.scheduled(), 0)
 	if len(remains) > 0 {
 		p.logger.Warn("old versions of deleted files remain in the bucket",
@@ -92,7 +92,7 @@ func (p *purger) purgeAll(ctx context.Context) error {
 // lock unless the files are gone, and the files of a segment in the head are left for a later call.
 //
 // grace is zero, or the argument of [objstore.Catalog.PurgeVersionsAfter].
-func (p *purger) purgeNames(ctx context.Context, names []string, grace time.Duration) (remains []string, err error) {
+func (p *versionPurger) purgeNames(ctx context.Context, names []string, grace time.Duration) (remains []string, err error) {
 	unflushed := p.head.ClosedSegments()
 	var finished, unsupported []string
 	for _, text := range sortedUnion(names, p.state.get().UnsupportedPurges) {
@@ -123,7 +123,7 @@ func (p *purger) purgeNames(ctx context.Context, names []string, grace time.Dura
 	return remains, errors.Join(err, ctx.Err())
 }
 
-func (p *purger) purgeName(ctx context.Context, name string, grace time.Duration) error {
+func (p *versionPurger) purgeName(ctx context.Context, name string, grace time.Duration) error {
 	if catalog, isCatalog := p.bucket.(objstore.Catalog); isCatalog {
 		return catalog.PurgeVersionsAfter(ctx, name, grace)
 	}

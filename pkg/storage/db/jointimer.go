@@ -15,45 +15,45 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// expirer reads the clock, and ends the waits of the head. Calls of its methods must not be concurrent.
-type expirer struct {
+// joinTimer reads the clock, and ends the waits of the head. Calls of its methods must not be concurrent.
+type joinTimer struct {
 	tableParts
 
-	// clockSavedAt is the reading that expireDue has saved last.
+	// clockSavedAt is the reading that tick has saved last.
 	clockSavedAt time.Time
 }
 
-// run calls expireDue until ctx is done.
-func (e *expirer) run(ctx context.Context) {
+// run calls tick until ctx is done.
+func (t *joinTimer) run(ctx context.Context) {
 	start := time.Now()
-	interval := min(backgroundInterval, e.options.FlushInterval, e.options.JoinWindow)
-	repeat(ctx, e.options.Logger, interval, "failed to expire pending events", func(context.Context) error {
-		return e.expireDue(time.Since(start))
+	interval := min(backgroundInterval, t.options.FlushInterval, t.options.JoinWindow)
+	repeat(ctx, t.options.Logger, interval, "failed to expire pending events", func(context.Context) error {
+		return t.tick(time.Since(start))
 	})
 }
 
-// expireDue reads the clock, and expires the pending events and the knowledge of duplicates whose time is over.
-func (e *expirer) expireDue(uptime time.Duration) error {
-	now := e.options.Now()
+// tick reads the clock, and expires the pending events and the knowledge of duplicates whose time is over.
+func (t *joinTimer) tick(uptime time.Duration) error {
+	now := t.options.Now()
 	if err := checkPlausible(now); err != nil {
 		return err
 	}
-	previous := e.clock.observe(now, uptime, e.options.JoinWindow)
+	previous := t.clock.observe(now, uptime, t.options.JoinWindow)
 
 	var errs []error
 	// The clock can be read many times a second. A saved reading that is a little old does no harm.
-	if now.Round(0).Sub(e.clockSavedAt).Abs() >= backgroundInterval/2 {
-		e.clockSavedAt = now
-		if err := e.clock.save(); err != nil {
+	if now.Round(0).Sub(t.clockSavedAt).Abs() >= backgroundInterval/2 {
+		t.clockSavedAt = now
+		if err := t.clock.save(); err != nil {
 			errs = append(errs, fmt.Errorf("save the clock reading: %w", err))
 		}
 	}
 	if !previous.Reading.IsZero() {
 		// One reading alone ends no wait.
 		confirmed := slices.MinFunc([]time.Time{previous.Reading, now}, time.Time.Compare)
-		before := overdueBefore(confirmed, uptime, e.options.JoinWindow, e.clock.current().Wait)
-		after := e.clock.current().latest().Add(table.MaxClockSkew)
-		errs = append(errs, e.head.ExpirePending(before, after), e.head.ExpireDuplicates(confirmed))
+		before := overdueBefore(confirmed, uptime, t.options.JoinWindow, t.clock.current().Wait)
+		after := t.clock.current().latest().Add(table.MaxClockSkew)
+		errs = append(errs, t.head.ExpirePending(before, after), t.head.ExpireDuplicates(confirmed))
 	}
 	return errors.Join(errs...)
 }
