@@ -35,9 +35,9 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 		return err
 	}
 	err = errors.Join(
-		r.lock.rewrite(ctx, func() error { return r.flushExpired(ctx, isExpired, matchesNothing) }),
+		r.flusher.catchUpAndRewrite(ctx, func() error { return r.flushExpired(ctx, isExpired, matchesNothing) }),
 		r.expireBodiesInFiles(ctx, isExpired),
-		r.lock.rewrite(ctx, func() error { return r.purgeBodies(ctx, isExpired) }),
+		r.flusher.catchUpAndRewrite(ctx, func() error { return r.purgeBodies(ctx, isExpired) }),
 		r.head.ExpireQuarantine(cutoff),
 	)
 	if err != nil {
@@ -106,9 +106,9 @@ func (r *retentionEnforcer) expireBodiesInDirectory(
 		return expired, nil
 	}
 
-	err = r.lock.rewrite(ctx, func() error { return job.eraseFiles(ctx) })
+	err = r.flusher.catchUpAndRewrite(ctx, func() error { return job.eraseFiles(ctx) })
 	for _, unreadable := range job.result.Unreadable {
-		r.options.Logger.Warn("cannot expire the bodies in a file; restore or delete it", zap.Error(unreadable))
+		r.logger.Warn("cannot expire the bodies in a file; restore or delete it", zap.Error(unreadable))
 	}
 	return slices.Collect(maps.Keys(job.unmatched)), err
 }
@@ -121,7 +121,7 @@ func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilte
 	}
 	err = job.finishPurge(ctx)
 	if remains := job.result.Remains; len(remains) > 0 {
-		r.options.Logger.Warn("expired bodies may remain in old versions of files",
+		r.logger.Warn("expired bodies may remain in old versions of files",
 			zap.Int("places", len(remains)), zap.String("first", remains[0]))
 	}
 	return err
@@ -129,7 +129,7 @@ func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilte
 
 func (r *retentionEnforcer) newEraseJob(matcher *rowfilter.Matcher) *eraseJob {
 	return &eraseJob{
-		eraser:      &eraser{tableParts: r.tableParts, settler: r.settler},
+		eraser:      r.eraser,
 		eraseTarget: eraseTarget{matcher: matcher, progress: func(table.EraseProgress) {}},
 	}
 }

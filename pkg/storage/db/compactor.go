@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -40,7 +41,15 @@ const (
 // A merge takes effect when its block is stored: from then on, readers ignore the inputs that the block names. Deleting
 // the inputs is only tidying, which the next round repeats after a crash.
 type compactor struct {
-	tableParts
+	options *Options
+	head    *head.Head
+	files   *fileStore
+	lock    *bucketLock
+	flusher *flusher
+	purger  *versionPurger
+	days    *uncompactedDays
+	// origin is the ID of one of the head's segments. See block.HaveSameOrigin.
+	origin uuid.UUID
 
 	// sizes has the sizes of the listed blocks of each uncompacted day.
 	sizes map[string]map[objstore.Object]block.Size
@@ -63,16 +72,6 @@ type compactor struct {
 type retry struct {
 	// delay doubles with each failure. Both fields are in rounds.
 	delay, notBefore int
-}
-
-func newCompactor(parts tableParts) *compactor {
-	return &compactor{
-		tableParts: parts,
-		sizes:      make(map[string]map[objstore.Object]block.Size),
-		refused:    make(map[objstore.Object]bool),
-		retries:    make(map[block.Name]retry),
-		unpurged:   make(map[string]time.Time),
-	}
 }
 
 // compactAll waits neither for late rows nor after a failure, and purges the inputs at once.
@@ -178,8 +177,8 @@ func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) 
 	if err != nil || !own.hasSuperseded {
 		return own, err
 	}
-	err = c.lock.rewrite(ctx, func() error {
-		listed, err := c.purger.completeMerges(ctx, c.files, block.DirectoryTimes(day))
+	err = c.flusher.catchUpAndRewrite(ctx, func() error {
+		listed, err := c.purger.completeMerges(ctx, block.DirectoryTimes(day))
 		c.purgeLater(listed.superseded)
 		return err
 	})
@@ -269,7 +268,7 @@ func (c *compactor) merge(ctx context.Context, inputs []file) error {
 			return err
 		}
 	}
-	err := c.lock.rewrite(ctx, func() error {
+	err := c.flusher.catchUpAndRewrite(ctx, func() error {
 		blocks := make([]*block.Block, len(inputs))
 		for i, input := range inputs {
 			opened, err := c.open(ctx, input)
@@ -334,7 +333,7 @@ func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return c.lock.rewrite(ctx, func() error {
+	return c.flusher.catchUpAndRewrite(ctx, func() error {
 		for _, name := range names {
 			delete(c.unpurged, name)
 		}

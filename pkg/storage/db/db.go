@@ -289,7 +289,7 @@ func (db *DB) erase(
 
 func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result table.Erasure, err error) {
 	db.dropped.take() // These rows belong to earlier erasures.
-	err = db.exchanges.lock.rewrite(ctx, func() error {
+	err = db.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
 		defer db.options.OnErase()
 		defer db.exchanges.executor.Purge()
 

@@ -15,13 +15,14 @@ SPDX-License-Identifier: Apache-2.0
 // only exchanges: ownership of the bucket, tombstones, attaching scores, the day of retention (retentionscheduler.go), and Trino
 // (router.go).
 //
-// A plain table has five parts. They share its storage (tableParts), and none knows its table or the DB:
+// A plain table has six workers. Each holds only what it uses, and none refers to its table or to the DB:
 //
-//	flusher     flush, run; and eraseFromHead and listSettled for the eraser and retention
-//	compactor   compactDue, compactAll, completeInterrupted
-//	eraser      erase
-//	retention   deleteBefore
-//	joinTimer     tick, run
+//	flusher             moves rows from the head to blocks
+//	compactor           merges small blocks
+//	eraser              removes the rows that match a filter
+//	retentionEnforcer   deletes the days, or the bodies, from before a cutoff
+//	versionPurger       deletes the old object versions that the three above leave in the bucket
+//	joinTimer           makes a row of each pending event that has reached the join timeout
 //
 // # Files
 //

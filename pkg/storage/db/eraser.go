@@ -41,16 +41,13 @@ const (
 
 var errFilesChanging = fmt.Errorf("files keep changing during the erasure: %w", table.ErrConflict)
 
-// settler is what erasures and retention need of the flusher, so that they have to deal with blocks only.
-type settler interface {
-	eraseFromHead(ctx context.Context, matches func(*table.Exchange) bool) (erased int, err error)
-	listSettled(context.Context, table.TimeRange) (fileList, error)
-}
-
 // eraser removes rows from a table, and purges their old copies.
 type eraser struct {
-	tableParts
-	settler settler
+	head    *head.Head
+	files   *fileStore
+	viewer  *viewer
+	flusher *flusher
+	purger  *versionPurger
 }
 
 // eraseTarget describes the rows that have to go.
@@ -111,7 +108,7 @@ type finding struct {
 func (e *eraseJob) run(ctx context.Context) error {
 	days := make(map[string]bool)
 	var err error
-	e.result.Exchanges, err = e.settler.eraseFromHead(ctx, func(x *table.Exchange) bool {
+	e.result.Exchanges, err = e.flusher.eraseFromHead(ctx, func(x *table.Exchange) bool {
 		isMatch := e.matcher.Matches(x)
 		if isMatch {
 			days[formatDay(x.Time.Time())] = true
@@ -187,7 +184,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	if e.result.OpaqueBodies, err = e.countOpaqueInHead(ctx); err != nil {
 		return nil, err
 	}
-	files, err := e.settler.listSettled(ctx, e.matcher.TimeRange())
+	files, err := e.purger.listSettled(ctx, e.matcher.TimeRange())
 	if err != nil {
 		return nil, err
 	}

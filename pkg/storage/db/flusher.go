@@ -33,7 +33,12 @@ const (
 
 // flusher moves rows from the head to the bucket. It is safe for concurrent use.
 type flusher struct {
-	tableParts
+	options  *Options
+	head     *head.Head
+	lock     *bucketLock
+	viewer   *viewer
+	days     *uncompactedDays
+	receipts *receiptLog
 
 	// segmentClosed tells run that a segment is waiting for its flush.
 	segmentClosed <-chan struct{}
@@ -51,16 +56,6 @@ type flusher struct {
 
 	// flushes counts the flushed segments, and failures the calls that have failed.
 	flushes, failures atomic.Uint64
-}
-
-func newFlusher(parts tableParts, segmentClosed <-chan struct{}, importErasures func(context.Context) error) *flusher {
-	return &flusher{
-		tableParts:     parts,
-		segmentClosed:  segmentClosed,
-		hasResumedRows: parts.head.Stats().UnflushedRows > 0,
-		importErasures: importErasures,
-		attempts:       make(map[uuid.UUID]map[block.Name]bool),
-	}
 }
 
 // catchUp drops from the head what the bucket has already, and what has been erased elsewhere. The rows of an attempt
@@ -100,6 +95,15 @@ func (f *flusher) ensureCaughtUp(ctx context.Context) error {
 		return nil
 	}
 	return f.refresh(ctx)
+}
+
+// catchUpAndRewrite calls change with the rewrite lock, once the interrupted flushes of earlier processes are settled.
+// Settling looks for their blocks by name, so it must precede any change that deletes or merges a block.
+func (f *flusher) catchUpAndRewrite(ctx context.Context, change func() error) error {
+	if err := f.ensureCaughtUp(ctx); err != nil {
+		return err
+	}
+	return f.lock.rewrite(ctx, change)
 }
 
 // ignoreFullVolume lets flushes and retention go on, which make room. An interrupted flush is then repeated under the
@@ -317,20 +321,11 @@ func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map
 			OnStored: func() { written[encoded.name] = true },
 		})
 	}
-	err := objstore.Add(ctx, f.files.bucket, uploads)
+	err := objstore.Add(ctx, f.options.Bucket, uploads)
 	if joined, isJoined := err.(interface{ Unwrap() []error }); isJoined {
 		return summarize(joined.Unwrap())
 	}
 	return err
-}
-
-// listSettled returns the blocks of a period that erasures and retention may change. Their segments have left the head,
-// so no flush will write them again. It needs the rewrite lock.
-func (f *flusher) listSettled(ctx context.Context, period table.TimeRange) (fileList, error) {
-	listed, err := f.purger.completeMerges(ctx, f.files, period)
-	unflushed := f.head.ClosedSegments()
-	isUnflushed := func(b file) bool { return slices.Contains(unflushed, b.name.Segment()) }
-	return slices.DeleteFunc(listed.blocks, isUnflushed), err
 }
 
 // summarize joins errors. An outage causes one for each file, so it keeps only the first few.

@@ -12,12 +12,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // joinTimer reads the clock, and ends the waits of the head. Calls of its methods must not be concurrent.
 type joinTimer struct {
-	tableParts
+	options *Options
+	head    *head.Head
+	clock   *clockGuard
 
 	// clockSavedAt is the reading that tick has saved last.
 	clockSavedAt time.Time

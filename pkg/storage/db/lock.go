@@ -19,8 +19,6 @@ type bucketLock struct {
 	// writes is held by a flush.
 	writes           *semaphore.Weighted
 	acquireOwnership func(context.Context) error
-	// beforeRewrite is called with the rewrite lock, and can take the write lock.
-	beforeRewrite func(context.Context) error
 }
 
 func newBucketLock(acquireOwnership func(context.Context) error) *bucketLock {
@@ -33,12 +31,7 @@ func newBucketLock(acquireOwnership func(context.Context) error) *bucketLock {
 
 // rewrite calls change with the rewrite lock. Flushes go on meanwhile.
 func (l *bucketLock) rewrite(ctx context.Context, change func() error) error {
-	return hold(ctx, l.rewrites, func() error {
-		if err := l.beforeRewrite(ctx); err != nil {
-			return err
-		}
-		return l.ifOwner(ctx, change)
-	})
+	return hold(ctx, l.rewrites, func() error { return l.ifOwner(ctx, change) })
 }
 
 // write calls change with the write lock.

@@ -345,7 +345,7 @@ func (s *simulation) compactOperation() operation {
 func (s *simulation) retentionOperation() operation {
 	cutoff := noon.Add(-36 * time.Hour)
 	call := func() error {
-		return s.db.exchanges.lock.rewrite(s.t.Context(), func() error {
+		return s.db.exchanges.flusher.catchUpAndRewrite(s.t.Context(), func() error {
 			return s.db.exchanges.retention.deleteBefore(s.t.Context(), cutoff)
 		})
 	}

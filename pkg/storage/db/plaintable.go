@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
@@ -25,19 +26,6 @@ const headDirName = "head"
 
 // plainTable stores rows in a head and in the blocks of a bucket. It treats exchanges and scores alike.
 type plainTable struct {
-	tableParts
-	executor *query.Executor
-
-	flusher   *flusher
-	compactor *compactor
-	eraser    *eraser
-	retention *retentionEnforcer
-	joinTimer *joinTimer
-}
-
-// tableParts is the storage on which the flusher, the compactor, the eraser, retention and the joinTimer work. Each of
-// these fields is safe for concurrent use.
-type tableParts struct {
 	options  *Options
 	head     *head.Head
 	files    *fileStore
@@ -45,11 +33,15 @@ type tableParts struct {
 	clock    *clockGuard
 	lock     *bucketLock
 	viewer   *viewer
-	purger   *versionPurger
-	days     *uncompactedDays
 	receipts *receiptLog
-	// origin is the ID of one of the head's segments. See block.HaveSameOrigin.
-	origin uuid.UUID
+	executor *query.Executor
+
+	flusher   *flusher
+	compactor *compactor
+	eraser    *eraser
+	purger    *versionPurger
+	retention *retentionEnforcer
+	joinTimer *joinTimer
 }
 
 // tableConfig is what a plainTable is given by its DB.
@@ -97,54 +89,62 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 	if err != nil {
 		return nil, err
 	}
-	parts, err := loadParts(&config, h)
-	if err != nil {
+	t := &plainTable{options: options, head: h, files: config.files}
+	if err := t.assemble(&config, segmentClosed); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
-
-	t := &plainTable{tableParts: parts}
-	t.executor = query.NewExecutor(&source{files: parts.files, takeView: t.takeView, teamBy: options.TeamBy})
-	t.executor.OnUnreadable = options.OnUnreadable
-	t.flusher = newFlusher(parts, segmentClosed, config.importErasures)
-	t.lock.beforeRewrite = t.flusher.ensureCaughtUp
-	t.compactor = newCompactor(parts)
-	t.eraser = &eraser{tableParts: parts, settler: t.flusher}
-	t.retention = &retentionEnforcer{tableParts: parts, settler: t.flusher, recordExpiry: config.recordExpiry}
-	t.joinTimer = &joinTimer{tableParts: parts}
 	return t, nil
 }
 
-// loadParts runs once the head has locked the directory.
-func loadParts(config *tableConfig, h *head.Head) (tableParts, error) {
-	options := &config.options
-	state, err := loadState(options.Dir, options.Syncer)
-	if err != nil {
-		return tableParts{}, err
+// assemble loads the state and creates the workers. It runs once the head has locked the directory.
+func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}) (err error) {
+	options, h, files := t.options, t.head, t.files
+	if t.state, err = loadState(options.Dir, options.Syncer); err != nil {
+		return err
 	}
-	if err := state.ensureOwner(options.Now()); err != nil {
-		return tableParts{}, err
+	if err := t.state.ensureOwner(options.Now()); err != nil {
+		return err
 	}
 	snapshot, err := h.Snapshot()
 	if err != nil {
-		return tableParts{}, err
+		return err
 	}
 	defer snapshot.Release()
-	return tableParts{
-		options: options,
-		head:    h,
-		files:   config.files,
-		state:   state,
-		clock:   loadClockGuard(options.Dir, options.Syncer),
-		lock:    newBucketLock(config.acquireOwnership),
-		viewer:  newViewer(h, config.files),
-		purger:  &versionPurger{head: h, bucket: options.Bucket, state: state, logger: options.Logger},
-		days:    newUncompactedDays(state, options.Logger),
-		receipts: &receiptLog{
-			options: options, head: h, files: config.files, journal: config.journal, prefix: config.journalPrefix,
-			acquireOwnership: config.acquireOwnership,
-		},
-		origin: snapshot.Segments[len(snapshot.Segments)-1].ID,
-	}, nil
+
+	t.clock = loadClockGuard(options.Dir, options.Syncer)
+	t.lock = newBucketLock(config.acquireOwnership)
+	t.viewer = newViewer(h, files)
+	t.receipts = &receiptLog{
+		options: options, head: h, files: files, journal: config.journal, prefix: config.journalPrefix,
+		acquireOwnership: config.acquireOwnership,
+	}
+	t.executor = query.NewExecutor(&source{files: files, takeView: t.takeView, teamBy: options.TeamBy})
+	t.executor.OnUnreadable = options.OnUnreadable
+
+	days := newUncompactedDays(t.state, options.Logger)
+	t.purger = &versionPurger{head: h, files: files, state: t.state, logger: options.Logger}
+	t.flusher = &flusher{
+		options: options, head: h, lock: t.lock, viewer: t.viewer, days: days, receipts: t.receipts,
+		segmentClosed:  segmentClosed,
+		hasResumedRows: h.Stats().UnflushedRows > 0,
+		importErasures: config.importErasures,
+		attempts:       make(map[uuid.UUID]map[block.Name]bool),
+	}
+	t.compactor = &compactor{
+		options: options, head: h, files: files, lock: t.lock, flusher: t.flusher, purger: t.purger, days: days,
+		origin:   snapshot.Segments[len(snapshot.Segments)-1].ID,
+		sizes:    make(map[string]map[objstore.Object]block.Size),
+		refused:  make(map[objstore.Object]bool),
+		retries:  make(map[block.Name]retry),
+		unpurged: make(map[string]time.Time),
+	}
+	t.eraser = &eraser{head: h, files: files, viewer: t.viewer, flusher: t.flusher, purger: t.purger}
+	t.retention = &retentionEnforcer{
+		head: h, files: files, state: t.state, flusher: t.flusher, purger: t.purger, eraser: t.eraser,
+		logger: options.Logger, recordExpiry: config.recordExpiry,
+	}
+	t.joinTimer = &joinTimer{options: options, head: h, clock: t.clock}
+	return nil
 }
 
 // takeView is viewer.takeView after the head has dropped the rows that another head has flushed.
@@ -185,7 +185,7 @@ func (t *plainTable) run(ctx context.Context) {
 
 // cleanUp applies both retentions, and retries the purges that have failed, as under Object Lock.
 func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
-	err := t.lock.rewrite(ctx, func() error {
+	err := t.flusher.catchUpAndRewrite(ctx, func() error {
 		var retentionErr error
 		if days := t.options.RetentionDays; days > 0 {
 			retentionErr = t.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))

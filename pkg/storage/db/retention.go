@@ -23,8 +23,13 @@ import (
 
 // retentionEnforcer deletes whole days, or their bodies.
 type retentionEnforcer struct {
-	tableParts
-	settler settler
+	head    *head.Head
+	files   *fileStore
+	state   *stateFile
+	flusher *flusher
+	purger  *versionPurger
+	eraser  *eraser
+	logger  *zap.Logger
 	// recordExpiry is tableConfig.recordExpiry.
 	recordExpiry dayRecorder
 }
@@ -60,12 +65,12 @@ func (r *retentionEnforcer) flushExpired(ctx context.Context, isExpired, isDropp
 		return nil
 	}
 
-	_, err = r.settler.eraseFromHead(ctx, isDropped.Matches)
+	_, err = r.flusher.eraseFromHead(ctx, isDropped.Matches)
 	return err
 }
 
 func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
-	files, err := r.settler.listSettled(ctx, isExpired.TimeRange())
+	files, err := r.purger.listSettled(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
 	}
@@ -131,7 +136,7 @@ func isVolumeFull(err error) bool {
 // appendError only logs an unreadable file, because a retry cannot help.
 func (r *retentionEnforcer) appendError(errs []error, err error) []error {
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-		r.options.Logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
+		r.logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
 		return errs
 	}
 	if err != nil {

@@ -45,7 +45,7 @@ func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ stri
 		return table.Erasure{}, err
 	}
 	matcher := candidates.Narrow(set.Contains)
-	err = e.exchanges.lock.rewrite(ctx, func() error {
+	err = e.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
 		defer e.options.OnErase()
 		defer e.exchanges.executor.Purge()
 		target := eraseTarget{matcher: matcher, selectRows: matcher.Select, recordDays: e.recordDays}

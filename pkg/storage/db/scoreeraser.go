@@ -90,7 +90,7 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 	}
 
 	var erased table.Erasure
-	err = store.table.lock.rewrite(ctx, func() (err error) {
+	err = store.table.flusher.catchUpAndRewrite(ctx, func() (err error) {
 		defer db.exchanges.executor.Purge()
 		defer store.table.executor.Purge()
 		erased, err = store.table.eraser.erase(ctx, eraseTarget{matcher: matcher.Files(), selectRows: matcher.Select})

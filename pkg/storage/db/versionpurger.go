@@ -24,7 +24,7 @@ import (
 // versionPurger deletes the old versions that a bucket keeps of replaced and deleted files. It is safe for concurrent use.
 type versionPurger struct {
 	head   *head.Head
-	bucket objstore.Bucket
+	files  *fileStore
 	state  *stateFile
 	logger *zap.Logger
 }
@@ -45,8 +45,8 @@ func (p *versionPurger) schedule(files []file) error {
 // completeMerges deletes the inputs of the interrupted merges in a period, and returns the listing from before that. It
 // needs the rewrite lock, and must precede the removal of rows: the inputs have copies of the rows, and deleting their
 // merged block would make the inputs visible again.
-func (p *versionPurger) completeMerges(ctx context.Context, files *fileStore, period table.TimeRange) (listing, error) {
-	listed, err := files.list(ctx, period)
+func (p *versionPurger) completeMerges(ctx context.Context, period table.TimeRange) (listing, error) {
+	listed, err := p.files.list(ctx, period)
 	if err != nil {
 		return listing{}, err
 	}
@@ -55,11 +55,20 @@ func (p *versionPurger) completeMerges(ctx context.Context, files *fileStore, pe
 		return listing{}, err
 	}
 	for _, f := range listed.superseded {
-		if err := files.delete(ctx, f); err != nil {
+		if err := p.files.delete(ctx, f); err != nil {
 			return listing{}, fmt.Errorf("delete the merged file %s: %w", f.name, err)
 		}
 	}
 	return listed, nil
+}
+
+// listSettled returns the blocks of a period that erasures and retention may change. Their segments have left the head,
+// so no flush will write them again. It needs the rewrite lock.
+func (p *versionPurger) listSettled(ctx context.Context, period table.TimeRange) (fileList, error) {
+	listed, err := p.completeMerges(ctx, period)
+	unflushed := p.head.ClosedSegments()
+	isUnflushed := func(b file) bool { return slices.Contains(unflushed, b.name.Segment()) }
+	return slices.DeleteFunc(listed.blocks, isUnflushed), err
 }
 
 // scheduled returns the sorted names of the files whose old versions may still be in the bucket.
@@ -124,10 +133,10 @@ func (p *versionPurger) purgeNames(ctx context.Context, names []string, grace ti
 }
 
 func (p *versionPurger) purgeName(ctx context.Context, name string, grace time.Duration) error {
-	if catalog, isCatalog := p.bucket.(objstore.Catalog); isCatalog {
+	if catalog, isCatalog := p.files.bucket.(objstore.Catalog); isCatalog {
 		return catalog.PurgeVersionsAfter(ctx, name, grace)
 	}
-	return p.bucket.PurgeVersions(ctx, name)
+	return p.files.bucket.PurgeVersions(ctx, name)
 }
 
 // sortedDifference returns a new slice with the strings of a that are not in b, which must be sorted.
