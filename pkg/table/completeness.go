@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -15,6 +16,13 @@ import (
 // WatermarkDelay is how long an event may be on its way before it counts as missing. The chart's Trigger retries for
 // about seven minutes.
 const WatermarkDelay = 10 * time.Minute
+
+// Watermark returns the time below which an absent event is missing, in whole seconds. othersWatermark is the oldest
+// flush watermark of the other table servers, or now if there are none.
+func Watermark(now, othersWatermark time.Time) time.Time {
+	earlier := slices.MinFunc([]time.Time{now.Add(-WatermarkDelay), othersWatermark}, time.Time.Compare)
+	return earlier.UTC().Truncate(time.Second)
+}
 
 // ProofLimit is the reason why completeness is not proven for the rest of a day.
 type ProofLimit string
@@ -115,6 +123,11 @@ type Completeness struct {
 	ProvenUntil time.Time `json:"proven_until"`
 	// Limit is the reason why ProvenUntil is not the end of Day.
 	Limit ProofLimit `json:"limit"`
+}
+
+// CompareVerdicts orders verdicts with the latest day first, and then by namespace and service.
+func CompareVerdicts(a, b Completeness) int {
+	return cmp.Or(b.Day.Compare(a.Day), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Service, b.Service))
 }
 
 // NeedsAttention reports whether anything is known to be wrong, or whether there are signs of an uncounted loss.

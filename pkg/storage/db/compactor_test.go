@@ -349,6 +349,10 @@ type purgeRecorder struct {
 	graces []time.Duration
 }
 
+func (*purgeRecorder) ListOutside(context.Context) ([]objstore.Object, error) {
+	return nil, nil
+}
+
 func (r *purgeRecorder) PurgeVersionsAfter(_ context.Context, _ string, grace time.Duration) error {
 	r.graces = append(r.graces, grace)
 	return nil

@@ -18,7 +18,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/cascade"
-	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -38,12 +37,13 @@ type DB struct {
 	retentionScheduler *retentionScheduler
 	tombstones         *tombstoneStore
 	removals           *removalLog
-	volumes            *volumeTracker
+	journal            *journal
+	servers            *serverTracker
+	losses             *lossCounter
 	attributes         erasedAttributes
 	dropped            droppedRows
 	models             *modelRegistry
 	router             *router
-	status             *statusBoard
 
 	journalFailures atomic.Uint64
 	isClosed        atomic.Bool
@@ -61,9 +61,10 @@ func Open(options Options) (*DB, error) {
 		return nil, err
 	}
 	options.applyDefaults()
-	db := &DB{options: options, removals: newRemovalLog(options.Bucket.Journal())}
-	db.tombstones = newTombstoneStore(&db.options)
-	db.scores = newScoreKeeper(&db.options, db.AcquireOwnership)
+	db := &DB{options: options, journal: &journal{Journal: options.Bucket.Journal()}}
+	db.removals = newRemovalLog(db.journal)
+	db.tombstones = newTombstoneStore(&db.options, db.journal)
+	db.scores = newScoreKeeper(&db.options, db.journal, db.AcquireOwnership)
 
 	config := tableConfig{
 		options:          options,
@@ -71,7 +72,7 @@ func Open(options Options) (*DB, error) {
 		acquireOwnership: db.AcquireOwnership,
 		isErased:         db.tombstones.matches,
 		importErasures:   db.importErasures,
-		journal:          options.Bucket.Journal(),
+		journal:          db.journal,
 		journalPrefix:    "exchanges/",
 		recordExpiry:     db.recordExpiry,
 	}
@@ -94,20 +95,18 @@ func (db *DB) assemble() error {
 	db.retentionScheduler = &retentionScheduler{options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp}
 	db.attributes = erasedAttributes{state: exchanges.state, logger: options.Logger}
 	db.models = &modelRegistry{state: exchanges.state}
-	db.status = &statusBoard{options: options, head: exchanges.head}
-	db.volumes = &volumeTracker{
-		options:  options,
-		table:    exchanges,
-		journal:  options.Bucket.Journal(),
-		removals: db.removals,
-		lock:     semaphore.NewWeighted(1),
+	db.servers = &serverTracker{
+		options: options, table: exchanges, journal: db.journal, removals: db.removals, lock: semaphore.NewWeighted(1),
+	}
+	db.losses = &lossCounter{
+		options: options, table: exchanges, journal: db.journal, removals: db.removals, servers: db.servers,
 	}
 	db.router = &router{
 		Querier:       exchanges.executor,
 		options:       options,
 		exchangeFiles: exchanges.files,
 		scoreFiles:    db.scores.files,
-		status:        db.status,
+		servers:       db.servers,
 	}
 	db.Querier = db.router
 
@@ -173,20 +172,26 @@ func (db *DB) Close() error {
 	err := errors.Join(db.exchanges.drain(ctx), db.scores.ifOpen(closeScores))
 	if err == nil {
 		// Without this status, a new volume only reports more as unknown.
-		if err := db.volumes.publish(ctx, true); err != nil {
+		if err := db.servers.publish(ctx, true); err != nil {
 			db.options.Logger.Warn("failed to tell the journal that the server has stopped", zap.Error(err))
 		}
 	}
 	return errors.Join(err, db.exchanges.head.Close())
 }
 
-// Append implements [table.Appender].
+// Append implements [table.Appender]. It fails while the journal contains an object of a later release.
 func (db *DB) Append(ctx context.Context, event *table.Event) error {
+	if err := db.journal.checkFormat(); err != nil {
+		return err
+	}
 	return db.exchanges.head.Append(ctx, event)
 }
 
 // AddScores implements [table.Scorer]. The error matches [table.ErrBusy] if too many scores wait for their lookup.
 func (db *DB) AddScores(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
+	if err := db.journal.checkFormat(); err != nil {
+		return nil, err
+	}
 	return db.attacher.add(ctx, request)
 }
 
@@ -282,7 +287,7 @@ func (db *DB) erase(
 	if err != nil {
 		return result, err
 	}
-	removed, err := db.volumes.describeRemoved(ctx)
+	removed, err := db.servers.describeRemoved(ctx)
 	result.Remains = append(result.Remains, removed...)
 	return result, err
 }
@@ -319,15 +324,16 @@ func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
 
 // Completeness implements [table.Store].
 func (db *DB) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
-	if err := membudget.Reserve(ctx, db.exchanges.head.CompletenessBytes()); err != nil {
-		return nil, err
+	verdicts, err := db.losses.count(ctx, since)
+	if err != nil {
+		return nil, fmt.Errorf("check completeness: %w", err)
 	}
-	return db.volumes.completeness(ctx, since)
+	return verdicts, nil
 }
 
 // Removals implements [table.Store].
 func (db *DB) Removals(ctx context.Context) (table.Removals, error) {
-	if err := db.volumes.ensureComplete(ctx); err != nil {
+	if err := db.losses.ensureLoaded(ctx); err != nil {
 		return nil, err
 	}
 	return db.removals.read(ctx)

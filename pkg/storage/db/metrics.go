@@ -22,6 +22,7 @@ type sample struct {
 	oldestUnflushedSeconds      float64
 	flushIntervalSeconds        float64
 	retentionDelaySeconds       float64
+	watermarkSeconds            float64
 	flushes, flushFailures      uint64
 	merges, compactionFailures  uint64
 	divertedBlocks              uint64
@@ -67,6 +68,10 @@ var metrics = []metric{
 	gauge("sidenote_table_retention_delay_seconds",
 		"Time by which retention stays behind a clock that has jumped ahead, in seconds. It is 0 if the clock is trusted.",
 		func(s *sample) float64 { return s.retentionDelaySeconds }),
+	gauge("sidenote_table_watermark_timestamp_seconds",
+		"Unix time up to which missing events are counted: ten minutes ago, or the oldest flush watermark of the other "+
+			"servers. It is 0 until the journal has been read, and while another server has never published its status.",
+		func(s *sample) float64 { return s.watermarkSeconds }),
 	counter("sidenote_table_flushes_total",
 		"Total number of head segments that were flushed to Parquet files.",
 		func(s *sample) uint64 { return s.flushes }),
@@ -155,6 +160,9 @@ func (db *DB) registerMetrics() error {
 func (db *DB) takeSample() *sample {
 	s := db.exchanges.takeSample()
 	s.retentionDelaySeconds = time.Duration(db.retentionScheduler.retentionDelay.Load()).Seconds()
+	if watermark, isKnown := db.losses.watermark(); isKnown {
+		s.watermarkSeconds = float64(watermark.Unix())
+	}
 	s.journalFailures = db.journalFailures.Load()
 	s.trinoQueries = db.router.queries.Load()
 	s.trinoFailures = db.router.failures.Load()

@@ -177,8 +177,6 @@ type simulation struct {
 	firstSpec int
 	// delivered has all events in the order in which the table has first acknowledged them.
 	delivered []func() *table.Event
-	// isAgentForgotten means that retention has deleted all that the ledger had, which then counts as missing.
-	isAgentForgotten bool
 	// backup is a copy of the volume, or empty.
 	backup string
 	// hasOtherVolumes means that the bucket has been used with another volume.
@@ -232,6 +230,7 @@ func (s *simulation) step() {
 	check(s.t, err)
 	s.checkEqual("rows", s.model.describe(false), rows)
 	s.checkComparison()
+	s.checkMissing()
 	if op.verify != nil {
 		op.verify()
 	}
@@ -350,10 +349,6 @@ func (s *simulation) retentionOperation() operation {
 		})
 	}
 	s.firstSpec = len(s.specs)
-	if !slices.ContainsFunc(s.delivered, func(event func() *table.Event) bool { return !event().Time.Before(cutoff) }) {
-		s.isAgentForgotten = s.isAgentForgotten || len(s.delivered) > 0
-		s.delivered = nil
-	}
 	want := s.model.erase(func(x modelExchange) bool { return x.Time < table.NewTimestamp(cutoff) })
 	s.oldestDay = 1
 	return operation{name: "retention", call: call, want: want}
@@ -438,14 +433,7 @@ func (s *simulation) operateVolume() {
 		s.replaceVolume(s.backup)
 	}
 	s.checkEqual("rows and pending events", s.model.describe(true), selectAll(s.t, s.db))
-
-	var highest uint64
-	for _, event := range s.delivered {
-		highest = max(highest, event().Sequence)
-	}
-	if got, want := s.countMissing(), highest-uint64(len(s.delivered)); got != want && !s.isAgentForgotten {
-		s.t.Fatalf("got %d missing events, want %d", got, want)
-	}
+	s.checkMissing()
 }
 
 // replaceVolume kills the server, sometimes during a flush. It continues with a backup or, if that is empty, with a
@@ -515,13 +503,35 @@ func (s *simulation) isSplit(row string) bool {
 	return len(slices.DeleteFunc(slices.Clone(s.model.exchanges), isOther)) > 1
 }
 
-func (s *simulation) countMissing() (missing uint64) {
+// checkMissing compares the counts with the events that were delivered. The clock stands at noon, so the events of
+// earlier days are below the watermark, and the events of noon's day are not.
+func (s *simulation) checkMissing() {
+	var highest, highestOld, deliveredOld uint64
+	for _, event := range s.delivered {
+		highest = max(highest, event().Sequence)
+		if event().Time.Before(noon) {
+			highestOld = max(highestOld, event().Sequence)
+		}
+	}
+	for _, event := range s.delivered {
+		if event().Sequence <= highestOld {
+			deliveredOld++
+		}
+	}
+	wantMissing := highestOld - deliveredOld
+	wantInFlight := highest - uint64(len(s.delivered)) - wantMissing
+
 	verdicts, err := s.db.Completeness(s.t.Context(), time.Time{})
 	check(s.t, err)
+	var total table.Completeness
 	for _, verdict := range verdicts {
-		missing += verdict.Missing + verdict.MissingAtStart + verdict.Losses.Rows() + verdict.Conflicts
+		total.Merge(verdict)
 	}
-	return missing
+	missing := total.Missing + total.MissingAtStart + total.Losses.Rows() + total.Conflicts
+	if missing != wantMissing || total.InFlight != wantInFlight {
+		s.t.Fatalf("got %d missing events and %d in flight, want %d and %d",
+			missing, total.InFlight, wantMissing, wantInFlight)
+	}
 }
 
 func (s *simulation) injectFault() {

@@ -57,7 +57,7 @@ type tableConfig struct {
 	// importErasures is called after each import of receipts, with the write lock. It may be nil.
 	importErasures func(context.Context) error
 	// journal has the table's receipts under journalPrefix.
-	journal       objstore.Journal
+	journal       *journal
 	journalPrefix string
 	// duplicateWindow is head.Options.DuplicateWindow.
 	duplicateWindow time.Duration

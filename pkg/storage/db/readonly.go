@@ -67,7 +67,7 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 	executor.Scores = r.scores.source()
 	r.Querier = executor
 	r.models = &modelRegistry{state: saved}
-	r.removals = newRemovalLog(options.Bucket.Journal())
+	r.removals = newRemovalLog(&journal{Journal: options.Bucket.Journal()})
 	return r, nil
 }
 

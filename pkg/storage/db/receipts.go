@@ -11,6 +11,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/gob"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -32,48 +33,50 @@ import (
 
 // The directories of a receiptLog in the journal.
 const (
-	// flushingDir has SHARD/SEGMENT from before the first block of a flush until its end.
+	// flushingDir contains SHARD/SEGMENT while that segment is being flushed.
 	flushingDir = "flushing/"
-	// flushedDir has DAY/SEGMENT-RANDOM for each flush, on the UTC day on which it ended.
+	// flushedDir contains DAY/SEGMENT-RANDOM for each finished flush. DAY is the UTC day on which the flush ended.
 	flushedDir = "flushed/"
 )
 
 const (
 	oneDay = 24 * time.Hour
-	// redeliveryWindow is how long an event can be delivered again without being stored again.
+	// redeliveryWindow is how long the table recognizes a redelivered event, and lets a late event fill its gap.
 	redeliveryWindow = rowfilter.TombstoneLifetime
 	// progressInterval is how often a long import is logged.
 	progressInterval = 10 * time.Second
 )
 
-// flushRecord is the content of an object in flushingDir or flushedDir, in the format of encoding/gob, with gzip.
+// flushRecord is the content of an object in flushingDir or flushedDir. The object consists of a line with the
+// journalHeader, and of this type in the format of encoding/gob, compressed with gzip.
 type flushRecord struct {
-	// Blocks has the receipts of the rows in each block, by its name.
+	// Blocks maps the name of each block to the receipts of the block's rows.
 	Blocks map[string]head.Receipts
-	// WithoutRows has the receipts of reports and of erased events.
+	// WithoutRows holds the receipts of reports and of erased events.
 	WithoutRows head.Receipts
 }
 
 func (r flushRecord) encode() []byte {
 	var content bytes.Buffer
-	writer := gzip.NewWriter(&content)
 	// Neither the buffer nor these types can cause an error.
+	_ = json.NewEncoder(&content).Encode(currentHeader)
+	writer := gzip.NewWriter(&content)
 	_ = gob.NewEncoder(writer).Encode(r)
 	_ = writer.Close()
 	return content.Bytes()
 }
 
-// receiptLog tells the other heads of a plain table what this head has flushed, and learns what they have. Another
-// head is on another server, or on an earlier, a later or a copied volume. Unless noted, its methods need the write
-// lock.
+// receiptLog writes the receipts of this head's flushes to the journal, and imports the receipts of other heads. Another
+// head belongs to another server, or to an earlier, a later or a copied volume. Unless noted, the methods need the
+// write lock.
 type receiptLog struct {
 	options *Options
 	head    *head.Head
 	files   *fileStore
-	journal objstore.Journal
+	journal *journal
 	// prefix is the directory of this log in the journal.
 	prefix string
-	// acquireOwnership is tableConfig.acquireOwnership.
+	// acquireOwnership fails if another table owns the bucket.
 	acquireOwnership func(context.Context) error
 
 	// importedAt is when importRecent last succeeded.
@@ -88,7 +91,7 @@ func (l *receiptLog) flushedPrefix(day time.Time) string {
 	return l.prefix + flushedDir + day.UTC().Format(time.DateOnly) + "/"
 }
 
-// begin must precede the first block of a flush. If the flush is interrupted, settle then knows what the blocks have.
+// begin stores a flush's receipts before its first block. After a crash, settle uses them to tell which rows are stored.
 func (l *receiptLog) begin(ctx context.Context, segment uuid.UUID, record []byte) error {
 	if err := l.journal.Put(ctx, l.flushingPrefix()+segment.String(), record); err != nil {
 		return fmt.Errorf("write to the journal: %w", err)
@@ -96,7 +99,7 @@ func (l *receiptLog) begin(ctx context.Context, segment uuid.UUID, record []byte
 	return nil
 }
 
-// commit ends a flush all of whose blocks are stored, and removes the segment from the head.
+// commit marks a flush as finished once all its blocks are stored, and removes the segment from the head.
 func (l *receiptLog) commit(ctx context.Context, segment uuid.UUID, record []byte) error {
 	name, err := l.putFlushed(ctx, segment.String(), record)
 	if err != nil {
@@ -105,7 +108,7 @@ func (l *receiptLog) commit(ctx context.Context, segment uuid.UUID, record []byt
 	if err := l.head.RemoveSegment(segment); err != nil {
 		return err
 	}
-	// The flush is complete whatever fails here, and the next import or settle does the rest.
+	// The flush is already complete. If these steps fail, the next import or settle repeats them.
 	err = errors.Join(l.head.MarkImported(name), l.journal.Delete(ctx, l.flushingPrefix()+segment.String()))
 	if err != nil && ctx.Err() == nil {
 		l.options.Logger.Warn("failed to tidy up after a flush", zap.Error(err))
@@ -121,8 +124,8 @@ func (l *receiptLog) putFlushed(ctx context.Context, segment string, record []by
 	return name, nil
 }
 
-// settle ends this shard's interrupted flushes with the blocks that they have stored, except those that will be
-// resumed. The head drops the rows of those blocks, if it has them, and so flushes the others under another ID.
+// settle finishes this shard's interrupted flushes, except those that this process will resume. Only the blocks that
+// reached the bucket count as flushed. The head drops the rows of those blocks, and later flushes the remaining rows.
 func (l *receiptLog) settle(ctx context.Context, isResumed func(segment string) bool) error {
 	objects, err := l.journal.List(ctx, l.flushingPrefix())
 	if err != nil {
@@ -169,23 +172,20 @@ func (l *receiptLog) settleFlush(ctx context.Context, name string) error {
 	return l.journal.Delete(ctx, name)
 }
 
-// importRecent imports the flushes that can have an event of the head, or an event that is delivered again.
+// importRecent imports the flushes that may contain an event which the head holds, or which may still be redelivered.
 func (l *receiptLog) importRecent(ctx context.Context) error {
 	now := l.options.Now()
 	if l.importedAt.IsZero() || now.Sub(l.importedAt).Abs() > oneDay {
-		since := now.Add(-redeliveryWindow)
-		if oldest, exists := l.head.OldestEvent(); exists && oldest.Before(since) {
-			since = oldest
-		}
-		since = since.Add(-oneDay)
-		if err := l.importMatching(ctx, l.prefix+flushedDir, l.flushedPrefix(since)); err != nil {
+		watermark, _ := l.head.FlushWatermark(now)
+		since := slices.MinFunc([]time.Time{now.Add(-redeliveryWindow), watermark}, time.Time.Compare)
+		if err := l.importSince(ctx, since.Add(-oneDay)); err != nil {
 			return err
 		}
 		l.importedAt = now
 		return nil
 	}
 
-	// Another server's clock can differ, and an object can appear long after it was named.
+	// The neighboring days are listed too: another server's clock can differ, and a slow upload can end after midnight.
 	last := l.flushedPrefix(now.Add(table.MaxClockSkew))
 	for day := l.importedAt.Add(-table.MaxClockSkew - time.Hour); l.flushedPrefix(day) <= last; day = day.Add(oneDay) {
 		if err := l.importMatching(ctx, l.flushedPrefix(day), ""); err != nil {
@@ -196,22 +196,20 @@ func (l *receiptLog) importRecent(ctx context.Context) error {
 	return nil
 }
 
-// importOlder imports what importRecent has left out, which only the count of lost events needs. It needs no lock.
-func (l *receiptLog) importOlder(ctx context.Context) error {
-	return l.importMatching(ctx, l.prefix+flushedDir, "")
+// importSince imports the flushes that ended on or after a day. It needs no lock.
+func (l *receiptLog) importSince(ctx context.Context, day time.Time) error {
+	return l.importMatching(ctx, l.prefix+flushedDir, l.flushedPrefix(day))
 }
 
-// importMatching imports the objects with a prefix from a name on, oldest first.
+// importMatching imports the objects with a prefix, oldest first. It skips the names that sort before first.
 func (l *receiptLog) importMatching(ctx context.Context, prefix, first string) error {
 	objects, err := l.journal.List(ctx, prefix)
 	if err != nil {
 		return err
 	}
+	objects = slices.DeleteFunc(objects, func(object objstore.Object) bool { return object.Name < first })
 	loggedAt := time.Now()
 	for i, object := range objects {
-		if object.Name < first {
-			continue
-		}
 		if err := l.importObject(ctx, object.Name); err != nil {
 			return err
 		}
@@ -241,14 +239,22 @@ func (l *receiptLog) importRecord(name string, record flushRecord) error {
 		l.options.Logger.Info("dropped exchanges that were flushed before, as after a crash or a restore",
 			zap.Int("exchanges", dropped))
 	}
+	if errors.Is(err, table.ErrInvalid) {
+		l.logCorrupt(name, err)
+		return l.head.MarkImported(name)
+	}
 	if err != nil {
 		return fmt.Errorf("import %s: %w", name, err)
 	}
 	return nil
 }
 
-// read returns an empty record for an object that has expired meanwhile. A corrupt object is empty too, because it
-// must not stop all flushes. Its events then count as missing.
+// logCorrupt reports an object that is skipped, because it must not stop all flushes. Its events then count as missing.
+func (l *receiptLog) logCorrupt(name string, err error) {
+	l.options.Logger.Error("ignoring a corrupt object of the journal", zap.String("name", name), zap.Error(err))
+}
+
+// read returns an empty record for an object that is corrupt, or that was deleted since the listing.
 func (l *receiptLog) read(ctx context.Context, name string) (flushRecord, error) {
 	content, err := l.journal.Get(ctx, name)
 	if errors.Is(err, table.ErrNotFound) {
@@ -259,7 +265,8 @@ func (l *receiptLog) read(ctx context.Context, name string) (flushRecord, error)
 	}
 
 	var record flushRecord
-	reader, err := gzip.NewReader(bytes.NewReader(content))
+	_, compressed, _ := bytes.Cut(content, []byte("\n"))
+	reader, err := gzip.NewReader(bytes.NewReader(compressed))
 	if err == nil {
 		content, err = io.ReadAll(reader) // The checksum is at the end.
 	}
@@ -267,43 +274,29 @@ func (l *receiptLog) read(ctx context.Context, name string) (flushRecord, error)
 		err = gob.NewDecoder(bytes.NewReader(content)).Decode(&record)
 	}
 	if err != nil {
-		l.options.Logger.Error("ignoring a corrupt object of the journal", zap.String("name", name), zap.Error(err))
+		l.logCorrupt(name, err)
 		return flushRecord{}, nil
 	}
 	return record, nil
 }
 
-// expire deletes the flushes whose rows retention has deleted. It needs no lock.
+// expire deletes the receipts of the rows that retention has deleted. It needs no lock.
 func (l *receiptLog) expire(ctx context.Context, today time.Time) error {
 	days := l.options.RetentionDays
 	if days == 0 {
 		return nil
 	}
 	cutoff := l.flushedPrefix(today.Add(-max(time.Duration(days)*oneDay, redeliveryWindow) - oneDay))
-	if err := deleteBefore(ctx, l.journal, l.prefix+flushedDir, cutoff); err != nil {
-		return err
-	}
-	return l.head.ForgetImported(cutoff)
+	return l.journal.deleteBefore(ctx, l.prefix+flushedDir, cutoff)
 }
 
-// deleteBefore deletes the objects with a prefix whose names sort before a name.
-func deleteBefore(ctx context.Context, journal objstore.Journal, prefix, before string) error {
-	objects, err := journal.List(ctx, prefix)
-	if err != nil {
-		return err
-	}
-	for _, object := range objects {
-		if object.Name >= before {
-			break
-		}
-		if err := journal.Delete(ctx, object.Name); err != nil {
-			return fmt.Errorf("delete %s from the journal: %w", object.Name, err)
-		}
-	}
-	return nil
+// forget removes what the head knows about the events and flushes from before a midnight. It needs no lock.
+func (l *receiptLog) forget(cutoff time.Time) error {
+	// Each start lists the flushes of the day before the cutoff, and must not import them again.
+	return errors.Join(l.head.ForgetSequences(cutoff), l.head.ForgetImported(l.flushedPrefix(cutoff.Add(-oneDay))))
 }
 
-// encodeFlushRecord describes a segment that is about to be written as some blocks.
+// encodeFlushRecord returns the journal object for a segment that is about to be flushed to the planned blocks.
 func encodeFlushRecord(rows *head.RowSet, plans []block.Plan) (_ []byte, err error) {
 	record := flushRecord{Blocks: make(map[string]head.Receipts, len(plans))}
 	for _, plan := range plans {

@@ -8,8 +8,6 @@ package db
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,19 +15,20 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// removalsDir has DAY/PROCESS.json in the journal: the removalEntry values that one process has begun on a UTC day.
+// removalsDir is the journal's directory for the list of removals. DAY/PROCESS.json is an array of the removalEntry
+// values that one process created on one UTC day.
 const removalsDir = "removals/"
 
-// removalEntry describes an erasure, a run of retention, or the replacement of a volume. It has no values of a filter.
+// removalEntry describes an erasure, a run of retention, or the replacement of a volume. It never stores a filter.
 type removalEntry struct {
+	journalHeader
 	Time   time.Time          `json:"time"`
 	Cause  table.RemovalCause `json:"cause"`
 	Reason string             `json:"reason,omitempty"`
-	// Days are the sorted UTC days of the rows.
+	// Days are the sorted UTC days of the removed rows.
 	Days []string `json:"days,omitempty"`
 	// Outcome is nil unless an erasure has ended.
 	Outcome *erasureOutcome `json:"outcome,omitempty"`
@@ -44,21 +43,21 @@ type erasureOutcome struct {
 
 // removalLog keeps the list of removals in the journal. It is safe for concurrent use.
 type removalLog struct {
-	journal objstore.Journal
-	// process names the objects that this log writes.
+	journal *journal
+	// process is a random ID in the names of the objects that this process writes.
 	process string
 
 	// mu guards the remaining fields and the entries, and is held during I/O.
 	mu sync.Mutex
-	// entries has the content of this process's objects, by name. unsaved has the names that the journal lacks.
+	// entries maps the names of this process's objects to their content. unsaved lists the objects to write again.
 	entries map[string][]*removalEntry
 	unsaved map[string]bool
-	// versions has the objects that days includes.
+	// days merges the entries of all objects that were read. versions maps their names to the versions that were read.
 	versions map[string]string
 	days     table.Removals
 }
 
-func newRemovalLog(journal objstore.Journal) *removalLog {
+func newRemovalLog(journal *journal) *removalLog {
 	return &removalLog{
 		journal:  journal,
 		process:  rand.Text(),
@@ -69,10 +68,11 @@ func newRemovalLog(journal objstore.Journal) *removalLog {
 	}
 }
 
-// update changes an entry, which it adds if it is new. On a full volume, and after an error, save has to write it.
+// update adds or changes an entry, and writes it to the journal. If that write fails, the next save repeats it.
 func (l *removalLog) update(ctx context.Context, entry *removalEntry, change func()) error {
 	l.mu.Lock()
 	change()
+	entry.journalHeader = currentHeader
 	name := removalsDir + formatDay(entry.Time) + "/" + l.process + ".json"
 	if !slices.Contains(l.entries[name], entry) {
 		l.entries[name] = append(l.entries[name], entry)
@@ -83,7 +83,7 @@ func (l *removalLog) update(ctx context.Context, entry *removalEntry, change fun
 	return ignoreFullVolume(l.save(ctx))
 }
 
-// addDays is update for more days. It does nothing if there are none.
+// addDays adds days to an entry. Without days, it does not create the entry.
 func (l *removalLog) addDays(ctx context.Context, entry *removalEntry, days []string) error {
 	if len(days) == 0 {
 		return nil
@@ -95,12 +95,8 @@ func (l *removalLog) save(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name := range l.unsaved {
-		content, err := json.MarshalIndent(l.entries[name], "", "  ")
-		if err == nil {
-			err = l.journal.Put(ctx, name, append(content, '\n'))
-		}
-		if err != nil {
-			return fmt.Errorf("write the list of removals to the journal: %w", err)
+		if err := l.journal.putJSON(ctx, name, l.entries[name]); err != nil {
+			return err
 		}
 		delete(l.unsaved, name)
 	}
@@ -120,7 +116,7 @@ func (l *removalLog) read(ctx context.Context) (table.Removals, error) {
 			continue
 		}
 		var entries []removalEntry
-		if err := getJSON(ctx, l.journal, object.Name, &entries); err != nil {
+		if err := l.journal.getJSON(ctx, object.Name, &entries); err != nil {
 			return nil, err
 		}
 		for _, entry := range entries {
@@ -131,7 +127,7 @@ func (l *removalLog) read(ctx context.Context) (table.Removals, error) {
 	return l.knownLocked(), nil
 }
 
-// known is like read without I/O, and so lacks the entries of other processes since the last read.
+// known returns the result of the last read, together with this process's later entries. It does no I/O.
 func (l *removalLog) known() table.Removals {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,26 +140,11 @@ func (l *removalLog) knownLocked() table.Removals {
 	return removals
 }
 
-// getJSON leaves value as it is if the object does not exist.
-func getJSON(ctx context.Context, journal objstore.Journal, name string, value any) error {
-	content, err := journal.Get(ctx, name)
-	if errors.Is(err, table.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(content, value); err != nil {
-		return fmt.Errorf("%s/%s is corrupt: restore or delete it: %w", objstore.JournalName, name, err)
-	}
-	return nil
-}
-
 func formatDay(t time.Time) string {
 	return t.UTC().Format(time.DateOnly)
 }
 
-// droppedRows counts the rows that the tombstones of other servers take from the head. It is safe for concurrent use.
+// droppedRows counts the rows that the head drops because of other servers' tombstones. It is safe for concurrent use.
 type droppedRows struct {
 	mu    sync.Mutex
 	count int
@@ -181,7 +162,7 @@ func (d *droppedRows) add(times []table.Timestamp) {
 	}
 }
 
-// take returns what was added since its last call.
+// take returns the count and the days of the rows that were added since the previous take.
 func (d *droppedRows) take() (count int, days []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -193,8 +174,8 @@ func (d *droppedRows) take() (count int, days []string) {
 // dayRecorder adds days to an entry of the removalLog.
 type dayRecorder func(ctx context.Context, days []string) error
 
-// recordRemovals records the days of the rows that are about to be removed, unless record is nil. It reads only the
-// files that have no day.
+// recordRemovals records the days of the rows that are about to be removed, unless record is nil. It opens a file
+// only if the file's name does not tell the day.
 func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, removals []removal) error {
 	if record == nil {
 		return nil
@@ -212,7 +193,7 @@ func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, 
 			})
 			_ = opened.Close() // Nothing was written.
 		}
-		// The removal itself fails in the same way, and reports it.
+		// An unreadable or changed file is skipped here, because the removal itself will report that file.
 		if err != nil && !concernsOneFile(err) {
 			return err
 		}

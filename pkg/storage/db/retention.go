@@ -45,7 +45,7 @@ func (r *retentionEnforcer) deleteBefore(ctx context.Context, cutoff time.Time) 
 		r.flushExpired(ctx, isExpired, isExpired),
 		r.deleteFiles(ctx, isExpired),
 		r.head.ExpireQuarantine(cutoff),
-		r.head.ExpireAgents(cutoff),
+		r.head.ForgetLostRows(cutoff),
 	)
 }
 

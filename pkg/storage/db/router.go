@@ -25,19 +25,19 @@ import (
 const DefaultTrinoMinBytes = 4 << 30
 
 // Trino answers queries over tables of an [objstore.Catalog], as [table.Querier] does over their rows. exchanges and
-// scores have the identifiers of those tables.
+// scores list the identifiers of those tables.
 type Trino interface {
 	Aggregate(ctx context.Context, query table.AggregateQuery, exchanges, scores [][]string) (table.Aggregation, error)
 	MetadataKeys(ctx context.Context, filter table.Filter, exchanges, scores [][]string) ([]string, error)
 }
 
-// router sends each query to the engine that its filter names. It never tries the other one after an error.
+// router sends each query to the engine that its filter names. After an error, it does not try the other engine.
 type router struct {
 	// Querier is the embedded engine.
 	table.Querier
 	options                   *Options
 	exchangeFiles, scoreFiles *fileStore
-	status                    *statusBoard
+	servers                   *serverTracker
 
 	queries, failures atomic.Uint64
 }
@@ -82,7 +82,7 @@ func (r *router) MetadataKeys(ctx context.Context, filter table.Filter) (keys []
 	return keys, err
 }
 
-// chooseEngine is the rule of [table.EngineAuto].
+// chooseEngine resolves [table.EngineAuto]: Trino answers if the files are large, and the filter searches no words.
 func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.Engine, error) {
 	hasTrino := r.options.Trino != nil
 	switch {
@@ -100,7 +100,7 @@ func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.E
 	return table.EngineTrino, err
 }
 
-// askTrino calls ask with the tables that a filter concerns, and returns up to which time they were complete.
+// askTrino calls ask with the tables that a filter concerns, and returns the time up to which the tables are complete.
 func (r *router) askTrino(
 	ctx context.Context, filter table.Filter, readsScores bool, ask func(exchanges, scores [][]string) error,
 ) (completeUntil table.Timestamp, err error) {
@@ -119,8 +119,8 @@ func (r *router) askTrino(
 			r.failures.Add(1)
 		}
 	}()
-	// The statuses come first, so that the listings have all that they promise.
-	if completeUntil, err = r.status.check(ctx, matcher.TimeRange()); err != nil {
+	// The watermarks are read first, so that the listings include every file below them.
+	if completeUntil, err = r.servers.checkCatalog(ctx, matcher.TimeRange()); err != nil {
 		return 0, err
 	}
 	var scores [][]string
@@ -138,7 +138,7 @@ func (r *router) askTrino(
 	return completeUntil, ask(exchanges, scores)
 }
 
-// findTables returns the identifiers of the tables that have files for a filter, and the size of those files.
+// findTables returns the identifiers of the tables whose files may match a filter, and the size of those files.
 func (r *router) findTables(
 	ctx context.Context, files *fileStore, filter table.Filter,
 ) (identifiers [][]string, bytes int64, err error) {

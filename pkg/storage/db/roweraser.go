@@ -15,7 +15,7 @@ import (
 
 // DropOtherEvents implements [table.RowEraser].
 func (db *DB) DropOtherEvents(_ context.Context, halves []*table.Exchange) error {
-	return db.exchanges.head.ExpectOrphans(halves)
+	return db.exchanges.head.AddTombstones(halves)
 }
 
 // EraseRows implements [table.RowEraser]. Each call is an entry in the list of removals.

@@ -8,6 +8,7 @@ package db
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -29,9 +30,6 @@ func (db *DB) Run(ctx context.Context) {
 		repeat(ctx, logger, backgroundInterval, "failed to delete old data", db.retentionScheduler.cleanUpDue)
 	})
 	loops.Go(func() { repeat(ctx, logger, backgroundInterval, "failed to close files", db.closeBlocks) })
-	loops.Go(func() {
-		repeat(ctx, logger, statusInterval, "failed to tell the catalog what is flushed", db.status.publish)
-	})
 	readJournal, writeJournal := db.countJournalFailures(db.importJournal), db.countJournalFailures(db.publishStatus)
 	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to read the journal", readJournal) })
 	loops.Go(func() { repeat(ctx, logger, statusInterval, "failed to write to the journal", writeJournal) })
@@ -53,23 +51,25 @@ func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
 		db.exchanges.joinTimer.tick(uptime),
 		db.retentionScheduler.cleanUpDue(ctx),
 		db.scores.ifOpen(tickScores),
-		db.status.publish(ctx),
 		db.importJournal(ctx),
 		db.publishStatus(ctx),
 	)
 }
 
-// importJournal continues from the earlier volumes, and then follows the other servers.
+// importJournal imports the receipts of earlier volumes once, and the receipts of other servers on every call.
 func (db *DB) importJournal(ctx context.Context) error {
-	if err := db.volumes.ensureComplete(ctx); err != nil || db.options.Servers == 1 {
+	if err := db.journal.recheckFormat(ctx); err != nil {
+		return err
+	}
+	if err := db.losses.ensureLoaded(ctx); err != nil || db.options.Servers == 1 {
 		return err
 	}
 	refreshScores := func(store *scoreStore) error { return store.table.flusher.refresh(ctx) }
-	return errors.Join(db.volumes.importOthers(ctx), db.scores.ifOpen(refreshScores))
+	return errors.Join(db.servers.importOthers(ctx), db.scores.ifOpen(refreshScores))
 }
 
 func (db *DB) publishStatus(ctx context.Context) error {
-	return db.volumes.publish(ctx, false)
+	return db.servers.publish(ctx, false)
 }
 
 func (db *DB) countJournalFailures(task func(context.Context) error) func(context.Context) error {
@@ -85,8 +85,12 @@ func (db *DB) countJournalFailures(task func(context.Context) error) func(contex
 // cleanUp deletes the tombstones, the exchanges and the scores that have expired by a day.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	// Only the versions of tombstones must go. The others take space, so a bucket need not allow their deletion.
-	_ = db.options.Bucket.Journal().PurgeVersions(ctx, "")
-	return errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
+	_ = db.journal.PurgeVersions(ctx, "")
+	err := errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
+	if foldErr := db.losses.fold(ctx, today); foldErr != nil {
+		return errors.Join(err, fmt.Errorf("fold the verdicts of old days: %w", foldErr))
+	}
+	return err
 }
 
 // cleanUpScores relies on scores being in the days of their exchanges.
@@ -96,7 +100,7 @@ func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 		return err
 	}
 	defer db.exchanges.executor.Purge()
-	return store.table.cleanUp(ctx, today)
+	return errors.Join(store.table.cleanUp(ctx, today), store.table.receipts.forget(today.Add(-redeliveryWindow)))
 }
 
 func (db *DB) closeBlocks(context.Context) error {

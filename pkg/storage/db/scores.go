@@ -33,8 +33,9 @@ const (
 
 // scoreKeeper opens the scores of a table when there are any. Until then it has no files. It is safe for concurrent use.
 type scoreKeeper struct {
-	// options and acquireOwnership are shared with the table of exchanges.
+	// options, journal and acquireOwnership are shared with the table of exchanges.
 	options          *Options
+	journal          *journal
 	acquireOwnership func(context.Context) error
 	files            *fileStore
 	// source has the rows of the attached scores, including those that only the bucket has.
@@ -55,9 +56,10 @@ type scoreStore struct {
 	waiting *waiting.Set
 }
 
-func newScoreKeeper(options *Options, acquireOwnership func(context.Context) error) *scoreKeeper {
+func newScoreKeeper(options *Options, journal *journal, acquireOwnership func(context.Context) error) *scoreKeeper {
 	k := &scoreKeeper{
 		options:          options,
+		journal:          journal,
 		acquireOwnership: acquireOwnership,
 		files:            newFileStore(options.Bucket.Scores(), maxReadOnlyBlocks),
 		opened:           make(chan struct{}),
@@ -155,7 +157,7 @@ func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 		options:          options,
 		files:            k.files,
 		acquireOwnership: acquireOwnership,
-		journal:          k.options.Bucket.Journal(),
+		journal:          k.journal,
 		journalPrefix:    objstore.ScoresName + "/",
 		// Scores have no sequence numbers.
 		duplicateWindow: redeliveryWindow,

@@ -221,6 +221,10 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 	case "grep":
 		s.printLines("", findOnDisk(t, s.dir, scanString(t, d, "text")))
 	case "completeness":
+		// The watermark has to pass the latest events.
+		const wait = table.WatermarkDelay + 90*time.Second
+		s.clockError.Add(int64(wait))
+		defer s.clockError.Add(-int64(wait))
 		verdicts, err := s.db.Completeness(ctx, s.scanFilter(t, d).Since)
 		for _, verdict := range verdicts {
 			s.println(verdict.Day.Format(time.DateOnly), "missing:", verdict.Missing)

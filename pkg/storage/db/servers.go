@@ -7,8 +7,8 @@ package db
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -16,100 +16,121 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
-	// serversDir has SHARD.json in the journal, which is a volumeStatus.
+	// serversDir is the journal's directory of serverStatus objects, each named SHARD.json.
 	serversDir = "servers/"
+	// statusesPerFlush is how often an idle server writes its status within one flush interval.
+	statusesPerFlush = 10
 	// maxVolumeDays bounds the days that a replaced volume leaves in doubt, in case a clock was wrong.
 	maxVolumeDays = 1000
 )
 
-// volumeStatus tells the other servers, and a shard's next volume, which events are only on the shard's volume.
-type volumeStatus struct {
+// serverStatus tells the other servers, and the shard's next volume, which events may be only on the shard's volume.
+type serverStatus struct {
+	journalHeader
 	Shard int `json:"shard"`
 	// Time is when the status was written.
 	Time time.Time `json:"time"`
-	// Owner and Number identify the status. The volume has Number before the journal does, so a volume with a lower
-	// one is from a backup.
+	// Owner names the volume, and Number counts the volume's statuses. The volume stores Number before the journal
+	// does, so a volume with a lower number was restored from a backup.
 	Owner  string `json:"owner"`
 	Number uint64 `json:"number"`
-	// FlushedUntil is not after the time of any event on the volume.
+	// FlushedUntil is the flush watermark: all older events that this server has received are in the bucket.
 	FlushedUntil time.Time `json:"flushed_until"`
 	// IsDrained means that the server has stopped, and has left no event on the volume.
 	IsDrained bool `json:"drained"`
+	// Outside lists the sorted day directories with blocks that are stored outside the catalog, where Trino cannot see
+	// them.
+	Outside []string `json:"outside,omitempty"`
 }
 
-// volumeTracker knows for which periods events can be on another volume. It is safe for concurrent use.
-type volumeTracker struct {
+// serverTracker publishes this server's flush watermark, and reads the watermarks of the other servers. It also
+// detects a volume that was lost with unflushed events. It is safe for concurrent use.
+type serverTracker struct {
 	options  *Options
 	table    *plainTable
-	journal  objstore.Journal
+	journal  *journal
 	removals *removalLog
 
-	// sharedUntil is the table.Timestamp up to which the other servers' events are imported.
-	sharedUntil atomic.Int64
-	// isComplete is set once the whole journal has been imported.
-	isComplete atomic.Bool
+	// importedUntil is the oldest flush watermark of the other servers at the last import, as a table.Timestamp.
+	importedUntil atomic.Int64
+	// listedNumbers is the sum of the status numbers for which checkCatalog last refreshed the catalog's listing.
+	listedNumbers atomic.Uint64
 
 	// lock guards the remaining fields.
 	lock *semaphore.Weighted
-	// hasChecked is set once checkPredecessors has succeeded, and previousNumber is the Number that it has found.
+	// hasChecked is set once checkPredecessors has succeeded. previousNumber is the shard's Number at that time.
 	hasChecked     bool
 	previousNumber uint64
-	// publishedAt is when the status was last written, and published is its FlushedUntil.
-	publishedAt, published time.Time
+	published      serverStatus
 }
 
 func statusName(shard int) string {
 	return fmt.Sprintf("%s%d.json", serversDir, shard)
 }
 
-// checkPredecessors records the days for which the shard's previous volume, or a server that was removed, may have had
-// events. It needs the lock.
-func (v *volumeTracker) checkPredecessors(ctx context.Context) error {
-	if v.hasChecked {
+// readStatuses returns the status of every shard that has ever written one, including removed shards.
+func (s *serverTracker) readStatuses(ctx context.Context) (map[int]serverStatus, error) {
+	objects, err := s.journal.List(ctx, serversDir)
+	if err != nil {
+		return nil, fmt.Errorf("list the servers in the journal: %w", err)
+	}
+	statuses := make(map[int]serverStatus)
+	for _, object := range objects {
+		var status serverStatus
+		if err := s.journal.getJSON(ctx, object.Name, &status); err != nil {
+			return nil, err
+		}
+		if isDeleted := status.Time.IsZero(); !isDeleted {
+			statuses[status.Shard] = status
+		}
+	}
+	return statuses, nil
+}
+
+// checkPredecessors records the days on which events may have been lost with the shard's previous volume, or with the
+// volume of a removed server. It needs the lock.
+func (s *serverTracker) checkPredecessors(ctx context.Context) error {
+	if s.hasChecked {
 		return nil
 	}
-	objects, err := v.journal.List(ctx, serversDir)
+	statuses, err := s.readStatuses(ctx)
 	if err != nil {
 		return err
 	}
-	saved := v.table.state.get()
-	for _, object := range objects {
-		var status volumeStatus
-		if err := getJSON(ctx, v.journal, object.Name, &status); err != nil {
-			return err
-		}
+	saved := s.table.state.get()
+	for shard, status := range statuses {
+		isOwn := status.Owner == saved.Owner && status.Number <= saved.StatusNumber
 		switch {
-		case status.Shard == v.options.Shard:
-			v.previousNumber = status.Number
-			if isOwn := status.Owner == saved.Owner && status.Number <= saved.StatusNumber; !isOwn {
-				err = v.recordLoss(ctx, status, v.options.Now())
-			}
-		case status.Shard >= v.options.Servers:
-			err = v.recordLoss(ctx, status, status.Time.Add(v.options.FlushInterval))
+		case shard == s.options.Shard && !isOwn:
+			err = s.recordLoss(ctx, status, s.options.Now())
+		case shard >= s.options.Servers:
+			err = s.recordLoss(ctx, status, status.Time.Add(s.options.FlushInterval))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	v.hasChecked = true
+	s.previousNumber = statuses[s.options.Shard].Number
+	s.hasChecked = true
 	return nil
 }
 
-// recordLoss records the days of the events that a volume may have had, from its last status until a time.
-func (v *volumeTracker) recordLoss(ctx context.Context, status volumeStatus, until time.Time) error {
+// recordLoss adds the days from a lost volume's flush watermark until a time to the list of removals.
+func (s *serverTracker) recordLoss(ctx context.Context, status serverStatus, until time.Time) error {
 	if status.IsDrained {
 		return nil
 	}
-	now := v.options.Now().UTC()
+	now := s.options.Now().UTC()
 	if err := checkPlausible(now); err != nil {
 		return err
 	}
-	known, err := v.removals.read(ctx)
+	known, err := s.removals.read(ctx)
 	if err != nil {
 		return err
 	}
@@ -123,144 +144,165 @@ func (v *volumeTracker) recordLoss(ctx context.Context, status volumeStatus, unt
 	}
 	days = slices.DeleteFunc(days, func(day string) bool { return slices.Contains(known[table.RemovedWithVolume], day) })
 	if len(days) > 0 {
-		v.options.Logger.Warn("a volume was replaced, restored or removed with events that were not flushed: "+
+		s.options.Logger.Warn("a volume was replaced, restored or removed with events that were not flushed: "+
 			"deliver them again if the Broker still has them",
 			zap.Int("shard", status.Shard), zap.String("since", status.FlushedUntil.Format(time.RFC3339)))
 	}
-	return v.removals.addDays(ctx, &removalEntry{Time: now, Cause: table.RemovedWithVolume}, days)
+	return s.removals.addDays(ctx, &removalEntry{Time: now, Cause: table.RemovedWithVolume}, days)
 }
 
-// publish writes the status if it is due. isLast means that no more events will arrive.
-func (v *volumeTracker) publish(ctx context.Context, isLast bool) error {
-	return hold(ctx, v.lock, func() error {
-		now := v.options.Now()
+// publish writes this server's status if the published status is outdated. isLast means that the server is stopping.
+func (s *serverTracker) publish(ctx context.Context, isLast bool) error {
+	return hold(ctx, s.lock, func() error {
+		now := s.options.Now().UTC()
 		if err := checkPlausible(now); err != nil {
 			return err
 		}
-		status := volumeStatus{Shard: v.options.Shard, Time: now.UTC(), FlushedUntil: now.UTC(), IsDrained: isLast}
-		if oldest, exists := v.table.head.OldestEvent(); exists {
-			status.IsDrained = false
-			if oldest.Before(now) {
-				status.FlushedUntil = oldest.UTC()
-			}
-		}
-		interval := max(v.options.FlushInterval/statusesPerFlush, time.Second)
-		isDue := now.Sub(v.publishedAt).Abs() >= interval || status.FlushedUntil.Sub(v.published).Abs() >= interval
+		watermark, isEmpty := s.table.head.FlushWatermark(now)
+		interval := max(s.options.FlushInterval/statusesPerFlush, time.Second)
+		// A late event moves the watermark back, which makes the published watermark untrue.
+		progress := watermark.Sub(s.published.FlushedUntil)
+		isDue := now.Sub(s.published.Time).Abs() >= interval || progress >= interval || progress < 0
 		if !isDue && !isLast {
 			return nil
 		}
-
-		if err := v.table.lock.ifOwner(ctx, func() error { return v.write(ctx, status) }); err != nil {
-			return err
+		status := serverStatus{
+			journalHeader: currentHeader,
+			Shard:         s.options.Shard,
+			Time:          now,
+			FlushedUntil:  watermark,
+			IsDrained:     isLast && isEmpty,
 		}
-		v.publishedAt, v.published = now, status.FlushedUntil
-		return nil
+		return s.table.lock.ifOwner(ctx, func() error { return s.write(ctx, status) })
 	})
 }
 
-func (v *volumeTracker) write(ctx context.Context, status volumeStatus) error {
-	// The new status replaces the only sign of a lost volume.
-	if err := v.checkPredecessors(ctx); err != nil {
+func (s *serverTracker) write(ctx context.Context, status serverStatus) (err error) {
+	// The previous status is the only sign of a lost volume, so the loss is recorded before the status is replaced.
+	if err := s.checkPredecessors(ctx); err != nil {
 		return err
 	}
-	if err := v.removals.save(ctx); err != nil {
+	if err := s.removals.save(ctx); err != nil {
 		return err
 	}
-	err := v.table.state.update(func(s *state) {
+	// This listing is later than the watermark, so each older row is in the catalog or in a listed directory.
+	if status.Outside, err = s.listOutside(ctx); err != nil {
+		return err
+	}
+	err = s.table.state.update(func(saved *state) {
 		// A restored volume must not repeat numbers, or a later backup would pass for the current volume.
-		s.StatusNumber = max(s.StatusNumber, v.previousNumber) + 1
-		status.Owner, status.Number = s.Owner, s.StatusNumber
+		saved.StatusNumber = max(saved.StatusNumber, s.previousNumber) + 1
+		status.Owner, status.Number = saved.Owner, saved.StatusNumber
 	})
 	if err != nil {
 		return err
 	}
-	content, err := json.Marshal(status)
-	if err != nil {
+	if err := s.journal.putJSON(ctx, statusName(s.options.Shard), status); err != nil {
 		return err
 	}
-	return v.journal.Put(ctx, statusName(v.options.Shard), content)
+	s.published = status
+	return nil
 }
 
-// describeRemoved names the volumes that removed servers have left with events, which no erasure reaches.
-func (v *volumeTracker) describeRemoved(ctx context.Context) (remains []string, err error) {
-	objects, err := v.journal.List(ctx, serversDir)
-	if err != nil {
-		return nil, fmt.Errorf("list the servers in the journal: %w", err)
-	}
-	for _, object := range objects {
-		var status volumeStatus
-		if err := getJSON(ctx, v.journal, object.Name, &status); err != nil {
-			return nil, err
-		}
-		if status.Shard >= v.options.Servers && !status.IsDrained {
-			remains = append(remains, fmt.Sprintf("the unflushed requests of the removed table server %d: "+
-				"drain it, or delete its volume and %s/%s", status.Shard, objstore.JournalName, object.Name))
-		}
-	}
-	return remains, nil
-}
-
-// importOthers imports what the other servers have flushed and erased.
-func (v *volumeTracker) importOthers(ctx context.Context) error {
-	// The statuses come first, so that the import has all that they promise.
-	sharedUntil := v.options.Now()
-	for shard := range v.options.Servers {
-		if shard == v.options.Shard {
+func (s *serverTracker) listOutside(ctx context.Context) (directories []string, err error) {
+	for _, bucket := range []objstore.Bucket{s.options.Bucket, s.options.Bucket.Scores()} {
+		catalog, isCatalog := bucket.(objstore.Catalog)
+		if !isCatalog {
 			continue
 		}
-		status := volumeStatus{FlushedUntil: table.MinPlausibleTime}
-		if err := getJSON(ctx, v.journal, statusName(shard), &status); err != nil {
+		objects, err := catalog.ListOutside(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("list the files outside the catalog: %w", err)
+		}
+		for _, object := range objects {
+			if name, err := block.ParseName(object.Name); err == nil {
+				directories = append(directories, name.Directory())
+			}
+		}
+	}
+	return sortedUnion(directories, nil), nil
+}
+
+// checkCatalog returns the oldest flush watermark of all servers: Trino sees every older row. It fails if a server has
+// published no watermark, or has stored rows of the period outside the catalog.
+func (s *serverTracker) checkCatalog(ctx context.Context, period table.TimeRange) (table.Timestamp, error) {
+	statuses, err := s.readStatuses(ctx)
+	if err != nil {
+		return 0, err
+	}
+	oldest := table.Timestamp(math.MaxInt64)
+	var numbers uint64
+	for shard := range s.options.Servers {
+		status, exists := statuses[shard]
+		if !exists {
+			return 0, fmt.Errorf("%w: the table server with --shard=%d has not published what it has flushed: "+
+				"start it with the same --bucket, or see its log", table.ErrUnavailable, shard)
+		}
+		for _, directory := range status.Outside {
+			if day := block.DirectoryTimes(directory); day.Overlaps(period) {
+				return 0, fmt.Errorf("%w: Trino cannot see the files of %s that the table server with --shard=%d has "+
+					"found outside the catalog: choose a period without that day",
+					table.ErrUnavailable, formatDay(day.Intersect(period).Min.Time()), shard)
+			}
+		}
+		oldest = min(oldest, table.NewTimestamp(status.FlushedUntil))
+		numbers += status.Number
+	}
+	// A cached listing may lack the files that a new watermark promises.
+	if s.listedNumbers.Load() != numbers {
+		invalidate(s.options.Bucket)
+		invalidate(s.options.Bucket.Scores())
+		s.listedNumbers.Store(numbers)
+	}
+	return oldest, nil
+}
+
+// describeRemoved names the removed servers that left events on their volumes, where no erasure reaches them.
+func (s *serverTracker) describeRemoved(ctx context.Context) (remains []string, err error) {
+	statuses, err := s.readStatuses(ctx)
+	for shard, status := range statuses {
+		if shard >= s.options.Servers && !status.IsDrained {
+			remains = append(remains, fmt.Sprintf("the unflushed requests of the removed table server %d: "+
+				"drain it, or delete its volume and %s/%s", shard, objstore.JournalName, statusName(shard)))
+		}
+	}
+	slices.Sort(remains)
+	return remains, err
+}
+
+// importOthers imports what the other servers, and this shard's earlier volumes, have flushed and erased.
+func (s *serverTracker) importOthers(ctx context.Context) error {
+	if err := hold(ctx, s.lock, func() error { return s.checkPredecessors(ctx) }); err != nil {
+		return err
+	}
+	// The watermarks are read first, so that the import includes every receipt below them.
+	oldest := s.options.Now()
+	for shard := range s.options.Servers {
+		if shard == s.options.Shard {
+			continue
+		}
+		status := serverStatus{FlushedUntil: table.MinPlausibleTime}
+		if err := s.journal.getJSON(ctx, statusName(shard), &status); err != nil {
 			return err
 		}
-		if status.FlushedUntil.Before(sharedUntil) {
-			sharedUntil = status.FlushedUntil
+		if status.FlushedUntil.Before(oldest) {
+			oldest = status.FlushedUntil
 		}
 	}
-	if err := v.table.flusher.refresh(ctx); err != nil {
+	if err := s.table.flusher.refresh(ctx); err != nil {
 		return err
 	}
-	if _, err := v.removals.read(ctx); err != nil {
+	if _, err := s.removals.read(ctx); err != nil {
 		return err
 	}
-	v.sharedUntil.Store(int64(table.NewTimestamp(sharedUntil)))
+	s.importedUntil.Store(int64(table.NewTimestamp(oldest)))
 	return nil
 }
 
-// ensureComplete imports the whole journal, unless that has succeeded before. On a new volume it can take minutes.
-func (v *volumeTracker) ensureComplete(ctx context.Context) error {
-	if v.isComplete.Load() {
-		return nil
+// othersWatermark returns the time below which the head has imported all events that other servers have received.
+func (s *serverTracker) othersWatermark(now time.Time) time.Time {
+	if s.options.Servers == 1 {
+		return now
 	}
-	if err := hold(ctx, v.lock, func() error { return v.checkPredecessors(ctx) }); err != nil {
-		return err
-	}
-	if err := v.importOthers(ctx); err != nil {
-		return err
-	}
-	if err := v.table.receipts.importOlder(ctx); err != nil {
-		return err
-	}
-	v.isComplete.Store(true)
-	return nil
-}
-
-// completeness is [DB.Completeness].
-func (v *volumeTracker) completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
-	if err := v.ensureComplete(ctx); err != nil {
-		return nil, fmt.Errorf("check completeness: %w", err)
-	}
-	now := v.options.Now()
-	sharedUntil := now
-	if v.options.Servers > 1 {
-		sharedUntil = table.Timestamp(v.sharedUntil.Load()).Time()
-	}
-	verdicts, err := v.table.head.Completeness(since, sharedUntil, now)
-
-	lostDays := v.removals.known()[table.RemovedWithVolume]
-	for i := range verdicts {
-		if verdict := &verdicts[i]; slices.Contains(lostDays, formatDay(verdict.Day)) {
-			verdict.ProvenUntil, verdict.Limit = verdict.Day, table.LimitVolume
-		}
-	}
-	return verdicts, err
+	return table.Timestamp(s.importedUntil.Load()).Time()
 }

@@ -31,11 +31,12 @@ import (
 )
 
 const (
-	// tombstonesName is the volume's copy of tombstonesDir, which covers the time until the journal has been read.
+	// tombstonesName is the volume's copy of all tombstones. It applies from the start until the journal is read.
 	tombstonesName = "tombstones.json"
-	// tombstonesDir has DAY/PROCESS.json in the journal: the tombstoneGroup of one process that expires on a UTC day.
+	// tombstonesDir is the journal's directory of tombstoneGroup objects. Each is named DAY/PROCESS.json, after the UTC
+	// day on which its tombstones expire.
 	tombstonesDir = "tombstones/"
-	// maxTombstones for each server bounds the file, which each erasure rewrites, to a few megabytes.
+	// maxTombstones is a limit per server. It keeps tombstones.json, which each erasure rewrites, to a few megabytes.
 	maxTombstones     = 20_000
 	tombstoneKeyBytes = 32
 )
@@ -43,8 +44,9 @@ const (
 var errTooManyTombstones = errors.New("late events, because too many erasures apply to them already: " +
 	"run erase again when earlier ones have expired")
 
-// tombstoneGroup is some tombstones with the key of their hashes.
+// tombstoneGroup holds tombstones together with the key of their keyed hashes.
 type tombstoneGroup struct {
+	journalHeader
 	Key        []byte                `json:"key"`
 	Tombstones []rowfilter.Tombstone `json:"tombstones"`
 }
@@ -53,24 +55,24 @@ type tombstoneGroup struct {
 // is safe for concurrent use.
 type tombstoneStore struct {
 	options *Options
-	journal objstore.Journal
-	// process names the objects that this store writes.
+	journal *journal
+	// process is a random ID in the names of the objects that this process writes.
 	process string
 	limit   int
 
 	// mu guards groups and versions, and is held during I/O. Appends use only sets, and so never wait for it.
 	mu sync.Mutex
-	// groups has the objects of the journal by name, and versions says which of them have been applied to the head.
+	// groups maps the names of the journal's objects to their content, and versions to the version that was applied.
 	groups   map[string]tombstoneGroup
 	versions map[string]string
-	// sets has an element for each key.
+	// sets holds the tombstones in effect, with one set for each hash key.
 	sets atomic.Pointer[[]*rowfilter.TombstoneSet]
 }
 
-func newTombstoneStore(options *Options) *tombstoneStore {
+func newTombstoneStore(options *Options, journal *journal) *tombstoneStore {
 	return &tombstoneStore{
 		options:  options,
-		journal:  options.Bucket.Journal(),
+		journal:  journal,
 		process:  rand.Text(),
 		limit:    maxTombstones * options.Servers,
 		groups:   make(map[string]tombstoneGroup),
@@ -101,7 +103,7 @@ func (s *tombstoneStore) matches(x *table.Exchange) bool {
 	return slices.ContainsFunc(*s.sets.Load(), func(set *rowfilter.TombstoneSet) bool { return set.Matches(x) })
 }
 
-// importJournal reads the objects that have changed. If there are any, it calls apply once they are in effect.
+// importJournal reads the new tombstones of other processes. If there are any, it puts them into effect and calls apply.
 func (s *tombstoneStore) importJournal(ctx context.Context, apply func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +120,7 @@ func (s *tombstoneStore) importJournal(ctx context.Context, apply func() error) 
 
 	for _, object := range objects {
 		var group tombstoneGroup
-		if err := getJSON(ctx, s.journal, object.Name, &group); err != nil {
+		if err := s.journal.getJSON(ctx, object.Name, &group); err != nil {
 			return err
 		}
 		s.groups[object.Name] = group
@@ -150,19 +152,16 @@ func (s *tombstoneStore) add(ctx context.Context, matcher *rowfilter.Matcher, no
 	}
 	group.Tombstones = append(kept, added)
 
-	content, err := json.Marshal(group)
-	if err == nil {
-		err = s.journal.Put(ctx, name, content)
-	}
-	if err != nil {
-		return fmt.Errorf("write a tombstone to the journal: %w", err)
+	group.journalHeader = currentHeader
+	if err := s.journal.putJSON(ctx, name, group); err != nil {
+		return err
 	}
 	s.groups[name] = group
 	s.index()
 	return s.save()
 }
 
-// chooseKey reuses the newest key, because each key costs each event some hashes.
+// chooseKey reuses the newest hash key, because every incoming event is hashed once for each key.
 func (s *tombstoneStore) chooseKey() []byte {
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(s.groups))) {
 		if key := s.groups[name].Key; len(key) > 0 {
@@ -196,10 +195,10 @@ func (s *tombstoneStore) expire(ctx context.Context, today time.Time) error {
 		saveErr = s.save()
 	}
 
-	if err := deleteBefore(ctx, s.journal, tombstonesDir, cutoff); err != nil {
+	if err := s.journal.deleteBefore(ctx, tombstonesDir, cutoff); err != nil {
 		return errors.Join(saveErr, err)
 	}
-	// The next day tries again. Until then, a retry of the whole cleanup would not help.
+	// A failed purge is only logged, because it is usually a missing permission. The next day's cleanup tries again.
 	if err := s.journal.PurgeVersions(ctx, tombstonesDir); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		s.options.Logger.Warn("old versions of tombstones remain in the bucket", zap.Error(err))
 	}
@@ -216,7 +215,7 @@ func (s *tombstoneStore) save() error {
 	return nil
 }
 
-// index puts the groups into effect.
+// index rebuilds sets from groups, so that appends see the current tombstones.
 func (s *tombstoneStore) index() {
 	byKey := make(map[string][]rowfilter.Tombstone)
 	for _, group := range s.groups {
@@ -229,8 +228,8 @@ func (s *tombstoneStore) index() {
 	s.sets.Store(&sets)
 }
 
-// coverLateEvents makes an erasure by user or session apply to the events that have not arrived yet. It must precede
-// the other steps, or an event could arrive in between.
+// coverLateEvents makes an erasure by user or session apply to the events that have not arrived yet. It must be the
+// erasure's first step. Otherwise an event could arrive after the search and before the tombstone.
 func (s *tombstoneStore) coverLateEvents(
 	ctx context.Context, matcher *rowfilter.Matcher, now time.Time,
 ) (isCovered bool, remains []string, err error) {

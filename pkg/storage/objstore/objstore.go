@@ -132,11 +132,6 @@ type Catalog interface {
 	// PurgeVersionsAfter is [Bucket.PurgeVersions] for a name that has not changed for a grace period. It keeps the
 	// snapshots that were current within that period, so the queries that other engines have begun since can finish.
 	PurgeVersionsAfter(ctx context.Context, name string, grace time.Duration) error
-	// WriteStatus replaces the short text that a server shares with the others.
-	WriteStatus(ctx context.Context, shard int, status string) error
-	// ReadStatus returns the text of a server, which is empty if it has written none. A List that follows shows all that
-	// the server had committed before it wrote the text.
-	ReadStatus(ctx context.Context, shard int) (string, error)
 }
 
 // Invalidator is a [Bucket] that caches its listing.

@@ -73,10 +73,6 @@ type Bucket struct {
 	diverted atomic.Uint64
 	// purgedMetadata has, by table name, the metadata location at which the table's history was last purged.
 	purgedMetadata sync.Map
-
-	statusMu sync.Mutex
-	// statuses has the last status that was read for each shard.
-	statuses map[int]string
 }
 
 var (
@@ -136,7 +132,6 @@ func New(options Options) *Bucket {
 		schema:   newSchema(table.Columns),
 		logger:   cmp.Or(options.Logger, zap.NewNop()),
 		now:      options.Now,
-		statuses: map[int]string{},
 		scores:   sync.OnceValue(func() *Bucket { return New(options.forScores()) }),
 	}
 }

@@ -101,22 +101,24 @@ func TestSizeOfFilesDecidesEngineAndScopeDecidesTables(t *testing.T) {
 	s.wantCount(table.Filter{}, 5)
 }
 
+// startSharing starts one of two servers that share the catalog and a bucket.
+func (w *warehouse) startSharing(shard int, now *time.Time) server {
+	shared, err := cloudbucket.Open(w.t.Context(), w.s3.URL()+"&prefix=shared")
+	must(w.t, err)
+	database, err := db.Open(db.Options{
+		Dir: w.t.TempDir(), Syncer: fsync.None{}, TeamBy: "team", RetentionDays: 2,
+		Bucket: w.connect(w, shared), Location: objstore.Location{Bucket: "shared", Catalog: "catalog"},
+		Servers: 2, Shard: shard, Trino: &recordingTrino{}, TrinoMinBytes: 1, Now: func() time.Time { return *now },
+	})
+	must(w.t, err)
+	w.t.Cleanup(func() { database.Close() })
+	return server{DB: database, t: w.t}
+}
+
 func TestServersShareDivertedBlocks(t *testing.T) {
 	w := newWarehouse(t)
 	now := rowTime.Add(30 * time.Minute)
-	start := func(shard int) server {
-		shared, err := cloudbucket.Open(t.Context(), w.s3.URL()+"&prefix=shared")
-		must(t, err)
-		database, err := db.Open(db.Options{
-			Dir: t.TempDir(), Syncer: fsync.None{}, TeamBy: "team", RetentionDays: 2,
-			Bucket: w.connect(w, shared), Location: objstore.Location{Bucket: "shared", Catalog: "catalog"},
-			Servers: 2, Shard: shard, Trino: &recordingTrino{}, TrinoMinBytes: 1, Now: func() time.Time { return now },
-		})
-		must(t, err)
-		t.Cleanup(func() { database.Close() })
-		return server{DB: database, t: t}
-	}
-	first, second := start(0), start(1)
+	first, second := w.startSharing(0, &now), w.startSharing(1, &now)
 	first.add("sales", "one")
 	first.add("risk", "two")
 	first.flush()
@@ -146,13 +148,7 @@ func TestServersShareDivertedBlocks(t *testing.T) {
 func TestTrinoKnowsWhatOtherServersHaveNotFlushed(t *testing.T) {
 	w := newWarehouse(t)
 	now := rowTime.Add(30 * time.Minute)
-	start := func(shard int) server {
-		return w.openServer(w, db.Options{
-			Dir: t.TempDir(), Servers: 2, Shard: shard, Trino: &recordingTrino{}, TrinoMinBytes: 1,
-			Now: func() time.Time { return now },
-		})
-	}
-	first, second := start(0), start(1)
+	first, second := w.startSharing(0, &now), w.startSharing(1, &now)
 	want := func(filter table.Filter, tables string, until time.Time) {
 		t.Helper()
 		result, err := first.aggregate(filter)
@@ -165,7 +161,7 @@ func TestTrinoKnowsWhatOtherServersHaveNotFlushed(t *testing.T) {
 	first.flush()
 	first.publishStatus()
 	_, err := first.aggregate(table.Filter{})
-	wantMessage(t, err, "--shard=1 has not told")
+	wantMessage(t, err, "--shard=1 has not published")
 
 	second.add("risk", "two")
 	second.publishStatus()

@@ -23,7 +23,7 @@ import (
 var modelSeeds = flag.Int("model-seeds", 2, "number of random histories that TestModel tries")
 
 // TestModel goes from one server to two and back. Meanwhile one agent's events reach any server, are lost, are delivered
-// again and are erased. A ledger of the events judges the table.
+// again and are erased, and volumes are replaced. A ledger of the events judges the files and the count of missing events.
 func TestModel(t *testing.T) {
 	for seed := range *modelSeeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -46,6 +46,11 @@ func TestModel(t *testing.T) {
 			s.run(s.servers)
 			s.settle()
 			s.run(s.servers)
+			for shard := range s.servers {
+				s.settle()
+				s.replaceVolume(shard)
+				s.run(s.servers)
+			}
 
 			t.Log("drain and remove it")
 			s.sendExchange(1, 0)
@@ -55,14 +60,13 @@ func TestModel(t *testing.T) {
 			s.run(s.servers)
 			s.settle()
 			s.servers[0].erase("nobody", 0, 0)
-			if _, isKnown := s.countLost(s.servers[0]); !isKnown {
-				t.Error("the count of lost events is still unknown")
-			}
 
 			t.Log("add it again, and remove it with a pending event")
 			s.restart(2)
 			s.sendExchange(1, 0)
 			s.restart(1)
+			s.ledger[len(s.ledger)-2].isDelivered = false
+			s.now = s.now.Add(table.WatermarkDelay)
 			s.checkCounts()
 			s.servers[0].erase("nobody", 0, 1)
 		})
@@ -127,6 +131,18 @@ func (s *simulation) restart(servers int) {
 	}
 }
 
+// replaceVolume loses an event with a server's volume, and starts the server on a new volume.
+func (s *simulation) replaceVolume(shard int) {
+	s.t.Log("replace the volume of", shard)
+	// A pending event stays on the volume when the server stops.
+	request, _ := s.newExchange()
+	must(s.t, s.servers[shard].Append(s.t.Context(), request.event(s.now)))
+	must(s.t, s.servers[shard].Close())
+	s.dirs[shard] = s.t.TempDir()
+	s.servers[shard] = s.start(shard, len(s.servers))
+	s.checkCounts()
+}
+
 func (s *simulation) start(shard, servers int) server {
 	shared, err := cloudbucket.Open(s.t.Context(), s.s3.URL()+"&prefix=shared")
 	must(s.t, err)
@@ -147,6 +163,8 @@ func (s *simulation) run(receivers []server) {
 	const steps = 10
 	choose := func() server { return receivers[s.random.IntN(len(receivers))] }
 	for range steps {
+		s.now = s.now.Add(time.Duration(s.random.IntN(4)) * time.Minute)
+		s.checkCounts()
 		switch choice := s.random.IntN(12); {
 		case choice < 7:
 			request, response := s.newExchange()
@@ -169,7 +187,6 @@ func (s *simulation) run(receivers []server) {
 					must(s.t, receiver.Append(s.t.Context(), event.event(s.now)))
 				}
 			}
-			s.checkCounts()
 		}
 	}
 }
@@ -236,11 +253,9 @@ func (s *simulation) settle() {
 			s.t.Fatalf("%s was never flushed", event.body())
 		}
 	}
-	s.tick()
-	for _, server := range s.servers {
-		if got, _ := s.countLost(server); got != s.wantLost() {
-			s.t.Fatalf("got %d lost events, want %d", got, s.wantLost())
-		}
+	s.now = s.now.Add(table.WatermarkDelay + 2*time.Minute)
+	if watermark := s.checkCounts(); s.now.Sub(watermark) > table.WatermarkDelay {
+		s.t.Fatalf("the watermark is %s at %s, although all servers have flushed", watermark, s.now)
 	}
 }
 
@@ -264,34 +279,41 @@ func (s *simulation) checkFiles() {
 	}
 }
 
-func (s *simulation) checkCounts() {
+// checkCounts compares each server's count with the ledger, below the watermark that the server names. It returns the
+// oldest of those watermarks.
+func (s *simulation) checkCounts() (oldest time.Time) {
 	s.tick()
+	oldest = s.now
 	for shard, server := range s.servers {
-		if got, isKnown := s.countLost(server); isKnown && got != s.wantLost() {
-			s.t.Fatalf("server %d knows of %d lost events, want %d or unknown", shard, got, s.wantLost())
+		verdicts, err := server.Completeness(s.t.Context(), time.Time{})
+		must(s.t, err)
+		var total table.Completeness
+		for _, verdict := range verdicts {
+			total.Merge(verdict)
+		}
+		got := total.Missing + total.MissingAtStart + total.Losses.Rows() + total.Conflicts
+		if want := s.wantMissing(total.CountedUntil); got != want {
+			s.t.Fatalf("server %d counts %d missing events until %s, want %d", shard, got, total.CountedUntil, want)
+		}
+		if total.CountedUntil.Before(oldest) {
+			oldest = total.CountedUntil
 		}
 	}
+	return oldest
 }
 
-// wantLost counts the events that a later one proves to be lost.
-func (s *simulation) wantLost() (lost uint64) {
+// wantMissing counts the events that a later event below the watermark proves to be lost. A request is assumed to be
+// numbered within a minute.
+func (s *simulation) wantMissing(watermark time.Time) (missing uint64) {
 	var delivered uint64
 	for _, event := range s.ledger {
-		if event.isDelivered {
-			delivered++
-			lost = event.sequence - delivered
+		if !event.isDelivered {
+			continue
+		}
+		delivered++
+		if numberedBy := event.time.Add(time.Duration(event.sequence%2) * time.Minute); numberedBy.Before(watermark) {
+			missing = event.sequence - delivered
 		}
 	}
-	return lost
-}
-
-func (s *simulation) countLost(server server) (lost uint64, isKnown bool) {
-	verdicts, err := server.Completeness(s.t.Context(), time.Time{})
-	must(s.t, err)
-	isKnown = len(verdicts) > 0
-	for _, verdict := range verdicts {
-		lost += verdict.Missing + verdict.MissingAtStart + verdict.Losses.Rows() + verdict.Conflicts
-		isKnown = isKnown && verdict.Limit != table.LimitOtherServers && verdict.Limit != table.LimitVolume
-	}
-	return lost, isKnown
+	return missing
 }

@@ -20,7 +20,7 @@ var _ table.Appender = (*Head)(nil)
 
 // staged is an event that was written, but may not be durable yet.
 type staged struct {
-	// commit must succeed before the event is acknowledged. For a duplicate, it covers the original.
+	// commit must succeed before the event is acknowledged. For a duplicate, the commit covers the first delivery.
 	commit *commit
 	// newRow is the row that the event has created, or nil.
 	newRow *table.Exchange
@@ -28,7 +28,7 @@ type staged struct {
 	isOverfull bool
 }
 
-// Append implements [table.Appender]. A duplicate is dropped, unless it has a body that the stored copy lacks.
+// Append implements [table.Appender]. A duplicate is dropped, unless it brings a body that the stored copy lacks.
 func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	}
 	result, err := h.stage(event)
 	if errors.Is(err, errNeedsRollback) {
-		// update rolls back the earlier write before it calls the function.
+		// Head.update rolls back the failed write, even if the change is empty.
 		if err = h.update(func() error { return nil }); err == nil {
 			result, err = h.stage(event)
 		}
@@ -55,7 +55,7 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 		h.options.OnCommit(result.newRow)
 	}
 	if result.isOverfull {
-		// The event is durable whatever happens here, and the next append tries again.
+		// The event is already durable, so a failure is only logged. The next append enforces the limits again.
 		if err := errors.Join(h.update(h.cutIfFull), h.expireExcess()); err != nil && !errors.Is(err, ErrClosed) {
 			h.options.Logger.Error("failed to keep the head within its limits", zap.Error(err))
 		}
@@ -63,8 +63,8 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	return nil
 }
 
-// reserveJoin reserves the memory for the pending event that an event will be joined with. A tiny response can bring a
-// huge request back from the disk, and holds it until the fsync.
+// reserveJoin reserves memory for the pending event that a new event will be joined with. Even a tiny response loads its
+// whole request from the disk, and the request stays in memory until the fsync.
 func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
 	const smallRecordBytes = 128 << 10 // Small exchanges never wait.
 
@@ -79,8 +79,8 @@ func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
 
 var errNeedsRollback = errors.New("an earlier write has failed")
 
-// tenant confines the IDs of an event, which its sender chooses. The tenant of a numbered event is its agent, so that
-// a change of Options.TeamBy leaves its identity as it is. Only the team of an exchange sees the agent's random IDs.
+// tenant returns the scope within which an event's IDs are compared, because senders choose their IDs freely. The scope
+// of a numbered event is its agent, so that a redelivery is still recognized after Options.TeamBy has changed.
 func (h *Head) tenant(x *table.Exchange) table.Digest {
 	if x.Agent == "" {
 		return x.Tenant(h.options.TeamBy)
@@ -105,13 +105,11 @@ func (h *Head) stage(event *table.Event) (result staged, err error) {
 		return staged{}, errNeedsRollback
 	}
 
-	status, err := h.ledger.classify(arrival)
-	if err != nil {
+	if arrival.status, err = h.ledger.classify(arrival, h.ledger.sequences.page); err != nil {
 		return staged{}, err
 	}
-	arrival.isConflict = status == statusConflict
 	switch {
-	case status == statusDuplicate:
+	case arrival.status == statusDuplicate:
 		h.counters.Duplicates++
 		err = h.backfill(event, key, arrival)
 	case event.Kind == table.KindReport:
@@ -138,7 +136,7 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 		}
 	}
 
-	// A row supersedes the pending event with its key, so an event that has one is treated like any other.
+	// An unpaired event becomes a row at once, unless that row would supersede a pending event with the same key.
 	if event.IsUnpaired && other == nil {
 		row := h.rowEntry(key, &event.Exchange)
 		row.receipt = arrival
@@ -166,7 +164,7 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 	return row.exchange, h.write(row)
 }
 
-// backfill adds the body of a duplicate to the stored copy, if that lacks it.
+// backfill adds the body of a duplicate to the stored copy of the event, if the stored copy lacks a body.
 //
 // An agent resends an event without its body if a sink keeps refusing it as too large. An earlier attempt may have
 // succeeded after all, so both copies can arrive, in either order. A subscriber's echo, too, can overtake its original.
@@ -175,7 +173,7 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	if !hadBody(duplicate) {
 		return nil
 	}
-	sentAt, isAwaited, err := h.ledger.awaitsBody(arrival, key)
+	sentAt, isAwaited, err := h.ledger.awaitedBodies.get(arrival.bodyKey(key))
 	if err != nil || !isAwaited {
 		return err
 	}
@@ -184,8 +182,8 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 		return err
 	}
 
-	arrival.isLateCopy = true
-	arrival.sentAt = sentAt // The loss was counted on that day.
+	arrival.status = statusLateBody
+	arrival.sentAt = sentAt // Repair the loss on the day on which it was counted.
 	arrival.bodyLoss = repaired
 	update.carried = withoutBodyLoss(update.carried, arrival)
 	if update.exchange != nil && h.options.IsErased(update.exchange) {
@@ -201,8 +199,8 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	return nil
 }
 
-// backfillEntry returns the pending event or the row with the body added, or a recordReceipt if it is too late. It
-// also returns the loss that the body repairs, if any.
+// backfillEntry returns the pending event or the row with the body added, or a recordReceipt if the row's
+// segment is closed. It also returns the loss that the body repairs, if any.
 func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, table.LossReason, error) {
 	stored, err := h.readPending(key)
 	if err != nil {
@@ -237,11 +235,10 @@ func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, t
 	return entry{record: record{kind: recordReceipt, key: key}}, "", nil
 }
 
-// withoutBodyLoss returns encoded receipts in which the original of a late copy has not lost its body.
+// withoutBodyLoss clears the bodyLoss in the encoded receipt of the event whose body has now arrived.
 func withoutBodyLoss(encoded string, lateCopy *receipt) string {
-	receipts, _ := decodeReceipts(encoded) // The record's checksum is valid.
 	var buf []byte
-	for _, r := range receipts {
+	for _, r := range decodeReceipts(encoded) {
 		if r.identity() == lateCopy.identity() {
 			r.bodyLoss = ""
 		}
@@ -254,7 +251,6 @@ func pendingEntry(key table.Digest, x *table.Exchange, receivedAt table.Timestam
 	return entry{record: record{kind: recordPending, key: key, storedAt: receivedAt}, exchange: x}
 }
 
-// rowEntry finalizes a row.
 func (h *Head) rowEntry(key table.Digest, x *table.Exchange) entry {
 	h.options.FinalizeRow(x)
 	return entry{record: record{kind: recordRow, key: key, storedAt: table.NewTimestamp(h.options.Now())}, exchange: x}

@@ -114,7 +114,7 @@ func (h *Head) cut() error {
 		}
 	}
 	// The open segment is empty, so the overlay has exactly the receipts of the segments before it.
-	return h.ledger.checkpoint(h.openSegment().number - 1)
+	return h.ledger.save(h.openSegment().number - 1)
 }
 
 func (h *Head) createSegment() error {

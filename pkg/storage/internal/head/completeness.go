@@ -7,140 +7,146 @@ package head
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// Completeness returns a verdict for each service and UTC day since a time, the latest day first. It fails if
-// that takes more than Options.MaxCompletenessBytes.
+// verdictBytes estimates the memory of one verdict while it is counted.
+const verdictBytes = 512
+
+var errTooManyVerdicts = errors.New("too many services have sent events: " +
+	"choose a shorter period, raise the memory limit, or restrict the senders with --routes")
+
+// Completeness returns a verdict for each service and UTC day since a time, the latest day first. It fails if the
+// verdicts take more than Options.MaxCompletenessBytes.
 //
-// The events that other servers have received are imported up to sharedUntil, which is now if there are none.
-func (h *Head) Completeness(since, sharedUntil, now time.Time) ([]table.Completeness, error) {
-	if h.CompletenessBytes() > h.options.MaxCompletenessBytes {
-		return nil, errors.New("check completeness: too many agents and services have sent events: " +
-			"raise the memory limit, or restrict the senders with --routes")
+// othersWatermark is the oldest flush watermark of the other servers, or now if there are no other servers. The head
+// must have imported all receipts below that watermark.
+func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now time.Time) ([]table.Completeness, error) {
+	if err := membudget.Reserve(ctx, h.estimateCountBytes()); err != nil {
+		return nil, err
 	}
-	var view *ledgerView
+	var snapshot *sequenceSnapshot
 	var lost map[table.Digest]lostRow
 	err := h.update(func() (err error) {
 		if lost, err = h.ledger.lostRows(); err != nil {
 			return err
 		}
-		view, err = h.ledger.view()
+		snapshot, err = h.ledger.sequences.snapshot()
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("check completeness: %w", err)
+		return nil, err
 	}
-	defer view.close()
+	defer func() { _ = snapshot.tx.Rollback() }()
 
-	senders, err := view.senders()
-	if err != nil {
-		return nil, fmt.Errorf("check completeness: %w", err)
-	}
-	return judge(senders, lost, since, sharedUntil, now), nil
-}
-
-// CompletenessBytes estimates the memory of [Head.Completeness], which grows with every agent that has sent an event.
-func (h *Head) CompletenessBytes() (bytes int64) {
-	// decodedCopies is the memory for a history and its verdicts, in multiples of its stored size.
-	const decodedCopies = 4
-
-	h.mu.Lock()
-	if h.ledger == nil || h.isClosed {
-		h.mu.Unlock()
-		return 0
-	}
-	bytes = 2 * int64(h.ledger.overlayBytes)
-	tx, err := h.ledger.db.Begin(false)
-	h.mu.Unlock()
-	if err != nil {
-		return bytes // Completeness reports it.
-	}
-	defer func() { _ = tx.Rollback() }()
-	stats := tx.Bucket(sendersBucket).Stats()
-	return bytes + decodedCopies*int64(stats.LeafInuse)
-}
-
-// ledgerView is a snapshot of the ledger, so that counting does not block appends.
-type ledgerView struct {
-	tx       *bolt.Tx
-	overlays map[table.Digest]senderOverlay
-}
-
-func (l *ledger) view() (*ledgerView, error) {
-	tx, err := l.db.Begin(false)
+	v := newVerdicts(since, othersWatermark, now)
+	// An agent whose last event is from the day before may still be running, and so limits the proof of the first day.
+	err = snapshot.forEachSender(table.NewTimestamp(v.since.Add(-oneDay)), func(s *sender) error {
+		v.addSender(s)
+		if int64(len(v.byDay))*verdictBytes > h.options.MaxCompletenessBytes {
+			return errTooManyVerdicts
+		}
+		return ctx.Err()
+	})
 	if err != nil {
 		return nil, err
 	}
-	view := &ledgerView{tx: tx, overlays: make(map[table.Digest]senderOverlay, len(l.senders))}
-	for id, overlay := range l.senders {
+	return v.finish(lost), nil
+}
+
+// estimateCountBytes assumes the worst case, in which each day of each sender gets a verdict of its own.
+func (h *Head) estimateCountBytes() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.ledger == nil || h.isClosed {
+		return 0
+	}
+	size := h.ledger.sequences.overlayBytes
+	// Completeness reports an error of the checkpoint.
+	_ = h.ledger.db.View(func(tx *bolt.Tx) error {
+		size += tx.Bucket(sendersBucket).Stats().LeafInuse
+		return nil
+	})
+	return min(2*int64(size), h.options.MaxCompletenessBytes)
+}
+
+// sequenceSnapshot is a sequenceIndex at one moment, so that a count does not block appends.
+type sequenceSnapshot struct {
+	tx      *bolt.Tx
+	overlay map[table.Digest]senderOverlay
+}
+
+func (s *sequenceIndex) snapshot() (*sequenceSnapshot, error) {
+	tx, err := s.checkpoint.db.Begin(false)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", checkpointName, err)
+	}
+	snapshot := &sequenceSnapshot{tx: tx, overlay: make(map[table.Digest]senderOverlay, len(s.overlay))}
+	for id, overlay := range s.overlay {
 		clone := senderOverlay{history: overlay.history, pages: make(map[uint64]*page, len(overlay.pages))}
 		clone.history.Days = slices.Clone(clone.history.Days)
 		for number, p := range overlay.pages {
 			clone.pages[number] = new(*p)
 		}
-		view.overlays[id] = clone
+		snapshot.overlay[id] = clone
 	}
-	return view, nil
+	return snapshot, nil
 }
 
-func (v *ledgerView) close() {
-	_ = v.tx.Rollback() // It fails only for a transaction that is closed.
-}
-
-// senders returns all senders in a fixed order. They are valid until the view is closed.
-func (v *ledgerView) senders() ([]sender, error) {
-	histories := make(map[table.Digest]senderHistory)
-	err := v.tx.Bucket(sendersBucket).ForEach(func(id, encoded []byte) (err error) {
-		histories[table.Digest(id)], err = decodeHistory(encoded)
-		return err
+// forEachSender visits at least the senders whose last event is not before a time, in no particular order.
+func (s *sequenceSnapshot) forEachSender(since table.Timestamp, visit func(*sender) error) error {
+	visitHistory := func(id table.Digest, history senderHistory) error {
+		visitArrived := func(first, last uint64, visitor arrivalVisitor) { s.visitArrived(id, first, last, visitor) }
+		return visit(&sender{senderHistory: history, visitArrived: visitArrived})
+	}
+	for id, overlay := range s.overlay {
+		if err := visitHistory(id, overlay.history); err != nil {
+			return err
+		}
+	}
+	return s.tx.Bucket(sendersBucket).ForEach(func(id, encoded []byte) error {
+		if _, isReplaced := s.overlay[table.Digest(id)]; isReplaced || table.Timestamp(decodeUint(encoded)) < since {
+			return nil
+		}
+		history, err := decodeHistory(encoded)
+		if err != nil {
+			return err
+		}
+		return visitHistory(table.Digest(id), history)
 	})
-	if err != nil {
-		return nil, err
-	}
-	for id, overlay := range v.overlays {
-		histories[id] = overlay.history
-	}
-
-	var senders []sender
-	for _, id := range slices.SortedFunc(maps.Keys(histories), compareDigests) {
-		countArrived := func(first, last uint64) uint64 { return v.countArrived(id, first, last) }
-		senders = append(senders, sender{senderHistory: histories[id], countArrived: countArrived})
-	}
-	return senders, nil
 }
 
-// countArrived visits only the pages that exist, because a forged sequence number can make the range huge.
-func (v *ledgerView) countArrived(id table.Digest, first, last uint64) (arrived uint64) {
-	countPage := func(number uint64, p *page) {
+// visitArrived reads only the pages that exist, because a forged sequence number can make the range huge.
+func (s *sequenceSnapshot) visitArrived(id table.Digest, first, last uint64, visit arrivalVisitor) {
+	visitPage := func(number uint64, p *page) {
 		for i := range uint64(pageLength) {
-			if sequence := number*pageLength + i; first <= sequence && sequence <= last && *p.at(i) != (fingerprint{}) {
-				arrived++
+			if sequence := number*pageLength + i; first <= sequence && sequence <= last && p.state(i) != slotAbsent {
+				visit(sequence, p.numberedBy(i))
 			}
 		}
 	}
 
-	replaced := v.overlays[id].pages
+	replaced := s.overlay[id].pages
 	for number, p := range replaced {
 		if first/pageLength <= number && number <= last/pageLength {
-			countPage(number, p)
+			visitPage(number, p)
 		}
 	}
 	lastKey := pageKey(id, last/pageLength)
-	cursor := v.tx.Bucket(pagesBucket).Cursor()
+	cursor := s.tx.Bucket(pagesBucket).Cursor()
 	key, stored := cursor.Seek(pageKey(id, first/pageLength))
 	for ; key != nil && bytes.Compare(key, lastKey) <= 0; key, stored = cursor.Next() {
-		if number := decodeUint(key[len(id):]); replaced[number] == nil && len(stored) == len(page{}) {
-			countPage(number, (*page)(stored))
+		if number := decodeUint(key[len(id):]); replaced[number] == nil {
+			visitPage(number, decodePage(stored))
 		}
 	}
-	return arrived
 }

@@ -19,7 +19,7 @@ import (
 // verdicts returns the verdicts since December 20, each after its day of the month.
 func verdicts(t *testing.T, h *head.Head, now time.Time) []string {
 	t.Helper()
-	all, err := h.Completeness(noon.AddDate(0, 0, -1), now, now)
+	all, err := h.Completeness(t.Context(), noon.AddDate(0, 0, -1), now, now)
 	check(t, err)
 	var lines []string
 	for _, c := range all {
@@ -45,11 +45,12 @@ func agentEvent(line string) string {
 
 func TestCompleteness(t *testing.T) {
 	const (
-		stopped = ": every known agent has stopped"
-		running = ": waiting for the next report"
-		silent  = ": an agent went silent without a final report"
-		gap     = ": events that are counted as missing on another day may belong to this one"
-		atStart = " missing before an agent's first stored event (lost, or older than the table)"
+		stopped  = ": every known agent has stopped"
+		running  = ": waiting for the next report"
+		silent   = ": an agent went silent without a final report"
+		gap      = ": events that are counted as missing on another day may belong to this one"
+		inFlight = ": some events have not arrived yet, and may still be on their way"
+		atStart  = " missing before an agent's first stored event (lost, or older than the table)"
 	)
 	tests := map[string]struct {
 		events []string
@@ -67,6 +68,39 @@ func TestCompleteness(t *testing.T) {
 			now:    time.Hour,
 			want:   []string{"21: 6 missing; unknown after 12:01:00" + stopped},
 		},
+		"a gap at the watermark is in flight": {
+			events: []string{"a 1 0s report", "a 9 1m final"},
+			now:    11 * time.Minute,
+			want:   []string{"21: complete up to 11:59:00; unknown after that" + inFlight},
+		},
+		"a gap below the watermark is missing": {
+			events: []string{"a 1 0s report", "a 9 1m final"},
+			now:    11*time.Minute + time.Second,
+			want:   []string{"21: 7 missing; unknown after 12:01:00" + stopped},
+		},
+		"a busy agent has gaps on both sides of the watermark": {
+			events: []string{"a 1 0s report", "a 4 1m report", "a 200 9m report", "a 300 15m report"},
+			now:    15 * time.Minute,
+			want:   []string{"21: 2 missing; unknown after 12:00:00" + inFlight},
+		},
+		"a request may have been numbered after its upload": {
+			events: []string{"a 1 0s report", "a 3 1m", "a 4 3m report"},
+			now:    11*time.Minute + 30*time.Second,
+			want:   []string{"21: complete up to 11:59:00; unknown after that" + inFlight},
+		},
+		"an agent's first events are in flight": {
+			events: []string{"a 9 1m report"},
+			now:    2 * time.Minute,
+			want:   []string{"21: unknown for the whole day" + inFlight},
+		},
+		"a gap at midnight is in flight": {
+			events: []string{"a 1 11h59m report", "a 9 12h1m report"},
+			now:    12*time.Hour + 2*time.Minute,
+			want: []string{
+				"22: unknown for the whole day" + inFlight,
+				"21: complete up to 23:59:00; unknown after that" + inFlight,
+			},
+		},
 		"late events fill the gap": {
 			events: []string{"a 1 0s", "a 4 1m final", "a 2 0s", "a 3 0s"},
 			now:    time.Hour,
@@ -74,12 +108,12 @@ func TestCompleteness(t *testing.T) {
 		},
 		"lost tail, before a report is overdue": {
 			events: []string{"a 1 0s", "a 2 1m report"},
-			now:    3*time.Minute - time.Second,
+			now:    13*time.Minute - time.Second,
 			want:   []string{"21: complete up to 12:01:00; unknown after that" + running},
 		},
 		"lost tail, once a report is overdue": {
 			events: []string{"a 1 0s", "a 2 1m report"},
-			now:    3 * time.Minute,
+			now:    13 * time.Minute,
 			want:   []string{"21: complete up to 12:01:00; unknown after that" + silent},
 		},
 		"killed agent, and its successor": {
@@ -107,7 +141,7 @@ func TestCompleteness(t *testing.T) {
 		},
 		"only reports arrive": {
 			events: []string{"a 9 1m report", "a 20 2m report"},
-			now:    2 * time.Minute,
+			now:    13 * time.Minute,
 			want:   []string{"21: 10 missing; 8" + atStart + "; unknown after 12:02:00" + running},
 		},
 		"only the final report arrives": {
@@ -215,7 +249,7 @@ func TestGapsAreCountedAcrossPagesAndCheckpoints(t *testing.T) {
 	appendEvents(t, h, "report late seq=7")
 
 	want := fmt.Sprintf("21: %d missing;", missing-1)
-	if got := verdicts(t, h, noon); len(got) != 1 || !strings.HasPrefix(got[0], want) {
+	if got := verdicts(t, h, noon.Add(time.Hour)); len(got) != 1 || !strings.HasPrefix(got[0], want) {
 		t.Errorf("got %q, want one verdict that begins with %q", got, want)
 	}
 }

@@ -131,7 +131,7 @@ func (c *client) verifyRecovery(image string) {
 	}
 	requireEachOnce(c.t, c.rows(h), 7)
 
-	all, err := h.Completeness(noon, noon, noon)
+	all, err := h.Completeness(c.t.Context(), noon, noon.Add(time.Hour), noon.Add(time.Hour))
 	check(c.t, err)
 	if len(all) != 1 || all[0].Conflicts != 1 || all[0].Missing != 0 {
 		c.t.Fatalf("got verdicts %+v, want one with a conflict and no gap", all)
@@ -430,7 +430,7 @@ func TestCorruptLastRowIsNoGapAfterAKill(t *testing.T) {
 }
 
 func totalCompleteness(t *testing.T, h *head.Head) (total table.Completeness) {
-	all, err := h.Completeness(time.Time{}, noon, noon)
+	all, err := h.Completeness(t.Context(), time.Time{}, noon.Add(time.Hour), noon.Add(time.Hour))
 	check(t, err)
 	for _, verdict := range all {
 		total.Merge(verdict)

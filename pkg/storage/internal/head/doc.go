@@ -8,39 +8,40 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Files
 //
-//	0000000007-UUID.flushed     a segment whose rows are in blocks, kept for the pending events in it
+//	0000000007-UUID.flushed     a segment whose rows are in blocks, kept for its pending events
 //	0000000008-UUID.log         a closed segment, waiting to be flushed
 //	0000000009-UUID.log         the open segment: always the last one
 //	checkpoint.db               the ledger as of the last closed segment, and the writer's lock (bbolt)
-//	reserve                     disk space that is set aside while flushes lag behind
+//	reserve                     disk space that is reserved while flushes lag behind
 //	quarantine/UUID-OFFSET      a copy of corrupt bytes
 //
-// The segments form one append-only log. The first event of an exchange is written as a pending event. When the other
-// arrives, the whole row is written, which supersedes that record. An unpaired event is written as a row at once.
-// Memory holds only the locations of records, and is rebuilt by replaying the log. Writing and replaying change it
-// through the same function, Head.apply.
+// The segments form one append-only log. The first event of an exchange is written as a pending event. When the second
+// event arrives, the whole row is written, and supersedes the pending event. An unpaired event is written as a row at
+// once. Memory holds only the locations of records, and is rebuilt by replaying the log. Both writing and replaying
+// update the memory through Head.apply.
 //
-// The ledger remembers which events have arrived, long after their segments are gone. It holds no payloads. Each
-// event's record carries a receipt for it, so one fsync makes both the event and the knowledge of it durable.
+// The ledger (ledger.go) remembers which events have arrived, after their segments are gone. The ledger holds no
+// payloads. Each event's record includes the event's receipt, so one fsync makes both the event and its receipt durable.
 //
 // # Life of a segment
 //
-// A segment is closed when it is full, or by [Head.CutSegment]. It gets no rows after that. The caller reads them from
-// a [Snapshot], writes them to blocks, and calls [Head.RemoveSegment]. Flushed segments are deleted oldest first,
-// because a later one can supersede records of an earlier one. Events that are still pending are copied forward first.
+// A segment is closed when it is full, or by [Head.CutSegment], and then gets no more rows. The caller reads the rows
+// from a [Snapshot], writes them to blocks, and calls [Head.RemoveSegment]. Flushed segments are deleted oldest first,
+// because a later segment can supersede records of an earlier segment. Events that are still pending are first copied
+// to the open segment.
 //
 // # Other heads
 //
-// The caller also stores the [Receipts] of what it flushes, and gives them to the other heads of the table: on another
-// server, on a new volume, or on a copy of this one. After [Head.Import], those heads know the events as if they had
-// flushed them, and have dropped their own copies.
+// The caller also stores the [Receipts] of each flush, and gives them to the other heads of the table: on another
+// server, on a new volume, or on a copy of this volume. After [Head.Import], those heads treat the events as flushed,
+// and have dropped their own copies.
 //
 // # Failures
 //
 // Concurrent appends share one fsync. A failed write is truncated and changes nothing. After a failed fsync the content
 // of the file is unknown, so all appends since the last successful one fail, and the log is truncated and replayed.
 //
-// Invalid bytes at the end of the open segment are a write that a crash interrupted. It was never acknowledged, and is
-// truncated. Invalid bytes anywhere else are corruption. They are skipped, quarantined, and listed in every snapshot.
-// The ledger counts the rows and pending events that are lost with them, whether a read or a replay finds them.
+// Invalid bytes at the end of the open segment are a write that a crash interrupted. That write was never
+// acknowledged, and is truncated. Invalid bytes anywhere else are corruption, and are skipped, quarantined, and listed
+// in every snapshot. The ledger counts the rows and pending events that the corruption has destroyed.
 package head

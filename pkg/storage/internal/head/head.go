@@ -181,7 +181,7 @@ func (h *Head) closeFiles() (err error) {
 	h.segments = nil
 	h.pending = nil
 	if h.ledger != nil {
-		err = h.ledger.close()
+		err = h.ledger.db.Close()
 	}
 	if h.dir != nil {
 		err = errors.Join(err, h.dir.Close())

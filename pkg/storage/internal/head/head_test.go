@@ -326,12 +326,12 @@ func TestCompletenessOfTooManySendersIsRefused(t *testing.T) {
 		event.Exchange.Service = fmt.Sprint("service-", i)
 		check(t, h.Append(t.Context(), event))
 		if i == 10 {
-			_, err := h.Completeness(noon, noon, noon)
+			_, err := h.Completeness(t.Context(), noon, noon, noon)
 			check(t, err)
 		}
 	}
 	for _, stage := range []string{"in memory", "in the checkpoint"} {
-		if _, err := h.Completeness(noon, noon, noon); err == nil || !strings.Contains(err.Error(), "too many") {
+		if _, err := h.Completeness(t.Context(), noon, noon, noon); err == nil || !strings.Contains(err.Error(), "too many") {
 			t.Errorf("error for senders %s = %v", stage, err)
 		}
 		_, err := h.ErasePending(func(*table.Exchange) bool { return false }) // It writes a checkpoint.

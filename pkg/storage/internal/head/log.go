@@ -105,7 +105,7 @@ func (h *Head) apply(s *segment, r *record, offset int64, sizes sectionSizes) er
 		}
 		s.hasErasure = true
 		s.addNote(r, offset, sizes)
-	case recordReceipt, recordOrphan:
+	case recordReceipt, recordTombstone, recordTombstoneUsed:
 		s.addNote(r, offset, sizes)
 	}
 
@@ -113,8 +113,8 @@ func (h *Head) apply(s *segment, r *record, offset int64, sizes sectionSizes) er
 	if h.ledger == nil || s.number <= h.ledger.lastSegment {
 		return nil
 	}
-	if r.kind == recordOrphan {
-		h.ledger.setOrphan(r.key, r.storedAt)
+	if change, isChange := r.tombstoneChange(); isChange {
+		h.ledger.tombstones.overlay[string(r.key[:])] = change
 	}
 	if r.receipt == nil {
 		return nil

@@ -11,16 +11,17 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"time"
 
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// lostRow is what the ledger remembers of a row or a pending event whose record is corrupt.
+// lostRow describes a row or a pending event that was lost, usually because its record in the log is corrupt.
 type lostRow struct {
-	// IsTraced is false if the record no longer tells its service and its time. First and Last are then the bounds of
-	// the times in its segment.
+	// IsTraced is false if the record's service and time are unreadable. First and Last are then the earliest and the
+	// latest time in the record's segment.
 	IsTraced  bool            `json:"traced,omitempty"`
 	Namespace string          `json:"namespace,omitempty"`
 	Service   string          `json:"service,omitempty"`
@@ -28,14 +29,14 @@ type lostRow struct {
 	Last      table.Timestamp `json:"last"`
 }
 
-// corruptRecord is what can still be read of a corrupt record, or of a run of bytes in which none can be recognized.
+// corruptRecord holds the readable parts of a corrupt record. It also stands for a run of unrecognizable bytes.
 type corruptRecord struct {
 	segment *segment
 	offset  int64
 	// record is nil if the header or the short section is corrupt.
 	record             *record
 	namespace, service string
-	// isSuperseded means that a later record has replaced this one, so that nothing is lost with it.
+	// isSuperseded means that a later record has replaced this one, so that the corruption loses nothing.
 	isSuperseded bool
 }
 
@@ -66,7 +67,7 @@ func readCorruptRecord(s *segment, offset int64) *corruptRecord {
 	return c
 }
 
-// mayBeLive reports whether a replay would have kept a row or a pending event of the record.
+// mayBeLive reports whether the record may have been an unflushed row or a pending event, which is now lost.
 func (c *corruptRecord) mayBeLive() bool {
 	switch {
 	case c.record == nil:
@@ -94,7 +95,7 @@ func (c *corruption) add(s *segment, offset int64) {
 	}
 }
 
-// supersede takes a valid record, and does to the corrupt ones before it what [Head.apply] does to all others.
+// supersede marks the earlier corrupt record that a valid record replaces, as a joined row replaces a pending event.
 func (c *corruption) supersede(s *segment, r *record) {
 	earlier := c.byKey[r.key]
 	switch {
@@ -106,7 +107,7 @@ func (c *corruption) supersede(s *segment, r *record) {
 	}
 }
 
-// countCorruption tells the ledger what a replay could not restore.
+// countCorruption records in the ledger the rows and events that a replay could not restore.
 func (h *Head) countCorruption(found *corruption) error {
 	for _, c := range found.records {
 		if isTornWrite := c.offset >= max(c.segment.size, segmentHeaderBytes); isTornWrite {
@@ -124,8 +125,8 @@ func (h *Head) countCorruption(found *corruption) error {
 	return nil
 }
 
-// countLost counts an exchange once, however often its records are found to be corrupt. The count is durable once the
-// record is in quarantine, which comes before its segment is deleted.
+// countLost counts an exchange once, however often its records are found to be corrupt. Quarantining the record makes
+// the count durable, before the record's segment can be deleted.
 func (h *Head) countLost(c *corruptRecord) {
 	now := table.NewTimestamp(h.options.Now())
 	row := lostRow{Namespace: c.namespace, Service: c.service, First: now, Last: now}
@@ -137,31 +138,31 @@ func (h *Head) countLost(c *corruptRecord) {
 	} else if times := c.segment.eventTimes; times != nil {
 		row.First, row.Last = times.Min, times.Max
 	}
-	h.ledger.lost[key] = row
+	h.ledger.unsavedLost[key] = row
 }
 
-// addCorrupt records the receipt of a corrupt record, so that its event is not counted as a gap as well. The event is
-// no duplicate if it arrives again: after a power failure, the record may be one that was never acknowledged.
+// addCorrupt records the receipt of a corrupt record, so that its event is not counted as a gap as well. A
+// redelivery of the event is stored: after a power failure, the corrupt record may never have been acknowledged.
 func (l *ledger) addCorrupt(r *receipt, joinKey table.Digest) error {
 	if r.sequence == 0 {
 		return nil
 	}
-	p, err := l.page(r.sender, r.sequence/pageLength)
-	if err != nil || *p.at(r.sequence) != (fingerprint{}) {
+	p, err := l.sequences.page(r.sender, r.sequence/pageLength)
+	if err != nil || p.state(r.sequence) != slotAbsent {
 		return err
 	}
-	r.isCorrupt = true
+	r.status = statusCorrupt
 	return l.add(r, joinKey)
 }
 
-// storeLost moves the lost rows to the checkpoint, which keeps those that it has already.
+// storeLost moves the unsaved lost rows to the checkpoint. It does not overwrite a row that was stored before.
 func (l *ledger) storeLost() error {
-	if len(l.lost) == 0 {
+	if len(l.unsavedLost) == 0 {
 		return nil
 	}
 	err := l.update(func(tx *bolt.Tx) error {
 		bucket := tx.Bucket(lostBucket)
-		for key, row := range l.lost {
+		for key, row := range l.unsavedLost {
 			encoded, err := json.Marshal(row)
 			if err == nil && bucket.Get(key[:]) == nil {
 				err = bucket.Put(key[:], encoded)
@@ -173,14 +174,14 @@ func (l *ledger) storeLost() error {
 		return nil
 	})
 	if err == nil {
-		clear(l.lost)
+		clear(l.unsavedLost)
 	}
 	return err
 }
 
-// lostRows returns those in memory and those in the checkpoint.
+// lostRows returns all lost rows, both saved and unsaved.
 func (l *ledger) lostRows() (map[table.Digest]lostRow, error) {
-	rows := maps.Clone(l.lost)
+	rows := maps.Clone(l.unsavedLost)
 	err := l.db.View(func(tx *bolt.Tx) error {
 		return tx.Bucket(lostBucket).ForEach(func(key, encoded []byte) error {
 			var row lostRow
@@ -194,20 +195,15 @@ func (l *ledger) lostRows() (map[table.Digest]lostRow, error) {
 	return rows, err
 }
 
-func (l *ledger) expireLost(before table.Timestamp) error {
-	rows, err := l.lostRows()
-	if err != nil {
-		return err
-	}
-	var keys [][]byte
-	for key, row := range rows {
-		if row.Last < before {
-			delete(l.lost, key)
-			keys = append(keys, key[:])
+// ForgetLostRows stops counting the rows from before a time that were lost in storage.
+func (h *Head) ForgetLostRows(before time.Time) error {
+	return h.update(func() error {
+		if err := h.ledger.storeLost(); err != nil {
+			return err
 		}
-	}
-	if len(keys) == 0 {
-		return nil
-	}
-	return l.update(func(tx *bolt.Tx) error { return deleteAll(tx.Bucket(lostBucket), keys) })
+		return h.ledger.deleteKeys(lostBucket, nil, func(encoded []byte) bool {
+			var row lostRow
+			return json.Unmarshal(encoded, &row) == nil && row.Last.Time().Before(before)
+		})
+	})
 }

@@ -151,7 +151,7 @@ func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err
 			}
 			if stored != nil && matches(stored.exchange) {
 				erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}}.carrying(stored))
-				orphans = append(orphans, orphanEntry(event.key, stored.exchange))
+				orphans = append(orphans, tombstoneEntry(event.key, stored.exchange))
 			}
 		}
 		if err := h.write(append(orphans, erasures...)...); err != nil {

@@ -19,44 +19,43 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Receipts says which events have left a head, and has no payloads. Receipts can be concatenated. Each is one byte for
-// its kind, and then a receipt as in the log, or the key of an orphan and its time.
+// Receipts lists the events that have left a head, by a flush or an erasure, and contains no payloads. Two lists can be
+// concatenated. Each element is a recordKind, followed by an encoded receipt or by a tombstone's key and time.
 type Receipts []byte
 
 func (r Receipts) with(stored *record) Receipts {
-	receipts, _ := decodeReceipts(stored.receipts()) // The record's checksum is valid.
-	for _, arrival := range receipts {
-		// What another head does not need is zeroed, which then takes no space after compression.
-		arrival.lacksBody = false
-		if arrival.sequence != 0 && !arrival.isConflict {
+	for _, arrival := range decodeReceipts(stored.receipts()) {
+		// Details that other heads do not need are zeroed, so that they take no space after compression.
+		arrival.awaitsBody = false
+		if arrival.ownsSequence() {
 			arrival.eventID = arrival.identity().id
-			arrival.receivedAt = 0
+			arrival.receivedAt = table.NewTimestamp(startOfDay(arrival.receivedAt.Time()))
 		}
 		r = appendReceipt(append(r, byte(recordReceipt)), arrival)
 	}
-	if stored.kind == recordOrphan {
-		r = append(append(r, byte(recordOrphan)), stored.key[:]...)
-		r = binary.AppendVarint(r, int64(stored.storedAt))
+	if change, isChange := stored.tombstoneChange(); isChange {
+		r = append(append(r, byte(stored.kind)), stored.key[:]...)
+		r = binary.AppendVarint(r, int64(change.time))
 	}
 	return r
 }
 
-func (r Receipts) decode() (receipts []*receipt, orphans map[table.Digest]table.Timestamp, err error) {
-	orphans = make(map[table.Digest]table.Timestamp)
+func (r Receipts) decode() (receipts []*receipt, tombstones timeChanges, err error) {
+	tombstones = make(timeChanges)
 	d := decoder{rest: string(r)}
 	for d.rest != "" {
-		switch recordKind(d.byte()) {
+		switch kind := recordKind(d.byte()); kind {
 		case recordReceipt:
 			receipts = append(receipts, d.receipt())
-		case recordOrphan:
+		case recordTombstone, recordTombstoneUsed:
 			var key table.Digest
 			d.fill(key[:])
-			orphans[key] = table.Timestamp(d.int())
+			tombstones[string(key[:])] = timeChange{time: table.Timestamp(d.int()), isDeleted: kind == recordTombstoneUsed}
 		default:
 			d.fail()
 		}
 	}
-	return receipts, orphans, d.err
+	return receipts, tombstones, d.err
 }
 
 // Receipts returns the receipts of some rows. It reports a corrupt record as [RowSet.Read] does.
@@ -73,8 +72,8 @@ func (r *RowSet) Receipts(rows table.Selection) (Receipts, error) {
 	return receipts, nil
 }
 
-// ReceiptsWithoutRows returns the receipts of a segment's reports and erased events. It omits a corrupt record, whose
-// event is then a gap for other heads.
+// ReceiptsWithoutRows returns the receipts of a segment's reports and erased events. It skips a corrupt record, so other
+// heads count that record's event as missing.
 func (r *RowSet) ReceiptsWithoutRows() (Receipts, error) {
 	var receipts Receipts
 	for _, n := range r.notes {
@@ -90,11 +89,12 @@ func (r *RowSet) ReceiptsWithoutRows() (Receipts, error) {
 	return receipts, nil
 }
 
-// Import takes the receipts of a segment that any head has flushed, and remembers a name for them. Their events are
-// duplicates from then on, and count as arrived. The rows and pending events that this head has of them are dropped.
-// Repeating it changes nothing. The error matches [table.ErrInvalid] if the receipts are corrupt.
+// Import records the receipts of a flush by any head, and remembers their name. The events then count as arrived, and
+// their redeliveries as duplicates. If this head holds rows or pending events with the same events, Import drops them,
+// and returns their number. A repeated import changes nothing. The error matches [table.ErrInvalid] if the receipts
+// are corrupt.
 func (h *Head) Import(name string, encoded Receipts) (dropped int, err error) {
-	receipts, orphans, err := encoded.decode()
+	receipts, tombstones, err := encoded.decode()
 	if err != nil {
 		return 0, table.Invalidf("invalid receipts: %v", err)
 	}
@@ -103,17 +103,18 @@ func (h *Head) Import(name string, encoded Receipts) (dropped int, err error) {
 		if err != nil {
 			return err
 		}
-		if len(unknown) < len(receipts) || len(orphans) > 0 || h.mayHaveForgotten(receipts) {
-			if dropped, err = h.dropCopies(receipts, orphans); err != nil {
+		if len(unknown) < len(receipts) || len(tombstones) > 0 || h.mayHaveForgotten(receipts) {
+			if dropped, err = h.dropCopies(receipts, tombstones); err != nil {
 				return err
 			}
 		}
-		return h.ledger.addImported(name, unknown, orphans)
+		return h.ledger.addImported(name, unknown, tombstones)
 	})
 	return dropped, err
 }
 
-// mayHaveForgotten reports whether the head may hold one of some unnumbered events for longer than the ledger knows it.
+// mayHaveForgotten reports whether the head may still hold one of the unnumbered events, although the event's ID has
+// left the dedup window.
 func (h *Head) mayHaveForgotten(receipts []*receipt) bool {
 	oldest := h.oldestEvent()
 	knownSince := table.NewTimestamp(h.options.Now().Add(-h.options.DuplicateWindow))
@@ -122,7 +123,7 @@ func (h *Head) mayHaveForgotten(receipts []*receipt) bool {
 	})
 }
 
-// MarkImported remembers the name of receipts that are from this head.
+// MarkImported remembers the name of receipts that this head has flushed itself, so that it does not import them.
 func (h *Head) MarkImported(name string) error {
 	return h.update(func() error { return h.ledger.addImported(name, nil, nil) })
 }
@@ -138,44 +139,38 @@ func (h *Head) IsImported(name string) (bool, error) {
 	return value != nil, err
 }
 
-// ForgetImported forgets the names that sort before a name.
+// ForgetImported forgets the names of the imported receipts that sort before a given name.
 func (h *Head) ForgetImported(before string) error {
-	return h.update(func() error {
-		return h.ledger.deleteKeys(importedBucket, func(cursor *bolt.Cursor, collect func([]byte) bool) {
-			key, _ := cursor.First()
-			for key != nil && string(key) < before && collect(key) {
-				key, _ = cursor.Next()
-			}
-		})
-	})
+	return h.update(func() error { return h.ledger.deleteKeys(importedBucket, []byte(before), nil) })
 }
 
-// dropCopies drops what has one of some events, or belongs to an exchange that another head has erased.
-func (h *Head) dropCopies(receipts []*receipt, orphans map[table.Digest]table.Timestamp) (int, error) {
+// dropCopies drops the rows and pending events that another head has already flushed or erased.
+func (h *Head) dropCopies(receipts []*receipt, tombstones timeChanges) (int, error) {
 	isFlushed := make(map[eventIdentity]bool, len(receipts))
 	for _, r := range receipts {
 		isFlushed[r.identity()] = true
 	}
-	isOrphan := func(key table.Digest, isRequest bool) bool {
-		since, isListed := orphans[orphanKey(key, isRequest)]
-		return isListed && since != hasArrived
+	hasTombstone := func(joinKey table.Digest, isRequest bool) bool {
+		key := tombstoneKey(joinKey, isRequest)
+		change, isChanged := tombstones[string(key[:])]
+		return isChanged && !change.isDeleted
 	}
 
-	return h.dropIf(func(stored *entry) (isDropped, expectsOther bool) {
-		own, _ := decodeReceipts(stored.receipts()) // The record's checksum is valid.
+	return h.dropIf(func(stored *entry) (isDropped, needsTombstone bool) {
+		own := decodeReceipts(stored.receipts())
 		numNew := len(slices.DeleteFunc(slices.Clone(own), func(r *receipt) bool { return isFlushed[r.identity()] }))
 		switch {
 		case numNew == 0:
 			return len(own) > 0, false
-		case stored.exchange.Agent != "" && isOrphan(stored.key, isRequestOnly(stored.exchange)):
+		case stored.exchange.Agent != "" && hasTombstone(stored.key, isRequestOnly(stored.exchange)):
 			return true, false
 		case numNew == len(own):
 			return false, false
 		}
-		// One event was flushed alone, and was joined here before that was known. A row cannot be divided.
-		if !isOrphan(stored.key, true) && !isOrphan(stored.key, false) {
+		// Another head flushed one of the row's two events alone. A row cannot be split again, so the other event is lost.
+		if !hasTombstone(stored.key, true) && !hasTombstone(stored.key, false) {
 			x := stored.exchange
-			h.ledger.lost[stored.key] = lostRow{
+			h.ledger.unsavedLost[stored.key] = lostRow{
 				IsTraced: true, Namespace: x.Namespace, Service: x.Service, First: x.Time, Last: x.Time,
 			}
 		}
@@ -183,12 +178,11 @@ func (h *Head) dropCopies(receipts []*receipt, orphans map[table.Digest]table.Ti
 	})
 }
 
-// DropErased drops the rows and pending events that satisfy Options.IsErased. It is for an erasure that became known
-// after they had arrived. It blocks appends while it reads the short columns of all of them.
-// It returns the time of each.
+// DropErased drops the rows and pending events that satisfy Options.IsErased. Call it after learning of
+// another server's erasure. It blocks appends while it scans the head, and returns the time of each dropped row.
 func (h *Head) DropErased() (dropped []table.Timestamp, err error) {
 	err = h.update(func() error {
-		_, err := h.dropIf(func(stored *entry) (isDropped, expectsOther bool) {
+		_, err := h.dropIf(func(stored *entry) (isDropped, needsTombstone bool) {
 			isErased := h.options.IsErased(stored.exchange)
 			if isErased {
 				dropped = append(dropped, stored.exchange.Time)
@@ -200,9 +194,9 @@ func (h *Head) DropErased() (dropped []table.Timestamp, err error) {
 	return dropped, err
 }
 
-// dropIf durably drops rows and pending events, of which decide gets the short columns. With expectsOther, the other
-// event of a pending event becomes an orphan. It needs both locks.
-func (h *Head) dropIf(decide func(*entry) (isDropped, expectsOther bool)) (dropped int, err error) {
+// dropIf durably drops the rows and pending events that decide selects by their short columns. With needsTombstone, a
+// dropped pending event leaves a tombstone for the other event of its exchange. It needs both locks.
+func (h *Head) dropIf(decide func(*entry) (isDropped, needsTombstone bool)) (dropped int, err error) {
 	var entries []entry
 	for _, event := range h.selectPending(anyEvent) {
 		stored, err := h.readOrDiscard(event.location, shortSection)
@@ -212,9 +206,9 @@ func (h *Head) dropIf(decide func(*entry) (isDropped, expectsOther bool)) (dropp
 		if stored == nil {
 			continue
 		}
-		isDropped, expectsOther := decide(stored)
-		if isDropped && expectsOther {
-			entries = append(entries, orphanEntry(event.key, stored.exchange))
+		isDropped, needsTombstone := decide(stored)
+		if isDropped && needsTombstone {
+			entries = append(entries, tombstoneEntry(event.key, stored.exchange))
 		}
 		if isDropped {
 			entries = append(entries, entry{record: record{kind: recordErasure, key: event.key}}.carrying(stored))
@@ -256,12 +250,12 @@ func (h *Head) dropIf(decide func(*entry) (isDropped, expectsOther bool)) (dropp
 
 // selectUnknown returns the receipts of the events that have not arrived, each once.
 func (l *ledger) selectUnknown(receipts []*receipt) ([]*receipt, error) {
-	// Without this, each event would take a transaction.
+	// Without this cache, each event would take a bbolt transaction.
 	pages := make(map[eventIdentity]*page)
 	readPage := func(sender table.Digest, number uint64) (_ *page, err error) {
 		key := eventIdentity{sender: sender, sequence: number}
 		if pages[key] == nil {
-			pages[key], err = l.page(sender, number)
+			pages[key], err = l.sequences.page(sender, number)
 		}
 		return pages[key], err
 	}
@@ -269,40 +263,40 @@ func (l *ledger) selectUnknown(receipts []*receipt) ([]*receipt, error) {
 	var unknown []*receipt
 	isSelected := make(map[eventIdentity]bool, len(receipts))
 	for _, r := range receipts {
-		status, err := l.classifyWith(r, readPage)
+		status, err := l.classify(r, readPage)
 		if err != nil {
 			return nil, err
 		}
 		if status != statusDuplicate && !isSelected[r.identity()] {
 			isSelected[r.identity()] = true
-			r.isImported = true
-			r.isConflict = r.isConflict || status == statusConflict
+			if status == statusConflict {
+				r.status = statusConflict
+			}
 			unknown = append(unknown, r)
 		}
 	}
 	return unknown, nil
 }
 
-// addImported writes to the checkpoint at once, because no replay would restore these receipts.
-func (l *ledger) addImported(name string, receipts []*receipt, orphans map[table.Digest]table.Timestamp) error {
-	imported := &ledger{db: l.db, window: l.window}
-	imported.resetOverlay()
-	maps.Copy(imported.orphans, orphans)
+// addImported writes receipts straight to the checkpoint, because they are not in the log for a replay to restore.
+func (l *ledger) addImported(name string, receipts []*receipt, tombstones timeChanges) error {
+	imported := newLedger(l.checkpoint, l.window)
+	maps.Copy(imported.tombstones.overlay, tombstones)
 	for _, r := range receipts {
 		if err := imported.add(r, table.Digest{}); err != nil {
 			return err
 		}
 	}
 	err := l.update(func(tx *bolt.Tx) error {
-		return errors.Join(imported.storeOverlay(tx), tx.Bucket(importedBucket).Put([]byte(name), []byte{}))
+		return errors.Join(imported.storeOverlays(tx), tx.Bucket(importedBucket).Put([]byte(name), []byte{}))
 	})
 	if err != nil {
 		return err
 	}
 
-	// The overlay of a sender hides its checkpoint, and will replace it.
+	// A sender's overlay will overwrite that sender's data in the checkpoint, so the overlay needs the receipts too.
 	for _, r := range receipts {
-		if l.senders[r.sender] == nil {
+		if l.sequences.overlay[r.sender] == nil {
 			continue
 		}
 		if err := l.add(r, table.Digest{}); err != nil {
@@ -312,12 +306,14 @@ func (l *ledger) addImported(name string, receipts []*receipt, orphans map[table
 	return nil
 }
 
-// OldestEvent returns a time that is not after any event that has yet to be flushed, or false if there is none.
-func (h *Head) OldestEvent() (_ time.Time, exists bool) {
+// FlushWatermark returns the time of the oldest event that the head has not flushed, including pending events and
+// reports, or now if that is earlier. All older events that this head has received are in the bucket. isEmpty says
+// that the head holds no event.
+func (h *Head) FlushWatermark(now time.Time) (_ time.Time, isEmpty bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	oldest := h.oldestEvent()
-	return oldest.Time(), oldest != math.MaxInt64
+	return min(oldest, table.NewTimestamp(now)).Time(), oldest == math.MaxInt64
 }
 
 func (h *Head) oldestEvent() table.Timestamp {

@@ -12,7 +12,6 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
-	"strings"
 	"unsafe"
 
 	"github.com/google/uuid"
@@ -20,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A record has a header and three sections, so that a reader can stop before the large ones:
+// A record consists of a header and three sections, so that a reader can stop before the large ones:
 //
 //	header   the sizes of the three sections, and a checksum (4 × uint32, little-endian)
 //	short    the fields of the type record, then the scalar and label columns, and a checksum
@@ -61,37 +60,38 @@ var (
 type recordKind byte
 
 const (
-	// recordReceipt has at most a receipt.
+	// recordReceipt stores no columns, as for a report. Its receipt is optional.
 	recordReceipt recordKind = iota + 1
-	// recordPending is an event that waits for the other event of its exchange. It supersedes the pending event that
-	// has the same key.
+	// recordPending is an event that waits for the other event of its exchange. It supersedes the pending event with
+	// the same key.
 	recordPending
-	// recordRow is a new row. It supersedes the pending event that has the same key.
+	// recordRow is a new row. It supersedes the pending event with the same key.
 	recordRow
 	// recordBackfill is a row that supersedes an earlier row of the same segment.
 	recordBackfill
-	// recordErasure deletes the row that it replaces, or else the pending event that has the same key, if there is one.
-	// It also makes the head delete all segments up to its own as soon as they are flushed.
+	// recordErasure deletes the row at the offset in replaces, or else the pending event with the same key. The head
+	// deletes the record's segment and all earlier segments as soon as they are flushed.
 	recordErasure
-	// recordOrphan makes the ledger expect the event whose orphanKey it has, or stop if storedAt is hasArrived.
-	recordOrphan
-	// recordDiscard is like recordErasure for the rows at some offsets of the segment whose number is in replaces.
+	// recordTombstone adds the event tombstone with the record's key, and recordTombstoneUsed deletes that tombstone.
+	recordTombstone
+	recordTombstoneUsed
+	// recordDiscard erases several rows of any segment. replaces is the segment's number, and offsets locates the rows.
 	recordDiscard
 )
 
-// record is what a replay needs to know about an entry of the log.
+// record holds the fields of a log entry that a replay needs: everything but the columns.
 type record struct {
 	kind recordKind
-	// key is the joinKey of the exchange.
+	// key is the joinKey of the exchange, or a tombstoneKey.
 	key table.Digest
-	// storedAt is when a pending event arrived, or when a row was created.
+	// storedAt is when a pending event arrived, when a row was created, or when a tombstone's erased event was sent.
 	storedAt table.Timestamp
 	// replaces is the offset of the row that a recordBackfill or a recordErasure supersedes, or 0.
 	replaces int64
-	// receipt is nil unless the record was caused by the arrival of an event.
+	// receipt is nil unless the arrival of an event caused the record.
 	receipt *receipt
-	// carried has the encoded receipts of the earlier events that this record holds or erases. The ledger has them
-	// already, but the journal learns of an event only when it leaves the head.
+	// carried holds the encoded receipts of earlier events that this record contains or erases, such as the request of a
+	// joined row. The flush of this record copies those receipts to the journal.
 	carried string
 	// offsets is set for a recordDiscard, in ascending order.
 	offsets []int64
@@ -102,6 +102,12 @@ type record struct {
 	lacksBody bool
 }
 
+// tombstoneChange returns how the record changes the ledger's event tombstones, or false if it changes none.
+func (r *record) tombstoneChange() (_ timeChange, isChange bool) {
+	isUsed := r.kind == recordTombstoneUsed
+	return timeChange{time: r.storedAt, isDeleted: isUsed}, isUsed || r.kind == recordTombstone
+}
+
 // columnSet is a Bloom filter of the columns that are not NULL.
 type columnSet uint64
 
@@ -109,7 +115,7 @@ func columnBit(column *table.Column) columnSet {
 	return 1 << (column.ID % 64)
 }
 
-// sectionSizes holds the size of each section of a record, including its checksum.
+// sectionSizes holds the size of each section of a record, including the section's checksum.
 type sectionSizes [numSections]uint32
 
 // start returns the offset of a section in its record. The start of numSections is the size of the record.
@@ -174,7 +180,7 @@ func appendRecord(
 		return nil, sizes, fmt.Errorf("a row of %d bytes exceeds the limit of %d", len(encoded), maxRecordBytes)
 	}
 
-	// The set of columns is the first field, but is known only now.
+	// The set of non-NULL columns is the record's first field, but is known only once all columns are encoded.
 	binary.LittleEndian.PutUint64(encoded[recordHeaderBytes:], uint64(r.columns))
 	for section, size := range sizes {
 		binary.LittleEndian.PutUint32(encoded[4*section:], size)
@@ -190,7 +196,7 @@ func headerChecksum(header []byte, segmentID uuid.UUID, offset int64) uint32 {
 	return crc32.Update(salt, castagnoli, header[:4*numSections])
 }
 
-// parseRecordHeader reports whether a record starts at an offset. The header must have recordHeaderBytes.
+// parseRecordHeader reports whether a record starts at an offset. header must be recordHeaderBytes long.
 func parseRecordHeader(header []byte, segmentID uuid.UUID, offset int64) (sizes sectionSizes, isValid bool) {
 	for section := range sizes {
 		sizes[section] = binary.LittleEndian.Uint32(header[4*section:])
@@ -211,7 +217,7 @@ func verifySection(section []byte) ([]byte, error) {
 	return content, nil
 }
 
-// parseRecord verifies all sections of an encoded record, and decodes its fields. The result shares no memory with it.
+// parseRecord verifies all sections of an encoded record, and decodes its fields. The result is a copy.
 func parseRecord(encoded []byte, sizes sectionSizes) (*record, error) {
 	for section := range numSections {
 		if _, err := verifySection(encoded[sizes.start(section):sizes.start(section+1)]); err != nil {
@@ -243,40 +249,12 @@ func (r *record) appendFields(buf []byte) []byte {
 	return appendReceipt(buf, r.receipt)
 }
 
-// receipts returns the encoded receipts of all events of the record. A late copy is no event of its own.
+// receipts returns the encoded receipts of all events of the record. A late body does not count as an event.
 func (r *record) receipts() string {
-	if r.receipt == nil || r.receipt.isLateCopy {
+	if r.receipt == nil || r.receipt.status == statusLateBody {
 		return r.carried
 	}
 	return string(appendReceipt([]byte(r.carried), r.receipt))
-}
-
-// storedCount returns the field for the one count in an encoded receipt. A report never stands for shed events.
-func (r *receipt) storedCount() *uint64 {
-	if r.isReport {
-		return &r.requestsWhileOff
-	}
-	return &r.shedEvents
-}
-
-func appendReceipt(buf []byte, c *receipt) []byte {
-	hasBodyLoss := c.bodyLoss != ""
-	hasCount := *c.storedCount() > 0
-	buf = append(buf, packFlags(
-		c.isReport, c.isFinal, c.isConflict, c.lacksBody, c.isLateCopy, c.isUnsplit, hasBodyLoss, hasCount))
-	if hasBodyLoss {
-		buf = appendString(buf, string(c.bodyLoss))
-	}
-	if hasCount {
-		buf = binary.AppendUvarint(buf, *c.storedCount())
-	}
-	buf = append(buf, c.eventID[:]...)
-	buf = append(buf, c.sender[:]...)
-	buf = binary.AppendUvarint(buf, c.sequence)
-	buf = binary.AppendVarint(buf, int64(c.sentAt))
-	buf = binary.AppendVarint(buf, int64(c.receivedAt))
-	buf = appendString(buf, c.namespace)
-	return appendString(buf, c.service)
 }
 
 func (r *record) appendColumns(buf []byte, columns []*table.Column, x *table.Exchange) []byte {
@@ -313,7 +291,7 @@ func packFlags(flags ...bool) (packed byte) {
 	return packed
 }
 
-// decoder reads the content of a section. After an error it returns zero values, and has nothing left to read.
+// decoder reads the content of a section. After an error, all its methods return zero values.
 type decoder struct {
 	rest string
 	err  error
@@ -409,36 +387,6 @@ func (d *decoder) record() (r record) {
 		r.receipt = d.receipt()
 	}
 	return r
-}
-
-// decodeReceipts is the inverse of a series of calls of appendReceipt.
-func decodeReceipts(encoded string) (receipts []*receipt, err error) {
-	d := decoder{rest: encoded}
-	for d.rest != "" {
-		receipts = append(receipts, d.receipt())
-	}
-	return receipts, d.err
-}
-
-func (d *decoder) receipt() *receipt {
-	c := new(receipt)
-	var hasBodyLoss, hasCount bool
-	d.flags(
-		&c.isReport, &c.isFinal, &c.isConflict, &c.lacksBody, &c.isLateCopy, &c.isUnsplit, &hasBodyLoss, &hasCount)
-	if hasBodyLoss {
-		c.bodyLoss = table.LossReason(strings.Clone(d.string()))
-	}
-	if hasCount {
-		*c.storedCount() = d.uint()
-	}
-	d.fill(c.eventID[:])
-	d.fill(c.sender[:])
-	c.sequence = d.uint()
-	c.sentAt = table.Timestamp(d.int())
-	c.receivedAt = table.Timestamp(d.int())
-	c.namespace = d.string()
-	c.service = d.string()
-	return c
 }
 
 // column reads the next value. The entries of a map are adjacent values with the same ID.

@@ -31,7 +31,7 @@ func decodeShortSection(content []byte) (*record, *table.Exchange, error) {
 
 // FuzzRecord checks that no input makes the decoder panic, and that whatever it accepts survives a round trip.
 func FuzzRecord(f *testing.F) {
-	seed := record{kind: recordRow, receipt: &receipt{namespace: "models", sequence: 300, isFinal: true}}
+	seed := record{kind: recordRow, receipt: &receipt{namespace: "models", sequence: 300, kind: kindFinalReport}}
 	row := &table.Exchange{Time: 1, Status: 200, Failed: new(false), Path: "/v1", Metadata: map[string]string{"a": "b"}}
 	encoded, sizes, err := appendRecord(nil, uuid.Nil, 0, &seed, row)
 	if err != nil {

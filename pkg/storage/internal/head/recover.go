@@ -31,9 +31,11 @@ func (h *Head) open() (err error) {
 		return h.openReadOnly()
 	}
 
-	if h.ledger, err = openLedger(&h.options); err != nil {
+	c, err := openCheckpoint(&h.options)
+	if err != nil {
 		return err
 	}
+	h.ledger = newLedger(c, h.options.DuplicateWindow)
 	if info, err := h.dir.Stat(reserveName); err == nil {
 		h.reserveBytes = info.Size()
 	}
@@ -107,7 +109,7 @@ func (h *Head) replay(names []segmentName) error {
 	h.segments = segments
 	h.pending = make(map[table.Digest]pendingEvent)
 	if h.ledger != nil {
-		h.ledger.resetOverlay()
+		h.ledger.resetOverlays()
 	}
 	found := &corruption{byKey: make(map[table.Digest]*corruptRecord)}
 	for _, s := range segments {

@@ -8,6 +8,7 @@ package head_test
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -40,7 +41,8 @@ import (
 //	corrupt text=TEXT                        flip a bit in the log
 //	show [read-only]                         print a snapshot
 //	files [containing=TEXT]                  list the files
-//	stats, completeness
+//	stats
+//	completeness                             print the verdicts once the watermark has passed the clock
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		s := new(script)
@@ -91,7 +93,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) error {
 	case "expire-duplicates":
 		return s.head.ExpireDuplicates(s.now)
 	case "expire-agents":
-		return s.head.ExpireAgents(s.now)
+		return errors.Join(s.head.ForgetSequences(s.now), s.head.ForgetLostRows(s.now))
 	case "expire-quarantine":
 		d.ScanArgs(t, "age", &duration)
 		return s.head.ExpireQuarantine(time.Now().Add(-duration))
@@ -122,7 +124,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) error {
 	case "stats":
 		s.printStats()
 	case "completeness":
-		s.printf("%s", cmp.Or(strings.Join(verdicts(t, s.head, s.now), "\n"), "none"))
+		s.printf("%s", cmp.Or(strings.Join(verdicts(t, s.head, s.now.Add(table.WatermarkDelay+90*time.Second)), "\n"), "none"))
 	default:
 		d.Fatalf(t, "unknown command %q", d.Cmd)
 	}

@@ -166,8 +166,8 @@ func (s *segment) addToChecksum(key table.Digest, value int64) {
 
 // addNote ignores a record that has neither events nor an orphan.
 func (s *segment) addNote(r *record, offset int64, sizes sectionSizes) {
-	receipts, _ := decodeReceipts(r.receipts()) // The record's checksum is valid.
-	if len(receipts) == 0 && r.kind != recordOrphan {
+	receipts := decodeReceipts(r.receipts())
+	if _, changesTombstone := r.tombstoneChange(); len(receipts) == 0 && !changesTombstone {
 		return
 	}
 	if len(s.notes) == 0 {

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package head
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -14,113 +13,45 @@ import (
 )
 
 const (
-	oneDay = 24 * time.Hour
 	// reportInterval is how often an agent sends a report.
 	reportInterval = time.Minute
-	// silenceTimeout is how long an agent counts as running after its last event.
+	// silenceTimeout is the longest time between two events of a running agent.
 	silenceTimeout = 2 * reportInterval
 )
 
-// senderHistory sums up the events of one agent process, or the unnumbered events of one service.
-type senderHistory struct {
-	Namespace    string `json:"namespace"`
-	Service      string `json:"service"`
-	IsUnnumbered bool   `json:"unnumbered,omitempty"`
-	// LastReport is the time of the latest report, and IsFinal says that it announced no more events. An agent that is
-	// enabled again does send more.
-	LastReport table.Timestamp `json:"last_report,omitempty"`
-	IsFinal    bool            `json:"final,omitempty"`
-	// Days has the UTC days on which events were sent, in chronological order. It is never empty.
-	Days []senderDay `json:"days"`
-}
+// arrivalVisitor receives the sequence number of an event that has arrived, and its receipt.numberedBy in Unix seconds.
+type arrivalVisitor func(sequence uint64, numberedBy int64)
 
-// senderDay holds the bounds of the sequence numbers and times of one day's events.
-type senderDay struct {
-	Lowest    uint64          `json:"lowest"`
-	Highest   uint64          `json:"highest"`
-	First     table.Timestamp `json:"first"`
-	Last      table.Timestamp `json:"last"`
-	Conflicts uint64          `json:"conflicts,omitempty"`
-	// LastExchange is Last without the reports, or 0.
-	LastExchange table.Timestamp `json:"last_exchange,omitempty"`
-	// FirstUnsplit is the time of the first event that told of an unsplit connection, or 0 if none did.
-	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
-	// Shed sums the shed events for which this day's events stand.
-	Shed uint64 `json:"shed,omitempty"`
-	// RequestsWhileOff is the highest count in this day's reports. That count includes the agent's earlier days, so a
-	// lost, repeated or reordered report changes no total.
-	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
-	// Losses counts the events that have lost their body.
-	Losses table.Losses `json:"losses,omitempty"`
-	// IsShared means that some of the events arrived at another volume.
-	IsShared bool `json:"shared,omitempty"`
-}
-
-func startOfDay(t time.Time) time.Time {
-	return t.UTC().Truncate(oneDay)
-}
-
-func (h *senderHistory) add(r *receipt) {
-	if r.isReport && r.sentAt >= h.LastReport {
-		h.LastReport = r.sentAt
-		h.IsFinal = r.isFinal
-	}
-
-	compareDates := func(day senderDay, date time.Time) int { return startOfDay(day.First.Time()).Compare(date) }
-	index, exists := slices.BinarySearchFunc(h.Days, startOfDay(r.sentAt.Time()), compareDates)
-	if !exists {
-		h.Days = slices.Insert(h.Days, index, senderDay{Lowest: r.sequence, First: r.sentAt, Last: r.sentAt})
-	}
-	day := &h.Days[index]
-	day.Lowest = min(day.Lowest, r.sequence)
-	day.Highest = max(day.Highest, r.sequence)
-	day.First = min(day.First, r.sentAt)
-	day.Last = max(day.Last, r.sentAt)
-	day.RequestsWhileOff = max(day.RequestsWhileOff, r.requestsWhileOff)
-	day.IsShared = day.IsShared || r.isImported
-	if !r.isReport {
-		day.LastExchange = max(day.LastExchange, r.sentAt)
-	}
-	if r.isConflict {
-		day.Conflicts++
-	}
-	if !r.isLateCopy {
-		day.Shed = table.SaturatingAdd(day.Shed, r.shedEvents)
-	}
-	if r.isUnsplit {
-		day.FirstUnsplit = min(cmp.Or(day.FirstUnsplit, r.sentAt), r.sentAt)
-	}
-	switch count := day.Losses[r.bodyLoss]; {
-	case r.bodyLoss == "":
-	case r.isLateCopy:
-		day.Losses = day.Losses.With(r.bodyLoss, max(count, 1)-1)
-	default:
-		day.Losses = day.Losses.With(r.bodyLoss, count+1)
-	}
-}
-
-func (h *senderHistory) lastEvent() table.Timestamp {
-	return h.Days[len(h.Days)-1].Last
-}
-
-// firstDay returns the day that has the lowest sequence number.
-func (h *senderHistory) firstDay() senderDay {
-	return slices.MinFunc(h.Days, func(a, b senderDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
-}
-
-// sender is everything that is known about one sender.
+// sender is a history together with the sequence numbers that have arrived.
 type sender struct {
 	senderHistory
-	// countArrived counts the sequence numbers from first to last that have arrived.
-	countArrived func(first, last uint64) uint64
+	// visitArrived visits the events with the sequence numbers from first to last, in no particular order.
+	visitArrived func(first, last uint64, visit arrivalVisitor)
 }
 
-// countMissing counts the sequence numbers in (after, upTo] that have not arrived. The range may be empty.
-func (s *sender) countMissing(after, upTo uint64) uint64 {
+// countGaps counts the sequence numbers in (after, upTo] that have not arrived. The range may be empty.
+func (s *sender) countGaps(after, upTo uint64) uint64 {
 	if upTo <= after {
 		return 0
 	}
-	return upTo - after - s.countArrived(after+1, upTo)
+	gaps := upTo - after
+	s.visitArrived(after+1, upTo, func(uint64, int64) { gaps-- })
+	return gaps
+}
+
+// lastBelow returns the highest of a day's sequence numbers that was assigned before the watermark, or 0 if none was.
+// The gaps below that number are missing events. All events with a higher number were sent after the returned time.
+func (s *sender) lastBelow(day senderDay, watermark time.Time) (highest uint64, sentAt time.Time) {
+	if day.Last.Time().Add(maxUploadTime).Before(watermark) {
+		return day.Highest, day.Last.Time()
+	}
+	s.visitArrived(day.Lowest, day.Highest, func(sequence uint64, numberedBy int64) {
+		if numberedBy < watermark.Unix() && sequence > highest {
+			highest = sequence
+			sentAt = time.Unix(numberedBy, 0).UTC().Add(-maxUploadTime)
+		}
+	})
+	return highest, sentAt
 }
 
 type verdictKey struct {
@@ -129,37 +60,52 @@ type verdictKey struct {
 	service   string
 }
 
-// verdicts collects the verdicts of all services. Those for the days before since may be incomplete.
+// verdicts computes the verdicts of all services from their senders, without I/O.
 type verdicts struct {
-	since time.Time
-	now   time.Time
-	// sharedUntil is the argument of [Head.Completeness].
-	sharedUntil time.Time
-	byDay       map[verdictKey]*table.Completeness
+	// since is the first day to report. The verdicts for earlier days are incomplete, and are discarded.
+	since           time.Time
+	now             time.Time
+	othersWatermark time.Time
+	watermark       time.Time
+	byDay           map[verdictKey]*table.Completeness
+	// lostStarts lists the agents whose first events have not arrived.
+	lostStarts []lostStart
 }
 
-// judge returns a verdict for each service and day since a time, the latest day first. It is a pure function.
-func judge(senders []sender, lost map[table.Digest]lostRow, since, sharedUntil, now time.Time) []table.Completeness {
-	v := verdicts{
-		since:       startOfDay(since),
-		now:         now.UTC(),
-		sharedUntil: sharedUntil.UTC(),
-		byDay:       make(map[verdictKey]*table.Completeness),
+// lostStart describes the earliest event that has arrived from an agent, if its sequence number is not 1.
+type lostStart struct {
+	namespace, service string
+	sequence           uint64
+	time               time.Time
+	// limit is LimitInFlight or LimitGap.
+	limit table.ProofLimit
+}
+
+func newVerdicts(since, othersWatermark, now time.Time) *verdicts {
+	return &verdicts{
+		since:           startOfDay(since),
+		now:             now.UTC(),
+		othersWatermark: othersWatermark.UTC(),
+		watermark:       table.Watermark(now, othersWatermark),
+		byDay:           make(map[verdictKey]*table.Completeness),
 	}
-	for i := range senders {
-		v.addSender(&senders[i])
-	}
-	for i := range senders {
-		v.addLostStart(&senders[i])
+}
+
+// finish returns the verdicts once all senders are added, the latest day first.
+func (v *verdicts) finish(lost map[table.Digest]lostRow) []table.Completeness {
+	for _, start := range v.lostStarts {
+		v.addLostStart(start)
 	}
 	v.addLostRows(lost)
 
 	var result []table.Completeness
 	for _, verdict := range v.byDay {
-		if v.sharedUntil.Before(v.now) && v.sharedUntil.Before(verdict.Day.Add(oneDay)) {
-			verdict.AddProof(v.sharedUntil, table.LimitOtherServers)
+		end := verdict.Day.Add(oneDay)
+		verdict.CountedUntil = slices.MinFunc([]time.Time{v.watermark, end}, time.Time.Compare)
+		if v.othersWatermark.Before(v.now) && v.othersWatermark.Before(end) {
+			verdict.AddProof(v.othersWatermark, table.LimitOtherServers)
 			// Another server can hold an event of exactly that time, which looks like a gap here.
-			if verdict.Limit == table.LimitRunning && verdict.ProvenUntil.Equal(v.sharedUntil) {
+			if verdict.Limit == table.LimitRunning && verdict.ProvenUntil.Equal(v.othersWatermark) {
 				verdict.Limit = table.LimitOtherServers
 			}
 		}
@@ -171,13 +117,11 @@ func judge(senders []sender, lost map[table.Digest]lostRow, since, sharedUntil, 
 			result = append(result, *verdict)
 		}
 	}
-	slices.SortFunc(result, func(a, b table.Completeness) int {
-		return cmp.Or(b.Day.Compare(a.Day), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Service, b.Service))
-	})
+	slices.SortFunc(result, table.CompareVerdicts)
 	return result
 }
 
-// at returns the verdict for a sender's service on the day of a time, and creates it if necessary.
+// at returns the verdict for a sender's service on the day of a time, and creates the verdict if necessary.
 func (v *verdicts) at(s *sender, t time.Time) *table.Completeness {
 	return v.get(verdictKey{day: startOfDay(t), namespace: s.Namespace, service: s.Service})
 }
@@ -189,7 +133,8 @@ func (v *verdicts) get(key verdictKey) *table.Completeness {
 	return v.byDay[key]
 }
 
-// addLostRows counts each row on its day. One that cannot be traced may be from any service on any day of its segment.
+// addLostRows counts each lost row on its day. A row whose service and time are unreadable also voids the proof of
+// every service, on every day that the row's segment covers.
 func (v *verdicts) addLostRows(lost map[table.Digest]lostRow) {
 	for _, row := range lost {
 		verdict := v.get(verdictKey{day: startOfDay(row.Last.Time()), namespace: row.Namespace, service: row.Service})
@@ -209,93 +154,111 @@ func (v *verdicts) addLostRows(lost map[table.Digest]lostRow) {
 }
 
 func (v *verdicts) addSender(s *sender) {
+	// The reports count cumulatively, so each day gets the increase over the previous days.
+	var requestsWhileOff uint64
 	for _, day := range s.Days {
 		verdict := v.at(s, day.First.Time())
 		if last := day.LastExchange.Time(); day.LastExchange != 0 && last.After(verdict.LastEvent) {
 			verdict.LastEvent = last
 		}
+		verdict.Unnumbered = verdict.Unnumbered || s.IsUnnumbered
+		verdict.Unsplit = verdict.Unsplit || day.FirstUnsplit != 0
+		verdict.Conflicts += day.Conflicts
+		verdict.Losses = verdict.Losses.Plus(day.Losses)
+		if day.RequestsWhileOff > requestsWhileOff {
+			verdict.RequestsWhileOff = table.SaturatingAdd(verdict.RequestsWhileOff, day.RequestsWhileOff-requestsWhileOff)
+			requestsWhileOff = day.RequestsWhileOff
+		}
 	}
 	if s.IsUnnumbered {
-		for _, day := range s.Days {
-			verdict := v.at(s, day.First.Time())
-			verdict.Unnumbered = true
-			verdict.Losses = verdict.Losses.Plus(day.Losses)
-		}
 		return
 	}
 
-	firstDay := s.firstDay()
 	// counted is the highest sequence number that is accounted for.
-	counted := max(firstDay.Lowest, 1) - 1
-	firstVerdict := v.at(s, firstDay.First.Time())
-	firstVerdict.MissingAtStart = table.SaturatingAdd(firstVerdict.MissingAtStart, counted)
-
+	counted := v.addStart(s)
 	for i, day := range s.Days {
-		if !v.awaitsOtherServers(day, day.Last.Time()) {
-			v.addLosses(s, day, counted)
-		}
+		v.addGaps(s, day, counted)
 		counted = max(counted, day.Highest)
 		if i+1 < len(s.Days) {
 			v.addMidnight(s, day, s.Days[i+1], counted)
 		}
 	}
 	v.addTail(s)
-	v.addRequestsWhileOff(s)
 }
 
-// addRequestsWhileOff counts each request on the day of the first report that includes the request.
-func (v *verdicts) addRequestsWhileOff(s *sender) {
-	var counted uint64
-	for _, day := range s.Days {
-		if day.RequestsWhileOff > counted {
-			verdict := v.at(s, day.First.Time())
-			verdict.RequestsWhileOff = table.SaturatingAdd(verdict.RequestsWhileOff, day.RequestsWhileOff-counted)
-			counted = day.RequestsWhileOff
-		}
+// addStart counts the sequence numbers below the lowest one that has arrived from an agent, and returns the count.
+func (v *verdicts) addStart(s *sender) uint64 {
+	day := s.firstDay()
+	if day.Lowest <= 1 {
+		return 0
 	}
+	gaps := day.Lowest - 1
+	verdict := v.at(s, day.First.Time())
+	limit := v.gapLimit(s, day)
+	if limit == table.LimitInFlight {
+		addInFlight(verdict, gaps, verdict.Day)
+	} else {
+		verdict.MissingAtStart = table.SaturatingAdd(verdict.MissingAtStart, gaps)
+	}
+	v.lostStarts = append(v.lostStarts,
+		lostStart{namespace: s.Namespace, service: s.Service, sequence: day.Lowest, time: day.First.Time(), limit: limit})
+	return gaps
 }
 
-// awaitsOtherServers reports whether another server may hold a day's events up to a time, which then look like gaps.
-func (v *verdicts) awaitsOtherServers(day senderDay, until time.Time) bool {
-	return day.IsShared && v.sharedUntil.Before(v.now) && !until.Before(v.sharedUntil)
-}
-
-// addLosses counts the conflicts of a day, and its gaps above the sequence numbers that earlier days have counted.
-func (v *verdicts) addLosses(s *sender, day senderDay, counted uint64) {
+// addGaps counts a day's gaps above the sequence numbers that earlier days have accounted for.
+func (v *verdicts) addGaps(s *sender, day senderDay, counted uint64) {
 	verdict := v.at(s, day.First.Time())
 	if verdict.Day.Before(v.since) {
 		return
 	}
-	verdict.Conflicts += day.Conflicts
-	verdict.Losses = verdict.Losses.Plus(day.Losses)
-	verdict.Unsplit = verdict.Unsplit || day.FirstUnsplit != 0
-	missing := s.countMissing(counted, day.Highest)
+	boundary, provenUntil := s.lastBelow(day, v.watermark)
+	boundary = max(boundary, counted)
+	missing := s.countGaps(counted, boundary)
 	verdict.Missing = table.SaturatingAdd(verdict.Missing, missing)
 	verdict.Shed = table.SaturatingAdd(verdict.Shed, min(day.Shed, missing))
+	addInFlight(verdict, s.countGaps(boundary, day.Highest), provenUntil)
+
 	// The sequence numbers of two days can overlap, because a request is numbered once its body has been read. Gaps in
 	// the overlap were counted on the earlier day.
-	if s.countMissing(day.Lowest, min(counted, day.Highest)) > 0 {
-		verdict.AddProof(verdict.Day, table.LimitGap)
+	if s.countGaps(day.Lowest, min(counted, day.Highest)) > 0 {
+		verdict.AddProof(verdict.Day, v.gapLimit(s, day))
 	}
 }
 
-// addMidnight proves a day to its end, unless events are missing between it and the sender's next day.
+// addInFlight counts gaps above the watermark. The absent events were sent after provenUntil.
+func addInFlight(verdict *table.Completeness, gaps uint64, provenUntil time.Time) {
+	if gaps > 0 {
+		verdict.InFlight = table.SaturatingAdd(verdict.InFlight, gaps)
+		verdict.AddProof(slices.MaxFunc([]time.Time{provenUntil, verdict.Day}, time.Time.Compare), table.LimitInFlight)
+	}
+}
+
+// gapLimit returns the limit for a gap at the start of a day, which is in flight until the watermark passes the gap.
+func (v *verdicts) gapLimit(s *sender, day senderDay) table.ProofLimit {
+	if highest, _ := s.lastBelow(day, v.watermark); highest == 0 {
+		return table.LimitInFlight
+	}
+	return table.LimitGap
+}
+
+// addMidnight proves a day to its end, unless a gap lies between that day and the sender's next day.
 func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64) {
 	date := startOfDay(day.First.Time())
-	// The first report after midnight also tells of the connections before it.
+	// An agent's first report after midnight also covers the connections that were open before midnight.
 	if nextDay.FirstUnsplit != 0 && nextDay.FirstUnsplit.Time().Before(date.Add(oneDay+silenceTimeout)) {
 		v.at(s, date).Unsplit = true
 	}
-	if s.countMissing(counted, nextDay.Lowest) == 0 {
+	if s.countGaps(counted, nextDay.Lowest) == 0 {
 		v.at(s, date).AddProof(date.Add(oneDay), table.LimitNone)
 		return
 	}
-	// The gap is counted on nextDay, but it can begin at any time after this day's last event.
+	// The gap is counted on nextDay, but can begin at any time after this day's last event.
 	if date.Before(v.since) {
 		date = v.since
 	}
+	limit := v.gapLimit(s, nextDay)
 	for end := startOfDay(nextDay.First.Time()); date.Before(end); date = date.Add(oneDay) {
-		v.at(s, date).AddProof(day.Last.Time(), table.LimitGap)
+		v.at(s, date).AddProof(day.Last.Time(), limit)
 	}
 }
 
@@ -306,9 +269,7 @@ func (v *verdicts) addTail(s *sender) {
 	switch {
 	case s.IsFinal && s.LastReport == s.lastEvent():
 		v.at(s, last).AddProof(last, table.LimitStopped)
-	case v.awaitsOtherServers(s.Days[len(s.Days)-1], last.Add(silenceTimeout)):
-		v.at(s, last).AddProof(last, table.LimitOtherServers)
-	case v.now.Sub(last) < silenceTimeout:
+	case last.Add(silenceTimeout).After(v.watermark):
 		v.at(s, last).AddProof(last, table.LimitRunning)
 		v.at(s, v.now).AddProof(last, table.LimitRunning) // A new day may have begun.
 	default:
@@ -317,27 +278,25 @@ func (v *verdicts) addTail(s *sender) {
 	}
 }
 
-// addLostStart limits the proof of the days on which an agent's first events may have been lost. Each report takes a
-// sequence number, so the lowest number that has arrived bounds how long the agent had been running.
-func (v *verdicts) addLostStart(s *sender) {
-	day := s.firstDay()
-	first := day.First.Time()
-	if day.Lowest <= 1 || first.Before(v.since) {
+// addLostStart limits the proof of the earlier days on which an agent's first events may have been lost. Each minute's
+// report takes a sequence number. So if number 10 is the first to arrive, the agent had run for at most 10 minutes.
+func (v *verdicts) addLostStart(start lostStart) {
+	if start.time.Before(v.since) {
 		return
 	}
 	earliest := v.since
-	if day.Lowest <= uint64(first.Sub(v.since)/reportInterval) {
-		earliest = first.Add(-time.Duration(day.Lowest) * reportInterval)
+	if start.sequence <= uint64(start.time.Sub(v.since)/reportInterval) {
+		earliest = start.time.Add(-time.Duration(start.sequence) * reportInterval)
 	}
 
 	date := startOfDay(earliest)
 	if oldest := startOfDay(table.MinPlausibleTime); date.Before(oldest) {
 		date = oldest
 	}
-	for ; date.Before(startOfDay(first)); date = date.Add(oneDay) {
-		// A day without a verdict gets none, because it may be older than the table.
-		if verdict := v.byDay[verdictKey{day: date, namespace: s.Namespace, service: s.Service}]; verdict != nil {
-			verdict.AddProof(earliest, table.LimitGap)
+	for ; date.Before(startOfDay(start.time)); date = date.Add(oneDay) {
+		// Do not create a verdict for this day: the day may predate the table.
+		if verdict := v.byDay[verdictKey{day: date, namespace: start.namespace, service: start.service}]; verdict != nil {
+			verdict.AddProof(earliest, start.limit)
 		}
 	}
 }

@@ -1,0 +1,216 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+// verdictsDir is the journal's directory of foldedDay objects, each named DAY.json.
+const verdictsDir = "verdicts/"
+
+// foldedDay holds the final verdicts of one UTC day, one for each service. Any server may write it, because all servers
+// have imported the same receipts by then.
+type foldedDay struct {
+	journalHeader
+	Verdicts []table.Completeness `json:"verdicts"`
+}
+
+func foldedDayName(day time.Time) string {
+	return verdictsDir + formatDay(day) + ".json"
+}
+
+// lossCounter counts missing events. For the redelivery window, it counts from the sequence numbers in the head. It
+// folds older days into final verdicts in the journal, so that neither the head nor a count grows with the table's
+// age. It is safe for concurrent use.
+type lossCounter struct {
+	options  *Options
+	table    *plainTable
+	journal  *journal
+	servers  *serverTracker
+	removals *removalLog
+
+	// isLoaded is set once the head has imported the receipts of all days that are not folded.
+	isLoaded atomic.Bool
+}
+
+// ensureLoaded imports the receipts that the count needs, unless that has succeeded before.
+func (c *lossCounter) ensureLoaded(ctx context.Context) error {
+	if c.isLoaded.Load() {
+		return nil
+	}
+	if err := c.servers.importOthers(ctx); err != nil {
+		return err
+	}
+	folded, err := c.journal.List(ctx, verdictsDir)
+	if err != nil {
+		return fmt.Errorf("list the verdicts in the journal: %w", err)
+	}
+	// The last folded day is imported too, so that a gap at the following midnight is counted.
+	var since time.Time
+	if len(folded) > 0 {
+		since, _ = time.Parse(verdictsDir+time.DateOnly+".json", folded[len(folded)-1].Name) // Zero imports all.
+	}
+	if err := c.table.receipts.importSince(ctx, since); err != nil {
+		return err
+	}
+	c.isLoaded.Store(true)
+	return nil
+}
+
+// watermark returns the time up to which missing events are counted, or false if that is unknown.
+func (c *lossCounter) watermark() (_ time.Time, isKnown bool) {
+	now := c.options.Now()
+	watermark := table.Watermark(now, c.servers.othersWatermark(now))
+	return watermark, c.isLoaded.Load() && watermark.After(table.MinPlausibleTime)
+}
+
+// retainedSince returns the first day that retention keeps, or the zero time without retention.
+func (c *lossCounter) retainedSince(today time.Time) time.Time {
+	if c.options.RetentionDays == 0 {
+		return time.Time{}
+	}
+	return today.AddDate(0, 0, -c.options.RetentionDays)
+}
+
+// count implements [DB.Completeness].
+func (c *lossCounter) count(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+	if err := c.ensureLoaded(ctx); err != nil {
+		return nil, err
+	}
+	since = slices.MaxFunc([]time.Time{since, c.retainedSince(c.table.clock.current().safeDay())}, time.Time.Compare)
+	now := c.options.Now()
+	verdicts, err := c.table.head.Completeness(ctx, since, c.servers.othersWatermark(now), now)
+	if err != nil {
+		return nil, err
+	}
+	// The journal is read after the head, so that a concurrent fold cannot hide a day from both.
+	if mayBeFolded := since.Before(now.Add(-redeliveryWindow)); mayBeFolded {
+		folded, err := c.readFolded(ctx, since)
+		if err != nil {
+			return nil, err
+		}
+		verdicts = mergeVerdicts(folded, verdicts)
+	}
+
+	lostDays := c.removals.known()[table.RemovedWithVolume]
+	for i := range verdicts {
+		if verdict := &verdicts[i]; slices.Contains(lostDays, formatDay(verdict.Day)) {
+			verdict.ProvenUntil, verdict.Limit = verdict.Day, table.LimitVolume
+		}
+	}
+	return verdicts, nil
+}
+
+func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+	// decodedCopies is the memory for decoding and merging an object, in multiples of the object's size.
+	const decodedCopies = 4
+
+	objects, err := c.journal.List(ctx, verdictsDir)
+	if err != nil {
+		return nil, fmt.Errorf("list the verdicts in the journal: %w", err)
+	}
+	objects = slices.DeleteFunc(objects, func(o objstore.Object) bool { return o.Name < foldedDayName(since) })
+	for _, object := range objects {
+		if err := membudget.Reserve(ctx, decodedCopies*object.Size); err != nil {
+			return nil, err
+		}
+	}
+
+	days := make([][]table.Completeness, len(objects))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxParallelFiles)
+	for i, object := range objects {
+		group.Go(func() error {
+			var day foldedDay
+			err := c.journal.getJSON(ctx, object.Name, &day)
+			days[i] = day.Verdicts
+			return err
+		})
+	}
+	err = group.Wait()
+	return slices.Concat(days...), err
+}
+
+// mergeVerdicts returns one sorted verdict for each service and day. A folded verdict replaces the head's verdict,
+// because the head may have forgotten some of that day's events. Only the count of rows that were lost in storage can
+// rise: a server knows only its own lost rows, and another server may have folded the day.
+func mergeVerdicts(folded, fromHead []table.Completeness) []table.Completeness {
+	slices.SortFunc(folded, table.CompareVerdicts)
+	var added []table.Completeness
+	for _, verdict := range fromHead {
+		i, isFolded := slices.BinarySearchFunc(folded, verdict, table.CompareVerdicts)
+		if !isFolded {
+			added = append(added, verdict)
+		} else if rows := verdict.Losses.Rows(); rows > folded[i].Losses.Rows() {
+			folded[i].Losses = folded[i].Losses.With(table.LossStorage, rows)
+		}
+	}
+	merged := append(folded, added...)
+	slices.SortFunc(merged, table.CompareVerdicts)
+	return merged
+}
+
+// fold stores the verdicts of the days that ended before the redelivery window, and then lets the head forget their
+// sequence numbers. It also deletes the verdicts of the days that retention has deleted.
+func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
+	if err := c.ensureLoaded(ctx); err != nil {
+		return err
+	}
+	// A day's verdict also depends on the next day's first events, so every server must have flushed the next day.
+	now := c.options.Now()
+	ownWatermark, _ := c.table.head.FlushWatermark(now)
+	othersWatermark := c.servers.othersWatermark(now)
+	limits := []time.Time{today.Add(-redeliveryWindow), ownWatermark.Add(-oneDay), othersWatermark.Add(-oneDay)}
+	cutoff := slices.MinFunc(limits, time.Time.Compare).Truncate(oneDay)
+
+	verdicts, err := c.table.head.Completeness(ctx, c.retainedSince(today), othersWatermark, now)
+	if err != nil {
+		return err
+	}
+	byDay := make(map[string][]table.Completeness)
+	for _, verdict := range verdicts {
+		if name := foldedDayName(verdict.Day); verdict.Day.Before(cutoff) {
+			byDay[name] = append(byDay[name], verdict)
+		}
+	}
+	// The oldest day comes first, because ensureLoaded assumes that all days before the last object are folded.
+	for _, name := range slices.Sorted(maps.Keys(byDay)) {
+		if err := c.foldDay(ctx, name, byDay[name]); err != nil {
+			return err
+		}
+	}
+	if err := c.table.receipts.forget(cutoff); err != nil {
+		return err
+	}
+	return c.journal.deleteBefore(ctx, verdictsDir, foldedDayName(c.retainedSince(today)))
+}
+
+// foldDay adds the verdicts of the services that a day's object lacks.
+func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []table.Completeness) error {
+	var stored foldedDay
+	if err := c.journal.getJSON(ctx, name, &stored); err != nil {
+		return err
+	}
+	merged := mergeVerdicts(stored.Verdicts, verdicts)
+	if len(merged) == len(stored.Verdicts) {
+		return nil
+	}
+	return c.table.lock.ifOwner(ctx, func() error {
+		return c.journal.putJSON(ctx, name, foldedDay{journalHeader: currentHeader, Verdicts: merged})
+	})
+}

@@ -1,0 +1,114 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const oneDay = 24 * time.Hour
+
+// senderHistory summarizes the events of one agent process, or the unnumbered events of one service.
+type senderHistory struct {
+	Namespace    string `json:"namespace"`
+	Service      string `json:"service"`
+	IsUnnumbered bool   `json:"unnumbered,omitempty"`
+	// LastReport is the time of the latest report. IsFinal says that this report announced the end of the agent's
+	// events. More events follow only if logging is switched on again.
+	LastReport table.Timestamp `json:"last_report,omitempty"`
+	IsFinal    bool            `json:"final,omitempty"`
+	// Days lists the UTC days on which events were sent, in chronological order. It is never empty.
+	Days []senderDay `json:"days"`
+}
+
+// senderDay summarizes the events that one sender sent on one UTC day.
+type senderDay struct {
+	// Lowest and Highest are sequence numbers. First and Last are the times at which events were sent.
+	Lowest    uint64          `json:"lowest"`
+	Highest   uint64          `json:"highest"`
+	First     table.Timestamp `json:"first"`
+	Last      table.Timestamp `json:"last"`
+	Conflicts uint64          `json:"conflicts,omitempty"`
+	// LastArrival is the time at which the table last received one of these events.
+	LastArrival table.Timestamp `json:"last_arrival"`
+	// LastExchange is the time of the latest request or response, or 0 if there were only reports.
+	LastExchange table.Timestamp `json:"last_exchange,omitempty"`
+	// FirstUnsplit is the time of the first event with receipt.isUnsplit, or 0 if there was none.
+	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
+	// Shed counts the events that the agent dropped under overload, and added to the weights of this day's events.
+	Shed uint64 `json:"shed,omitempty"`
+	// RequestsWhileOff is the highest count in this day's reports. That count includes the agent's earlier days, so a
+	// lost, repeated or reordered report changes no total.
+	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
+	// Losses counts the events that arrived without their body.
+	Losses table.Losses `json:"losses,omitempty"`
+}
+
+func startOfDay(t time.Time) time.Time {
+	return t.UTC().Truncate(oneDay)
+}
+
+func (h *senderHistory) add(r *receipt) {
+	if r.isReport() && r.sentAt >= h.LastReport {
+		h.LastReport = r.sentAt
+		h.IsFinal = r.kind == kindFinalReport
+	}
+
+	compareDates := func(day senderDay, date time.Time) int { return startOfDay(day.First.Time()).Compare(date) }
+	index, exists := slices.BinarySearchFunc(h.Days, startOfDay(r.sentAt.Time()), compareDates)
+	if !exists {
+		h.Days = slices.Insert(h.Days, index, senderDay{Lowest: r.sequence, First: r.sentAt, Last: r.sentAt})
+	}
+	day := &h.Days[index]
+	day.Lowest = min(day.Lowest, r.sequence)
+	day.Highest = max(day.Highest, r.sequence)
+	day.First = min(day.First, r.sentAt)
+	day.Last = max(day.Last, r.sentAt)
+	day.LastArrival = max(day.LastArrival, r.receivedAt)
+	day.RequestsWhileOff = max(day.RequestsWhileOff, r.requestsWhileOff)
+	if !r.isReport() {
+		day.LastExchange = max(day.LastExchange, r.sentAt)
+	}
+	if r.status == statusConflict {
+		day.Conflicts++
+	}
+	if r.status != statusLateBody {
+		day.Shed = table.SaturatingAdd(day.Shed, r.shedEvents)
+	}
+	if r.isUnsplit {
+		day.FirstUnsplit = min(cmp.Or(day.FirstUnsplit, r.sentAt), r.sentAt)
+	}
+	switch count := day.Losses[r.bodyLoss]; {
+	case r.bodyLoss == "":
+	case r.status == statusLateBody:
+		day.Losses = day.Losses.With(r.bodyLoss, max(count, 1)-1)
+	default:
+		day.Losses = day.Losses.With(r.bodyLoss, count+1)
+	}
+}
+
+func (h *senderHistory) lastEvent() table.Timestamp {
+	return h.Days[len(h.Days)-1].Last
+}
+
+// firstDay returns the day with the lowest sequence number.
+func (h *senderHistory) firstDay() senderDay {
+	return slices.MinFunc(h.Days, func(a, b senderDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
+}
+
+// daysToKeep returns the days from the first one with an event that was sent or received since a cutoff. It also keeps
+// the day before that one, because a gap at midnight is counted from the previous day's highest sequence number.
+func (h *senderHistory) daysToKeep(cutoff table.Timestamp) []senderDay {
+	first := slices.IndexFunc(h.Days, func(day senderDay) bool { return max(day.Last, day.LastArrival) >= cutoff })
+	if first < 0 {
+		return nil
+	}
+	return h.Days[max(first-1, 0):]
+}

@@ -1,0 +1,99 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"fmt"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/split"
+)
+
+// An event tombstone drops an event that arrives after the other event of its exchange was erased. The erasure's filter
+// may not match the late event: for example, a response does not name the user that the request's body names.
+//
+// A client of KServe's logger can reuse an ID. So a tombstone drops only one event, and only an event whose time is
+// close to the time of the erased event.
+
+func tombstoneKey(joinKey table.Digest, isRequest bool) table.Digest {
+	if isRequest {
+		return table.NewDigest("request", string(joinKey[:]))
+	}
+	return table.NewDigest("response", string(joinKey[:]))
+}
+
+// isRequestOnly reports whether a single event is a request. Only a response or a failure sets Failed.
+func isRequestOnly(x *table.Exchange) bool {
+	return x.Failed == nil
+}
+
+// tombstoneEntry returns the tombstone for the other event of an erased event's exchange.
+func tombstoneEntry(joinKey table.Digest, erased *table.Exchange) entry {
+	key := tombstoneKey(joinKey, !isRequestOnly(erased))
+	return entry{record: record{kind: recordTombstone, key: key, storedAt: erased.Time}}
+}
+
+// AddTombstones takes rows that consist of one event, and durably records a tombstone for the other event of each row.
+func (h *Head) AddTombstones(halves []*table.Exchange) error {
+	oldest := table.NewTimestamp(h.options.Now().Add(-rowfilter.TombstoneLifetime))
+	var tombstones []entry
+	for _, half := range halves {
+		if half.Time >= oldest {
+			tombstones = append(tombstones, tombstoneEntry(joinKey(h.tenant(half), half), half))
+		}
+	}
+	err := h.update(func() error {
+		if err := h.write(tombstones...); err != nil {
+			return err
+		}
+		if err := h.commitWrites(); err != nil {
+			return err
+		}
+		return h.cutIfFull()
+	})
+	if err != nil {
+		return fmt.Errorf("record tombstones for unpaired events: %w", err)
+	}
+	return nil
+}
+
+// dropIfErased drops a new, unpaired event if an event tombstone or an earlier erasure's filter matches the event.
+func (h *Head) dropIfErased(x *table.Exchange, joinKey table.Digest, arrival *receipt) (isDropped bool, err error) {
+	key := tombstoneKey(joinKey, isRequestOnly(x))
+	erasedTime, hasTombstone, err := h.ledger.tombstones.get(key[:])
+	switch {
+	case err != nil:
+		return false, err
+	case hasTombstone && split.MayComplete(x, erasedTime):
+		return true, h.drop(arrival, entry{record: record{kind: recordTombstoneUsed, key: key}})
+	case h.options.IsErased(x):
+		return true, h.drop(arrival, tombstoneEntry(joinKey, x))
+	default:
+		return false, nil
+	}
+}
+
+// drop writes records in place of an erased event. The event's receipt is stored too, so that the event leaves no gap.
+// The receipt goes into the last record: after a torn write, a redelivery then writes all records again.
+func (h *Head) drop(arrival *receipt, entries ...entry) error {
+	arrival.awaitsBody = false
+	entries[len(entries)-1].receipt = arrival
+	if err := h.write(entries...); err != nil {
+		return err
+	}
+	h.counters.ErasedEvents++
+	return nil
+}
+
+// dropBackfill erases a pending event or a row whose late body matches an earlier erasure.
+func (h *Head) dropBackfill(update entry, arrival *receipt) error {
+	erasure := entry{record: record{kind: recordErasure, key: update.key, replaces: update.replaces}}.carrying(&update)
+	if update.kind == recordBackfill {
+		return h.drop(arrival, erasure)
+	}
+	return h.drop(arrival, tombstoneEntry(update.key, update.exchange), erasure)
+}
