@@ -38,7 +38,7 @@ func TestRestoreFromBackup(t *testing.T) {
 		"the directory of a stopped server": {isStopped: true, pattern: ".", want: everything},
 		"a snapshot of a running server":    {pattern: ".", want: everything},
 		"only the Parquet files": {
-			pattern: "day=*",
+			pattern: "requests",
 			want:    []string{"flushed: whole", "flushed: half", "pending: half"},
 		},
 	}

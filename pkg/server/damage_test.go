@@ -22,7 +22,7 @@ func TestDayOfDamagedFileIsNotComplete(t *testing.T) {
 	s, sender := openIdleServer(t, db.Options{Dir: dir, Now: func() time.Time { return now }})
 	sendExchange(sender, "first")
 	mustSucceed(t, s.DB.Flush(t.Context()))
-	files, _ := filepath.Glob(filepath.Join(dir, "day=*", "*"))
+	files, _ := filepath.Glob(filepath.Join(dir, "requests", "day=*", "*"))
 	content, err := os.ReadFile(files[0])
 	mustSucceed(t, err)
 

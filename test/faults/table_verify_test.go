@@ -70,7 +70,7 @@ func (h *tableHarness) checkIsMerged() {
 		return
 	}
 	day := block.DayPrefix + h.startDay.AddDate(0, 0, -h.ageDays).Format(time.DateOnly)
-	names, err := fs.Glob(os.DirFS(h.dir), day+"/*")
+	names, err := fs.Glob(os.DirFS(filepath.Join(h.dir, "requests")), day+"/*")
 	if err != nil || len(names) != 1 {
 		h.t.Fatalf("got the files %q, want one (error: %v)", names, err)
 	}

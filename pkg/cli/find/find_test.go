@@ -123,12 +123,13 @@ func TestFindReadsBlocksAndHeadOfADirectory(t *testing.T) {
 	checkFind(source.Dir, "2 of 2")
 
 	// A download of a bucket has only the partitions.
-	partitions, _ := filepath.Glob(filepath.Join(source.Dir, "day=*"))
+	partitions, _ := filepath.Glob(filepath.Join(source.Dir, "requests", "day=*"))
 	if len(partitions) != 1 {
 		t.Fatalf("got partitions %q, want one", partitions)
 	}
 	download := t.TempDir()
-	if err := os.CopyFS(filepath.Join(download, filepath.Base(partitions[0])), os.DirFS(partitions[0])); err != nil {
+	dayDir := filepath.Join(download, "requests", filepath.Base(partitions[0]))
+	if err := os.CopyFS(dayDir, os.DirFS(partitions[0])); err != nil {
 		t.Fatal(err)
 	}
 	checkFind(download, "1 of 1")
@@ -156,8 +157,8 @@ func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
 	source := clitest.NewTable(t)
 	source.AddChat(1, "my prompt", "")
 
-	const corruptPrefix = "day=2026-12-21/corrupt-"
-	if err := os.Mkdir(filepath.Join(source.Dir, filepath.Dir(corruptPrefix)), 0o700); err != nil {
+	const corruptPrefix = "requests/day=2026-12-21/corrupt-"
+	if err := os.MkdirAll(filepath.Join(source.Dir, filepath.Dir(corruptPrefix)), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for n := range 25 {

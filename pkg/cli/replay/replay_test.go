@@ -36,6 +36,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -352,12 +353,16 @@ func TestReplayRejectsInvalidFlags(t *testing.T) {
 // readSavedResults returns the results and the report in the directory of --save, which must have no other file.
 func readSavedResults(t *testing.T, dir string) ([]*table.Exchange, string) {
 	t.Helper()
-	bucket := objstore.NewDirectory(dir, fsync.None{})
-	objects, err := bucket.List(t.Context(), "results.parquet")
-	if err != nil || len(objects) != 1 || len(clitest.ReadTree(t, dir)) != 1 {
-		t.Fatalf("got the files %v, %v, want only results.parquet", slices.Collect(maps.Keys(clitest.ReadTree(t, dir))), err)
+	if tree := clitest.ReadTree(t, dir); len(tree) != 1 {
+		t.Fatalf("got the files %v, want only results.parquet", slices.Collect(maps.Keys(tree)))
 	}
-	file, err := block.Open(t.Context(), bucket, objects[0])
+	// A bucket reads only the directory of the requests.
+	tableDir := t.TempDir()
+	if err := os.CopyFS(filepath.Join(tableDir, objstore.RequestsName), os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	bucket := objstore.NewDirectory(tableDir, fsync.None{})
+	file, err := block.Open(t.Context(), bucket, objstoretest.MustFind(t, bucket, "results.parquet"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -426,8 +431,8 @@ func TestReplayChecksSaveBeforeItSends(t *testing.T) {
 
 func TestReplayNamesUnreadableFilesAfterItsWork(t *testing.T) {
 	source := newReplayTable(t)
-	const corruptFile = "day=2020-01-01/corrupt.parquet"
-	if err := os.Mkdir(filepath.Join(source.Dir, filepath.Dir(corruptFile)), 0o700); err != nil {
+	const corruptFile = "requests/day=2020-01-01/corrupt.parquet"
+	if err := os.MkdirAll(filepath.Join(source.Dir, filepath.Dir(corruptFile)), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(source.Dir, corruptFile), []byte("PAR1"), 0o600); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -78,13 +79,13 @@ func (o Options) serverOptions() server.Options {
 	return options
 }
 
-// Serve is [server.Server.Serve], but fails first if the bucket belongs to another table. A bucket that is unavailable
-// will come back, and until then the head takes the events.
+// Serve is [server.Server.Serve], but fails first if the bucket belongs to another table or has misplaced files. A
+// bucket that is unavailable will come back, and until then the head takes the events.
 func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
 	checkCtx, cancel := context.WithTimeout(ctx, ownerCheckTimeout)
 	err := s.DB.AcquireOwnership(checkCtx)
 	cancel()
-	if errors.Is(err, db.ErrOwned) {
+	if errors.Is(err, db.ErrOwned) || errors.Is(err, objstore.ErrMisplaced) {
 		return err
 	}
 	if err != nil && ctx.Err() == nil {
@@ -127,8 +128,9 @@ func (d database) Completeness(ctx context.Context, since time.Time) ([]table.Co
 	verdicts, err := d.DB.Completeness(ctx, since)
 	directories := make(map[string]bool)
 	for _, file := range d.damagedFiles() {
-		directory, _, _ := strings.Cut(file, "/")
-		directories[directory] = true
+		for directory := range strings.SplitSeq(file, "/") {
+			directories[directory] = true
+		}
 	}
 	for i, verdict := range verdicts {
 		if directories[block.DayPrefix+verdict.Day.Format(time.DateOnly)] {

@@ -43,7 +43,9 @@ var ErrClosed = errors.New("block is closed")
 // The file stays open until the owner has called [Block.Close] and every reader has called [Block.Release], so a cache
 // can evict a block that queries still use.
 type Block struct {
+	// name is the object's name in its bucket, and path is how errors call the file.
 	name   string
+	path   string
 	reader objstore.Reader
 	size   int64
 	// tail holds the last bytes of the file.
@@ -65,15 +67,19 @@ var _ table.RowSet = (*Block)(nil)
 func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object) (*Block, error) {
 	reader, err := bucket.Open(ctx, object)
 	if err != nil {
-		return nil, bucketError(object.Name, err)
+		return nil, bucketError(bucket.Path(object), err)
 	}
-	return OpenReader(ctx, object.Name, reader)
+	return open(ctx, object.Name, bucket.Path(object), reader)
 }
 
 // OpenReader is like [Open] for a file that is already open. name is used in errors. The block takes over the reader,
 // which is closed if there is an error.
 func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Block, error) {
-	b := &Block{name: name, reader: reader, size: reader.Size()}
+	return open(ctx, name, name, reader)
+}
+
+func open(ctx context.Context, name, path string, reader objstore.Reader) (*Block, error) {
+	b := &Block{name: name, path: path, reader: reader, size: reader.Size()}
 	src := &source{ctx: ctx, block: b}
 	if err := src.decode(func() error { return b.readFooter(src) }); err != nil {
 		_ = reader.Close() // Nothing was written, and the first error is the one that helps.
@@ -230,7 +236,7 @@ func (b *Block) Close() error {
 		return nil
 	}
 	if err := b.reader.Close(); err != nil {
-		return fmt.Errorf("close %s: %w", b.name, err)
+		return fmt.Errorf("close %s: %w", b.path, err)
 	}
 	return nil
 }
@@ -241,7 +247,7 @@ func (b *Block) withSource(ctx context.Context, read func(*source) error) error 
 		return err
 	}
 	if !b.Acquire() {
-		return fmt.Errorf("read %s: %w", b.name, ErrClosed)
+		return fmt.Errorf("read %s: %w", b.path, ErrClosed)
 	}
 	defer b.Release()
 	src := &source{ctx: ctx, block: b, pageMemory: membudget.NewScope(ctx)}

@@ -129,7 +129,7 @@ func (b *Block) Segments() ([]uuid.UUID, error) {
 		}
 	}
 	if len(segments) != name.numSegments || !slices.IsSortedFunc(segments, CompareSegments) {
-		return nil, &table.UnreadableError{File: b.name, Reason: "the merged file does not name its inputs"}
+		return nil, &table.UnreadableError{File: b.path, Reason: "the merged file does not name its inputs"}
 	}
 	return segments, nil
 }

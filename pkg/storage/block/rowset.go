@@ -166,7 +166,7 @@ func (b *Block) readColumns(
 		}
 		if remainingBytes < 0 {
 			reason := "column " + column.Name + " is too large for the recorded sizes of its rows: repair or delete the file"
-			return 0, &table.UnreadableError{File: b.name, Reason: reason}
+			return 0, &table.UnreadableError{File: b.path, Reason: reason}
 		}
 	}
 	return remainingBytes, nil
@@ -177,7 +177,7 @@ func (b *Block) eachRowGroup(
 	ctx context.Context, column *table.Column, rows table.Selection, read func(*columnReader, table.Selection) error,
 ) error {
 	if len(rows) > 0 && (rows[0] < 0 || rows[len(rows)-1] >= b.numRows) {
-		return fmt.Errorf("read %s: selection exceeds the block's %d rows", b.name, b.numRows)
+		return fmt.Errorf("read %s: selection exceeds the block's %d rows", b.path, b.numRows)
 	}
 	selections := membudget.NewScope(ctx)
 	defer selections.Release()

@@ -106,7 +106,7 @@ func (s *source) decode(run func() error) (err error) {
 // explain turns any failure to read the file into the error for the caller.
 func (s *source) explain(err error) error {
 	if s.readErr != nil {
-		return bucketError(s.block.name, s.readErr)
+		return bucketError(s.block.path, s.readErr)
 	}
 	hasEnded := s.ctx.Err() != nil && errors.Is(err, s.ctx.Err())
 	if hasEnded || errors.Is(err, table.ErrBusy) {
@@ -116,7 +116,7 @@ func (s *source) explain(err error) error {
 	if !isKnown {
 		reason = errCorrupt
 	}
-	return &table.UnreadableError{File: s.block.name, Reason: string(reason)}
+	return &table.UnreadableError{File: s.block.path, Reason: string(reason)}
 }
 
 // bucketError blames the file for an error such as a bad sector or a missing permission, so that queries continue.

@@ -240,7 +240,7 @@ func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
 	opened, err := block.Open(ctx, c.files.bucket, f.object)
 	if err == nil && opened.HasUnknownColumns() {
 		_ = opened.Close() // Nothing was written.
-		return nil, &table.UnreadableError{File: f.object.Name, Reason: "it has columns that a merge would drop"}
+		return nil, &table.UnreadableError{File: c.files.bucket.Path(f.object), Reason: "a merge would drop some columns"}
 	}
 	return opened, err
 }
@@ -251,7 +251,7 @@ func (c *compactor) refuseIfUnreadable(inputs []file, err error) error {
 	if !isUnreadable {
 		return err
 	}
-	i := slices.IndexFunc(inputs, func(f file) bool { return f.object.Name == unreadable.File })
+	i := slices.IndexFunc(inputs, func(f file) bool { return c.files.bucket.Path(f.object) == unreadable.File })
 	if i < 0 && len(inputs) > 1 {
 		return err
 	}

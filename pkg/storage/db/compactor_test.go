@@ -220,7 +220,7 @@ func TestCorruptFileIsLeftOutOfAMerge(t *testing.T) {
 			dir := t.TempDir()
 			db := openTable(t, Options{Dir: dir, Now: atNoon})
 			flushPast(t, db, 1, 2, 3)
-			paths, err := filepath.Glob(filepath.Join(dir, "day=*", "*"))
+			paths, err := filepath.Glob(filepath.Join(dir, "requests", "day=*", "*"))
 			check(t, err)
 			content, err := os.ReadFile(paths[1])
 			check(t, err)

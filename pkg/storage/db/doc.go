@@ -29,7 +29,7 @@ SPDX-License-Identifier: Apache-2.0
 //	DIR/head/         the write-ahead log: see package head
 //	DIR/state.json    the owner's name, the location, unfinished work, and the URLs of models
 //	DIR/clock.json    the last clock reading, and the trusted time
-//	BUCKET/day=…/     the blocks: see package block
+//	BUCKET/requests/  the blocks, in day=…/: see package block
 //	BUCKET/_journal/  see below
 //	DIR/scores/, BUCKET/scores/
 //	                  the same for the scores, with waiting.jsonl: see package waiting

@@ -38,8 +38,8 @@ func TestQueryListsOnlyItsPeriod(t *testing.T) {
 	var content bytes.Buffer
 	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon)}})(&content))
 	for _, directory := range []string{"2026-10-31", "2026-11-01", "2026-11-31", "2026-12-01", "2026-12-21"} {
-		check(t, os.Mkdir(filepath.Join(dir, "day="+directory), 0o700))
-		check(t, os.WriteFile(filepath.Join(dir, "day="+directory, "copy.parquet"), content.Bytes(), 0o600))
+		check(t, os.MkdirAll(filepath.Join(dir, "requests", "day="+directory), 0o700))
+		check(t, os.WriteFile(filepath.Join(dir, "requests", "day="+directory, "copy.parquet"), content.Bytes(), 0o600))
 	}
 	bucket := faultyDirectory(dir)
 	db := openTable(t, Options{Dir: dir, Bucket: bucket})

@@ -202,10 +202,21 @@ func selectAll(t testing.TB, querier table.Querier) []*table.Exchange {
 }
 
 // readFiles returns the rows of each Parquet file under a directory, as another program would see them. It skips
-// unreadable files.
+// unreadable files. Only the names of the scores begin with their directory.
 func readFiles(t testing.TB, dir, prefix string) map[string][]*table.Exchange {
 	t.Helper()
 	bucket := objstore.NewDirectory(dir, fsync.None{})
+	files := readBucket(t, bucket, prefix)
+	for name, rows := range readBucket(t, bucket.Scores(), "") {
+		if name = objstore.ScoresName + "/" + name; strings.HasPrefix(name, prefix) {
+			files[name] = rows
+		}
+	}
+	return files
+}
+
+func readBucket(t testing.TB, bucket objstore.Bucket, prefix string) map[string][]*table.Exchange {
+	t.Helper()
 	objects, err := bucket.List(t.Context(), prefix)
 	check(t, err)
 

@@ -21,7 +21,7 @@ import (
 )
 
 // movedFiles names what an operator has to move, as the errors do.
-const movedFiles = "day=*, scores/day=* and _journal"
+const movedFiles = "requests, scores/day=* and _journal"
 
 var (
 	// ErrOwned means that the bucket belongs to another table.

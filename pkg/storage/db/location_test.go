@@ -77,16 +77,16 @@ func TestVolumeKnowsItsStorage(t *testing.T) {
 		"from the volume to a bucket and back": func(s *site) {
 			s.want(nil, "", "", 1)
 			s.want(ErrMoved, "a", "", 0)
-			s.move("", "a", "day=*", objstore.JournalName)
+			s.move("", "a", objstore.RequestsName, objstore.JournalName)
 			s.want(nil, "a", "", 0)
 			s.want(ErrMoved, "", "", 0)
-			s.move("a", "", "day=*", objstore.OwnerName)
+			s.move("a", "", objstore.RequestsName, objstore.OwnerName)
 			s.want(nil, "", "", 1)
 		},
 		"to another bucket": func(s *site) {
 			s.want(nil, "a", "", 1)
 			s.want(ErrMoved, "b", "", 0)
-			s.move("a", "b", "day=*")
+			s.move("a", "b", objstore.RequestsName)
 			s.want(ErrMoved, "b", "", 0)
 			s.move("a", "b", objstore.OwnerName)
 			s.want(nil, "b", "", 0)
@@ -101,7 +101,7 @@ func TestVolumeKnowsItsStorage(t *testing.T) {
 		},
 		"a catalog gets a bucket": func(s *site) {
 			s.want(nil, "", "prod", 1)
-			s.move("", "a", "day=*")
+			s.move("", "a", objstore.RequestsName)
 			s.want(ErrMoved, "a", "prod", 0)
 			s.move("", "a", objstore.JournalName)
 			s.want(nil, "a", "prod", 1)

@@ -123,9 +123,9 @@ func (r *Reader) checkExists(dir string) error {
 		}
 	}
 	if dir == "" {
-		return fmt.Errorf("inference table %w: the bucket has no day=DATE/*.parquet files", table.ErrNotFound)
+		return fmt.Errorf("inference table %w: the bucket has no requests/day=DATE/*.parquet files", table.ErrNotFound)
 	}
-	return fmt.Errorf("inference table %w: %s has neither a head nor day=DATE/*.parquet files", table.ErrNotFound, dir)
+	return fmt.Errorf("inference table %w: %s has neither a head nor files in requests/day=*", table.ErrNotFound, dir)
 }
 
 // takeView is like viewer.takeView, but cannot be told which segments are flushed meanwhile. Those are the ones that

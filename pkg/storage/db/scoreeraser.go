@@ -9,11 +9,9 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -59,9 +57,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 		candidates := table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
 		rows := store.table.executor.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies})
 		for row, err := range rows {
-			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
-				err = withScoresPrefix(file)
-			} else if err == nil {
+			if err == nil {
 				if score, _ := scoring.ParseRow(row); !matcher.HasText(score) {
 					continue
 				}
@@ -102,7 +98,7 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 		result.Remains = append(result.Remains, "in "+objstore.ScoresName+"/: "+place)
 	}
 	for _, file := range erased.Unreadable {
-		result.AddUnreadable(withScoresPrefix(file))
+		result.AddUnreadable(file)
 	}
 	return result, err
 }
@@ -123,12 +119,4 @@ func (db *DB) eraseWaiting(ctx context.Context, store *scoreStore, matcher *scor
 		return 0, fmt.Errorf("record the erasure of waiting scores: %w", err)
 	}
 	return store.waiting.Erase(matches)
-}
-
-// withScoresPrefix names a file of scores as its user finds it. Otherwise it would look like a file of exchanges.
-func withScoresPrefix(file *table.UnreadableError) *table.UnreadableError {
-	if isInBucket := strings.HasPrefix(file.File, block.DayPrefix); !isInBucket {
-		return file
-	}
-	return &table.UnreadableError{File: objstore.ScoresName + "/" + file.File, Reason: file.Reason}
 }

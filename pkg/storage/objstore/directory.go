@@ -34,10 +34,12 @@ const (
 // Directory is a [Bucket] in a local directory. Only the owner of its files can read them, because they contain
 // payloads. Any number of processes may read it, but only one Directory at a time may write to it.
 type Directory struct {
-	root    string
-	syncer  fsync.Syncer
-	scores  func() *Directory
-	journal func() *directoryJournal
+	root   string
+	syncer fsync.Syncer
+	// parent is the directory of the table, which stores the owner. Only the parent has scores and journal set.
+	parent  *Directory
+	scores  *Directory
+	journal *directoryJournal
 
 	// mu makes checking a version and changing a name one step. It is not held while content is written.
 	mu sync.RWMutex
@@ -49,29 +51,43 @@ type Directory struct {
 
 var _ Bucket = (*Directory)(nil)
 
-// NewDirectory returns the bucket at path. Nothing is created or modified before the first write.
+// NewDirectory returns the bucket of the table at path, whose objects are in [RequestsName]. Nothing is created or
+// modified before the first write.
 func NewDirectory(path string, syncer fsync.Syncer) *Directory {
-	scores := sync.OnceValue(func() *Directory { return NewDirectory(filepath.Join(path, ScoresName), syncer) })
-	journal := sync.OnceValue(func() *directoryJournal {
-		return &directoryJournal{files: NewDirectory(filepath.Join(path, JournalName), syncer)}
-	})
-	return &Directory{
-		root: filepath.Clean(path), syncer: syncer, scores: scores, journal: journal, writing: map[string]bool{},
-	}
+	parent := &Directory{root: filepath.Clean(path), syncer: syncer, writing: map[string]bool{}}
+	parent.journal = &directoryJournal{files: parent.newChild(JournalName)}
+	parent.scores = parent.newChild(ScoresName)
+	return parent.newChild(RequestsName)
+}
+
+func (d *Directory) newChild(name string) *Directory {
+	return &Directory{root: d.path(name), syncer: d.syncer, parent: d, writing: map[string]bool{}}
 }
 
 // Journal implements [Bucket].
 func (d *Directory) Journal() Journal {
-	return d.journal()
+	return d.parent.journal
 }
 
 // Scores implements [Bucket].
 func (d *Directory) Scores() Bucket {
-	return d.scores()
+	return d.parent.scores
+}
+
+// Path implements [Bucket].
+func (d *Directory) Path(object Object) string {
+	return filepath.Base(d.root) + "/" + object.Name
 }
 
 // List implements [Bucket]. A directory that does not exist is empty.
-func (d *Directory) List(_ context.Context, prefix string) ([]Object, error) {
+func (d *Directory) List(ctx context.Context, prefix string) ([]Object, error) {
+	if err := CheckNoneHidden(ctx, d.parent.listObjects); err != nil {
+		return nil, err
+	}
+	return d.listObjects(ctx, prefix)
+}
+
+func (d *Directory) listObjects(_ context.Context, prefix string) ([]Object, error) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	objects, err := d.appendObjects(nil, "", prefix)
@@ -141,7 +157,10 @@ func (d *Directory) readDir(dir, prefix string) ([]string, error) {
 }
 
 // ListDirectories implements [Bucket].
-func (d *Directory) ListDirectories(_ context.Context, prefix string) ([]string, error) {
+func (d *Directory) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
+	if err := CheckNoneHidden(ctx, d.parent.listObjects); err != nil {
+		return nil, err
+	}
 	names, err := d.readDir("", prefix)
 	slices.Sort(names)
 	return names, err
@@ -220,25 +239,28 @@ func (d *Directory) PurgeVersions(_ context.Context, name string) error {
 }
 
 // AcquireOwnership implements [Bucket].
-func (d *Directory) AcquireOwnership(_ context.Context, candidate string) (string, error) {
-	owner, err := os.ReadFile(d.path(OwnerName))
+func (d *Directory) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
+	if err := CheckNoneMisplaced(ctx, d.parent.listObjects); err != nil {
+		return "", err
+	}
+	owner, err := os.ReadFile(d.parent.path(OwnerName))
 	if !errors.Is(err, fs.ErrNotExist) {
 		return string(owner), err
 	}
-	err = d.put(Object{Name: OwnerName}, func(w io.Writer) error {
+	err = d.parent.put(Object{Name: OwnerName}, func(w io.Writer) error {
 		_, err := io.WriteString(w, candidate)
 		return err
 	})
 	if err != nil && !errors.Is(err, table.ErrConflict) {
 		return "", err
 	}
-	owner, err = os.ReadFile(d.path(OwnerName))
+	owner, err = os.ReadFile(d.parent.path(OwnerName))
 	return string(owner), err
 }
 
 // TransferOwnership implements [Bucket].
 func (d *Directory) TransferOwnership(_ context.Context, from, to string) (string, error) {
-	path := d.path(OwnerName)
+	path := d.parent.path(OwnerName)
 	owner, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil

@@ -45,7 +45,10 @@ func TestDirectoryIsOwnerOnly(t *testing.T) {
 	_, err := bucket.AcquireOwnership(t.Context(), "me")
 	must(t, err)
 
-	want := []string{"table", "table/day=2026-12-21", "table/" + name, "table/sidenote-owner"}
+	want := []string{
+		"table", "table/requests", "table/requests/day=2026-12-21", "table/requests/" + name,
+		"table/sidenote-owner",
+	}
 	wantPaths(t, root, want...)
 	for _, path := range want {
 		info, err := os.Stat(filepath.Join(root, path))
@@ -58,7 +61,7 @@ func TestDirectoryIsOwnerOnly(t *testing.T) {
 
 func TestDirectoryReadsChangeNothing(t *testing.T) {
 	root := t.TempDir()
-	writeFile(t, root, "table/.tmp-OF-A-RUNNING-SERVER")
+	writeFile(t, root, "table/requests/.tmp-OF-A-RUNNING-SERVER")
 	for _, dir := range []string{"table", "missing"} {
 		bucket := objstore.NewDirectory(filepath.Join(root, dir), fsync.None{})
 		if objects, err := bucket.List(t.Context(), ""); len(objects) != 0 || err != nil {
@@ -68,17 +71,33 @@ func TestDirectoryReadsChangeNothing(t *testing.T) {
 			t.Errorf("%s: got error %v, want ErrNotFound", dir, err)
 		}
 	}
-	wantPaths(t, root, "table", "table/.tmp-OF-A-RUNNING-SERVER")
+	wantPaths(t, root, "table", "table/requests", "table/requests/.tmp-OF-A-RUNNING-SERVER")
 }
 
 func TestDirectoryListsOnlyObjects(t *testing.T) {
 	root := t.TempDir()
 	for _, path := range []string{name, "head/a.log", "day=2026-12-21/notes.txt", ".tmp-A"} {
-		writeFile(t, root, path)
+		writeFile(t, root, "requests/"+path)
 	}
 	objects, err := objstore.NewDirectory(root, fsync.None{}).List(t.Context(), "")
 	if err != nil || len(objects) != 1 || objects[0].Name != name {
 		t.Errorf("got %v, %v, want only %s", objects, err, name)
+	}
+}
+
+func TestDirectoryRefusesMisplacedDays(t *testing.T) {
+	root := t.TempDir()
+	writeFile(t, root, name)
+	bucket := objstore.NewDirectory(root, fsync.None{})
+	objstoretest.WantMisplaced(t, bucket)
+
+	// With a copy, queries are complete, but an erasure would not be.
+	writeFile(t, root, "requests/"+name)
+	if _, err := bucket.AcquireOwnership(t.Context(), "me"); !errors.Is(err, objstore.ErrMisplaced) {
+		t.Errorf("got error %v, want ErrMisplaced", err)
+	}
+	if path := bucket.Path(objstoretest.MustFind(t, bucket, name)); path != "requests/"+name {
+		t.Errorf("got the path %s, want requests/%s", path, name)
 	}
 }
 
@@ -87,9 +106,9 @@ func TestDirectoryRemovesEmptyDays(t *testing.T) {
 	bucket := objstore.NewDirectory(root, fsync.None{})
 	first, second := create(t, bucket, name, "old"), create(t, bucket, sibling, "old")
 	must(t, bucket.Delete(t.Context(), first))
-	wantPaths(t, root, "day=2026-12-21", sibling)
+	wantPaths(t, root, "requests", "requests/day=2026-12-21", "requests/"+sibling)
 	must(t, bucket.Delete(t.Context(), second))
-	wantPaths(t, root)
+	wantPaths(t, root, "requests")
 }
 
 // On a file system with coarse timestamps, the current time could give a replacement the version of the original.
@@ -98,10 +117,10 @@ func TestDirectoryReplaceAdvancesModTime(t *testing.T) {
 	bucket := objstore.NewDirectory(root, fsync.None{})
 	create(t, bucket, name, "old")
 	future := time.Now().Add(time.Hour)
-	must(t, os.Chtimes(filepath.Join(root, name), future, future))
+	must(t, os.Chtimes(filepath.Join(root, "requests", name), future, future))
 	must(t, bucket.Replace(t.Context(), objstoretest.MustFind(t, bucket, name), objstoretest.WriteBytes([]byte("new"))))
 
-	info, err := os.Stat(filepath.Join(root, name))
+	info, err := os.Stat(filepath.Join(root, "requests", name))
 	must(t, err)
 	if !info.ModTime().After(future) {
 		t.Errorf("got modification time %v, want one after %v", info.ModTime(), future)
@@ -151,10 +170,10 @@ func TestDirectoryRemovesInterruptedWrites(t *testing.T) {
 	for method, call := range tests {
 		t.Run(method, func(t *testing.T) {
 			root := t.TempDir()
-			writeFile(t, root, ".tmp-A")
+			writeFile(t, root, "requests/.tmp-A")
 			syncer := fsynctest.New(t, root)
 			must(t, call(t, objstore.NewDirectory(root, syncer)))
-			if _, err := os.Stat(filepath.Join(syncer.Crash(), ".tmp-A")); !errors.Is(err, fs.ErrNotExist) {
+			if _, err := os.Stat(filepath.Join(syncer.Crash(), "requests/.tmp-A")); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("got error %v, want the temporary file to be gone", err)
 			}
 		})
@@ -252,7 +271,7 @@ func TestDirectoryRetryAfterFailedSyncIsDurable(t *testing.T) {
 // recoveredContent returns the content of the object called name in a crash image, or "" if it does not exist.
 func recoveredContent(t *testing.T, image string) string {
 	t.Helper()
-	content, err := os.ReadFile(filepath.Join(image, "table", name))
+	content, err := os.ReadFile(filepath.Join(image, "table", "requests", name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return ""
 	}

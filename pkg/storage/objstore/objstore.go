@@ -23,6 +23,9 @@ const (
 	Extension = ".parquet"
 	// OwnerName is the file in which a bucket records its owner. Deleting it releases the bucket.
 	OwnerName = "sidenote-owner"
+	// RequestsName is the directory of the objects of a table's [Bucket]. It lies beside [ScoresName], [JournalName] and
+	// [OwnerName], so that a recursive read of it finds only requests.
+	RequestsName = "requests"
 	// ScoresName is the directory of [Bucket.Scores].
 	ScoresName = "scores"
 )
@@ -39,6 +42,8 @@ type Bucket interface {
 	// changes made through this Bucket. The changes of other processes may show only after AcquireOwnership, or after
 	// they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
 	//
+	// The error matches [ErrMisplaced] if a listing would miss files, also for ListDirectories.
+	//
 	// A listing is no snapshot. But if another process creates an object and then deletes one that sorts before it in the
 	// same directory, a listing has at least one of the two.
 	List(ctx context.Context, prefix string) ([]Object, error)
@@ -46,6 +51,8 @@ type Bucket interface {
 	// A name without a slash stands for itself. The cost does not depend on the objects inside the directories, some of
 	// which may be empty. prefix must have no slash.
 	ListDirectories(ctx context.Context, prefix string) ([]string, error)
+	// Path returns the name by which a user finds an object, such as "requests/day=2026-12-21/a.parquet". It does no I/O.
+	Path(object Object) string
 	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. It is a
 	// table.UnreadableError if the object is listed but missing. The reader outlives ctx.
 	Open(ctx context.Context, object Object) (Reader, error)
@@ -62,7 +69,8 @@ type Bucket interface {
 	// PurgeVersions deletes all data of a name except its current version, such as noncurrent versions, old snapshots and
 	// interrupted writes. The error says what remains and why. It is an [UnsupportedPurgeError] if no retry can help.
 	PurgeVersions(ctx context.Context, name string) error
-	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner.
+	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner. The error
+	// matches [ErrMisplaced] if the table has any misplaced file.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
 	// TransferOwnership replaces the owner if it is from, and returns the owner. That is empty if the bucket has none.
 	TransferOwnership(ctx context.Context, from, to string) (owner string, err error)

@@ -13,10 +13,11 @@ import { compressors } from 'hyparquet-compressors'
 import { readdirSync } from 'node:fs'
 
 const [, tableDir, ...filterExpressions] = process.argv.slice(2)
-const fileNames = readdirSync(tableDir, { recursive: true }).filter((name) => name.endsWith('.parquet'))
+const requestsDir = `${tableDir}/requests`
+const fileNames = readdirSync(requestsDir, { recursive: true }).filter((name) => name.endsWith('.parquet'))
 
 async function queryFile(fileName, filter) {
-  const file = await asyncBufferFromFile(`${tableDir}/${fileName}`)
+  const file = await asyncBufferFromFile(`${requestsDir}/${fileName}`)
   try {
     return await parquetQuery({ file, compressors, filter, useOffsetIndex: true })
   } catch (error) {

@@ -150,7 +150,7 @@ func TestQueryEnginesReadLargePages(t *testing.T) {
 // largestRequestPage returns the uncompressed size in bytes of the largest page in the column request.
 func largestRequestPage(t *testing.T, tableDir string) int64 {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(tableDir, "day=*", "*.parquet"))
+	paths, err := filepath.Glob(filepath.Join(tableDir, "requests", "day=*", "*.parquet"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -353,8 +353,8 @@ func writeOlderSchemaFile(t *testing.T, tableDir string) {
 		CorrelationID: "older",
 	}}
 
-	partitionDir := filepath.Join(tableDir, "day=2026-12-20")
-	if err := os.Mkdir(partitionDir, 0o700); err != nil {
+	partitionDir := filepath.Join(tableDir, "requests", "day=2026-12-20")
+	if err := os.MkdirAll(partitionDir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := parquet.WriteFile(filepath.Join(partitionDir, "default.my-model.1.parquet"), rows); err != nil {

@@ -34,7 +34,8 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 	defer os.RemoveAll(dir)
 
 	for days := 1; days <= slices.Max(curveDays); days++ {
-		if err := writeDay(ctx, dir, slices.Collect(b.busyDay(days-1).Exchanges(b.corpus))); err != nil {
+		rows := slices.Collect(b.busyDay(days - 1).Exchanges(b.corpus))
+		if err := writeDay(ctx, requestsDir(dir), rows); err != nil {
 			return result, err
 		}
 		log.Printf("%d busy days have %.0f MB", days, tableMegabytes(dir))

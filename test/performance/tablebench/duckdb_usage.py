@@ -1,7 +1,10 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-"""Prints DuckDB's CPU time for the SQL of a usage report, and its rows, as JSON. The argument is a table's directory."""
+"""Prints DuckDB's CPU time for the SQL of a usage report, and its rows, as JSON.
+
+The argument is the directory with a table's requests.
+"""
 
 import json
 import sys

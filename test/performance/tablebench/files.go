@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/parquet-go/parquet-go"
@@ -19,17 +20,27 @@ func glob(elements ...string) []string {
 	return paths
 }
 
+// requestsDir returns where a table has its requests. The baseline is older than requests/, and its tables are below a
+// directory with its name.
+func requestsDir(dir string) string {
+	if strings.Contains(filepath.ToSlash(dir), "/"+baseline+"/") {
+		return dir
+	}
+	return filepath.Join(dir, "requests")
+}
+
+// dayDir returns a day's directory within the directory of the requests or of the scores.
 func dayDir(dir string, day time.Time) string {
 	return filepath.Join(dir, "day="+day.Format(time.DateOnly))
 }
 
 func parquetFiles(dir string) []string {
-	return glob(dir, "day=*", "*.parquet")
+	return glob(requestsDir(dir), "day=*", "*.parquet")
 }
 
 // tableMegabytes returns the size of what a table keeps for good: the Parquet files.
 func tableMegabytes(dir string) float64 {
-	return megabytes(glob(dir, "day=*")...)
+	return megabytes(glob(requestsDir(dir), "day=*")...)
 }
 
 // megabytes sums the sizes of the files below some directories.

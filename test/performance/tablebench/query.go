@@ -175,7 +175,7 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 		if _, err := send(ctx, s.eventsURL, now.Exchanges(b.corpus), 1); err != nil {
 			return err
 		}
-		isFlushed := func() bool { return len(glob(dayDir(dir, now.Start), "*.parquet")) > 0 }
+		isFlushed := func() bool { return len(glob(dayDir(requestsDir(dir), now.Start), "*.parquet")) > 0 }
 		if err := poll(ctx, isFlushed); err != nil {
 			return fmt.Errorf("wait for the flush: %w", err)
 		}
@@ -212,9 +212,12 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 
 // linkYear fills the 365 days before firstDay with the days of another table, in turns.
 func linkYear(ctx context.Context, source, dir string) error {
-	days := glob(source, "day=*")
+	if err := os.MkdirAll(requestsDir(dir), 0o700); err != nil {
+		return err
+	}
+	days := glob(requestsDir(source), "day=*")
 	for i := range 365 {
-		_, _, err := execute(ctx, "cp", "-Rl", days[i%len(days)], dayDir(dir, firstDay.AddDate(0, 0, -1-i)))
+		_, _, err := execute(ctx, "cp", "-Rl", days[i%len(days)], dayDir(requestsDir(dir), firstDay.AddDate(0, 0, -1-i)))
 		if err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func (b *bench) measureUsage(ctx context.Context) (figures, error) {
 		return cpu, checkUsage(output, want.Rows)
 	}
 
-	output, _, err := execute(ctx, "python3", "test/performance/tablebench/duckdb_usage.py", dir)
+	output, _, err := execute(ctx, "python3", "test/performance/tablebench/duckdb_usage.py", requestsDir(dir))
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (b *bench) ensureMonth(
 				return "", err
 			}
 		}
-		if err := writeDay(ctx, unfinished, rows); err != nil {
+		if err := writeDay(ctx, requestsDir(unfinished), rows); err != nil {
 			return "", err
 		}
 	}

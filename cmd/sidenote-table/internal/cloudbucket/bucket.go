@@ -46,7 +46,12 @@ type Bucket struct {
 	name   string
 	prefix string
 	cache  *Cache
+
+	// parent is the directory of the table, which stores the owner and the journal. Only the parent has scores set.
+	parent *Bucket
 	scores *Bucket
+	// isNoneHidden is set in the parent once objstore.CheckNoneHidden has succeeded.
+	isNoneHidden atomic.Bool
 
 	// changeMu makes checking a version and replacing or deleting it one step.
 	changeMu sync.Mutex
@@ -64,14 +69,20 @@ func Open(ctx context.Context, address string) (objstore.Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid bucket URL: %w", errors.Unwrap(err))
 	}
-	b, err := openPrefix(ctx, *location, objstore.KeyPrefix(location), NewCache())
+	parent, err := openPrefix(ctx, *location, objstore.KeyPrefix(location), NewCache())
 	if err != nil {
 		return nil, err
 	}
-	if b.scores, err = openPrefix(ctx, *location, b.prefix+objstore.ScoresName+"/", b.cache); err != nil {
+	requests, err := openPrefix(ctx, *location, parent.prefix+objstore.RequestsName+"/", parent.cache)
+	if err != nil {
 		return nil, err
 	}
-	return b, nil
+	if parent.scores, err = openPrefix(ctx, *location, parent.prefix+objstore.ScoresName+"/", parent.cache); err != nil {
+		return nil, err
+	}
+	requests.parent = parent
+	parent.scores.parent = parent
+	return requests, nil
 }
 
 func openPrefix(ctx context.Context, location url.URL, prefix string, cache *Cache) (*Bucket, error) {
@@ -92,10 +103,28 @@ func openPrefix(ctx context.Context, location url.URL, prefix string, cache *Cac
 
 // Scores implements objstore.Bucket.
 func (b *Bucket) Scores() objstore.Bucket {
-	return b.scores
+	return b.parent.scores
 }
 
-// New returns the Bucket for a client that was opened for location. Unlike [Open], it provides no [Bucket.Scores].
+// Path implements objstore.Bucket. It returns the object's key.
+func (b *Bucket) Path(object objstore.Object) string {
+	return b.prefix + object.Name
+}
+
+// checkNoneHidden costs a request only until it has succeeded once.
+func (b *Bucket) checkNoneHidden(ctx context.Context) error {
+	if b.parent == nil || b.parent.isNoneHidden.Load() {
+		return nil
+	}
+	if err := objstore.CheckNoneHidden(ctx, b.parent.List); err != nil {
+		return err
+	}
+	b.parent.isNoneHidden.Store(true)
+	return nil
+}
+
+// New returns the Bucket for a client that was opened for location. Unlike [Open], it provides only the objects,
+// and no scores, journal or owner.
 func New(client *blob.Bucket, location *url.URL, cache *Cache) *Bucket {
 	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache}
 	b.client.Store(client)
@@ -109,6 +138,9 @@ func (b *Bucket) SetClient(client *blob.Bucket) {
 
 // List implements objstore.Bucket.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	if err := b.checkNoneHidden(ctx); err != nil {
+		return nil, err
+	}
 	var objects []objstore.Object
 	err := b.list(ctx, &blob.ListOptions{Prefix: prefix}, func(entry *blob.ListObject) {
 		if strings.HasSuffix(entry.Key, objstore.Extension) {
@@ -123,6 +155,9 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 
 // ListDirectories implements objstore.Bucket.
 func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
+	if err := b.checkNoneHidden(ctx); err != nil {
+		return nil, err
+	}
 	var directories []string
 	err := b.list(ctx, &blob.ListOptions{Prefix: prefix, Delimiter: "/"}, func(entry *blob.ListObject) {
 		if entry.IsDir || strings.HasSuffix(entry.Key, objstore.Extension) {
@@ -279,9 +314,12 @@ func (b *Bucket) DeleteCurrent(ctx context.Context, name string) error {
 
 // AcquireOwnership implements objstore.Bucket.
 func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
+	if err := objstore.CheckNoneMisplaced(ctx, b.parent.List); err != nil {
+		return "", err
+	}
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	client := b.client.Load()
+	client := b.parent.client.Load()
 	owner, err := client.ReadAll(ctx, objstore.OwnerName)
 	if gcerrors.Code(err) == gcerrors.NotFound {
 		options := &blob.WriterOptions{ContentType: "text/plain", IfNotExist: true}
@@ -299,14 +337,15 @@ func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string
 
 // TransferOwnership implements objstore.Bucket.
 func (b *Bucket) TransferOwnership(ctx context.Context, from, to string) (string, error) {
-	owner, err := b.ReadAll(ctx, objstore.OwnerName)
+	owner, err := b.parent.ReadAll(ctx, objstore.OwnerName)
 	if errors.Is(err, table.ErrNotFound) {
 		return "", nil
 	}
 	if err != nil || string(owner) != from {
 		return string(owner), err
 	}
-	return to, b.upload(ctx, objstore.OwnerName, &blob.WriterOptions{ContentType: "text/plain"}, func(w io.Writer) error {
+	options := &blob.WriterOptions{ContentType: "text/plain"}
+	return to, b.parent.upload(ctx, objstore.OwnerName, options, func(w io.Writer) error {
 		_, err := io.WriteString(w, to)
 		return err
 	})

@@ -56,11 +56,27 @@ func TestURLNamesTheDirectory(t *testing.T) {
 		bucket := openBucket(t, strings.Replace(server.URL(), "?", test.path+"?", 1)+test.parameter)
 		create(t, bucket, name, []byte("exchanges"))
 		create(t, bucket.Scores(), name, []byte("scores"))
-		got := slices.Sorted(maps.Keys(server.Objects("")))
-		if want := []string{test.want + name, test.want + "scores/" + name}; !slices.Equal(got, want) {
+		must(t, bucket.Journal().Put(t.Context(), "entry", nil))
+		_, err := bucket.AcquireOwnership(t.Context(), "me")
+		must(t, err)
+
+		var want []string
+		for _, key := range []string{"_journal/entry", "requests/" + name, "scores/" + name, "sidenote-owner"} {
+			want = append(want, test.want+key)
+		}
+		if got := slices.Sorted(maps.Keys(server.Objects(""))); !slices.Equal(got, want) {
 			t.Errorf("%+v: got the keys %q, want %q", test, got, want)
 		}
+		if got := bucket.Path(objstore.Object{Name: name}); got != want[1] {
+			t.Errorf("%+v: got the path %q, want %q", test, got, want[1])
+		}
 	}
+}
+
+func TestMisplacedDaysAreRefused(t *testing.T) {
+	server := s3test.Start(t)
+	create(t, openBucket(t, server.URL()), name, []byte("exchanges"))
+	objstoretest.WantMisplaced(t, openBucket(t, server.URL()+"&prefix=requests"))
 }
 
 func TestListHasAllPages(t *testing.T) {
@@ -126,7 +142,8 @@ func TestReplaceLosesRaceWithAnotherServer(t *testing.T) {
 		}
 	}))
 	err := first.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("first")))
-	if content := server.Objects(name)[name]; !errors.Is(err, table.ErrConflict) || string(content) != "second" {
+	content := server.Objects(name)["requests/"+name]
+	if !errors.Is(err, table.ErrConflict) || string(content) != "second" {
 		t.Errorf("got error %v and the content %q, want ErrConflict and the second server's", err, content)
 	}
 }
@@ -186,7 +203,7 @@ func TestPurgeVersions(t *testing.T) {
 	object := replace(replace(create(t, bucket, name, []byte("first")), "second"), "third")
 	replace(create(t, bucket, otherName, []byte("first")), "second")
 
-	const refused = name + ": cannot delete %d noncurrent versions: AccessDenied: " +
+	const refused = "sidenote/requests/" + name + ": cannot delete %d noncurrent versions: AccessDenied: " +
 		"Access Denied because object protected by object lock., locked until %s"
 	steps := []struct {
 		name                      string

@@ -37,7 +37,7 @@ func TestErasureReportsVersionsThatOthersLeft(t *testing.T) {
 	must(t, bucket.Delete(t.Context(), object))
 
 	for range 2 {
-		wantRemains(t, database, "one", "1 noncurrent versions may contain it, such as one of sidenote/"+object.Name)
+		wantRemains(t, database, "one", "1 noncurrent versions may contain it, such as one of "+bucket.Path(object))
 	}
 	must(t, bucket.PurgeVersions(t.Context(), object.Name))
 	wantRemains(t, database, "one", "")

@@ -19,7 +19,7 @@ const journalPrefix = objstore.JournalName + "/"
 
 // Journal implements objstore.Bucket.
 func (b *Bucket) Journal() objstore.Journal {
-	return journal{bucket: b}
+	return journal{bucket: b.parent}
 }
 
 type journal struct {

@@ -243,7 +243,7 @@ func (k *killTest) checkErased(source string, counts map[string]int) {
 func (k *killTest) countInVersions() map[string]int {
 	counts := make(map[string]int)
 	for key, content := range k.server.Versions() {
-		name, err := block.ParseName(key)
+		name, err := block.ParseName(strings.TrimPrefix(key, "requests/"))
 		if err != nil {
 			continue
 		}

@@ -34,7 +34,7 @@ const (
 func (b *Bucket) PurgeVersions(ctx context.Context, name string) error {
 	err := b.PurgeMatching(ctx, name, func(candidate string) bool { return candidate == name })
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		return fmt.Errorf("%s: %w", name, err)
+		return fmt.Errorf("%s: %w", b.prefix+name, err)
 	}
 	return err
 }

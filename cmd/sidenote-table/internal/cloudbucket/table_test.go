@@ -41,7 +41,8 @@ func TestQueryMakesFewRequests(t *testing.T) {
 	database := openTable(t, t.TempDir(), bucket)
 	before := server.Requests.Load()
 	wantCount(t, database, table.Filter{Where: map[string][]string{"team": {"risk"}}}, files)
-	if requests := server.Requests.Load() - before; requests > 3*files+5 {
+	// Only the first query has a request that looks for misplaced files.
+	if requests := server.Requests.Load() - before; requests > 3*files+6 {
 		t.Errorf("got %d requests for %d files", requests, files)
 	}
 }

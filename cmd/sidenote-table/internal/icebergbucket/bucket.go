@@ -148,6 +148,14 @@ func (b *Bucket) Scores() objstore.Bucket {
 	return b.scores()
 }
 
+// Path implements objstore.Bucket. The path of a block in a table begins with the table, as in "sidenote.risk/day=…".
+func (b *Bucket) Path(object objstore.Object) string {
+	if identifier := b.Identifier(object); identifier != nil {
+		return strings.Join(identifier, ".") + "/" + object.Name
+	}
+	return b.fallback.Path(object)
+}
+
 // List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be read is
 // listed as one object in each day that is asked for, and opening that returns a table.UnreadableError. So it fails
 // only the callers that need its rows.

@@ -52,6 +52,11 @@ func NewFaultyBucket(bucket objstore.Bucket) *FaultyBucket {
 	return &FaultyBucket{bucket: bucket, scores: scores, calls: map[Op]int{}}
 }
 
+// Path implements objstore.Bucket.
+func (b *FaultyBucket) Path(object objstore.Object) string {
+	return b.bucket.Path(object)
+}
+
 // Scores implements objstore.Bucket. It returns a FaultyBucket with hooks and counts of its own.
 func (b *FaultyBucket) Scores() objstore.Bucket {
 	return b.scores()

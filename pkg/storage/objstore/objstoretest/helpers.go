@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package objstoretest
 
 import (
+	"errors"
 	"io"
 	"testing"
 
@@ -43,4 +44,17 @@ func MustRead(t testing.TB, bucket objstore.Bucket, object objstore.Object) []by
 		t.Fatalf("read %s: %v", object.Name, err)
 	}
 	return content
+}
+
+// WantMisplaced fails the test unless a bucket refuses both kinds of listing, and an owner, with objstore.ErrMisplaced.
+func WantMisplaced(t testing.TB, bucket objstore.Bucket) {
+	t.Helper()
+	_, listErr := bucket.List(t.Context(), "day=")
+	_, directoriesErr := bucket.ListDirectories(t.Context(), "day=")
+	_, ownerErr := bucket.AcquireOwnership(t.Context(), "me")
+	for _, err := range []error{listErr, directoriesErr, ownerErr} {
+		if !errors.Is(err, objstore.ErrMisplaced) {
+			t.Errorf("got error %v, want ErrMisplaced", err)
+		}
+	}
 }
