@@ -305,6 +305,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	apiServer := api.NewServer(s.Database, s.replays, s.options.Logger).
 		WithFeed(&s.feed).WithBudget(s.budget).WithPrices(s.options.Prices)
 	mux.Handle(api.Prefix+"/", apiServer)
+	mux.Handle(api.InternalPrefix+"/", apiServer)
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.Database,
 		Replays:       s.replays,

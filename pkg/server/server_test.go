@@ -208,6 +208,33 @@ func TestModelMetricsCountEachRowOnce(t *testing.T) {
 	}
 }
 
+func TestStepsOfAnErasureAreInternal(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	operator := http.Header{"Authorization": {"Bearer " + token}}
+	// Most requests are invalid, so that they end at once. The message shows that the operation exists.
+	const unknownOption = `unknown parameter \"_x\"`
+	tests := []struct{ method, path, want string }{
+		{http.MethodPost, "/exchanges/erase?_x=1", unknownOption},
+		{http.MethodPost, "/halves/drop?_x=1", unknownOption},
+		{http.MethodGet, "/scores/search?_x=1", unknownOption},
+		{http.MethodPost, "/scores/erase?_x=1", unknownOption},
+		{http.MethodPost, "/scores/hold?_x=1", unknownOption},
+		{http.MethodDelete, "/exchanges?user_id=42&_skip_cascade=true", `"erasure"`},
+	}
+	for _, test := range tests {
+		internalURL := s.uiURL + "/api/internal" + test.path
+		if _, body := s.do(test.method, internalURL, operator, ""); !strings.Contains(body, test.want) {
+			t.Errorf("%s: got %q, want %s", test.path, body, test.want)
+		}
+		if status, _ := s.do(test.method, internalURL, nil, ""); status != http.StatusForbidden {
+			t.Errorf("%s without the token: got status %d, want 403", test.path, status)
+		}
+		if _, body := s.do(test.method, s.uiURL+"/api/v1"+test.path, operator, ""); strings.Contains(body, test.want) {
+			t.Errorf("%s is in the stable API: got %q", test.path, body)
+		}
+	}
+}
+
 func TestEachPortServesOnlyItsOwnRoutes(t *testing.T) {
 	s := startServer(t, t.TempDir())
 	s.send("request", "turn-1", firstRequest)

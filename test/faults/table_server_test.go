@@ -22,7 +22,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
@@ -82,7 +81,7 @@ func runTableServer(dir string) {
 	mux.Handle("/events", events)
 	mux.Handle("GET /metrics", events)
 	mux.Handle("/", ui)
-	mux.HandleFunc(api.Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
 		// Otherwise api.Client could send an erasure over a pooled connection to a process that was killed since.
 		w.Header().Set("Connection", "close")
 		ui.ServeHTTP(w, r)

@@ -31,6 +31,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 )
 
 type uiOptions struct {
@@ -173,7 +174,7 @@ func newUIProxy(server tableclient.ClusterServer) *uiProxy {
 
 	p := &uiProxy{token: rand.Text(), launchToken: rand.Text()}
 	p.guarded = access.Guard{Token: p.token}.Wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodDelete {
+		if r.Method == http.MethodDelete || strings.HasPrefix(r.URL.Path, api.InternalPrefix) {
 			http.Error(w, "this address cannot erase: use sidenote erase with -n", http.StatusForbidden)
 			return
 		}

@@ -47,6 +47,7 @@ func TestUIProxyAdmitsOnlyItsUser(t *testing.T) {
 	expect(http.StatusForbidden, http.MethodPost, address, cookie, "http://example.com")
 	expect(http.StatusForbidden, http.MethodGet, "http://example.com:1234", cookie, "")
 	expect(http.StatusForbidden, http.MethodDelete, address+"/api/v1/exchanges", cookie, "")
+	expect(http.StatusForbidden, http.MethodPost, address+"/api/internal/exchanges/erase", cookie, address)
 
 	proxy = newUIProxy(clitest.NewClusterServer("sidenote-table", "http://127.0.0.1:1"))
 	expect(http.StatusBadGateway, http.MethodGet, address, access.Cookie("localhost:1234", proxy.token).String(), "")

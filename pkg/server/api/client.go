@@ -55,7 +55,7 @@ var (
 func NewClient(serverURL *url.URL) *Client {
 	base := url.URL{Scheme: serverURL.Scheme, Host: serverURL.Host, Path: strings.TrimSuffix(serverURL.Path, "/")}
 	return &Client{
-		baseURL: base.String() + Prefix,
+		baseURL: base.String(),
 		host:    serverURL.Host,
 		user:    serverURL.User,
 		token:   serverURL.Query().Get(access.TokenParameter),
@@ -209,6 +209,9 @@ func (c *Client) Models(ctx context.Context) ([]table.Model, error) {
 
 // request describes a call of the API.
 type request struct {
+	// isInternal puts path under InternalPrefix instead of Prefix.
+	isInternal bool
+
 	// method is GET by default.
 	method  string
 	path    string
@@ -306,7 +309,11 @@ func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request
 		return nil, err
 	}
 
-	httpRequest, err := http.NewRequestWithContext(ctx, req.method, c.baseURL+req.path+"?"+query, req.body)
+	prefix := Prefix
+	if req.isInternal {
+		prefix = InternalPrefix
+	}
+	httpRequest, err := http.NewRequestWithContext(ctx, req.method, c.baseURL+prefix+req.path+"?"+query, req.body)
 	if err != nil {
 		return nil, err
 	}

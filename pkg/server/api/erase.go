@@ -182,10 +182,11 @@ func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Era
 	}
 	options := reasonOption(erase.Reason)
 	options.Set(allServersParameter, strconv.FormatBool(erase.AllServers))
-	if erase.SkipsCascade {
-		options.Set(skipCascadeParameter, "true")
-	}
 	req := request{method: http.MethodDelete, path: "/exchanges", filter: erase.Filter, options: options}
+	if erase.SkipsCascade {
+		req.isInternal = true
+		req.options.Set(skipCascadeParameter, "true")
+	}
 	return c.awaitErasure(ctx, req, erase.Progress)
 }
 
@@ -198,25 +199,25 @@ func reasonOption(reason string) url.Values {
 
 // FindScores implements [table.ScoreEraser].
 func (c *Client) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
-	return table.Exchanges(c.getStream(ctx, request{path: "/scores/search", filter: filter}))
+	return table.Exchanges(c.getStream(ctx, request{isInternal: true, path: "/scores/search", filter: filter}))
 }
 
 // EraseScores implements [table.ScoreEraser].
 func (c *Client) EraseScores(
 	ctx context.Context, filter table.Filter, targets []*table.Exchange,
 ) (table.Erasure, error) {
-	return c.postTargets(ctx, request{path: "/scores/erase", filter: filter}, targets)
+	return c.postTargets(ctx, request{isInternal: true, path: "/scores/erase", filter: filter}, targets)
 }
 
 // DropOtherEvents implements [table.RowEraser].
 func (c *Client) DropOtherEvents(ctx context.Context, halves []*table.Exchange) error {
-	_, err := c.postTargets(ctx, request{path: "/halves/drop"}, halves)
+	_, err := c.postTargets(ctx, request{isInternal: true, path: "/halves/drop"}, halves)
 	return err
 }
 
 // EraseRows implements [table.RowEraser].
 func (c *Client) EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (table.Erasure, error) {
-	return c.postTargets(ctx, request{path: "/exchanges/erase", options: reasonOption(reason)}, rows)
+	return c.postTargets(ctx, request{isInternal: true, path: "/exchanges/erase", options: reasonOption(reason)}, rows)
 }
 
 func (c *Client) postTargets(ctx context.Context, req request, targets []*table.Exchange) (table.Erasure, error) {
@@ -233,7 +234,7 @@ func (c *Client) postTargets(ctx context.Context, req request, targets []*table.
 // HoldScores implements [table.ScoreEraser]. The hold also ends with ctx, or with the connection.
 func (c *Client) HoldScores(ctx context.Context) (release func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	body, err := c.call(ctx, request{method: http.MethodPost, path: "/scores/hold"}, cborMediaType)
+	body, err := c.call(ctx, request{isInternal: true, method: http.MethodPost, path: "/scores/hold"}, cborMediaType)
 	if err != nil {
 		cancel()
 		return nil, err

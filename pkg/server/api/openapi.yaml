@@ -51,12 +51,6 @@ paths:
             Declares that the caller sends this request to all servers that share the catalog. Otherwise their
             unflushed exchanges are listed in `remains`.
           schema: {type: boolean}
-        - name: _skip_cascade
-          in: query
-          description: >-
-            Declares that the caller has erased the scores, other halves, hops and derived exchanges of the matches on
-            all servers, as `sidenote erase` does.
-          schema: {type: boolean}
         - $ref: '#/components/parameters/Reason'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
@@ -70,77 +64,6 @@ paths:
         content:
           application/x-www-form-urlencoded:
             schema: {type: object}
-      responses:
-        '200': {$ref: '#/components/responses/Stream'}
-        default: {$ref: '#/components/responses/Error'}
-
-  /scores/search:
-    get:
-      operationId: findScores
-      summary: Stream the rows of the scores that have the filter's `text`, without their explanations.
-      description: >-
-        This and the next four operations serve `sidenote erase` with several servers. The status is 404 if the server
-        has never had a score.
-      parameters:
-        - $ref: '#/components/parameters/Filter'
-      responses:
-        '200': {$ref: '#/components/responses/Stream'}
-        default: {$ref: '#/components/responses/Error'}
-
-  /exchanges/erase:
-    post:
-      operationId: eraseRows
-      summary: Permanently delete some exchanges, but neither their scores nor what is linked to them.
-      description: The body is a stream of up to 16 MiB of their short columns. It responds like an erasure.
-      parameters:
-        - $ref: '#/components/parameters/Reason'
-      requestBody:
-        required: true
-        content:
-          application/cbor-seq:
-            schema: {$ref: '#/components/schemas/Record'}
-      responses:
-        '200': {$ref: '#/components/responses/Stream'}
-        default: {$ref: '#/components/responses/Error'}
-
-  /halves/drop:
-    post:
-      operationId: dropOtherEvents
-      summary: Drop the other event of exchanges whose request and response were not joined, when it arrives.
-      description: >-
-        The body is a stream of up to 16 MiB of such halves, which may be from another server. It responds like an
-        erasure.
-      requestBody:
-        required: true
-        content:
-          application/cbor-seq:
-            schema: {$ref: '#/components/schemas/Record'}
-      responses:
-        '200': {$ref: '#/components/responses/Stream'}
-        default: {$ref: '#/components/responses/Error'}
-
-  /scores/erase:
-    post:
-      operationId: eraseScores
-      summary: Permanently delete all scores of some exchanges, and all versions of some scores.
-      description: >-
-        The body is a stream of up to 16 MiB of exchanges, and of rows from `/scores/search`. If it has none, the scores
-        that have the filter's `text` are deleted. It responds like an erasure.
-      parameters:
-        - $ref: '#/components/parameters/Filter'
-      requestBody:
-        required: true
-        content:
-          application/cbor-seq:
-            schema: {$ref: '#/components/schemas/Record'}
-      responses:
-        '200': {$ref: '#/components/responses/Stream'}
-        default: {$ref: '#/components/responses/Error'}
-
-  /scores/hold:
-    post:
-      operationId: holdScores
-      summary: Attach no score from the first heartbeat until the connection is closed.
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}

@@ -88,6 +88,10 @@ func callPrices(ctx context.Context, client fullStore) (any, error) {
 	return client.(*Client).Prices(ctx)
 }
 
+func callStableErase(ctx context.Context, client fullStore) (any, error) {
+	return client.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: "parcel"}})
+}
+
 func TestResponsesMatchOpenAPI(t *testing.T) {
 	document := loadOpenAPI(t)
 	compiler := newSchemaCompiler(t)
@@ -100,9 +104,12 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	validated := make(map[string]bool)
 	for _, store := range []*fakeStore{{}, {streamErr: table.ErrConflict}, {err: table.ErrUnavailable}} {
 		server := NewServer(store, store, zap.NewNop()).WithPrices(prices)
-		for _, call := range append(slices.Collect(maps.Values(storeCalls)), callCount, callPrices) {
+		for _, call := range append(slices.Collect(maps.Values(storeCalls)), callCount, callPrices, callStableErase) {
 			request, response := recordCall(t, server, func(client *Client) { _, _ = call(t.Context(), client) })
-			path := strings.TrimPrefix(request.Pattern, request.Method+" "+Prefix)
+			path, isStable := strings.CutPrefix(request.Pattern, request.Method+" "+Prefix)
+			if !isStable {
+				continue
+			}
 			method := strings.ToLower(request.Method)
 			status := "default"
 			if response.Code == http.StatusOK {
@@ -120,8 +127,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	}
 
 	// The client has no method for openapi.yaml itself, and TestTailCountsWhatASlowClientMisses validates /tail.
-	// /scores/hold has no end either, and only the heartbeats of /tail.
-	if want := len(new(Server).routes()) - 3; len(validated) != want {
+	if want := len(new(Server).routes()) - 2; len(validated) != want {
 		t.Errorf("validated %d operations, want %d: add the new one to storeCalls", len(validated), want)
 	}
 }

@@ -220,8 +220,11 @@ func (p parameters) engine() (engine table.Engine, err error) {
 	return engine, err
 }
 
-// eraseOptions are the options of a table.EraseRequest.
-var eraseOptions = []string{allServersParameter, reasonParameter, skipCascadeParameter}
+// The options of a table.EraseRequest, under Prefix and under InternalPrefix.
+var (
+	eraseOptions         = []string{allServersParameter, reasonParameter}
+	internalEraseOptions = []string{allServersParameter, reasonParameter, skipCascadeParameter}
+)
 
 func (p parameters) eraseRequest() (table.EraseRequest, error) {
 	request := table.EraseRequest{Filter: p.filter, Reason: p.options.Get(reasonParameter)}

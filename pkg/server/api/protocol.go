@@ -16,8 +16,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Prefix is the beginning of every path of the API.
-const Prefix = "/api/v1"
+const (
+	// Prefix begins every path of the stable API, which openapi.yaml describes.
+	Prefix = "/api/v1"
+	// InternalPrefix begins the paths of the steps by which "sidenote erase" spans several servers. They can change
+	// with any release.
+	InternalPrefix = "/api/internal"
+)
 
 // URL parameters other than the filter. They begin with an underscore, which no field does.
 const (

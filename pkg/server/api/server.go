@@ -61,7 +61,7 @@ type Server struct {
 	prices *usage.Prices
 }
 
-// route is one operation of openapi.yaml.
+// route is one operation. Its path follows a prefix.
 type route struct {
 	method, path string
 	// options lists the parameters that the operation accepts in addition to a filter.
@@ -72,11 +72,17 @@ type route struct {
 
 type handlerFunc func(http.ResponseWriter, *http.Request, parameters) error
 
-// NewServer returns a handler for all paths under [Prefix].
+// NewServer returns a handler for all paths under [Prefix] and [InternalPrefix].
 func NewServer(store table.Store, replays ReplaySaver, logger *zap.Logger) *Server {
 	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
-	for _, route := range s.routes() {
-		s.mux.HandleFunc(route.method+" "+Prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
+	s.register(Prefix, s.routes())
+	s.register(InternalPrefix, s.internalRoutes())
+	return s
+}
+
+func (s *Server) register(prefix string, routes []route) {
+	for _, route := range routes {
+		s.mux.HandleFunc(route.method+" "+prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
 			params, err := parseParameters(r.Method, r.URL.RawQuery, route.options)
 			if err == nil {
 				err = route.handle(w, r, params)
@@ -86,7 +92,6 @@ func NewServer(store table.Store, replays ReplaySaver, logger *zap.Logger) *Serv
 			}
 		})
 	}
-	return s
 }
 
 // WithBudget makes queries wait for memory, and returns the server. Call it before the first request.
@@ -116,6 +121,7 @@ func (s *Server) admit(handle handlerFunc) handlerFunc {
 	}
 }
 
+// routes are the operations of openapi.yaml.
 func (s *Server) routes() []route {
 	conversationOptions := []string{asOfParameter, beforeParameter, limitParameter, scoresParameter}
 	return []route{
@@ -124,11 +130,6 @@ func (s *Server) routes() []route {
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
 		// An erasure is background work, which is never refused memory.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
-		{http.MethodPost, "/exchanges/erase", []string{reasonParameter}, s.eraseRows},
-		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
-		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
-		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
-		{http.MethodPost, "/scores/hold", nil, s.holdScores},
 		{http.MethodGet, "/search", searchOptions, s.admit(s.search)},
 		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
 		{http.MethodGet, "/aggregate", aggregateOptions, s.admit(s.aggregate)},
@@ -143,6 +144,18 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/prices", nil, s.servePrices},
 		{http.MethodGet, "/server", nil, s.serverInfo},
 		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
+	}
+}
+
+// internalRoutes serve [table.RowEraser], [table.ScoreEraser], and an erasure whose caller has done the cascade.
+func (s *Server) internalRoutes() []route {
+	return []route{
+		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},
+		{http.MethodPost, "/exchanges/erase", []string{reasonParameter}, s.eraseRows},
+		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
+		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
+		{http.MethodPost, "/scores/erase", nil, s.eraseScores},
+		{http.MethodPost, "/scores/hold", nil, s.holdScores},
 	}
 }
 
