@@ -229,7 +229,7 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 			return fmt.Errorf("invalid --trino: %w", err)
 		}
 	}
-	if err := o.restrictSenders(ctx); err != nil {
+	if err := o.restrictSenders(); err != nil {
 		return err
 	}
 
@@ -301,10 +301,11 @@ func (o *tableOptions) validate() error {
 	}
 }
 
-func (o *tableOptions) restrictSenders(ctx context.Context) (err error) {
+func (o *tableOptions) restrictSenders() (err error) {
 	switch {
 	case o.senders.Issuer != "":
-		o.server.Authenticator, err = ingest.NewAuthenticator(ctx, o.senders)
+		o.senders.Logger = o.server.Logger
+		o.server.Authenticator, err = ingest.NewAuthenticator(o.senders)
 	case o.hasRoutes:
 		o.server.Routes, err = readRoutes(o.routesPath)
 	case o.catalogURL != "" || o.teamUIAddress != "":

@@ -7,7 +7,6 @@ package ingest
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -19,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/coreos/go-oidc/v3/oidc"
+	"go.uber.org/zap"
 )
 
 // Audience is the audience of the senders' tokens. A Trigger has it in subscriber.audience.
@@ -44,17 +43,21 @@ type AuthenticatorOptions struct {
 	// ServiceAccountDir has the optional files ca.crt and token, with which the issuer is contacted. It defaults to
 	// where Kubernetes mounts them.
 	ServiceAccountDir string
+	// Now defaults to time.Now.
+	Now func() time.Time
+	// Logger is required. It gets the reason why discovery fails.
+	Logger *zap.Logger
 }
 
 // Authenticator admits the senders that present an OIDC token for an allowed subject.
 type Authenticator struct {
 	grants    map[string]grant
-	verifier  *oidc.IDTokenVerifier
+	discovery *issuerDiscovery
 	transport *issuerTransport
 }
 
-// NewAuthenticator runs OIDC discovery, and fails if the issuer does not answer within 10 seconds.
-func NewAuthenticator(ctx context.Context, options AuthenticatorOptions) (*Authenticator, error) {
+// NewAuthenticator starts OIDC discovery, and does not wait for it. Until discovery succeeds, senders must retry.
+func NewAuthenticator(options AuthenticatorOptions) (*Authenticator, error) {
 	if !strings.HasPrefix(options.Issuer, "https://") {
 		return nil, fmt.Errorf("invalid --issuer %q: must be an https URL, because it receives the pod's token",
 			options.Issuer)
@@ -73,15 +76,13 @@ func NewAuthenticator(ctx context.Context, options AuthenticatorOptions) (*Authe
 		// The transport would send the pod's token to the new location.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	provider, err := oidc.NewProvider(oidc.ClientContext(ctx, client), options.Issuer)
-	if err != nil {
-		return nil, fmt.Errorf("OIDC discovery for --issuer %s: %w", options.Issuer, err)
+	discovery := &issuerDiscovery{issuer: options.Issuer, client: client, now: options.Now, logger: options.Logger}
+	if discovery.now == nil {
+		discovery.now = time.Now
 	}
-	return &Authenticator{
-		grants:    grants,
-		verifier:  provider.Verifier(&oidc.Config{ClientID: Audience}),
-		transport: transport,
-	}, nil
+	// The log shows a wrong --issuer before the first event does. The client's timeout ends the goroutine.
+	go func() { _, _ = discovery.verifier() }()
+	return &Authenticator{grants: grants, discovery: discovery, transport: transport}, nil
 }
 
 func parseSubjects(values []string) (map[string]grant, error) {
@@ -116,7 +117,11 @@ func splitSubject(value string) (subject, namespaces string) {
 
 // authenticate returns the grant of a request's token, or a *refusalError, or errKeysUnavailable.
 func (a *Authenticator) authenticate(r *http.Request) (grant, error) {
-	token, err := a.verifier.Verify(r.Context(), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+	verifier, err := a.discovery.verifier()
+	if err != nil {
+		return grant{}, err
+	}
+	token, err := verifier.Verify(r.Context(), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 	if err != nil && a.transport.isFailing.Load() {
 		return grant{}, errKeysUnavailable
 	}

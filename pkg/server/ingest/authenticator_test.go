@@ -11,16 +11,21 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"encoding/pem"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -32,15 +37,17 @@ const (
 
 // cluster is an OIDC issuer that serves its keys only to pods, as Kubernetes does.
 type cluster struct {
-	t       *testing.T
-	key     *ecdsa.PrivateKey
-	options AuthenticatorOptions
+	t        *testing.T
+	key      *ecdsa.PrivateKey
+	options  AuthenticatorOptions
+	requests atomic.Int64
 }
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, key: newKey(t)}
 	documents := map[string]any{}
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c.requests.Add(1)
 		switch path, isMoved := strings.CutPrefix(r.URL.Path, "/moved"); {
 		case r.Header.Get("Authorization") != "Bearer "+podToken:
 			w.WriteHeader(http.StatusForbidden)
@@ -62,6 +69,7 @@ func newCluster(t *testing.T) *cluster {
 		Issuer:            server.URL,
 		Subjects:          []string{allowedSubject},
 		ServiceAccountDir: t.TempDir(),
+		Logger:            zap.NewNop(),
 	}
 	c.mount("ca.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	c.mount("token", podToken)
@@ -83,7 +91,7 @@ func (c *cluster) mount(name, content string) {
 }
 
 func (c *cluster) newFixture() *fixture {
-	authenticator, err := NewAuthenticator(c.t.Context(), c.options)
+	authenticator, err := NewAuthenticator(c.options)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -161,7 +169,7 @@ func TestInvalidSubjects(t *testing.T) {
 	options := newCluster(t).options
 	for _, subjects := range []string{"someone", "someone=", "=*", "someone=a,*", allowedSubject + ",b", "a=b a=c"} {
 		options.Subjects = strings.Fields(subjects)
-		if _, err := NewAuthenticator(t.Context(), options); err == nil || !strings.Contains(err.Error(), "--sender") {
+		if _, err := NewAuthenticator(options); err == nil || !strings.Contains(err.Error(), "--sender") {
 			t.Errorf("%s: error = %v, want one about --sender", subjects, err)
 		}
 	}
@@ -170,6 +178,8 @@ func TestInvalidSubjects(t *testing.T) {
 func TestUnavailableKeysAreRetryable(t *testing.T) {
 	c := newCluster(t)
 	f := c.newFixture()
+	// A request without a token waits for discovery, and fetches no keys.
+	f.serve(binaryRequest(t, newEvent(table.KindRequest, 1, predictPath, "{}")))
 
 	c.mount("token", "revoked")
 	if w := f.serve(c.request(c.key, nil)); w.Code != http.StatusServiceUnavailable {
@@ -186,16 +196,47 @@ func TestUnavailableKeysAreRetryable(t *testing.T) {
 	}
 }
 
+func TestSendersRetryUntilTheIssuerIsDiscovered(t *testing.T) {
+	c := newCluster(t)
+	var seconds atomic.Int64
+	c.options.Now = func() time.Time { return time.Unix(seconds.Load(), 0) }
+	c.mount("token", "revoked")
+	f := c.newFixture()
+
+	var senders sync.WaitGroup
+	for range 20 {
+		request := c.request(c.key, nil)
+		senders.Go(func() {
+			if w := f.serve(request); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
+				t.Errorf("without discovery: status = %d, headers = %v, want 503 with Retry-After", w.Code, w.Header())
+			}
+		})
+	}
+	senders.Wait()
+	if got := c.requests.Load(); got != 1 {
+		t.Errorf("the issuer got %d requests, want 1", got)
+	}
+
+	c.mount("token", podToken)
+	seconds.Add(1)
+	if w := f.serve(c.request(c.key, nil)); w.Code != http.StatusOK {
+		t.Errorf("after the outage: status = %d, want 200: %s", w.Code, w.Body)
+	}
+}
+
 func TestPodTokenGoesOnlyToTheIssuer(t *testing.T) {
 	c := newCluster(t)
-	for issuer, wantError := range map[string]string{
-		strings.Replace(c.options.Issuer, "https", "http", 1): "must be an https URL",
-		c.options.Issuer + "/moved":                           "302",
-	} {
-		options := c.options
-		options.Issuer = issuer
-		if _, err := NewAuthenticator(t.Context(), options); err == nil || !strings.Contains(err.Error(), wantError) {
-			t.Errorf("%s: error = %v, want %q", issuer, err, wantError)
-		}
+	plain := c.options
+	plain.Issuer = strings.Replace(plain.Issuer, "https", "http", 1)
+	if _, err := NewAuthenticator(plain); err == nil || !strings.Contains(err.Error(), "must be an https URL") {
+		t.Errorf("without TLS: error = %v, want one that asks for https", err)
+	}
+
+	core, logs := observer.New(zap.ErrorLevel)
+	c.options.Logger = zap.New(core)
+	c.options.Issuer += "/moved"
+	c.newFixture().serve(c.request(c.key, nil))
+	if got := logs.All(); len(got) != 1 || !strings.Contains(fmt.Sprint(got[0].ContextMap()), "302 Found") {
+		t.Errorf("after a redirect: logs = %v, want one error with the status", got)
 	}
 }
