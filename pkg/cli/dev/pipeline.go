@@ -141,7 +141,7 @@ func (p *pipeline) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.workers.Go(func() { p.table.Engine.Run(p.workersCtx) })
+	p.workers.Go(func() { p.table.Database.Run(p.workersCtx) })
 	printBanner(p.options.infoWriter(), p.topology, uiURL)
 
 	// The drift monitor sends to the Broker, so it has to stop before the Broker is drained.
