@@ -14,29 +14,23 @@ import (
 // maxErasedAttributes bounds state.ErasedAttributes. Further names are not remembered.
 const maxErasedAttributes = 1000
 
-// erasedAttributes has the names of the metadata attributes by which exchanges were erased.
-type erasedAttributes struct {
-	state  *stateFile
-	logger *zap.Logger
-}
-
 // remember records the names of the metadata attributes in the filter of an erasure that has matched, because it may have
 // deleted their last rows. A failure only makes a repetition report them as unknown.
-func (a erasedAttributes) remember(filter table.Filter) {
-	known := a.state.get().ErasedAttributes
+func (db *DB) rememberAttributes(filter table.Filter) {
+	known := db.exchanges.state.get().ErasedAttributes
 	names := sortedUnion(known, attributeNames(filter))
 	if len(names) == len(known) || len(names) > maxErasedAttributes {
 		return
 	}
-	err := a.state.update(func(s *state) { s.ErasedAttributes = sortedUnion(s.ErasedAttributes, names) })
+	err := db.exchanges.state.update(func(s *state) { s.ErasedAttributes = sortedUnion(s.ErasedAttributes, names) })
 	if err != nil {
-		a.logger.Warn("failed to record the attributes of an erasure", zap.Error(err))
+		db.options.Logger.Warn("failed to record the attributes of an erasure", zap.Error(err))
 	}
 }
 
 // hasAll reports whether a filter has metadata attributes, and remember has recorded them all.
-func (a erasedAttributes) hasAll(filter table.Filter) bool {
-	known := a.state.get().ErasedAttributes
+func (db *DB) knowsAttributes(filter table.Filter) bool {
+	known := db.exchanges.state.get().ErasedAttributes
 	names := attributeNames(filter)
 	return len(names) > 0 && len(sortedUnion(known, names)) == len(known)
 }

@@ -7,6 +7,7 @@ package db
 
 import (
 	"context"
+	"errors"
 	"math"
 	"sync"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
@@ -64,7 +66,7 @@ func (c *blockCache) acquire(ctx context.Context, object objstore.Object) (*bloc
 		return cached, nil
 	}
 
-	opened, err := block.Open(ctx, c.bucket, object)
+	opened, err := block.Open(ctx, evictingBucket{Bucket: c.bucket, cache: c}, object)
 	if err != nil {
 		return nil, err
 	}
@@ -134,4 +136,29 @@ func (c *blockCache) close() {
 	c.isClosed = true
 	c.blocks.Purge()
 	c.filters.Purge()
+}
+
+// evictingBucket evicts a cached block once a read shows that another process has replaced or deleted its file. The
+// query then retries, and must not get the same stale block from the cache.
+type evictingBucket struct {
+	objstore.Bucket
+	cache *blockCache
+}
+
+func (b evictingBucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
+	reader, err := b.Bucket.Open(ctx, object)
+	return evictingReader{Reader: reader, evict: func() { b.cache.evict(object) }}, err
+}
+
+type evictingReader struct {
+	objstore.Reader
+	evict func()
+}
+
+func (r evictingReader) ReadAt(buffer []byte, offset int64) (int, error) {
+	n, err := r.Reader.ReadAt(buffer, offset)
+	if errors.Is(err, table.ErrNotFound) {
+		r.evict()
+	}
+	return n, err
 }

@@ -92,9 +92,7 @@ func (r *retentionEnforcer) expireBodiesInDirectory(
 			return nil, err
 		}
 	}
-	job := r.newEraseJob(period)
-	job.directory = directory
-	job.onlyBodies = true
+	job := r.eraser.newJob(eraseTarget{matcher: period, directory: directory, onlyBodies: true})
 	job.selectRows = func(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
 		expired, err := isExpired.Select(ctx, set, rows)
 		if err != nil {
@@ -115,7 +113,7 @@ func (r *retentionEnforcer) expireBodiesInDirectory(
 
 // purgeBodies needs the rewrite lock. It only logs what remains, as under Object Lock, and the next day tries again.
 func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) (err error) {
-	job := r.newEraseJob(isExpired)
+	job := r.eraser.newJob(eraseTarget{matcher: isExpired})
 	if job.result.Remains, err = r.purger.purge(ctx, isExpired); err != nil {
 		return err
 	}
@@ -125,13 +123,6 @@ func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilte
 			zap.Int("places", len(remains)), zap.String("first", remains[0]))
 	}
 	return err
-}
-
-func (r *retentionEnforcer) newEraseJob(matcher *rowfilter.Matcher) *eraseJob {
-	return &eraseJob{
-		eraser:      r.eraser,
-		eraseTarget: eraseTarget{matcher: matcher, progress: func(table.EraseProgress) {}},
-	}
 }
 
 // hasLongValues reports whether one of the rows has a text or a body. If a block has none, its footer tells.

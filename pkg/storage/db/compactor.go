@@ -106,7 +106,7 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 			errs = append(errs, fmt.Errorf("compact %s: %w", day, err))
 		}
 	}
-	return summarize(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+	return summarize(errs)
 }
 
 // completeInterrupted deletes the inputs of a merge that the shutdown has interrupted, because other programs would see
@@ -135,7 +135,8 @@ func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) 
 		if len(merges) == 0 && isSettled {
 			return c.finishDay(ctx, day, own)
 		}
-		if merges = slices.DeleteFunc(merges, c.isPostponed); len(merges) == 0 {
+		isPostponed := func(inputs []file) bool { return c.round < c.retries[inputs[0].name].notBefore }
+		if merges = slices.DeleteFunc(merges, isPostponed); len(merges) == 0 {
 			return nil
 		}
 
@@ -151,10 +152,6 @@ func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) 
 		}
 	}
 	return ctx.Err()
-}
-
-func (c *compactor) isPostponed(inputs []file) bool {
-	return c.round < c.retries[inputs[0].name].notBefore
 }
 
 func (c *compactor) postpone(inputs []file) {

@@ -40,7 +40,6 @@ type DB struct {
 	journal            *journal
 	servers            *serverTracker
 	losses             *lossCounter
-	attributes         erasedAttributes
 	dropped            droppedRows
 	models             *modelRegistry
 	router             *router
@@ -93,7 +92,6 @@ func (db *DB) assemble() error {
 	exchanges.executor.Scores = db.scores.source
 	db.attacher = newAttacher(options, exchanges.executor, db.scores, exchanges.clock)
 	db.retentionScheduler = &retentionScheduler{options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp}
-	db.attributes = erasedAttributes{state: exchanges.state, logger: options.Logger}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.servers = &serverTracker{
 		options: options, table: exchanges, journal: db.journal, removals: db.removals, lock: semaphore.NewWeighted(1),
@@ -269,17 +267,13 @@ func (db *DB) erase(
 		}
 	}
 
-	result, err := db.eraseExchanges(ctx, eraseTarget{
-		matcher:    matcher,
-		selectRows: matcher.Select,
-		progress:   request.Progress,
-		recordDays: recordDays,
-	})
+	target := eraseTarget{matcher: matcher, progress: request.Progress, recordDays: recordDays}
+	result, err := db.eraseExchanges(ctx, target)
 	result.Add(linked)
 	if result.Exchanges > 0 {
-		db.attributes.remember(matcher.Filter())
+		db.rememberAttributes(matcher.Filter())
 	}
-	result.KnowsAttributes = db.attributes.hasAll(matcher.Filter())
+	result.KnowsAttributes = db.knowsAttributes(matcher.Filter())
 	if others := db.options.Servers - 1; others > 0 && !request.AllServers {
 		result.Remains = append(result.Remains,
 			fmt.Sprintf("the unflushed requests of the other table servers (%d): run erase against each", others))

@@ -68,12 +68,19 @@ type eraseTarget struct {
 // erase needs the rewrite lock. It removes all that was acknowledged before it began. Rows that arrive meanwhile stay,
 // unless their flush has ended when it lists the bucket. The result counts what is done, also after an error.
 func (e *eraser) erase(ctx context.Context, target eraseTarget) (table.Erasure, error) {
+	job := e.newJob(target)
+	err := job.run(ctx)
+	return job.result, err
+}
+
+func (e *eraser) newJob(target eraseTarget) *eraseJob {
+	if target.selectRows == nil {
+		target.selectRows = target.matcher.Select
+	}
 	if target.progress == nil {
 		target.progress = func(table.EraseProgress) {}
 	}
-	job := &eraseJob{eraser: e, eraseTarget: target}
-	err := job.run(ctx)
-	return job.result, err
+	return &eraseJob{eraser: e, eraseTarget: target}
 }
 
 // eraseJob is the state of one erasure.
@@ -293,14 +300,10 @@ func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error 
 	return nil
 }
 
-// isChanged reports whether an error says that another server or engine has changed a listed file.
-func isChanged(err error) bool {
-	return errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound)
-}
-
+// concernsOneFile reports whether err says that a listed file is corrupt, or that another process has changed it.
 func concernsOneFile(err error) bool {
 	_, isUnreadable := table.AsUnreadable(err)
-	return isUnreadable || isChanged(err)
+	return isUnreadable || errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound)
 }
 
 // skipFile notes an error that concerns one file.
@@ -353,11 +356,9 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 	defer opened.Close()
 
 	if r.onlyBodies {
-		write := func(w io.Writer) error { return block.WriteExpired(ctx, w, opened, r.rows) }
-		err = files.replace(ctx, r.file, write)
+		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.WriteExpired(ctx, w, opened, r.rows) })
 	} else if kept := table.AllRows(opened).Without(r.rows); len(kept) > 0 {
-		write := func(w io.Writer) error { return block.Write(ctx, w, opened, kept) }
-		err = files.replace(ctx, r.file, write)
+		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, opened, kept) })
 	} else {
 		err = files.delete(ctx, r.file)
 	}

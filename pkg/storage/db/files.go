@@ -198,23 +198,18 @@ func (s *fileStore) findMerged(
 func (s *fileStore) swap(ctx context.Context, inputs []file, merged block.Name, write func(io.Writer) error) error {
 	var old []objstore.Object
 	for _, input := range inputs {
-		defer s.forget(input)
+		defer s.cache.evict(input.object)
 		old = append(old, input.object)
 	}
 	return objstore.Swap(ctx, s.bucket, old, merged.String(), write)
 }
 
 func (s *fileStore) replace(ctx context.Context, f file, write func(io.Writer) error) error {
-	defer s.forget(f)
+	defer s.cache.evict(f.object)
 	return s.bucket.Replace(ctx, f.object, write)
 }
 
 func (s *fileStore) delete(ctx context.Context, f file) error {
-	defer s.forget(f)
+	defer s.cache.evict(f.object)
 	return s.bucket.Delete(ctx, f.object)
-}
-
-// forget drops what is cached about a version that may no longer exist.
-func (s *fileStore) forget(f file) {
-	s.cache.evict(f.object)
 }

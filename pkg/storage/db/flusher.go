@@ -252,28 +252,13 @@ func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 		f.days.add(plans)
 		err = f.writePlans(ctx, rows, plans)
 	}
-	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && f.hasLostRows(rows) {
+	// Quarantining a row changes the segment's ID.
+	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && !slices.Contains(f.head.ClosedSegments(), rows.ID) {
 		return errCorruptRow
 	}
 	if err == nil && rows.NumRows() > 0 {
 		f.flushes.Add(1)
 	}
-	return err
-}
-
-// hasLostRows reports whether the head has quarantined a row of a segment since its snapshot.
-func (f *flusher) hasLostRows(before *head.RowSet) bool {
-	return !slices.Contains(f.head.ClosedSegments(), before.ID)
-}
-
-// encodedBlock is a file that is not in the bucket yet.
-type encodedBlock struct {
-	name    block.Name
-	content []byte
-}
-
-func (b encodedBlock) write(w io.Writer) error {
-	_, err := w.Write(b.content)
 	return err
 }
 
@@ -285,7 +270,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		return err
 	}
 	written, isRetry := f.attempts[rows.ID]
-	var blocks []encodedBlock
+	var uploads []objstore.Upload
 	for _, plan := range plans {
 		if written[plan.Name] {
 			continue
@@ -294,7 +279,15 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		if err := block.Write(ctx, &content, rows, plan.Rows); err != nil {
 			return fmt.Errorf("encode %s: %w", plan.Name, err)
 		}
-		blocks = append(blocks, encodedBlock{name: plan.Name, content: content.Bytes()})
+		// An existing block of this name holds the same rows, because the name includes their checksum.
+		uploads = append(uploads, objstore.Upload{
+			Name: plan.Name.String(),
+			Write: func(w io.Writer) error {
+				_, err := w.Write(content.Bytes())
+				return err
+			},
+			OnStored: func() { written[plan.Name] = true },
+		})
 	}
 
 	if !isRetry {
@@ -304,34 +297,21 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		written = make(map[block.Name]bool)
 		f.attempts[rows.ID] = written
 	}
-	if err := f.upload(ctx, blocks, written); err != nil {
-		return err
-	}
-	return f.receipts.commit(ctx, rows.ID, record)
-}
-
-// upload stores as many blocks as it can, and adds their names to written.
-func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map[block.Name]bool) error {
-	var uploads []objstore.Upload
-	for _, encoded := range blocks {
-		// A block that has the name already has the same rows, because the segment's ID has their checksum.
-		uploads = append(uploads, objstore.Upload{
-			Name:     encoded.name.String(),
-			Write:    encoded.write,
-			OnStored: func() { written[encoded.name] = true },
-		})
-	}
-	err := objstore.Add(ctx, f.options.Bucket, uploads)
+	err = objstore.Add(ctx, f.options.Bucket, uploads)
 	if joined, isJoined := err.(interface{ Unwrap() []error }); isJoined {
 		return summarize(joined.Unwrap())
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return f.receipts.commit(ctx, rows.ID, record)
 }
 
 // summarize joins errors. An outage causes one for each file, so it keeps only the first few.
 func summarize(errs []error) error {
 	const maxErrors = 3
 
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	if len(errs) > maxErrors {
 		errs = append(errs[:maxErrors:maxErrors], fmt.Errorf("and %d more errors", len(errs)-maxErrors))
 	}

@@ -131,27 +131,17 @@ var metrics = []metric{
 		func(s *sample) uint64 { return s.scores.Evicted }),
 }
 
-// collector implements [prometheus.Collector] with one sample for each scrape.
-type collector func() *sample
-
-func (c collector) Describe(descs chan<- *prometheus.Desc) {
-	for _, m := range metrics {
-		descs <- m.desc
-	}
-}
-
-func (c collector) Collect(values chan<- prometheus.Metric) {
-	s := c()
-	for _, m := range metrics {
-		values <- prometheus.MustNewConstMetric(m.desc, m.valueType, m.value(s))
-	}
-}
-
 func (db *DB) registerMetrics() error {
 	if db.options.Registerer == nil {
 		return nil
 	}
-	if err := db.options.Registerer.Register(collector(db.takeSample)); err != nil {
+	collector := prometheus.CollectorFunc(func(values chan<- prometheus.Metric) {
+		s := db.takeSample()
+		for _, m := range metrics {
+			values <- prometheus.MustNewConstMetric(m.desc, m.valueType, m.value(s))
+		}
+	})
+	if err := db.options.Registerer.Register(collector); err != nil {
 		return fmt.Errorf("register metrics: %w", err)
 	}
 	return nil

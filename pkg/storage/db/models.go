@@ -31,19 +31,10 @@ func newModelKey(model table.Model) modelKey {
 // RegisterModel records where a model takes requests. Its ServerURLs are added to those that it has had before. Its
 // AgentURL is forgotten when the DB is closed.
 func (db *DB) RegisterModel(model table.Model) error {
-	return db.models.register(model)
-}
-
-// Models implements [table.Store].
-func (db *DB) Models(context.Context) ([]table.Model, error) {
-	return db.models.list(), nil
-}
-
-func (r *modelRegistry) register(model table.Model) error {
 	key := newModelKey(model)
-	r.agentURLs.Store(key, model.AgentURL)
+	db.models.agentURLs.Store(key, model.AgentURL)
 
-	return r.state.update(func(s *state) {
+	return db.models.state.update(func(s *state) {
 		s.Models = slices.Clone(s.Models)
 		index := slices.IndexFunc(s.Models, func(known table.Model) bool { return newModelKey(known) == key })
 		if index < 0 {
@@ -52,6 +43,11 @@ func (r *modelRegistry) register(model table.Model) error {
 		}
 		s.Models[index].ServerURLs = sortedUnion(s.Models[index].ServerURLs, model.ServerURLs)
 	})
+}
+
+// Models implements [table.Store].
+func (db *DB) Models(context.Context) ([]table.Model, error) {
+	return db.models.list(), nil
 }
 
 func (r *modelRegistry) list() []table.Model {

@@ -76,47 +76,42 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 	}
 
 	var errs []error
-	var expired []file
-	var removals []removal
+	// wholeFiles are deleted. mixedFiles belong to no day, so only their expired rows are removed.
+	var wholeFiles, mixedFiles []removal
 	for _, f := range files {
 		if _, hasDay := f.name.Day(); hasDay {
 			if f.name.MayMatch(isExpired) {
-				expired = append(expired, f)
+				wholeFiles = append(wholeFiles, removal{file: f})
 			}
 			continue
 		}
-
 		rows, err := r.selectExpired(ctx, f, isExpired)
 		if err != nil {
-			errs = r.appendError(errs, err)
+			errs = append(errs, r.skipUnreadable(err))
 		} else if len(rows) > 0 {
-			removals = append(removals, removal{file: f, rows: rows})
+			mixedFiles = append(mixedFiles, removal{file: f, rows: rows})
 		}
 	}
 
-	all := slices.Clone(removals)
-	for _, f := range expired {
-		all = append(all, removal{file: f})
-	}
+	all := slices.Concat(mixedFiles, wholeFiles)
 	if err := r.recordExpiry.recordRemovals(ctx, r.files, all); err != nil {
 		return err
 	}
 	changing := affectedFiles(all)
 	scheduleErr := r.purger.schedule(changing)
-	for _, f := range expired {
-		if err := r.files.delete(ctx, f); err != nil {
-			errs = append(errs, fmt.Errorf("delete %s: %w", f.name, err))
+	for _, expired := range wholeFiles {
+		if err := r.files.delete(ctx, expired.file); err != nil {
+			errs = append(errs, fmt.Errorf("delete %s: %w", expired.file.name, err))
 		}
 	}
 	if isVolumeFull(scheduleErr) {
 		// The deletions have made room.
 		scheduleErr = r.purger.schedule(changing)
 	}
-	errs = r.appendError(errs, scheduleErr)
-	for _, removal := range removals {
-		errs = r.appendError(errs, removal.apply(ctx, r.files))
+	for _, mixed := range mixedFiles {
+		errs = append(errs, r.skipUnreadable(mixed.apply(ctx, r.files)))
 	}
-	return summarize(errs)
+	return errors.Join(scheduleErr, summarize(errs))
 }
 
 // selectExpired bypasses the cache, so that it reads what is in the bucket now.
@@ -133,14 +128,11 @@ func isVolumeFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// appendError only logs an unreadable file, because a retry cannot help.
-func (r *retentionEnforcer) appendError(errs []error, err error) []error {
+// skipUnreadable logs the error of an unreadable file and returns nil, because a retry cannot help.
+func (r *retentionEnforcer) skipUnreadable(err error) error {
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
 		r.logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
-		return errs
+		return nil
 	}
-	if err != nil {
-		return append(errs, err)
-	}
-	return errs
+	return err
 }

@@ -48,8 +48,7 @@ func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ stri
 	err = e.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
 		defer e.options.OnErase()
 		defer e.exchanges.executor.Purge()
-		target := eraseTarget{matcher: matcher, selectRows: matcher.Select, recordDays: e.recordDays}
-		result, err = e.exchanges.eraser.erase(ctx, target)
+		result, err = e.exchanges.eraser.erase(ctx, eraseTarget{matcher: matcher, recordDays: e.recordDays})
 		return err
 	})
 	return result, err

@@ -69,7 +69,7 @@ func newScoreKeeper(options *Options, journal *journal, acquireOwnership func(co
 }
 
 func (k *scoreKeeper) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
-	if store := k.store.Load(); store != nil {
+	if store := k.current(); store != nil {
 		return store.table.takeView(ctx, period)
 	}
 	blocks, err := k.files.listBlocks(ctx, period)
@@ -92,7 +92,7 @@ func (k *scoreKeeper) resume() error {
 
 // openExisting returns nil if neither the volume nor the bucket has scores.
 func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
-	if store := k.store.Load(); store != nil {
+	if store := k.current(); store != nil {
 		return store, nil
 	}
 	invalidate(k.files.bucket)
@@ -110,7 +110,7 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 	if k.isStopped {
 		return nil, head.ErrClosed
 	}
-	if store := k.store.Load(); store != nil {
+	if store := k.current(); store != nil {
 		return store, nil
 	}
 

@@ -26,12 +26,10 @@ type source struct {
 	teamBy   string
 }
 
-// Days implements [query.Source].
 func (s *source) Days(ctx context.Context) ([]table.TimeRange, error) {
 	return s.files.days(ctx)
 }
 
-// Snapshot implements [query.Source].
 func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (query.Snapshot, error) {
 	v, err := s.takeDisjointView(ctx, matcher.TimeRange())
 	if err != nil {
@@ -184,54 +182,5 @@ func (s *fileStore) openRows(ctx context.Context, f file) (table.RowSet, func(),
 	if err != nil {
 		return nil, nil, err
 	}
-	return evictingRows{block: opened.Indexed(), evict: func() { s.forget(f) }}, opened.Release, nil
-}
-
-// evictingRows evicts a cached block once a read shows that another process has replaced it. The query then retries,
-// and must not get the same block again.
-type evictingRows struct {
-	block table.IndexedRowSet
-	evict func()
-}
-
-func (r evictingRows) NumRows() int {
-	return r.block.NumRows()
-}
-
-func (r evictingRows) Candidates(
-	ctx context.Context, rows table.Selection, lookup table.Lookup,
-) (table.Selection, error) {
-	candidates, err := r.block.Candidates(ctx, rows, lookup)
-	return candidates, r.check(err)
-}
-
-func (r evictingRows) Match(
-	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
-) (table.Selection, error) {
-	matched, err := r.block.Match(ctx, column, rows, predicate)
-	return matched, r.check(err)
-}
-
-func (r evictingRows) Scan(
-	ctx context.Context, column *table.Column, rows table.Selection, visit func(int, table.Value),
-) error {
-	return r.check(r.block.Scan(ctx, column, rows, visit))
-}
-
-func (r evictingRows) ReadNumbers(ctx context.Context, column *table.Column, rows table.Selection, into []int64) error {
-	return r.check(table.ReadNumbers(ctx, r.block, column, rows, into))
-}
-
-func (r evictingRows) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
-) ([]*table.Exchange, error) {
-	exchanges, err := r.block.Read(ctx, rows, projection)
-	return exchanges, r.check(err)
-}
-
-func (r evictingRows) check(err error) error {
-	if errors.Is(err, table.ErrNotFound) {
-		r.evict()
-	}
-	return err
+	return opened.Indexed(), opened.Release, nil
 }

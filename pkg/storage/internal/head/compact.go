@@ -154,21 +154,17 @@ func (h *Head) writeFile(name string, write func(io.Writer) error) error {
 	return fsync.WriteFile(h.options.Syncer, filepath.Join(dir, name), filepath.Join(dir, tempName), write)
 }
 
-// renameSegment durably changes the extension of a segment's file.
-func (h *Head) renameSegment(s *segment, extension string) error {
-	if s.extension != extension {
+// markFlushed durably renames a segment's file to .flushed, and forgets its rows.
+func (h *Head) markFlushed(s *segment) error {
+	if s.extension != flushedExtension {
 		renamed := s.segmentName
-		renamed.extension = extension
+		renamed.extension = flushedExtension
 		if err := h.dir.Rename(s.fileName(), renamed.fileName()); err != nil {
 			return err
 		}
-		s.extension = extension
+		s.segmentName = renamed
 	}
-	return h.options.Syncer.SyncDir(h.options.Dir)
-}
-
-func (h *Head) markFlushed(s *segment) error {
-	if err := h.renameSegment(s, flushedExtension); err != nil {
+	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
 		return err
 	}
 	s.isFlushed = true

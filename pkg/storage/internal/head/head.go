@@ -211,8 +211,6 @@ type Stats struct {
 	ClosedSegments int
 	// OldestUnflushed is when the oldest unflushed row was created, by a join or an expiry. It is zero without one.
 	OldestUnflushed time.Time
-	// OldestOpen is like OldestUnflushed, for the open segment only.
-	OldestOpen time.Time
 	Counters
 }
 
@@ -248,9 +246,7 @@ func (h *Head) Stats() Stats {
 			stats.OldestUnflushed = s.firstRowAt.Time()
 		}
 		stats.UnflushedRows += len(s.rows)
-		if s == h.openSegment() {
-			stats.OldestOpen = s.firstRowAt.Time()
-		} else {
+		if s != h.openSegment() {
 			stats.ClosedSegments++
 		}
 	}

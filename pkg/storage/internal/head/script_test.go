@@ -226,7 +226,4 @@ func (s *script) printStats() {
 	if !stats.OldestUnflushed.IsZero() {
 		s.printf("oldest row: %s ago", s.now.Sub(stats.OldestUnflushed))
 	}
-	if !stats.OldestOpen.IsZero() {
-		s.printf("oldest row of the open segment: %s ago", s.now.Sub(stats.OldestOpen))
-	}
 }
