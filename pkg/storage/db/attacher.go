@@ -26,32 +26,32 @@ import (
 )
 
 const (
-	// recentPeriod is how far back the exchange of a new score is looked for at once.
+	// recentPeriod is how far back the first, quick lookup searches for the exchange of a new score.
 	recentPeriod   = 10 * time.Minute
 	lookupInterval = time.Second
-	// A search of the whole table is followed by a pause of searchPauseFactor times its duration, unless so many scores
-	// need the next one that the set could fill up.
+	// After a search of the whole table, the attacher pauses for searchPauseFactor times the search's duration. It skips
+	// the pause once maxUnsearchedScores wait, because the waiting set could fill up.
 	searchPauseFactor   = 4
 	maxUnsearchedScores = 10_000
 	// catalogDelay is how long a flush of another server can go unnoticed.
 	catalogDelay = time.Minute
 	// maxParallelAppends is how many scores can share an fsync.
 	maxParallelAppends = 256
-	// allLookups is the weight of attacher.lookups.
+	// allLookups is the capacity of the semaphore attacher.lookups. Acquiring all of it waits for every running lookup.
 	allLookups = math.MaxInt64
 )
 
-// attacher finds the exchanges of waiting scores, and makes those scores rows. It is safe for concurrent use.
+// attacher finds the exchange of each waiting score, and stores the score as a row. It is safe for concurrent use.
 type attacher struct {
 	options   *Options
 	exchanges table.Querier
 	scores    *scoreKeeper
 	clock     *clockGuard
 
-	// Each lookup holds one unit of lookups until its scores are attached. None begins while there are exclusions.
+	// A lookup holds one unit of lookups until its scores are stored. No lookup begins while exclusions is positive.
 	lookups    *semaphore.Weighted
 	exclusions atomic.Int64
-	// searchedAt and compactedAt are when attachDue last dealt with all waiting scores.
+	// searchedAt is when attachDue last searched for all waiting scores, and compactedAt when it last expired them.
 	searchedAt, compactedAt time.Time
 }
 
@@ -65,7 +65,7 @@ func newAttacher(options *Options, exchanges table.Querier, scores *scoreKeeper,
 	}
 }
 
-// add is [DB.AddScores].
+// add implements [DB.AddScores].
 func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
 	entries, err := newEntries(request, a.options.Now())
 	if err != nil {
@@ -75,7 +75,7 @@ func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table
 	if err != nil {
 		return nil, err
 	}
-	// The exchange of a redelivered score may be erased, and the score would then wait for it with its explanation.
+	// Drop a redelivered score here. If its exchange was erased, its explanation would otherwise be stored again.
 	if isEvent := request.EventID != (table.Digest{}); isEvent {
 		isDuplicate, err := store.table.head.HasReceived(a.newReceiptEvent(entries[0]))
 		if err != nil {
@@ -131,8 +131,8 @@ func newEntries(request table.ScoreRequest, now time.Time) ([]*waiting.Entry, er
 	return entries, nil
 }
 
-// scoreID identifies a score by its event, because one without a time gets another with each delivery. Any other score
-// is identified by its content. Neither depends on the exchange, which may be unknown or erased.
+// scoreID returns the ID by which a score is deduplicated: that of its CloudEvent, or else a digest of its content. The
+// content of an event will not do, because a score without a time gets a new time at each delivery.
 func scoreID(request table.ScoreRequest, score table.Score) table.Digest {
 	if isEvent := request.EventID != (table.Digest{}); isEvent {
 		score = table.Score{}
@@ -143,8 +143,7 @@ func scoreID(request table.ScoreRequest, score table.Score) table.Digest {
 	return table.NewDigest(string(content))
 }
 
-// exclude waits for the running lookups, and lets no other begin until release is called. Any number of callers
-// can do so at a time. New scores wait meanwhile.
+// exclude waits for the running lookups, and blocks new ones until release is called. Exclusions may overlap.
 func (a *attacher) exclude(ctx context.Context) (release func(), err error) {
 	a.exclusions.Add(1)
 	release = sync.OnceFunc(func() { a.exclusions.Add(-1) })
@@ -156,7 +155,7 @@ func (a *attacher) exclude(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// unlessExcluded calls attach, or returns nil during an exclusion.
+// unlessExcluded calls attach. Between exclude and its release, it skips the call and returns nil.
 func (a *attacher) unlessExcluded(attach func() error) error {
 	if !a.lookups.TryAcquire(1) {
 		return nil
@@ -189,7 +188,7 @@ func (a *attacher) run(ctx context.Context, store *scoreStore) {
 	loops.Wait()
 }
 
-// attachNew looks among the recent exchanges. What it leaves, also after an error, is for attachDue.
+// attachNew looks for the exchanges of new scores within recentPeriod. attachDue retries the unmatched scores.
 func (a *attacher) attachNew(ctx context.Context) error {
 	store := a.scores.current()
 	return a.unlessExcluded(func() error {
@@ -198,8 +197,8 @@ func (a *attacher) attachNew(ctx context.Context) error {
 	})
 }
 
-// attachDue searches among all days, and deletes the scores whose time is over. In each flush interval it searches for
-// all scores, because nothing announces the exchanges of other servers. Calls must not be concurrent.
+// attachDue searches all days for the exchanges of waiting scores, and deletes expired scores. Once per flush interval
+// it retries every score, because nothing announces the exchanges of other servers. Calls must not be concurrent.
 func (a *attacher) attachDue(ctx context.Context) error {
 	store := a.scores.current()
 	now := a.options.Now()
@@ -227,7 +226,7 @@ func (a *attacher) attachDue(ctx context.Context) error {
 	return err
 }
 
-// scoreWaitTime keeps an explanation no longer than its exchange would have been kept.
+// scoreWaitTime returns how long an unmatched score is kept. It never exceeds the retention of exchanges.
 func (a *attacher) scoreWaitTime() time.Duration {
 	if days := a.options.RetentionDays; days > 0 {
 		return min(table.ScoreWaitTime, time.Duration(days)*24*time.Hour)
@@ -235,8 +234,8 @@ func (a *attacher) scoreWaitTime() time.Duration {
 	return table.ScoreWaitTime
 }
 
-// attach looks for the exchanges of scores since a time, and stores the scores that have one. Unless since is zero, it
-// attaches only by the correlation IDs of agents, and the result lacks the other scores.
+// attach searches the exchanges from since on, and stores each score whose exchange it finds. A zero since searches all
+// days. Any other attaches only by a correlation ID that an agent generated, and omits the remaining scores.
 func (a *attacher) attach(
 	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
 ) (map[*waiting.Entry]table.ScoreState, error) {
@@ -270,20 +269,20 @@ func (a *attacher) attach(
 	return states, nil
 }
 
-// isSettled reports whether an exchange is old enough for the other servers to have flushed a twin, and is no pending
-// event, whose time can still change.
+// isSettled reports whether a score can safely be attached to x. The time of a pending event can still change, and for
+// one flush interval another server may hold an unflushed exchange with the same ID.
 func (a *attacher) isSettled(x *table.Exchange) bool {
 	flushedBy := x.Time.Time().Add(a.options.FlushInterval + catalogDelay)
 	return !x.IsPending && (a.options.Servers == 1 || flushedBy.Before(a.options.Now()))
 }
 
-// newReceiptEvent returns an event that makes no row. Once the head has it, the head drops the score as a duplicate.
+// newReceiptEvent returns an event without a row. Appending it makes the head drop later deliveries of the score.
 func (a *attacher) newReceiptEvent(entry *waiting.Entry) *table.Event {
 	now := a.options.Now()
 	return &table.Event{Kind: table.KindReport, ID: entry.ID, HasScopedID: true, Time: now, ReceivedAt: now}
 }
 
-// newScoreEvent returns the event that makes a score a row.
+// newScoreEvent returns the event that stores a score as a row of the scores table.
 func (a *attacher) newScoreEvent(x *table.Exchange, entry *waiting.Entry) *table.Event {
 	event := a.newReceiptEvent(entry)
 	event.Kind = table.KindResponse

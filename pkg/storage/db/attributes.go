@@ -14,8 +14,8 @@ import (
 // maxErasedAttributes bounds state.ErasedAttributes. Further names are not remembered.
 const maxErasedAttributes = 1000
 
-// remember records the names of the metadata attributes in the filter of an erasure that has matched, because it may have
-// deleted their last rows. A failure only makes a repetition report them as unknown.
+// rememberAttributes records the attribute names in the filter of an erasure that matched. The erasure may delete the
+// last row with such an attribute, and a repetition would then report the name as unknown, like a misspelled one.
 func (db *DB) rememberAttributes(filter table.Filter) {
 	known := db.exchanges.state.get().ErasedAttributes
 	names := sortedUnion(known, attributeNames(filter))
@@ -28,7 +28,7 @@ func (db *DB) rememberAttributes(filter table.Filter) {
 	}
 }
 
-// hasAll reports whether a filter has metadata attributes, and remember has recorded them all.
+// knowsAttributes reports whether a filter names metadata attributes, and earlier erasures matched by all of them.
 func (db *DB) knowsAttributes(filter table.Filter) bool {
 	known := db.exchanges.state.get().ErasedAttributes
 	names := attributeNames(filter)

@@ -21,9 +21,9 @@ import (
 const (
 	// maxOpenBlocks bounds the file descriptors and footers that are kept between queries.
 	maxOpenBlocks = 256
-	// maxReadOnlyBlocks is the same for a command, which seldom returns to a block. A footer takes about 120 KiB.
+	// maxReadOnlyBlocks is that bound for a CLI command, which seldom rereads a block. A footer takes about 120 KiB.
 	maxReadOnlyBlocks = 64
-	// maxFilterBytes is enough for about 15 million conversations.
+	// maxFilterBytes bounds the cached conversation filters. It is enough for about 15 million conversations.
 	maxFilterBytes = 64 << 20
 )
 
@@ -34,11 +34,11 @@ type blockCache struct {
 	maxFilterBytes int64
 
 	mu sync.Mutex
-	// An interface saves each importer from compiling the generic type again.
+	// The LRUs are interfaces, so that importers of this package do not compile the generic type again.
 	blocks      simplelru.LRUCache[objstore.Object, *block.Block]
 	filters     simplelru.LRUCache[objstore.Object, *block.ConversationFilter]
 	filterBytes int64
-	// generation counts the calls of evict. What was read before one of them is not cached, because it may be stale.
+	// generation counts the calls of evict. A block that was being opened during one may be stale, and is not cached.
 	generation int
 	isClosed   bool
 }
@@ -77,12 +77,12 @@ func (c *blockCache) acquire(ctx context.Context, object objstore.Object) (*bloc
 	if generation == c.generation && !c.isClosed && !c.blocks.Contains(object) {
 		c.blocks.Add(object, opened)
 	} else {
-		_ = opened.Close() // This takes effect when the caller releases it.
+		_ = opened.Close() // The file closes when the caller releases the block.
 	}
 	return opened, nil
 }
 
-// conversationFilter opens the block only for the moment, so that reading many filters evicts no open block.
+// conversationFilter returns a block's bloom filter. It does not cache the block, which would evict a busier one.
 func (c *blockCache) conversationFilter(ctx context.Context, object objstore.Object) (*block.ConversationFilter, error) {
 	c.mu.Lock()
 	filter, isCached := c.filters.Get(object)

@@ -29,7 +29,7 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 	if err != nil {
 		return err
 	}
-	// A pending event keeps waiting. Without it, or as a row by itself, its exchange would not be counted once.
+	// Pending events are left alone. Dropping one would lose its exchange, and making it a row would split it in two.
 	matchesNothing, err := rowfilter.Compile(table.Filter{Scope: &table.Scope{}})
 	if err != nil {
 		return err
@@ -46,8 +46,8 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 	return nil
 }
 
-// expireBodiesInFiles opens no file of a day that is as it was when it had no bodies. Anyone can change an old day: a
-// late row, a merge, another server or engine, or a restore. So this compares listings, instead of keeping a date.
+// expireBodiesInFiles rewrites the expired blocks that still hold bodies. It skips a day whose listing is unchanged
+// since that day was found free of bodies. A "done until" date would miss a late row, a merge or a restore.
 func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())
 	if err != nil {
@@ -70,7 +70,7 @@ func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rewrite %s: %w", directory, err))
 		}
-		// Files without a day can have rows that expire later.
+		// Never mark the directory of undated files as done: its newer rows expire later.
 		if block.DirectoryTimes(directory) != allTimes {
 			digests = append(digests, digestObjects(unchanged))
 		}
@@ -81,7 +81,7 @@ func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *
 	return errors.Join(summarize(errs), r.state.update(func(s *state) { s.DaysWithoutBodies = digests }))
 }
 
-// expireBodiesInDirectory returns the files in which it has found nothing to remove, also after an error.
+// expireBodiesInDirectory rewrites one day. It returns the files that held no expired body, also after an error.
 func (r *retentionEnforcer) expireBodiesInDirectory(
 	ctx context.Context, directory string, isExpired *rowfilter.Matcher,
 ) (unchanged []objstore.Object, err error) {
@@ -111,7 +111,8 @@ func (r *retentionEnforcer) expireBodiesInDirectory(
 	return slices.Collect(maps.Keys(job.unmatched)), err
 }
 
-// purgeBodies needs the rewrite lock. It only logs what remains, as under Object Lock, and the next day tries again.
+// purgeBodies deletes the old versions of the rewritten blocks. It needs the rewrite lock. Versions that cannot be
+// deleted, as under Object Lock, are logged and retried the next day.
 func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) (err error) {
 	job := r.eraser.newJob(eraseTarget{matcher: isExpired})
 	if job.result.Remains, err = r.purger.purge(ctx, isExpired); err != nil {
@@ -125,7 +126,8 @@ func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilte
 	return err
 }
 
-// hasLongValues reports whether one of the rows has a text or a body. If a block has none, its footer tells.
+// hasLongValues reports whether any of the rows holds a text or a body. For a block with none, it reads only the
+// footer.
 func hasLongValues(ctx context.Context, set table.RowSet, rows table.Selection) (bool, error) {
 	for _, column := range table.Columns {
 		if column.IsShort() {

@@ -20,34 +20,35 @@ import (
 
 const (
 	clockName = "clock.json"
-	// clockFileBytes is the constant size of that file. It is less than a sector, so a write is not torn.
+	// clockFileBytes is the fixed size of clock.json. It is less than a disk sector, so a write is never torn.
 	clockFileBytes = 256
 
-	// maxTrustedJump is the shortest retention, so no jump that is believed at once can expire the current day.
+	// maxTrustedJump is the largest clock jump that is believed at once. It is too short to expire the current day.
 	maxTrustedJump = 24 * time.Hour
-	// maxDoubt gives an operator time to correct a clock.
+	// maxDoubt is the longest time for which a larger jump is distrusted. It gives an operator time to fix the clock.
 	maxDoubt = 7 * 24 * time.Hour
 )
 
-// clockRecord tells a wall clock that is wrong from time that has passed. A long downtime looks like a jump.
+// clockRecord keeps a wrong wall clock from expiring data. After a large jump, or a long downtime, the clock is "in
+// doubt", and retention follows the trusted time instead.
 type clockRecord struct {
 	// Reading is the last reading of the wall clock. It is zero before the first.
 	Reading time.Time `json:"reading,omitzero"`
 	// Trusted equals Reading, unless the clock is in doubt. It is zero until clockGuard.begin.
 	Trusted time.Time `json:"trusted,omitzero"`
-	// Doubt is how long the table has run with a clock that is in doubt.
+	// Doubt is how long the server has run since the clock came into doubt.
 	Doubt time.Duration `json:"doubt_nanoseconds,omitempty"`
-	// Wait is kept by clockGuard.observe.
+	// Wait measures the join timeout across restarts.
 	Wait waitRecord `json:"wait,omitzero"`
 }
 
-// waitRecord adds up running time across restarts. Each event that arrived before Since has waited at least for Elapsed.
+// waitRecord sums running time across restarts. Events that arrived before Since have waited at least Elapsed.
 type waitRecord struct {
 	Since   time.Time     `json:"since"`
 	Elapsed time.Duration `json:"nanoseconds"`
 }
 
-// advance returns the record after a reading. It begins a new wait once the previous one has lasted for the window.
+// advance adds running time. Once Elapsed has reached the join timeout, window, the measurement restarts at now.
 func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRecord {
 	if r.Since.IsZero() || r.Elapsed >= window {
 		return waitRecord{Since: now.Round(0).UTC()}
@@ -55,9 +56,9 @@ func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRe
 	return waitRecord{Since: r.Since, Elapsed: r.Elapsed + elapsed}
 }
 
-// advance returns the record after a reading, and the running time since the one before. A clock that is more than
-// maxTrustedJump away from the trusted time is in doubt, and the trusted time then advances by the running time alone.
-// The doubt ends when the clock returns, or has lasted as long as the jump or maxDoubt.
+// advance returns the record after a new reading. elapsed is the running time since the previous reading. A clock more
+// than maxTrustedJump from the trusted time is in doubt, and the trusted time then advances only by elapsed. For
+// example, a jump of three days is believed after three days of running, and a jump of a year after maxDoubt.
 func (r clockRecord) advance(now time.Time, elapsed time.Duration) clockRecord {
 	// This drops the monotonic reading, which would hide a jump from the comparisons.
 	now = now.Round(0).UTC()
@@ -71,7 +72,7 @@ func (r clockRecord) advance(now time.Time, elapsed time.Duration) clockRecord {
 	return next
 }
 
-// jump returns how far the clock is ahead of the trusted time. It is negative if it is behind.
+// jump returns how far the clock is ahead of the trusted time. The result is negative if the clock is behind.
 func (r clockRecord) jump() time.Duration {
 	if r.Trusted.IsZero() {
 		return 0
@@ -84,7 +85,7 @@ func (r clockRecord) remainingDoubt() time.Duration {
 	return min(r.jump().Abs(), maxDoubt) - r.Doubt
 }
 
-// safeDay returns the midnight that began the UTC day of the earliest time.
+// safeDay returns the UTC midnight from which retention counts: today by the clock or by the trusted time, if earlier.
 func (r clockRecord) safeDay() time.Time {
 	return r.earliest().Truncate(24 * time.Hour)
 }
@@ -108,11 +109,11 @@ type clockGuard struct {
 	saveMu sync.Mutex
 	mu     sync.Mutex
 	record clockRecord
-	// uptime is the uptime at the last reading.
+	// uptime is the running time of the process at the last reading.
 	uptime time.Duration
 }
 
-// loadClockGuard continues from before the restart. Without a valid file it starts without a trusted time.
+// loadClockGuard reads clock.json. If the file is missing or corrupt, the guard starts without a trusted time.
 func loadClockGuard(dir string, syncer fsync.Syncer) *clockGuard {
 	g := &clockGuard{path: filepath.Join(dir, clockName), syncer: syncer}
 	content, err := os.ReadFile(g.path)
@@ -135,7 +136,7 @@ func (g *clockGuard) begin(trusted time.Time) {
 	g.record.Trusted = trusted.Round(0).UTC()
 }
 
-// observe records a reading of the wall clock, and of a monotonic clock. It returns the record from before.
+// observe records a reading of the wall clock and of the uptime. It returns the previous record.
 func (g *clockGuard) observe(now time.Time, uptime, joinWindow time.Duration) (previous clockRecord) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -147,8 +148,8 @@ func (g *clockGuard) observe(now time.Time, uptime, joinWindow time.Duration) (p
 	return previous
 }
 
-// save overwrites the file in place, which also works on a full volume. The time for which a volume was full would
-// otherwise look like a jump, and hold back the retention that is to make room.
+// save overwrites clock.json in place, which works even on a full volume. Otherwise a restart would take the time
+// without saves for a clock jump, and hold back the retention that frees space.
 func (g *clockGuard) save() error {
 	g.saveMu.Lock()
 	defer g.saveMu.Unlock()
@@ -164,7 +165,7 @@ func (g *clockGuard) save() error {
 	return errors.Join(err, g.syncer.SyncFile(file), file.Close(), g.syncer.SyncDir(filepath.Dir(g.path)))
 }
 
-// checkPlausible fails for the clock of a machine that has booted without a time.
+// checkPlausible fails if the clock was never set, as on a machine that booted in 1970.
 func checkPlausible(now time.Time) error {
 	if now.Before(table.MinPlausibleTime) {
 		return fmt.Errorf("implausible system date %s: no files are written until the clock is set",

@@ -27,10 +27,10 @@ import (
 const (
 	// maxCompactionInterval is the time between two rounds, unless flushes are more frequent.
 	maxCompactionInterval = 5 * time.Minute
-	// quietFlushes is how many flush intervals without a flush to a past day make it settled.
+	// quietFlushes is how many flush intervals a past day must go without a flush to count as settled.
 	quietFlushes = 2
-	// maxUnpurged bounds the inputs that wait for a purge, because each change of the state writes their names. At
-	// this bound, as when over 120 teams merge in one round, they are purged without a grace period.
+	// maxUnpurged bounds the merge inputs that wait for a purge, because every save of state.json lists them. At the
+	// bound, as when over 120 teams merge in one round, they are purged without a grace period.
 	maxUnpurged = 2048
 	// maxRetryRounds bounds the rounds between two attempts at a merge that keeps failing.
 	maxRetryRounds = 64
@@ -38,8 +38,8 @@ const (
 
 // compactor merges the blocks that this table has written. Calls of its methods must not be concurrent.
 //
-// A merge takes effect when its block is stored: from then on, readers ignore the inputs that the block names. Deleting
-// the inputs is only tidying, which the next round repeats after a crash.
+// A merge takes effect when the merged block is stored: readers then ignore the inputs that its footer names. Deleting
+// the inputs only frees space, and the next round repeats it after a crash.
 type compactor struct {
 	options *Options
 	head    *head.Head
@@ -48,19 +48,18 @@ type compactor struct {
 	flusher *flusher
 	purger  *versionPurger
 	days    *uncompactedDays
-	// origin is the ID of one of the head's segments. See block.HaveSameOrigin.
+	// origin is the ID of any segment of this head. block.HaveSameOrigin recognizes this table's blocks by it.
 	origin uuid.UUID
 
-	// sizes has the sizes of the listed blocks of each uncompacted day.
+	// sizes caches the sizes of the blocks of each uncompacted day.
 	sizes map[string]map[objstore.Object]block.Size
-	// refused has the blocks that cannot be merged.
+	// refused holds the blocks that cannot be merged, because they are corrupt or contain unknown columns.
 	refused map[objstore.Object]bool
-	// retries has the merges that have failed, by the name of their oldest input.
+	// retries holds the backoff of each failed merge, by the name of its oldest input.
 	retries map[block.Name]retry
-	// round counts the rounds.
+	// round counts the calls of runRound.
 	round int
-	// unpurged has the names that merges have changed, with the time of the last change. The state has the names too,
-	// for the purges of erasures and of each day.
+	// unpurged maps the files whose old versions await a purge to the time at which a merge changed them.
 	unpurged map[string]time.Time
 	// interruptedDay is the day that was being compacted when a round was canceled, if any.
 	interruptedDay string
@@ -68,25 +67,24 @@ type compactor struct {
 	merges, failures atomic.Uint64
 }
 
-// retry postpones a merge. Each attempt can take minutes and fill the volume.
+// retry is the backoff of a failed merge. Each attempt can take minutes and fill the volume.
 type retry struct {
 	// delay doubles with each failure. Both fields are in rounds.
 	delay, notBefore int
 }
 
-// compactAll waits neither for late rows nor after a failure, and purges the inputs at once.
+// compactAll merges all that it can now. It ignores the quiet period, the backoffs and the grace period of purges.
 func (c *compactor) compactAll(ctx context.Context) error {
 	clear(c.retries)
 	return errors.Join(c.runRound(ctx, time.Now()), c.purge(ctx, 0))
 }
 
-// compactDue is one round of the background work.
+// compactDue runs one round of background compaction.
 func (c *compactor) compactDue(ctx context.Context) error {
 	return c.runRound(ctx, time.Now().Add(-quietFlushes*c.options.FlushInterval))
 }
 
-// runRound compacts each uncompacted day. A day that is over is settled unless it had a flush after quietSince, which
-// is a time of the monotonic clock.
+// runRound compacts each uncompacted day. A past day counts as settled unless it was flushed to after quietSince.
 func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	c.round++
 	var grace time.Duration
@@ -109,8 +107,8 @@ func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	return summarize(errs)
 }
 
-// completeInterrupted deletes the inputs of a merge that the shutdown has interrupted, because other programs would see
-// their rows twice until the next start. It only logs a failure, which leaves them as a crash does.
+// completeInterrupted deletes the inputs of a merge that the shutdown interrupted. Otherwise other programs would see
+// their rows twice until the next start. A failure is only logged, because a crash has the same effect.
 func (c *compactor) completeInterrupted(ctx context.Context) {
 	if c.interruptedDay == "" {
 		return
@@ -120,7 +118,7 @@ func (c *compactor) completeInterrupted(ctx context.Context) {
 	}
 }
 
-// compactDay merges until nothing is due. After a failure it does the other merges of the plan, and ends.
+// compactDay merges until nothing is due. If a merge fails, it finishes the current plan and returns the error.
 func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) error {
 	for ctx.Err() == nil {
 		own, err := c.listOwn(ctx, day)
@@ -162,13 +160,13 @@ func (c *compactor) postpone(inputs []file) {
 // ownBlocks is the blocks that this table has written to one day.
 type ownBlocks struct {
 	mergeable fileList
-	// isFlushing means that the segments of further blocks are still in the head. A retry may write those again.
+	// isFlushing means that some blocks were left out because their segment is still in the head.
 	isFlushing bool
-	// hasSuperseded means that a merge was interrupted.
+	// hasSuperseded means that the inputs of an interrupted merge still exist.
 	hasSuperseded bool
 }
 
-// listOwn completes the interrupted merges of a day, and returns its blocks.
+// listOwn deletes the inputs of a day's interrupted merges, and returns the blocks that this table wrote to the day.
 func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) {
 	own, err := c.readOwn(ctx, day)
 	if err != nil || !own.hasSuperseded {
@@ -187,7 +185,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	if err != nil {
 		return ownBlocks{}, err
 	}
-	// The snapshot comes second: a listed block's segment that it lacks has left the head for good.
+	// List first, then take the snapshot: if it lacks a listed block's segment, that flush is complete.
 	snapshot, err := c.head.Snapshot()
 	if err != nil {
 		return ownBlocks{}, err
@@ -207,7 +205,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	return own, nil
 }
 
-// measure reads the footers of the blocks that it has not seen before, and leaves out the refused blocks.
+// measure returns the blocks with their sizes, without the refused ones. It reads each footer only once.
 func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([]candidate, error) {
 	var candidates []candidate
 	sizes := make(map[objstore.Object]block.Size, len(blocks))
@@ -232,7 +230,7 @@ func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([
 	return candidates, nil
 }
 
-// open bypasses the cache, so that it reads what is in the bucket now.
+// open opens a merge input. It bypasses the cache, which may hold an older version.
 func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
 	opened, err := block.Open(ctx, c.files.bucket, f.object)
 	if err == nil && opened.HasUnknownColumns() {
@@ -242,7 +240,7 @@ func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
 	return opened, err
 }
 
-// refuseIfUnreadable returns err, unless that blames one of the inputs. The input then stays as it is.
+// refuseIfUnreadable excludes an input from all merges if err reports it as unreadable. It returns any other error.
 func (c *compactor) refuseIfUnreadable(inputs []file, err error) error {
 	unreadable, isUnreadable := table.AsUnreadable(err)
 	if !isUnreadable {
@@ -288,7 +286,7 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	if err != nil {
 		return err
 	}
-	// An upload that is interrupted or loses a race is a copy of the rows too, which retention would not find.
+	// Schedule a purge of the output too: an interrupted upload leaves a copy of the rows that no listing shows.
 	copies := append(slices.Clip(inputs), file{name: merge.Name(), object: objstore.Object{Name: merge.Name().String()}})
 	if err := c.purger.schedule(copies); err != nil {
 		return err
@@ -302,7 +300,7 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	return nil
 }
 
-// finishDay stops looking at a settled day, unless a flush has touched it since its blocks were listed.
+// finishDay removes a settled day from the uncompacted days, unless a flush wrote to it since the listing before.
 func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks) error {
 	return c.lock.betweenFlushes(ctx, func() error {
 		own, err := c.readOwn(ctx, day)
@@ -321,8 +319,8 @@ func (c *compactor) purgeLater(inputs []file) {
 	}
 }
 
-// purge purges the old versions of the inputs that were deleted before a grace period, which are copies of personal
-// data. Those that remain, as under Object Lock, are left to the daily purge.
+// purge deletes the old versions of the merge inputs that were deleted at least grace ago, because they hold personal
+// data. Versions that cannot be deleted, as under Object Lock, are left to the daily purge.
 func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(c.unpurged)), func(name string) bool {
 		return grace > 0 && c.options.Now().Sub(c.unpurged[name]) < grace
@@ -347,7 +345,7 @@ func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 		if len(scheduled) <= maxUnpurged {
 			return nil
 		}
-		// Without the permission to purge, the list would grow with every merge. An erasure still reports the versions.
+		// Give up on these names, or the list would grow with every merge. An erasure still reports their versions.
 		return c.purger.state.update(func(s *state) { s.Purges = sortedDifference(s.Purges, names) })
 	})
 }

@@ -24,8 +24,7 @@ import (
 // closeTimeout bounds the last flush. It must fit in terminationGracePeriodSeconds of config/table.
 const closeTimeout = 20 * time.Second
 
-// DB is an inference table: a plain table of exchanges, one of scores, and what connects the two. It is safe for
-// concurrent use.
+// DB is an inference table. It links a plain table of exchanges with one of scores. It is safe for concurrent use.
 type DB struct {
 	table.Querier
 
@@ -86,7 +85,7 @@ func Open(options Options) (*DB, error) {
 	return db, nil
 }
 
-// assemble runs once the head of the exchanges has locked the directory.
+// assemble creates the remaining parts. It runs once the head of the exchanges has locked the directory.
 func (db *DB) assemble() error {
 	options, exchanges := &db.options, db.exchanges
 	exchanges.executor.Scores = db.scores.source
@@ -120,7 +119,7 @@ func (db *DB) assemble() error {
 	return db.scores.resume()
 }
 
-// importErasures drops what has arrived here although another server, or another volume, had erased it.
+// importErasures reads the tombstones of other servers and volumes, and drops the matching events from the head.
 func (db *DB) importErasures(ctx context.Context) error {
 	return db.tombstones.importJournal(ctx, func() error {
 		dropped, err := db.exchanges.head.DropErased()
@@ -136,7 +135,8 @@ func (db *DB) recordExpiry(ctx context.Context, days []string) error {
 	return db.removals.addDays(ctx, &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByRetention}, days)
 }
 
-// onCommit wakes the scores that wait for a new exchange, and joins it with the turns that have overtaken it.
+// onCommit runs for each new row. It wakes the scores that wait for the row. If later turns of the row's conversation
+// arrived first and got another conversation ID, it merges the two conversations.
 func (db *DB) onCommit(x *table.Exchange) {
 	if x.MergedConversationID != "" {
 		if err := db.exchanges.head.MergeConversation(x.MergedConversationID, x.ConversationID); err != nil {
@@ -160,7 +160,7 @@ func (db *DB) Close() error {
 	defer db.exchanges.files.cache.close()
 	defer db.scores.files.cache.close()
 
-	// The scores that have just arrived are attached, so that a reader of the files finds them.
+	// Attach the newest scores before the last flush, so that a reader of the files finds them.
 	closeScores := func(store *scoreStore) error {
 		return errors.Join(
 			db.attacher.attachNew(ctx), store.waiting.Compact(), store.table.drain(ctx), store.table.head.Close(),
@@ -169,7 +169,7 @@ func (db *DB) Close() error {
 	db.scores.stop()
 	err := errors.Join(db.exchanges.drain(ctx), db.scores.ifOpen(closeScores))
 	if err == nil {
-		// Without this status, a new volume only reports more as unknown.
+		// If this fails, a replacement volume assumes that events were lost, which is the safe error.
 		if err := db.servers.publish(ctx, true); err != nil {
 			db.options.Logger.Warn("failed to tell the journal that the server has stopped", zap.Error(err))
 		}
@@ -193,7 +193,7 @@ func (db *DB) AddScores(ctx context.Context, request table.ScoreRequest) ([]tabl
 	return db.attacher.add(ctx, request)
 }
 
-// ExpirePending makes a row of every pending event. It is for the end, when no more events will arrive.
+// ExpirePending makes a row of every pending event, ignoring the join timeout. Call it once no more events can arrive.
 func (db *DB) ExpirePending() error {
 	now := db.options.Now()
 	return db.exchanges.head.ExpirePending(now, now)
@@ -206,9 +206,9 @@ func (db *DB) Flush(ctx context.Context) error {
 	return errors.Join(db.exchanges.flusher.flush(ctx), db.scores.ifOpen(flushScores))
 }
 
-// Compact merges the blocks that this table has written, and purges the inputs. Each day that is over ends with as few
-// blocks as possible, without waiting for late rows or after a failure as [DB.Run] does. It must not be called while
-// Run is running, nor concurrently.
+// Compact merges the blocks that this table has written, and purges the inputs. Each past day ends with as few blocks
+// as possible. Unlike [DB.Run], Compact neither waits for late rows nor backs off. It must not overlap with Run or
+// itself.
 func (db *DB) Compact(ctx context.Context) error {
 	compactScores := func(store *scoreStore) error { return store.table.compactor.compactAll(ctx) }
 	return errors.Join(db.exchanges.compactor.compactAll(ctx), db.scores.ifOpen(compactScores))
@@ -230,7 +230,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 	})
 }
 
-// recordErasure runs an erasure, and adds it to the log and to the list of removals.
+// recordErasure runs an erasure, logs it, and records it in the journal's list of removals.
 func (db *DB) recordErasure(
 	ctx context.Context, reason string, erase func(dayRecorder) (table.Erasure, error),
 ) (table.Erasure, error) {
@@ -258,7 +258,7 @@ func (db *DB) erase(
 	defer release()
 	var linked table.Erasure
 	if !request.SkipsCascade {
-		// A match or a link may be in a flush of another server that this one has not noticed yet.
+		// Refresh the listing: another server may just have flushed a matching or linked row.
 		invalidate(db.options.Bucket)
 		servers := []cascade.Server{rowEraser{DB: db, recordDays: recordDays}}
 		linked, err = cascade.Table{Querier: db, Servers: servers, TeamBy: db.options.TeamBy}.Erase(ctx, request)
@@ -287,7 +287,7 @@ func (db *DB) erase(
 }
 
 func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result table.Erasure, err error) {
-	db.dropped.take() // These rows belong to earlier erasures.
+	db.dropped.take() // Reset the count, which belongs to earlier erasures.
 	err = db.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
 		defer db.options.OnErase()
 		defer db.exchanges.executor.Purge()
@@ -297,7 +297,7 @@ func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result ta
 			return err
 		}
 		result, err = db.exchanges.eraser.erase(ctx, target)
-		// The tombstone of a server that got the same erasure first takes its matches from this head.
+		// If another server ran this erasure first, its tombstone has dropped rows from this head. Count them too.
 		count, days := db.dropped.take()
 		result.Exchanges += count
 		err = errors.Join(err, target.recordDays(ctx, days))
@@ -333,8 +333,8 @@ func (db *DB) Removals(ctx context.Context) (table.Removals, error) {
 	return db.removals.read(ctx)
 }
 
-// LatestTime returns the last reading of the clock, also from before a restart. While the clock is in doubt because it
-// has gone back, it returns the trusted time instead. It is zero for a new table.
+// LatestTime returns the last reading of the clock, which may predate a restart. If the clock has jumped back and is in
+// doubt, it returns the trusted time instead. The result is zero for a new table.
 func (db *DB) LatestTime() time.Time {
 	return db.exchanges.clock.current().latest()
 }

@@ -44,7 +44,7 @@ SPDX-License-Identifier: Apache-2.0
 // # Compaction
 //
 // A merge (compactor.go) replaces blocks of one day, namespace and team with one block that names their segments.
-// Listings leave out the inputs from then on (files.go), so it does not matter when those are deleted.
+// Listings omit the inputs from then on (files.go), so it does not matter when the inputs are deleted.
 //
 // # Journal
 //
@@ -56,7 +56,7 @@ SPDX-License-Identifier: Apache-2.0
 //	servers/              each server's flush watermark (servers.go)
 //	verdicts/             the final counts of missing events, which any server may write (completeness.go)
 //
-// Before a flush, the head imports the receipts and the tombstones that it lacks, and drops its copies of those events.
+// Before a flush, the head imports the receipts and tombstones that it lacks, and drops its copies of their events.
 // That one rule covers a crash during a flush, a restored, copied or new volume, and another server.
 //
 // # Query
@@ -66,19 +66,19 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Erasure and retention
 //
-// An erasure (eraser.go) flushes the head, so that it has to deal with blocks only. It replaces or deletes those with a
-// matching row, and then purges their old versions from the bucket. The intent to purge is durable before a block
-// changes. The filter is never stored, so the caller repeats an erasure that was interrupted. Retention (retention.go)
-// does the same for whole days, up to the time that it trusts (clock.go).
+// An erasure (eraser.go) flushes the head, and then rewrites or deletes the blocks with a matching row. Last, it purges
+// their old versions from the bucket. The intent to purge is durable before a block changes. The filter is never
+// stored, so the caller repeats an interrupted erasure. Retention (retention.go) does the same for whole days, by a
+// time that is guarded against clock jumps (clock.go).
 //
 // # Scores
 //
-// A score waits until one exchange has its ID (attacher.go). It then becomes a row of the second plain table, which is
-// opened with the first score (scores.go).
+// A score waits until exactly one exchange carries its ID (attacher.go). The score then becomes a row of the second
+// plain table, which is opened with the first score (scores.go).
 //
 // # Concurrency
 //
-// Erasures, retention and merges exclude each other by the rewrite lock, and flushes by the write lock. Each first
-// checks that this table owns the bucket (lock.go). The former take the write lock only to flush, and leave the files
-// of a segment alone until it has left the head. Appends and queries run concurrently with all of them.
+// The rewrite lock serializes erasures, retention and merges, and the write lock serializes flushes. Taking either lock
+// checks that this table owns the bucket (lock.go). A rewrite takes the write lock only to flush, and leaves a
+// segment's blocks alone until the segment has left the head. Appends and queries run concurrently with all of them.
 package db

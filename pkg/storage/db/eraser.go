@@ -29,11 +29,11 @@ import (
 const (
 	// maxEraseAttempts bounds how often an erasure lists the bucket again because someone else has changed a file.
 	maxEraseAttempts = 5
-	// maxParallelFiles hides the latency of a bucket.
+	// maxParallelFiles is how many files an erasure searches at once, to hide the latency of a bucket.
 	maxParallelFiles = 32
 
-	// The searches that run at a time share maxSearchBytes. Each needs memory for the numbers of its rows. One for a text
-	// also needs it for a page of bodies, before and after decompression.
+	// Concurrent searches of files share maxSearchBytes of memory. Each reserves searchBytesPerRow for its row numbers. A
+	// text search adds textSearchBytes for one page of bodies, compressed and decompressed.
 	maxSearchBytes    = 128 << 20
 	searchBytesPerRow = 32
 	textSearchBytes   = 2 * 16 << 20
@@ -41,7 +41,7 @@ const (
 
 var errFilesChanging = fmt.Errorf("files keep changing during the erasure: %w", table.ErrConflict)
 
-// eraser removes rows from a table, and purges their old copies.
+// eraser removes the matching rows from the head and the blocks, and purges the old versions of those blocks.
 type eraser struct {
 	head    *head.Head
 	files   *fileStore
@@ -50,23 +50,23 @@ type eraser struct {
 	purger  *versionPurger
 }
 
-// eraseTarget describes the rows that have to go.
+// eraseTarget describes the rows to erase. Only matcher is required.
 type eraseTarget struct {
-	// matcher selects pending events and rules out files. selectRows picks the rows in the other files.
+	// matcher selects pending events, and rules out files by their names. selectRows picks the rows within a file, and
+	// defaults to matcher.Select.
 	matcher    *rowfilter.Matcher
 	selectRows func(context.Context, table.RowSet, table.Selection) (table.Selection, error)
-	// directory, unless it is empty, has the only files to search.
+	// directory, if set, restricts the search to one directory, such as "day=2026-12-21/".
 	directory string
 	// onlyBodies keeps the rows, and removes their bodies.
 	onlyBodies bool
-	// progress may be nil.
 	progress func(table.EraseProgress)
-	// recordDays is called with days whose rows are removed. For blocks, that is before they change. It may be nil.
+	// recordDays receives the days that lose rows, before any block changes.
 	recordDays dayRecorder
 }
 
-// erase needs the rewrite lock. It removes all that was acknowledged before it began. Rows that arrive meanwhile stay,
-// unless their flush has ended when it lists the bucket. The result counts what is done, also after an error.
+// erase removes every matching event that was acknowledged before the call. Rows that arrive meanwhile may stay. The
+// result counts what was removed, also after an error. It needs the rewrite lock.
 func (e *eraser) erase(ctx context.Context, target eraseTarget) (table.Erasure, error) {
 	job := e.newJob(target)
 	err := job.run(ctx)
@@ -88,14 +88,14 @@ type eraseJob struct {
 	*eraser
 	eraseTarget
 
-	// unmatched has the files in which an earlier attempt has found no match, with their numbers of opaque bodies.
+	// unmatched maps each file without a match to its number of opaque bodies, which a text search cannot read.
 	unmatched map[objstore.Object]int
-	// isStale is set if someone else has changed a file since it was listed. Its rows may now be in another.
+	// isStale is set if another process has changed a listed file. Its rows may have moved, so the search repeats.
 	isStale bool
 	result  table.Erasure
 }
 
-// removal is a file together with the rows that have to go.
+// removal is a file and the rows to remove from it.
 type removal struct {
 	file file
 	rows table.Selection
@@ -106,12 +106,12 @@ type removal struct {
 // finding is the result of the search of one file.
 type finding struct {
 	rows table.Selection
-	// opaqueBodies counts those of the other rows.
+	// opaqueBodies counts the unsearchable bodies among the rows that did not match.
 	opaqueBodies int
 	err          error
 }
 
-// run takes the steps in an order in which a second run finds all that the first has left.
+// run erases from the head, then from the blocks, then from old versions. A repetition finds all that a failure left.
 func (e *eraseJob) run(ctx context.Context) error {
 	days := make(map[string]bool)
 	var err error
@@ -141,14 +141,14 @@ func (e *eraseJob) run(ctx context.Context) error {
 	return e.reportQuarantine()
 }
 
-// finishPurge reports the old data that the bucket still lists, because it may have matching rows. It follows the
-// purge, which has described the files that are still scheduled.
+// finishPurge adds to result.Remains the old versions and snapshots that may still hold matching rows. It skips the
+// files that are scheduled for a purge, because versionPurger has already reported those.
 func (e *eraseJob) finishPurge(ctx context.Context) error {
 	bucket, isVersioned := e.files.bucket.(objstore.Versioned)
 	if !isVersioned {
 		return nil
 	}
-	// An open view hides each file that a flush is uploading meanwhile.
+	// The view identifies the uploads of a concurrent flush, which must not be reported as leftovers.
 	v, err := e.viewer.openView()
 	if err != nil {
 		return err
@@ -185,7 +185,8 @@ func (e *eraseJob) eraseFiles(ctx context.Context) error {
 	return errFilesChanging
 }
 
-// findRemovals also counts the opaque bodies. The head comes first, so that no flush hides one from both counts.
+// findRemovals searches the blocks for matching rows, and counts the opaque bodies. It counts in the head first, so
+// that a concurrent flush cannot make it miss a body.
 func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	var err error
 	if e.result.OpaqueBodies, err = e.countOpaqueInHead(ctx); err != nil {
@@ -250,7 +251,7 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	return findings, cmp.Or(group.Wait(), ctx.Err())
 }
 
-// searchFile bypasses the cache and the index, so that it reads what is in the bucket now.
+// searchFile reads the file itself, because the cache may be stale and the index may be forged.
 func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
 	opened, err := block.Open(ctx, e.files.bucket, f.object)
 	if err != nil {
@@ -306,7 +307,7 @@ func concernsOneFile(err error) bool {
 	return isUnreadable || errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound)
 }
 
-// skipFile notes an error that concerns one file.
+// skipFile reports a corrupt file in the result, or marks the listing as stale if the file has changed.
 func (e *eraseJob) skipFile(err error) {
 	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 		e.result.AddUnreadable(unreadable)
@@ -315,7 +316,7 @@ func (e *eraseJob) skipFile(err error) {
 	}
 }
 
-// countOpaqueInHead counts in the pending events, and in the rows that they may have become since the erasure's flush.
+// countOpaqueInHead counts the opaque bodies in the pending events and the unflushed rows.
 func (e *eraseJob) countOpaqueInHead(ctx context.Context) (total int, err error) {
 	snapshot, err := e.head.Snapshot()
 	if err != nil {
@@ -346,8 +347,7 @@ func (e *eraseJob) reportQuarantine() error {
 	return nil
 }
 
-// apply replaces the file with one that has its other rows, or deletes it if there are none. The purge of its old
-// version must have been scheduled.
+// apply rewrites the file without the rows, or deletes it if no row is left. The caller must have scheduled its purge.
 func (r removal) apply(ctx context.Context, files *fileStore) error {
 	opened, err := block.Open(ctx, files.bucket, r.file.object)
 	if err != nil {

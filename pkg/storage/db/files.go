@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	// maxParallelListings hides the latency of a bucket.
+	// maxParallelListings is how many directories are listed at once, to hide the latency of a bucket.
 	maxParallelListings = 16
-	// maxListAttempts bounds how often a listing starts over because a merged block in it has been replaced.
+	// maxListAttempts bounds how often a listing starts over because a listed merged block has been replaced.
 	maxListAttempts = 20
 )
 
 // allTimes is the period of a listing of the whole table.
 var allTimes = table.TimeRange{Min: math.MinInt64, Max: math.MaxInt64}
 
-// file is a version of a block.
+// file is one version of a block in the bucket.
 type file struct {
 	name   block.Name
 	object objstore.Object
@@ -64,13 +64,13 @@ func newFileStore(bucket objstore.Bucket, maxBlocks int) *fileStore {
 
 // listing is the files of some days.
 type listing struct {
-	// blocks have each row once.
+	// blocks together contain each row exactly once.
 	blocks fileList
 	// superseded are the inputs of a merge that have not been deleted yet.
 	superseded fileList
 }
 
-// listBlocks returns the blocks of the days that overlap a period, and the blocks that have no day.
+// listBlocks returns the blocks of the days that overlap a period, and the blocks whose names give no day.
 func (s *fileStore) listBlocks(ctx context.Context, period table.TimeRange) (fileList, error) {
 	listed, err := s.list(ctx, period)
 	return listed.blocks, err
@@ -129,8 +129,8 @@ func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (file
 		group.Go(func() error {
 			objects, err := s.bucket.List(ctx, prefix)
 			for _, object := range objects {
-				// ParseName accepts every Parquet file that has the prefix. A file outside the directories is a prefix
-				// of its own, with which other names can begin.
+				// Compare the directory too. For a stray file such as "day=x.parquet", the prefix is the file's own name, which
+				// other names can begin with.
 				name, err := block.ParseName(object.Name)
 				if err == nil && (period == allTimes || name.Directory() == prefix) {
 					parts[i] = append(parts[i], file{name: name, object: object})
@@ -145,7 +145,7 @@ func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (file
 	return slices.Concat(parts...), nil
 }
 
-// days returns the periods of the directories that have a date, oldest first.
+// days returns the time range of each day=DATE directory, oldest first.
 func (s *fileStore) days(ctx context.Context) ([]table.TimeRange, error) {
 	directories, err := s.bucket.ListDirectories(ctx, block.DayPrefix)
 	if err != nil {
@@ -169,8 +169,8 @@ func (s *fileStore) readSegments(ctx context.Context, f file) ([]uuid.UUID, erro
 	return opened.Segments()
 }
 
-// findMerged returns those of the segments that are in one of the merged blocks, in their order. A segment is merged
-// only after it has left its head, so all its blocks had been written by then.
+// findMerged returns the segments whose rows are in a merged block among blocks. Such a segment was flushed completely,
+// because compaction waits until a segment has left its head.
 func (s *fileStore) findMerged(
 	ctx context.Context, blocks fileList, segments []uuid.UUID, isEqual func(a, b uuid.UUID) bool,
 ) ([]uuid.UUID, error) {

@@ -25,7 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A failed flush is retried after a delay that doubles from the first of these to the second.
+// A failed flush is retried after a delay that doubles from minRetryDelay up to maxRetryDelay.
 const (
 	minRetryDelay = time.Second
 	maxRetryDelay = time.Minute
@@ -42,24 +42,24 @@ type flusher struct {
 
 	// segmentClosed tells run that a segment is waiting for its flush.
 	segmentClosed <-chan struct{}
-	// hasResumedRows is true if the head had unflushed rows when it was opened.
+	// hasResumedRows is true if the previous process left unflushed rows in the head.
 	hasResumedRows bool
 
 	// importErasures applies the erasures of other servers and volumes to the head. It may be nil.
 	importErasures func(context.Context) error
 
-	// attempts has an entry for each segment that this process may have written blocks of. It lists those that are known
-	// to be durable, which a retry must skip: another engine may have compacted them since. The write lock guards it.
+	// attempts maps each segment whose flush this process has begun to the blocks that are already stored. A retry must
+	// skip those blocks, because another engine may have compacted them since. The write lock guards the map.
 	attempts map[uuid.UUID]map[block.Name]bool
-	// hasCaughtUp says that catchUp has succeeded once.
+	// hasCaughtUp is set once catchUp has succeeded.
 	hasCaughtUp atomic.Bool
 
-	// flushes counts the flushed segments, and failures the calls that have failed.
+	// flushes counts the flushed segments, and failures the failed flushes.
 	flushes, failures atomic.Uint64
 }
 
-// catchUp drops from the head what the bucket has already, and what has been erased elsewhere. The rows of an attempt
-// that this process can resume stay. It needs the write lock.
+// catchUp reads the journal, and drops from the head the events that are already in the bucket or were erased
+// elsewhere. It keeps the rows of a failed flush that this process can resume. It needs the write lock.
 func (f *flusher) catchUp(ctx context.Context) error {
 	err := f.receipts.importRecent(ctx)
 	if err == nil && f.importErasures != nil {
@@ -69,7 +69,7 @@ func (f *flusher) catchUp(ctx context.Context) error {
 		return ignoreFullVolume(fmt.Errorf("read the journal: %w", err))
 	}
 
-	// A segment that has just lost a row has another ID, so its attempt cannot be resumed.
+	// Dropping a row changes a segment's ID, so a flush under the old ID cannot be resumed.
 	closed := f.head.ClosedSegments()
 	maps.DeleteFunc(f.attempts, func(id uuid.UUID, _ map[block.Name]bool) bool { return !slices.Contains(closed, id) })
 	isResumed := func(segment string) bool {
@@ -83,13 +83,12 @@ func (f *flusher) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// refresh calls catchUp between flushes.
+// refresh takes the write lock and calls catchUp.
 func (f *flusher) refresh(ctx context.Context) error {
 	return f.lock.betweenFlushes(ctx, func() error { return f.catchUp(ctx) })
 }
 
-// ensureCaughtUp calls refresh unless that has succeeded before. It must precede each query, and each change to
-// existing blocks, because an interrupted flush is settled by their names.
+// ensureCaughtUp runs the first catchUp after a start. A query before that could see a row twice.
 func (f *flusher) ensureCaughtUp(ctx context.Context) error {
 	if f.hasCaughtUp.Load() {
 		return nil
@@ -106,8 +105,8 @@ func (f *flusher) catchUpAndRewrite(ctx context.Context, change func() error) er
 	return f.lock.rewrite(ctx, change)
 }
 
-// ignoreFullVolume lets flushes and retention go on, which make room. An interrupted flush is then repeated under the
-// same names.
+// ignoreFullVolume returns nil for a full volume, so that flushes and retention can go on and free space. An
+// interrupted flush is then repeated under the same block names.
 func ignoreFullVolume(err error) error {
 	if isVolumeFull(err) {
 		return nil
@@ -117,19 +116,19 @@ func ignoreFullVolume(err error) error {
 
 // flush writes all rows of the head to blocks.
 func (f *flusher) flush(ctx context.Context) error {
-	// If a full disk prevents the cut, flushing the closed segments is what makes room.
+	// Flush even if the cut fails: on a full disk, flushing the closed segments frees space.
 	return f.countFailure(errors.Join(f.head.CutSegment(), f.flushClosed(ctx)))
 }
 
-// run flushes a segment as soon as it is full, and all rows within the flush interval. It begins with the rows that a
-// crash has left, so that repeated restarts cannot postpone them.
+// run flushes each segment as soon as it is full, and every row within the flush interval. It first flushes the rows
+// that a crash left, so that repeated restarts cannot postpone them.
 func (f *flusher) run(ctx context.Context) {
-	// The margin is for writing the blocks.
+	// Start early by a margin, so that the blocks are written within the interval.
 	margin := min(f.options.FlushInterval/10, time.Minute)
 	ticker := time.NewTicker(f.options.FlushInterval - margin)
 	defer ticker.Stop()
 
-	// Without such rows, a cut would only make a tiny block of those that have arrived since Open.
+	// Without rows from the previous process, a cut at the start would only produce a tiny block.
 	isCutDue := f.hasResumedRows
 	retryDelay := minRetryDelay
 	for {
@@ -189,16 +188,16 @@ func (f *flusher) countFailure(flushErr error) error {
 	return flushErr
 }
 
-// eraseFromHead deletes and counts the matching pending events, and flushes all rows, so that what else matches is in
-// blocks. Both steps share the write lock, or another flush could take the segments and keep its error to itself.
+// eraseFromHead deletes and counts the matching pending events. It then flushes all rows, so that every other match is
+// in a block. It holds the write lock throughout, or a concurrent flush could take the segments and fail unnoticed.
 func (f *flusher) eraseFromHead(ctx context.Context, matches func(*table.Exchange) bool) (erased int, err error) {
 	err = f.lock.write(ctx, func() error {
 		if err := f.catchUp(ctx); err != nil {
 			return err
 		}
-		// Pending events go first. One that is joined meanwhile is then a row in a closed segment.
+		// Erase before flushing: an event that is joined in between would otherwise escape both steps.
 		erased, err = f.head.ErasePending(matches)
-		// If a full disk has made that fail, the flush makes room.
+		// Flush even after an error: on a full disk, that frees space for the next attempt.
 		return errors.Join(err, f.flushSegments(ctx))
 	})
 	return erased, err
@@ -222,7 +221,7 @@ func (f *flusher) flushSegments(ctx context.Context) error {
 }
 
 func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
-	// The head has quarantined the corrupt row when it reports one, so each attempt gets further.
+	// The head quarantines a corrupt row before it reports the row, so this loop ends.
 	err := f.writeSegment(ctx, id)
 	for errors.Is(err, errCorruptRow) {
 		if err = f.catchUp(ctx); err == nil {
@@ -262,8 +261,8 @@ func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 	return err
 }
 
-// writePlans encodes all files before it stores any, so that a corrupt row is found first. Together they are smaller
-// than the segment.
+// writePlans stores the blocks of a segment, and records the flush in the journal. It encodes all blocks before it
+// uploads any, so that a corrupt row is found first. The encoded blocks take less memory than the segment's size.
 func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
 	record, err := encodeFlushRecord(rows, plans)
 	if err != nil {
@@ -307,7 +306,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 	return f.receipts.commit(ctx, rows.ID, record)
 }
 
-// summarize joins errors. An outage causes one for each file, so it keeps only the first few.
+// summarize joins the first few errors that are not nil. An outage causes one error for each file.
 func summarize(errs []error) error {
 	const maxErrors = 3
 

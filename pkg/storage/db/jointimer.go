@@ -16,13 +16,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// joinTimer reads the clock, and ends the waits of the head. Calls of its methods must not be concurrent.
+// joinTimer enforces the join timeout and the duplicate window. Calls of its methods must not be concurrent.
 type joinTimer struct {
 	options *Options
 	head    *head.Head
 	clock   *clockGuard
 
-	// clockSavedAt is the reading that tick has saved last.
+	// clockSavedAt is when tick last saved clock.json.
 	clockSavedAt time.Time
 }
 
@@ -35,7 +35,7 @@ func (t *joinTimer) run(ctx context.Context) {
 	})
 }
 
-// tick reads the clock, and expires the pending events and the knowledge of duplicates whose time is over.
+// tick reads the clock, makes rows of the pending events that have timed out, and forgets old event IDs.
 func (t *joinTimer) tick(uptime time.Duration) error {
 	now := t.options.Now()
 	if err := checkPlausible(now); err != nil {
@@ -44,7 +44,7 @@ func (t *joinTimer) tick(uptime time.Duration) error {
 	previous := t.clock.observe(now, uptime, t.options.JoinWindow)
 
 	var errs []error
-	// The clock can be read many times a second. A saved reading that is a little old does no harm.
+	// tick can run many times a second, so it saves only some readings.
 	if now.Round(0).Sub(t.clockSavedAt).Abs() >= backgroundInterval/2 {
 		t.clockSavedAt = now
 		if err := t.clock.save(); err != nil {
@@ -52,7 +52,7 @@ func (t *joinTimer) tick(uptime time.Duration) error {
 		}
 	}
 	if !previous.Reading.IsZero() {
-		// One reading alone ends no wait.
+		// Use the earlier of the last two readings, so that one wrong reading times nothing out.
 		confirmed := slices.MinFunc([]time.Time{previous.Reading, now}, time.Time.Compare)
 		before := overdueBefore(confirmed, uptime, t.options.JoinWindow, t.clock.current().Wait)
 		after := t.clock.current().latest().Add(table.MaxClockSkew)
@@ -61,9 +61,9 @@ func (t *joinTimer) tick(uptime time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// overdueBefore returns a time such that all events which arrived before it have waited for the window while the table
-// was running. No response can arrive during a downtime. However often the table restarts, an event is overdue after
-// two windows of running time.
+// overdueBefore returns the arrival time before which pending events have reached the join timeout, window. Only
+// running time counts, because no response can arrive during a downtime. However often the server restarts, an event
+// times out after two windows of running time.
 func overdueBefore(now time.Time, uptime, window time.Duration, wait waitRecord) time.Time {
 	windowStart := now.Add(-window)
 	switch {

@@ -30,7 +30,7 @@ var (
 	ErrMoved = errors.New("this storage would hide flushed rows from queries, retention and erasure")
 )
 
-// ownerName returns the owner of the bucket at a location. The servers of a catalog share a bucket under its name.
+// ownerName returns the name under which this table owns its bucket. Servers that share a catalog use its URL.
 func (s state) ownerName(location objstore.Location) string {
 	if location.Catalog != "" && location.Bucket != "" {
 		return "the servers of the catalog " + location.Catalog
@@ -56,12 +56,12 @@ func (db *DB) checkLocation() error {
 		return db.checkVolumeIsMoved(ctx)
 	}
 
-	// The old bucket may be gone, and its credentials are not recorded. So the copy of its owner vouches for the files.
+	// The old bucket cannot be inspected without its credentials. A moved owner file is the proof that the files moved.
 	owner, err := db.options.Bucket.TransferOwnership(ctx, saved.ownerName(from), saved.ownerName(to))
 	if err != nil {
 		return fmt.Errorf("check that the files of %s have been moved: %w", from.Bucket, err)
 	}
-	// An earlier start may have left only its owner here.
+	// The owner file alone is no proof, because an earlier start at this location may have created it.
 	days, err := db.exchanges.files.days(ctx)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (db *DB) checkLocation() error {
 	return db.recordLocation()
 }
 
-// checkVolumeIsMoved also refuses files that were copied, because no erasure or expiry would reach the originals.
+// checkVolumeIsMoved fails while the volume holds blocks, even copied ones: no erasure would reach the originals.
 func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 	volume := objstore.NewDirectory(db.options.Dir, db.options.Syncer)
 	blocks, blocksErr := volume.List(ctx, block.DayPrefix)
@@ -83,7 +83,7 @@ func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 	if err := errors.Join(blocksErr, scoresErr, journalErr); err != nil {
 		return fmt.Errorf("list the files in %s: %w", db.options.Dir, err)
 	}
-	// Even a table that has never had an event has a status.
+	// Ignore servers/, which is written even by a table that never received an event.
 	journal = slices.DeleteFunc(journal, func(o objstore.Object) bool { return strings.HasPrefix(o.Name, serversDir) })
 	if len(blocks)+len(scores)+len(journal) > 0 {
 		return fmt.Errorf("%w: they are in %s. Start without --bucket, or copy %s from there to %s, "+
@@ -94,7 +94,7 @@ func (db *DB) checkVolumeIsMoved(ctx context.Context) error {
 
 func (db *DB) recordLocation() error {
 	if db.options.Location.Bucket != "" {
-		// This file would vouch for a move back to the volume.
+		// A leftover owner file would let checkLocation accept a move back to the empty volume.
 		err := os.Remove(filepath.Join(db.options.Dir, objstore.OwnerName))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("release the volume: %w", err)
@@ -103,10 +103,10 @@ func (db *DB) recordLocation() error {
 	return db.exchanges.state.update(func(s *state) { s.Location = db.options.Location })
 }
 
-// AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table is. Of two
-// owners, one would flush what the other has erased.
+// AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table owns it.
+// With two owners, one could flush rows that the other has erased.
 //
-// It records a new location once that answers and there are rows for it. Until then, a mistyped URL can be corrected.
+// A new location is recorded only once it is reachable and rows exist. Until then, a mistyped URL can be corrected.
 func (db *DB) AcquireOwnership(ctx context.Context) error {
 	saved := db.exchanges.state.get()
 	if saved.Location == db.options.Location {

@@ -14,7 +14,7 @@ import (
 // bucketLock orders the changes to the files of a table, and admits them only while the table owns its bucket. It is
 // safe for concurrent use.
 type bucketLock struct {
-	// rewrites is held by erasures, retention and merges, which replace or delete files. It comes before writes.
+	// rewrites is held by erasures, retention and merges, which replace or delete files. Acquire it before writes.
 	rewrites *semaphore.Weighted
 	// writes is held by a flush.
 	writes           *semaphore.Weighted
@@ -39,7 +39,7 @@ func (l *bucketLock) write(ctx context.Context, change func() error) error {
 	return hold(ctx, l.writes, func() error { return l.ifOwner(ctx, change) })
 }
 
-// betweenFlushes calls inspect with the write lock. It must not change a block.
+// betweenFlushes calls inspect with the write lock, without checking ownership. inspect must not change a block.
 func (l *bucketLock) betweenFlushes(ctx context.Context, inspect func() error) error {
 	return hold(ctx, l.writes, inspect)
 }

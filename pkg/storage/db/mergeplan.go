@@ -11,12 +11,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 )
 
-// tierWidth is how many files of a tier are merged while their day still gets rows. Tier 0 has the files of fewer than
-// 16 segments, tier 1 those of fewer than 256, and so on. A row is rewritten once for each tier, and once more when its
-// day has settled.
+// tierWidth is how many files of one tier trigger a merge while their day still receives rows. Tier 0 holds the files
+// of fewer than 16 segments, tier 1 those of fewer than 256, and so on. A row is rewritten once for each tier, and once
+// more when its day has settled.
 const tierWidth = 16
 
-// maxMerge bounds the inputs of one merge together.
+// maxMerge bounds the total size of the inputs of one merge.
 var maxMerge = extent{
 	// Each input is open, and holds its footer in memory.
 	files:    64,
@@ -24,11 +24,11 @@ var maxMerge = extent{
 	// A merge and a query keep a few numbers for each row of a file.
 	rows:  1 << 19,
 	bytes: 256 << 20,
-	// Agent sessions shrink a hundredfold. A merge of more would outlast the deadline of its upload.
+	// Agent sessions compress a hundredfold. A merge of more raw bytes would outlast the deadline of its upload.
 	rawBytes: 4 << 30,
 }
 
-// extent is the size of some files together.
+// extent is the total size of some files.
 type extent struct {
 	files, segments, rows int
 	bytes, rawBytes       int64
@@ -69,11 +69,11 @@ func (c candidate) tier() int {
 	return tier
 }
 
-// planMerges returns the inputs of the merges that are due among the candidates of one day. Each merge has two or more
-// files of one partition, and no file is in two merges. Once they are done, the next plan may have further merges.
+// planMerges returns the inputs of the merges that are due among the candidates of one day. Each merge takes two or
+// more files of one partition, and no file is in two merges. Their outputs may be merged again by the next plan.
 //
-// A day is settled if it is over and gets no more rows. All its files of a partition are then merged, as far as they
-// fit. Before that, only a full tier is.
+// A day is settled once it is over and receives no more rows. All files of a partition are then merged, up to maxMerge.
+// Until then, files are merged only when their tier holds tierWidth of them.
 func planMerges(candidates []candidate, isSettled bool) [][]file {
 	type groupKey struct {
 		partition string
@@ -88,7 +88,7 @@ func planMerges(candidates []candidate, isSettled bool) [][]file {
 	for _, c := range candidates {
 		key := groupKey{partition: c.name.Partition()}
 		if !isSettled {
-			// Such a file would be rewritten for every small one that arrives.
+			// Skip a large file, which would be rewritten for every small one that arrives.
 			if isOverHalfFull := !c.extent().plus(c.extent()).fitsMerge(); isOverHalfFull {
 				continue
 			}

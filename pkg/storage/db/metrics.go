@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// sample is what the metrics are computed from.
+// sample holds the values of all metrics for one scrape.
 type sample struct {
 	head.Stats
 	oldestUnflushedSeconds      float64
@@ -180,7 +180,7 @@ func (t *plainTable) takeSample() *sample {
 	return s
 }
 
-// addScores adds the table of the scores to the metrics of storage, so that the same alerts cover it.
+// addScores adds the figures of the scores table to those of the exchanges, so that the same alerts cover both.
 func (s *sample) addScores(store *scoreStore) {
 	rows := store.table.takeSample()
 	s.scores = store.waiting.Stats()

@@ -13,7 +13,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// modelRegistry knows the URLs of models. Server URLs are durable, and agent URLs last as long as the process.
+// modelRegistry stores the URLs of models. Server URLs are durable, and agent URLs last as long as the process.
 type modelRegistry struct {
 	state *stateFile
 	// agentURLs maps a modelKey to a string.
@@ -28,7 +28,7 @@ func newModelKey(model table.Model) modelKey {
 	return modelKey{namespace: model.Namespace, source: model.Source}
 }
 
-// RegisterModel records where a model takes requests. Its ServerURLs are added to those that it has had before. Its
+// RegisterModel records the URLs at which a model takes requests. ServerURLs are added to the model's earlier ones.
 // AgentURL is forgotten when the DB is closed.
 func (db *DB) RegisterModel(model table.Model) error {
 	key := newModelKey(model)

@@ -44,24 +44,24 @@ type Options struct {
 	TeamBy string
 	// FlushInterval is the longest time for which [DB.Run] leaves a row in the head.
 	FlushInterval time.Duration
-	// JoinWindow is how long an event waits for the other event of its exchange, before it becomes a row by itself.
+	// JoinWindow is the join timeout: how long a request or response waits for the other before it becomes a row alone.
 	JoinWindow time.Duration
 	// SegmentBytes is the uncompressed size of rows at which a segment is flushed before the interval is over.
 	SegmentBytes int64
 	// RetentionDays is how many UTC days before the current one are retained. Zero retains everything.
 	RetentionDays int
-	// BodyRetentionDays is how many of those days keep their bodies, and the explanations of their scores. Zero means all.
+	// BodyRetentionDays is how many retained days keep their bodies and score explanations. Zero means all.
 	BodyRetentionDays int
 	// Servers is the number of table servers that share the bucket through a catalog. Zero means one.
 	Servers int
-	// Shard is the index of this server among them, from 0.
+	// Shard is the index of this server, from 0 to Servers-1.
 	Shard int
-	// Trino answers for [table.EngineTrino]. It may be nil. Otherwise Bucket must be an [objstore.Catalog].
+	// Trino runs the queries for [table.EngineTrino]. It may be nil. Otherwise Bucket must be an [objstore.Catalog].
 	Trino Trino
-	// TrinoMinBytes is the size of the files of a query from which [table.EngineAuto] chooses Trino.
+	// TrinoMinBytes is the total size of a query's files at which [table.EngineAuto] chooses Trino.
 	TrinoMinBytes int64
 
-	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill.
+	// FinalizeRow may modify a row before it is written: after a join, a join timeout, or the arrival of a late body.
 	FinalizeRow func(*table.Exchange)
 	// OnCommit is called once for each new row after it is durable. Calls can be concurrent.
 	OnCommit func(*table.Exchange)

@@ -44,24 +44,24 @@ type plainTable struct {
 	joinTimer *joinTimer
 }
 
-// tableConfig is what a plainTable is given by its DB.
+// tableConfig configures a plainTable.
 type tableConfig struct {
-	// options must have their defaults.
+	// options must have passed applyDefaults.
 	options Options
-	// files is for options.Bucket. The caller closes its cache.
+	// files wraps options.Bucket. The caller closes its cache.
 	files *fileStore
-	// acquireOwnership precedes each change of the bucket.
+	// acquireOwnership is called before each change of the bucket.
 	acquireOwnership func(context.Context) error
-	// isErased is head.Options.IsErased. It may be nil.
+	// isErased reports whether a tombstone matches a new event. It may be nil.
 	isErased func(*table.Exchange) bool
 	// importErasures is called after each import of receipts, with the write lock. It may be nil.
 	importErasures func(context.Context) error
-	// journal has the table's receipts under journalPrefix.
+	// journal stores the table's receipts under journalPrefix.
 	journal       *journal
 	journalPrefix string
-	// duplicateWindow is head.Options.DuplicateWindow.
+	// duplicateWindow is how long the head remembers the IDs of events without sequence numbers.
 	duplicateWindow time.Duration
-	// recordExpiry is called before retention deletes rows of some days. It may be nil.
+	// recordExpiry receives the days that retention is about to delete. It may be nil.
 	recordExpiry dayRecorder
 }
 
@@ -147,7 +147,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 	return nil
 }
 
-// takeView is viewer.takeView after the head has dropped the rows that another head has flushed.
+// takeView returns a view for a query, after the head has dropped the rows that another head has flushed.
 func (t *plainTable) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if err := t.flusher.ensureCaughtUp(ctx); err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (t *plainTable) takeView(ctx context.Context, period table.TimeRange) (*vie
 	if err != nil || len(v.findCopied(v.blocks)) == 0 {
 		return v, err
 	}
-	// A copy of the volume has been started.
+	// A server on a copy of this volume has flushed some of the head's rows. Import its receipts, and look again.
 	v.head.Release()
 	if err := t.flusher.refresh(ctx); err != nil {
 		return nil, err
@@ -164,7 +164,7 @@ func (t *plainTable) takeView(ctx context.Context, period table.TimeRange) (*vie
 	return t.viewer.takeView(ctx, period)
 }
 
-// wake does not block.
+// wake signals a waiter without blocking.
 func wake(waiter chan<- struct{}) {
 	select {
 	case waiter <- struct{}{}:
@@ -172,8 +172,7 @@ func wake(waiter chan<- struct{}) {
 	}
 }
 
-// run flushes, expires and compacts until ctx is done. The loops are separate, so that a slow bucket does not delay
-// each expiry.
+// run flushes, times out joins and compacts until ctx is done. Separate loops keep a slow bucket from delaying joins.
 func (t *plainTable) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { t.flusher.run(ctx) })
@@ -183,7 +182,7 @@ func (t *plainTable) run(ctx context.Context) {
 	loops.Wait()
 }
 
-// cleanUp applies both retentions, and retries the purges that have failed, as under Object Lock.
+// cleanUp deletes expired rows and bodies, and retries the purges that have failed, as under Object Lock.
 func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 	err := t.flusher.catchUpAndRewrite(ctx, func() error {
 		var retentionErr error
@@ -200,7 +199,7 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 	return err
 }
 
-// drain is the last work before the head is closed. It leaves the files as other programs should find them.
+// drain flushes all rows and completes an interrupted merge, so that other programs see each row once after shutdown.
 func (t *plainTable) drain(ctx context.Context) error {
 	if err := t.flusher.flush(ctx); err != nil {
 		return fmt.Errorf("unflushed rows stay in %s until the next start: %w", t.options.Dir, err)

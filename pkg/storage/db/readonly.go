@@ -128,8 +128,8 @@ func (r *Reader) checkExists(dir string) error {
 	return fmt.Errorf("inference table %w: %s has neither a head nor files in requests/day=*", table.ErrNotFound, dir)
 }
 
-// takeView is like viewer.takeView, but cannot be told which segments are flushed meanwhile. Those are the ones that
-// are younger than the snapshot's, and had no blocks just before it.
+// takeView is like viewer.takeView, but no flusher tells a Reader which segments are flushed meanwhile. So it lists the
+// bucket before and after reading the head, and hides the segments whose blocks appear only in the second listing.
 func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if r.headDir == "" {
 		blocks, err := r.files.listBlocks(ctx, period)
@@ -152,7 +152,7 @@ func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, e
 		return v, nil
 	}
 
-	// Unlike a server, a reader cannot let the head drop single rows.
+	// A Reader cannot drop rows from the head. If another copy of the volume has flushed a segment, it reads the blocks.
 	v.restoredSegments = v.findCopied(earlierBlocks)
 	for _, rows := range v.head.Segments {
 		if rows.HasDiscards {

@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// retentionEnforcer deletes whole days, or their bodies.
+// retentionEnforcer deletes the days before a cutoff, or only their bodies. retentionScheduler chooses the day.
 type retentionEnforcer struct {
 	head    *head.Head
 	files   *fileStore
@@ -30,7 +30,7 @@ type retentionEnforcer struct {
 	purger  *versionPurger
 	eraser  *eraser
 	logger  *zap.Logger
-	// recordExpiry is tableConfig.recordExpiry.
+	// recordExpiry receives the days that are about to be deleted. It may be nil.
 	recordExpiry dayRecorder
 }
 
@@ -49,8 +49,8 @@ func (r *retentionEnforcer) deleteBefore(ctx context.Context, cutoff time.Time) 
 	)
 }
 
-// flushExpired turns the expired rows of the head into blocks, and drops the pending events that isDropped matches. It
-// seldom has anything expired, and is then left alone: each retry would otherwise cut a small segment.
+// flushExpired flushes the head, and drops the pending events that isDropped matches. It does nothing unless the head
+// holds expired data, or each retry of retention would produce a tiny block.
 func (r *retentionEnforcer) flushExpired(ctx context.Context, isExpired, isDropped *rowfilter.Matcher) error {
 	snapshot, err := r.head.Snapshot()
 	if err != nil {
@@ -105,7 +105,7 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 		}
 	}
 	if isVolumeFull(scheduleErr) {
-		// The deletions have made room.
+		// Retry, now that the deletions have freed space.
 		scheduleErr = r.purger.schedule(changing)
 	}
 	for _, mixed := range mixedFiles {
@@ -114,7 +114,7 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 	return errors.Join(scheduleErr, summarize(errs))
 }
 
-// selectExpired bypasses the cache, so that it reads what is in the bucket now.
+// selectExpired returns the expired rows of a file. It bypasses the cache, which may hold an older version.
 func (r *retentionEnforcer) selectExpired(ctx context.Context, f file, isExpired *rowfilter.Matcher) (table.Selection, error) {
 	opened, err := block.Open(ctx, r.files.bucket, f.object)
 	if err != nil {

@@ -19,7 +19,7 @@ type retentionScheduler struct {
 	options *Options
 	clock   *clockGuard
 	files   *fileStore
-	// cleanUp deletes what has expired by the midnight that began a day.
+	// cleanUp deletes expired data. today is the UTC midnight from which retention counts.
 	cleanUp func(ctx context.Context, today time.Time) error
 
 	// cleanedDay is the last day on which cleanUp has succeeded.
@@ -28,8 +28,8 @@ type retentionScheduler struct {
 	retentionDelay atomic.Int64
 }
 
-// cleanUpDue cleans up after a start, and then once a day. Nothing brings deleted data back, so it does not follow a
-// clock that has jumped ahead.
+// cleanUpDue calls cleanUp after a start, and then once a day. Deletion is final, so it uses the trusted time instead
+// of a clock that has jumped ahead.
 func (s *retentionScheduler) cleanUpDue(ctx context.Context) error {
 	now := s.options.Now()
 	if err := checkPlausible(now); err != nil {
@@ -52,8 +52,8 @@ func (s *retentionScheduler) cleanUpDue(ctx context.Context) error {
 	return nil
 }
 
-// ensureTrustedTime lets the newest day in the bucket vouch for the clock of a new volume, as after a restore or beside
-// other servers.
+// ensureTrustedTime sets the first trusted time of a new volume: now, or the end of the bucket's newest day if that is
+// earlier. A restored server with a wrong clock then cannot expire the whole bucket.
 func (s *retentionScheduler) ensureTrustedTime(ctx context.Context, now time.Time) error {
 	if !s.clock.current().Trusted.IsZero() {
 		return nil
@@ -67,7 +67,7 @@ func (s *retentionScheduler) ensureTrustedTime(ctx context.Context, now time.Tim
 		trusted = days[len(days)-1].Max.Time()
 	}
 	s.clock.begin(trusted)
-	_ = s.clock.save() // This must not delay retention. tick tries again, and reports a failure.
+	_ = s.clock.save() // A failure must not delay retention. joinTimer saves again, and reports it.
 	return nil
 }
 

@@ -28,7 +28,7 @@ func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason stri
 	})
 }
 
-// rowEraser is a DB whose EraseRows adds to an entry that the list of removals has already.
+// rowEraser is a DB whose EraseRows is a step of a running erasure, and so adds no entry to the list of removals.
 type rowEraser struct {
 	*DB
 	recordDays dayRecorder

@@ -84,7 +84,7 @@ func (db *DB) countJournalFailures(task func(context.Context) error) func(contex
 
 // cleanUp deletes the tombstones, the exchanges and the scores that have expired by a day.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
-	// Only the versions of tombstones must go. The others take space, so a bucket need not allow their deletion.
+	// Ignore a failure. Only old tombstones must be purged, which tombstones.expire checks.
 	_ = db.journal.PurgeVersions(ctx, "")
 	err := errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
 	if foldErr := db.losses.fold(ctx, today); foldErr != nil {
@@ -93,7 +93,7 @@ func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	return err
 }
 
-// cleanUpScores relies on scores being in the days of their exchanges.
+// cleanUpScores applies retention to the scores. A score is stored under its exchange's day, so both expire together.
 func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 	store, err := db.scores.openExisting(ctx)
 	if store == nil {

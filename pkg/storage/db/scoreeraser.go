@@ -39,7 +39,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			yield(nil, err)
 			return
 		}
-		// The scores and their exchanges may be in a flush of another server that this one has not noticed yet.
+		// Refresh the listings: another server may just have flushed the scores or their exchanges.
 		invalidate(db.options.Bucket)
 		invalidate(store.table.options.Bucket)
 		if filter.Text == "" {
@@ -103,7 +103,7 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 	return result, err
 }
 
-// eraseWaiting first tells the head of the scores, so that they stay erased if they are delivered again.
+// eraseWaiting erases the matching waiting scores. It first records their IDs, so that a redelivery is a duplicate.
 func (db *DB) eraseWaiting(ctx context.Context, store *scoreStore, matcher *scoring.Matcher) (erased int, err error) {
 	matches := func(entry *waiting.Entry) bool {
 		return matcher.MatchesWaiting(entry.Score, entry.Namespaces, entry.Where)

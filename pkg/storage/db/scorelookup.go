@@ -17,20 +17,20 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// period excludes until. A zero since is no bound.
+// period is the interval [since, until). A zero since means no lower bound.
 type period struct{ since, until time.Time }
 
 // lookup is the search for the exchange of one score.
 type lookup struct {
 	entry *waiting.Entry
-	// period has the matches that compete for the score. It is zero without a match.
+	// period is where exchanges with the same ID make the score ambiguous. It is zero until a match is found.
 	period period
-	// matches are the exchanges of that period that have the ID, the newest first.
+	// matches are the exchanges in period that carry the score's ID, newest first.
 	matches []*table.Exchange
 
-	// exchange gets the score. It is nil if none is known.
+	// exchange is the exchange to attach the score to, or nil if none is known.
 	exchange *table.Exchange
-	// isExact means that the ID is a correlation ID that an agent has generated, which no other exchange has.
+	// isExact means that the score names a correlation ID that an agent generated, which is unique.
 	isExact bool
 	// isAmbiguous means that the matches belong to several requests.
 	isAmbiguous bool
@@ -48,7 +48,7 @@ func (l *lookup) hasCorrelationID(x *table.Exchange) bool {
 	return x.CorrelationID == l.entry.Score.Exchange
 }
 
-// observeExact takes a match, and reports whether it is the exact one.
+// observeExact chooses x if the score names its unique correlation ID, and reports whether the lookup is decided.
 func (l *lookup) observeExact(x *table.Exchange) bool {
 	if x.Agent != "" && l.hasCorrelationID(x) && !x.IsPending {
 		l.exchange, l.isExact = x, true
@@ -56,11 +56,11 @@ func (l *lookup) observeExact(x *table.Exchange) bool {
 	return l.isExact
 }
 
-// observeNewest takes the newest match.
+// observeNewest handles the newest exchange with the score's ID, and sets period to its day.
 func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
 	day := x.Time.Time().Truncate(24 * time.Hour)
 	l.period = period{since: day, until: day.AddDate(0, 0, 1)}
-	// The sender means one row, which need not be the newest: a client of KServe's logger can reuse a correlation ID.
+	// With a correlation ID in Where, search all earlier days too: a client of KServe's logger can reuse that ID.
 	if l.entry.Where[table.CorrelationIDColumn.Name] != "" {
 		l.period.since = time.Time{}
 	}
@@ -68,7 +68,7 @@ func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
 	return true
 }
 
-// observePeriod takes each match of the period.
+// observePeriod collects an exchange with the score's ID. Two from the same origin make the score ambiguous.
 func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 	hasSameOrigin := func(match *table.Exchange) bool { return hop.NewOrigin(match) == hop.NewOrigin(x) }
 	if slices.ContainsFunc(l.matches, hasSameOrigin) {
@@ -79,9 +79,10 @@ func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 	return l.observeExact(x)
 }
 
-// choose takes the chain of the first match, and picks the outermost hop that the sender may score.
+// choose picks the outermost hop of the first match's chain that the sender may score, such as a transformer rather
+// than its predictor. A match outside the chain makes the score ambiguous.
 func (l *lookup) choose(chain hop.Chain) {
-	// Without its duration, a pending event may not fit its hops yet.
+	// Wait for a pending event's response: hops are linked by their durations.
 	if slices.ContainsFunc(l.matches, func(x *table.Exchange) bool { return x.IsPending }) {
 		return
 	}
@@ -98,8 +99,8 @@ func (l *lookup) choose(chain hop.Chain) {
 	}
 }
 
-// lookUp reads the table from the newest exchange back to the day on which each entry has a match. Unless since is
-// zero, it finds only exact matches. Like any query, it does not see the rows of an unreadable file.
+// lookUp searches for the exchange of each entry, from the newest row back to the day of its first match. Unless since
+// is zero, it finds only exact matches. Like any query, it skips unreadable files.
 func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
 	var lookups []*lookup
 	for _, entry := range entries {
@@ -110,7 +111,7 @@ func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since t
 		return lookups, err
 	}
 
-	// A query does not tell when it has passed a day, so the rest of each day needs one of its own.
+	// The first query stopped at each newest match. Read the rest of that match's day for exchanges with the same ID.
 	lookupsByPeriod := make(map[period][]*lookup)
 	for _, l := range lookups {
 		if !l.period.until.IsZero() && !l.isExact {
@@ -129,7 +130,7 @@ func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since t
 	return lookups, nil
 }
 
-// chooseHops decides the lookups whose matches may belong to one request.
+// chooseHops decides the lookups whose matches may be hops of one request, such as a transformer and its predictor.
 func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
 	var undecided []*lookup
 	var rows []*table.Exchange
@@ -150,8 +151,8 @@ func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
 	return err
 }
 
-// readMatches passes the exchanges that match a filter to the lookups that may score them by their ID, the newest
-// first. It reads only until all lookups are done.
+// readMatches reads the exchanges in filter, newest first, and calls observe for each lookup that may score one. It
+// stops once observe has reported every lookup as done.
 func (a *attacher) readMatches(
 	ctx context.Context, lookups []*lookup, filter table.Filter, observe func(*lookup, *table.Exchange) (isDone bool),
 ) error {
@@ -179,7 +180,7 @@ func (a *attacher) readMatches(
 	return nil
 }
 
-// lookupScope returns the namespaces in which the scores can have their exchanges, so that no other files are read.
+// lookupScope returns the namespaces that can hold the scores' exchanges, or nil for all. Other files are not read.
 func lookupScope(lookups []*lookup) *table.Scope {
 	namespaces := make(map[string]bool)
 	for _, l := range lookups {

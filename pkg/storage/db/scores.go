@@ -31,14 +31,14 @@ const (
 	scoreSegmentDivisor = 4
 )
 
-// scoreKeeper opens the scores of a table when there are any. Until then it has no files. It is safe for concurrent use.
+// scoreKeeper opens the scoreStore on demand, so a table without scores needs no files. It is safe for concurrent use.
 type scoreKeeper struct {
 	// options, journal and acquireOwnership are shared with the table of exchanges.
 	options          *Options
 	journal          *journal
 	acquireOwnership func(context.Context) error
 	files            *fileStore
-	// source has the rows of the attached scores, including those that only the bucket has.
+	// source reads the attached scores. While the store is not open, it reads only the bucket.
 	source *source
 
 	// openMu guards isStopped, and is held while the store is opened.
@@ -49,9 +49,9 @@ type scoreKeeper struct {
 	opened chan struct{}
 }
 
-// scoreStore is the scores of a table.
+// scoreStore holds the attached scores, and those that wait for their exchange.
 type scoreStore struct {
-	// table has a [scoring.Row] for each version of an attached score.
+	// table stores a [scoring.Row] for each version of an attached score.
 	table   *plainTable
 	waiting *waiting.Set
 }
@@ -80,7 +80,7 @@ func (k *scoreKeeper) dir() string {
 	return filepath.Join(k.options.Dir, objstore.ScoresName)
 }
 
-// resume opens the store if the volume has ever had a score, each of which has waited first.
+// resume opens the store if waiting.jsonl exists, which the first score on a volume creates.
 func (k *scoreKeeper) resume() error {
 	_, err := os.Stat(filepath.Join(k.dir(), waitingName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -90,7 +90,7 @@ func (k *scoreKeeper) resume() error {
 	return err
 }
 
-// openExisting returns nil if neither the volume nor the bucket has scores.
+// openExisting opens the store if the volume or the bucket holds scores, and otherwise returns nil.
 func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
 	if store := k.current(); store != nil {
 		return store, nil
@@ -103,7 +103,7 @@ func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
 	return k.open()
 }
 
-// open creates the store if there is none.
+// open returns the store, which it creates on first use.
 func (k *scoreKeeper) open() (*scoreStore, error) {
 	k.openMu.Lock()
 	defer k.openMu.Unlock()
@@ -132,7 +132,7 @@ func (k *scoreKeeper) open() (*scoreStore, error) {
 	return store, nil
 }
 
-// tableConfig leaves out the hooks, which are for exchanges.
+// tableConfig configures the scores table. It omits the hooks of Options, which are for exchanges.
 func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 	options := Options{
 		Dir:               k.dir(),
@@ -159,7 +159,7 @@ func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 		acquireOwnership: acquireOwnership,
 		journal:          k.journal,
 		journalPrefix:    objstore.ScoresName + "/",
-		// Scores have no sequence numbers.
+		// Scores carry no sequence numbers, so their IDs must be remembered as long as a redelivery is possible.
 		duplicateWindow: redeliveryWindow,
 	}
 }
@@ -174,12 +174,12 @@ func (k *scoreKeeper) await(ctx context.Context) *scoreStore {
 	}
 }
 
-// current returns nil unless the volume has scores.
+// current returns the store, or nil if it is not open.
 func (k *scoreKeeper) current() *scoreStore {
 	return k.store.Load()
 }
 
-// ifOpen calls use if the volume has scores.
+// ifOpen calls use if the store is open.
 func (k *scoreKeeper) ifOpen(use func(*scoreStore) error) error {
 	store := k.current()
 	if store == nil {

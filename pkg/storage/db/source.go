@@ -68,9 +68,9 @@ func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (quer
 	return snapshot, nil
 }
 
-// takeDisjointView returns a view in which no merged block has rows of a hidden segment, because a view can only hide
-// whole files. Such a segment was flushed and merged while the view was taken, and the next view does not have it.
-// Otherwise the head is from a backup.
+// takeDisjointView returns a view in which no merged block contains a segment that the view hides, because only whole
+// files can be hidden. Usually that segment was flushed and merged while the view was taken, and a retry succeeds. If
+// the overlap persists, the head was restored from a backup, and the view shows the blocks instead of the segment.
 func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (*view, error) {
 	var previous []uuid.UUID
 	for range maxListAttempts {
@@ -114,8 +114,8 @@ func (s *source) blockPartition(f file, listed fileList, conversationIDs []strin
 	}
 }
 
-// isolate keeps the faults of another team's file from a query. The file is still searched, because it can have rows of
-// this team from before the team attribute was changed.
+// isolate ignores the read errors of another team's file, so that they do not show in this team's query. The file is
+// still searched, because it can hold rows of this team from before the team attribute was changed.
 func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partition {
 	open := func(ctx context.Context) (table.RowSet, func(), error) {
 		rows, release, err := partition.Open(ctx)
@@ -130,20 +130,20 @@ func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partit
 			release()
 			return nil, nil, err
 		}
-		// If the file has gone, the query's own read fails in the same way, and it opens the partition again.
+		// Pass a deleted file on. The query's own read then fails too, and the query reopens the partition.
 		if isGone := errors.Is(err, table.ErrNotFound); !isGone && (err != nil || len(matched) == 0) {
 			return table.Rows{}, release, nil
 		}
 		return rows, release, nil
 	}
-	// Without a cache key, no other query gets the empty result.
+	// Omit the cache key, or another team's query could get the empty result.
 	return query.Partition{Name: partition.Name, Times: partition.Times, Open: open}
 }
 
 func (s *source) mayContain(ctx context.Context, f file, conversationIDs []string) (bool, error) {
 	filter, err := s.files.cache.conversationFilter(ctx, f.object)
 	if errors.Is(err, table.ErrNotFound) {
-		return true, nil // openBlock finds out what became of it.
+		return true, nil // openBlock looks for the file's replacement.
 	}
 	if err != nil {
 		return false, err
@@ -151,7 +151,8 @@ func (s *source) mayContain(ctx context.Context, f file, conversationIDs []strin
 	return slices.ContainsFunc(conversationIDs, filter.MayContain), nil
 }
 
-// openBlock opens a listed block, or what has become of it since.
+// openBlock opens a listed block. If the block has been rewritten since, it opens the new version. If the block is
+// gone, it returns query.ErrMoved when a new merged file may hold the rows, and otherwise no rows.
 func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.RowSet, func(), error) {
 	rows, release, err := s.files.openRows(ctx, f)
 	if !errors.Is(err, table.ErrNotFound) {

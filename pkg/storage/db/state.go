@@ -32,22 +32,22 @@ const (
 // state is what a table remembers across restarts, apart from its events. It holds no payloads.
 type state struct {
 	FormatVersion int `json:"format_version"`
-	// Owner is the name of this volume, under which it owns a bucket that it does not share.
+	// Owner identifies this volume. A bucket without a catalog records it as its owner.
 	Owner string `json:"owner"`
 	// Location is where the flushed rows are.
 	Location objstore.Location `json:"location,omitzero"`
 	// StatusNumber is the number of the last volumeStatus.
 	StatusNumber uint64 `json:"status_number,omitempty"`
-	// Purges has the sorted names of the files whose old versions may still be in the bucket.
+	// Purges lists, sorted, the files whose old versions may still be in the bucket.
 	Purges []string `json:"purges,omitempty"`
-	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.
+	// UnsupportedPurges lists one example file for each reason why the bucket cannot purge at all.
 	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
 	Models            []table.Model `json:"models,omitempty"`
-	// UncompactedDays has the sorted directories, such as "day=2026-12-21/", in which files may have to be merged.
+	// UncompactedDays lists, sorted, the directories that may need a merge, such as "day=2026-12-21/".
 	UncompactedDays []string `json:"uncompacted_days,omitempty"`
-	// DaysWithoutBodies has a digest of the files of each day in which the body retention has found nothing to remove.
+	// DaysWithoutBodies holds a digest of the listing of each day that body retention has found free of bodies.
 	DaysWithoutBodies []string `json:"days_without_bodies,omitempty"`
-	// ErasedAttributes has the sorted names of the metadata attributes by which exchanges were erased, and no values.
+	// ErasedAttributes lists, sorted, the names of the metadata attributes by which exchanges were erased.
 	ErasedAttributes []string `json:"erased_attributes,omitempty"`
 }
 
@@ -71,7 +71,7 @@ func loadState(dir string, syncer fsync.Syncer) (*stateFile, error) {
 		return nil, err
 	}
 
-	// A newer format may have other types, so its version is reported even after an error.
+	// Check the version first, because a newer format may be the cause of a decoding error.
 	err = json.Unmarshal(content, &file.current)
 	if version := file.current.FormatVersion; version > stateFormatVersion {
 		return nil, fmt.Errorf("%s has format version %d, but this program reads only up to %d: upgrade Sidenote",
@@ -110,7 +110,7 @@ func (f *stateFile) update(change func(*state)) error {
 	return nil
 }
 
-// ensureOwner gives a new table its name. The host and the time tell an operator who owns a bucket.
+// ensureOwner generates state.Owner for a new table. The host and time in it tell an operator who owns a bucket.
 func (f *stateFile) ensureOwner(now time.Time) error {
 	if f.get().Owner != "" {
 		// The previous process may have died before the file's name was durable.

@@ -15,14 +15,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 )
 
-// uncompactedDays remembers the days that this table has flushed to and not compacted for good, so that compaction
-// lists no others. A day is the name of its directory. It is safe for concurrent use.
+// uncompactedDays tracks the days that this table has flushed to and not fully compacted, so that compaction lists no
+// others. A day is a directory name, such as "day=2026-12-21/". It is safe for concurrent use.
 type uncompactedDays struct {
 	state  *stateFile
 	logger *zap.Logger
 
 	mu sync.Mutex
-	// flushedAt has the last flush of this process to each day.
+	// flushedAt holds the time of this process's last flush to each day.
 	flushedAt map[string]time.Time
 }
 
@@ -35,8 +35,7 @@ func (u *uncompactedDays) list() []string {
 	return u.state.get().UncompactedDays
 }
 
-// add records that blocks are about to be written. It only logs a failure, because a flush has to go on when the volume
-// is full.
+// add records the days that a flush is about to write to. It only logs a failure, so that a full volume can be flushed.
 func (u *uncompactedDays) add(plans []block.Plan) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -55,7 +54,7 @@ func (u *uncompactedDays) add(plans []block.Plan) {
 	}
 }
 
-// hasFlushSince reports whether this process has begun a flush to a day after a time of the monotonic clock.
+// hasFlushSince reports whether this process has begun a flush to a day after since.
 func (u *uncompactedDays) hasFlushSince(day string, since time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -29,8 +29,8 @@ type versionPurger struct {
 	logger *zap.Logger
 }
 
-// schedule durably records that files are about to change. After the change, nothing else would show that their old
-// versions hold erased rows.
+// schedule durably records that files need a purge. Call it before changing them: afterwards, nothing else shows that
+// their old versions hold erased rows.
 func (p *versionPurger) schedule(files []file) error {
 	if len(files) == 0 {
 		return nil
@@ -42,15 +42,15 @@ func (p *versionPurger) schedule(files []file) error {
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
 }
 
-// completeMerges deletes the inputs of the interrupted merges in a period, and returns the listing from before that. It
-// needs the rewrite lock, and must precede the removal of rows: the inputs have copies of the rows, and deleting their
-// merged block would make the inputs visible again.
+// completeMerges deletes the leftover inputs of the merges in a period, and returns the listing from before that. It
+// needs the rewrite lock. Call it before removing rows: the inputs hold copies, which deleting the merged block
+// reveals.
 func (p *versionPurger) completeMerges(ctx context.Context, period table.TimeRange) (listing, error) {
 	listed, err := p.files.list(ctx, period)
 	if err != nil {
 		return listing{}, err
 	}
-	// Only deleting files makes room on a full volume. The names are saved by the next change of the state.
+	// Go on if the volume is full, because deleting frees space. The next save of the state includes the names.
 	if err := p.schedule(listed.superseded); err != nil && !isVolumeFull(err) {
 		return listing{}, err
 	}
@@ -76,7 +76,7 @@ func (p *versionPurger) scheduled() []string {
 	return p.state.get().Purges
 }
 
-// purge is like purgeNames for the scheduled files that may have had a matching row.
+// purge calls purgeNames for the scheduled files that may have held a matching row.
 func (p *versionPurger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains []string, err error) {
 	return p.purgeNames(ctx, slices.DeleteFunc(slices.Clone(p.scheduled()), func(text string) bool {
 		name, err := block.ParseName(text)
@@ -94,13 +94,13 @@ func (p *versionPurger) purgeAll(ctx context.Context) error {
 	return err
 }
 
-// purgeNames purges scheduled files, and describes what remains. Those files stay scheduled. If the bucket cannot purge
-// at all, the list would grow forever, so one file stands for all with its error, and is tried in every call.
+// purgeNames deletes the old versions of scheduled files, and describes the failures. Failed files stay scheduled. If
+// the bucket cannot purge at all, only one example file is kept and retried, so that the list does not grow forever.
 //
-// A file that is purged between its scheduling and its change would be forgotten. So the caller must hold the rewrite
-// lock unless the files are gone, and the files of a segment in the head are left for a later call.
+// Purging a file between schedule and its change would unschedule it too early. So the caller must hold the rewrite
+// lock unless the files are gone, and the blocks of a running flush are left for a later call.
 //
-// grace is zero, or the argument of [objstore.Catalog.PurgeVersionsAfter].
+// grace keeps recent Iceberg snapshots for running queries: see [objstore.Catalog.PurgeVersionsAfter].
 func (p *versionPurger) purgeNames(ctx context.Context, names []string, grace time.Duration) (remains []string, err error) {
 	unflushed := p.head.ClosedSegments()
 	var finished, unsupported []string

@@ -23,15 +23,15 @@ type view struct {
 	// head is nil for a bucket without a head.
 	head   *head.Snapshot
 	blocks fileList
-	// laterSegments were flushed after the head's snapshot. Their rows include events that are still pending in it.
+	// laterSegments were flushed after the head's snapshot. Their blocks are hidden, because they repeat its events.
 	laterSegments map[uuid.UUID]bool
-	// restoredSegments were flushed from another copy of the volume, and the head does not know it yet. Their blocks are
-	// visible instead of their rows.
+	// restoredSegments are in the head, but another copy of the volume has flushed them. The view shows their blocks, and
+	// hides their rows in the head.
 	restoredSegments []uuid.UUID
 }
 
-// findCopied returns the segments of which another copy of the volume has written blocks, unless the head has dropped
-// the rows of those.
+// findCopied returns the head's segments that another copy of the volume has flushed: a block carries the segment's ID
+// with another checksum. It skips a segment that has already dropped the flushed rows.
 func (v *view) findCopied(blocks fileList) []uuid.UUID {
 	var copied []uuid.UUID
 	for _, rows := range v.head.Segments {
@@ -70,7 +70,7 @@ type viewer struct {
 
 	// mu guards openViews, and their laterSegments.
 	mu sync.Mutex
-	// openViews are the views that have their head snapshot, and wait for their list of blocks.
+	// openViews are the views that have taken their head snapshot, and are still listing the bucket.
 	openViews map[*view]bool
 }
 
@@ -109,7 +109,7 @@ func (w *viewer) openView() (*view, error) {
 	return v, nil
 }
 
-// closeView ends a view that has no list of blocks.
+// closeView releases a view from openView.
 func (w *viewer) closeView(v *view) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -124,7 +124,7 @@ func (w *viewer) isHidden(v *view, name block.Name) bool {
 	return v.hides(file{name: name})
 }
 
-// hideFromOpenViews must precede the first block of a segment.
+// hideFromOpenViews hides a segment's blocks from the open views. Call it before the first block is written.
 func (w *viewer) hideFromOpenViews(id uuid.UUID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// chunkBytes is the size of short sections at which a chunk is full.
+	// chunkBytes is the total size of the records' short sections at which a chunk is full.
 	chunkBytes = 256 << 10
 	// cachedChunks is enough for a full segment of rows without bodies. A scan of more would evict what it needs next.
 	cachedChunks = DefaultSegmentBytes/chunkBytes + 16
-	// maxCachedBytes keeps chunks with huge records out of the cache, which bounds only their number.
+	// maxCachedBytes is the size of the largest chunk that is cached. The cache itself bounds only their number.
 	maxCachedBytes = 2 * chunkBytes
 )
 
@@ -32,7 +32,7 @@ type chunk struct {
 
 	// mu lets snapshots read a chunk that is still growing.
 	mu sync.Mutex
-	// sections lists the short section of each record.
+	// sections locates each record's short section, which holds all columns but the texts and bodies.
 	sections []extent
 	size     int64
 }
@@ -51,11 +51,11 @@ func (c *chunk) isFull() bool {
 	return c.size >= chunkBytes
 }
 
-// chunkData holds the short columns of the records that a chunk had when it was loaded.
+// chunkData holds the short columns of a chunk's records. Records added after loading are missing.
 type chunkData struct {
 	size    int
 	records []cachedRecord
-	// starts maps a column ID to where its value starts in each record, counted from the end. Zero means NULL.
+	// starts maps a column ID to the position of its value in each record, as bytes before the end. Zero means NULL.
 	starts map[uint64][]uint32
 }
 
@@ -105,7 +105,7 @@ func (c *chunkData) index(record int, d decoder) {
 
 // chunkCache holds the most recently used chunks. It is safe for concurrent use.
 type chunkCache struct {
-	// An interface saves each importer from compiling the generic type again.
+	// chunks is an interface, so that importers of this package do not compile the generic type again.
 	chunks simplelru.LRUCache[*chunk, *chunkData]
 }
 
@@ -143,7 +143,7 @@ type shortColumnReader struct {
 	cache  chunkCache
 	column *table.Column
 
-	// These fields belong to the chunk of the previous call.
+	// These fields cache the chunk that the previous call read.
 	chunk   *chunk
 	records []cachedRecord
 	starts  []uint32

@@ -21,21 +21,21 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The unexported methods in this file need both locks, and a durable state.
+// The unexported methods in this file must be called through Head.update, which holds both locks.
 
 const (
-	// tempName is where a file is written before it gets its name.
+	// tempName is the temporary file that writeFile renames into place.
 	tempName = "temp"
-	// maxSizeFactor bounds the file of a segment that has few rows, as a multiple of Options.SegmentBytes.
+	// A segment that consists mostly of pending events is closed at maxSizeFactor times Options.SegmentBytes.
 	maxSizeFactor = 4
 
-	// reserveName is a file of zeros that exists while flushes lag behind. It has a fraction of a segment's size.
+	// reserveName is a file of zeros that reserves 1/reserveDivisor of a segment's size while flushes lag behind.
 	reserveName    = "reserve"
 	reserveDivisor = 8
 )
 
-// CutSegment closes the open segment, unless it is empty, and starts a new one. A closed segment that has only pending
-// events needs no flush.
+// CutSegment closes the open segment, unless it is empty, and starts a new one. A closed segment that holds only
+// pending events needs no flush.
 func (h *Head) CutSegment() error {
 	return h.update(func() error {
 		if err := h.cut(); err != nil {
@@ -45,7 +45,7 @@ func (h *Head) CutSegment() error {
 	})
 }
 
-// ClosedSegments returns the IDs of the segments that wait for a flush, oldest first. [Head.Snapshot] has their rows.
+// ClosedSegments returns the IDs of the segments that await a flush, oldest first. [Head.Snapshot] returns their rows.
 func (h *Head) ClosedSegments() []uuid.UUID {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -113,7 +113,7 @@ func (h *Head) cut() error {
 			h.options.OnCut()
 		}
 	}
-	// The open segment is empty, so the overlay has exactly the receipts of the segments before it.
+	// The open segment is empty, so the ledger's unsaved receipts all belong to closed segments.
 	return h.ledger.save(h.openSegment().number - 1)
 }
 
@@ -137,7 +137,7 @@ func (h *Head) createSegment() error {
 		s, err = openSegment(h.dir, name, os.O_RDWR)
 	}
 	if err != nil {
-		// If the file stays, the open segment looks closed after a restart, which loses nothing.
+		// Ignore a failed removal: after a restart, the leftover file becomes the open segment, which loses nothing.
 		_ = h.dir.Remove(name.fileName())
 		return fmt.Errorf("create segment: %w", err)
 	}
@@ -175,7 +175,7 @@ func (h *Head) markFlushed(s *segment) error {
 
 // compact deletes flushed segments, and copies their pending events forward where that is worthwhile.
 func (h *Head) compact() error {
-	// This comes first, because a full disk has no room for copies.
+	// Delete before copying, because a full disk lacks space for the copies.
 	if err := h.deleteUnused(); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (h *Head) compact() error {
 	}
 	for _, s := range sparse {
 		if s.number > h.ledger.lastSegment {
-			// An earlier checkpoint has failed.
+			// The checkpoint lacks this segment's receipts, because writing it failed. cut retries that.
 			if err := h.cut(); err != nil {
 				return err
 			}
@@ -202,8 +202,8 @@ func (h *Head) compact() error {
 	return nil
 }
 
-// sparsePrefix returns the flushed segments at the start of the log that should be deleted: those for which copying
-// their pending events frees at least as much as it writes, or as many as an erasure demands.
+// sparsePrefix returns the oldest flushed segments that are worth deleting: the longest run in which pending events,
+// which must be copied forward, take at most half of the bytes. The run always extends to a segment with an erasure.
 func sparsePrefix(closed []*segment) []*segment {
 	var size, pendingBytes int64
 	length := 0
@@ -235,7 +235,7 @@ func (h *Head) copyPending(s *segment) error {
 }
 
 // holdReserve sets disk space aside. If a backlog fills the volume, a flushed segment can be deleted only after its
-// pending events were copied, and the copies need room. A failure is ignored, because it leaves things no worse.
+// pending events are copied, and the copies need space. A failure is ignored, because the reserve is only a precaution.
 func (h *Head) holdReserve() {
 	if h.reserveBytes > 0 {
 		return
@@ -257,7 +257,7 @@ func (h *Head) releaseReserve() {
 func (h *Head) deleteUnused() error {
 	for _, s := range slices.Clone(h.closedSegments()) {
 		isUsed := s.needsFlush() || s.pendingBytes > 0 || s.number > h.ledger.lastSegment
-		// Without its row or its erasure, an event in an earlier segment would be pending again.
+		// Delete oldest first. A replay without this segment's rows and erasures would revive earlier pending events.
 		supersedesEarlier := s != h.segments[0] && (s.rowBytes > 0 || s.hasErasure)
 		if isUsed || supersedesEarlier {
 			continue

@@ -15,8 +15,7 @@ import (
 // maxMergeDistance is how many rows MergeConversation looks back. It bounds the time for which appends are blocked.
 const maxMergeDistance = 2048
 
-// MergeConversation gives another conversation ID to the latest rows of the open segment that have the ID from. Older
-// rows keep it.
+// MergeConversation changes the conversation ID from to into, in the latest rows of the open segment only.
 func (h *Head) MergeConversation(from, into string) error {
 	err := h.update(func() error {
 		rows := h.openSegment().rows

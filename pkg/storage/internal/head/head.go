@@ -47,22 +47,22 @@ type Options struct {
 	Syncer fsync.Syncer
 	// SegmentBytes is the uncompressed size of rows at which a segment is closed.
 	SegmentBytes int64
-	// MaxPending bounds the number of pending events, of which each takes about 150 bytes of memory. When it is
-	// exceeded, the oldest sixteenth of them expires early.
+	// MaxPending bounds the number of pending events, each of which takes about 150 bytes of memory. Beyond it, the
+	// oldest sixteenth of them become rows before their join timeout.
 	MaxPending int
 	// MaxCompletenessBytes bounds the memory of [Head.Completeness]. The default is a third of GOMEMLIMIT.
 	MaxCompletenessBytes int64
-	// DuplicateWindow is the shortest time for which an unnumbered event is known as a duplicate. The longest is twice
-	// as long. It must be the same each time that a directory is opened.
+	// DuplicateWindow is how long, at least, the ID of an event without a sequence number is remembered. The ID is
+	// forgotten within twice that time. The value must be the same each time that a directory is opened.
 	DuplicateWindow time.Duration
 	// TeamBy is the metadata attribute that names the team of an event. See table.Exchange.Team. Unnumbered events of
 	// different teams or namespaces are never joined, and are never duplicates of each other.
 	TeamBy string
-	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill. It must not call
-	// the head.
+	// FinalizeRow may modify a row before it is written: after a join, a join timeout, or a backfill (the arrival of a
+	// late body). It must not call the head.
 	FinalizeRow func(*table.Exchange)
-	// IsErased reports whether a new event or row belongs to an earlier erasure. If so, its exchange is dropped, but its
-	// events count as received. It must not call the head.
+	// IsErased reports whether a tombstone matches a new event or row. If so, the exchange is dropped, but its events
+	// count as received. It must not call the head.
 	IsErased func(*table.Exchange) bool
 	// OnCommit is called once for each new row after it is durable, but not for a backfill. Calls can be concurrent.
 	OnCommit func(*table.Exchange)
@@ -107,15 +107,15 @@ type Head struct {
 	dir     *os.Root
 	cache   chunkCache
 
-	// syncToken is a lock that is held during an fsync, and taken before mu. It is a channel so that an append can stop
-	// waiting for it when another has synced its record.
+	// syncToken is a lock that is held during an fsync, and taken before mu. It is a channel, so that an append can stop
+	// waiting once another append's fsync has covered its record.
 	syncToken chan struct{}
-	// excessMu is held by the one append that enforces Options.MaxPending. Nothing waits for it.
+	// excessMu is held by the one append that enforces Options.MaxPending. Other appends skip that work.
 	excessMu sync.Mutex
 
-	// mu guards the remaining fields, and the segments. Appends go on during an fsync, because it is not held then.
+	// mu guards the remaining fields and the segments. An append releases it during its fsync, so that others go on.
 	mu sync.Mutex
-	// segments is the log, oldest first. Only a read-only head can have none.
+	// segments is the log, oldest first. It is never empty, unless the head is read-only.
 	segments   []*segment
 	lastNumber uint64
 	// reserveBytes is the size of the file reserveName.
@@ -123,7 +123,7 @@ type Head struct {
 	pending      map[table.Digest]pendingEvent
 	// ledger is nil if the head is read-only.
 	ledger *ledger
-	// lastCommit covers the most recent write, or is nil.
+	// lastCommit is the fsync that makes the most recent write durable, or nil.
 	lastCommit *commit
 	// failure is set while memory may disagree with the log, until a rollback succeeds.
 	failure  error
@@ -168,8 +168,8 @@ func (h *Head) Close() error {
 	return errors.Join(err, h.closeFiles())
 }
 
-// endWithEmptyRecord keeps a replay from mistaking a corrupt last event for a torn write. Nothing else depends on the
-// record, so it needs neither success nor a sync.
+// endWithEmptyRecord appends an empty record. A replay truncates invalid bytes at the very end as a torn write, so
+// without it a corrupt last event would vanish unreported. A failure is harmless.
 func (h *Head) endWithEmptyRecord() {
 	if !h.options.ReadOnly && !h.openSegment().isEmpty() {
 		_ = h.write(entry{record: record{kind: recordReceipt}})
@@ -209,12 +209,12 @@ type Stats struct {
 	UnflushedRows  int
 	PendingEvents  int
 	ClosedSegments int
-	// OldestUnflushed is when the oldest unflushed row was created, by a join or an expiry. It is zero without one.
+	// OldestUnflushed is when the oldest unflushed row was created, or zero if all rows are flushed.
 	OldestUnflushed time.Time
 	Counters
 }
 
-// Counters count since [Open].
+// Counters are the totals since [Open].
 type Counters struct {
 	// Duplicates counts the events that had been stored before.
 	Duplicates uint64

@@ -11,12 +11,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// joinKey is the same for both events of an exchange.
+// joinKey returns the key that pairs a request event with its response event.
 func joinKey(tenant table.Digest, x *table.Exchange) table.Digest {
 	return table.NewDigest(string(tenant[:]), x.Service, x.Component, x.CorrelationID)
 }
 
-// join returns the row of a request and its response. Where both have a column, the response wins: it knows which LLM
+// join returns the row of a request and its response. If both set a column, the response wins: it reports which LLM
 // answered, and at which rate failures are sampled.
 func join(request, response *table.Exchange) *table.Exchange {
 	row := *response
@@ -29,8 +29,8 @@ func join(request, response *table.Exchange) *table.Exchange {
 	return &row
 }
 
-// namesPredictiveModel reports whether the model of a request is to be kept. Such a server may answer under another
-// name, such as churn_1 for churn, but its errors have none.
+// namesPredictiveModel reports whether a request names a predictive model, whose name then overrides the response's.
+// Such a server may answer as churn_1 for churn, and names no model in its errors.
 func namesPredictiveModel(request *table.Exchange) bool {
 	return request.Model != "" && request.RequestModel == ""
 }
@@ -57,7 +57,7 @@ func joinLines(first, second string) string {
 	return first + "\n" + second
 }
 
-// lacksRequestBody reports whether another copy of the request event may have a body that x does not.
+// lacksRequestBody reports whether x lacks a request body that another delivery of the event may still bring.
 func lacksRequestBody(x *table.Exchange) bool {
 	mayHaveOtherCopy := x.RequestOmitted == table.OmittedSize || x.MayHaveEchoedRequest()
 	return mayHaveOtherCopy && x.Request == "" && len(x.RequestBinary) == 0
@@ -79,9 +79,9 @@ func hadBody(event *table.Event) bool {
 	return omitted == table.OmittedRedaction || isKept && size > 0
 }
 
-// addBody copies the body of a duplicate to an exchange with the same join key. The columns that derive from the body
-// are NULL until then, so it fills all that are. It reports false unless x contains the same event without a body.
-// repaired is the loss that was counted for that event, and is empty for an echo.
+// addBody backfills x with the body of a duplicate event, and with the columns derived from that body. isAdded is false
+// unless x contains the same event without its body. repaired is the loss that was counted for the missing body, if
+// any.
 func addBody(x *table.Exchange, duplicate *table.Event) (repaired table.LossReason, isAdded bool) {
 	from := &duplicate.Exchange
 	isRequest := duplicate.Kind == table.KindRequest
@@ -105,7 +105,7 @@ func addBody(x *table.Exchange, duplicate *table.Event) (repaired table.LossReas
 		x.ResponseJSONBytes = from.ResponseJSONBytes
 		x.ResponseOmitted = from.ResponseOmitted
 		x.SearchText = joinLines(x.SearchText, from.SearchText)
-		// KServe's logger has no attributes for a failure within the body, or for the LLM that answered.
+		// With KServe's logger, only the body reveals a failure, and which LLM answered.
 		x.Failed = from.Failed
 		if !namesPredictiveModel(x) {
 			x.Model = cmp.Or(from.Model, x.Model)
@@ -117,7 +117,7 @@ func addBody(x *table.Exchange, duplicate *table.Event) (repaired table.LossReas
 	traceID, spanID := x.TraceID, x.SpanID
 	fillNulls(x, from)
 	if traceID != "" {
-		// A trace that is not sampled must not get the span of another.
+		// Keep x's span ID even if it is empty: the duplicate's span may belong to another trace.
 		x.SpanID = spanID
 	}
 	return repaired, true

@@ -21,7 +21,7 @@ type entry struct {
 	exchange *table.Exchange
 }
 
-// carrying returns the entry with the receipts of the record that it supersedes.
+// carrying returns e with the receipts of the record that e supersedes, so that they reach the journal with e.
 func (e entry) carrying(superseded *entry) entry {
 	e.carried = superseded.receipts()
 	return e
@@ -29,7 +29,7 @@ func (e entry) carrying(superseded *entry) entry {
 
 // commit is the outcome of one fsync, which all writes since the previous one share.
 type commit struct {
-	// isStarted means that further writes need another commit. Head.mu guards it.
+	// isStarted means that the fsync has begun, so later writes need a new commit. Head.mu guards it.
 	isStarted bool
 	done      chan struct{}
 	// err is valid once done is closed.
@@ -109,7 +109,7 @@ func (h *Head) apply(s *segment, r *record, offset int64, sizes sectionSizes) er
 		s.addNote(r, offset, sizes)
 	}
 
-	// Applying a receipt that the checkpoint includes would count its conflict twice.
+	// Skip the receipts that the checkpoint already includes, or a replay would count their conflicts twice.
 	if h.ledger == nil || s.number <= h.ledger.lastSegment {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (h *Head) removePending(key table.Digest) {
 	}
 }
 
-// await returns once a commit has finished. The first caller to get h.syncToken syncs for all. Call it without locks.
+// await waits for a commit. The first waiter to get h.syncToken runs the fsync for all. Call it without locks.
 func (h *Head) await(c *commit) error {
 	if c == nil {
 		return nil
@@ -152,7 +152,7 @@ func (h *Head) await(c *commit) error {
 	return c.err
 }
 
-// sync finishes h.lastCommit, which must not have started. It needs both locks.
+// sync runs the fsync of h.lastCommit, which must not have started. It needs both locks.
 func (h *Head) sync(syncFile func(*segment) error) {
 	c := h.lastCommit
 	c.isStarted = true
@@ -170,7 +170,7 @@ func (h *Head) sync(syncFile func(*segment) error) {
 	c.finish(nil)
 }
 
-// commitWrites makes the caller's writes durable, without letting others in. It needs both locks.
+// commitWrites syncs the caller's writes. Unlike await, it keeps h.mu during the fsync. It needs both locks.
 func (h *Head) commitWrites() error {
 	c := h.lastCommit
 	if c == nil || c.isStarted {
@@ -183,7 +183,7 @@ func (h *Head) commitWrites() error {
 // makeDurable ensures that memory holds exactly what is durable, by a commit or else a rollback. It needs both locks.
 func (h *Head) makeDurable() error {
 	if h.failure == nil {
-		_ = h.commitWrites() // The writers get the error, and it has caused a rollback.
+		_ = h.commitWrites() // A failure is reported to the writers, and triggers a rollback.
 	}
 	if h.failure != nil {
 		return h.rollBack()
@@ -202,7 +202,7 @@ func (h *Head) unlock() {
 	<-h.syncToken
 }
 
-// withDurableState calls read with both locks, when nothing in memory can be rolled back.
+// withDurableState calls read with both locks, once every write in memory is durable.
 func (h *Head) withDurableState(read func() error) error {
 	h.lock()
 	defer h.unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// expiryBatchBytes bounds the rows that an expiry holds in memory, and how long it blocks appends.
+// expiryBatchBytes bounds the memory of one batch of timed-out events, and so how long the batch blocks appends.
 const expiryBatchBytes = 4 << 20
 
 // keyedEvent is a copy of an entry of Head.pending.
@@ -41,8 +41,8 @@ func anyEvent(pendingEvent) bool {
 	return true
 }
 
-// ExpirePending makes a row of each pending event whose arrival time is outside the interval (before, after]. Without
-// the upper bound, an event that arrived while the clock was ahead would wait forever. Equal times expire all events.
+// ExpirePending times out the pending events that arrived outside the interval (before, after]: each becomes a row. The
+// upper bound catches events that arrived while the clock was ahead. Equal times expire all events.
 func (h *Head) ExpirePending(before, after time.Time) error {
 	var due []keyedEvent
 	err := h.update(func() error {
@@ -64,9 +64,9 @@ func (h *Head) ExpirePending(before, after time.Time) error {
 	return nil
 }
 
-// expireExcess enforces Options.MaxPending. It makes room for many events at once, because finding the oldest is slow.
+// expireExcess enforces Options.MaxPending. It expires many events at once, because finding the oldest is slow.
 func (h *Head) expireExcess() error {
-	// Each of hundreds of concurrent appends would otherwise hold a list of all pending events.
+	// Let only one append do this, or hundreds would each hold a list of all pending events.
 	if !h.excessMu.TryLock() {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 	for size := int64(0); len(due) > 0 && size < limit; due = due[1:] {
 		event := due[0]
 		if h.pending[event.key].receivedAt != event.receivedAt {
-			continue // It was joined meanwhile, and another event may have its key.
+			continue // The event was joined meanwhile, and a newer event may have reused its key.
 		}
 		stored, err := h.readPending(event.key)
 		if err != nil {
@@ -131,18 +131,17 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 	return rows, due, nil
 }
 
-// ErasePending deletes the pending events that match, and returns their number. If they are delivered again, they are
-// duplicates, and their other events are dropped when they arrive. It blocks appends while it reads all pending
-// events. matches must not call the head.
+// ErasePending deletes and counts the matching pending events. Each leaves an event tombstone, which drops the other
+// event of its exchange on arrival. Appends are blocked during the search. matches must not call the head.
 //
-// It also closes the open segment. Once all segments that are closed by then have been flushed, before or after this
-// call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go
-// on, call it before the flush: otherwise a matching event can be joined in between, and escapes the erasure.
+// ErasePending also closes the open segment. Once all closed segments are flushed, no file of the head contains their
+// rows or the erased events, except in quarantine. Call it before the flush: otherwise a matching event can be joined
+// between the two, and escape the erasure.
 func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err error) {
 	err = h.update(func() error {
 		// This record forces the compaction even if no event matches.
 		erasures := []entry{{record: record{kind: recordErasure}}}
-		// These are written first, so that no torn write erases an event without them.
+		// The event tombstones are written first, so that a torn write cannot erase an event without its tombstone.
 		var orphans []entry
 		for _, event := range h.selectPending(anyEvent) {
 			stored, err := h.readPending(event.key)

@@ -59,7 +59,7 @@ func (h *Head) discardCorrupt(at location) *table.UnreadableError {
 	return h.unreadableError(name)
 }
 
-// quarantineOrLog can ignore a failure: snapshots name the segment instead, and its deletion tries again.
+// quarantineOrLog only logs a failure. Snapshots then report the whole segment, and deleteSegment tries again.
 func (h *Head) quarantineOrLog(s *segment) {
 	if h.options.ReadOnly {
 		return
@@ -101,7 +101,7 @@ func (h *Head) listQuarantine() ([]fs.DirEntry, error) {
 	return entries, nil
 }
 
-// unreadable reads the directory each time, so that an operator can dismiss a report by deleting its file.
+// unreadable lists the corrupt data. It reads the directory each time, so that deleting a file dismisses its report.
 func (h *Head) unreadable() ([]*table.UnreadableError, error) {
 	entries, err := h.listQuarantine()
 	if err != nil {

@@ -49,7 +49,7 @@ func (h *Head) open() (err error) {
 	return h.resumeLog()
 }
 
-// openReadOnly tries again if a writer changes the list of segments while they are being opened.
+// openReadOnly replays the log, and starts over if a writer adds, renames or deletes a segment meanwhile.
 func (h *Head) openReadOnly() error {
 	const maxAttempts = 20
 
@@ -153,8 +153,7 @@ func (h *Head) resumeLog() error {
 	}
 	h.lastNumber = max(h.lastNumber, last.number)
 
-	// The previous process may have died before it synced what was just replayed. A duplicate of that is acknowledged
-	// without another write.
+	// Sync what was replayed, in case the previous process died first: a redelivery is acknowledged without a write.
 	if err := last.file.Truncate(last.size); err != nil {
 		return err
 	}
@@ -169,8 +168,8 @@ func (h *Head) resumeLog() error {
 		return h.createSegment()
 	}
 	if !last.needsFlush() {
-		// After a restore, the bucket can have blocks of this segment. Without a row to drop, nothing would tell a
-		// reader that new rows are not in those. A head on a full disk must open all the same.
+		// Start a new segment. After a restore, the bucket may hold blocks with this segment's ID, and readers would assume
+		// that they contain its new rows. Ignore a failure, because the head must open on a full disk.
 		_ = h.createSegment()
 	}
 	return nil

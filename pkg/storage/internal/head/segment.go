@@ -67,11 +67,11 @@ func (n segmentName) header() []byte {
 	return append(binary.LittleEndian.AppendUint32([]byte(segmentMagic), FormatVersion), n.id[:]...)
 }
 
-// segment is one file of the log. Snapshots use only its file and references. Head.mu guards the rest.
+// segment is one file of the log. Snapshots use only the fields file and references. Head.mu guards the others.
 type segment struct {
 	segmentName
 	file *os.File
-	// references counts the head and the snapshots that use the file. It stays readable after it was deleted.
+	// references counts the head and the snapshots that use the file. They can read it even after its deletion.
 	references atomic.Int32
 
 	size int64
@@ -79,7 +79,7 @@ type segment struct {
 	durableSize int64
 	isFlushed   bool
 	hasErasure  bool
-	// isDeleted means that the file is gone, but that this may not be durable yet.
+	// isDeleted means that the file is removed, but the directory may not be synced yet.
 	isDeleted bool
 	// corrupt lists the invalid bytes that are not quarantined yet.
 	corrupt []extent
@@ -88,17 +88,18 @@ type segment struct {
 	rows []location
 	// rowBytes includes superseded rows, and so is zero only if no row was ever written.
 	rowBytes int64
-	// checksum covers each addition and removal of a row.
+	// checksum changes with each addition and removal of a row. It is part of flushID.
 	checksum uint32
-	// hasDiscards means that rows were removed by a recordDiscard.
+	// hasDiscards means that rows were dropped because another head had flushed or erased them.
 	hasDiscards bool
-	// notes has the records that tell the journal something, but are no rows: reports, erased events and orphans.
+	// notes locates the records that a flush must journal but that are not rows: reports, erased events and event
+	// tombstones.
 	notes []note
-	// firstNoteAt is the earliest time of the events in notes. It is valid if there are any.
+	// firstNoteAt is the earliest time of the events in notes. It is valid only if notes is not empty.
 	firstNoteAt table.Timestamp
 	times       table.TimeRange
 	firstRowAt  table.Timestamp
-	// eventTimes includes the times of the pending events too. It is nil until there is a row or a pending event.
+	// eventTimes spans the times of the rows and the pending events. It is nil until the first of either.
 	eventTimes *table.TimeRange
 	// backfillable maps join keys to the offsets of rows that lack a body. It is nil once the segment is closed.
 	backfillable map[table.Digest][]int64
@@ -155,7 +156,7 @@ func (s *segment) needsFlush() bool {
 	return !s.isFlushed && len(s.rows)+len(s.notes) > 0
 }
 
-// flushID is the ID by which callers know the segment. It changes with the rows.
+// flushID returns the segment's ID with the checksum of its current rows. Callers and block names use this ID.
 func (s *segment) flushID() uuid.UUID {
 	return block.WithChecksum(s.id, s.checksum)
 }
@@ -164,7 +165,7 @@ func (s *segment) addToChecksum(key table.Digest, value int64) {
 	s.checksum = crc32.Update(s.checksum, castagnoli, binary.AppendVarint(key[:], value))
 }
 
-// addNote ignores a record that has neither events nor an orphan.
+// addNote adds a record to s.notes if it carries receipts or is an event tombstone.
 func (s *segment) addNote(r *record, offset int64, sizes sectionSizes) {
 	receipts := decodeReceipts(r.receipts())
 	if _, changesTombstone := r.tombstoneChange(); len(receipts) == 0 && !changesTombstone {
@@ -207,7 +208,7 @@ func (s *segment) replay(found *corruption, visit func(r *record, offset int64, 
 	}
 
 	if s.size < segmentHeaderBytes {
-		found.add(s, 0) // Any records that the file had are gone.
+		found.add(s, 0) // The file is truncated, so all its records are lost.
 	}
 
 	var encoded []byte
@@ -258,7 +259,7 @@ func (s *segment) replay(found *corruption, visit func(r *record, offset int64, 
 	return nil
 }
 
-// skipHeader returns the size of the segment's header. A corrupt header loses no record, because the name has the ID.
+// skipHeader reads past the header, and returns its size. A corrupt header loses nothing: the file name repeats the ID.
 func (s *segment) skipHeader(reader io.Reader) (int64, error) {
 	header := make([]byte, segmentHeaderBytes)
 	size, err := io.ReadFull(reader, header[:min(s.size, segmentHeaderBytes)])
@@ -302,7 +303,7 @@ func (s *segment) dropTornTail() int64 {
 	return tail.size
 }
 
-// locate adds a record to the current chunk of its kind.
+// locate adds a record to the current chunk of rows or of pending events, and returns its location.
 func (s *segment) locate(r *record, offset int64, sizes sectionSizes) location {
 	if s.eventTimes == nil {
 		s.eventTimes = &table.TimeRange{Min: r.time, Max: r.time}
@@ -358,7 +359,7 @@ func (s *segment) read(buf []byte, offset int64) error {
 	return err
 }
 
-// location is all that memory holds of a row or a pending event.
+// location says where a row or a pending event is in the log. The content is not kept in memory.
 type location struct {
 	chunk *chunk
 	// index is the position in the chunk.
@@ -388,7 +389,7 @@ func (s *segment) readSections(offset int64, sizes sectionSizes, lastSection int
 	return encoded, nil
 }
 
-// readRecord decodes no columns.
+// readRecord reads a record's metadata, without its columns.
 func (s *segment) readRecord(offset int64, sizes sectionSizes) (record, error) {
 	encoded, err := s.readSections(offset, sizes, shortSection)
 	if err != nil {
@@ -411,7 +412,7 @@ func (l location) read(lastSection int) (entry, error) {
 	for section := range lastSection + 1 {
 		content := encoded[sizes.start(section):sizes.start(section+1)]
 		if section == shortSection && lastSection != shortSection {
-			// Whoever keeps an ID must not keep the bodies in memory with it.
+			// Copy the short section, or a retained ID string would pin the bodies in memory.
 			content = bytes.Clone(content)
 		}
 		d := newSectionDecoder(content)

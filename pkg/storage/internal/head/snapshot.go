@@ -21,9 +21,9 @@ import (
 
 // Snapshot is the durable content of the head at one moment. Appends, flushes and erasures do not change it.
 type Snapshot struct {
-	// Segments has the closed segments that wait for a flush, oldest first, and then the open one, even if it is empty.
+	// Segments holds the closed segments that await a flush, oldest first, and then the open one, even if empty.
 	Segments []*RowSet
-	// Pending has a row for each event that waits for the other event of its exchange. It is never nil.
+	// Pending holds a row for each event that waits for the other event of its exchange. It is never nil.
 	Pending *RowSet
 	// Unreadable names the corrupt records, which are in none of the row sets.
 	Unreadable []*table.UnreadableError
@@ -37,7 +37,7 @@ func (s *Snapshot) Release() {
 	s.release()
 }
 
-// Segment returns the rows of a segment, or nil if it is not in the snapshot. Their ID can have another checksum.
+// Segment returns the rows of a segment, or nil if the snapshot lacks it. It ignores the checksum in id.
 func (s *Snapshot) Segment(id uuid.UUID) *RowSet {
 	for _, rows := range s.Segments {
 		if block.IsSameSegment(rows.ID, id) {
@@ -74,7 +74,7 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The order of the log keeps the records of a chunk together. Sorting is slow enough to do it without the lock.
+	// Log order keeps the records of a chunk together. Sorting is slow, so it runs outside the lock.
 	slices.SortFunc(snapshot.Pending.rows, location.compare)
 	return snapshot, nil
 }
@@ -92,8 +92,8 @@ func (h *Head) pendingRows() *RowSet {
 	return set
 }
 
-// RowSet is a [table.RowSet] of the rows of one segment, or of the pending events. If it finds a corrupt record, it
-// returns a [table.UnreadableError]. Later snapshots have all other rows, and list that record as unreadable.
+// RowSet is a [table.RowSet] of the rows of one segment, or of the pending events. Reading a corrupt record returns a
+// [table.UnreadableError]. Later snapshots omit that record, and list it as unreadable.
 type RowSet struct {
 	// ID is the segment's UUIDv7, with the checksum of these rows: see block.WithChecksum. It is zero for the pending
 	// events.
@@ -147,7 +147,7 @@ func (r *RowSet) Scan(
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		// A search can decode a copy of the value.
+		// Reserve twice the size, because a search can decode a copy of the value.
 		if err := buffer.ReserveAtLeast(ctx, 2*int64(at.sizes[section])); err != nil {
 			return err
 		}
