@@ -127,7 +127,7 @@ type Server struct {
 	droppedConns *prometheus.CounterVec
 }
 
-// Open returns a server for the database that openDatabase returns. It calls openDatabase only if the options are valid.
+// Open returns a server for the result of openDatabase, which it calls only if the options are valid.
 func Open(options Options, openDatabase func(DatabaseOptions) (Database, error)) (*Server, error) {
 	if options.Logger == nil {
 		options.Logger = zap.NewNop()

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package embedded assembles a table server with the embedded database of pkg/storage. No other package below pkg/server
-// knows that database.
+// Package embedded assembles a table server with the database of pkg/storage. No other package below pkg/server imports
+// that database.
 package embedded
 
 import (

@@ -29,8 +29,8 @@ const (
 	// readBufferBytes is how much of a column chunk is read at once. Each read can be a request to a cloud bucket.
 	readBufferBytes = 64 << 10
 
-	// A query allocates a few bytes for each row, and a rewrite about 100, so a file must not be able to claim many.
-	// Compaction writes an eighth of maxRows.
+	// maxRows and maxRowsPerByte bound the row count that a file may claim, because a rewrite allocates about 100 bytes
+	// for each row. Compaction writes at most an eighth of maxRows.
 	maxRows        = 4 << 20
 	maxRowsPerByte = 8
 )
@@ -101,7 +101,7 @@ func (b *Block) readFooter(src *source) error {
 		return err
 	}
 
-	// The file keeps src, but never uses it again: each later call brings its own.
+	// parquet-go keeps src, but never reads through it again: each later call passes its own source.
 	file, err := parquet.OpenFile(src, b.size, parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true),
 		parquet.SkipBloomFilters(true), parquet.ReadBufferSize(readBufferBytes))
 	if err != nil {
@@ -187,7 +187,7 @@ func (b *Block) addRowGroup(index int) error {
 		metadata: metadata,
 		chunks:   b.file.RowGroups()[index].ColumnChunks(),
 	}
-	// A query does not read a chunk that is all NULL, or whose bounds exclude it.
+	// Refuse NULL times here. A query skips chunks by their statistics, and so might never notice them.
 	if group.chunk(table.TimeColumn, b.layout[table.TimeColumn][0]).NullCount() > 0 {
 		return nullError(table.TimeColumn)
 	}

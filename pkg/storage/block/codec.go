@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	// windowBytes is how far apart repeated bytes can be, and so the longest request whose history compresses away.
+	// windowBytes is zstd's match window. The history that a chat resends compresses away only in requests below this
+	// size.
 	windowBytes = 8 << 20
-	// maxFastBytes is the size up to which the fastest level is enough. It overlooks repetitions that are far apart, and
-	// a page is larger only if it has those.
+	// maxFastBytes is the largest page that uses zstd's fastest level. That level misses distant repetitions, and only
+	// pages with such repetitions grow larger.
 	maxFastBytes = 512 << 10
 )
 
@@ -53,7 +54,7 @@ func newEncoder(level zstd.EncoderLevel, windowBytes int) *zstd.Encoder {
 		zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(windowBytes),
 		zstd.WithLowerEncoderMem(true),
-		// Random IDs have no repetitions, but their hexadecimal digits need only half of each byte.
+		// Entropy-code literals even without matches: that halves random hexadecimal IDs.
 		zstd.WithAllLitEntropyCompression(true),
 		// Readers expect a frame even in a page of NULLs, and each page has a checksum of its own.
 		zstd.WithZeroFrames(true),

@@ -27,7 +27,7 @@ const maxFilterBytes = 2 * maxRows * bitsPerConversation / 8
 // ConversationFilter tells which conversations cannot be in a block. It holds the block's bloom filters, about 3 bytes
 // for each conversation, and stays valid after the block is closed. It is safe for concurrent use.
 type ConversationFilter struct {
-	// filters has one entry for each row group with a conversation.
+	// filters holds one bloom filter for each row group that contains a conversation.
 	filters []bloom.SplitBlockFilter
 	// isUnknown is set if one of those row groups has no usable filter.
 	isUnknown bool

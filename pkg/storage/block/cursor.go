@@ -77,7 +77,7 @@ type cursor struct {
 	group rowGroup
 	chunk chunk
 
-	// These are set by open. offsets is nil if the file has no page index.
+	// open sets these fields. offsets is nil if the file lacks a page index.
 	pages   *parquet.FilePages
 	offsets *parquet.FileOffsetIndex
 	// unreadLevels counts down to the end of a chunk without a page index.
@@ -92,12 +92,12 @@ type cursor struct {
 	firstRow, endRow int
 	// definitions is nil if the page has no NULL, and repetitions is nil outside a map.
 	definitions, repetitions []byte
-	// vector has the page's values. If isIndexed, it is the dictionary, and the page has indexes into it.
+	// vector holds the page's values. If isIndexed, vector is the dictionary, and the page holds indexes into it.
 	vector    vector
 	isIndexed bool
 	indexes   []int32
 
-	// The cursor has passed this many of the page's levels and values. In a map, the last level was in row.
+	// level and value count the page's levels and values that the cursor has passed. In a map, row owns the last level.
 	level, value int
 	row          int
 }
@@ -114,7 +114,7 @@ func (c *cursor) close() {
 	}
 }
 
-// seek moves to the page that has a row, outside a map.
+// seek moves to the page that contains a row. It is not for map columns.
 func (c *cursor) seek(row int) error {
 	for row >= c.endRow {
 		if err := c.advance(row); err != nil {
@@ -183,7 +183,8 @@ func (c *cursor) vectorIndex(value int) int {
 	return value
 }
 
-// loadDictionary makes the dictionary the current vector, if it has all values of the chunk. It must be called first.
+// loadDictionary makes the dictionary the current vector, if it covers the whole chunk. Call it before any other
+// method.
 func (c *cursor) loadDictionary() (isComplete bool, err error) {
 	if !c.chunk.isFullyIndexed() {
 		return false, nil
@@ -234,7 +235,7 @@ func (c *cursor) open() error {
 	return nil
 }
 
-// skipPages returns the offset in the file of the page that has a row, or 0 without a page index.
+// skipPages returns the file offset of the page that contains a row, or 0 without a page index.
 func (c *cursor) skipPages(row int) (offset int64, err error) {
 	if c.offsets == nil {
 		return 0, nil
@@ -254,7 +255,7 @@ func (c *cursor) skipPages(row int) (offset int64, err error) {
 // reservePage waits until the request may use the memory for the page at an offset, which is 0 if it is unknown.
 func (c *cursor) reservePage(offset int64) error {
 	const (
-		// smallChunkBytes is the size up to which a chunk is not worth another read to learn the size of its page.
+		// smallChunkBytes is the chunk size below which the page's header is not read just to learn the page's size.
 		smallChunkBytes = 1 << 20
 		// A page is decompressed and then decoded, while parquet-go still holds the page before it.
 		pageCopies = 3
@@ -308,7 +309,8 @@ func (c *cursor) loadLevels() error {
 	return nil
 }
 
-// reduceDefinitions translates the levels of a file in which other fields are optional than in Sidenote's.
+// reduceDefinitions maps the page's definition levels to 1 for a value and 0 for NULL. Other engines use more levels,
+// because they declare more fields optional.
 func (c *cursor) reduceDefinitions() error {
 	n := c.chunk.nullability
 	if n.setLevel == 1 && n.unsetLevel == 0 {
@@ -364,7 +366,7 @@ func (c *cursor) useDictionary(dictionary parquet.Dictionary) (err error) {
 type vector struct {
 	length int
 	ints   []int64
-	// data has one bit for each boolean, or all strings, which offsets delimit.
+	// data holds one bit for each boolean, or the concatenated strings, which offsets delimit.
 	data    []byte
 	offsets []uint32
 }

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// indexProperty locates the index, which is a series of compressed lists followed by their granules. Its value has
-	// the version, the index's offset in the file, and the span of the granules.
+	// indexProperty is the footer key that locates the index: compressed lists, followed by the granules that describe
+	// them. Its value holds the version, the index's offset in the file, and the span of the granules.
 	indexProperty       = "sidenote.index"
 	indexPropertyFormat = "%s %d %d %d %d"
 	// indexVersion begins with the version of the layout in this file.
@@ -38,16 +38,15 @@ type span struct {
 	Offset, Length, Checksum uint32
 }
 
-// granule describes the rows from FirstRow to before EndRow. It has either the two lists of a [search.Vocabulary], or
-// the list of the hashes of their IDs. The other spans are empty. Granules of one kind are ascending. A row that is in
-// none is never ruled out.
+// granule indexes the rows [FirstRow, EndRow). It points either to the two lists of a [search.Vocabulary], or to a list
+// of ID hashes. Granules of one kind are in ascending order. A row outside every granule is never ruled out.
 type granule struct {
 	FirstRow, EndRow     uint32
 	Words, HexWords, IDs span
 }
 
-// appendIDHash adds an entry to a list of IDs. A search of the list ignores where entries begin, and even so finds an
-// absent ID only once in a billion entries.
+// appendIDHash adds the hash of an ID to a list. A search ignores the boundaries of entries, and even so yields only
+// one false positive in a billion entries.
 func appendIDHash(list []byte, id string) []byte {
 	return binary.LittleEndian.AppendUint32(list, table.HashID(id))
 }
@@ -62,7 +61,7 @@ type indexedRows struct {
 	*Block
 }
 
-// Candidates ignores a corrupt index. That can be no fault at all: PyArrow copies the property when it rewrites a file.
+// Candidates ignores an invalid index instead of failing: PyArrow keeps indexProperty when it rewrites a file.
 func (b indexedRows) Candidates(
 	ctx context.Context, rows table.Selection, lookup table.Lookup,
 ) (table.Selection, error) {
@@ -94,7 +93,7 @@ type indexReader struct {
 	offset int64
 	// hasFailed is set by the first span that cannot be read. From then on, nothing is ruled out.
 	hasFailed bool
-	// These are buffers.
+	// These buffers are reused from span to span.
 	raw, list, hexWords []byte
 }
 
@@ -130,7 +129,7 @@ func (r *indexReader) rulesOut(g granule, lookup table.Lookup) bool {
 	return !mayMatch && !r.hasFailed
 }
 
-// listHasAny reports whether a list of IDs has one of some hashes.
+// listHasAny reports whether a list of ID hashes contains one of hashes.
 func listHasAny(list []byte, hashes map[uint32]bool) bool {
 	if len(hashes) == 1 {
 		for hash := range hashes {
@@ -158,7 +157,7 @@ func (r *indexReader) readList(at span, buffer []byte) []byte {
 	return list
 }
 
-// readSpan fills raw, and reports whether it could.
+// readSpan reads a span into r.raw, and reports whether it is intact.
 func (r *indexReader) readSpan(at span) bool {
 	r.hasFailed = r.hasFailed || at.Length > maxSpanBytes || r.src.ctx.Err() != nil
 	if !r.hasFailed {

@@ -22,8 +22,8 @@ const (
 	maxGranuleBytes     = 32 << 20
 	maxGranuleWordBytes = 512 << 10
 
-	// minCompression is how many times smaller than their rows the words must be. Those of images and tensors are not,
-	// so they would take much space and save little time.
+	// Rows are indexed only if their distinct words are minCompression times smaller than the rows. Images and tensors
+	// fail that test: their index would take much space and save little time.
 	minCompression = 4
 	// A single row may add freeRowWordBytes beyond that, because its words can recur in other rows.
 	freeRowWordBytes = 16 << 10
@@ -38,11 +38,11 @@ const (
 type indexWriter struct {
 	numRows uint32
 
-	// vocabulary has the words of the rows from firstWordRow on, whose size is rowBytes.
+	// vocabulary collects the words of the rows from firstWordRow on. rowBytes is the size of those rows.
 	vocabulary   search.Vocabulary
 	firstWordRow uint32
 	rowBytes     int
-	// ids has the IDs of the rows from firstIDRow on.
+	// ids collects the ID hashes of the rows from firstIDRow on.
 	ids        []byte
 	firstIDRow uint32
 
@@ -122,7 +122,7 @@ func (w *indexWriter) cutIDs() {
 }
 
 func (w *indexWriter) addList(list []byte) span {
-	// The encoder allocates as much as its input.
+	// Clone the result, because the encoder's buffer is as large as the uncompressed list.
 	return w.addSpan(slices.Clone(compress(nil, list)))
 }
 

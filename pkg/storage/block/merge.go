@@ -18,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// MaxSegments is the most segments whose rows a merged block may have. Its footer takes 37 bytes for each.
+// MaxSegments bounds the segments in one merged block. The block's footer takes 37 bytes for each.
 const MaxSegments = 4096
 
 // Merge is a merged block that is not written yet.
@@ -29,8 +29,7 @@ type Merge struct {
 }
 
 // NewMerge prepares the merge of two or more flushed or merged blocks of one partition and origin, which must stay
-// open. No segment may be in two of them, and they may have [MaxSegments] together. The error is a
-// [table.UnreadableError].
+// open. The inputs must share no segment, and total at most [MaxSegments]. The error is a [table.UnreadableError].
 func NewMerge(inputs []*Block) (*Merge, error) {
 	m := new(Merge)
 	for i, input := range inputs {
@@ -79,8 +78,7 @@ func CompareSegments(a, b uuid.UUID) int {
 	return bytes.Compare(a[:], b[:])
 }
 
-// originOffset is where the origin begins in the ID of a segment. These 4 bytes are random in a head's first segment,
-// and the same in all that follow.
+// originOffset locates the origin in a segment's ID: 4 random bytes that all segments of one head share.
 const originOffset = 12
 
 // WithOrigin returns the ID of a new segment with the origin of an earlier one of the same head.
@@ -89,11 +87,11 @@ func WithOrigin(id, earlier uuid.UUID) uuid.UUID {
 	return id
 }
 
-// checksumOffset is where the ID of a segment has the 4 bytes that [WithChecksum] sets.
+// checksumOffset locates the 4 bytes of a segment's ID that [WithChecksum] sets.
 const checksumOffset = 8
 
-// WithChecksum returns the ID under which a segment is flushed, given a checksum of its rows. The copies of a volume
-// have the same segments with different rows, and the blocks of one copy must not be taken for the blocks of another.
+// WithChecksum returns the ID under which a segment is flushed, given a checksum of its rows. Two copies of a volume
+// can fill the same segment with different rows, and their blocks must get different names.
 func WithChecksum(id uuid.UUID, checksum uint32) uuid.UUID {
 	const variantBits, variantMask = 0x8000_0000, 0xc000_0000 // RFC 9562, section 4.1.
 
@@ -204,7 +202,7 @@ func containsSegment(sorted []uuid.UUID, segment uuid.UUID) bool {
 	return exists
 }
 
-// Size is what decides how many blocks one merge can take.
+// Size measures a block, to decide how many blocks fit into one merge.
 type Size struct {
 	Rows int
 	// Bytes is the size of the file, and RawBytes is the size of its pages before compression.
@@ -262,7 +260,7 @@ func (c concatenation) Read(
 	return exchanges, err
 }
 
-// eachSet calls read for each set that has some of the rows, with their numbers within that set.
+// eachSet calls read for each set that contains some of the rows, with their row numbers within that set.
 func (c concatenation) eachSet(
 	rows table.Selection, read func(set table.RowSet, rows table.Selection, firstRow int) error,
 ) error {

@@ -300,8 +300,9 @@ func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 	}
 }
 
-// IsOfOtherTeam reports whether this is a compacted file, and the filter asks only for teams that have other Iceberg
-// tables. teamBy is the current team attribute. Unlike [Name.MayMatch] this is no proof, because that can have changed.
+// IsOfOtherTeam reports whether this is a compacted file in the Iceberg table of a team that the filter excludes.
+// teamBy is the current team attribute. Unlike [Name.MayMatch] this is no proof, because the attribute may have
+// changed.
 func (n Name) IsOfOtherTeam(filter table.Filter, teamBy string) bool {
 	if n.kind != KindCompacted {
 		return false
@@ -327,7 +328,7 @@ func (n Name) hasNamespace(namespace string) bool {
 	return n.namespace == namespaceSlug(namespace)
 }
 
-// mayHaveAttribute knows only about the attribute that was --team-by when the block was written.
+// mayHaveAttribute can rule a value out only for the attribute that was --team-by when the block was written.
 func (n Name) mayHaveAttribute(attribute, value string) bool {
 	return n.teamBy == "" || n.teamBy != slug(attribute) || n.team == teamSlug(value)
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// Callers choose the rows for [Block.Read] by [table.BodySizeColumns], which a file can understate, and a dictionary can
-// repeat a large value in each row. So the texts and bodies of one call may exceed the recorded sizes only this much.
-// Redaction and the derived columns both make a row larger than its recorded size.
+// These limits keep a hostile file from exhausting memory in [Block.Read]. Callers size their batches by
+// [table.BodySizeColumns], which a file can understate. The texts and bodies of one call may therefore exceed the
+// recorded sizes only by this much. Some excess is normal, because redaction and derived columns enlarge a row.
 const (
 	maxUnrecordedBytes = 64 << 20
 	maxGrowthFactor    = 8
@@ -26,7 +26,7 @@ const (
 	maxReadBytes = 256 << 20
 )
 
-// scanBytesPerRow is the memory for the number of a row, and for what the caller of a scan collects about it.
+// scanBytesPerRow estimates the memory of a scan for each row: its number, and what the caller collects about it.
 const scanBytesPerRow = 32
 
 // NumRows implements [table.RowSet].
@@ -42,7 +42,7 @@ func (b *Block) Scan(
 		if reader.keys == nil {
 			return reader.each(rows, func(row int, at position) { visit(row, reader.value(at)) })
 		}
-		// Charts group by an attribute, and copying the result of value would slow that down.
+		// Read the vectors directly. Calling reader.value for each entry would slow down charts by attribute.
 		keys, values := &reader.keys.vector, &reader.values.vector
 		return reader.each(rows, func(row int, at position) {
 			visit(row, table.Value{Key: keys.text(at.key), Text: values.text(at.value)})
@@ -94,7 +94,7 @@ func (s *subselection) add(row int) {
 		return
 	}
 	if length == cap(s.rows) {
-		// append grows a long slice in small steps, and so would copy it five times.
+		// Grow once. The built-in append grows a long slice in small steps, and would copy it five times.
 		s.rows = slices.Grow(s.rows, length)
 	}
 	s.rows = append(s.rows, row)
@@ -154,7 +154,7 @@ func (b *Block) readColumns(
 			if remainingBytes < 0 || reserveErr != nil {
 				return
 			}
-			// The page's memory is about to be reused, and Set copies only bytes.
+			// Copy a string, because the page's memory is about to be reused. Set already copies byte slices.
 			if column.Type != table.TypeBytes {
 				value.Key = strings.Clone(value.Key)
 				value.Text = strings.Clone(value.Text)
@@ -237,7 +237,7 @@ func (r *columnReader) close() {
 	}
 }
 
-// readNumbers is [table.ReadNumbers].
+// readNumbers implements [table.ReadNumbers] for one row group.
 func (r *columnReader) readNumbers(rows table.Selection, numbers []int64) error {
 	values := r.values
 	for len(rows) > 0 {
@@ -329,8 +329,8 @@ func (r *columnReader) number(index int) int64 {
 	}
 }
 
-// mayMatch returns false if the dictionaries prove that no value satisfies the predicate. It does not try if that takes
-// more than maxCalls calls. It must be called before each.
+// mayMatch returns false if the dictionaries prove that no value satisfies the predicate. It gives up, and returns
+// true, if that takes more than maxCalls calls of the predicate. Call it before [columnReader.each].
 func (r *columnReader) mayMatch(predicate func(table.Value) bool, maxCalls int) (bool, error) {
 	if isComplete, err := r.values.loadDictionary(); err != nil || !isComplete {
 		return true, err
@@ -363,7 +363,7 @@ type verdictCache struct {
 	verdicts  []verdict
 }
 
-// verdict is the result for a value under the key that it last had. The values of a map seldom have several keys.
+// verdict is the predicate's result for a dictionary value. In a map, it holds only for the key that was tested last.
 type verdict struct {
 	key     int
 	isKnown bool
@@ -371,7 +371,7 @@ type verdict struct {
 }
 
 func (c *verdictCache) matches(at position) bool {
-	// A writer can give up its dictionary in the middle of a chunk.
+	// Check each page, because a writer can switch from dictionary to plain encoding within a chunk.
 	isIndexed := c.reader.values.isIndexed && (c.reader.keys == nil || c.reader.keys.isIndexed)
 	if !isIndexed && c.reader.isNumeric() {
 		return c.predicate(table.Value{Int: c.reader.number(at.value)}) // This saves copying the result of value.

@@ -20,7 +20,7 @@ const (
 	// ReportProperty holds the report of a replay, in the file that "sidenote replay --save" writes.
 	ReportProperty = "sidenote.report"
 
-	// segmentsProperty has the IDs of the segments in a merged block, with commas between them.
+	// segmentsProperty lists the IDs of the segments in a merged block, separated by commas.
 	segmentsProperty = "sidenote.segments"
 	versionProperty  = "sidenote.format_version"
 )
@@ -58,7 +58,7 @@ func columnNode(column *table.Column) parquet.Node {
 		text := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
 		return parquet.Map(parquet.FieldID(text, table.MetadataKeyID), parquet.FieldID(text, table.MetadataValueID))
 	case table.TypeInt:
-		// Undoing zstd's compression of plain integers would be much of the time of a chart.
+		// Use delta encoding: decompressing plain integers would take much of a chart's time.
 		node = parquet.Encoded(parquet.Int(64), &parquet.DeltaBinaryPacked)
 	case table.TypeBool:
 		node = parquet.Leaf(parquet.BooleanType)
@@ -73,14 +73,15 @@ func columnNode(column *table.Column) parquet.Node {
 	return parquet.Optional(node)
 }
 
-// hasDictionary includes conversation_id, so that its bloom filter is sized by conversations and not by rows.
+// hasDictionary reports whether a column is dictionary-encoded. conversation_id is, so that its bloom filter is sized
+// by conversations instead of rows.
 func hasDictionary(column *table.Column) bool {
 	isLabel := column.Class == table.ClassLabel && column.Type != table.TypeBool
 	return isLabel || column == table.ConversationIDColumn
 }
 
-// hasBounds reports whether a file records the least and the greatest value of a column. They are stored in full and
-// several times, so strings without a dictionary have none.
+// hasBounds reports whether a file records a column's minimum and maximum. Strings without a dictionary are excluded,
+// because bounds are stored in full and several times.
 func hasBounds(column *table.Column) bool {
 	hasStrings := column.Type == table.TypeString || column.Type == table.TypeBytes
 	return !hasStrings || hasDictionary(column)
@@ -151,7 +152,7 @@ func tooLargeError(column *table.Column) error {
 // nullability says what the definition levels of a Parquet column mean.
 type nullability struct {
 	column *table.Column
-	// setLevel is the level of a value.
+	// setLevel is the definition level of a value that is not NULL.
 	setLevel int
 	// unsetLevel is the level of a NULL or an empty map, or -1 if every row must have a value. A lower level is a NULL
 	// map, and one between the two is a NULL that a row cannot hold.

@@ -32,18 +32,18 @@ type source struct {
 	readErr error
 	// pageMemory accounts for the pages that the call holds. It is nil outside a request.
 	pageMemory *membudget.Scope
-	// isLargeReader is true while the call has the element of largeReader.
+	// isLargeReader is true while this call holds largeReader.
 	isLargeReader bool
 }
 
-// largeReader has an element while a call reads large pages. Callers read several files at a time, and cannot plan for
-// such pages, because only the file tells their size.
+// largeReader is a semaphore that lets one call at a time read large pages. Callers read several files at once, and
+// cannot budget for such pages, because only the file reveals their size.
 var largeReader = make(chan struct{}, 1)
 
 // reserveLargePage reserves memory, and then waits until no other call of the process reads large pages.
 func (s *source) reserveLargePage(bytes int64) error {
 	if s.isLargeReader {
-		// The calls that wait for this one hold memory, so this one must not wait for more.
+		// Do not wait for more memory while holding largeReader: its waiters hold memory, so that could deadlock.
 		return nil
 	}
 	if err := s.pageMemory.ReserveAtLeast(s.ctx, bytes); err != nil {

@@ -35,7 +35,7 @@ func WriteExpired(ctx context.Context, output io.Writer, original *Block, expire
 	return write(ctx, output, set, table.AllRows(set), original.segmentList())
 }
 
-// expiredRows changes only what Read returns, which is what a file is written from.
+// expiredRows removes the bodies of some rows in Read, the only method through which Write gets bodies.
 type expiredRows struct {
 	table.RowSet
 	expired table.Selection
@@ -73,13 +73,13 @@ func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 		return err
 	}
 	if hasExpiredBody && !hasStoredBody {
-		// The index would be a large part of such a file. This also holds when an erasure or a merge writes it again.
+		// Omit the search index, which would be a large part of a file without bodies.
 		writer.index = nil
 	}
 	return writer.Close()
 }
 
-// sortedRow is what decides the place of a row in block order.
+// sortedRow holds a row's sort key for block order.
 type sortedRow struct {
 	row               int
 	time              table.Timestamp

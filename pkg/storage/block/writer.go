@@ -115,8 +115,8 @@ func (w *Writer) appendSanitized(x *table.Exchange) error {
 	return nil
 }
 
-// shortStringBytes returns what [table.Exchange.SizeBytes] only estimates. A client can choose a path or a user ID of
-// many KiB, and each distinct one stays in a dictionary until its row group is complete.
+// shortStringBytes returns the exact size of x's short strings, which [table.Exchange.SizeBytes] only estimates. A
+// client can send a path of many KiB, and each distinct one stays in a dictionary until its row group is complete.
 func shortStringBytes(x *table.Exchange) int64 {
 	size := 0
 	for _, column := range table.Columns {
@@ -230,7 +230,7 @@ type shortWriter struct {
 	column *table.Column
 	leaf   *parquet.ColumnWriter
 
-	// batch has the next rows, because a call of parquet-go costs far more than a value.
+	// batch buffers the next rows, because each call of parquet-go is expensive.
 	batch      []parquet.Value
 	batchBytes int
 }
@@ -306,7 +306,7 @@ type longWriter struct {
 	column *table.Column
 	leaf   *parquet.ColumnWriter
 
-	// rows has the page's values including NULL, and texts has those that are not NULL.
+	// rows holds the page's values including NULL, and texts only those that are not NULL.
 	rows      []parquet.Value
 	texts     []string
 	pageBytes int
@@ -336,8 +336,8 @@ func (w *longWriter) isFull(next string) bool {
 		largePageBytes = 8 << 20
 		maxPageBytes   = 16 << 20
 		maxPageRows    = 16 << 10
-		// Each page stores the repeated bytes once, so it should have many values. But writing or reading a page takes
-		// several times its size in memory, so it exceeds largePageBytes only to reach minValues.
+		// A page of resent history compresses better with more values, but takes several times its size in memory. So a
+		// page exceeds largePageBytes only to reach minValues.
 		minValues = 15
 		maxValues = 256
 	)

@@ -60,7 +60,7 @@ type eraseTarget struct {
 	directory string
 	// onlyBodies keeps the rows, and removes their bodies.
 	onlyBodies bool
-	progress func(table.EraseProgress)
+	progress   func(table.EraseProgress)
 	// recordDays receives the days that lose rows, before any block changes.
 	recordDays dayRecorder
 }

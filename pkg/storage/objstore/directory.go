@@ -212,8 +212,8 @@ func (d *Directory) Delete(_ context.Context, object Object) error {
 	if err := ValidateName(object.Name); err != nil {
 		return err
 	}
-	// A Create may have failed after its file became visible. If this deletion is because of that file, it must not
-	// survive a power failure alone.
+	// Sync first. If a merged block's Create failed before its sync, a power failure could otherwise undo the creation
+	// but keep this deletion of an input.
 	if err := d.syncer.SyncDir(d.path(path.Dir(object.Name))); ignoreNotExist(err) != nil {
 		return fmt.Errorf("sync the directory of %s: %w", object.Name, err)
 	}
@@ -274,7 +274,7 @@ func (d *Directory) TransferOwnership(_ context.Context, from, to string) (strin
 	})
 }
 
-// put stores a file in place of the expected one. An empty version expects that there is none.
+// put stores a file in place of the expected version. An empty version means that the name must not exist.
 func (d *Directory) put(expected Object, write func(io.Writer) error) error {
 	temp, err := d.createTemp()
 	if err != nil {
@@ -297,7 +297,7 @@ func (d *Directory) put(expected Object, write func(io.Writer) error) error {
 	if err != nil && !errors.Is(err, table.ErrConflict) {
 		return err
 	}
-	// A conflict tells the caller that an earlier attempt stored the file, which may have ended before this sync.
+	// Sync after a conflict too. The caller takes it for success, but the earlier attempt may have died before its sync.
 	if err := d.syncParents(expected.Name); err != nil {
 		return err
 	}
@@ -357,8 +357,8 @@ func (d *Directory) removeTempFiles() error {
 	return nil
 }
 
-// advanceModTime gives a temporary file another version than the file that it will replace. The kernel's timestamps
-// alone advance only every few milliseconds.
+// advanceModTime makes a temporary file's modification time, and so its version, differ from that of the file that it
+// will replace. The kernel's timestamps advance only every few milliseconds.
 func (d *Directory) advanceModTime(tempPath, name string) error {
 	modTime := time.Now()
 	if old, err := os.Stat(d.path(name)); err == nil && modTime.Sub(old.ModTime()) < coarsestModTime {
@@ -405,7 +405,7 @@ func (d *Directory) unlink(object Object) error {
 		return err
 	}
 	for dir := path.Dir(object.Name); dir != "."; dir = path.Dir(dir) {
-		// This fails if the directory is not empty. A symbolic link would be removed regardless.
+		// Remove fails for a directory that is not empty, as intended. Lstat protects a symbolic link.
 		if info, err := os.Lstat(d.path(dir)); err == nil && info.IsDir() {
 			os.Remove(d.path(dir))
 		}

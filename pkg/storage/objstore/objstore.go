@@ -99,13 +99,13 @@ type Committer interface {
 	Commit(ctx context.Context, change Change) error
 }
 
-// Change adds objects, and removes the objects whose rows they have.
+// Change adds objects, and removes the objects that they replace.
 type Change struct {
 	Added   []Upload
 	Removed []Object
 }
 
-// Upload is the arguments of [Bucket.Create].
+// Upload holds the arguments of [Bucket.Create].
 type Upload struct {
 	Name  string
 	Write func(io.Writer) error
@@ -129,8 +129,8 @@ type Diverter interface {
 	Diverted() uint64
 }
 
-// Catalog is a [Bucket] that has its blocks in tables which other engines can read, and which servers can share. The
-// bucket of its scores is a Catalog too.
+// Catalog is a [Bucket] that stores its blocks in Iceberg tables, which other engines can read and servers can share.
+// The bucket of its scores is a Catalog too.
 type Catalog interface {
 	// Identifier returns the levels of the namespace and the name of the table that has a listed block. It returns nil
 	// for a block that is stored outside the tables.

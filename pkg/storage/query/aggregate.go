@@ -26,8 +26,8 @@ import (
 const (
 	// maxNamesBytes bounds the names of attributes that one query collects.
 	maxNamesBytes = 4 << 20
-	// maxAggregationBytes bounds the merged results of an aggregation, and maxUnmergedBytes the results that it computes
-	// at once, unless that is only one. Together they fit into what one request can get of the default memory budget.
+	// maxAggregationBytes bounds the merged results of an aggregation. maxUnmergedBytes bounds the partial results in
+	// flight, except a single larger one. Together they fit into one request's share of the default memory budget.
 	maxAggregationBytes = 160 << 20
 	maxUnmergedBytes    = 32 << 20
 )
@@ -71,7 +71,7 @@ func (a aggregation[T]) run(
 
 	total = a.empty()
 	totalBytes := 0
-	// The caller goes on using the total, so this scope lasts as long as its request.
+	// Do not release this scope: the caller uses the total until its request ends.
 	memory := membudget.NewScope(ctx)
 	for _, window := range windows {
 		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) {
@@ -124,7 +124,7 @@ func (a aggregation[T]) mergePlan(ctx context.Context, e *Executor, p *plan, max
 	return sum.total, err
 }
 
-// withResult passes the result for a partition to use. Until that returns, it holds the result's memory in unmerged.
+// withResult passes a partition's result to use, and holds the result's memory in unmerged until use returns.
 func (a aggregation[T]) withResult(
 	ctx context.Context, partition *Partition, matcher *rowfilter.Matcher, unmerged *semaphore.Weighted, use func(T) error,
 ) error {
@@ -164,7 +164,7 @@ type accumulator[T partial[T]] struct {
 
 	mu    sync.Mutex
 	total T
-	// Measuring the total takes time, so that waits until the results since the last time have used up spareBytes.
+	// spareBytes is how much more can be merged before the total must be measured again, which is slow.
 	spareBytes int
 }
 
@@ -255,7 +255,7 @@ func (s *nameSet) add(name string) {
 
 func (s *nameSet) Merge(other *nameSet) {
 	for name := range other.names {
-		// Only Read sanitizes what a foreign file holds.
+		// A foreign file can hold invalid UTF-8, and Scan, unlike Read, does not sanitize it.
 		s.add(strutil.ValidUTF8(name))
 	}
 }

@@ -41,7 +41,7 @@ type resultCache struct {
 	maxBytes int
 
 	mu sync.Mutex
-	// An interface saves each importer from compiling the generic type again.
+	// entries is an interface, so that importers of this package do not compile the generic type again.
 	entries   simplelru.LRUCache[cacheKey, cacheEntry]
 	sizeBytes int
 	// purged is canceled and replaced by each purge.

@@ -45,14 +45,14 @@ func (e *Executor) Conversations(ctx context.Context, query table.ConversationQu
 	return lister.newPage(ctx)
 }
 
-// conversationLister finds the conversations of one page. Walking back from the end of the previous page, the first
-// turn that it meets of each conversation is a candidate. A candidate is on this page unless it has a later turn.
+// conversationLister finds the conversations of one page. It walks back in time from the end of the previous page. The
+// first turn that it meets of a conversation is a candidate, and is listed unless an earlier page had a later turn.
 type conversationLister struct {
 	query   table.ConversationQuery
 	planner *planner
-	// isSeen has the IDs of the candidates so far. Each is on this page or on an earlier one.
+	// isSeen holds the IDs of the candidates so far. Each is on this page or on an earlier one.
 	isSeen map[string]bool
-	// latest has the latest turn of each conversation on the page.
+	// latest holds the latest turn of each conversation on the page.
 	latest  []*table.Exchange
 	hasNext bool
 }
@@ -78,7 +78,7 @@ func (l *conversationLister) findLatestTurns(ctx context.Context) error {
 	for _, window := range windows {
 		isSeen, latest := l.isSeen, l.latest
 		_, err := readWindow(ctx, l.planner, window, func(p *plan) (struct{}, error) {
-			// After a conflict, the window starts over.
+			// Reset the state, because readWindow repeats this function after a conflict.
 			l.isSeen, l.latest = maps.Clone(isSeen), latest
 			m := newMerger(p, newestFirst, after)
 			defer m.close()
@@ -122,8 +122,8 @@ func (l *conversationLister) fillPage(ctx context.Context, m *merger) error {
 	}
 }
 
-// endsBefore reports whether a page is full. The next page starts after the last key, so a page includes all
-// conversations with that key. Only forged events can have so many of them that the second bound applies.
+// endsBefore reports whether the page is full before next. The following page starts after the last key, so a page
+// takes all conversations with that key, up to a hard bound that only forged events reach.
 func (l *conversationLister) endsBefore(next *table.Exchange) bool {
 	if len(l.latest) < l.query.Limit {
 		return false
@@ -183,7 +183,7 @@ func (l *conversationLister) findUnseen(refs []reference, ids []string, limit in
 	return indexes, walked
 }
 
-// readExcerpts returns the row of each reference as [table.Conversation.Latest] has it, or nil if it is unreadable.
+// readExcerpts returns each reference's row in the form of [table.Conversation.Latest], or nil if it is unreadable.
 func readExcerpts(ctx context.Context, m *merger, refs []reference) ([]*table.Exchange, error) {
 	var exchanges []*table.Exchange
 	for len(exchanges) < len(refs) {
@@ -205,7 +205,7 @@ func shortenTexts(x *table.Exchange) {
 	for _, column := range table.Columns {
 		if column.Class == table.ClassText {
 			text, _ := column.Get(x)
-			// The copy lets go of the whole text.
+			// Clone the excerpt, so that the whole text can be freed.
 			column.Set(x, table.Value{Text: strings.Clone(table.Excerpt(text.Text))})
 		}
 	}
@@ -269,7 +269,7 @@ func (l *conversationLister) newPage(ctx context.Context) (table.ConversationPag
 // turnTotals sums up some turns of a conversation.
 type turnTotals struct {
 	table.Conversation
-	// index is the conversation's among the candidates of a turnLookup.
+	// index is the conversation's position among the candidates of a turnLookup.
 	index int
 	// inputTime is the time of the turn that FirstInput is from.
 	inputTime table.Timestamp
@@ -455,7 +455,7 @@ func (l *turnLookup) readFirstInputs(
 	return nil
 }
 
-// matchTurns applies the filter last, because it can include a search of the bodies.
+// matchTurns selects the candidates' turns, and only then applies the filter, which may have to search bodies.
 func (l *turnLookup) matchTurns(
 	ctx context.Context, p *plan, partition *Partition, set table.RowSet,
 ) (table.Selection, error) {

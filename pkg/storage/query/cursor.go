@@ -13,8 +13,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A merged file has a whole day, of which a page needs the last rows. So a cursor sorts about minSortedRows at first,
-// and more each time that they are used up.
+// A merged file holds a whole day, but a page needs only its last rows. So a cursor sorts about minSortedRows at first,
+// and more each time that those are used up.
 const (
 	minSortedRows = 512
 	maxSortedRows = 32 << 10
@@ -42,7 +42,7 @@ type cursor struct {
 	isUnreadable bool
 }
 
-// sortNext makes the first of some rows unmerged, and the others unsorted.
+// sortNext sorts the rows that come first in the query's order into c.unmerged, and marks the others as unsorted.
 func (c *cursor) sortNext(ctx context.Context, order direction, rows table.Selection) error {
 	c.isUnsorted = nil
 	times := make([]table.Timestamp, len(rows))
@@ -73,8 +73,7 @@ func (c *cursor) sortNext(ctx context.Context, order direction, rows table.Selec
 	return nil
 }
 
-// estimateCutoff returns one of the times, up to which about count of them come in an order. It returns false if there
-// are no more than that.
+// estimateCutoff estimates the time of the count-th row in an order. It returns false if there are at most count times.
 func estimateCutoff(times []table.Timestamp, order direction, count int) (table.Timestamp, bool) {
 	const samplesUpToCutoff = 8
 

@@ -151,7 +151,7 @@ func selectMatches(
 			return nil, err
 		}
 	}
-	// A sender chooses the key, so another team's row can have the same one.
+	// Apply the filter again: senders choose the keys, so another team's row can share one.
 	return matcher.SelectWithoutWords(ctx, set, rows)
 }
 
@@ -165,8 +165,8 @@ func newMatchID(x *table.Exchange) matchID {
 	return matchID{turnID: newTurnID(x), namespace: x.Namespace, service: x.Service, component: x.Component}
 }
 
-// alignHits returns the hit of each match at the index of the match, or the zero value if it has none. Matches with the
-// same ID each get another hit.
+// alignHits returns each match's hit at the index of the match, or the zero value. Matches that share an ID get
+// distinct hits.
 func alignHits(hits []table.Hit, matches []*table.Exchange) []table.Hit {
 	unassigned := make(map[matchID][]table.Hit)
 	for _, hit := range hits {

@@ -54,7 +54,7 @@ type merger struct {
 	// after is the key after which the queue starts, or nil.
 	after *table.Key
 
-	// unopened has the partitions that are not open yet, in the order in which the query reaches them.
+	// unopened lists the partitions that are not open yet, in the order in which the query reaches them.
 	unopened []Partition
 	// openCount is how many partitions are opened next. It grows, so that a short query opens few.
 	openCount int
@@ -232,7 +232,7 @@ func (m *merger) scan(ctx context.Context, refs []reference, column *table.Colum
 type referenceGroup struct {
 	cursor *cursor
 	rows   table.Selection
-	// indexes has the index in the list for each of the rows.
+	// indexes holds each row's position in the list of references.
 	indexes []int
 }
 

@@ -25,7 +25,8 @@ const (
 	maxParallelScans = 16
 	// maxParallelReads is the same for texts and bodies, whose pages have up to 16 MiB.
 	maxParallelReads = 4
-	// maxAttempts bounds how often a partition that was replaced is opened from one snapshot, and in how many.
+	// maxAttempts bounds how often a replaced partition is reopened in one snapshot, and in how many snapshots it may
+	// fail.
 	maxAttempts = 3
 )
 
@@ -41,7 +42,7 @@ type plan struct {
 	releases   []func()
 	// scores is nil unless the query needs them.
 	scores *scoreJoin
-	// purged is canceled by the first purge after the snapshot was begun.
+	// purged is canceled by the first [Executor.Purge] after the snapshot was begun.
 	purged     context.Context
 	unreadable *unreadableFiles
 }
@@ -147,7 +148,7 @@ func mapPartitions[T any](
 			})
 			return p.handleFailure(&chunk[i], err)
 		})
-		// Even after an error, because a result can hold an open partition.
+		// Merge even after an error, because a result can hold an open partition that must be released.
 		for _, result := range results {
 			if result != nil {
 				merge(*result)

@@ -30,9 +30,9 @@ const (
 // window, whichever snapshot that is read from.
 type planner struct {
 	executor *Executor
-	// period is the filter's.
+	// period is the filter's time range.
 	period table.TimeRange
-	// untimedMatcher has the rest of the filter.
+	// untimedMatcher is the filter without its period.
 	untimedMatcher *rowfilter.Matcher
 	skipsPending   bool
 	// scansScores is for a query that reads table.ScoresColumn apart from its filter, and fillsScores for one that returns
@@ -62,8 +62,8 @@ func (e *Executor) newPlanner(ctx context.Context, filter table.Filter) (*planne
 	return p, nil
 }
 
-// windows divides a period without gaps, in the given order. The first window has firstDays of the source's days, and
-// each further one twice as many, up to maxWindowDays.
+// windows divides a period without gaps, in the given order. The first window spans firstDays of the source's days, and
+// each further window twice as many, up to maxWindowDays.
 func (p *planner) windows(
 	ctx context.Context, period table.TimeRange, order direction, firstDays int,
 ) ([]table.TimeRange, error) {
@@ -96,7 +96,7 @@ func (p *planner) windows(
 	return append(windows, period), nil
 }
 
-// wholeDay returns the day in UTC that has a time.
+// wholeDay returns the UTC day that contains t.
 func wholeDay(t table.Timestamp) table.TimeRange {
 	midnight := table.NewTimestamp(t.Time().Truncate(24 * time.Hour))
 	return table.TimeRange{Min: midnight, Max: midnight + day - 1}
@@ -157,7 +157,7 @@ func (p *planner) listPartitions(ctx context.Context, result *plan) error {
 	return result.scores.addScores(ctx, requiresScore)
 }
 
-// readWindow calls read with a plan, and after a conflict with a new one.
+// readWindow calls read with a plan of the window, and repeats that with a new plan after a conflict.
 func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, read func(*plan) (T, error)) (T, error) {
 	var conflicts conflictCounter
 	for {
@@ -173,9 +173,8 @@ func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, 
 	}
 }
 
-// collect returns the small results that find has for the partitions that overlap one of some periods, in no
-// particular order. A partition that spans several windows is passed once for each, so find must apply the plan's
-// matcher.
+// collect calls find for each partition that overlaps one of the periods, and returns all results in any order. A
+// partition that spans several windows is passed once for each, so find must apply the plan's matcher.
 func collect[T any](
 	ctx context.Context, p *planner, periods []table.TimeRange,
 	find func(context.Context, *plan, *Partition) ([]T, error),
@@ -209,7 +208,7 @@ func collect[T any](
 	return all, nil
 }
 
-// conflictError says that a partition is no longer as its snapshot had it.
+// conflictError reports that a partition has changed since its snapshot.
 type conflictError struct {
 	partition string
 }
@@ -222,7 +221,7 @@ func (e *conflictError) Unwrap() error {
 	return table.ErrConflict
 }
 
-// conflictCounter tells a table that changes from a partition that keeps failing. The zero value is ready for use.
+// conflictCounter distinguishes a busy table, which is worth a retry, from one partition that keeps failing.
 type conflictCounter struct {
 	byPartition map[string]int
 	total       int

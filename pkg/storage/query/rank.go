@@ -24,7 +24,7 @@ type rankedRow struct {
 	table.Position
 	// partition is an index in the plan. Together with row, it orders the rows that have the same position.
 	partition, row int
-	// numRows is the size that the partition had.
+	// numRows is the partition's row count when it was ranked.
 	numRows int
 }
 
@@ -125,7 +125,7 @@ func (r *ranker) rankPartition(ctx context.Context, partition *Partition, index 
 	return first, nil
 }
 
-// scanValues returns the rows with all of their positions but the correlation IDs.
+// scanValues returns the rows with their sort values and times. It does not read their correlation IDs.
 func (r *ranker) scanValues(
 	ctx context.Context, set table.RowSet, selection table.Selection, partition int,
 ) ([]rankedRow, error) {
@@ -149,7 +149,7 @@ func (r *ranker) scanValues(
 
 // shortlist drops the rows that cannot be in this pass, whatever their correlation IDs. It keeps the order.
 func (r *ranker) shortlist(rows []rankedRow) []rankedRow {
-	// A row that ties with r.after may turn out to be before it, so it displaces no other.
+	// A row that ties with r.after may belong to the previous pass, so it does not count toward this pass's limit.
 	var later []*rankedRow
 	if r.after != nil {
 		rows = slices.DeleteFunc(rows, func(row rankedRow) bool { return r.compareRoughly(&row, r.after) < 0 })

@@ -36,14 +36,14 @@ func (id turnID) day() dayID {
 	return dayID{conversationID: id.conversationID, day: wholeDay(id.key.Time)}
 }
 
-// turn is a matching exchange of a conversation.
+// turn is an exchange of a conversation that matches a search.
 type turn struct {
 	id turnID
-	// isResent is true if the turn has the words only because it resends history.
+	// isResent is true if the turn matches only because its request repeats earlier turns.
 	isResent bool
 	// followsMatch is true unless the turn is the first match of its conversation on its day.
 	followsMatch bool
-	// resent counts the turns with isResent between this one and the next without.
+	// resent counts the resent turns between this turn and the next one that is not resent.
 	resent int
 }
 
@@ -108,7 +108,7 @@ func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) erro
 	}
 	byDay := make(map[dayID][]turn)
 	for _, found := range allTurns {
-		// A partition can have a part of another day.
+		// Skip the turns of other days, which a partition can also contain.
 		if id := found.id.day(); counts[id] > 0 {
 			byDay[id] = append(byDay[id], found)
 		}
@@ -127,7 +127,7 @@ func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) erro
 type turnFinder struct {
 	// ids is sorted.
 	ids []string
-	// matches has all matches of the filter, or is nil if the turns have to be searched.
+	// matches holds all matches of the filter, or is nil if the turns must be searched for.
 	matches []*table.Exchange
 }
 

@@ -31,7 +31,7 @@ type scoreBatch struct {
 	// checksTenants is false if the namespaces and teams are known to be the same.
 	checksTenants bool
 
-	// candidates has the exchanges that have the time of one of the scores, in any order and with repetitions.
+	// candidates lists the exchanges whose time equals that of a score, in any order and with repetitions.
 	candidates []timedRow
 	scores     map[table.Key][]*storedScore
 }

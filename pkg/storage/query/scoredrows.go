@@ -40,7 +40,7 @@ type scoreColumn struct {
 	numRows int
 	// entries is in the order of the rows.
 	entries []scoreEntry
-	// values has each distinct value once, so that the scores of a month fit into the cache.
+	// values stores each distinct value once, so that the scores of a month fit into the cache.
 	values    []table.Value
 	sizeBytes int
 }
@@ -151,7 +151,7 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 	return nil
 }
 
-// add appends the entries of a row. indexes has the index of each of the column's values.
+// add appends the entries of a row. indexes maps each value to its position in c.values.
 func (c *scoreColumn) add(row int, scores []table.Score, indexes map[table.Value]int32) {
 	table.VisitScores(scores, func(value table.Value) {
 		index, exists := indexes[value]

@@ -91,7 +91,7 @@ func (j *scoreJoin) findSources(ctx context.Context, exchanges Partition) ([]*sc
 		for _, s := range list {
 			isSource := s.Times.Overlaps(exchanges.Times) && !s.Tenant.excludes(exchanges.Tenant)
 			if isSource && s.CacheKey == "" {
-				// One late score makes the head span weeks, whose results could otherwise not be cached.
+				// Check the head's actual times. One late score makes its range span weeks, and none of those could be cached.
 				index, err := j.index(ctx, s)
 				if err := j.plan.handleFailure(s.Partition, j.skipUnreadable(err)); err != nil {
 					return nil, err
@@ -106,7 +106,7 @@ func (j *scoreJoin) findSources(ctx context.Context, exchanges Partition) ([]*sc
 	return sources, nil
 }
 
-// join returns a partition with its scores. Its cache key stands for both.
+// join returns a partition of exchanges with their scores. Its cache key covers the exchanges and the scores.
 func (j *scoreJoin) join(exchanges Partition, sources []*scorePartition) Partition {
 	joined := exchanges
 	for _, s := range sources {

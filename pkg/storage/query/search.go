@@ -72,7 +72,7 @@ type searcher struct {
 // matchBatch holds consecutive matches, with their short columns.
 type matchBatch struct {
 	matches []*table.Exchange
-	// hasAllMatches is true if the filter is known to have no other matches.
+	// hasAllMatches is true if this batch is known to contain every match of the filter.
 	hasAllMatches bool
 }
 

@@ -71,7 +71,7 @@ type selector struct {
 	returned int
 	// last is the position of the last returned exchange, or else the query's cursor, or nil.
 	last *table.Position
-	// isKeySplit is true if the next row has the last key too, so that resuming after that key would lose it.
+	// isKeySplit is true if the next row shares the last row's key, so that resuming after that key would skip it.
 	isKeySplit bool
 }
 
@@ -101,8 +101,8 @@ func (s *selector) yieldRemaining(ctx context.Context) error {
 		return err
 	}
 
-	// The snapshot of the latest window is taken first in any order, and later ones end where it does. A replay would
-	// otherwise go on to its own requests.
+	// Snapshot the latest window first, in either order, and end all later snapshots where that one ends. A replay would
+	// otherwise go on to read its own requests.
 	latestWindow := slices.MaxFunc(windows, func(a, b table.TimeRange) int { return cmp.Compare(a.Min, b.Min) })
 	latest, err := s.newReader(ctx, latestWindow)
 	if err != nil {
@@ -166,7 +166,7 @@ func (s *selector) newReader(ctx context.Context, window table.TimeRange) (*batc
 	default:
 		reader.merger = newMerger(p, s.order(), nil)
 	}
-	// A caller can stall for a day, and open files would keep the erased bytes on the disk.
+	// Release the files at a purge: a caller can stall for a day, and open files keep erased bytes on the disk.
 	reader.ignorePurge = context.AfterFunc(p.purged, reader.release)
 	return reader, nil
 }
@@ -265,7 +265,7 @@ func (p *plan) batchLimits() (rows int, bytes int64) {
 // batch is the rows that were read together. The row of an unreadable partition is nil.
 type batch struct {
 	exchanges []*table.Exchange
-	// isFull is true if more rows would have had too many bytes.
+	// isFull is true if the batch ended at its limit of bytes.
 	isFull bool
 	// isKeySplit is true if the row after the batch has the key of its last row.
 	isKeySplit bool
@@ -276,7 +276,7 @@ type batch struct {
 type batchReader struct {
 	projection table.Projection
 	plan       *plan
-	// end is no earlier than any row of the plan, nor than the start of its window.
+	// end is the later of the window's start and the plan's newest possible row.
 	end         table.Timestamp
 	ignorePurge func() bool
 
@@ -359,7 +359,7 @@ func (m *merger) read(ctx context.Context, refs []reference, projection table.Pr
 	}
 }
 
-// readBatch is read without the estimate. For several references, it can fail with [membudget.ErrScopeFull].
+// readBatch reads the rows without estimating their size. Several rows can fail with [membudget.ErrScopeFull].
 func (m *merger) readBatch(
 	ctx context.Context, refs []reference, projection table.Projection,
 ) ([]*table.Exchange, error) {

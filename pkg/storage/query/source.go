@@ -19,8 +19,8 @@ var ErrMoved = fmt.Errorf("compacted during the query: %w", table.ErrConflict)
 
 // Source is the storage that an [Executor] reads. It must be safe for concurrent use.
 type Source interface {
-	// Snapshot returns partitions that together have each matching exchange exactly once. The matcher is only a hint for
-	// leaving partitions out: the executor applies it to all that it gets, and prunes by time itself.
+	// Snapshot returns partitions that together contain each matching exchange exactly once. The matcher is only a hint
+	// for omitting partitions: the executor applies it to all rows, and prunes by time itself.
 	Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (Snapshot, error)
 	// Days returns the distinct days that have partitions of their own, in any order. The executor takes a snapshot of a
 	// few of them at a time. No result depends on them, so they can be incomplete or out of date.
@@ -43,7 +43,7 @@ type Tenant struct {
 	Namespace, TeamBy, Team string
 }
 
-// excludes reports whether no row can be of both tenants.
+// excludes reports whether the two tenants certainly differ.
 func (t Tenant) excludes(other Tenant) bool {
 	if t.Namespace == "" || other.Namespace == "" {
 		return false

@@ -79,7 +79,7 @@ func (f *logFile) rewrite(entries []entryState) error {
 		}
 		return buffered.Flush()
 	})
-	// The file is also replaced if only the sync of its directory has failed.
+	// Check which file exists: the rename may have succeeded although the directory's sync failed.
 	after, statErr := os.Stat(f.path)
 	if statErr == nil && !os.SameFile(before, after) {
 		f.size = after.Size()

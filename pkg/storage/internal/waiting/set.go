@@ -31,9 +31,9 @@ const (
 	TwinDelay = 5 * time.Second
 	// entryOverheadBytes estimates the memory of an entry beyond its strings.
 	entryOverheadBytes = 400
-	// evictionDivisor is the part of the set that is evicted at a time, because each eviction looks at all entries.
+	// One eviction removes 1/evictionDivisor of the set, because each eviction scans all entries.
 	evictionDivisor = 16
-	// reserveDivisor is the part of the set that a sender can fill with new entries although another has filled it all.
+	// Each sender may add up to 1/reserveDivisor of the set's size, even if another sender has filled the set.
 	reserveDivisor = 16
 )
 
@@ -54,9 +54,9 @@ type entryState struct {
 	*Entry
 
 	bytes int64
-	// isNew means that the entry or an exchange with its ID has arrived since TakeNew.
+	// isNew means that the entry, or an exchange with its ID, has arrived since the last TakeNew.
 	isNew bool
-	// dueAt is zero if nothing has arrived since TakeDue.
+	// dueAt is when TakeDue returns the entry next. It is zero if nothing has arrived since the last TakeDue.
 	dueAt time.Time
 	// isSearched means that the whole table has been searched for the exchange.
 	isSearched bool
@@ -71,7 +71,7 @@ func (e *entryState) sender() string {
 	return strings.Join(e.Namespaces, ",")
 }
 
-// share is the bytes of one sender's entries.
+// share counts the bytes of one sender's entries.
 type share struct {
 	bytes, unsearchedBytes int64
 }
@@ -94,7 +94,8 @@ type Options struct {
 	Logger   *zap.Logger
 }
 
-// Set has the waiting scores. It is safe for concurrent use, reads no clock, and starts no goroutines.
+// Set holds the scores that wait for their exchange. It is safe for concurrent use, reads no clock, and starts no
+// goroutines.
 type Set struct {
 	options Options
 
@@ -103,7 +104,7 @@ type Set struct {
 	file   logFile
 
 	mu sync.Mutex
-	// byID has the durable entries by Score.Exchange.
+	// byID indexes the durable entries by Score.Exchange.
 	byID map[string][]*entryState
 	// bytes and shares include the entries that are being written.
 	bytes  int64
@@ -157,9 +158,9 @@ func (s *Set) account(e *entryState, bytes int64) {
 	s.shares[e.sender()] = share
 }
 
-// Add takes one or more entries of one sender, and returns once they are durable. If the set is full, it evicts the
-// oldest entries of the sender that has the most, but only those whose exchanges have been searched for. If there are
-// none, and the caller has used up its reserve, the error matches [table.ErrBusy].
+// Add stores one or more entries of one sender, and returns once they are durable. If the set is full, it evicts the
+// oldest entries of the largest sender, but only those whose exchanges have been searched for. If nothing can be
+// evicted and the caller has used up its reserve, the error matches [table.ErrBusy].
 func (s *Set) Add(entries []*Entry) error {
 	var added batch
 	for _, entry := range entries {
@@ -200,7 +201,7 @@ func (s *Set) enqueue(added batch) (*batch, error) {
 	return s.next, nil
 }
 
-// writeNext needs fileMu.
+// writeNext writes and syncs the batch s.next. It needs fileMu.
 func (s *Set) writeNext() {
 	s.mu.Lock()
 	b := s.next
@@ -306,7 +307,7 @@ func (s *Set) All() []*Entry {
 	return s.take(func(*entryState) bool { return true })
 }
 
-// TakeNew returns the entries that have arrived since the last call, or for which an exchange has.
+// TakeNew returns the entries that have arrived since the last call, or whose ID a new exchange carries.
 func (s *Set) TakeNew() []*Entry {
 	return s.take(func(e *entryState) bool {
 		wasNew := e.isNew
@@ -315,8 +316,8 @@ func (s *Set) TakeNew() []*Entry {
 	})
 }
 
-// TakeDue returns the entries for which such an arrival is [TwinDelay] ago. With includeIdle, it also returns those that
-// it has returned before.
+// TakeDue returns the entries that arrived, or whose exchange arrived, at least [TwinDelay] ago. With includeIdle, it
+// also returns the entries that it has returned before.
 func (s *Set) TakeDue(now time.Time, includeIdle bool) []*Entry {
 	return s.take(func(e *entryState) bool {
 		if e.dueAt.After(now) || e.dueAt.IsZero() && !includeIdle {
@@ -363,22 +364,22 @@ func (s *Set) Expire(before time.Time) {
 	s.stats.Expired += s.remove(func(e *entryState) bool { return e.ReceivedAt.Before(before) })
 }
 
-// ExpireExplanations removes the explanations of the entries that were received before a time. The file has them until
-// [Set.Compact].
+// ExpireExplanations removes the explanations of the entries that were received before a time. They stay in the file
+// until [Set.Compact].
 func (s *Set) ExpireExplanations(before time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := range s.entries {
 		if e.ReceivedAt.Before(before) && e.Score.Explanation != "" {
-			// A lookup may be reading the entry.
+			// Change a copy, because a lookup may be reading the entry.
 			e.Entry = new(*e.Entry)
 			e.Score.Explanation = ""
 		}
 	}
 }
 
-// Erase removes and counts the matching entries. If the error is nil, the file has neither them nor any that were
-// removed before. isErased must not call the set.
+// Erase removes and counts the matching entries. If the error is nil, the file contains no removed entry any more.
+// isErased must not call the set.
 func (s *Set) Erase(isErased func(*Entry) bool) (int, error) {
 	s.fileMu.Lock()
 	defer s.fileMu.Unlock()
