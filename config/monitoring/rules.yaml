@@ -121,49 +121,67 @@ spec:
           It is down or gone, or a NetworkPolicy blocks Prometheus. If it is down, the Broker drops events when its
           retries run out.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetabledown
+    # Servers that share a table count the same events, each below its own watermark. A watermark steps back when a late
+    # event reaches another server, and hides known losses until that server flushes. So only the count at the latest
+    # watermark of the last hours is recorded. While no server has reached it, the alerts keep the last recorded count.
+    - record: server:sidenote_table_watermark_timestamp_seconds:latest
+      expr: |
+        sidenote_table_watermark_timestamp_seconds
+          >= on (namespace) group_left ()
+        max by (namespace) (max_over_time(sidenote_table_watermark_timestamp_seconds[3h]))
+    - record: day:sidenote_table_missing_events:latest
+      expr: |
+        max by (namespace, model_namespace, service, day) (
+          sidenote_table_missing_events
+            and ignoring (model_namespace, service, day)
+          server:sidenote_table_watermark_timestamp_seconds:latest
+        )
+    - record: day:sidenote_table_silent_agents:latest
+      expr: |
+        max by (namespace, model_namespace, service, day) (
+          sidenote_table_silent_agents
+            and ignoring (model_namespace, service, day)
+          server:sidenote_table_watermark_timestamp_seconds:latest
+        )
     - alert: SidenoteEventsMissing
-      # Events that are on their way look missing too, so this compares the lowest recent count with the lowest earlier
-      # one. A series that is new has risen from 0. Servers that share a table count the same events.
+      # A day's count has risen in the last hour. A series that is new has risen from 0.
       expr: |
         sum by (namespace, model_namespace, service) (
           (
-            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_missing_events[10m]))
+            last_over_time(day:sidenote_table_missing_events:latest[1d])
               -
-            max by (namespace, model_namespace, service, day) (
-              min_over_time(sidenote_table_missing_events[30m] offset 30m)
-            )
+            last_over_time(day:sidenote_table_missing_events:latest[1d] offset 1h)
               or
-            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_missing_events[10m]))
+            last_over_time(day:sidenote_table_missing_events:latest[1d])
           ) > 0
         )
-      for: 10m
+      # A server reuses a count for up to two minutes, so the count can lag behind the watermark.
+      for: 3m
       labels: {severity: warning}
       annotations:
         summary: The inference table lacks events of {{ $labels.model_namespace }}/{{ $labels.service }}.
         description: >-
-          {{ $value | printf "%.0f" }} events of the last hour have not arrived, and retries have not brought them.
+          {{ $value | printf "%.0f" }} events were found missing in the last hour. Retries have not brought them.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsmissing
     - alert: SidenoteEventsStopped
       # If no event arrives at all, there is no gap to count. The comparison is the same as in SidenoteEventsMissing.
       expr: |
         sum by (namespace, model_namespace, service) (
           (
-            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_silent_agents[10m]))
+            last_over_time(day:sidenote_table_silent_agents:latest[1d])
               -
-            max by (namespace, model_namespace, service, day) (
-              min_over_time(sidenote_table_silent_agents[30m] offset 30m)
-            )
+            last_over_time(day:sidenote_table_silent_agents:latest[1d] offset 1h)
               or
-            max by (namespace, model_namespace, service, day) (min_over_time(sidenote_table_silent_agents[10m]))
+            last_over_time(day:sidenote_table_silent_agents:latest[1d])
           ) > 0
         )
-      for: 10m
+      for: 3m
       labels: {severity: warning}
       annotations:
         summary: Events of {{ $labels.model_namespace }}/{{ $labels.service }} have stopped arriving at the table.
         description: >-
-          {{ $value | printf "%.0f" }} sidecars went silent in the last hour without a final report. They were killed,
-          or none of their events reaches the table.
+          {{ $value | printf "%.0f" }} sidecars were found silent in the last hour, without a final report. They were
+          killed, or none of their events reaches the table.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsstopped
     - alert: SidenoteTableCountFailing
       expr: max by (namespace, server) (sidenote_table_missing_events_unknown) > 0
@@ -173,6 +191,21 @@ spec:
         summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot count the missing events.
         description: SidenoteEventsMissing and SidenoteEventsStopped cannot fire until it can.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablecountfailing
+    - alert: SidenoteTableWatermarkStalled
+      # In health, another server holds the watermark back by its flush interval, a tenth of that to publish it, and the
+      # join timeout of an unpaired event, which is two hours with restarts. A step back is no stall.
+      expr: |
+        time() - max by (namespace, server) (max_over_time(sidenote_table_watermark_timestamp_seconds[1d]))
+          >
+        1.1 * max by (namespace, server) (sidenote_table_flush_interval_seconds) + 2 * 3600
+      for: 15m
+      labels: {severity: warning}
+      annotations:
+        summary: The watermark of the table server {{ $labels.namespace }}/{{ $labels.server }} has stalled.
+        description: >-
+          Another server is down or does not flush, or the journal cannot be read. Events that are lost after the
+          watermark are not counted, and raise no alert.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablewatermarkstalled
     - alert: SidenoteTableRefusingEvents
       # Senders do not retry these, so each one is lost. Some can be refused before the first scrape, so a new counter
       # counts in full.

@@ -66,6 +66,9 @@ func storeEvents(t *testing.T, events ...binaryEvent) ([]*table.Exchange, []tabl
 	}
 	completeness, err := s.client.Completeness(t.Context(), time.Now().Add(-time.Hour))
 	mustSucceed(t, err)
+	for i := range completeness {
+		completeness[i].CountedUntil = time.Time{} // It depends on the clock.
+	}
 	return selectAll(t, s.client), completeness
 }
 

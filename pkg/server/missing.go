@@ -33,12 +33,12 @@ const (
 // Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
 var (
 	missingDesc = prometheus.NewDesc("sidenote_table_missing_events",
-		"Number of a service's events that have not arrived, for today and yesterday in UTC. "+
-			"It falls when a retry fills a gap. Servers that share a table count the same events, so take their maximum. "+
+		"Number of a service's events that are absent below the watermark, for today and yesterday in UTC. "+
+			"A late event lowers it. Servers that share a table count the same events, so take their maximum. "+
 			"Beyond 2000 series, the services with the fewest are summed up as _OTHER.",
 		[]string{"day", "model_namespace", "service"}, nil)
 	silentDesc = prometheus.NewDesc("sidenote_table_silent_agents",
-		"Number of a service's agents from which nothing has arrived for two minutes, although they sent no final report. "+
+		"Number of a service's agents whose last event is two minutes older than the watermark, and is no final report. "+
 			"They were killed, or all their events are lost. The day is when their last event was sent.",
 		[]string{"day", "model_namespace", "service"}, nil)
 	missingUnknownDesc = prometheus.NewDesc("sidenote_table_missing_events_unknown",

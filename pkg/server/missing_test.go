@@ -71,8 +71,12 @@ func TestMissingEventsMetric(t *testing.T) {
 	appendReport(t, s, "chat", 1, now)
 	expect("without a gap", first+"0")
 	appendReport(t, s, "chat", 5, now)
-	expect("with a gap", first+"3")
-	appendReport(t, s, "chat", 3, now)
+	sentAt := now
+	now = now.Add(table.WatermarkDelay - time.Minute)
+	expect("while the events may be on their way", first+"0")
+	now = now.Add(3 * time.Minute)
+	expect("with a gap below the watermark", first+"3")
+	appendReport(t, s, "chat", 3, sentAt)
 	expect("after a retry", first+"2")
 
 	mustSucceed(t, s.Close())
@@ -81,7 +85,7 @@ func TestMissingEventsMetric(t *testing.T) {
 	expect("after a restart", first+"2")
 
 	now = now.Add(2 * time.Hour)
-	appendReport(t, s, "chat", 7, now)
+	appendReport(t, s, "chat", 7, now.Add(-2*table.WatermarkDelay))
 	expect("after midnight", first+"2", second+"1")
 	now = now.Add(24 * time.Hour)
 	expect("a day later", second+"1")
@@ -99,8 +103,8 @@ func TestSilentAgentsMetric(t *testing.T) {
 	}
 
 	appendReport(t, s, "chat", 1, now)
-	now = now.Add(time.Minute)
-	expect("while the next report is due", "0")
+	now = now.Add(table.WatermarkDelay + time.Minute)
+	expect("while the next report may be on its way", "0")
 	now = now.Add(5 * time.Minute)
 	expect("while the Broker delivers nothing", "1")
 	appendReport(t, s, "chat", 7, now)
@@ -109,7 +113,7 @@ func TestSilentAgentsMetric(t *testing.T) {
 
 func TestMissingEventsMetricIsBounded(t *testing.T) {
 	s, _ := openIdleServer(t, db.Options{Dir: t.TempDir()})
-	now := time.Now()
+	now := time.Now().Add(-2 * table.WatermarkDelay)
 	for i := range 2010 {
 		appendReport(t, s, strconv.Itoa(i), 1, now)
 	}

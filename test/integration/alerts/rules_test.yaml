@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Each series has a sample every minute. "5x30" is 31 samples of 5, and "_x30" is 30 minutes without one. The tests read
-# the series ALERTS, so that they do not repeat the annotations.
+# the series ALERTS, so that they do not repeat the annotations. The clock starts at 0, and "100000+60x300" is a
+# watermark that advances with it.
 
 rule_files: [rules.yaml]
 evaluation_interval: 1m
@@ -11,80 +12,121 @@ tests:
 - name: events stay missing
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x300
   - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
     values: 0x59 76x120
   promql_expr_test:
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 75m
+    eval_time: 62m
     exp_samples: []
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 85m
+    eval_time: 64m
     exp_samples: [{labels: '{service="chat"}', value: 1}]
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 125m
+    eval_time: 119m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
+    eval_time: 121m
     exp_samples: []
 
 - name: a new service lacks events from its first scrape on
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x300
   - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
     values: _x60 76x60
   promql_expr_test:
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 75m
+    eval_time: 65m
     exp_samples: [{labels: '{service="chat"}', value: 1}]
 
-- name: a retry fills the gap
+- name: a late event fills the gap
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x300
   - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
     values: 0x59 76x8 0x60
   promql_expr_test:
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
     eval_time: 68m
-    exp_samples: []
-  - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 80m
-    exp_samples: []
-
-- name: events are on their way at most scrapes
-  interval: 1m
-  input_series:
-  - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
-    values: 0x59 3 9 4 7 2 0 3 9 4 7 2 0 3 9 4 7 2 0 3 9 4 7 2 0 3 9 4 7 2 0 3 9 4 7 2 0
-  promql_expr_test:
-  - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 90m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
+  - expr: count by (service) (count_over_time(ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"}[55m]))
+    eval_time: 125m
     exp_samples: []
 
 - name: a loss follows a larger gap that was filled
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x300
   - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
     values: 0x59 500x5 0x24 6x60
   promql_expr_test:
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 115m
+    eval_time: 85m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
+    eval_time: 95m
     exp_samples: [{labels: '{service="chat"}', value: 1}]
 
-- name: a restart does not report an old loss again
+- name: a long restart does not report an old loss again
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x119 stale
   - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
     values: 76x119 stale
+  - series: sidenote_table_watermark_timestamp_seconds{pod="b"}
+    values: _x190 0x4 111700+60x100
   - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="b"}
-    values: _x125 76x60
+    values: _x195 76x100
+  promql_expr_test:
+  - expr: count by (service) (count_over_time(ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"}[225m]))
+    eval_time: 290m
+    exp_samples: []
+
+- name: a restart does not resolve the alert
+  interval: 1m
+  input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x69 stale
+  - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
+    values: 0x59 76x9 stale
+  - series: sidenote_table_watermark_timestamp_seconds{pod="b"}
+    values: _x80 104800+60x60
+  - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="b"}
+    values: _x80 76x60
   promql_expr_test:
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 140m
+    eval_time: 78m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
+    eval_time: 81m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
+
+- name: a watermark that steps back does not report an old loss again
+  interval: 1m
+  input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x119 90000x89 112600+60x100
+  - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
+    values: 76x119 0x91 76x60 80x30
+  promql_expr_test:
+  - expr: count by (service) (count_over_time(ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"}[207m]))
+    eval_time: 272m
     exp_samples: []
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 165m
-    exp_samples: []
+    eval_time: 280m
+    exp_samples: [{labels: '{service="chat"}', value: 1}]
 
 - name: a loss after midnight is smaller than that of a day which has dropped out
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x300
   - series: sidenote_table_missing_events{service="chat", day="2026-12-19", pod="a"}
     values: 500x119 stale
   - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
@@ -94,29 +136,55 @@ tests:
     eval_time: 119m
     exp_samples: []
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"})
-    eval_time: 135m
+    eval_time: 125m
     exp_samples: [{labels: '{service="chat"}', value: 1}]
 
-- name: two servers count the same events
+- name: the server with the later watermark is down for a while
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x119 stale _x29 109000+60x100
+  - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="a"}
+    values: 76x119 stale _x29 76x100
+  - series: sidenote_table_watermark_timestamp_seconds{pod="b"}
+    values: 90000x250
+  - series: sidenote_table_missing_events{service="chat", day="2026-12-21", pod="b"}
+    values: 0x250
+  promql_expr_test:
+  - expr: count by (service) (count_over_time(ALERTS{alertname="SidenoteEventsMissing", alertstate="firing"}[185m]))
+    eval_time: 250m
+    exp_samples: []
+
+- name: two servers reach a loss at different times, and count the same events
+  interval: 1m
+  input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{namespace="logs", server="a"}
+    values: 100000x59 103600x120
+  - series: sidenote_table_watermark_timestamp_seconds{namespace="logs", server="b"}
+    values: 98200x29 101800x59 105400x90
+  - series: sidenote_table_watermark_timestamp_seconds{namespace="other", server="a"}
+    values: 200000+60x180
   - series: sidenote_table_missing_events{namespace="logs", model_namespace="team-a", service="chat", server="a"}
-    values: 0x59 76x60
+    values: 0x59 76x120
   - series: sidenote_table_missing_events{namespace="logs", model_namespace="team-a", service="chat", server="b"}
-    values: 0x64 76x55
+    values: 0x89 76x90
   alert_rule_test:
   - alertname: SidenoteEventsMissing
-    eval_time: 85m
-    exp_alerts:
+    eval_time: 65m
+    exp_alerts: &oneLoss
     - exp_labels: {namespace: logs, model_namespace: team-a, service: chat, severity: warning}
       exp_annotations:
         summary: The inference table lacks events of team-a/chat.
-        description: 76 events of the last hour have not arrived, and retries have not brought them.
+        description: 76 events were found missing in the last hour. Retries have not brought them.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventsmissing
+  - {alertname: SidenoteEventsMissing, eval_time: 100m, exp_alerts: *oneLoss}
+  - {alertname: SidenoteEventsMissing, eval_time: 125m, exp_alerts: []}
 
 - name: the Broker delivers nothing more, after a sidecar was killed earlier that day
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x300
   - series: sidenote_table_silent_agents{service="chat", day="2026-12-21", pod="a"}
     values: 1x119 3x120
   promql_expr_test:
@@ -124,23 +192,76 @@ tests:
     eval_time: 119m
     exp_samples: []
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
-    eval_time: 145m
+    eval_time: 125m
     exp_samples: [{labels: '{service="chat"}', value: 1}]
   - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
     eval_time: 185m
     exp_samples: []
 
-- name: the Broker catches up after a pause
+- name: the Broker catches up after the table was down
   interval: 1m
   input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x300
   - series: sidenote_table_silent_agents{service="chat", day="2026-12-21", pod="a"}
-    values: 0x59 2x8 0x60
+    values: 0x59 2x1 0x60
   promql_expr_test:
-  - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
-    eval_time: 68m
+  - expr: count by (service) (count_over_time(ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"}[120m]))
+    eval_time: 120m
     exp_samples: []
-  - expr: count by (service) (ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"})
-    eval_time: 80m
+
+- name: a watermark that steps back does not report a silent sidecar again
+  interval: 1m
+  input_series:
+  - series: sidenote_table_watermark_timestamp_seconds{pod="a"}
+    values: 100000+60x119 90000x89 112600+60x100
+  - series: sidenote_table_silent_agents{service="chat", day="2026-12-21", pod="a"}
+    values: 1x119 0x89 1x100
+  promql_expr_test:
+  - expr: count by (service) (count_over_time(ALERTS{alertname="SidenoteEventsStopped", alertstate="firing"}[235m]))
+    eval_time: 300m
+    exp_samples: []
+
+- name: an unpaired event, a restart and a flush of the other server hold the watermark back
+  interval: 1m
+  input_series:
+  - series: sidenote_table_flush_interval_seconds{server="table"}
+    values: 3600x480
+  - series: sidenote_table_watermark_timestamp_seconds{server="table"}
+    values: 1x186 7200x59 10800x59
+  promql_expr_test:
+  - expr: count by (server) (count_over_time(ALERTS{alertname="SidenoteTableWatermarkStalled", alertstate="firing"}[300m]))
+    eval_time: 300m
+    exp_samples: []
+
+- name: a redelivered event steps the watermark far back until the next flush
+  interval: 1m
+  input_series:
+  - series: sidenote_table_flush_interval_seconds{server="table"}
+    values: 3600x480
+  - series: sidenote_table_watermark_timestamp_seconds{server="table"}
+    values: 0+60x299 1x65 21360+60x60
+  promql_expr_test:
+  - expr: count by (server) (count_over_time(ALERTS{alertname="SidenoteTableWatermarkStalled", alertstate="firing"}[420m]))
+    eval_time: 420m
+    exp_samples: []
+
+- name: the other server stops flushing, and recovers
+  interval: 1m
+  input_series:
+  - series: sidenote_table_flush_interval_seconds{server="table"}
+    values: 3600x480
+  - series: sidenote_table_watermark_timestamp_seconds{server="table"}
+    values: 0+60x59 3600x239 17400+60x60
+  promql_expr_test:
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableWatermarkStalled", alertstate="firing"})
+    eval_time: 255m
+    exp_samples: []
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableWatermarkStalled", alertstate="firing"})
+    eval_time: 265m
+    exp_samples: [{labels: '{server="table"}', value: 1}]
+  - expr: count by (server) (ALERTS{alertname="SidenoteTableWatermarkStalled", alertstate="firing"})
+    eval_time: 301m
     exp_samples: []
 
 - name: the count of missing events fails briefly, and later for good
