@@ -129,7 +129,25 @@ data:
         },
         {"id": 8, "title": "Table servers, in all namespaces", "type": "row", "collapsed": false, "gridPos": {"x": 0, "y": 32, "w": 24, "h": 1}, "panels": []},
         {
-          "id": 9, "title": "Accepted and rejected events", "type": "timeseries", "gridPos": {"x": 0, "y": 33, "w": 12, "h": 8},
+          "id": 20, "title": "Missing events", "type": "timeseries", "gridPos": {"x": 0, "y": 33, "w": 12, "h": 8},
+          "description": "Events of today and yesterday, in UTC, that are absent below the watermark. A late event lowers the count.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}}", "expr": "sum by (model_namespace, service) (max by (model_namespace, service, day) (sidenote_table_missing_events))"}
+          ],
+          "fieldConfig": {"defaults": {"min": 0, "decimals": 0, "noValue": "Not counted"}, "overrides": []}
+        },
+        {
+          "id": 21, "title": "Age of the watermark", "type": "timeseries", "gridPos": {"x": 12, "y": 33, "w": 12, "h": 8},
+          "description": "Younger events do not count as missing yet. It is 10 minutes for a single server. With several, it grows until the others flush.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{namespace}}/{{server}}", "expr": "time() - max by (namespace, server) (sidenote_table_watermark_timestamp_seconds > 0)"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "s", "min": 0, "noValue": "No watermark"}, "overrides": []}
+        },
+        {
+          "id": 9, "title": "Accepted and rejected events", "type": "timeseries", "gridPos": {"x": 0, "y": 41, "w": 12, "h": 8},
           "description": "Senders retry rejected events, but not invalid ones.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -140,7 +158,7 @@ data:
           "fieldConfig": {"defaults": {"unit": "eps", "min": 0}, "overrides": []}
         },
         {
-          "id": 10, "title": "Head size", "type": "timeseries", "gridPos": {"x": 12, "y": 33, "w": 12, "h": 8},
+          "id": 10, "title": "Head size", "type": "timeseries", "gridPos": {"x": 12, "y": 41, "w": 12, "h": 8},
           "description": "Disk space of the rows and events that are not in a Parquet file yet. It shrinks with each flush.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -149,7 +167,7 @@ data:
           "fieldConfig": {"defaults": {"unit": "bytes", "min": 0}, "overrides": []}
         },
         {
-          "id": 11, "title": "Flushes and flush failures", "type": "timeseries", "gridPos": {"x": 0, "y": 41, "w": 12, "h": 8},
+          "id": 11, "title": "Flushes and flush failures", "type": "timeseries", "gridPos": {"x": 0, "y": 49, "w": 12, "h": 8},
           "description": "Flushed segments and failed attempts in the preceding 10 minutes.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -159,7 +177,7 @@ data:
           "fieldConfig": {"defaults": {"min": 0, "decimals": 0}, "overrides": []}
         },
         {
-          "id": 12, "title": "Age of the oldest unflushed row", "type": "timeseries", "gridPos": {"x": 12, "y": 41, "w": 12, "h": 8},
+          "id": 12, "title": "Age of the oldest unflushed row", "type": "timeseries", "gridPos": {"x": 12, "y": 49, "w": 12, "h": 8},
           "description": "It stays below the flush interval while flushes succeed.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -168,9 +186,9 @@ data:
           ],
           "fieldConfig": {"defaults": {"unit": "s", "min": 0}, "overrides": []}
         },
-        {"id": 13, "title": "Models, as the table servers count them", "type": "row", "collapsed": false, "gridPos": {"x": 0, "y": 49, "w": 24, "h": 1}, "panels": []},
+        {"id": 13, "title": "Models, as the table servers count them", "type": "row", "collapsed": false, "gridPos": {"x": 0, "y": 57, "w": 24, "h": 1}, "panels": []},
         {
-          "id": 14, "title": "Requests", "type": "timeseries", "gridPos": {"x": 0, "y": 50, "w": 12, "h": 8},
+          "id": 14, "title": "Requests", "type": "timeseries", "gridPos": {"x": 0, "y": 58, "w": 12, "h": 8},
           "description": "Estimated if requests are sampled. The model _OTHER stands for names that never succeeded, or exceed a limit.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -179,7 +197,7 @@ data:
           "fieldConfig": {"defaults": {"unit": "reqps", "min": 0}, "overrides": []}
         },
         {
-          "id": 15, "title": "Failure rate", "type": "timeseries", "gridPos": {"x": 12, "y": 50, "w": 12, "h": 8},
+          "id": 15, "title": "Failure rate", "type": "timeseries", "gridPos": {"x": 12, "y": 58, "w": 12, "h": 8},
           "description": "Share of the requests with a known result that failed.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -188,7 +206,7 @@ data:
           "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0}, "overrides": []}
         },
         {
-          "id": 16, "title": "Tokens per second by model", "type": "timeseries", "gridPos": {"x": 0, "y": 58, "w": 12, "h": 8},
+          "id": 16, "title": "Tokens per second by model", "type": "timeseries", "gridPos": {"x": 0, "y": 66, "w": 12, "h": 8},
           "description": "Input includes cached tokens. A stream has no token counts unless its server reports them.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -197,7 +215,7 @@ data:
           "fieldConfig": {"defaults": {"unit": "short", "min": 0}, "overrides": []}
         },
         {
-          "id": 17, "title": "Tokens per second by team", "type": "timeseries", "gridPos": {"x": 12, "y": 58, "w": 12, "h": 8},
+          "id": 17, "title": "Tokens per second by team", "type": "timeseries", "gridPos": {"x": 12, "y": 66, "w": 12, "h": 8},
           "description": "Input and output tokens. A gateway and its model count the same tokens, so select one of them as the model service.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -206,7 +224,7 @@ data:
           "fieldConfig": {"defaults": {"unit": "short", "min": 0}, "overrides": []}
         },
         {
-          "id": 18, "title": "Request duration", "type": "timeseries", "gridPos": {"x": 0, "y": 66, "w": 12, "h": 8},
+          "id": 18, "title": "Request duration", "type": "timeseries", "gridPos": {"x": 0, "y": 74, "w": 12, "h": 8},
           "description": "Successful requests only.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
@@ -216,7 +234,7 @@ data:
           "fieldConfig": {"defaults": {"unit": "s", "min": 0}, "overrides": []}
         },
         {
-          "id": 19, "title": "Time to first token", "type": "timeseries", "gridPos": {"x": 12, "y": 66, "w": 12, "h": 8},
+          "id": 19, "title": "Time to first token", "type": "timeseries", "gridPos": {"x": 12, "y": 74, "w": 12, "h": 8},
           "description": "Successful streams only.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
