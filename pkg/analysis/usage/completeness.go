@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package usage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,17 +18,40 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// LostEvents returns the number of events that are known to be lost, and that the totals therefore lack. Shed events
-// for which logged requests stand do not count. isKnown is false if a loss could not have been seen, and if the table
-// lacks the counts of a day or of a server.
+// LostEvents returns the number of events that are known to be lost by [Report.CountedUntil], and that the totals
+// therefore lack. Shed events for which logged requests stand do not count. isKnown is false instead of a count of 0 if
+// a loss could not have been seen, or if the table lacks the counts of a day or of a server.
 func (r *Report) LostEvents() (count uint64, isKnown bool) {
 	c := r.unweightedLosses()
-	if c == nil || r.uncounted != "" {
+	if c == nil {
 		return 0, false
 	}
 	count = table.SaturatingAdd(c.Missing, c.Losses.Rows())
 	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || r.signOfLoss != table.LimitNone
-	return count, count > 0 || !mayHideLoss
+	provesNoLoss := !mayHideLoss && r.uncounted == ""
+	return count, count > 0 || provesNoLoss
+}
+
+// CountedUntil returns the time up to which missing events are counted, in the report's time zone. It is zero if
+// nothing is counted.
+func (r *Report) CountedUntil() time.Time {
+	if r.Completeness == nil {
+		return time.Time{}
+	}
+	return CountedUntil([]table.Completeness{*r.Completeness}).In(r.zone)
+}
+
+// CountedUntil returns the time up to which some verdicts have counted missing events, in whole seconds. It is zero if
+// the table has no watermark, because a server has never published its flush watermark.
+func CountedUntil(verdicts []table.Completeness) time.Time {
+	var total table.Completeness
+	for _, verdict := range verdicts {
+		total.Merge(verdict)
+	}
+	if !total.CountedUntil.After(table.MinPlausibleTime) {
+		return time.Time{}
+	}
+	return total.CountedUntil.Truncate(time.Second)
 }
 
 // unweightedLosses returns Completeness without the shed events, which the totals include by their weights, and
@@ -58,7 +82,12 @@ func (r *Report) completenessWarnings() []string {
 	if hasFindings {
 		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
 	}
+	if r.unsettled != table.LimitNone && r.uncounted == "" {
+		warn("Missing events are counted only up to %s: %s.", r.CountedUntil().Format(time.RFC3339), r.unsettled)
+	}
 	switch {
+	case r.uncounted != "" && hasFindings:
+		warn("Whether more events were lost is unknown: %s.", r.uncounted)
 	case r.uncounted != "":
 		warn("Whether events were lost is unknown: %s.", r.uncounted)
 	case c == nil && len(r.Rows) > 0:
@@ -131,13 +160,21 @@ func (r *Report) sumVerdicts(verdicts []table.Completeness) {
 	r.Completeness = new(table.Completeness)
 	for _, verdict := range verdicts {
 		r.Completeness.Merge(verdict)
-		endsTooEarly := r.Filter.Until.IsZero() || verdict.ProvenUntil.Before(r.Filter.Until)
+		endsTooEarly := r.Filter.Until.IsZero() || verdict.CountedUntil.Before(r.Filter.Until)
 		switch {
-		case verdict.Limit == table.LimitVolume, verdict.Limit == table.LimitOtherServers && endsTooEarly:
+		case verdict.Limit == table.LimitVolume:
 			r.uncounted = verdict.Limit.String()
 		case (table.Completeness{Limit: verdict.Limit}).NeedsAttention():
 			r.signOfLoss = verdict.Limit
+		case verdict.Limit == table.LimitOtherServers && endsTooEarly:
+			r.unsettled = table.LimitOtherServers
+		case verdict.InFlight > 0 && endsTooEarly:
+			r.unsettled = cmp.Or(r.unsettled, table.LimitInFlight)
 		}
+	}
+	isPeriodCounted := r.CountedUntil().After(r.Filter.Since)
+	if r.unsettled != table.LimitNone && !isPeriodCounted {
+		r.uncounted = cmp.Or(r.uncounted, r.unsettled.String())
 	}
 }
 

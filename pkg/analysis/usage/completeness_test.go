@@ -39,10 +39,21 @@ func december(day, hour int) time.Time {
 
 func TestReportSaysWhatItLacks(t *testing.T) {
 	complete := func(day int) table.Completeness {
-		return table.Completeness{Day: december(day, 0), ProvenUntil: december(day+1, 0)}
+		return table.Completeness{Day: december(day, 0), CountedUntil: december(day+1, 0), ProvenUntil: december(day+1, 0)}
 	}
 	limited := func(hour int, limit table.ProofLimit) table.Completeness {
-		return table.Completeness{Day: december(14, 0), ProvenUntil: december(14, hour), Limit: limit}
+		until := december(14, hour)
+		return table.Completeness{Day: december(14, 0), CountedUntil: until, ProvenUntil: until, Limit: limit}
+	}
+	inFlight := func(hour int) table.Completeness {
+		verdict := limited(hour, table.LimitRunning)
+		verdict.InFlight = 3
+		return verdict
+	}
+	lossWithVolume := limited(11, table.LimitVolume)
+	lossWithVolume.Missing = 50
+	withoutWatermark := func(day int) table.Completeness {
+		return table.Completeness{Day: december(day, 0), CountedUntil: table.MinPlausibleTime, Limit: table.LimitOtherServers}
 	}
 	type verdicts = []table.Completeness
 	all := verdicts{complete(14), complete(12), complete(10)}
@@ -61,7 +72,20 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 		"last day uncounted":   {verdicts: all[1:], lost: "unknown", warnings: "no count"},
 		"other server is behind": {
 			verdicts: append(verdicts{limited(11, table.LimitOtherServers)}, all[1:]...),
-			lost:     "unknown", warnings: "another table server",
+			lost:     "0", warnings: "counted only up to 2026-12-14T11:00:00Z: another table server",
+		},
+		"other server has never published": {
+			verdicts: verdicts{withoutWatermark(14), withoutWatermark(12), withoutWatermark(10)},
+			lost:     "unknown", warnings: "unknown: another table server",
+		},
+		"in flight": {
+			verdicts: append(verdicts{inFlight(11)}, all[1:]...),
+			lost:     "0", warnings: "counted only up to 2026-12-14T11:00:00Z: some events have not arrived yet",
+		},
+		"in flight after the period": {verdicts: append(verdicts{inFlight(12)}, all[1:]...), lost: "0"},
+		"loss and volume": {
+			verdicts: append(verdicts{lossWithVolume}, all[1:]...),
+			lost:     "50", warnings: "50 missing|Whether more events were lost is unknown",
 		},
 		"other server has flushed": {verdicts: append(verdicts{limited(12, table.LimitOtherServers)}, all[1:]...), lost: "0"},
 		"silent beside running": {

@@ -166,6 +166,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 		Rows          []map[string]any `json:"rows"`
 		Total         map[string]any   `json:"total"`
 		LostEvents    *uint64          `json:"lost_events"`
+		CountedUntil  time.Time        `json:"lost_events_counted_until,omitzero"`
 		RemovedDays   table.Removals   `json:"removed_days,omitempty"`
 		Warnings      []string         `json:"warnings"`
 	}{
@@ -181,6 +182,7 @@ func (r *Report) WriteJSON(w io.Writer) error {
 	}
 	if count, isKnown := r.LostEvents(); isKnown {
 		report.LostEvents = &count
+		report.CountedUntil = r.CountedUntil()
 	}
 	return json.NewEncoder(w).Encode(report)
 }

@@ -61,6 +61,8 @@ type Report struct {
 	uncounted string
 	// signOfLoss is the limit of a verdict that may hide a loss, or table.LimitNone.
 	signOfLoss table.ProofLimit
+	// unsettled says why events of the period may be absent above the watermark, or is table.LimitNone.
+	unsettled table.ProofLimit
 
 	// scores has the names of the scores that are summed up, and omittedScores the other names.
 	scores        []string

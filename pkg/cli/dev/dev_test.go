@@ -481,7 +481,7 @@ func TestSavedExchangesSurviveRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reopened.Close()
-	hasMissing := func(c table.Completeness) bool { return c.Missing+c.MissingAtStart > 0 }
+	hasMissing := func(c table.Completeness) bool { return c.Missing+c.MissingAtStart+c.InFlight > 0 }
 	completeness, err := reopened.Completeness(t.Context(), time.Time{})
 	if err != nil || len(completeness) == 0 || slices.ContainsFunc(completeness, hasMissing) {
 		t.Fatalf("got completeness %v and error %v, want nothing missing", completeness, err)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
@@ -63,6 +64,9 @@ func writeText(out io.Writer, report *usage.Report) error {
 	lost := "unknown"
 	if count, isKnown := report.LostEvents(); isKnown {
 		lost = format.Count(count)
+		if until := report.CountedUntil(); !until.IsZero() {
+			lost += ", counted up to " + until.Format(time.RFC3339)
+		}
 	}
 	_, err := fmt.Fprintf(out, "\nEvents known to be lost: %s\n", lost)
 	return err

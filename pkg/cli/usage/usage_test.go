@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package usage
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http/httptest"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 var cli = clitest.CLI{NewCommand}
@@ -79,12 +81,14 @@ func TestGuide(t *testing.T) {
 	tt := clitest.NewTable(t)
 	server := httptest.NewServer(api.NewServer(tt.DB, nil, nil).WithPrices(prices))
 	defer server.Close()
-	at := time.Now().UTC().Add(-time.Minute)
+	at := time.Now().UTC().Add(-table.WatermarkDelay - time.Minute)
 	addResponses(tt, at, chat+"team=risk agentinstance=a agentsequence=1", chat+"team=search sampledrate=10",
 		stream+"team=support agentinstance=a agentsequence=4")
 
 	got := cli.Run(t, commands[0]+" --from "+server.URL)
-	if want := strings.ReplaceAll(blocks["text"], "2026-12-21", at.Format(time.DateOnly)); got.Stdout != want {
+	countedUntil := regexp.MustCompile(`counted up to \S+`)
+	want := strings.ReplaceAll(blocks["text"], "2026-12-21", at.Format(time.DateOnly))
+	if countedUntil.ReplaceAllString(got.Stdout, "T") != countedUntil.ReplaceAllString(want, "T") {
 		t.Errorf("want stdout:\n%sgot %s", want, got)
 	}
 	clitest.CheckResult(t, got, 0, "--enable-force-include-usage", "estimates", "2 missing")
@@ -112,7 +116,7 @@ func TestGuide(t *testing.T) {
 // Shed events leave gaps, but the totals include them. A reader must not be led to add them again.
 func TestShedEvents(t *testing.T) {
 	const agent = "agentinstance=a agentsequence="
-	at := time.Now().UTC().Truncate(24 * time.Hour)
+	at := time.Now().UTC().Add(-time.Hour).Truncate(time.Hour)
 	tt := clitest.NewTable(t)
 	addResponses(tt, at, chat+agent+"1", chat+agent+"6 sampledrate=5 shedevents=4")
 
@@ -127,6 +131,24 @@ func TestShedEvents(t *testing.T) {
 	clitest.CheckResult(t, cli.Run(t, "usage --by service --from "+tt.URL), 0,
 		"~8        ~2 ", "shed 5 events",
 		"too low. Events on these days, of all teams: 2 missing.", "Events known to be lost: 2")
+}
+
+func TestRecentGapsAreNotLost(t *testing.T) {
+	const agent = "agentinstance=a agentsequence="
+	tt := clitest.NewTable(t)
+	before := time.Now().Add(-table.WatermarkDelay).Truncate(time.Second)
+	addResponses(tt, time.Now(), chat+agent+"1", chat+agent+"6")
+
+	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "lost: 0, counted up to 20", "still be on their way")
+	var report struct {
+		CountedUntil time.Time `json:"lost_events_counted_until"`
+	}
+	if err := json.Unmarshal([]byte(cli.Run(t, "usage -o json --from "+tt.URL).Stdout), &report); err != nil {
+		t.Fatal(err)
+	}
+	if got := report.CountedUntil; got.Before(before) || time.Since(got) < table.WatermarkDelay {
+		t.Errorf("got a count up to %v, want the watermark, about %v", got, before)
+	}
 }
 
 func TestWarnsThatLoggingWasOff(t *testing.T) {

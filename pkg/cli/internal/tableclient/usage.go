@@ -60,21 +60,37 @@ func (t *Table) Completeness(ctx context.Context, since time.Time) ([]table.Comp
 	return chooseVerdicts(all), nil
 }
 
-// chooseVerdicts keeps, for each service and day, the verdict with the most losses, and among those the longest proof.
-// Each server knows what the others have flushed, so a sum would count a loss several times.
+// chooseVerdicts keeps, for each service and day, the verdict with the latest watermark. A server knows all events
+// below its watermark, so a sum would count a loss several times.
 func chooseVerdicts(verdicts []table.Completeness) []table.Completeness {
-	bySubject := func(a, b table.Completeness) int {
-		return cmp.Or(b.Day.Compare(a.Day), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Service, b.Service))
-	}
-	losses := func(c table.Completeness) uint64 { return table.SaturatingAdd(c.Missing, c.Losses.Rows()) }
 	slices.SortStableFunc(verdicts, func(a, b table.Completeness) int {
 		return cmp.Or(
-			bySubject(a, b),
-			cmp.Compare(losses(b), losses(a)),
-			cmp.Compare(b.RequestsWhileOff, a.RequestsWhileOff),
-			cmp.Compare(b.Losses.Bodies(), a.Losses.Bodies()),
-			b.ProvenUntil.Compare(a.ProvenUntil),
+			table.CompareVerdicts(a, b),
+			b.CountedUntil.Compare(a.CountedUntil),
+			// Of two servers that have counted the whole day, only one may know of a late event yet.
+			cmp.Compare(a.Missing, b.Missing),
 		)
 	})
-	return slices.CompactFunc(verdicts, func(a, b table.Completeness) bool { return bySubject(a, b) == 0 })
+
+	var chosen []table.Completeness
+	for _, verdict := range verdicts {
+		if last := len(chosen) - 1; last >= 0 && table.CompareVerdicts(chosen[last], verdict) == 0 {
+			addUnflushedFindings(&chosen[last], verdict)
+		} else {
+			chosen = append(chosen, verdict)
+		}
+	}
+	return chosen
+}
+
+// addUnflushedFindings adds the findings that do not wait for the watermark, such as lost bodies. Until a server
+// flushes, no other server knows of them. Afterwards all servers do, so the higher count wins.
+func addUnflushedFindings(chosen *table.Completeness, other table.Completeness) {
+	chosen.Conflicts = max(chosen.Conflicts, other.Conflicts)
+	chosen.RequestsWhileOff = max(chosen.RequestsWhileOff, other.RequestsWhileOff)
+	chosen.Unnumbered = chosen.Unnumbered || other.Unnumbered
+	chosen.Unsplit = chosen.Unsplit || other.Unsplit
+	for reason, count := range other.Losses {
+		chosen.Losses = chosen.Losses.With(reason, max(chosen.Losses[reason], count))
+	}
 }

@@ -16,13 +16,26 @@ import (
 
 func TestVerdictsOfServersAreNotAddedUp(t *testing.T) {
 	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
-	verdict := func(service string, missing uint64, provenHours time.Duration) table.Completeness {
-		return table.Completeness{Day: day, Service: service, Missing: missing, ProvenUntil: day.Add(provenHours * time.Hour)}
+	verdict := func(service string, missing uint64, hours time.Duration, losses table.Losses) table.Completeness {
+		return table.Completeness{
+			Day: day, Service: service, Missing: missing, CountedUntil: day.Add(hours * time.Hour), Losses: losses,
+		}
 	}
 	got := chooseVerdicts([]table.Completeness{
-		verdict("a", 2, 9), verdict("b", 1, 8), verdict("a", 6, 8), verdict("b", 1, 9), verdict("c", 0, 1),
+		// The loss is below only one watermark.
+		verdict("a", 0, 8, nil), verdict("a", 6, 9, nil),
+		// The server with the later watermark has received late events.
+		verdict("b", 6, 8, nil), verdict("b", 2, 9, nil),
+		verdict("c", 6, 24, nil), verdict("c", 2, 24, nil),
+		// One server has not flushed its events without a body.
+		verdict("d", 1, 8, table.Losses{table.LossSize: 1, table.LossMemory: 3}),
+		verdict("d", 1, 9, table.Losses{table.LossSize: 1}),
+		verdict("e", 0, 1, nil),
 	})
-	want := []table.Completeness{verdict("a", 6, 8), verdict("b", 1, 9), verdict("c", 0, 1)}
+	want := []table.Completeness{
+		verdict("a", 6, 9, nil), verdict("b", 2, 9, nil), verdict("c", 2, 24, nil),
+		verdict("d", 1, 9, table.Losses{table.LossSize: 1, table.LossMemory: 3}), verdict("e", 0, 1, nil),
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("verdicts (-want +got):\n%s", diff)
 	}
