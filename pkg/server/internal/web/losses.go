@@ -25,6 +25,8 @@ const lossesPath = modelsPath + "/losses"
 
 type lossesView struct {
 	Now time.Time
+	// CountedUntil is zero if no missing events are counted.
+	CountedUntil time.Time
 	// Service is empty for all services.
 	Service  string
 	Verdicts []table.Completeness
@@ -44,12 +46,13 @@ func (s *Server) handleLosses(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("list removals: %w", err)
 	}
 	s.renderPage(w, r, http.StatusOK, "Missing events", "losses.html", lossesView{
-		Now:        s.now().UTC(),
-		Service:    r.filter.parameters.Get("service"),
-		Verdicts:   verdicts,
-		VolumeDays: removals.Between(r.filter.Since, r.filter.Until)[table.RemovedWithVolume],
-		ModelsURL:  r.filter.withoutConditions().url(modelsPath),
-		AllTimeURL: r.filter.allTimeURL(),
+		Now:          s.now().UTC(),
+		CountedUntil: usage.CountedUntil(verdicts).UTC(),
+		Service:      r.filter.parameters.Get("service"),
+		Verdicts:     verdicts,
+		VolumeDays:   removals.Between(r.filter.Since, r.filter.Until)[table.RemovedWithVolume],
+		ModelsURL:    r.filter.withoutConditions().url(modelsPath),
+		AllTimeURL:   r.filter.allTimeURL(),
 	})
 	return nil
 }

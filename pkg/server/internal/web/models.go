@@ -37,6 +37,8 @@ type modelsView struct {
 	Warnings              []string
 	EngineNote            string
 	LossesURL, AllTimeURL string
+	// CountedUntil is zero if no missing events are counted.
+	CountedUntil time.Time
 }
 
 type modelRow struct {
@@ -87,6 +89,7 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 		EngineNote:     report.EngineNote(),
 		LossesURL:      filter.url(lossesPath),
 		AllTimeURL:     r.filter.allTimeURL(),
+		CountedUntil:   report.CountedUntil(),
 	}
 	for _, service := range services[:min(len(services), maxModelRows)] {
 		view.Rows = append(view.Rows, s.newModelRow(filter, service, steps, r.now.Location()))
@@ -134,18 +137,20 @@ func (s *Server) newModelRow(
 // describeMissing returns the sum of the metric sidenote_table_missing_events. It says 0 only if a gap could be seen.
 func describeMissing(verdicts []table.Completeness) string {
 	var total table.Completeness
-	mayHideGap := len(verdicts) == 0
+	mayHideGap := usage.CountedUntil(verdicts).IsZero()
+	awaitsEvents := false
 	for _, verdict := range verdicts {
 		total.Merge(verdict)
 		hasSignOfLoss := table.Completeness{MissingAtStart: verdict.MissingAtStart, Limit: verdict.Limit}.NeedsAttention()
 		mayHideGap = mayHideGap || hasSignOfLoss || verdict.Unnumbered
+		awaitsEvents = awaitsEvents || verdict.InFlight > 0 || verdict.Limit == table.LimitOtherServers
 	}
 	switch {
 	case total.Missing > 0:
 		return format.Count(total.Missing)
 	case mayHideGap:
 		return "unknown"
-	case total.Limit == table.LimitOtherServers:
+	case awaitsEvents:
 		return "0 so far"
 	default:
 		return "0"

@@ -61,6 +61,7 @@ func newModelsStore() *memoryStore {
 	for _, x := range store.rows {
 		store.verdicts = append(store.verdicts, table.Completeness{
 			Day: x.Time.Time().Truncate(oneDay), Namespace: x.Namespace, Service: x.Service, LastEvent: x.Time.Time(),
+			CountedUntil: now.Add(-table.WatermarkDelay),
 		})
 	}
 	return store
@@ -109,14 +110,36 @@ func TestModelsLeadToTheirDetails(t *testing.T) {
 func TestModelsClaimNoMissingEventsOnlyWithProof(t *testing.T) {
 	for want, verdicts := range map[string][]table.Completeness{
 		"0":        {{Limit: table.LimitRunning}, {Losses: table.Losses{table.LossSize: 1}}},
-		"0 so far": {{Limit: table.LimitOtherServers}},
+		"0 so far": {{Limit: table.LimitOtherServers}, {InFlight: 2, Limit: table.LimitInFlight}, {InFlight: 2}},
 		"unknown":  {{Unnumbered: true}, {MissingAtStart: 3}, {Limit: table.LimitSilent}, {Limit: table.LimitVolume}},
 	} {
 		for _, verdict := range verdicts {
 			store := newStore()
-			verdict.Day = now.UTC().Truncate(oneDay)
+			verdict.Day, verdict.CountedUntil = now.UTC().Truncate(oneDay), now.Add(-table.WatermarkDelay)
 			store.verdicts = []table.Completeness{verdict}
 			assertEqual(t, verdict.String(), newClient(t, store).get("/models").find(`<td><a href="/models[^>]*>([^<]*)`), want)
 		}
 	}
+}
+
+func TestModelsSayUpToWhenTheyCounted(t *testing.T) {
+	store := newStore()
+	watermark := now.Add(-table.WatermarkDelay)
+	store.verdicts = []table.Completeness{{
+		Day: now.UTC().Truncate(oneDay), Service: "chat", CountedUntil: watermark,
+		InFlight: 7, ProvenUntil: watermark, Limit: table.LimitInFlight,
+	}}
+	c := newClient(t, store)
+
+	models := c.get("/models")
+	assertEqual(t, "watermark", models.find(`UTC</a>, up to <time[^>]*>([^<]*)`), "21 Dec 12:00 UTC")
+	models.assertLacks("Incomplete")
+	losses := c.get("/models/losses")
+	losses.assertContains("counted up to 21 Dec 12:00:30", "complete up to 12:00:30", "not counted yet: 7")
+
+	// Another server has never published its flush watermark.
+	store.verdicts[0].CountedUntil = time.Time{}
+	models = c.get("/models")
+	assertEqual(t, "count", models.find(`<td><a href="/models[^>]*>([^<]*)`), "unknown")
+	models.assertLacks(", up to")
 }
