@@ -223,7 +223,7 @@ install_venv phoenix arize-phoenix==20.26.1 opentelemetry-sdk==1.45.0
 # Version 1.75.0 of the module contains Jaeger 2.12.
 build_go_program jaeger github.com/jaegertracing/jaeger@v1.75.0 cmd/jaeger || record_failure Jaeger
 
-# The dashboard's data source.
+# The dashboard's data source, which also evaluates the alerts.
 install_conda_package prometheus prometheus=2.34.0
 
 # The Iceberg catalog.

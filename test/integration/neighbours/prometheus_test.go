@@ -62,13 +62,7 @@ func TestDashboardShowsModels(t *testing.T) {
 	sendRound("2")
 	agenttest.Eventually(t, "a scrape of the second round", func() bool { return query(requests) == 8 })
 
-	dashboard, err := os.ReadFile("../../../config/monitoring/dashboards/sidenote.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	expression := func(title string, target int) string {
-		return gjson.GetBytes(dashboard, fmt.Sprintf("panels.#(title==%q).targets.%d.expr", title, target)).String()
-	}
+	expression := func(title string, target int) string { return dashboardExpression(t, title, target) }
 	perRequest := func(title string) string {
 		return fmt.Sprintf("sum(%s) / sum(%s)", expression(title, 0), expression("Requests", 0))
 	}
@@ -88,6 +82,16 @@ func TestDashboardShowsModels(t *testing.T) {
 	}
 }
 
+// dashboardExpression returns one of the queries of a panel.
+func dashboardExpression(t *testing.T, title string, target int) string {
+	t.Helper()
+	dashboard, err := os.ReadFile("../../../config/monitoring/dashboards/sidenote.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return gjson.GetBytes(dashboard, fmt.Sprintf("panels.#(title==%q).targets.%d.expr", title, target)).String()
+}
+
 // sendSampledEvent sends the only event of an exchange. A response has a sampled rate of 3.
 func sendSampledEvent(t *testing.T, tableURL, kind, id string) {
 	t.Helper()
@@ -99,10 +103,17 @@ func sendSampledEvent(t *testing.T, tableURL, kind, id string) {
 		attributes["sampledrate"], attributes["genaifirsttokenms"] = "3", "500"
 		attributes["genaiinputtokens"], attributes["genaioutputtokens"] = "100", "20"
 	}
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, tableURL, nil)
+	sendEvent(t, tableURL, attributes)
+}
+
+// sendEvent sends an event with an empty JSON object. The table would take an event without data for an echo.
+func sendEvent(t *testing.T, tableURL string, attributes map[string]string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, tableURL, strings.NewReader("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	request.Header.Set("Content-Type", "application/json")
 	for name, value := range attributes {
 		request.Header.Set("Ce-"+name, value)
 	}
@@ -111,6 +122,6 @@ func sendSampledEvent(t *testing.T, tableURL, kind, id string) {
 		t.Fatal(err)
 	}
 	if body := agenttest.ReadAll(t, response); response.StatusCode != http.StatusOK {
-		t.Fatalf("send %s event: got %s: %s", kind, response.Status, body)
+		t.Fatalf("send event %s: got %s: %s", attributes["id"], response.Status, body)
 	}
 }
