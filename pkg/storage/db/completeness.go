@@ -177,8 +177,11 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	othersWatermark := c.servers.othersWatermark(now)
 	limits := []time.Time{today.Add(-redeliveryWindow), ownWatermark.Add(-oneDay), othersWatermark.Add(-oneDay)}
 	cutoff := slices.MinFunc(limits, time.Time.Compare).Truncate(oneDay)
+	// The head keeps the day before the cutoff, but not that day's past. So that day needs a final verdict even if
+	// retention hides it: the operator may raise the retention.
+	keptSince := slices.MinFunc([]time.Time{c.retainedSince(today), cutoff.Add(-oneDay)}, time.Time.Compare)
 
-	verdicts, err := c.table.head.Completeness(ctx, c.retainedSince(today), othersWatermark, now)
+	verdicts, err := c.table.head.Completeness(ctx, keptSince, othersWatermark, now)
 	if err != nil {
 		return err
 	}
@@ -197,7 +200,7 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	if err := c.table.receipts.forget(cutoff); err != nil {
 		return err
 	}
-	return c.journal.deleteBefore(ctx, verdictsDir, foldedDayName(c.retainedSince(today)))
+	return c.journal.deleteBefore(ctx, verdictsDir, foldedDayName(keptSince))
 }
 
 // foldDay adds the verdicts of the services that a day's object lacks.

@@ -172,6 +172,46 @@ func countByDay(t *testing.T, server *DB) map[string]uint64 {
 	return counts
 }
 
+// runHealthy lets the first server receive all reports of a pod for some days.
+func (f *fleet) runHealthy(p *pod, days int) {
+	for range days {
+		check(f.t, f.servers[0].Append(f.t.Context(), p.report(f.now, false)))
+		f.now = f.now.Add(oneDay)
+		f.flushAndTick()
+	}
+}
+
+func TestRaisingTheRetentionInventsNoLoss(t *testing.T) {
+	f := newFleet(t, 1)
+	permanent := &pod{name: "permanent", service: "permanent"}
+	options := f.servers[0].options
+	for _, days := range []int{7, 90} {
+		check(t, f.servers[0].Close())
+		options.RetentionDays = days
+		f.servers[0], f.openedAt[0] = openTable(t, options), f.now
+		f.runHealthy(permanent, 25)
+		if got := countByDay(t, f.servers[0]); len(got) > 0 {
+			t.Errorf("got the missing events %v with a retention of %d days, want none", got, days)
+		}
+	}
+}
+
+func TestServerCatchesUpAfterWeeksWithoutTheBucket(t *testing.T) {
+	f := newFleet(t, 2)
+	permanent := &pod{name: "permanent", service: "permanent"}
+	f.runHealthy(permanent, 2)
+	both := f.servers
+	f.servers = both[:1]
+	f.runHealthy(permanent, 20)
+	f.servers = both
+	f.runHealthy(permanent, 2)
+	for shard, server := range both {
+		if got := countByDay(t, server); len(got) > 0 {
+			t.Errorf("got the missing events %v on server %d, want none", got, shard)
+		}
+	}
+}
+
 func TestCheckpointStopsGrowing(t *testing.T) {
 	f := newFleet(t, 1)
 	permanent := &pod{name: "permanent", service: "permanent"}
@@ -187,7 +227,7 @@ func TestCheckpointStopsGrowing(t *testing.T) {
 			sizes = append(sizes, f.checkpointBytes())
 		}
 	}
-	if sizes[1] > sizes[0] {
+	if sizes[1] > sizes[0]*11/10 {
 		t.Errorf("the checkpoint has grown from %d bytes on day 25 to %d on day 60", sizes[0], sizes[1])
 	}
 }

@@ -7,6 +7,7 @@ package db
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"crypto/rand"
@@ -177,7 +178,9 @@ func (l *receiptLog) importRecent(ctx context.Context) error {
 	now := l.options.Now()
 	if l.importedAt.IsZero() || now.Sub(l.importedAt).Abs() > oneDay {
 		watermark, _ := l.head.FlushWatermark(now)
-		since := slices.MinFunc([]time.Time{now.Add(-redeliveryWindow), watermark}, time.Time.Compare)
+		// After a long outage of the bucket, the last import can be older than the redelivery window.
+		starts := []time.Time{now.Add(-redeliveryWindow), watermark, cmp.Or(l.importedAt, now)}
+		since := slices.MinFunc(starts, time.Time.Compare)
 		if err := l.importSince(ctx, since.Add(-oneDay)); err != nil {
 			return err
 		}
