@@ -70,8 +70,9 @@ func (c chunk) isFullyIndexed() bool {
 // cursor moves forward through a chunk, and decodes only the pages with a row that it is asked for. It checks each page
 // when it decodes it, so that access to the values cannot panic.
 //
-// A page has one level for each row, or for each entry of a map. The cursor reduces the definition level to 1 if there
-// is a value, or else 0. The repetition level is 0 where a row begins. The schema check rules out deeper nesting.
+// Parquet stores two numbers, called levels, for each row or map entry. The definition level tells a value from NULL,
+// and the cursor reduces it to 1 or 0. The repetition level is 0 where a row begins, and 1 for a map's further entries.
+// The schema check rules out deeper nesting.
 type cursor struct {
 	src   *source
 	group rowGroup
@@ -97,7 +98,8 @@ type cursor struct {
 	isIndexed bool
 	indexes   []int32
 
-	// level and value count the page's levels and values that the cursor has passed. In a map, row owns the last level.
+	// level and value are the cursor's position in the page: level counts entries including NULLs, and value excludes
+	// them. In a map, row is the row of the entry that was passed last.
 	level, value int
 	row          int
 }

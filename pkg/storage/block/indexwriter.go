@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// A granule ends at the first of these limits. A match costs a scan of its granule, but each granule lists the
-	// common words again.
+	// A granule, the run of rows that one index entry covers, ends at the first of these limits. A match costs a scan of
+	// its granule, but each granule lists the common words again.
 	maxGranuleRows      = 4096
 	maxGranuleBytes     = 32 << 20
 	maxGranuleWordBytes = 512 << 10

@@ -107,8 +107,8 @@ func (n Name) withText() Name {
 	return n
 }
 
-// NewCompactedName makes up a name for the file at a location in an Iceberg table, if another engine wrote it. midnight
-// begins the day of its rows in UTC, and is the zero time if that is unknown.
+// NewCompactedName derives a name for a file that another engine wrote to an Iceberg table, from the file's location.
+// midnight is the start of its rows' UTC day, or the zero time if the day is unknown.
 func NewCompactedName(catalogTable string, midnight time.Time, location string) Name {
 	directory := anyDayPrefix
 	if !midnight.IsZero() {

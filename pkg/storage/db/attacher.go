@@ -48,7 +48,7 @@ type attacher struct {
 	scores    *scoreKeeper
 	clock     *clockGuard
 
-	// A lookup holds one unit of lookups until its scores are stored. No lookup begins while exclusions is positive.
+	// A lookup holds one unit of lookups until its scores are stored. exclusions counts the callers that block lookups.
 	lookups    *semaphore.Weighted
 	exclusions atomic.Int64
 	// searchedAt is when attachDue last searched for all waiting scores, and compactedAt when it last expired them.
@@ -234,8 +234,8 @@ func (a *attacher) scoreWaitTime() time.Duration {
 	return table.ScoreWaitTime
 }
 
-// attach searches the exchanges from since on, and stores each score whose exchange it finds. A zero since searches all
-// days. Any other attaches only by a correlation ID that an agent generated, and omits the remaining scores.
+// attach stores each score whose exchange it finds. With a zero since, it searches all days. Otherwise it searches from
+// since on, matches only correlation IDs that an agent generated, and returns no state for the other scores.
 func (a *attacher) attach(
 	ctx context.Context, store *scoreStore, entries []*waiting.Entry, since time.Time,
 ) (map[*waiting.Entry]table.ScoreState, error) {

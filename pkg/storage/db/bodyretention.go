@@ -70,7 +70,7 @@ func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rewrite %s: %w", directory, err))
 		}
-		// Never mark the directory of undated files as done: its newer rows expire later.
+		// A directory without a date mixes all days. Its newer rows expire later, so never record it as free of bodies.
 		if block.DirectoryTimes(directory) != allTimes {
 			digests = append(digests, digestObjects(unchanged))
 		}

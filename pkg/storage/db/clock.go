@@ -34,9 +34,10 @@ const (
 type clockRecord struct {
 	// Reading is the last reading of the wall clock. It is zero before the first.
 	Reading time.Time `json:"reading,omitzero"`
-	// Trusted equals Reading, unless the clock is in doubt. It is zero until clockGuard.begin.
+	// Trusted normally equals Reading. After a jump of over a day, Trusted ignores the jump and advances by running time.
+	// It is zero on a new volume, until clockGuard.begin sets it.
 	Trusted time.Time `json:"trusted,omitzero"`
-	// Doubt is how long the server has run since the clock came into doubt.
+	// Doubt is how long the server has run since the clock jumped away from Trusted.
 	Doubt time.Duration `json:"doubt_nanoseconds,omitempty"`
 	// Wait measures the join timeout across restarts.
 	Wait waitRecord `json:"wait,omitzero"`
@@ -129,7 +130,7 @@ func (g *clockGuard) current() clockRecord {
 	return g.record
 }
 
-// begin sets the first trusted time.
+// begin sets the time against which a new volume detects clock jumps.
 func (g *clockGuard) begin(trusted time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -185,7 +185,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	if err != nil {
 		return ownBlocks{}, err
 	}
-	// List first, then take the snapshot: if it lacks a listed block's segment, that flush is complete.
+	// Read the head after listing the bucket. If a listed block's segment has left the head, its flush is complete.
 	snapshot, err := c.head.Snapshot()
 	if err != nil {
 		return ownBlocks{}, err
@@ -205,7 +205,7 @@ func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) 
 	return own, nil
 }
 
-// measure returns the blocks with their sizes, without the refused ones. It reads each footer only once.
+// measure returns the blocks with their sizes, except those that cannot be merged. It reads each footer only once.
 func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([]candidate, error) {
 	var candidates []candidate
 	sizes := make(map[objstore.Object]block.Size, len(blocks))
@@ -300,7 +300,7 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	return nil
 }
 
-// finishDay removes a settled day from the uncompacted days, unless a flush wrote to it since the listing before.
+// finishDay stops compacting a past day, unless a flush has written to the day since before was listed.
 func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks) error {
 	return c.lock.betweenFlushes(ctx, func() error {
 		own, err := c.readOwn(ctx, day)

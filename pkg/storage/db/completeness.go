@@ -44,7 +44,7 @@ type lossCounter struct {
 	servers  *serverTracker
 	removals *removalLog
 
-	// isLoaded is set once the head has imported the receipts of all days that are not folded.
+	// isLoaded is set once the head has imported the receipts of all days without a final verdict in the journal.
 	isLoaded atomic.Bool
 }
 
@@ -60,7 +60,7 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the verdicts in the journal: %w", err)
 	}
-	// The last folded day is imported too, so that a gap at the following midnight is counted.
+	// Import the last day with a final verdict too, so that a gap at the following midnight is counted.
 	var since time.Time
 	if len(folded) > 0 {
 		since, _ = time.Parse(verdictsDir+time.DateOnly+".json", folded[len(folded)-1].Name) // Zero imports all.
@@ -98,7 +98,7 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]table.Compl
 	if err != nil {
 		return nil, err
 	}
-	// The journal is read after the head, so that a concurrent fold cannot hide a day from both.
+	// Read the journal after the head. A day's verdict that moves to the journal meanwhile is then found in one of them.
 	if mayBeFolded := since.Before(now.Add(-redeliveryWindow)); mayBeFolded {
 		folded, err := c.readFolded(ctx, since)
 		if err != nil {

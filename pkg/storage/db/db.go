@@ -333,8 +333,8 @@ func (db *DB) Removals(ctx context.Context) (table.Removals, error) {
 	return db.removals.read(ctx)
 }
 
-// LatestTime returns the last reading of the clock, which may predate a restart. If the clock has jumped back and is in
-// doubt, it returns the trusted time instead. The result is zero for a new table.
+// LatestTime returns the last reading of the clock, which may predate a restart. After a jump back of over a day that
+// is not believed yet, it returns the time without that jump. The result is zero for a new table.
 func (db *DB) LatestTime() time.Time {
 	return db.exchanges.clock.current().latest()
 }

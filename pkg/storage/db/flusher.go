@@ -96,8 +96,8 @@ func (f *flusher) ensureCaughtUp(ctx context.Context) error {
 	return f.refresh(ctx)
 }
 
-// catchUpAndRewrite calls change with the rewrite lock, once the interrupted flushes of earlier processes are settled.
-// Settling looks for their blocks by name, so it must precede any change that deletes or merges a block.
+// catchUpAndRewrite calls change with the rewrite lock, after recovering the flushes that a crash has interrupted.
+// Recovery looks for their blocks by name, so it must precede any change that deletes or merges a block.
 func (f *flusher) catchUpAndRewrite(ctx context.Context, change func() error) error {
 	if err := f.ensureCaughtUp(ctx); err != nil {
 		return err
@@ -142,7 +142,7 @@ func (f *flusher) run(ctx context.Context) {
 			return
 		}
 
-		// After a failure, a full segment does not shorten the delay.
+		// After a failure, wait for the retry delay even if another segment fills up.
 		var retry <-chan time.Time
 		var segmentClosed <-chan struct{}
 		if err == nil {

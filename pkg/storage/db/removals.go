@@ -49,10 +49,11 @@ type removalLog struct {
 
 	// mu guards the remaining fields and the entries, and is held during I/O.
 	mu sync.Mutex
-	// entries maps the names of this process's objects to their content. unsaved lists the objects to write again.
+	// entries holds the removals that this process has recorded, by the name of the journal object that stores them.
 	entries map[string][]*removalEntry
+	// unsaved names the journal objects whose entries have changed since their last successful write.
 	unsaved map[string]bool
-	// days merges the entries of all objects that were read. versions maps their names to the versions that were read.
+	// days merges the entries of all journal objects that were read. versions holds the version read of each object.
 	versions map[string]string
 	days     table.Removals
 }

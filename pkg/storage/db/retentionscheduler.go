@@ -52,8 +52,8 @@ func (s *retentionScheduler) cleanUpDue(ctx context.Context) error {
 	return nil
 }
 
-// ensureTrustedTime sets the first trusted time of a new volume: now, or the end of the bucket's newest day if that is
-// earlier. A restored server with a wrong clock then cannot expire the whole bucket.
+// ensureTrustedTime gives a new volume the time against which clock jumps are detected: now, or the end of the bucket's
+// newest day if that is earlier. A restored server with a wrong clock then cannot expire the whole bucket.
 func (s *retentionScheduler) ensureTrustedTime(ctx context.Context, now time.Time) error {
 	if !s.clock.current().Trusted.IsZero() {
 		return nil

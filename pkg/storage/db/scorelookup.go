@@ -23,7 +23,7 @@ type period struct{ since, until time.Time }
 // lookup is the search for the exchange of one score.
 type lookup struct {
 	entry *waiting.Entry
-	// period is where exchanges with the same ID make the score ambiguous. It is zero until a match is found.
+	// period is the time range in which a second exchange with the ID makes the score ambiguous. A first match sets it.
 	period period
 	// matches are the exchanges in period that carry the score's ID, newest first.
 	matches []*table.Exchange

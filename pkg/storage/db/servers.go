@@ -26,11 +26,12 @@ const (
 	serversDir = "servers/"
 	// statusesPerFlush is how often an idle server writes its status within one flush interval.
 	statusesPerFlush = 10
-	// maxVolumeDays bounds the days that a replaced volume leaves in doubt, in case a clock was wrong.
+	// maxVolumeDays bounds the days that are marked as incomplete after the loss of a volume, in case a clock was wrong.
 	maxVolumeDays = 1000
 )
 
-// serverStatus tells the other servers, and the shard's next volume, which events may be only on the shard's volume.
+// serverStatus says how far a server has flushed. Other servers read it to compute the watermark. If the server's disk
+// (its volume) is replaced, the server reads its own last status to learn which days may have lost events.
 type serverStatus struct {
 	journalHeader
 	Shard int `json:"shard"`
@@ -59,12 +60,12 @@ type serverTracker struct {
 
 	// importedUntil is the oldest flush watermark of the other servers at the last import, as a table.Timestamp.
 	importedUntil atomic.Int64
-	// listedNumbers is the sum of the status numbers for which checkCatalog last refreshed the catalog's listing.
+	// listedNumbers is the sum of all serverStatus.Number when the catalog was last listed. A new status changes the sum.
 	listedNumbers atomic.Uint64
 
 	// lock guards the remaining fields.
 	lock *semaphore.Weighted
-	// hasChecked is set once checkPredecessors has succeeded. previousNumber is the shard's Number at that time.
+	// hasChecked is set once checkPredecessors has succeeded. previousNumber is this shard's serverStatus.Number then.
 	hasChecked     bool
 	previousNumber uint64
 	published      serverStatus

@@ -36,7 +36,7 @@ type state struct {
 	Owner string `json:"owner"`
 	// Location is where the flushed rows are.
 	Location objstore.Location `json:"location,omitzero"`
-	// StatusNumber is the number of the last volumeStatus.
+	// StatusNumber is the Number of the last serverStatus that this volume has published.
 	StatusNumber uint64 `json:"status_number,omitempty"`
 	// Purges lists, sorted, the files whose old versions may still be in the bucket.
 	Purges []string `json:"purges,omitempty"`

@@ -71,11 +71,11 @@ func (a aggregation[T]) run(
 
 	total = a.empty()
 	totalBytes := 0
-	// Do not release this scope: the caller uses the total until its request ends.
+	// The total's memory stays reserved after run returns, because the caller uses the total until its request ends.
 	memory := membudget.NewScope(ctx)
 	for _, window := range windows {
 		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) {
-			// A window's result exists twice while it is merged into the total.
+			// Allow half of the free memory, because the result of these days exists twice while it is merged into the total.
 			return a.mergePlan(ctx, e, p, (e.MaxAggregationBytes-totalBytes)/2)
 		})
 		if errors.Is(err, errLargeResult) {
@@ -93,7 +93,7 @@ func (a aggregation[T]) run(
 	return total, planner.unreadable.take(), nil
 }
 
-// mergePlan returns the result for one window, or errLargeResult if that exceeds maxBytes.
+// mergePlan returns the result for the days of one plan, or errLargeResult if that exceeds maxBytes.
 func (a aggregation[T]) mergePlan(ctx context.Context, e *Executor, p *plan, maxBytes int) (T, error) {
 	filterKeys := map[*rowfilter.Matcher]string{
 		p.matcher:        filterKey(p.matcher),

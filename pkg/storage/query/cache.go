@@ -27,7 +27,7 @@ type cacheKey struct {
 	partition string
 	// aggregation names the kind of result and its parameters.
 	aggregation string
-	// filter includes the scope.
+	// filter includes Filter.Scope, the teams that the caller may read.
 	filter string
 }
 

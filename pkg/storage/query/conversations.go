@@ -50,7 +50,7 @@ func (e *Executor) Conversations(ctx context.Context, query table.ConversationQu
 type conversationLister struct {
 	query   table.ConversationQuery
 	planner *planner
-	// isSeen holds the IDs of the candidates so far. Each is on this page or on an earlier one.
+	// isSeen holds the IDs of the conversations met so far. Each is on this page or on an earlier one.
 	isSeen map[string]bool
 	// latest holds the latest turn of each conversation on the page.
 	latest  []*table.Exchange
@@ -91,7 +91,7 @@ func (l *conversationLister) findLatestTurns(ctx context.Context) error {
 	return nil
 }
 
-// fillPage adds the conversations of one window, until the page is full.
+// fillPage adds the conversations in m's rows to the page, until the page is full.
 func (l *conversationLister) fillPage(ctx context.Context, m *merger) error {
 	// One more than the limit shows whether there is a next page.
 	for wanted := max(l.query.Limit-len(l.latest), 0) + 1; ; wanted = min(2*wanted, maxCandidates) {
@@ -131,7 +131,8 @@ func (l *conversationLister) endsBefore(next *table.Exchange) bool {
 	return l.latest[len(l.latest)-1].Key() != next.Key() || len(l.latest) >= 2*table.MaxConversationsPerPage
 }
 
-// nextCandidates returns the wanted number of candidates, or fewer at the end of the window.
+// nextCandidates reads on, newest row first, and returns the latest turn of each conversation not seen before. It stops
+// after wanted conversations, or when m runs out of rows.
 func (l *conversationLister) nextCandidates(ctx context.Context, m *merger, wanted int) ([]*table.Exchange, error) {
 	var candidates []*table.Exchange
 	for batchRows := wanted; len(candidates) < wanted; batchRows = min(batchGrowth*batchRows, maxBatchRows) {
@@ -170,7 +171,7 @@ func (l *conversationLister) nextCandidates(ctx context.Context, m *merger, want
 	return candidates, nil
 }
 
-// findUnseen returns the indexes of up to limit references that are candidates, and how many references it looked at.
+// findUnseen returns the indexes of the first rows of up to limit new conversations, and how many rows it looked at.
 func (l *conversationLister) findUnseen(refs []reference, ids []string, limit int) (indexes []int, walked int) {
 	isFound := make(map[string]bool)
 	for ; walked < len(refs) && len(indexes) < limit; walked++ {
@@ -211,7 +212,7 @@ func shortenTexts(x *table.Exchange) {
 	}
 }
 
-// findListed returns the IDs of the candidates that were on an earlier page.
+// findListed returns the IDs of those of the given conversations that an earlier page has listed.
 func (l *conversationLister) findListed(ctx context.Context, candidates []*table.Exchange) (map[string]bool, error) {
 	lookup := newTurnLookup(l.query, candidates)
 	if l.query.Before == nil || len(lookup.ids) == 0 {
@@ -340,7 +341,7 @@ func addTokens(sum, count int64) int64 {
 	return sum + min(max(count, 0), math.MaxInt64-sum)
 }
 
-// turnLookup finds the matching turns of some candidates.
+// turnLookup searches partitions for the turns of a given set of conversations that match the query's filter.
 type turnLookup struct {
 	query      table.ConversationQuery
 	candidates []*table.Exchange
@@ -382,7 +383,7 @@ func (l *turnLookup) findListed(ctx context.Context, p *plan, partition *Partiti
 	return slices.Collect(maps.Keys(isListed)), err
 }
 
-// sumPartition returns totals for the candidates that have turns in a partition.
+// sumPartition returns totals for those of the lookup's conversations that have turns in a partition.
 func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Partition) ([]*turnTotals, error) {
 	set, release, err := partition.openConversations(ctx, l.ids)
 	if err != nil {
@@ -455,7 +456,7 @@ func (l *turnLookup) readFirstInputs(
 	return nil
 }
 
-// matchTurns selects the candidates' turns, and only then applies the filter, which may have to search bodies.
+// matchTurns selects rows by conversation ID first, and only then applies the filter, which may have to search bodies.
 func (l *turnLookup) matchTurns(
 	ctx context.Context, p *plan, partition *Partition, set table.RowSet,
 ) (table.Selection, error) {

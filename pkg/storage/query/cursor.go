@@ -25,7 +25,7 @@ type timedRow struct {
 	row  int
 }
 
-// cursor is an open partition. Its matching rows are first unsorted, then unmerged, and then in the merger's queue.
+// cursor is an open partition. Each matching row passes three stages: not sorted yet, sorted, and queued in the merger.
 type cursor struct {
 	partition *Partition
 	set       table.RowSet

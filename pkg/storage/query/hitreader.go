@@ -26,7 +26,7 @@ type hitReader struct {
 }
 
 // read returns one hit for each match, in the same order. A hit has no exchange if the row is gone or unreadable, or no
-// longer has the words. The memory of the hits is reserved in the scope of ctx.
+// longer contains the words. The hits count against the memory budget in ctx.
 func (r *hitReader) read(ctx context.Context, matches []*table.Exchange) ([]table.Hit, error) {
 	times := make([]table.TimeRange, len(matches))
 	for i, x := range matches {

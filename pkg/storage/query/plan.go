@@ -30,10 +30,10 @@ const (
 	maxAttempts = 3
 )
 
-// plan is what a query reads in one window. It must be closed.
+// plan is what a query reads in one window: a run of days that share one snapshot. It must be closed.
 type plan struct {
 	matcher *rowfilter.Matcher
-	// untimedMatcher is for the partitions that are wholly inside the window.
+	// untimedMatcher is the filter without its period, for the partitions that lie wholly within the plan's days.
 	untimedMatcher *rowfilter.Matcher
 	// sample is set only by Select.
 	sample table.Sample

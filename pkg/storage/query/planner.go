@@ -20,7 +20,8 @@ import (
 const (
 	// maxWindowDays bounds the days whose partitions a query has in memory, and reads again after a conflict.
 	maxWindowDays = 32
-	// maxSnapshots bounds how often a query starts a window over. A round of compaction moves hundreds of files.
+	// maxSnapshots bounds how often a query rereads the same days because their files have changed. A round of compaction
+	// moves hundreds of files.
 	maxSnapshots = 1000
 
 	day = table.Timestamp(24 * time.Hour / time.Microsecond)

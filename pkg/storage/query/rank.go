@@ -147,9 +147,10 @@ func (r *ranker) scanValues(
 	return rows, err
 }
 
-// shortlist drops the rows that cannot be in this pass, whatever their correlation IDs. It keeps the order.
+// shortlist keeps, in order, the rows that can be among the next r.passRows results, judged without correlation IDs.
 func (r *ranker) shortlist(rows []rankedRow) []rankedRow {
-	// A row that ties with r.after may belong to the previous pass, so it does not count toward this pass's limit.
+	// r.after is the last row already returned. A row with the same sort value and time may have been returned too, so
+	// only the strictly later rows count toward the limit r.passRows.
 	var later []*rankedRow
 	if r.after != nil {
 		rows = slices.DeleteFunc(rows, func(row rankedRow) bool { return r.compareRoughly(&row, r.after) < 0 })

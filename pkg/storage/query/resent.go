@@ -26,7 +26,7 @@ func newTurnID(x *table.Exchange) turnID {
 	return turnID{conversationID: x.ConversationID, key: x.Key()}
 }
 
-// dayID stands for the turns that are folded together: the turns of one conversation on one day in UTC.
+// dayID identifies one conversation on one UTC day. Within such a group, a search hides turns that only resend a match.
 type dayID struct {
 	conversationID string
 	day            table.TimeRange

@@ -91,7 +91,8 @@ func (j *scoreJoin) findSources(ctx context.Context, exchanges Partition) ([]*sc
 		for _, s := range list {
 			isSource := s.Times.Overlaps(exchanges.Times) && !s.Tenant.excludes(exchanges.Tenant)
 			if isSource && s.CacheKey == "" {
-				// Check the head's actual times. One late score makes its range span weeks, and none of those could be cached.
+				// Check the times of the head's scores, not their range. One late score makes the range span weeks, and no
+				// result for those weeks could be cached.
 				index, err := j.index(ctx, s)
 				if err := j.plan.handleFailure(s.Partition, j.skipUnreadable(err)); err != nil {
 					return nil, err

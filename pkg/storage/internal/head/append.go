@@ -39,7 +39,7 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	}
 	result, err := h.stage(event)
 	if errors.Is(err, errNeedsRollback) {
-		// Head.update rolls back the failed write, even if the change is empty.
+		// Head.update rolls back a failed write before it calls its argument, so an empty function is enough.
 		if err = h.update(func() error { return nil }); err == nil {
 			result, err = h.stage(event)
 		}

@@ -49,7 +49,7 @@ func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now tim
 	defer func() { _ = snapshot.tx.Rollback() }()
 
 	v := newVerdicts(since, othersWatermark, now)
-	// An agent whose last event is from the day before may still be running, and so limits the proof of the first day.
+	// An agent whose last event is from the day before may still be running, and so affects the first day's verdict.
 	err = snapshot.forEachSender(table.NewTimestamp(v.since.Add(-oneDay)), func(s *sender) error {
 		v.addSender(s)
 		if int64(len(v.byDay))*verdictBytes > h.options.MaxCompletenessBytes {

@@ -40,12 +40,12 @@ type senderDay struct {
 	LastArrival table.Timestamp `json:"last_arrival"`
 	// LastExchange is the time of the latest request or response, or 0 if there were only reports.
 	LastExchange table.Timestamp `json:"last_exchange,omitempty"`
-	// FirstUnsplit is the time of the first event with receipt.isUnsplit, or 0 if there was none.
+	// FirstUnsplit is the time of the first event about a stream whose messages were not logged one by one, or 0.
 	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
 	// Shed counts the events that the agent dropped under overload, and added to the weights of this day's events.
 	Shed uint64 `json:"shed,omitempty"`
-	// RequestsWhileOff is the highest count in this day's reports. That count includes the agent's earlier days, so a
-	// lost, repeated or reordered report changes no total.
+	// RequestsWhileOff counts the requests that the agent has served while logging was off, as of this day's reports. The
+	// count includes the agent's earlier days, so a lost, repeated or reordered report changes no total.
 	RequestsWhileOff uint64 `json:"requests_while_off,omitempty"`
 	// Losses counts the events that arrived without their body.
 	Losses table.Losses `json:"losses,omitempty"`

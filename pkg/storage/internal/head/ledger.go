@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxOverlayBytes is the estimated memory at which the overlays are written to the checkpoint.
+	// maxOverlayBytes is the estimated size at which the ledger's changes in memory are written to the checkpoint.
 	maxOverlayBytes = 16 << 20
 	// overlayEntryBytes estimates the memory of one entry of a map.
 	overlayEntryBytes = 64
@@ -92,7 +92,7 @@ func (l *ledger) classify(r *receipt, readPage func(table.Digest, uint64) (*page
 	return status, nil
 }
 
-// add records a receipt in the overlays.
+// add records a receipt in memory. ledger.save later writes it to the checkpoint.
 func (l *ledger) add(r *receipt, joinKey table.Digest) error {
 	if err := l.sequences.add(r); err != nil {
 		return err

@@ -139,7 +139,7 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 // between the two, and escape the erasure.
 func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err error) {
 	err = h.update(func() error {
-		// This record forces the compaction even if no event matches.
+		// This empty erasure makes Head.compact delete the segment once it is flushed, even if no event matches.
 		erasures := []entry{{record: record{kind: recordErasure}}}
 		// The event tombstones are written first, so that a torn write cannot erase an event without its tombstone.
 		var orphans []entry

@@ -362,7 +362,7 @@ func (s *segment) read(buf []byte, offset int64) error {
 // location says where a row or a pending event is in the log. The content is not kept in memory.
 type location struct {
 	chunk *chunk
-	// index is the position in the chunk.
+	// index is the record's position in chunk, the group of records whose short columns are cached together.
 	index   uint32
 	sizes   sectionSizes
 	offset  int64

@@ -201,7 +201,7 @@ func decodeHistory(encoded []byte) (history senderHistory, err error) {
 func (h *Head) ForgetSequences(before time.Time) error {
 	cutoff := table.NewTimestamp(before)
 	err := h.update(func() error {
-		// Only the checkpoint can be trimmed, because a replay would restore the overlay. A cut empties the overlay.
+		// A replay would restore what is trimmed in memory. So first move the affected senders to the checkpoint, by a cut.
 		for _, overlay := range h.ledger.sequences.overlay {
 			if len(overlay.history.daysToKeep(cutoff)) < len(overlay.history.Days) {
 				if err := h.cut(); err != nil {

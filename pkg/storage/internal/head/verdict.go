@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// reportInterval is how often an agent sends a report.
+	// reportInterval is how often an agent sends a report: a numbered event without an exchange, which reveals gaps.
 	reportInterval = time.Minute
 	// silenceTimeout is the longest time between two events of a running agent.
 	silenceTimeout = 2 * reportInterval
@@ -233,7 +233,7 @@ func addInFlight(verdict *table.Completeness, gaps uint64, provenUntil time.Time
 	}
 }
 
-// gapLimit returns the limit for a gap at the start of a day, which is in flight until the watermark passes the gap.
+// gapLimit classifies a gap at the start of a day: in flight until the watermark passes the gap, and then missing.
 func (v *verdicts) gapLimit(s *sender, day senderDay) table.ProofLimit {
 	if highest, _ := s.lastBelow(day, v.watermark); highest == 0 {
 		return table.LimitInFlight
@@ -241,10 +241,10 @@ func (v *verdicts) gapLimit(s *sender, day senderDay) table.ProofLimit {
 	return table.LimitGap
 }
 
-// addMidnight proves a day to its end, unless a gap lies between that day and the sender's next day.
+// addMidnight marks a day as complete up to midnight, unless a gap lies between that day and the sender's next day.
 func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64) {
 	date := startOfDay(day.First.Time())
-	// An agent's first report after midnight also covers the connections that were open before midnight.
+	// A stream whose messages were not logged, if reported just after midnight, may have been open on this day too.
 	if nextDay.FirstUnsplit != 0 && nextDay.FirstUnsplit.Time().Before(date.Add(oneDay+silenceTimeout)) {
 		v.at(s, date).Unsplit = true
 	}
@@ -262,8 +262,8 @@ func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64
 	}
 }
 
-// addTail ends the proof at the agent's last event or report. An agent that went silent limits only the day of that
-// event. Otherwise a single killed agent would leave every later day unproven.
+// addTail records that the count is certain only up to the agent's last event or report. An agent that went silent
+// affects only the day of that event. Otherwise a single killed agent would leave every later day uncertain.
 func (v *verdicts) addTail(s *sender) {
 	last := s.lastEvent().Time()
 	switch {

@@ -49,7 +49,7 @@ type Entry struct {
 
 // entryState is what the set knows of an entry.
 type entryState struct {
-	// IsAmbiguous is final: if retention deletes one of two exchanges, the score is not for the other.
+	// IsAmbiguous means that several exchanges carry the score's ID. It stays set even if retention deletes all but one.
 	IsAmbiguous bool `json:"ambiguous,omitempty"`
 	*Entry
 
@@ -88,8 +88,8 @@ type Stats struct {
 type Options struct {
 	Path   string
 	Syncer fsync.Syncer
-	// MaxBytes bounds the memory. The reserves of all senders together can double it, and one call of [Set.Add] can
-	// exceed it.
+	// MaxBytes bounds the memory. Each sender may add a small share even to a full set, which can double the total. One
+	// call of [Set.Add] can exceed the bound too.
 	MaxBytes int64
 	Logger   *zap.Logger
 }
