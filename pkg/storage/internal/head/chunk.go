@@ -80,12 +80,13 @@ func (c *chunk) load() (*chunkData, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		data.index(i, newColumnDecoder(encoded, shortSection))
+		data.index(i, newSectionDecoder(encoded))
 	}
 	return data, nil
 }
 
 func (c *chunkData) index(record int, d decoder) {
+	d.record() // Skip the fields that precede the columns.
 	columns := d.rest
 	previousID := uint64(math.MaxUint64)
 	for d.rest != "" {
@@ -129,7 +130,6 @@ func (c chunkCache) get(at location) (*chunkData, error) {
 	return data, nil
 }
 
-// evict frees the chunks of a segment.
 func (c chunkCache) evict(s *segment) {
 	for _, cached := range c.chunks.Keys() {
 		if cached.segment == s {

@@ -180,6 +180,14 @@ func (h *Head) commitWrites() error {
 	return c.err
 }
 
+// writeDurably writes records and syncs them. It needs both locks.
+func (h *Head) writeDurably(entries ...entry) error {
+	if err := h.write(entries...); err != nil {
+		return err
+	}
+	return h.commitWrites()
+}
+
 // makeDurable ensures that memory holds exactly what is durable, by a commit or else a rollback. It needs both locks.
 func (h *Head) makeDurable() error {
 	if h.failure == nil {

@@ -50,19 +50,10 @@ func readCorruptRecord(s *segment, offset int64) *corruptRecord {
 	if !isValid {
 		return c
 	}
-	section := make([]byte, sizes[shortSection])
-	if s.read(section, offset+recordHeaderBytes) != nil {
-		return c
-	}
-
-	content, err := verifySection(section)
-	d := decoder{rest: string(content), err: err}
-	r := d.record()
-	var x table.Exchange
-	if d.exchange(&x) == nil {
-		c.record = &r
-		c.namespace = strings.Clone(x.Namespace)
-		c.service = strings.Clone(x.Service)
+	if stored, err := s.readEntry(offset, sizes, shortSection); err == nil {
+		c.record = &stored.record
+		c.namespace = strings.Clone(stored.exchange.Namespace)
+		c.service = strings.Clone(stored.exchange.Service)
 	}
 	return c
 }

@@ -122,10 +122,7 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 		}
 	}
 
-	if err := h.write(rows...); err != nil {
-		return nil, nil, err
-	}
-	if err := h.commitWrites(); err != nil {
+	if err := h.writeDurably(rows...); err != nil {
 		return nil, nil, err
 	}
 	return rows, due, nil
@@ -153,10 +150,7 @@ func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err
 				orphans = append(orphans, tombstoneEntry(event.key, stored.exchange))
 			}
 		}
-		if err := h.write(append(orphans, erasures...)...); err != nil {
-			return err
-		}
-		if err := h.commitWrites(); err != nil {
+		if err := h.writeDurably(append(orphans, erasures...)...); err != nil {
 			return err
 		}
 		erased = len(erasures) - 1

@@ -63,11 +63,11 @@ func (r *RowSet) Receipts(rows table.Selection) (Receipts, error) {
 	var receipts Receipts
 	for _, row := range rows {
 		at := r.rows[row]
-		stored, err := at.segment().readRecord(at.offset, at.sizes)
+		stored, err := at.read(shortSection)
 		if err != nil {
 			return nil, r.readError(at, err)
 		}
-		receipts = receipts.with(&stored)
+		receipts = receipts.with(&stored.record)
 	}
 	return receipts, nil
 }
@@ -77,14 +77,14 @@ func (r *RowSet) Receipts(rows table.Selection) (Receipts, error) {
 func (r *RowSet) ReceiptsWithoutRows() (Receipts, error) {
 	var receipts Receipts
 	for _, n := range r.notes {
-		stored, err := r.segment.readRecord(n.offset, n.sizes)
+		stored, err := r.segment.readEntry(n.offset, n.sizes, shortSection)
 		if errors.Is(err, errCorrupt) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the head: %w", err)
 		}
-		receipts = receipts.with(&stored)
+		receipts = receipts.with(&stored.record)
 	}
 	return receipts, nil
 }

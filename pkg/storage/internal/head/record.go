@@ -303,15 +303,6 @@ func newSectionDecoder(encoded []byte) decoder {
 	return decoder{rest: unsafe.String(unsafe.SliceData(content), len(content)), err: err}
 }
 
-// newColumnDecoder is like newSectionDecoder, and skips to the columns.
-func newColumnDecoder(encoded []byte, section int) decoder {
-	d := newSectionDecoder(encoded)
-	if section == shortSection {
-		d.record()
-	}
-	return d
-}
-
 func (d *decoder) fail() {
 	d.rest = ""
 	d.err = errCorrupt

@@ -21,7 +21,7 @@ import (
 func decodeShortSection(content []byte) (*record, *table.Exchange, error) {
 	section := binary.LittleEndian.AppendUint32(slices.Clone(content), crc32.Checksum(content, castagnoli))
 	data := chunkData{records: make([]cachedRecord, 1), starts: make(map[uint64][]uint32)}
-	data.index(0, newColumnDecoder(section, shortSection))
+	data.index(0, newSectionDecoder(section))
 
 	d := decoder{rest: string(content)}
 	r := d.record()
@@ -63,7 +63,10 @@ func FuzzRecord(f *testing.F) {
 
 		gotRow := new(table.Exchange)
 		for section := range numSections {
-			d := newColumnDecoder(encoded[sizes.start(section):sizes.start(section+1)], section)
+			d := newSectionDecoder(encoded[sizes.start(section):sizes.start(section+1)])
+			if section == shortSection {
+				d.record()
+			}
 			if err := d.exchange(gotRow); err != nil {
 				t.Fatal(err)
 			}

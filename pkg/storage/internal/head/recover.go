@@ -192,9 +192,8 @@ func (h *Head) rollBack() error {
 			names = append(names, s.segmentName)
 		}
 	}
-	durableSize := open.durableSize
 	if err := h.replay(names); err != nil {
-		h.openSegment().durableSize = durableSize // For the next attempt.
+		h.openSegment().durableSize = open.durableSize // For the next attempt.
 		return fmt.Errorf("roll back the log: %w", err)
 	}
 	h.failure = nil

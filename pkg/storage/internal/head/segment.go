@@ -377,35 +377,18 @@ func (l location) compare(other location) int {
 	return cmp.Or(cmp.Compare(l.segment().number, other.segment().number), cmp.Compare(l.offset, other.offset))
 }
 
-// readSections returns the bytes of a record up to the end of lastSection.
-func (s *segment) readSections(offset int64, sizes sectionSizes, lastSection int) ([]byte, error) {
+func (l location) read(lastSection int) (entry, error) {
+	return l.segment().readEntry(l.offset, l.sizes, lastSection)
+}
+
+// readEntry decodes a record's sections up to and including lastSection.
+func (s *segment) readEntry(offset int64, sizes sectionSizes, lastSection int) (entry, error) {
 	encoded := make([]byte, sizes.start(lastSection+1))
 	if err := s.read(encoded, offset); err != nil {
-		return nil, err
+		return entry{}, err
 	}
 	if stored, isValid := parseRecordHeader(encoded, s.id, offset); !isValid || stored != sizes {
-		return nil, errCorrupt
-	}
-	return encoded, nil
-}
-
-// readRecord reads a record's metadata, without its columns.
-func (s *segment) readRecord(offset int64, sizes sectionSizes) (record, error) {
-	encoded, err := s.readSections(offset, sizes, shortSection)
-	if err != nil {
-		return record{}, err
-	}
-	d := newSectionDecoder(encoded[recordHeaderBytes:])
-	r := d.record()
-	return r, d.err
-}
-
-// read decodes the record's sections up to and including lastSection.
-func (l location) read(lastSection int) (entry, error) {
-	sizes := l.sizes
-	encoded, err := l.segment().readSections(l.offset, sizes, lastSection)
-	if err != nil {
-		return entry{}, err
+		return entry{}, errCorrupt
 	}
 
 	result := entry{exchange: new(table.Exchange)}

@@ -220,7 +220,7 @@ func (r *longColumnReader) values(at location, visit func(table.Value)) error {
 	if err := at.segment().read(r.buf, at.offset+at.sizes.start(section)); err != nil {
 		return err
 	}
-	d := newColumnDecoder(r.buf, section)
+	d := newSectionDecoder(r.buf)
 	for d.rest != "" {
 		if id, value := d.column(); id == uint64(r.column.ID) && d.err == nil {
 			visit(value)

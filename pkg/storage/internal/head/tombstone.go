@@ -47,10 +47,7 @@ func (h *Head) AddTombstones(halves []*table.Exchange) error {
 		}
 	}
 	err := h.update(func() error {
-		if err := h.write(tombstones...); err != nil {
-			return err
-		}
-		if err := h.commitWrites(); err != nil {
+		if err := h.writeDurably(tombstones...); err != nil {
 			return err
 		}
 		return h.cutIfFull()
