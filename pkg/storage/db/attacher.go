@@ -55,16 +55,6 @@ type attacher struct {
 	searchedAt, compactedAt time.Time
 }
 
-func newAttacher(options *Options, exchanges table.Querier, scores *scoreKeeper, clock *clockGuard) *attacher {
-	return &attacher{
-		options:   options,
-		exchanges: exchanges,
-		scores:    scores,
-		clock:     clock,
-		lookups:   semaphore.NewWeighted(allLookups),
-	}
-}
-
 // add implements [DB.AddScores].
 func (a *attacher) add(ctx context.Context, request table.ScoreRequest) ([]table.ScoreState, error) {
 	entries, err := newEntries(request, a.options.Now())

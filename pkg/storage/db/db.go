@@ -89,8 +89,13 @@ func Open(options Options) (*DB, error) {
 func (db *DB) assemble() error {
 	options, exchanges := &db.options, db.exchanges
 	exchanges.executor.Scores = db.scores.source
-	db.attacher = newAttacher(options, exchanges.executor, db.scores, exchanges.clock)
-	db.retentionScheduler = &retentionScheduler{options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp}
+	db.attacher = &attacher{
+		options: options, exchanges: exchanges.executor, scores: db.scores, clock: exchanges.clock,
+		lookups: semaphore.NewWeighted(allLookups),
+	}
+	db.retentionScheduler = &retentionScheduler{
+		options: options, clock: exchanges.clock, files: exchanges.files, cleanUp: db.cleanUp,
+	}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.servers = &serverTracker{
 		options: options, table: exchanges, journal: db.journal, removals: db.removals, lock: semaphore.NewWeighted(1),

@@ -83,7 +83,6 @@ func (f *flusher) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// refresh takes the write lock and calls catchUp.
 func (f *flusher) refresh(ctx context.Context) error {
 	return f.lock.betweenFlushes(ctx, func() error { return f.catchUp(ctx) })
 }

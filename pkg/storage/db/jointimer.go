@@ -26,7 +26,6 @@ type joinTimer struct {
 	clockSavedAt time.Time
 }
 
-// run calls tick until ctx is done.
 func (t *joinTimer) run(ctx context.Context) {
 	start := time.Now()
 	interval := min(backgroundInterval, t.options.FlushInterval, t.options.JoinWindow)

@@ -34,7 +34,6 @@ func (l *bucketLock) rewrite(ctx context.Context, change func() error) error {
 	return hold(ctx, l.rewrites, func() error { return l.ifOwner(ctx, change) })
 }
 
-// write calls change with the write lock.
 func (l *bucketLock) write(ctx context.Context, change func() error) error {
 	return hold(ctx, l.writes, func() error { return l.ifOwner(ctx, change) })
 }

@@ -11,19 +11,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// sample holds the metrics of a plain table.
+// sample holds the metrics that both plain tables contribute to.
 type sample struct {
-	head.Stats
-	oldestUnflushedSeconds     float64
-	flushes, flushFailures     uint64
-	merges, compactionFailures uint64
-	divertedBlocks             uint64
-	scores                     waiting.Stats
+	headBytes                   int64
+	headRows                    int
+	oldestUnflushedAge          time.Duration
+	flushes, flushFailures      uint64
+	merges, compactionFailures  uint64
+	divertedBlocks, quarantined uint64
 }
 
 // collect implements [prometheus.CollectorFunc].
@@ -36,17 +35,21 @@ func (db *DB) collect(metrics chan<- prometheus.Metric) {
 		metrics <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(value))
 	}
 
-	s := db.exchanges.takeSample()
+	exchanges := db.exchanges.head.Stats()
+	var scores waiting.Stats
+	var s sample
+	s.add(db.exchanges)
 	if store := db.scores.current(); store != nil {
-		s.addScores(store)
+		scores = store.waiting.Stats()
+		s.add(store.table)
 	}
-	gauge("sidenote_table_head_bytes", float64(s.DiskBytes),
+	gauge("sidenote_table_head_bytes", float64(s.headBytes),
 		"Size of the head on disk, in bytes.")
-	gauge("sidenote_table_head_rows", float64(s.UnflushedRows),
+	gauge("sidenote_table_head_rows", float64(s.headRows),
 		"Number of rows that are not flushed yet.")
-	gauge("sidenote_table_pending_events", float64(s.PendingEvents),
+	gauge("sidenote_table_pending_events", float64(exchanges.PendingEvents),
 		"Number of events that wait for the other event of their exchange.")
-	gauge("sidenote_table_oldest_unflushed_row_age_seconds", s.oldestUnflushedSeconds,
+	gauge("sidenote_table_oldest_unflushed_row_age_seconds", s.oldestUnflushedAge.Seconds(),
 		"Time since the oldest unflushed row was created, in seconds. It is 0 if all rows are flushed.")
 	gauge("sidenote_table_flush_interval_seconds", db.options.FlushInterval.Seconds(),
 		"The configured flush interval, in seconds.")
@@ -76,27 +79,27 @@ func (db *DB) collect(metrics chan<- prometheus.Metric) {
 		"Total number of queries that were meant for Trino.")
 	counter("sidenote_table_trino_query_failures_total", db.router.failures.Load(),
 		"Total number of queries for Trino that failed, other than because their client left.")
-	counter("sidenote_table_duplicate_events_total", s.Duplicates,
+	counter("sidenote_table_duplicate_events_total", exchanges.Duplicates,
 		"Total number of accepted events that had been stored before.")
-	counter("sidenote_table_late_bodies_discarded_total", s.LateBodies,
+	counter("sidenote_table_late_bodies_discarded_total", exchanges.LateBodies,
 		"Total number of bodies that were discarded because the event was already stored without its body, "+
 			"and its row had been flushed or erased.")
-	counter("sidenote_table_erased_events_total", s.ErasedEvents,
+	counter("sidenote_table_erased_events_total", exchanges.ErasedEvents,
 		"Total number of accepted events that were dropped because they arrived after the erasure of their exchange.")
-	counter("sidenote_table_early_expiries_total", s.EarlyExpiries,
+	counter("sidenote_table_early_expiries_total", exchanges.EarlyExpiries,
 		"Total number of events that became a row by themselves before the join window was over, "+
 			"because too many events were pending.")
-	counter("sidenote_table_quarantined_records_total", s.Quarantined,
+	counter("sidenote_table_quarantined_records_total", s.quarantined,
 		"Total number of runs of corrupt bytes that were moved from the head to its quarantine directory.")
-	gauge("sidenote_table_unmatched_scores", float64(s.scores.Unmatched),
+	gauge("sidenote_table_unmatched_scores", float64(scores.Unmatched),
 		"Number of scores that wait for an exchange with their ID.")
-	gauge("sidenote_table_ambiguous_scores", float64(s.scores.Ambiguous),
+	gauge("sidenote_table_ambiguous_scores", float64(scores.Ambiguous),
 		"Number of scores that are not attached because several exchanges have their ID.")
-	counter("sidenote_table_attached_scores_total", s.scores.Attached,
+	counter("sidenote_table_attached_scores_total", scores.Attached,
 		"Total number of scores that were attached to their exchange.")
-	counter("sidenote_table_expired_scores_total", s.scores.Expired,
+	counter("sidenote_table_expired_scores_total", scores.Expired,
 		"Total number of unmatched and ambiguous scores that were deleted after 14 days, or a shorter retention.")
-	counter("sidenote_table_evicted_scores_total", s.scores.Evicted,
+	counter("sidenote_table_evicted_scores_total", scores.Evicted,
 		"Total number of unmatched and ambiguous scores that were deleted early, because there were too many.")
 }
 
@@ -110,34 +113,20 @@ func (db *DB) registerMetrics() error {
 	return nil
 }
 
-func (t *plainTable) takeSample() *sample {
-	s := &sample{
-		Stats:              t.head.Stats(),
-		flushes:            t.flusher.flushes.Load(),
-		flushFailures:      t.flusher.failures.Load(),
-		merges:             t.compactor.merges.Load(),
-		compactionFailures: t.compactor.failures.Load(),
-	}
+// add adds the figures that are summed over both plain tables, so that the same alerts cover exchanges and scores.
+func (s *sample) add(t *plainTable) {
+	stats := t.head.Stats()
+	s.headBytes += stats.DiskBytes
+	s.headRows += stats.UnflushedRows
+	s.quarantined += stats.Quarantined
+	s.flushes += t.flusher.flushes.Load()
+	s.flushFailures += t.flusher.failures.Load()
+	s.merges += t.compactor.merges.Load()
+	s.compactionFailures += t.compactor.failures.Load()
 	if bucket, canDivert := t.options.Bucket.(objstore.Diverter); canDivert {
-		s.divertedBlocks = bucket.Diverted()
+		s.divertedBlocks += bucket.Diverted()
 	}
-	if !s.OldestUnflushed.IsZero() {
-		s.oldestUnflushedSeconds = max(t.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)
+	if !stats.OldestUnflushed.IsZero() {
+		s.oldestUnflushedAge = max(s.oldestUnflushedAge, t.options.Now().Sub(stats.OldestUnflushed))
 	}
-	return s
-}
-
-// addScores adds the figures of the scores table to those of the exchanges, so that the same alerts cover both.
-func (s *sample) addScores(store *scoreStore) {
-	rows := store.table.takeSample()
-	s.scores = store.waiting.Stats()
-	s.DiskBytes += rows.DiskBytes
-	s.UnflushedRows += rows.UnflushedRows
-	s.oldestUnflushedSeconds = max(s.oldestUnflushedSeconds, rows.oldestUnflushedSeconds)
-	s.flushes += rows.flushes
-	s.flushFailures += rows.flushFailures
-	s.merges += rows.merges
-	s.compactionFailures += rows.compactionFailures
-	s.divertedBlocks += rows.divertedBlocks
-	s.Quarantined += rows.Quarantined
 }

@@ -113,7 +113,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 
 	t.clock = loadClockGuard(options.Dir, options.Syncer)
 	t.lock = newBucketLock(config.acquireOwnership)
-	t.viewer = newViewer(h, files)
+	t.viewer = &viewer{head: h, files: files, openViews: make(map[*view]bool)}
 	t.receipts = &receiptLog{
 		options: options, head: h, files: files, journal: config.journal, prefix: config.journalPrefix,
 		acquireOwnership: config.acquireOwnership,
@@ -121,7 +121,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 	t.executor = query.NewExecutor(&source{files: files, takeView: t.takeView, teamBy: options.TeamBy})
 	t.executor.OnUnreadable = options.OnUnreadable
 
-	days := newUncompactedDays(t.state, options.Logger)
+	days := &uncompactedDays{state: t.state, logger: options.Logger, flushedAt: make(map[string]time.Time)}
 	t.purger = &versionPurger{head: h, files: files, state: t.state, logger: options.Logger}
 	t.flusher = &flusher{
 		options: options, head: h, lock: t.lock, viewer: t.viewer, days: days, receipts: t.receipts,

@@ -89,7 +89,7 @@ func (l *receiptLog) flushingPrefix() string {
 }
 
 func (l *receiptLog) flushedPrefix(day time.Time) string {
-	return l.prefix + flushedDir + day.UTC().Format(time.DateOnly) + "/"
+	return l.prefix + flushedDir + formatDay(day) + "/"
 }
 
 // begin stores a flush's receipts before its first block. After a crash, settle uses them to tell which rows are stored.

@@ -115,7 +115,9 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 }
 
 // selectExpired returns the expired rows of a file. It bypasses the cache, which may hold an older version.
-func (r *retentionEnforcer) selectExpired(ctx context.Context, f file, isExpired *rowfilter.Matcher) (table.Selection, error) {
+func (r *retentionEnforcer) selectExpired(
+	ctx context.Context, f file, isExpired *rowfilter.Matcher,
+) (table.Selection, error) {
 	opened, err := block.Open(ctx, r.files.bucket, f.object)
 	if err != nil {
 		return nil, err

@@ -82,11 +82,10 @@ func (k *scoreKeeper) dir() string {
 
 // resume opens the store if waiting.jsonl exists, which the first score on a volume creates.
 func (k *scoreKeeper) resume() error {
-	_, err := os.Stat(filepath.Join(k.dir(), waitingName))
-	if errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(k.dir(), waitingName)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	_, err = k.open()
+	_, err := k.open()
 	return err
 }
 
@@ -179,7 +178,6 @@ func (k *scoreKeeper) current() *scoreStore {
 	return k.store.Load()
 }
 
-// ifOpen calls use if the store is open.
 func (k *scoreKeeper) ifOpen(use func(*scoreStore) error) error {
 	store := k.current()
 	if store == nil {

@@ -26,10 +26,6 @@ type uncompactedDays struct {
 	flushedAt map[string]time.Time
 }
 
-func newUncompactedDays(state *stateFile, logger *zap.Logger) *uncompactedDays {
-	return &uncompactedDays{state: state, logger: logger, flushedAt: make(map[string]time.Time)}
-}
-
 // list returns the days, oldest first.
 func (u *uncompactedDays) list() []string {
 	return u.state.get().UncompactedDays

@@ -74,10 +74,6 @@ type viewer struct {
 	openViews map[*view]bool
 }
 
-func newViewer(h *head.Head, files *fileStore) *viewer {
-	return &viewer{head: h, files: files, openViews: make(map[*view]bool)}
-}
-
 // takeView returns the head and the blocks of a period. The order matters: a segment that is flushed between the two
 // steps is then in both, rather than in neither.
 func (w *viewer) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
