@@ -101,7 +101,8 @@ func (b *Block) readFooter(src *source) error {
 		return err
 	}
 
-	// parquet-go keeps src, but never reads through it again: each later call passes its own source.
+	// parquet-go keeps the reader that it is given, but never reads through it again: each later call passes its own
+	// source.
 	file, err := parquet.OpenFile(src, b.size, parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true),
 		parquet.SkipBloomFilters(true), parquet.ReadBufferSize(readBufferBytes))
 	if err != nil {
@@ -187,7 +188,7 @@ func (b *Block) addRowGroup(index int) error {
 		metadata: metadata,
 		chunks:   b.file.RowGroups()[index].ColumnChunks(),
 	}
-	// Refuse NULL times here. A query skips chunks by their statistics, and so might never notice them.
+	// Refuse NULL times here. A query skips column chunks by their statistics, and so might never notice them.
 	if group.chunk(table.TimeColumn, b.layout[table.TimeColumn][0]).NullCount() > 0 {
 		return nullError(table.TimeColumn)
 	}
@@ -241,7 +242,7 @@ func (b *Block) Close() error {
 	return nil
 }
 
-// withSource keeps the file open while read runs.
+// withSource calls read with a reader of the block's file, and keeps the file open until read returns.
 func (b *Block) withSource(ctx context.Context, read func(*source) error) error {
 	if err := ctx.Err(); err != nil {
 		return err

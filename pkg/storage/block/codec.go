@@ -30,7 +30,7 @@ type zstdCodec struct {
 
 // Encode implements parquet-go's compress.Codec.
 func (*zstdCodec) Encode(dst, src []byte) ([]byte, error) {
-	// Growing step by step would allocate five times the size of a large page.
+	// Allocate the output once. Growing it step by step would allocate five times the size of a large page.
 	return compress(slices.Grow(dst[:0], len(src)), src), nil
 }
 
@@ -48,7 +48,7 @@ func compress(dst, src []byte) []byte {
 }
 
 func newEncoder(level zstd.EncoderLevel, windowBytes int) *zstd.Encoder {
-	// NewWriter fails only for invalid options.
+	// zstd.NewWriter fails only for invalid options.
 	encoder, _ := zstd.NewWriter(nil,
 		zstd.WithEncoderLevel(level),
 		zstd.WithEncoderConcurrency(1),

@@ -29,7 +29,7 @@ const maxFilterBytes = 2 * maxRows * bitsPerConversation / 8
 type ConversationFilter struct {
 	// filters holds one bloom filter for each row group that contains a conversation.
 	filters []bloom.SplitBlockFilter
-	// isUnknown is set if one of those row groups has no usable filter.
+	// isUnknown is set if a row group with conversations lacks a usable bloom filter, so no ID can be ruled out.
 	isUnknown bool
 }
 
@@ -75,7 +75,7 @@ func (f *ConversationFilter) read(src *source) error {
 	if leaves == nil {
 		return nil
 	}
-	// All filters together cannot be larger than the file.
+	// All bloom filters together cannot be larger than the file.
 	maxBytes := min(src.block.size, maxFilterBytes)
 	for _, group := range src.block.rowGroups {
 		chunk := group.chunk(table.ConversationIDColumn, leaves[0])
@@ -96,8 +96,8 @@ func (f *ConversationFilter) read(src *source) error {
 	return nil
 }
 
-// readBloomFilter returns nil if there is no filter of a known kind. parquet-go's own function would tie the filter to
-// src, and read from the file for each lookup.
+// readBloomFilter returns nil if there is no bloom filter of a known kind. parquet-go's own function would tie the
+// filter to src, and read from the file for each lookup.
 func readBloomFilter(src *source, offset, maxBytes int64) (bloom.SplitBlockFilter, error) {
 	if offset == 0 {
 		return nil, nil

@@ -30,7 +30,7 @@ type rowGroup struct {
 	chunks   []parquet.ColumnChunk
 }
 
-// chunk returns the chunk of a leaf that stores one of table.Columns. parquet-go has checked that it exists.
+// chunk returns the column chunk at a Parquet leaf index. parquet-go has checked that the column chunk exists.
 func (g rowGroup) chunk(column *table.Column, leaf int) chunk {
 	stored := g.chunks[leaf].(*parquet.FileColumnChunk)
 	return chunk{
@@ -55,7 +55,7 @@ func (c chunk) hasDictionary() bool {
 	return c.metadata.DictionaryPageOffset != 0
 }
 
-// isFullyIndexed reports whether the footer says that every value is in the dictionary.
+// isFullyIndexed reports whether the footer says that every value of the column chunk is in the dictionary.
 func (c chunk) isFullyIndexed() bool {
 	for _, stats := range c.metadata.EncodingStats {
 		//nolint:staticcheck // Other engines still write the deprecated encoding.
@@ -67,8 +67,8 @@ func (c chunk) isFullyIndexed() bool {
 	return len(c.metadata.EncodingStats) > 0
 }
 
-// cursor moves forward through a chunk, and decodes only the pages with a row that it is asked for. It checks each page
-// when it decodes it, so that access to the values cannot panic.
+// cursor moves forward through a Parquet column chunk, and decodes only the pages with a row that it is asked for. It
+// checks each page when it decodes it, so that access to the values cannot panic.
 //
 // Parquet stores two numbers, called levels, for each row or map entry. The definition level tells a value from NULL,
 // and the cursor reduces it to 1 or 0. The repetition level is 0 where a row begins, and 1 for a map's further entries.
@@ -78,20 +78,21 @@ type cursor struct {
 	group rowGroup
 	chunk chunk
 
-	// open sets these fields. offsets is nil if the file lacks a page index.
+	// pages and offsets are set by cursor.open. offsets is nil if the file lacks a page index.
 	pages   *parquet.FilePages
 	offsets *parquet.FileOffsetIndex
-	// unreadLevels counts down to the end of a chunk without a page index.
+	// unreadLevels counts the values and NULLs that are left to read in a column chunk without a page index.
 	unreadLevels int64
 
 	dictionary       parquet.Dictionary
 	dictionaryVector vector
 
-	// page is nil until the first is read.
+	// page is the current Parquet page, or nil before the first read.
 	page parquet.Page
 	// The rows from firstRow to before endRow begin in the page.
 	firstRow, endRow int
-	// definitions is nil if the page has no NULL, and repetitions is nil outside a map.
+	// definitions and repetitions are the page's Parquet levels. They are nil without NULLs and outside a map,
+	// respectively.
 	definitions, repetitions []byte
 	// vector holds the page's values. If isIndexed, vector is the dictionary, and the page holds indexes into it.
 	vector    vector
@@ -116,7 +117,7 @@ func (c *cursor) close() {
 	}
 }
 
-// seek moves to the page that contains a row. It is not for map columns.
+// seek moves the cursor to the page that contains a row. Do not call it for a map column.
 func (c *cursor) seek(row int) error {
 	for row >= c.endRow {
 		if err := c.advance(row); err != nil {
@@ -173,7 +174,7 @@ func (c *cursor) nextIn(row int) (int, bool, error) {
 	}
 }
 
-// hasFinished is a cheap way to tell that nextIn would return false. It does not look beyond the current page.
+// hasFinished cheaply reports that all map entries of a row have been read. It does not look beyond the current page.
 func (c *cursor) hasFinished(row int) bool {
 	return c.row == row && c.level < len(c.repetitions) && c.repetitions[c.level] == 0
 }
@@ -185,8 +186,8 @@ func (c *cursor) vectorIndex(value int) int {
 	return value
 }
 
-// loadDictionary makes the dictionary the current vector, if it covers the whole chunk. Call it before any other
-// method.
+// loadDictionary decodes the dictionary into c.vector, if the dictionary covers the whole column chunk. Call it before
+// any other method.
 func (c *cursor) loadDictionary() (isComplete bool, err error) {
 	if !c.chunk.isFullyIndexed() {
 		return false, nil
@@ -257,9 +258,9 @@ func (c *cursor) skipPages(row int) (offset int64, err error) {
 // reservePage waits until the request may use the memory for the page at an offset, which is 0 if it is unknown.
 func (c *cursor) reservePage(offset int64) error {
 	const (
-		// smallChunkBytes is the chunk size below which the page's header is not read just to learn the page's size.
+		// smallChunkBytes is the column chunk size below which a page's header is not read just to learn the page's size.
 		smallChunkBytes = 1 << 20
-		// A page is decompressed and then decoded, while parquet-go still holds the page before it.
+		// pageCopies counts the buffers in use at once: the decompressed page, the decoded page, and the previous page.
 		pageCopies = 3
 		// largePageBytes exceeds the pages of Sidenote's files. DuckDB ends a page once it has 100 MiB.
 		largePageBytes = 48 << 20
@@ -407,7 +408,7 @@ func (v *vector) bit(i int) int64 {
 	return int64(v.data[i/8] >> (i % 8) & 1)
 }
 
-// text does not copy the string, which would take most of the time of a search.
+// text returns string i without a copy, because copying would take most of the time of a search.
 func (v *vector) text(i int) string {
 	text := v.data[v.offsets[i]:v.offsets[i+1]]
 	return unsafe.String(unsafe.SliceData(text), len(text))

@@ -21,14 +21,15 @@ import (
 )
 
 const (
-	// indexProperty is the footer key that locates the index: compressed lists, followed by the granules that describe
-	// them. Its value holds the version, the index's offset in the file, and the span of the granules.
+	// indexProperty is the footer key that locates the search index. The index consists of compressed lists of words and
+	// IDs, followed by a table of granules (runs of rows) that point to those lists. The key's value holds the version,
+	// the index's offset in the file, and the byte range of that table.
 	indexProperty       = "sidenote.index"
 	indexPropertyFormat = "%s %d %d %d %d"
-	// indexVersion begins with the version of the layout in this file.
+	// indexVersion combines the version of the search index's layout with the version of its word lists.
 	indexVersion = "1-" + search.VocabularyVersion
 
-	// maxSpanBytes bounds what a reader allocates for one span, before and after decompression.
+	// maxSpanBytes bounds what a reader allocates for one byte range of the search index, before and after decompression.
 	maxSpanBytes = 4 << 20
 	idHashBytes  = 4
 )
@@ -61,7 +62,8 @@ type indexedRows struct {
 	*Block
 }
 
-// Candidates ignores an invalid index instead of failing: PyArrow keeps indexProperty when it rewrites a file.
+// Candidates returns the rows that the search index cannot rule out. It ignores an invalid index instead of failing,
+// because PyArrow keeps indexProperty when it rewrites a file.
 func (b indexedRows) Candidates(
 	ctx context.Context, rows table.Selection, lookup table.Lookup,
 ) (table.Selection, error) {
@@ -87,17 +89,17 @@ func (b indexedRows) Candidates(
 	return append(kept, rows...), nil
 }
 
-// indexReader reads the index for one lookup.
+// indexReader reads a block's search index for one lookup of words or IDs.
 type indexReader struct {
 	src    *source
 	offset int64
-	// hasFailed is set by the first span that cannot be read. From then on, nothing is ruled out.
+	// hasFailed is set once a part of the index cannot be read. From then on, the index rules out no rows.
 	hasFailed bool
-	// These buffers are reused from span to span.
+	// These buffers are reused for each part of the index that is read.
 	raw, list, hexWords []byte
 }
 
-// readGranules returns none unless the file has an intact index of this version.
+// readGranules returns the entries of the search index, or none unless the index is intact and of this version.
 func (r *indexReader) readGranules() []granule {
 	property, _ := r.src.block.file.Lookup(indexProperty)
 	var version string
@@ -144,10 +146,10 @@ func listHasAny(list []byte, hashes map[uint32]bool) bool {
 	return false
 }
 
-// NewReader fails only for invalid options.
+// zstd.NewReader fails only for invalid options.
 var listDecoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxSpanBytes))
 
-// readList decompresses a span into a buffer.
+// readList decompresses a byte range of the search index into a buffer.
 func (r *indexReader) readList(at span, buffer []byte) []byte {
 	if !r.readSpan(at) {
 		return nil
@@ -157,7 +159,7 @@ func (r *indexReader) readList(at span, buffer []byte) []byte {
 	return list
 }
 
-// readSpan reads a span into r.raw, and reports whether it is intact.
+// readSpan reads a byte range of the search index into r.raw, and reports whether it is intact.
 func (r *indexReader) readSpan(at span) bool {
 	r.hasFailed = r.hasFailed || at.Length > maxSpanBytes || r.src.ctx.Err() != nil
 	if !r.hasFailed {

@@ -25,7 +25,7 @@ const (
 	// Rows are indexed only if their distinct words are minCompression times smaller than the rows. Images and tensors
 	// fail that test: their index would take much space and save little time.
 	minCompression = 4
-	// A single row may add freeRowWordBytes beyond that, because its words can recur in other rows.
+	// freeRowWordBytes is what one row may add to the word list beyond minCompression, because words recur in other rows.
 	freeRowWordBytes = 16 << 10
 	maxRowWordBytes  = 1 << 20
 
@@ -46,13 +46,13 @@ type indexWriter struct {
 	ids        []byte
 	firstIDRow uint32
 
-	// spans are the bytes of the index so far, whose total length is size.
+	// spans are the encoded parts of the search index so far. size is their total length.
 	spans    [][]byte
 	size     uint32
 	granules []granule
 }
 
-// append adds a row as it is stored.
+// append adds a row to the search index. The row must be in the form in which the file stores it.
 func (w *indexWriter) append(x *table.Exchange) {
 	if w.size >= maxIndexBytes || len(w.granules) >= maxGranules {
 		return
@@ -77,7 +77,7 @@ func (w *indexWriter) append(x *table.Exchange) {
 	}
 }
 
-// addWords returns false, and leaves the lists as they were, if a row cannot be indexed.
+// addWords adds a row's words to the word lists. If the row cannot be indexed, it changes nothing and returns false.
 func (w *indexWriter) addWords(x *table.Exchange) bool {
 	v := &w.vocabulary
 	words, hexWords := v.Words, v.HexWords
@@ -133,7 +133,8 @@ func (w *indexWriter) addSpan(data []byte) span {
 	return added
 }
 
-// finish completes spans, and returns the value of indexProperty for an index at an offset of the file.
+// finish completes the search index, which will be stored at offset in the file, and returns the value of
+// indexProperty.
 func (w *indexWriter) finish(offset int64) string {
 	w.cutWords()
 	w.cutIDs()

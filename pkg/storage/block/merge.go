@@ -28,8 +28,9 @@ type Merge struct {
 	rows     concatenation
 }
 
-// NewMerge prepares the merge of two or more flushed or merged blocks of one partition and origin, which must stay
-// open. The inputs must share no segment, and total at most [MaxSegments]. The error is a [table.UnreadableError].
+// NewMerge prepares the merge of two or more flushed or merged blocks that one head wrote for the same day, namespace
+// and team. The blocks must stay open. The inputs must share no segment, and total at most [MaxSegments]. The error is
+// a [table.UnreadableError].
 func NewMerge(inputs []*Block) (*Merge, error) {
 	m := new(Merge)
 	for i, input := range inputs {
@@ -63,7 +64,7 @@ func (m *Merge) Name() Name {
 	return m.name
 }
 
-// Write writes the rows of the inputs in block order, as [Write] does. It holds a batch of rows, a row group,
+// Write writes the rows of the inputs grouped by conversation, as [Write] does. It holds a batch of rows, a row group,
 // the index, and about 100 bytes for each row: 120 MiB for the largest file of short chats.
 func (m *Merge) Write(ctx context.Context, output io.Writer) error {
 	texts := make([]string, len(m.segments))
@@ -78,10 +79,10 @@ func CompareSegments(a, b uuid.UUID) int {
 	return bytes.Compare(a[:], b[:])
 }
 
-// originOffset locates the origin in a segment's ID: 4 random bytes that all segments of one head share.
+// originOffset locates the origin in a segment's ID. The origin is 4 random bytes that identify the segment's head.
 const originOffset = 12
 
-// WithOrigin returns the ID of a new segment with the origin of an earlier one of the same head.
+// WithOrigin copies the origin, the bytes that identify a head, from an earlier segment's ID into a new segment's ID.
 func WithOrigin(id, earlier uuid.UUID) uuid.UUID {
 	copy(id[originOffset:], earlier[originOffset:])
 	return id
@@ -142,8 +143,8 @@ func (b *Block) segmentList() string {
 // a merge that have not been deleted yet, and every reader must ignore them.
 //
 // readSegments returns [Block.Segments] for the name at an index. It is called only for merged blocks, and only if the
-// names leave a doubt, which they seldom do. A block for which it returns a [table.UnreadableError] neither supersedes
-// nor is superseded. Other errors are passed on.
+// names alone cannot rule out an input, which is rare. A block for which it returns a [table.UnreadableError] neither
+// supersedes nor is superseded. Other errors are passed on.
 func Superseded(names []Name, readSegments func(index int) ([]uuid.UUID, error)) (map[Name]bool, error) {
 	mergedIndexes := make(map[string][]int)
 	for i, name := range names {

@@ -68,14 +68,15 @@ type Name struct {
 	kind  Kind
 	times table.TimeRange
 
-	// These are set for KindFlushed and KindMerged. The strings are slugs, and the last two are empty without --team-by.
+	// These fields are set for KindFlushed and KindMerged. The strings are encoded by slug. teamBy and team are empty
+	// without --team-by.
 	segment     uuid.UUID
 	numSegments int
 	namespace   string
 	teamBy      string
 	team        string
 
-	// catalogTable is set for KindCompacted.
+	// catalogTable is the name of the file's Iceberg table. It is set only for KindCompacted.
 	catalogTable string
 }
 
@@ -215,7 +216,7 @@ func (n Name) Partition() string {
 	return prefix
 }
 
-// Tenant returns the slugs of the namespace, the team attribute and the team. They are empty unless
+// Tenant returns the namespace, the team attribute and the team, as the file name encodes them. They are empty unless
 // [Name.IsPartitioned], and the last two also if the table had no --team-by.
 func (n Name) Tenant() (namespace, teamBy, team string) {
 	return n.namespace, n.teamBy, n.team
@@ -328,7 +329,8 @@ func (n Name) hasNamespace(namespace string) bool {
 	return n.namespace == namespaceSlug(namespace)
 }
 
-// mayHaveAttribute can rule a value out only for the attribute that was --team-by when the block was written.
+// mayHaveAttribute returns false if the name proves that no row has this value of an attribute. A name records only the
+// attribute that was --team-by when the block was written.
 func (n Name) mayHaveAttribute(attribute, value string) bool {
 	return n.teamBy == "" || n.teamBy != slug(attribute) || n.team == teamSlug(value)
 }

@@ -42,7 +42,7 @@ func (b *Block) Scan(
 		if reader.keys == nil {
 			return reader.each(rows, func(row int, at position) { visit(row, reader.value(at)) })
 		}
-		// Read the vectors directly. Calling reader.value for each entry would slow down charts by attribute.
+		// Read the decoded pages directly. Calling reader.value for each entry would slow down charts by attribute.
 		keys, values := &reader.keys.vector, &reader.values.vector
 		return reader.each(rows, func(row int, at position) {
 			visit(row, table.Value{Key: keys.text(at.key), Text: values.text(at.value)})
@@ -82,7 +82,8 @@ func (b *Block) Match(
 	return matched.rows, nil
 }
 
-// subselection collects some of the candidates. Often all of them match, so it shares their memory until one is skipped.
+// subselection collects the matching rows of a selection. Often all rows match, so it shares the selection's memory
+// until a row is skipped.
 type subselection struct {
 	candidates, rows table.Selection
 }
@@ -94,7 +95,7 @@ func (s *subselection) add(row int) {
 		return
 	}
 	if length == cap(s.rows) {
-		// Grow once. The built-in append grows a long slice in small steps, and would copy it five times.
+		// Grow the slice once. The built-in append grows a long slice in small steps, and would copy it five times.
 		s.rows = slices.Grow(s.rows, length)
 	}
 	s.rows = append(s.rows, row)
@@ -213,11 +214,11 @@ func (b *Block) eachRowGroup(
 type columnReader struct {
 	column *table.Column
 	values *cursor
-	// keys is nil unless the column is a map.
+	// keys reads the keys of a map column. It is nil for other columns.
 	keys *cursor
 }
 
-// position locates a value, and the key of a map entry, in the current vectors of a columnReader's cursors.
+// position locates a value, and the key of a map entry, in the pages or dictionaries that a columnReader has decoded.
 type position struct {
 	key, value int
 }
@@ -317,7 +318,7 @@ func (r *columnReader) isNumeric() bool {
 	return r.column.Type == table.TypeInt || r.column.Type == table.TypeTimestamp || r.column.Type == table.TypeBool
 }
 
-// number returns a value of a numeric column by its index in the vector.
+// number returns a value of a numeric column by its index in the decoded page or dictionary.
 func (r *columnReader) number(index int) int64 {
 	switch values := &r.values.vector; r.column.Type {
 	case table.TypeBool:
@@ -363,7 +364,8 @@ type verdictCache struct {
 	verdicts  []verdict
 }
 
-// verdict is the predicate's result for a dictionary value. In a map, it holds only for the key that was tested last.
+// verdict is a predicate's cached result for a dictionary value. In a map column, it applies only to the last tested
+// key.
 type verdict struct {
 	key     int
 	isKnown bool
@@ -371,7 +373,7 @@ type verdict struct {
 }
 
 func (c *verdictCache) matches(at position) bool {
-	// Check each page, because a writer can switch from dictionary to plain encoding within a chunk.
+	// Check each page, because a writer can switch from dictionary to plain encoding within a column chunk.
 	isIndexed := c.reader.values.isIndexed && (c.reader.keys == nil || c.reader.keys.isIndexed)
 	if !isIndexed && c.reader.isNumeric() {
 		return c.predicate(table.Value{Int: c.reader.number(at.value)}) // This saves copying the result of value.

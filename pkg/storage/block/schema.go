@@ -52,7 +52,7 @@ func columnNode(column *table.Column) parquet.Node {
 	var node parquet.Node
 	switch column.Type {
 	case table.TypeTimestamp:
-		// DuckDB cannot compare the default, nanoseconds, with a TIMESTAMPTZ.
+		// Store microseconds, because DuckDB cannot compare the default, nanoseconds, with a TIMESTAMPTZ.
 		return parquet.Encoded(parquet.Timestamp(parquet.Microsecond), &parquet.DeltaBinaryPacked)
 	case table.TypeMap:
 		text := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
@@ -114,7 +114,7 @@ func newLayout(root *parquet.Column) (layout, error) {
 		}
 		leaves := []*parquet.Column{field}
 		if column.Type == table.TypeMap {
-			// Writers choose the name of the repeated group.
+			// Find a map's repeated group by its position, because each Parquet writer names that group differently.
 			entries := field.Columns()
 			if len(entries) != 1 || !entries[0].Repeated() {
 				return nil, wrongTypeError(column)
@@ -159,7 +159,7 @@ type nullability struct {
 	unsetLevel int
 }
 
-// newNullability describes a leaf of a file whose schema has passed newLayout.
+// newNullability describes the definition levels of a Parquet column in a file whose schema has passed newLayout.
 func newNullability(leaf *parquet.Column, column *table.Column) nullability {
 	n := nullability{column: column, setLevel: leaf.MaxDefinitionLevel()}
 	switch {

@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// The slugs of empty values. Spark and PyArrow would skip a file whose name begins with a dot or an underscore.
+// These stand for an empty namespace or team in a file name. Spark and PyArrow would skip a file whose name begins with
+// a dot or an underscore.
 const (
 	noNamespace = "without-namespace"
 	noTeam      = "without-team"

@@ -32,7 +32,7 @@ type source struct {
 	readErr error
 	// pageMemory accounts for the pages that the call holds. It is nil outside a request.
 	pageMemory *membudget.Scope
-	// isLargeReader is true while this call holds largeReader.
+	// isLargeReader is true while this call holds largeReader, the process-wide permit to read large pages.
 	isLargeReader bool
 }
 
@@ -58,7 +58,7 @@ func (s *source) reserveLargePage(bytes int64) error {
 	}
 }
 
-// release ends the call's reservations.
+// release frees the memory that the call has reserved for pages, and its permit to read large pages.
 func (s *source) release() {
 	s.pageMemory.Release()
 	if s.isLargeReader {

@@ -35,7 +35,7 @@ func WriteExpired(ctx context.Context, output io.Writer, original *Block, expire
 	return write(ctx, output, set, table.AllRows(set), original.segmentList())
 }
 
-// expiredRows removes the bodies of some rows in Read, the only method through which Write gets bodies.
+// expiredRows is a row set whose Read omits the bodies of the expired rows. Write gets bodies only through Read.
 type expiredRows struct {
 	table.RowSet
 	expired table.Selection
@@ -79,7 +79,7 @@ func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 	return writer.Close()
 }
 
-// sortedRow holds a row's sort key for block order.
+// sortedRow holds the key by which a row is sorted within a block.
 type sortedRow struct {
 	row               int
 	time              table.Timestamp
@@ -87,13 +87,13 @@ type sortedRow struct {
 	conversationStart table.Timestamp
 }
 
-// sortRows returns the rows in block order.
+// sortRows returns the rows in the order of a block: grouped by conversation, and then by time.
 func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]int, error) {
 	times, err := scanTimes(ctx, set, rows)
 	if err != nil {
 		return nil, err
 	}
-	// The order only helps compression, so the beginning of an ID is enough. A file can have a long one in each row.
+	// The order only helps compression, so sort by the start of each conversation ID. Whole IDs could take much memory.
 	const maxIDBytes = 64
 	conversationIDs := make([]string, len(rows))
 	previous := ""

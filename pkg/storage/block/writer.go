@@ -37,9 +37,9 @@ var aboveAllStrings = bytes.Repeat([]byte{0xFF}, parquet.DefaultColumnIndexSizeL
 type Writer struct {
 	file    *parquet.GenericWriter[any]
 	columns []columnWriter
-	// output is where file writes to.
+	// output is the destination of the Parquet writer. closeWithIndex redirects it to a buffer.
 	output *redirector
-	// index is nil for a file without one.
+	// index builds the search index. It is nil for a file without a search index.
 	index *indexWriter
 
 	groupBytes    int64
@@ -93,7 +93,7 @@ func NewWriter(output io.Writer) *Writer {
 
 // Append adds a sanitized copy of x. The bytes of its binary bodies must not be modified until Close.
 func (w *Writer) Append(x *table.Exchange) error {
-	// One invalid string would make DuckDB reject the whole file.
+	// Sanitize the row, because one string with invalid UTF-8 would make DuckDB reject the whole file.
 	sanitized := *x
 	sanitized.Sanitize()
 	return w.appendSanitized(&sanitized)
@@ -161,7 +161,7 @@ func (w *Writer) closeWithIndex() error {
 	if err := w.file.Close(); err != nil {
 		return err
 	}
-	// The tail begins with the bytes of the row group that parquet-go had buffered.
+	// The captured output begins with the last bytes of the row group that parquet-go had buffered.
 	rowGroupEnd := tail.Next(tail.Len() - int(w.file.File().Size()-indexOffset))
 	trailer := tail.Bytes()[tail.Len()-trailerBytes:]
 	pageIndexes := tail.Next(tail.Len() - trailerBytes - int(binary.LittleEndian.Uint32(trailer)))
@@ -221,7 +221,7 @@ func (w *Writer) widenPageBounds() {
 // columnWriter writes one of table.Columns.
 type columnWriter interface {
 	append(x *table.Exchange) error
-	// flush passes on the values that append has held back.
+	// flush passes the values that append has buffered to parquet-go.
 	flush() error
 }
 
@@ -251,7 +251,7 @@ func (w *shortWriter) append(x *table.Exchange) error {
 }
 
 func (w *shortWriter) flush() error {
-	// parquet-go adds an offset to the address of a nil slice, which the race detector forbids.
+	// Skip an empty batch: parquet-go would add an offset to the address of a nil slice, which the race detector forbids.
 	if len(w.batch) == 0 {
 		return nil
 	}
@@ -266,7 +266,7 @@ type mapWriter struct {
 	column       *table.Column
 	keys, values *parquet.ColumnWriter
 
-	// These are reused from row to row.
+	// These buffers are reused from row to row.
 	entries          []table.Value
 	keyRow, valueRow []parquet.Value
 }
@@ -358,7 +358,7 @@ func (w *longWriter) isFull(next string) bool {
 // repeatsRecent guesses whether much of a text is in one of the last few earlier texts, by a sample from its middle.
 func repeatsRecent(text string, earlier []string) bool {
 	const sampleBytes = 32
-	// A replay does not sort its rows, so a few conversations can be interleaved.
+	// maxCompared is how many earlier texts are searched. A replay's rows are unsorted, so conversations can interleave.
 	const maxCompared = 8
 
 	sample := text[len(text)/2:]
@@ -397,7 +397,7 @@ func parquetValue(column *table.Column, value table.Value) parquet.Value {
 	}
 }
 
-// stringValue does not copy the string. parquet-go only reads it.
+// stringValue wraps a string as a Parquet value without a copy, which is safe because parquet-go only reads it.
 func stringValue(text string) parquet.Value {
 	return parquet.ByteArrayValue(unsafe.Slice(unsafe.StringData(text), len(text)))
 }
