@@ -39,13 +39,13 @@ var errLargeResult = table.Invalidf("the result takes too much memory: " +
 type partial[T any] interface {
 	// Merge adds the result for other partitions. It must not modify its argument, which can be cached.
 	Merge(other T)
-	// SizeBytes estimates its memory.
+	// SizeBytes estimates the memory of the result.
 	SizeBytes() int
 }
 
 // aggregation describes a query whose result can be computed for each partition on its own.
 type aggregation[T partial[T]] struct {
-	// name must include every parameter of compute, because it is part of the cache key.
+	// name identifies the aggregation in the cache key, so it must include every parameter of compute.
 	name    string
 	compute func(ctx context.Context, set table.RowSet, matching table.Selection) (T, error)
 	empty   func() T
@@ -55,7 +55,7 @@ type aggregation[T partial[T]] struct {
 	scansScores bool
 }
 
-// run merges the results of all partitions, and returns those that it had to skip.
+// run merges the results of all partitions, and returns the unreadable files that it skipped.
 func (a aggregation[T]) run(
 	ctx context.Context, e *Executor, filter table.Filter,
 ) (total T, unreadable []*table.UnreadableError, err error) {
@@ -75,7 +75,8 @@ func (a aggregation[T]) run(
 	memory := membudget.NewScope(ctx)
 	for _, window := range windows {
 		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) {
-			// Allow half of the free memory, because the result of these days exists twice while it is merged into the total.
+			// Allow half of the free memory, because the result of this window of days exists twice while it is merged into
+			// the total.
 			return a.mergePlan(ctx, e, p, (e.MaxAggregationBytes-totalBytes)/2)
 		})
 		if errors.Is(err, errLargeResult) {
@@ -103,7 +104,7 @@ func (a aggregation[T]) mergePlan(ctx context.Context, e *Executor, p *plan, max
 	defer sum.memory.Release()
 	unmerged := semaphore.NewWeighted(maxUnmergedBytes)
 
-	// Each result is merged at once, because the order does not matter and results can be large.
+	// Each partition's result is merged at once, because the order does not matter and results can be large.
 	mergePartition := func(ctx context.Context, partition *Partition) error {
 		matcher := p.matcherFor(partition)
 		key := cacheKey{partition: partition.CacheKey, aggregation: a.name, filter: filterKeys[matcher]}
@@ -124,7 +125,8 @@ func (a aggregation[T]) mergePlan(ctx context.Context, e *Executor, p *plan, max
 	return sum.total, err
 }
 
-// withResult passes a partition's result to use, and holds the result's memory in unmerged until use returns.
+// withResult computes a partition's result and passes it to use. Until use returns, the result's size counts against
+// the semaphore unmerged.
 func (a aggregation[T]) withResult(
 	ctx context.Context, partition *Partition, matcher *rowfilter.Matcher, unmerged *semaphore.Weighted, use func(T) error,
 ) error {
@@ -245,7 +247,7 @@ func newNameSet() *nameSet {
 	return &nameSet{names: make(map[string]bool)}
 }
 
-// add copies a name, unless there is no room for it.
+// add stores a copy of a name, unless the set would then exceed maxNamesBytes.
 func (s *nameSet) add(name string) {
 	if !s.names[name] && s.bytes+len(name) <= maxNamesBytes {
 		s.names[strings.Clone(name)] = true
@@ -255,7 +257,7 @@ func (s *nameSet) add(name string) {
 
 func (s *nameSet) Merge(other *nameSet) {
 	for name := range other.names {
-		// A foreign file can hold invalid UTF-8, and Scan, unlike Read, does not sanitize it.
+		// A file from another program can hold invalid UTF-8, and Scan, unlike Read, does not sanitize it.
 		s.add(strutil.ValidUTF8(name))
 	}
 }

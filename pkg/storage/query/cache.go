@@ -41,10 +41,10 @@ type resultCache struct {
 	maxBytes int
 
 	mu sync.Mutex
-	// entries is an interface, so that importers of this package do not compile the generic type again.
+	// entries is declared as an interface, so that importers of this package do not compile the generic type again.
 	entries   simplelru.LRUCache[cacheKey, cacheEntry]
 	sizeBytes int
-	// purged is canceled and replaced by each purge.
+	// purged is a context that is canceled and replaced each time that the cache is emptied.
 	purged context.Context
 	cancel context.CancelFunc
 }
@@ -59,14 +59,14 @@ func newResultCache(maxBytes int) *resultCache {
 	return c
 }
 
-// nextPurge returns a context that the next purge cancels.
+// nextPurge returns a context that is canceled when the cache is next emptied, as after an erasure.
 func (c *resultCache) nextPurge() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.purged
 }
 
-// get returns a result that must not be modified.
+// get returns a cached result, which the caller must not modify.
 func (c *resultCache) get(key cacheKey) (any, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// maxCandidates bounds the conversations that are looked up in one pass over the partitions.
+// maxCandidates bounds the conversations that are looked up in one scan of the partitions.
 const maxCandidates = 4096
 
 var (
@@ -45,8 +45,8 @@ func (e *Executor) Conversations(ctx context.Context, query table.ConversationQu
 	return lister.newPage(ctx)
 }
 
-// conversationLister finds the conversations of one page. It walks back in time from the end of the previous page. The
-// first turn that it meets of a conversation is a candidate, and is listed unless an earlier page had a later turn.
+// conversationLister finds the conversations of one page. It walks back in time from the end of the previous page. It
+// lists each conversation at the first turn that it meets, unless an earlier page had a later turn.
 type conversationLister struct {
 	query   table.ConversationQuery
 	planner *planner
@@ -62,7 +62,7 @@ func (l *conversationLister) findLatestTurns(ctx context.Context) error {
 	if asOf := l.query.AsOf; asOf != nil {
 		l.planner.period.Max = min(l.planner.period.Max, asOf.Time)
 		if after == nil || after.Compare(*asOf) > 0 {
-			// The smallest key that is greater than AsOf.
+			// Start at the smallest key that is greater than AsOf, so that the walk back in time includes the row at AsOf.
 			after = &table.Key{Time: asOf.Time, CorrelationID: asOf.CorrelationID + "\x00"}
 		}
 	}
@@ -78,7 +78,7 @@ func (l *conversationLister) findLatestTurns(ctx context.Context) error {
 	for _, window := range windows {
 		isSeen, latest := l.isSeen, l.latest
 		_, err := readWindow(ctx, l.planner, window, func(p *plan) (struct{}, error) {
-			// Reset the state, because readWindow repeats this function after a conflict.
+			// Reset the state, because readWindow repeats this function if a file changes during the query.
 			l.isSeen, l.latest = maps.Clone(isSeen), latest
 			m := newMerger(p, newestFirst, after)
 			defer m.close()
@@ -91,9 +91,9 @@ func (l *conversationLister) findLatestTurns(ctx context.Context) error {
 	return nil
 }
 
-// fillPage adds the conversations in m's rows to the page, until the page is full.
+// fillPage adds the conversations in the merger's rows to the page, until the page is full.
 func (l *conversationLister) fillPage(ctx context.Context, m *merger) error {
-	// One more than the limit shows whether there is a next page.
+	// Look for one conversation more than the limit, to learn whether there is a next page.
 	for wanted := max(l.query.Limit-len(l.latest), 0) + 1; ; wanted = min(2*wanted, maxCandidates) {
 		candidates, err := l.nextCandidates(ctx, m, wanted)
 		if err != nil {
@@ -171,7 +171,8 @@ func (l *conversationLister) nextCandidates(ctx context.Context, m *merger, want
 	return candidates, nil
 }
 
-// findUnseen returns the indexes of the first rows of up to limit new conversations, and how many rows it looked at.
+// findUnseen returns the index of the first row of each conversation that was not seen before, for up to limit
+// conversations. walked is the number of rows that it examined.
 func (l *conversationLister) findUnseen(refs []reference, ids []string, limit int) (indexes []int, walked int) {
 	isFound := make(map[string]bool)
 	for ; walked < len(refs) && len(indexes) < limit; walked++ {
@@ -184,7 +185,7 @@ func (l *conversationLister) findUnseen(refs []reference, ids []string, limit in
 	return indexes, walked
 }
 
-// readExcerpts returns each reference's row in the form of [table.Conversation.Latest], or nil if it is unreadable.
+// readExcerpts reads the referenced rows without bodies and with shortened texts. An unreadable row is nil.
 func readExcerpts(ctx context.Context, m *merger, refs []reference) ([]*table.Exchange, error) {
 	var exchanges []*table.Exchange
 	for len(exchanges) < len(refs) {
@@ -270,7 +271,7 @@ func (l *conversationLister) newPage(ctx context.Context) (table.ConversationPag
 // turnTotals sums up some turns of a conversation.
 type turnTotals struct {
 	table.Conversation
-	// index is the conversation's position among the candidates of a turnLookup.
+	// index is the conversation's position in turnLookup.candidates.
 	index int
 	// inputTime is the time of the turn that FirstInput is from.
 	inputTime table.Timestamp
@@ -284,7 +285,7 @@ func singleTurn(x *table.Exchange) turnTotals {
 	return turn
 }
 
-// turnColumns are the columns that addValue uses.
+// turnColumns are the columns from which the totals of a conversation are computed.
 var turnColumns = []*table.Column{table.TimeColumn, failedColumn, inputTokensColumn, outputTokensColumn, modelColumn}
 
 func (t *turnTotals) addValue(column *table.Column, value table.Value) {
@@ -303,7 +304,7 @@ func (t *turnTotals) addValue(column *table.Column, value table.Value) {
 	}
 }
 
-// addModel keeps the smallest names, so that the result does not depend on the order of the partitions.
+// addModel records a model's name. It keeps the alphabetically first names, so the order of partitions does not matter.
 func (t *turnTotals) addModel(name string) {
 	index, isKnown := slices.BinarySearch(t.Models, name)
 	if name == "" || isKnown || index >= table.MaxConversationModels {
@@ -336,7 +337,7 @@ func (t *turnTotals) add(other turnTotals) {
 	}
 }
 
-// addTokens adds a count that a sender may have forged. It ignores a negative one, and saturates.
+// addTokens adds a token count that a sender may have forged. It ignores a negative one, and saturates.
 func addTokens(sum, count int64) int64 {
 	return sum + min(max(count, 0), math.MaxInt64-sum)
 }
@@ -360,7 +361,7 @@ func newTurnLookup(query table.ConversationQuery, candidates []*table.Exchange) 
 	return lookup
 }
 
-// findListed returns the distinct IDs of the turns in a partition that are not before the page's cursor.
+// findListed returns the IDs of the conversations with a turn in this partition that an earlier page has covered.
 func (l *turnLookup) findListed(ctx context.Context, p *plan, partition *Partition) ([]string, error) {
 	set, release, err := partition.openConversations(ctx, l.ids)
 	if err != nil {
@@ -397,7 +398,8 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 	}
 
 	totals := make(map[int]*turnTotals)
-	// A corrupt file can skip a row in the scan that it has just matched. That row counts in totals that are dropped.
+	// A corrupt file can skip a row in a scan although the row has just matched. Such a row is added to dummy totals,
+	// which are dropped.
 	totalsByRow := slices.Repeat([]*turnTotals{{}}, len(rows))
 	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		index := l.indexByID[value.Text]

@@ -30,15 +30,16 @@ type cursor struct {
 	partition *Partition
 	set       table.RowSet
 	release   func()
-	// isUnsorted is indexed by row. It is nil once no such rows are left.
+	// isUnsorted marks, by row number, the matching rows that are not sorted yet. It is nil once none are left.
 	isUnsorted []bool
 	// sortRows is about how many rows the last call of sortNext took.
 	sortRows int
-	// unmerged is in the order of the query. All unsorted rows have times that come after it.
+	// unmerged holds the sorted rows that the merger has not queued yet. All unsorted rows come later in the query's
+	// order.
 	unmerged []timedRow
-	// queued counts the references in the merger's queue. The partition is released once it has no rows left.
+	// queued counts this partition's rows in the merger's queue. The partition is released once it has no rows left.
 	queued int
-	// isUnreadable is set if the partition turns out to be corrupt. Its references stay, but give no values or rows.
+	// isUnreadable is set if the partition turns out to be corrupt. Its queued rows stay queued, but read as nil.
 	isUnreadable bool
 }
 

@@ -25,8 +25,8 @@ type hitReader struct {
 	turns      *turnIndex
 }
 
-// read returns one hit for each match, in the same order. A hit has no exchange if the row is gone or unreadable, or no
-// longer contains the words. The hits count against the memory budget in ctx.
+// read returns a search result (a hit) for each matching exchange, in the same order. A hit has no exchange if the row
+// is gone or unreadable, or no longer contains the words. The hits count against the memory budget in ctx.
 func (r *hitReader) read(ctx context.Context, matches []*table.Exchange) ([]table.Hit, error) {
 	times := make([]table.TimeRange, len(matches))
 	for i, x := range matches {
@@ -85,7 +85,8 @@ func (r *hitReader) readWithoutBodies(
 	return hits, remaining, nil
 }
 
-// readWithBodies skips the rows that lack the words. Such a row can share its key with a match.
+// readWithBodies reads whole rows and returns their hits. It skips a row that lacks the search words: such a row only
+// shares its time and correlation ID with a match.
 func (r *hitReader) readWithBodies(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Hit, error) {
 	exchanges, err := readAndReserve(ctx, set, rows, table.AllColumns)
 	if err != nil {
@@ -102,7 +103,7 @@ func (r *hitReader) readWithBodies(ctx context.Context, set table.RowSet, rows t
 }
 
 func (r *hitReader) newHit(x *table.Exchange, snippets []table.Snippet) table.Hit {
-	// The excerpts can come from columns that the projection drops.
+	// Add the excerpts before applying the projection, which may drop the columns that they come from.
 	snippets = r.search.AddExcerpts(snippets, x)
 	resent := r.turns.get(x).resent
 	return table.Hit{Exchange: r.projection.Apply(x), Snippets: snippets, Resent: resent}
@@ -151,11 +152,11 @@ func selectMatches(
 			return nil, err
 		}
 	}
-	// Apply the filter again: senders choose the keys, so another team's row can share one.
+	// Apply the filter again: senders choose times and correlation IDs, so another team's row can have the same ones.
 	return matcher.SelectWithoutWords(ctx, set, rows)
 }
 
-// matchID recognizes a match when it is read again. Senders choose the keys, so two models can use the same one.
+// matchID identifies a matching row when it is read again. It includes the service, because senders can reuse IDs.
 type matchID struct {
 	turnID
 	namespace, service, component string

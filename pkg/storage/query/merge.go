@@ -39,7 +39,7 @@ func (d direction) ends(times table.TimeRange) (first, last table.Timestamp) {
 type reference struct {
 	timedRow
 	cursor *cursor
-	// correlationID is set only if another reference has the same time, or by a ranker.
+	// correlationID breaks ties. It is loaded only if another row has the same time, or if the query sorts by a column.
 	correlationID string
 }
 
@@ -51,7 +51,7 @@ func (r reference) hasSameKey(other reference) bool {
 type merger struct {
 	plan      *plan
 	direction direction
-	// after is the key after which the queue starts, or nil.
+	// after is the key (time and correlation ID) after which the queue starts. It is nil to start at the first row.
 	after *table.Key
 
 	// unopened lists the partitions that are not open yet, in the order in which the query reaches them.
@@ -88,7 +88,7 @@ func (m *merger) peek(ctx context.Context, count int) ([]reference, error) {
 
 	sorted := len(m.queue)
 	for m.cursors.Len() > 0 && !m.mustOpen() {
-		// References with the same time enter the queue together, because only then can they be sorted.
+		// Rows with the same time enter the queue together, so that they can be sorted by correlation ID.
 		if len(m.queue) >= count && m.queue[len(m.queue)-1].time != m.cursors.nextTime() {
 			break
 		}
@@ -228,7 +228,7 @@ func (m *merger) scan(ctx context.Context, refs []reference, column *table.Colum
 	})
 }
 
-// referenceGroup is the part of a list of references that points to one partition.
+// referenceGroup holds those rows of a batch that are in one partition.
 type referenceGroup struct {
 	cursor *cursor
 	rows   table.Selection
@@ -268,7 +268,7 @@ func (m *merger) forEachGroup(
 	})
 }
 
-// cursorHeap implements [heap.Interface] for the cursors that have unmerged rows.
+// cursorHeap implements [heap.Interface] for the open partitions with rows left, by the time of their next row.
 type cursorHeap struct {
 	direction direction
 	items     []*cursor

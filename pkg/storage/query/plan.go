@@ -23,7 +23,7 @@ import (
 const (
 	// maxParallelScans is how many partitions a query reads at once. It hides the latency of a bucket.
 	maxParallelScans = 16
-	// maxParallelReads is the same for texts and bodies, whose pages have up to 16 MiB.
+	// maxParallelReads is how many partitions a query reads texts or bodies from at once. Such pages take up to 16 MiB.
 	maxParallelReads = 4
 	// maxAttempts bounds how often a replaced partition is reopened in one snapshot, and in how many snapshots it may
 	// fail.
@@ -35,12 +35,12 @@ type plan struct {
 	matcher *rowfilter.Matcher
 	// untimedMatcher is the filter without its period, for the partitions that lie wholly within the plan's days.
 	untimedMatcher *rowfilter.Matcher
-	// sample is set only by Select.
+	// sample restricts a Select to a sample of the rows. Other queries leave it zero.
 	sample table.Sample
-	// partitions are the snapshot's partitions that overlap the window.
+	// partitions are the snapshot's partitions that overlap the plan's days.
 	partitions []Partition
 	releases   []func()
-	// scores is nil unless the query needs them.
+	// scores joins the exchanges with their scores. It is nil unless the query needs scores.
 	scores *scoreJoin
 	// purged is canceled by the first [Executor.Purge] after the snapshot was begun.
 	purged     context.Context
@@ -53,7 +53,7 @@ func (p *plan) close() {
 	}
 }
 
-// takeSnapshot returns the partitions of a source, which the plan releases.
+// takeSnapshot returns the current partitions of a source. Closing the plan releases them.
 func (p *plan) takeSnapshot(ctx context.Context, source Source, hint table.Filter) ([]Partition, error) {
 	matcher, err := rowfilter.Compile(hint)
 	if err != nil {
@@ -72,7 +72,8 @@ func (p *plan) takeSnapshot(ctx context.Context, source Source, hint table.Filte
 	return snapshot.Partitions, nil
 }
 
-// isCacheable reports whether the results so far depend only on the cache keys of their partitions and on filterKey.
+// isCacheable reports whether the plan's results may be cached: not for a lookup by IDs, or after an unreadable score
+// file.
 func (p *plan) isCacheable() bool {
 	return !p.matcher.Filter().HasIDs() && (p.scores == nil || !p.scores.isIncomplete.Load())
 }
@@ -97,7 +98,7 @@ func (p *plan) open(ctx context.Context, partition *Partition) (table.RowSet, fu
 func (p *plan) selectRows(
 	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,
 ) (table.Selection, error) {
-	// The sample comes first, because the filter can have words, and so read bodies.
+	// Apply the sample first, because a filter with search words has to read bodies.
 	rows, err := p.sample.Select(ctx, set, rows)
 	if err != nil {
 		return nil, err
@@ -123,7 +124,7 @@ func (p *plan) handleFailure(partition *Partition, err error) error {
 		return nil
 	}
 	if isReplaced(err) {
-		// To a caller, ErrNotFound would mean that the exchange does not exist.
+		// Report a conflict instead: to a caller, ErrNotFound would mean that the exchange does not exist.
 		return &conflictError{partition: partition.Name}
 	}
 	return fmt.Errorf("read %s: %w", partition.Name, err)
@@ -135,7 +136,7 @@ func mapPartitions[T any](
 	ctx context.Context, p *plan, partitions []Partition,
 	compute func(context.Context, *Partition) (T, error), merge func(T),
 ) error {
-	// Chunks bound the number of results that wait for their turn.
+	// Process a few partitions at a time, to bound the number of results that wait to be merged.
 	for chunk := range slices.Chunk(partitions, maxParallelScans) {
 		results := make([]*T, len(chunk))
 		err := inParallel(ctx, len(chunk), p.parallelism(), func(ctx context.Context, i int) error {
@@ -176,7 +177,8 @@ func inParallel(ctx context.Context, count, limit int, task func(ctx context.Con
 	return group.Wait()
 }
 
-// retryReplaced calls read again if it fails because a partition was replaced or deleted, but not if it has moved.
+// retryReplaced calls read again if it fails because a partition was replaced or deleted, but not if compaction moved
+// its rows.
 func retryReplaced(read func() error) error {
 	err := read()
 	for attempt := 1; attempt < maxAttempts && isReplaced(err) && !errors.Is(err, ErrMoved); attempt++ {
@@ -204,7 +206,7 @@ func (p *Partition) openConversations(ctx context.Context, ids []string) (table.
 		return p.open(ctx)
 	}
 	mayContain, err := p.MayContainConversations(ctx, ids)
-	// A check that fails because the partition was replaced says nothing, but Open finds its current rows.
+	// If the partition was replaced, the failed check proves nothing. Open then finds the partition's current rows.
 	if mayContain || isReplaced(err) {
 		return p.open(ctx)
 	}

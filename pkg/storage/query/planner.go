@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// maxWindowDays bounds the days whose partitions a query has in memory, and reads again after a conflict.
+	// maxWindowDays bounds the days whose partitions a query has in memory, and reads again if a file changes.
 	maxWindowDays = 32
 	// maxSnapshots bounds how often a query rereads the same days because their files have changed. A round of compaction
 	// moves hundreds of files.
@@ -27,8 +27,8 @@ const (
 	day = table.Timestamp(24 * time.Hour / time.Microsecond)
 )
 
-// planner divides the period of one query into windows, and makes a plan for each. A row has one time, so it is in one
-// window, whichever snapshot that is read from.
+// planner divides the period of one query into windows (runs of days that are read from one snapshot), and makes a plan
+// for each. A row has one time, so it is in one window, whichever snapshot that is read from.
 type planner struct {
 	executor *Executor
 	// period is the filter's time range.
@@ -36,8 +36,8 @@ type planner struct {
 	// untimedMatcher is the filter without its period.
 	untimedMatcher *rowfilter.Matcher
 	skipsPending   bool
-	// scansScores is for a query that reads table.ScoresColumn apart from its filter, and fillsScores for one that returns
-	// Exchange.Scores.
+	// scansScores is set for a query that reads table.ScoresColumn apart from its filter, and fillsScores for one that
+	// returns Exchange.Scores.
 	scansScores, fillsScores bool
 	unreadable               unreadableFiles
 
@@ -63,8 +63,8 @@ func (e *Executor) newPlanner(ctx context.Context, filter table.Filter) (*planne
 	return p, nil
 }
 
-// windows divides a period without gaps, in the given order. The first window spans firstDays of the source's days, and
-// each further window twice as many, up to maxWindowDays.
+// windows divides a period into adjacent runs of days, called windows, in the given order. The first window spans
+// firstDays of the source's days, and each further window twice as many, up to maxWindowDays.
 func (p *planner) windows(
 	ctx context.Context, period table.TimeRange, order direction, firstDays int,
 ) ([]table.TimeRange, error) {
@@ -103,7 +103,7 @@ func wholeDay(t table.Timestamp) table.TimeRange {
 	return table.TimeRange{Min: midnight, Max: midnight + day - 1}
 }
 
-// newPlan takes a snapshot of the part of a window that is in the filter's period.
+// newPlan takes a snapshot of the part of a run of days that is in the filter's period.
 func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -158,7 +158,7 @@ func (p *planner) listPartitions(ctx context.Context, result *plan) error {
 	return result.scores.addScores(ctx, requiresScore)
 }
 
-// readWindow calls read with a plan of the window, and repeats that with a new plan after a conflict.
+// readWindow calls read with a plan for a run of days. If a file changes meanwhile, it retries with a new snapshot.
 func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, read func(*plan) (T, error)) (T, error) {
 	var conflicts conflictCounter
 	for {
@@ -175,7 +175,8 @@ func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, 
 }
 
 // collect calls find for each partition that overlaps one of the periods, and returns all results in any order. A
-// partition that spans several windows is passed once for each, so find must apply the plan's matcher.
+// partition that spans several of the planner's runs of days is passed once for each run, so find must apply the plan's
+// matcher.
 func collect[T any](
 	ctx context.Context, p *planner, periods []table.TimeRange,
 	find func(context.Context, *plan, *Partition) ([]T, error),

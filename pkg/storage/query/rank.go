@@ -16,36 +16,38 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxRankedRows bounds the rows that one pass over the partitions finds. A longer result takes several passes.
+// maxRankedRows bounds the rows that a sorted query finds in one scan of all partitions. A longer result takes more
+// scans.
 const maxRankedRows = 16 << 10
 
-// rankedRow is a matching row with its position.
+// rankedRow is a matching row with its position in the sort order.
 type rankedRow struct {
 	table.Position
-	// partition is an index in the plan. Together with row, it orders the rows that have the same position.
+	// partition is an index into plan.partitions. Together with row, it orders rows whose sort values and keys are equal.
 	partition, row int
 	// numRows is the partition's row count when it was ranked.
 	numRows int
 }
 
-// ranker finds the matching rows in the order of a [table.Sort]. Each pass reads only the columns of the filter, the
-// sort and the key, and keeps the first rows after the point where the previous pass ended. No partition stays open.
+// ranker finds the matching rows in the order of a [table.Sort]. It scans all partitions once for each batch of
+// results. Each such pass reads only the columns of the filter, the sort and the key, and keeps the first rows after
+// the point where the previous pass ended. No partition stays open.
 type ranker struct {
 	plan *plan
 	sort table.Sort
-	// ties is the order of the rows that have the same value.
+	// ties is the order, by time, of the rows that have the same sort value.
 	ties direction
-	// passRows is how many rows a pass keeps.
+	// passRows is how many rows the ranker keeps from one scan of all partitions.
 	passRows int
 
-	// after is the last row that was found, or nil.
+	// after is the last row found so far, after which the next scan continues. It is nil at the start.
 	after       *rankedRow
 	isExhausted bool
 }
 
 // newRanker starts after a position, which may be nil. limit is the number of wanted rows, or 0 for all.
 func newRanker(p *plan, sort table.Sort, ties direction, after *table.Position, limit int) *ranker {
-	// Compaction moves the latest files, so they are read as soon after the snapshot as possible.
+	// Read the newest files first, because compaction is most likely to replace those after the snapshot.
 	slices.SortStableFunc(p.partitions, func(a, b Partition) int { return newestFirst.compare(a.Times.Max, b.Times.Max) })
 	r := &ranker{plan: p, sort: sort, ties: ties, passRows: maxRankedRows}
 	if limit > 0 && limit < maxRankedRows {
@@ -57,8 +59,8 @@ func newRanker(p *plan, sort table.Sort, ties direction, after *table.Position, 
 	return r
 }
 
-// peek is [merger.peek] for a merger without partitions, whose queue the ranker fills. It holds one reference back
-// until the end, so that the caller can tell whether a batch ends between two rows with the same key.
+// peek returns up to count of the next rows in sort order, and refills the merger's queue if needed. It holds one row
+// back until the end, so that the caller can tell whether a batch ends between two rows with the same key.
 func (r *ranker) peek(ctx context.Context, m *merger, count int) ([]reference, error) {
 	if len(m.queue) <= 1 && !r.isExhausted {
 		rows, err := r.nextPass(ctx)
@@ -178,7 +180,7 @@ func scanCorrelationIDs(ctx context.Context, set table.RowSet, rows []rankedRow)
 	})
 }
 
-// compareRoughly compares the values and the times.
+// compareRoughly orders two rows by sort value and then by time. It ignores their correlation IDs.
 func (r *ranker) compareRoughly(a, b *rankedRow) int {
 	return cmp.Or(r.sort.CompareValues(a.Position, b.Position), r.ties.compare(a.Key.Time, b.Key.Time))
 }
@@ -192,7 +194,7 @@ func (r *ranker) compare(a, b rankedRow) int {
 	)
 }
 
-// merge returns as many of the first rows of two sorted lists as a pass keeps.
+// merge merges two sorted lists of rows, and returns at most the first r.passRows.
 func (r *ranker) merge(a, b []rankedRow) []rankedRow {
 	isUnchanged := len(b) == 0 || len(a) == r.passRows && r.compare(a[len(a)-1], b[0]) < 0
 	if isUnchanged {
@@ -229,8 +231,8 @@ func (r *ranker) references(rows []rankedRow) []reference {
 	return refs
 }
 
-// reopenedRows opens a partition for each call, because the rows of a pass can be in thousands of files. A partition
-// is replaced only to remove rows, so the rows still have their numbers if the size is the same.
+// reopenedRows opens a partition for each call, because the rows of a sorted result can be in thousands of files. A
+// partition is replaced only to remove rows, so the rows still have their numbers if the size is the same.
 type reopenedRows struct {
 	partition *Partition
 	numRows   int

@@ -41,14 +41,15 @@ type turn struct {
 	id turnID
 	// isResent is true if the turn matches only because its request repeats earlier turns.
 	isResent bool
-	// followsMatch is true unless the turn is the first match of its conversation on its day.
+	// followsMatch is true if an earlier turn of the same conversation and day also matches the search.
 	followsMatch bool
-	// resent counts the resent turns between this turn and the next one that is not resent.
+	// resent counts the turns directly after this one that match only because they repeat earlier turns.
 	resent int
 }
 
-// foldTurns sorts the matching turns of one conversation and day, and counts the resent ones. The first is never
-// resent: the turn that introduced its words may be on an earlier day, outside the filter, or may not have been logged.
+// foldTurns sorts the matching turns of one conversation and day, and counts those that match only by repeating earlier
+// turns. The first turn is always shown: the turn that introduced its words may be on an earlier day, outside the
+// filter, or may not have been logged.
 func foldTurns(turns []turn) {
 	slices.SortFunc(turns, func(a, b turn) int { return a.id.key.Compare(b.id.key) })
 	shown := 0
@@ -71,12 +72,12 @@ type turnIndex struct {
 	turns    map[turnID]turn
 }
 
-// get returns the zero value for an exchange that stands alone.
+// get returns what is known about x as a turn, or the zero value if x belongs to no indexed conversation.
 func (t *turnIndex) get(x *table.Exchange) turn {
 	return t.turns[newTurnID(x)]
 }
 
-// load adds the conversations of a batch, on the days of its matches.
+// load indexes all matching turns of the conversations in a batch of search matches, on the days of those matches.
 func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) error {
 	if t.turns == nil || len(t.turns) > maxIndexedTurns {
 		t.isLoaded, t.turns = make(map[dayID]bool), make(map[turnID]turn)
@@ -125,7 +126,7 @@ func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) erro
 
 // turnFinder finds the matching turns of some conversations.
 type turnFinder struct {
-	// ids is sorted.
+	// ids holds the sorted IDs of the conversations.
 	ids []string
 	// matches holds all matches of the filter, or is nil if the turns must be searched for.
 	matches []*table.Exchange

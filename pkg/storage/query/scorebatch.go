@@ -25,10 +25,10 @@ var outputColumn = table.MustColumn("output")
 // scoreBatch joins some exchanges with their scores, one column at a time. A score belongs to the exchange with the same
 // time, correlation ID, namespace and team: see [scoring.Row].
 type scoreBatch struct {
-	// exchanges is in the order of their times, and not empty.
+	// exchanges lists the rows whose scores are wanted, sorted by time. It is never empty.
 	exchanges        []timedRow
 	withExplanations bool
-	// checksTenants is false if the namespaces and teams are known to be the same.
+	// checksTenants is false if the exchanges and the scores are known to be of the same namespace and team.
 	checksTenants bool
 
 	// candidates lists the exchanges whose time equals that of a score, in any order and with repetitions.
@@ -36,7 +36,7 @@ type scoreBatch struct {
 	scores     map[table.Key][]*storedScore
 }
 
-// storedScore is a version of a score, with the tenant of its exchange.
+// storedScore is a version of a score, with the namespace and team of its exchange.
 type storedScore struct {
 	table.Score
 	namespace, teamBy, team string
@@ -93,7 +93,7 @@ func sortByRow(list []timedRow) ([]timedRow, table.Selection) {
 	return list, rows
 }
 
-// scan sets a score for each of the rows.
+// scan reads each of the given score rows into the corresponding element of scores.
 func (b *scoreBatch) scan(ctx context.Context, set table.RowSet, rows table.Selection, scores []storedScore) error {
 	var reserveErr error
 	keep := func(text string) string {
@@ -152,7 +152,7 @@ func (b *scoreBatch) match(ctx context.Context, set table.RowSet, visit func(row
 	return nil
 }
 
-// dropOtherTenants narrows the matches of each of the rows to the scores with its namespace and team.
+// dropOtherTenants removes from each exchange's list of scores those of another namespace or team.
 func dropOtherTenants(ctx context.Context, set table.RowSet, rows table.Selection, matches [][]*storedScore) error {
 	owners := make([]struct {
 		namespace string

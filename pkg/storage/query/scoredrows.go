@@ -25,20 +25,20 @@ type scoredRows struct {
 	join     *scoreJoin
 	sources  []*scorePartition
 	cacheKey string
-	// hasOneTenant is true if all exchanges and all rows of the sources are known to be of the same tenant.
+	// hasOneTenant is true if the exchanges and all their score rows are known to be of one namespace and team.
 	hasOneTenant bool
-	// memory holds the column until the partition is released.
+	// memory accounts for the column of scores until the partition is released.
 	memory *membudget.Scope
 
 	mu sync.Mutex
-	// column is nil until it is needed.
+	// column holds the scores of all rows. It is nil until a query needs it.
 	column *scoreColumn
 }
 
 // scoreColumn is [table.ScoresColumn] for all rows of a partition.
 type scoreColumn struct {
 	numRows int
-	// entries is in the order of the rows.
+	// entries lists the scores, sorted by the row of their exchange.
 	entries []scoreEntry
 	// values stores each distinct value once, so that the scores of a month fit into the cache.
 	values    []table.Value
@@ -115,7 +115,8 @@ func clipExplanations(scores []table.Score) {
 	}
 }
 
-// loadColumn sets r.column. It is cached, so that another query about scores does not have to join them again.
+// loadColumn joins all rows with their scores into r.column. The result is cached, so that another query about scores
+// does not have to join them again.
 func (r *scoredRows) loadColumn(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,7 +124,7 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 		return nil
 	}
 	key := cacheKey{partition: r.cacheKey, aggregation: "column of scores"}
-	// A partition that was replaced since the snapshot has fewer rows, with other numbers.
+	// Compare the row counts: if the partition was replaced since the snapshot, its rows have been renumbered.
 	if cached, exists := r.join.cache.get(key); exists && cached.(*scoreColumn).numRows == r.NumRows() {
 		r.column = cached.(*scoreColumn)
 		return nil
@@ -151,7 +152,7 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 	return nil
 }
 
-// add appends the entries of a row. indexes maps each value to its position in c.values.
+// add appends the scores of a row. indexes maps each value to its position in c.values.
 func (c *scoreColumn) add(row int, scores []table.Score, indexes map[table.Value]int32) {
 	table.VisitScores(scores, func(value table.Value) {
 		index, exists := indexes[value]

@@ -32,7 +32,7 @@ type scoreJoin struct {
 
 	all   []*scorePartition
 	byDay map[table.Timestamp][]*scorePartition
-	// isIncomplete is set once a partition was unreadable. From then on, no result may be cached.
+	// isIncomplete is set once a partition of scores was unreadable. From then on, no result may be cached.
 	isIncomplete atomic.Bool
 }
 
@@ -40,9 +40,9 @@ type scoreJoin struct {
 type scorePartition struct {
 	*Partition
 
-	// mu lets one reader build the index while the others wait.
+	// mu lets one reader sort the partition's rows by time while the other readers wait.
 	mu sync.Mutex
-	// headIndex is the index of a partition without a cache key. The other indexes are in the cache.
+	// headIndex lists the rows by time, for a partition of the head. The lists of immutable partitions are in the cache.
 	headIndex []timedRow
 }
 
@@ -182,7 +182,7 @@ func sortByTime(ctx context.Context, set table.RowSet, rows table.Selection) ([]
 	return index, err
 }
 
-// within returns the part of an index that is in a period.
+// within returns the rows of a time-sorted list that are in a period.
 func within(index []timedRow, period table.TimeRange) []timedRow {
 	first := sort.Search(len(index), func(i int) bool { return index[i].time >= period.Min })
 	end := sort.Search(len(index), func(i int) bool { return index[i].time > period.Max })

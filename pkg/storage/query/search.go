@@ -147,7 +147,8 @@ func (s *searcher) selectBatches(ctx context.Context) iter.Seq2[matchBatch, erro
 	}
 }
 
-// dropResent returns the matches without those that only resend the words, unless the query includes them.
+// dropResent returns the matches without those that contain the search words only in repeated history, unless the query
+// includes them.
 func (s *searcher) dropResent(ctx context.Context, batch matchBatch) ([]*table.Exchange, error) {
 	if s.query.IncludeResent {
 		return batch.matches, nil
@@ -216,7 +217,7 @@ func (s *searcher) clampToLimit(rows int) int {
 	return min(rows, s.query.Limit-s.yieldedHits)
 }
 
-// countBatchRows returns how many of the first exchanges fit into a batch by the recorded sizes of their bodies.
+// countBatchRows returns how many of the first exchanges fit into maxBatchBytes, by the recorded sizes of their bodies.
 func countBatchRows(exchanges []*table.Exchange) int {
 	var total int64
 	for i, x := range exchanges {

@@ -75,10 +75,10 @@ type selector struct {
 	isKeySplit bool
 }
 
-// errPurged ends a run whose snapshot may have erased rows.
+// errPurged makes a Select continue from a new snapshot, because its current snapshot may contain erased rows.
 var errPurged = fmt.Errorf("requests were erased during the query: %w", table.ErrConflict)
 
-// run returns nil if there are no more exchanges, or the caller has stopped.
+// run yields the query's exchanges. It returns nil once there are no more, or the caller has stopped.
 func (s *selector) run(ctx context.Context) error {
 	var conflicts conflictCounter
 	for {
@@ -94,15 +94,15 @@ func (s *selector) run(ctx context.Context) error {
 	}
 }
 
-// yieldRemaining yields the exchanges after the last, from one snapshot of each window.
+// yieldRemaining yields the exchanges after the last one returned. It takes one snapshot for each run of days.
 func (s *selector) yieldRemaining(ctx context.Context) error {
 	windows, err := s.remainingWindows(ctx)
 	if err != nil {
 		return err
 	}
 
-	// Snapshot the latest window first, in either order, and end all later snapshots where that one ends. A replay would
-	// otherwise go on to read its own requests.
+	// Snapshot the latest run of days first, in either order, and end all later snapshots where that one ends. A replay
+	// would otherwise go on to read its own requests.
 	latestWindow := slices.MaxFunc(windows, func(a, b table.TimeRange) int { return cmp.Compare(a.Min, b.Min) })
 	latest, err := s.newReader(ctx, latestWindow)
 	if err != nil {
@@ -132,7 +132,7 @@ func (s *selector) order() direction {
 	return newestFirst
 }
 
-// remainingWindows returns at least one window. A sort needs all rows in the same one.
+// remainingWindows divides the unread period into one or more runs of days. A query with a sort gets a single run.
 func (s *selector) remainingWindows(ctx context.Context) ([]table.TimeRange, error) {
 	period := s.planner.period
 	switch {
@@ -166,12 +166,12 @@ func (s *selector) newReader(ctx context.Context, window table.TimeRange) (*batc
 	default:
 		reader.merger = newMerger(p, s.order(), nil)
 	}
-	// Release the files at a purge: a caller can stall for a day, and open files keep erased bytes on the disk.
+	// Release the files after an erasure: a caller can stall for a day, and open files keep erased bytes on the disk.
 	reader.ignorePurge = context.AfterFunc(p.purged, reader.release)
 	return reader, nil
 }
 
-// yieldWindow yields the rows of a reader, and closes it. hasStopped is false if the query goes on to the next window.
+// yieldWindow yields the rows of a reader, and closes it. hasStopped is false if the query goes on to further days.
 func (s *selector) yieldWindow(ctx context.Context, reader *batchReader) (hasStopped bool, err error) {
 	defer reader.close()
 	maxRows, _ := reader.plan.batchLimits()
@@ -208,7 +208,7 @@ func (s *selector) yieldUnreadable() bool {
 	return true
 }
 
-// yieldBatch stops early if the caller does, or with errPurged.
+// yieldBatch yields the rows of a batch. It stops early if the caller stops, or with errPurged after an erasure.
 func (s *selector) yieldBatch(ctx, purged context.Context, b batch) (hasStopped bool, err error) {
 	memory := membudget.NewScope(ctx)
 	defer memory.Release()
@@ -271,19 +271,19 @@ type batch struct {
 	isKeySplit bool
 }
 
-// batchReader reads the rows of a merger. It owns the merger and its plan, and releases them at a purge. It must be
-// closed.
+// batchReader reads the rows of a merger. It owns the merger and its plan, and releases them after an erasure. It must
+// be closed.
 type batchReader struct {
 	projection table.Projection
 	plan       *plan
-	// end is the later of the window's start and the plan's newest possible row.
+	// end is the time of the plan's newest possible row, or the start of the plan's days if that is later.
 	end         table.Timestamp
 	ignorePurge func() bool
 
 	mu sync.Mutex
-	// merger is nil once it is released.
+	// merger supplies the rows in order. It is nil once the reader has released its files.
 	merger *merger
-	// ranker is nil for a query in the order of the keys.
+	// ranker orders the rows of a query that sorts by a column. It is nil for a query in time order.
 	ranker *ranker
 }
 
@@ -305,8 +305,8 @@ func (r *batchReader) next(ctx context.Context, count int) (batch, error) {
 		return batch{}, err
 	}
 
-	// A query can resume only after a whole key. So the rows of a split key wait for the next batch, unless there are no
-	// others.
+	// A query can resume only after all rows with one time and correlation ID. So if the batch would end among such rows,
+	// they wait for the next batch, unless the batch holds no other rows.
 	result := batch{exchanges: exchanges, isFull: len(exchanges) < len(refs)}
 	if count = len(exchanges); count < len(m.queue) {
 		wholeKeyRows := slices.IndexFunc(m.queue, m.queue[count].hasSameKey)
@@ -373,7 +373,7 @@ func (m *merger) readBatch(
 		return nil, err
 	}
 
-	// The estimate can be too low, so no further partition is read once the batch is full.
+	// The estimated size of the batch can be too low, so no further partition is read once the batch is full.
 	_, maxBytes := m.plan.batchLimits()
 	var readBytes atomic.Int64
 	exchanges := make([]*table.Exchange, len(refs))
