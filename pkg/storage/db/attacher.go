@@ -48,10 +48,10 @@ type attacher struct {
 	scores    *scoreKeeper
 	clock     *clockGuard
 
-	// A lookup holds one unit of lookups until its scores are stored. exclusions counts the callers that block lookups.
+	// Each search for a score's exchange holds one unit of lookups. exclusions counts the callers that block searches.
 	lookups    *semaphore.Weighted
 	exclusions atomic.Int64
-	// searchedAt is when attachDue last searched for all waiting scores, and compactedAt when it last expired them.
+	// searchedAt and compactedAt are when attachDue last searched for all waiting scores, and last deleted old ones.
 	searchedAt, compactedAt time.Time
 }
 
@@ -128,12 +128,12 @@ func scoreID(request table.ScoreRequest, score table.Score) table.Digest {
 		score = table.Score{}
 	}
 	score.Time = score.Time.UTC()
-	// A valid score has a finite value, and a time that came from JSON or from the clock.
+	// Marshal cannot fail: a valid score has a finite value, and a time that came from JSON or from the clock.
 	content, _ := json.Marshal([]any{request.EventID, score, request.Where, request.Namespaces})
 	return table.NewDigest(string(content))
 }
 
-// exclude waits for the running lookups, and blocks new ones until release is called. Exclusions may overlap.
+// exclude pauses the attaching of scores until release is called. It waits for running lookups. Pauses may overlap.
 func (a *attacher) exclude(ctx context.Context) (release func(), err error) {
 	a.exclusions.Add(1)
 	release = sync.OnceFunc(func() { a.exclusions.Add(-1) })
@@ -145,7 +145,7 @@ func (a *attacher) exclude(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// unlessExcluded calls attach. Between exclude and its release, it skips the call and returns nil.
+// unlessExcluded calls attach, unless exclude has paused the attaching of scores. It then returns nil.
 func (a *attacher) unlessExcluded(attach func() error) error {
 	if !a.lookups.TryAcquire(1) {
 		return nil
@@ -178,7 +178,7 @@ func (a *attacher) run(ctx context.Context, store *scoreStore) {
 	loops.Wait()
 }
 
-// attachNew looks for the exchanges of new scores within recentPeriod. attachDue retries the unmatched scores.
+// attachNew looks for the exchanges of new scores among the recent rows. attachDue retries the unmatched scores.
 func (a *attacher) attachNew(ctx context.Context) error {
 	store := a.scores.current()
 	return a.unlessExcluded(func() error {

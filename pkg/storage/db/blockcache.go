@@ -21,7 +21,7 @@ import (
 const (
 	// maxOpenBlocks bounds the file descriptors and footers that are kept between queries.
 	maxOpenBlocks = 256
-	// maxReadOnlyBlocks is that bound for a CLI command, which seldom rereads a block. A footer takes about 120 KiB.
+	// maxReadOnlyBlocks bounds the open blocks of a CLI command, which seldom rereads one. A footer takes about 120 KiB.
 	maxReadOnlyBlocks = 64
 	// maxFilterBytes bounds the cached conversation filters. It is enough for about 15 million conversations.
 	maxFilterBytes = 64 << 20
@@ -38,7 +38,7 @@ type blockCache struct {
 	blocks      simplelru.LRUCache[objstore.Object, *block.Block]
 	filters     simplelru.LRUCache[objstore.Object, *block.ConversationFilter]
 	filterBytes int64
-	// generation counts the calls of evict. A block that was being opened during one may be stale, and is not cached.
+	// generation counts the calls of evict. A block that was opened during such a call may be stale, and is not cached.
 	generation int
 	isClosed   bool
 }
@@ -47,7 +47,7 @@ func newBlockCache(bucket objstore.Bucket, maxBlocks int, maxFilterBytes int64) 
 	c := &blockCache{bucket: bucket, maxFilterBytes: maxFilterBytes}
 	// NewLRU fails only for a size that is not positive.
 	c.blocks, _ = simplelru.NewLRU(maxBlocks, func(_ objstore.Object, evicted *block.Block) {
-		_ = evicted.Close() // Nothing was written.
+		_ = evicted.Close() // The file was only read, so an error loses nothing.
 	})
 	c.filters, _ = simplelru.NewLRU(math.MaxInt, func(_ objstore.Object, evicted *block.ConversationFilter) {
 		c.filterBytes -= evicted.SizeBytes()

@@ -29,7 +29,7 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 	if err != nil {
 		return err
 	}
-	// Pending events are left alone. Dropping one would lose its exchange, and making it a row would split it in two.
+	// Keep the bodies of pending events. Dropping such an event would lose its exchange, and flushing it would split it.
 	matchesNothing, err := rowfilter.Compile(table.Filter{Scope: &table.Scope{}})
 	if err != nil {
 		return err

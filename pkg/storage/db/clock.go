@@ -25,21 +25,21 @@ const (
 
 	// maxTrustedJump is the largest clock jump that is believed at once. It is too short to expire the current day.
 	maxTrustedJump = 24 * time.Hour
-	// maxDoubt is the longest time for which a larger jump is distrusted. It gives an operator time to fix the clock.
+	// maxDoubt is the longest time for which retention ignores a clock jump. It gives an operator time to fix the clock.
 	maxDoubt = 7 * 24 * time.Hour
 )
 
-// clockRecord keeps a wrong wall clock from expiring data. After a large jump, or a long downtime, the clock is "in
-// doubt", and retention follows the trusted time instead.
+// clockRecord keeps a wrong wall clock from expiring data. After a large jump, or a long downtime, retention ignores
+// the wall clock for a while, and follows the trusted time instead.
 type clockRecord struct {
-	// Reading is the last reading of the wall clock. It is zero before the first.
+	// Reading is the last reading of the wall clock, or zero if the clock has never been read.
 	Reading time.Time `json:"reading,omitzero"`
 	// Trusted normally equals Reading. After a jump of over a day, Trusted ignores the jump and advances by running time.
 	// It is zero on a new volume, until clockGuard.begin sets it.
 	Trusted time.Time `json:"trusted,omitzero"`
-	// Doubt is how long the server has run since the clock jumped away from Trusted.
+	// Doubt is how long the server has run since the wall clock jumped away from the trusted time.
 	Doubt time.Duration `json:"doubt_nanoseconds,omitempty"`
-	// Wait measures the join timeout across restarts.
+	// Wait sums the server's running time across restarts, to tell when pending events reach the join timeout.
 	Wait waitRecord `json:"wait,omitzero"`
 }
 
@@ -49,7 +49,7 @@ type waitRecord struct {
 	Elapsed time.Duration `json:"nanoseconds"`
 }
 
-// advance adds running time. Once Elapsed has reached the join timeout, window, the measurement restarts at now.
+// advance adds running time. Once the sum has reached window, which is the join timeout, the sum restarts at now.
 func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRecord {
 	if r.Since.IsZero() || r.Elapsed >= window {
 		return waitRecord{Since: now.Round(0).UTC()}
@@ -58,10 +58,10 @@ func (r waitRecord) advance(now time.Time, elapsed, window time.Duration) waitRe
 }
 
 // advance returns the record after a new reading. elapsed is the running time since the previous reading. A clock more
-// than maxTrustedJump from the trusted time is in doubt, and the trusted time then advances only by elapsed. For
+// than maxTrustedJump from the trusted time is not believed, and the trusted time then advances only by elapsed. For
 // example, a jump of three days is believed after three days of running, and a jump of a year after maxDoubt.
 func (r clockRecord) advance(now time.Time, elapsed time.Duration) clockRecord {
-	// This drops the monotonic reading, which would hide a jump from the comparisons.
+	// Round(0) drops the monotonic clock reading, which would hide a jump of the wall clock from the comparisons.
 	now = now.Round(0).UTC()
 	if r.Trusted.IsZero() {
 		return clockRecord{Reading: now}
@@ -81,12 +81,12 @@ func (r clockRecord) jump() time.Duration {
 	return r.Reading.Sub(r.Trusted)
 }
 
-// remainingDoubt returns the running time after which the clock will be believed.
+// remainingDoubt returns how much longer the server must run before it accepts a wall clock that has jumped.
 func (r clockRecord) remainingDoubt() time.Duration {
 	return min(r.jump().Abs(), maxDoubt) - r.Doubt
 }
 
-// safeDay returns the UTC midnight from which retention counts: today by the clock or by the trusted time, if earlier.
+// safeDay returns the UTC midnight from which retention counts. It uses the earlier of the clock and the trusted time.
 func (r clockRecord) safeDay() time.Time {
 	return r.earliest().Truncate(24 * time.Hour)
 }
@@ -106,7 +106,7 @@ type clockGuard struct {
 	path   string
 	syncer fsync.Syncer
 
-	// saveMu is held while the file is written. Ingestion takes only mu, and so never waits for that.
+	// saveMu is held while clock.json is written. Ingestion takes only mu, and so never waits for the disk.
 	saveMu sync.Mutex
 	mu     sync.Mutex
 	record clockRecord
@@ -130,7 +130,7 @@ func (g *clockGuard) current() clockRecord {
 	return g.record
 }
 
-// begin sets the time against which a new volume detects clock jumps.
+// begin sets the first trusted time of a new volume, against which clock jumps are detected.
 func (g *clockGuard) begin(trusted time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

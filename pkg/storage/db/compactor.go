@@ -25,14 +25,14 @@ import (
 )
 
 const (
-	// maxCompactionInterval is the time between two rounds, unless flushes are more frequent.
+	// maxCompactionInterval is the time between two runs of compaction, unless flushes are more frequent.
 	maxCompactionInterval = 5 * time.Minute
-	// quietFlushes is how many flush intervals a past day must go without a flush to count as settled.
+	// quietFlushes is how many flush intervals a past day must go without a flush before all its blocks are merged.
 	quietFlushes = 2
-	// maxUnpurged bounds the merge inputs that wait for a purge, because every save of state.json lists them. At the
-	// bound, as when over 120 teams merge in one round, they are purged without a grace period.
+	// maxUnpurged bounds the merge inputs whose old versions await a purge, because every save of state.json lists them.
+	// At the bound, as when over 120 teams merge at once, they are purged without a grace period.
 	maxUnpurged = 2048
-	// maxRetryRounds bounds the rounds between two attempts at a merge that keeps failing.
+	// maxRetryRounds bounds the runs of compaction between two attempts at a merge that keeps failing.
 	maxRetryRounds = 64
 )
 
@@ -48,7 +48,7 @@ type compactor struct {
 	flusher *flusher
 	purger  *versionPurger
 	days    *uncompactedDays
-	// origin is the ID of any segment of this head. block.HaveSameOrigin recognizes this table's blocks by it.
+	// origin is the ID of any segment of this head. Its last 4 bytes identify the blocks that this table wrote.
 	origin uuid.UUID
 
 	// sizes caches the sizes of the blocks of each uncompacted day.
@@ -57,11 +57,11 @@ type compactor struct {
 	refused map[objstore.Object]bool
 	// retries holds the backoff of each failed merge, by the name of its oldest input.
 	retries map[block.Name]retry
-	// round counts the calls of runRound.
+	// round counts the runs of compaction. The backoff of a failed merge is measured in these runs.
 	round int
 	// unpurged maps the files whose old versions await a purge to the time at which a merge changed them.
 	unpurged map[string]time.Time
-	// interruptedDay is the day that was being compacted when a round was canceled, if any.
+	// interruptedDay is the day whose compaction was canceled, as by a shutdown. It is empty if there is none.
 	interruptedDay string
 
 	merges, failures atomic.Uint64
@@ -69,11 +69,11 @@ type compactor struct {
 
 // retry is the backoff of a failed merge. Each attempt can take minutes and fill the volume.
 type retry struct {
-	// delay doubles with each failure. Both fields are in rounds.
+	// delay doubles with each failure. notBefore is when the next attempt is due. Both count runs of compaction.
 	delay, notBefore int
 }
 
-// compactAll merges all that it can now. It ignores the quiet period, the backoffs and the grace period of purges.
+// compactAll merges all that it can now. It does not wait for late rows, for backoffs, or for running queries.
 func (c *compactor) compactAll(ctx context.Context) error {
 	clear(c.retries)
 	return errors.Join(c.runRound(ctx, time.Now()), c.purge(ctx, 0))
@@ -84,7 +84,7 @@ func (c *compactor) compactDue(ctx context.Context) error {
 	return c.runRound(ctx, time.Now().Add(-quietFlushes*c.options.FlushInterval))
 }
 
-// runRound compacts each uncompacted day. A past day counts as settled unless it was flushed to after quietSince.
+// runRound compacts each uncompacted day once. It fully merges a past day that has had no flush since quietSince.
 func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
 	c.round++
 	var grace time.Duration
@@ -118,7 +118,7 @@ func (c *compactor) completeInterrupted(ctx context.Context) {
 	}
 }
 
-// compactDay merges until nothing is due. If a merge fails, it finishes the current plan and returns the error.
+// compactDay merges a day's blocks until no merge is due. After a failure, it still tries the other planned merges.
 func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) error {
 	for ctx.Err() == nil {
 		own, err := c.listOwn(ctx, day)
@@ -157,7 +157,7 @@ func (c *compactor) postpone(inputs []file) {
 	c.retries[inputs[0].name] = retry{delay: delay, notBefore: c.round + delay}
 }
 
-// ownBlocks is the blocks that this table has written to one day.
+// ownBlocks lists the blocks of one day that this server has written, and so may merge.
 type ownBlocks struct {
 	mergeable fileList
 	// isFlushing means that some blocks were left out because their segment is still in the head.
@@ -218,7 +218,7 @@ func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([
 			}
 			if opened != nil {
 				size = opened.Size()
-				_ = opened.Close() // Nothing was written.
+				_ = opened.Close() // The file was only read, so an error loses nothing.
 			}
 		}
 		if !c.refused[f.object] {
@@ -234,7 +234,7 @@ func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([
 func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
 	opened, err := block.Open(ctx, c.files.bucket, f.object)
 	if err == nil && opened.HasUnknownColumns() {
-		_ = opened.Close() // Nothing was written.
+		_ = opened.Close() // The file was only read, so an error loses nothing.
 		return nil, &table.UnreadableError{File: c.files.bucket.Path(f.object), Reason: "a merge would drop some columns"}
 	}
 	return opened, err
@@ -300,7 +300,7 @@ func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Blo
 	return nil
 }
 
-// finishDay stops compacting a past day, unless a flush has written to the day since before was listed.
+// finishDay takes a past day off the compaction list, unless its blocks have changed since the listing in before.
 func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks) error {
 	return c.lock.betweenFlushes(ctx, func() error {
 		own, err := c.readOwn(ctx, day)
@@ -345,7 +345,7 @@ func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 		if len(scheduled) <= maxUnpurged {
 			return nil
 		}
-		// Give up on these names, or the list would grow with every merge. An erasure still reports their versions.
+		// Give up on purging these files, or the list would grow with every merge. An erasure still reports their versions.
 		return c.purger.state.update(func(s *state) { s.Purges = sortedDifference(s.Purges, names) })
 	})
 }

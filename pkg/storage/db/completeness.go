@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// verdictsDir is the journal's directory of foldedDay objects, each named DAY.json.
+// verdictsDir is the journal's directory for the final verdicts of old days. Each object is named DAY.json.
 const verdictsDir = "verdicts/"
 
 // foldedDay holds the final verdicts of one UTC day, one for each service. Any server may write it, because all servers
@@ -34,9 +34,9 @@ func foldedDayName(day time.Time) string {
 	return verdictsDir + formatDay(day) + ".json"
 }
 
-// lossCounter counts missing events. For the redelivery window, it counts from the sequence numbers in the head. It
-// folds older days into final verdicts in the journal, so that neither the head nor a count grows with the table's
-// age. It is safe for concurrent use.
+// lossCounter counts missing events. For recent days, it counts from the sequence numbers in the head. For older days,
+// it stores final verdicts in the journal, so that neither the head nor a count grows with the table's age. It is safe
+// for concurrent use.
 type lossCounter struct {
 	options  *Options
 	table    *plainTable
@@ -48,7 +48,7 @@ type lossCounter struct {
 	isLoaded atomic.Bool
 }
 
-// ensureLoaded imports the receipts that the count needs, unless that has succeeded before.
+// ensureLoaded imports the receipts that are needed to count missing events, unless that has succeeded before.
 func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	if c.isLoaded.Load() {
 		return nil
@@ -63,7 +63,7 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 	// Import the last day with a final verdict too, so that a gap at the following midnight is counted.
 	var since time.Time
 	if len(folded) > 0 {
-		since, _ = time.Parse(verdictsDir+time.DateOnly+".json", folded[len(folded)-1].Name) // Zero imports all.
+		since, _ = time.Parse(verdictsDir+time.DateOnly+".json", folded[len(folded)-1].Name) // A zero time imports all.
 	}
 	if err := c.table.receipts.importSince(ctx, since); err != nil {
 		return err
@@ -146,9 +146,9 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]table.
 	return slices.Concat(days...), err
 }
 
-// mergeVerdicts returns one sorted verdict for each service and day. A folded verdict replaces the head's verdict,
-// because the head may have forgotten some of that day's events. Only the count of rows that were lost in storage can
-// rise: a server knows only its own lost rows, and another server may have folded the day.
+// mergeVerdicts returns one sorted verdict for each service and day. A final verdict from the journal replaces the
+// head's verdict, because the head may have forgotten some of that day's events. Only the count of rows lost in storage
+// can rise: a server knows only its own lost rows, and another server may have stored the final verdict.
 func mergeVerdicts(folded, fromHead []table.Completeness) []table.Completeness {
 	slices.SortFunc(folded, table.CompareVerdicts)
 	var added []table.Completeness
@@ -177,8 +177,8 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	othersWatermark := c.servers.othersWatermark(now)
 	limits := []time.Time{today.Add(-redeliveryWindow), ownWatermark.Add(-oneDay), othersWatermark.Add(-oneDay)}
 	cutoff := slices.MinFunc(limits, time.Time.Compare).Truncate(oneDay)
-	// The head keeps the day before the cutoff, but not that day's past. So that day needs a final verdict even if
-	// retention hides it: the operator may raise the retention.
+	// The head keeps the day before the cutoff, but no earlier day. So that day needs a final verdict even if retention
+	// hides it: the operator may raise the retention.
 	keptSince := slices.MinFunc([]time.Time{c.retainedSince(today), cutoff.Add(-oneDay)}, time.Time.Compare)
 
 	verdicts, err := c.table.head.Completeness(ctx, keptSince, othersWatermark, now)
@@ -191,7 +191,7 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 			byDay[name] = append(byDay[name], verdict)
 		}
 	}
-	// The oldest day comes first, because ensureLoaded assumes that all days before the last object are folded.
+	// Store the oldest day first, because ensureLoaded assumes that all days before the last stored one are final.
 	for _, name := range slices.Sorted(maps.Keys(byDay)) {
 		if err := c.foldDay(ctx, name, byDay[name]); err != nil {
 			return err
@@ -203,7 +203,7 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	return c.journal.deleteBefore(ctx, verdictsDir, foldedDayName(keptSince))
 }
 
-// foldDay adds the verdicts of the services that a day's object lacks.
+// foldDay stores a day's final verdicts in the journal. It adds only the services that the day's object lacks.
 func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []table.Completeness) error {
 	var stored foldedDay
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {

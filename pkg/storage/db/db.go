@@ -24,7 +24,7 @@ import (
 // closeTimeout bounds the last flush. It must fit in terminationGracePeriodSeconds of config/table.
 const closeTimeout = 20 * time.Second
 
-// DB is an inference table. It links a plain table of exchanges with one of scores. It is safe for concurrent use.
+// DB is an inference table. It consists of a table of exchanges and a table of scores. It is safe for concurrent use.
 type DB struct {
 	table.Querier
 
@@ -85,7 +85,7 @@ func Open(options Options) (*DB, error) {
 	return db, nil
 }
 
-// assemble creates the remaining parts. It runs once the head of the exchanges has locked the directory.
+// assemble creates the parts that span both tables. It runs once the head of the exchanges has locked the directory.
 func (db *DB) assemble() error {
 	options, exchanges := &db.options, db.exchanges
 	exchanges.executor.Scores = db.scores.source
@@ -174,7 +174,7 @@ func (db *DB) Close() error {
 	db.scores.stop()
 	err := errors.Join(db.exchanges.drain(ctx), db.scores.ifOpen(closeScores))
 	if err == nil {
-		// If this fails, a replacement volume assumes that events were lost, which is the safe error.
+		// If the status cannot be published, a replacement volume assumes that events were lost, which is the safe mistake.
 		if err := db.servers.publish(ctx, true); err != nil {
 			db.options.Logger.Warn("failed to tell the journal that the server has stopped", zap.Error(err))
 		}
@@ -263,7 +263,7 @@ func (db *DB) erase(
 	defer release()
 	var linked table.Erasure
 	if !request.SkipsCascade {
-		// Refresh the listing: another server may just have flushed a matching or linked row.
+		// Refresh the listing: another server may just have flushed a row that this erasure must remove.
 		invalidate(db.options.Bucket)
 		servers := []cascade.Server{rowEraser{DB: db, recordDays: recordDays}}
 		linked, err = cascade.Table{Querier: db, Servers: servers, TeamBy: db.options.TeamBy}.Erase(ctx, request)

@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// maxEraseAttempts bounds how often an erasure lists the bucket again because someone else has changed a file.
+	// maxEraseAttempts bounds how often an erasure lists the bucket again because another process has changed a file.
 	maxEraseAttempts = 5
 	// maxParallelFiles is how many files an erasure searches at once, to hide the latency of a bucket.
 	maxParallelFiles = 32
@@ -58,10 +58,10 @@ type eraseTarget struct {
 	selectRows func(context.Context, table.RowSet, table.Selection) (table.Selection, error)
 	// directory, if set, restricts the search to one directory, such as "day=2026-12-21/".
 	directory string
-	// onlyBodies keeps the rows, and removes their bodies.
+	// onlyBodies keeps the matching rows, and removes only their bodies.
 	onlyBodies bool
 	progress   func(table.EraseProgress)
-	// recordDays receives the days that lose rows, before any block changes.
+	// recordDays records in the journal which days will lose rows. It is called before any block changes.
 	recordDays dayRecorder
 }
 
@@ -88,18 +88,18 @@ type eraseJob struct {
 	*eraser
 	eraseTarget
 
-	// unmatched maps each file without a match to its number of opaque bodies, which a text search cannot read.
+	// unmatched maps each searched file without a match to its number of bodies that a text search cannot read.
 	unmatched map[objstore.Object]int
 	// isStale is set if another process has changed a listed file. Its rows may have moved, so the search repeats.
 	isStale bool
 	result  table.Erasure
 }
 
-// removal is a file and the rows to remove from it.
+// removal names a file, and the rows to remove from that file.
 type removal struct {
 	file file
 	rows table.Selection
-	// onlyBodies keeps the rows, and removes their bodies.
+	// onlyBodies keeps the selected rows, and removes only their bodies.
 	onlyBodies bool
 }
 
@@ -111,7 +111,7 @@ type finding struct {
 	err          error
 }
 
-// run erases from the head, then from the blocks, then from old versions. A repetition finds all that a failure left.
+// run erases from the head, then from the blocks, then from old object versions. After a failure, it can be repeated.
 func (e *eraseJob) run(ctx context.Context) error {
 	days := make(map[string]bool)
 	var err error
@@ -148,7 +148,7 @@ func (e *eraseJob) finishPurge(ctx context.Context) error {
 	if !isVersioned {
 		return nil
 	}
-	// The view identifies the uploads of a concurrent flush, which must not be reported as leftovers.
+	// Take a view of the head to recognize the uploads of a concurrent flush, which must not be reported as leftovers.
 	v, err := e.viewer.openView()
 	if err != nil {
 		return err
@@ -185,8 +185,8 @@ func (e *eraseJob) eraseFiles(ctx context.Context) error {
 	return errFilesChanging
 }
 
-// findRemovals searches the blocks for matching rows, and counts the opaque bodies. It counts in the head first, so
-// that a concurrent flush cannot make it miss a body.
+// findRemovals searches the blocks for matching rows, and counts the bodies that a text search cannot read. It counts
+// in the head first, so that a concurrent flush cannot make it miss a body.
 func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	var err error
 	if e.result.OpaqueBodies, err = e.countOpaqueInHead(ctx); err != nil {
@@ -225,7 +225,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	return removals, nil
 }
 
-// searchFiles searches several files at a time. The error of a finding concerns only its file.
+// searchFiles searches several files at a time. An error that concerns only one file is returned in that file's result.
 func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, error) {
 	progress := table.EraseProgress{Stage: table.StageSearching, Total: len(files)}
 	e.progress(progress)
@@ -251,7 +251,7 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	return findings, cmp.Or(group.Wait(), ctx.Err())
 }
 
-// searchFile reads the file itself, because the cache may be stale and the index may be forged.
+// searchFile bypasses the block cache, which may be stale, and the search index, which may be forged.
 func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
 	opened, err := block.Open(ctx, e.files.bucket, f.object)
 	if err != nil {
@@ -316,7 +316,7 @@ func (e *eraseJob) skipFile(err error) {
 	}
 }
 
-// countOpaqueInHead counts the opaque bodies in the pending events and the unflushed rows.
+// countOpaqueInHead counts the bodies of pending events and unflushed rows that a text search cannot read.
 func (e *eraseJob) countOpaqueInHead(ctx context.Context) (total int, err error) {
 	snapshot, err := e.head.Snapshot()
 	if err != nil {
@@ -336,7 +336,7 @@ func (e *eraseJob) countOpaqueInHead(ctx context.Context) (total int, err error)
 	return total, nil
 }
 
-// reportQuarantine names the corrupt data of the head, which may hold matching exchanges.
+// reportQuarantine adds the head's corrupt files to the erasure's result, because they may hold matching exchanges.
 func (e *eraseJob) reportQuarantine() error {
 	snapshot, err := e.head.Snapshot()
 	if err != nil {
@@ -347,7 +347,7 @@ func (e *eraseJob) reportQuarantine() error {
 	return nil
 }
 
-// apply rewrites the file without the rows, or deletes it if no row is left. The caller must have scheduled its purge.
+// apply rewrites the file without the rows, or deletes it if none is left. Call versionPurger.schedule for it first.
 func (r removal) apply(ctx context.Context, files *fileStore) error {
 	opened, err := block.Open(ctx, files.bucket, r.file.object)
 	if err != nil {

@@ -40,7 +40,7 @@ type flusher struct {
 	days     *uncompactedDays
 	receipts *receiptLog
 
-	// segmentClosed tells run that a segment is waiting for its flush.
+	// segmentClosed tells the flush loop that a segment is waiting for its flush.
 	segmentClosed <-chan struct{}
 	// hasResumedRows is true if the previous process left unflushed rows in the head.
 	hasResumedRows bool
@@ -51,7 +51,7 @@ type flusher struct {
 	// attempts maps each segment whose flush this process has begun to the blocks that are already stored. A retry must
 	// skip those blocks, because another engine may have compacted them since. The write lock guards the map.
 	attempts map[uuid.UUID]map[block.Name]bool
-	// hasCaughtUp is set once catchUp has succeeded.
+	// hasCaughtUp is set once the head has dropped the events that the journal shows to be flushed or erased.
 	hasCaughtUp atomic.Bool
 
 	// flushes counts the flushed segments, and failures the failed flushes.
@@ -87,7 +87,7 @@ func (f *flusher) refresh(ctx context.Context) error {
 	return f.lock.betweenFlushes(ctx, func() error { return f.catchUp(ctx) })
 }
 
-// ensureCaughtUp runs the first catchUp after a start. A query before that could see a row twice.
+// ensureCaughtUp reconciles the head with the journal, once after a start. An earlier query could see a row twice.
 func (f *flusher) ensureCaughtUp(ctx context.Context) error {
 	if f.hasCaughtUp.Load() {
 		return nil
@@ -127,7 +127,7 @@ func (f *flusher) run(ctx context.Context) {
 	ticker := time.NewTicker(f.options.FlushInterval - margin)
 	defer ticker.Stop()
 
-	// Without rows from the previous process, a cut at the start would only produce a tiny block.
+	// Close the open segment at the start only if the previous process left rows. Otherwise the block would be tiny.
 	isCutDue := f.hasResumedRows
 	retryDelay := minRetryDelay
 	for {
@@ -194,7 +194,7 @@ func (f *flusher) eraseFromHead(ctx context.Context, matches func(*table.Exchang
 		if err := f.catchUp(ctx); err != nil {
 			return err
 		}
-		// Erase before flushing: an event that is joined in between would otherwise escape both steps.
+		// Erase pending events before flushing: an event that is joined in between would otherwise escape both steps.
 		erased, err = f.head.ErasePending(matches)
 		// Flush even after an error: on a full disk, that frees space for the next attempt.
 		return errors.Join(err, f.flushSegments(ctx))
@@ -250,7 +250,7 @@ func (f *flusher) writeSegment(ctx context.Context, id uuid.UUID) error {
 		f.days.add(plans)
 		err = f.writePlans(ctx, rows, plans)
 	}
-	// Quarantining a row changes the segment's ID.
+	// If a corrupt row was quarantined, the segment's ID has changed, and the flush must start over.
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && !slices.Contains(f.head.ClosedSegments(), rows.ID) {
 		return errCorruptRow
 	}

@@ -43,7 +43,7 @@ func (t *joinTimer) tick(uptime time.Duration) error {
 	previous := t.clock.observe(now, uptime, t.options.JoinWindow)
 
 	var errs []error
-	// tick can run many times a second, so it saves only some readings.
+	// Save the clock reading only now and then, because tick can run many times a second.
 	if now.Round(0).Sub(t.clockSavedAt).Abs() >= backgroundInterval/2 {
 		t.clockSavedAt = now
 		if err := t.clock.save(); err != nil {

@@ -46,7 +46,7 @@ func (*newerFormatError) Unwrap() error {
 // journal is an [objstore.Journal] that refuses to read objects in a newer format. It is safe for concurrent use.
 type journal struct {
 	objstore.Journal
-	// newer is the last object that Get has refused, or nil.
+	// newer describes the last journal object that could not be read because of its newer format. It may be nil.
 	newer atomic.Pointer[newerFormatError]
 }
 
@@ -56,7 +56,7 @@ func (j *journal) Get(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The caller reports corrupt content. In a JSON array, the first element carries the header.
+	// Ignore a decoding error, which the caller reports. In a JSON array, the first element carries the header.
 	var header journalHeader
 	_ = json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(content, []byte("[")))).Decode(&header)
 	if header.FormatVersion > journalVersion {

@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// movedFiles names what an operator has to move, as the errors do.
+// movedFiles lists, for error messages, the files that an operator must move to change a table's location.
 const movedFiles = "requests, scores/day=* and _journal"
 
 var (
@@ -129,7 +129,7 @@ func (db *DB) acquireBucket(ctx context.Context, saved state) error {
 	candidate := saved.ownerName(db.options.Location)
 	owner, err := db.options.Bucket.AcquireOwnership(ctx, candidate)
 	if err == nil && owner != candidate && owner == saved.Owner {
-		// A catalog has been added to the bucket of this volume.
+		// The bucket still names this volume as its owner, but the table now uses a catalog. Transfer it to the catalog.
 		owner, err = db.options.Bucket.TransferOwnership(ctx, owner, candidate)
 	}
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 // bucketLock orders the changes to the files of a table, and admits them only while the table owns its bucket. It is
 // safe for concurrent use.
 type bucketLock struct {
-	// rewrites is held by erasures, retention and merges, which replace or delete files. Acquire it before writes.
+	// rewrites is the rewrite lock, held by erasures, retention and merges. Acquire it before the write lock.
 	rewrites *semaphore.Weighted
-	// writes is held by a flush.
+	// writes is the write lock, which a flush holds.
 	writes           *semaphore.Weighted
 	acquireOwnership func(context.Context) error
 }

@@ -13,15 +13,15 @@ import (
 
 // tierWidth is how many files of one tier trigger a merge while their day still receives rows. Tier 0 holds the files
 // of fewer than 16 segments, tier 1 those of fewer than 256, and so on. A row is rewritten once for each tier, and once
-// more when its day has settled.
+// more when its day is over and receives no more rows.
 const tierWidth = 16
 
 // maxMerge bounds the total size of the inputs of one merge.
 var maxMerge = extent{
-	// Each input is open, and holds its footer in memory.
+	// The number of files is bounded because each input stays open, with its footer in memory.
 	files:    64,
 	segments: block.MaxSegments,
-	// A merge and a query keep a few numbers for each row of a file.
+	// The rows are bounded because a merge and a query keep a few numbers in memory for each row of a file.
 	rows:  1 << 19,
 	bytes: 256 << 20,
 	// Agent sessions compress a hundredfold. A merge of more raw bytes would outlast the deadline of its upload.
@@ -69,8 +69,8 @@ func (c candidate) tier() int {
 	return tier
 }
 
-// planMerges returns the inputs of the merges that are due among the candidates of one day. Each merge takes two or
-// more files of one partition, and no file is in two merges. Their outputs may be merged again by the next plan.
+// planMerges returns the inputs of the merges that are due among the blocks of one day. Each merge takes two or more
+// files of one partition, and no file is in two merges. Their outputs may be merged again by the next plan.
 //
 // A day is settled once it is over and receives no more rows. All files of a partition are then merged, up to maxMerge.
 // Until then, files are merged only when their tier holds tierWidth of them.
@@ -79,7 +79,7 @@ func planMerges(candidates []candidate, isSettled bool) [][]file {
 		partition string
 		tier      int
 	}
-	// The oldest come first, so that the files of a merge are close in time.
+	// Sort the oldest blocks first, so that the files of a merge are close in time.
 	candidates = slices.SortedFunc(slices.Values(candidates), func(a, b candidate) int {
 		return block.CompareSegments(a.name.Segment(), b.name.Segment())
 	})
@@ -109,7 +109,7 @@ func planMerges(candidates []candidate, isSettled bool) [][]file {
 	return merges
 }
 
-// pack puts each candidate into the first merge that has room for it, and drops the merges of a single file.
+// pack puts each block into the first merge that has room for it, and drops the merges of a single file.
 func pack(candidates []candidate) [][]file {
 	var merges [][]file
 	var extents []extent

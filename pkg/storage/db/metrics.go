@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// sample holds the metrics that both plain tables contribute to.
+// sample holds the metrics that are summed over the table of exchanges and the table of scores.
 type sample struct {
 	headBytes                   int64
 	headRows                    int
@@ -113,7 +113,7 @@ func (db *DB) registerMetrics() error {
 	return nil
 }
 
-// add adds the figures that are summed over both plain tables, so that the same alerts cover exchanges and scores.
+// add adds the metrics of one table, so that the same alerts cover exchanges and scores.
 func (s *sample) add(t *plainTable) {
 	stats := t.head.Stats()
 	s.headBytes += stats.DiskBytes

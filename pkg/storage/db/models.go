@@ -16,7 +16,7 @@ import (
 // modelRegistry stores the URLs of models. Server URLs are durable, and agent URLs last as long as the process.
 type modelRegistry struct {
 	state *stateFile
-	// agentURLs maps a modelKey to a string.
+	// agentURLs maps each model, by its modelKey, to the URL of the model's agent.
 	agentURLs sync.Map
 }
 

@@ -46,15 +46,15 @@ type plainTable struct {
 
 // tableConfig configures a plainTable.
 type tableConfig struct {
-	// options must have passed applyDefaults.
+	// options must already have their defaults filled in by applyDefaults.
 	options Options
-	// files wraps options.Bucket. The caller closes its cache.
+	// files is options.Bucket with a cache of open blocks. The caller closes the cache.
 	files *fileStore
 	// acquireOwnership is called before each change of the bucket.
 	acquireOwnership func(context.Context) error
 	// isErased reports whether a tombstone matches a new event. It may be nil.
 	isErased func(*table.Exchange) bool
-	// importErasures is called after each import of receipts, with the write lock. It may be nil.
+	// importErasures applies other servers' erasures to the head. It is called with the write lock, and may be nil.
 	importErasures func(context.Context) error
 	// journal stores the table's receipts under journalPrefix.
 	journal       *journal
@@ -68,7 +68,7 @@ type tableConfig struct {
 // openPlainTable opens or creates a table, and recovers its head. It does not contact the bucket.
 func openPlainTable(config tableConfig) (*plainTable, error) {
 	options := &config.options
-	// A directory in another format is refused before anything is created in it.
+	// Load the state first, to refuse a directory in another format before anything is created in it.
 	if _, err := loadState(options.Dir, options.Syncer); err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 	return nil
 }
 
-// takeView returns a view for a query, after the head has dropped the rows that another head has flushed.
+// takeView returns the head and the blocks for a query, after the head has dropped the rows that another head flushed.
 func (t *plainTable) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if err := t.flusher.ensureCaughtUp(ctx); err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ type Reader struct {
 	files    *fileStore
 	models   *modelRegistry
 	removals *removalLog
-	// headDir is empty if there is no head.
+	// headDir is the directory of the head, or empty if only the bucket is read.
 	headDir string
 	// scores reads the rows of the attached scores.
 	scores *Reader
@@ -108,7 +108,7 @@ func (r *Reader) checkExists(dir string) error {
 	if r.headDir != "" {
 		return nil
 	}
-	// A bucket sets its own deadlines.
+	// The listing needs no deadline here, because a bucket sets its own.
 	directories, err := r.files.bucket.ListDirectories(context.Background(), block.DayPrefix)
 	if err != nil {
 		return fmt.Errorf("list the bucket: %w", err)
@@ -128,8 +128,8 @@ func (r *Reader) checkExists(dir string) error {
 	return fmt.Errorf("inference table %w: %s has neither a head nor files in requests/day=*", table.ErrNotFound, dir)
 }
 
-// takeView is like viewer.takeView, but no flusher tells a Reader which segments are flushed meanwhile. So it lists the
-// bucket before and after reading the head, and hides the segments whose blocks appear only in the second listing.
+// takeView returns the head and the blocks for a query. Another process may flush meanwhile, so takeView lists the
+// bucket before and after reading the head, and hides the blocks that appear only in the second listing.
 func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if r.headDir == "" {
 		blocks, err := r.files.listBlocks(ctx, period)

@@ -32,7 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// The directories of a receiptLog in the journal.
+// These are the journal's directories for the receipts of flushes.
 const (
 	// flushingDir contains SHARD/SEGMENT while that segment is being flushed.
 	flushingDir = "flushing/"
@@ -53,13 +53,13 @@ const (
 type flushRecord struct {
 	// Blocks maps the name of each block to the receipts of the block's rows.
 	Blocks map[string]head.Receipts
-	// WithoutRows holds the receipts of reports and of erased events.
+	// WithoutRows holds the receipts of the events that leave no row: agents' reports, and erased events.
 	WithoutRows head.Receipts
 }
 
 func (r flushRecord) encode() []byte {
 	var content bytes.Buffer
-	// Neither the buffer nor these types can cause an error.
+	// Errors are ignored, because encoding these types into a buffer cannot fail.
 	_ = json.NewEncoder(&content).Encode(currentHeader)
 	writer := gzip.NewWriter(&content)
 	_ = gob.NewEncoder(writer).Encode(r)
@@ -92,7 +92,7 @@ func (l *receiptLog) flushedPrefix(day time.Time) string {
 	return l.prefix + flushedDir + formatDay(day) + "/"
 }
 
-// begin stores a flush's receipts before its first block. After a crash, settle uses them to tell which rows are stored.
+// begin stores a flush's receipts before its first block, so that crash recovery can tell which rows are stored.
 func (l *receiptLog) begin(ctx context.Context, segment uuid.UUID, record []byte) error {
 	if err := l.journal.Put(ctx, l.flushingPrefix()+segment.String(), record); err != nil {
 		return fmt.Errorf("write to the journal: %w", err)
@@ -109,7 +109,7 @@ func (l *receiptLog) commit(ctx context.Context, segment uuid.UUID, record []byt
 	if err := l.head.RemoveSegment(segment); err != nil {
 		return err
 	}
-	// The flush is already complete. If these steps fail, the next import or settle repeats them.
+	// The flush is already complete. If this cleanup fails, the next import of the journal repeats it.
 	err = errors.Join(l.head.MarkImported(name), l.journal.Delete(ctx, l.flushingPrefix()+segment.String()))
 	if err != nil && ctx.Err() == nil {
 		l.options.Logger.Warn("failed to tidy up after a flush", zap.Error(err))
@@ -252,12 +252,12 @@ func (l *receiptLog) importRecord(name string, record flushRecord) error {
 	return nil
 }
 
-// logCorrupt reports an object that is skipped, because it must not stop all flushes. Its events then count as missing.
+// logCorrupt logs a corrupt journal object, which is skipped so that flushes go on. Its events then count as missing.
 func (l *receiptLog) logCorrupt(name string, err error) {
 	l.options.Logger.Error("ignoring a corrupt object of the journal", zap.String("name", name), zap.Error(err))
 }
 
-// read returns an empty record for an object that is corrupt, or that was deleted since the listing.
+// read returns a flush's receipts. They are empty if the journal object is corrupt, or was deleted since the listing.
 func (l *receiptLog) read(ctx context.Context, name string) (flushRecord, error) {
 	content, err := l.journal.Get(ctx, name)
 	if errors.Is(err, table.ErrNotFound) {
@@ -271,7 +271,7 @@ func (l *receiptLog) read(ctx context.Context, name string) (flushRecord, error)
 	_, compressed, _ := bytes.Cut(content, []byte("\n"))
 	reader, err := gzip.NewReader(bytes.NewReader(compressed))
 	if err == nil {
-		content, err = io.ReadAll(reader) // The checksum is at the end.
+		content, err = io.ReadAll(reader) // Read to the end, where gzip verifies its checksum.
 	}
 	if err == nil {
 		err = gob.NewDecoder(bytes.NewReader(content)).Decode(&record)
@@ -295,7 +295,7 @@ func (l *receiptLog) expire(ctx context.Context, today time.Time) error {
 
 // forget removes what the head knows about the events and flushes from before a midnight. It needs no lock.
 func (l *receiptLog) forget(cutoff time.Time) error {
-	// Each start lists the flushes of the day before the cutoff, and must not import them again.
+	// Keep the names of the flushes of the day before the cutoff: each start lists them, and must not import them again.
 	return errors.Join(l.head.ForgetSequences(cutoff), l.head.ForgetImported(l.flushedPrefix(cutoff.Add(-oneDay))))
 }
 

@@ -30,14 +30,14 @@ type removalEntry struct {
 	Reason string             `json:"reason,omitempty"`
 	// Days are the sorted UTC days of the removed rows.
 	Days []string `json:"days,omitempty"`
-	// Outcome is nil unless an erasure has ended.
+	// Outcome is the result of an erasure. It is nil while the erasure runs, and for other kinds of removal.
 	Outcome *erasureOutcome `json:"outcome,omitempty"`
 }
 
 type erasureOutcome struct {
 	Exchanges int `json:"exchanges"`
 	Scores    int `json:"scores"`
-	// IsComplete is false if the erasure has failed, or has named something that remains.
+	// IsComplete is false if the erasure has failed, or has reported data that it could not remove.
 	IsComplete bool `json:"complete"`
 }
 
@@ -53,7 +53,7 @@ type removalLog struct {
 	entries map[string][]*removalEntry
 	// unsaved names the journal objects whose entries have changed since their last successful write.
 	unsaved map[string]bool
-	// days merges the entries of all journal objects that were read. versions holds the version read of each object.
+	// days holds the days of all removals read from the journal. versions holds the version read of each journal object.
 	versions map[string]string
 	days     table.Removals
 }
@@ -84,7 +84,7 @@ func (l *removalLog) update(ctx context.Context, entry *removalEntry, change fun
 	return ignoreFullVolume(l.save(ctx))
 }
 
-// addDays adds days to an entry. Without days, it does not create the entry.
+// addDays records further days on which a removal deletes rows. Without days, it writes nothing.
 func (l *removalLog) addDays(ctx context.Context, entry *removalEntry, days []string) error {
 	if len(days) == 0 {
 		return nil
@@ -104,7 +104,7 @@ func (l *removalLog) save(ctx context.Context) error {
 	return nil
 }
 
-// read returns the days of all entries. It downloads only the objects that have changed since the last call.
+// read returns the days of all removals. It downloads only the journal objects that have changed since the last call.
 func (l *removalLog) read(ctx context.Context) (table.Removals, error) {
 	objects, err := l.journal.List(ctx, removalsDir)
 	if err != nil {
@@ -128,7 +128,7 @@ func (l *removalLog) read(ctx context.Context) (table.Removals, error) {
 	return l.knownLocked(), nil
 }
 
-// known returns the result of the last read, together with this process's later entries. It does no I/O.
+// known returns the removals last read from the journal, and those that this process has added since. It does no I/O.
 func (l *removalLog) known() table.Removals {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -172,7 +172,7 @@ func (d *droppedRows) take() (count int, days []string) {
 	return count, days
 }
 
-// dayRecorder adds days to an entry of the removalLog.
+// dayRecorder records in the journal the days on which a removal deletes rows.
 type dayRecorder func(ctx context.Context, days []string) error
 
 // recordRemovals records the days of the rows that are about to be removed, unless record is nil. It opens a file
@@ -192,7 +192,7 @@ func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, 
 			err = opened.Scan(ctx, table.TimeColumn, r.rows, func(_ int, value table.Value) {
 				days[formatDay(table.Timestamp(value.Int).Time())] = true
 			})
-			_ = opened.Close() // Nothing was written.
+			_ = opened.Close() // The file was only read, so an error loses nothing.
 		}
 		// An unreadable or changed file is skipped here, because the removal itself will report that file.
 		if err != nil && !concernsOneFile(err) {

@@ -105,7 +105,7 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 		}
 	}
 	if isVolumeFull(scheduleErr) {
-		// Retry, now that the deletions have freed space.
+		// Try again to record the files for a purge, now that the deletions have freed disk space.
 		scheduleErr = r.purger.schedule(changing)
 	}
 	for _, mixed := range mixedFiles {

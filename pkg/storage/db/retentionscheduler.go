@@ -71,7 +71,7 @@ func (s *retentionScheduler) ensureTrustedTime(ctx context.Context, now time.Tim
 	return nil
 }
 
-// reportRetentionDelay sets the metric, and logs when a delay begins.
+// reportRetentionDelay exports how long a clock jump holds retention back, and logs when such a delay begins.
 func (s *retentionScheduler) reportRetentionDelay(clock clockRecord) {
 	shortestDays := cmp.Or(s.options.BodyRetentionDays, s.options.RetentionDays)
 	if shortestDays == 0 {

@@ -33,7 +33,7 @@ type Trino interface {
 
 // router sends each query to the engine that its filter names. After an error, it does not try the other engine.
 type router struct {
-	// Querier is the embedded engine.
+	// Querier is the embedded engine, which runs queries in this process instead of on Trino.
 	table.Querier
 	options                   *Options
 	exchangeFiles, scoreFiles *fileStore
@@ -119,7 +119,7 @@ func (r *router) askTrino(
 			r.failures.Add(1)
 		}
 	}()
-	// The watermarks are read first, so that the listings include every file below them.
+	// Read the servers' flush watermarks before listing files, so that the listings include every older row.
 	if completeUntil, err = r.servers.checkCatalog(ctx, matcher.TimeRange()); err != nil {
 		return 0, err
 	}

@@ -84,7 +84,7 @@ func (db *DB) countJournalFailures(task func(context.Context) error) func(contex
 
 // cleanUp deletes the tombstones, the exchanges and the scores that have expired by a day.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
-	// Ignore a failure. Only old tombstones must be purged, which tombstones.expire checks.
+	// Ignore a failed purge of the journal. Only old tombstones must be purged, which tombstones.expire checks.
 	_ = db.journal.PurgeVersions(ctx, "")
 	err := errors.Join(db.exchanges.cleanUp(ctx, today), db.cleanUpScores(ctx, today), db.tombstones.expire(ctx, today))
 	if foldErr := db.losses.fold(ctx, today); foldErr != nil {

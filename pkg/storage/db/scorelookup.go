@@ -23,7 +23,7 @@ type period struct{ since, until time.Time }
 // lookup is the search for the exchange of one score.
 type lookup struct {
 	entry *waiting.Entry
-	// period is the time range in which a second exchange with the ID makes the score ambiguous. A first match sets it.
+	// period is the time range in which a second exchange with the score's ID is ambiguous. The first match sets it.
 	period period
 	// matches are the exchanges in period that carry the score's ID, newest first.
 	matches []*table.Exchange
@@ -32,7 +32,7 @@ type lookup struct {
 	exchange *table.Exchange
 	// isExact means that the score names a correlation ID that an agent generated, which is unique.
 	isExact bool
-	// isAmbiguous means that the matches belong to several requests.
+	// isAmbiguous means that several unrelated requests carry the score's ID.
 	isAmbiguous bool
 }
 
@@ -48,7 +48,7 @@ func (l *lookup) hasCorrelationID(x *table.Exchange) bool {
 	return x.CorrelationID == l.entry.Score.Exchange
 }
 
-// observeExact chooses x if the score names its unique correlation ID, and reports whether the lookup is decided.
+// observeExact chooses x if the score names x's unique correlation ID, and reports whether an exchange is chosen.
 func (l *lookup) observeExact(x *table.Exchange) bool {
 	if x.Agent != "" && l.hasCorrelationID(x) && !x.IsPending {
 		l.exchange, l.isExact = x, true
@@ -60,7 +60,7 @@ func (l *lookup) observeExact(x *table.Exchange) bool {
 func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
 	day := x.Time.Time().Truncate(24 * time.Hour)
 	l.period = period{since: day, until: day.AddDate(0, 0, 1)}
-	// With a correlation ID in Where, search all earlier days too: a client of KServe's logger can reuse that ID.
+	// If the score selects by correlation ID, search all earlier days too: a client of KServe's logger can reuse that ID.
 	if l.entry.Where[table.CorrelationIDColumn.Name] != "" {
 		l.period.since = time.Time{}
 	}
@@ -68,7 +68,7 @@ func (l *lookup) observeNewest(x *table.Exchange) (isDone bool) {
 	return true
 }
 
-// observePeriod collects an exchange with the score's ID. Two from the same origin make the score ambiguous.
+// observePeriod collects an exchange with the score's ID. Two from the same component make the score ambiguous.
 func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 	hasSameOrigin := func(match *table.Exchange) bool { return hop.NewOrigin(match) == hop.NewOrigin(x) }
 	if slices.ContainsFunc(l.matches, hasSameOrigin) {
@@ -79,10 +79,10 @@ func (l *lookup) observePeriod(x *table.Exchange) (isDone bool) {
 	return l.observeExact(x)
 }
 
-// choose picks the outermost hop of the first match's chain that the sender may score, such as a transformer rather
-// than its predictor. A match outside the chain makes the score ambiguous.
+// choose picks an exchange when one request passed several components, such as a transformer and its predictor. It
+// takes the outermost one that the sender may score. A match from another request makes the score ambiguous.
 func (l *lookup) choose(chain hop.Chain) {
-	// Wait for a pending event's response: hops are linked by their durations.
+	// Wait while a match is pending: the exchanges of one request are linked by their durations, which need the response.
 	if slices.ContainsFunc(l.matches, func(x *table.Exchange) bool { return x.IsPending }) {
 		return
 	}
@@ -99,7 +99,7 @@ func (l *lookup) choose(chain hop.Chain) {
 	}
 }
 
-// lookUp searches for the exchange of each entry, from the newest row back to the day of its first match. Unless since
+// lookUp searches for the exchange of each score, from the newest row back to the day of its first match. Unless since
 // is zero, it finds only exact matches. Like any query, it skips unreadable files.
 func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since time.Time) ([]*lookup, error) {
 	var lookups []*lookup

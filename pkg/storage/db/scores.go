@@ -31,21 +31,21 @@ const (
 	scoreSegmentDivisor = 4
 )
 
-// scoreKeeper opens the scoreStore on demand, so a table without scores needs no files. It is safe for concurrent use.
+// scoreKeeper opens the storage for scores on demand, so a table without scores needs no files. It is goroutine-safe.
 type scoreKeeper struct {
 	// options, journal and acquireOwnership are shared with the table of exchanges.
 	options          *Options
 	journal          *journal
 	acquireOwnership func(context.Context) error
 	files            *fileStore
-	// source reads the attached scores. While the store is not open, it reads only the bucket.
+	// source reads the attached scores. Until the storage for scores is open, it reads only the bucket.
 	source *source
 
 	// openMu guards isStopped, and is held while the store is opened.
 	openMu    sync.Mutex
 	isStopped bool
 	store     atomic.Pointer[scoreStore]
-	// opened is closed once store is set.
+	// opened is closed once the storage for scores is open.
 	opened chan struct{}
 }
 
@@ -80,7 +80,7 @@ func (k *scoreKeeper) dir() string {
 	return filepath.Join(k.options.Dir, objstore.ScoresName)
 }
 
-// resume opens the store if waiting.jsonl exists, which the first score on a volume creates.
+// resume opens the storage for scores if waiting.jsonl exists, which the first score on a volume creates.
 func (k *scoreKeeper) resume() error {
 	if _, err := os.Stat(filepath.Join(k.dir(), waitingName)); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -89,7 +89,7 @@ func (k *scoreKeeper) resume() error {
 	return err
 }
 
-// openExisting opens the store if the volume or the bucket holds scores, and otherwise returns nil.
+// openExisting opens the storage for scores if the volume or the bucket holds any, and otherwise returns nil.
 func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
 	if store := k.current(); store != nil {
 		return store, nil
@@ -102,7 +102,7 @@ func (k *scoreKeeper) openExisting(ctx context.Context) (*scoreStore, error) {
 	return k.open()
 }
 
-// open returns the store, which it creates on first use.
+// open returns the storage for scores, which it creates on first use.
 func (k *scoreKeeper) open() (*scoreStore, error) {
 	k.openMu.Lock()
 	defer k.openMu.Unlock()
@@ -163,7 +163,7 @@ func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 	}
 }
 
-// await returns the store once it is open, or nil if ctx is done first.
+// await returns the storage for scores once it is open, or nil if ctx is done first.
 func (k *scoreKeeper) await(ctx context.Context) *scoreStore {
 	select {
 	case <-k.opened:
@@ -173,7 +173,7 @@ func (k *scoreKeeper) await(ctx context.Context) *scoreStore {
 	}
 }
 
-// current returns the store, or nil if it is not open.
+// current returns the storage for scores, or nil if it is not open.
 func (k *scoreKeeper) current() *scoreStore {
 	return k.store.Load()
 }
@@ -189,7 +189,7 @@ func (k *scoreKeeper) ifOpen(use func(*scoreStore) error) error {
 	return nil
 }
 
-// stop makes open fail from now on.
+// stop prevents the storage for scores from being opened from now on.
 func (k *scoreKeeper) stop() {
 	k.openMu.Lock()
 	defer k.openMu.Unlock()

@@ -60,12 +60,12 @@ type serverTracker struct {
 
 	// importedUntil is the oldest flush watermark of the other servers at the last import, as a table.Timestamp.
 	importedUntil atomic.Int64
-	// listedNumbers is the sum of all serverStatus.Number when the catalog was last listed. A new status changes the sum.
+	// listedNumbers sums all servers' status numbers at the last listing of the catalog. A new status changes it.
 	listedNumbers atomic.Uint64
 
 	// lock guards the remaining fields.
 	lock *semaphore.Weighted
-	// hasChecked is set once checkPredecessors has succeeded. previousNumber is this shard's serverStatus.Number then.
+	// hasChecked is set after the check for lost volumes. previousNumber is this shard's status number back then.
 	hasChecked     bool
 	previousNumber uint64
 	published      serverStatus
@@ -186,12 +186,12 @@ func (s *serverTracker) write(ctx context.Context, status serverStatus) (err err
 	if err := s.removals.save(ctx); err != nil {
 		return err
 	}
-	// This listing is later than the watermark, so each older row is in the catalog or in a listed directory.
+	// List after taking the flush watermark, so that each older row is in the catalog or in a listed directory.
 	if status.Outside, err = s.listOutside(ctx); err != nil {
 		return err
 	}
 	err = s.table.state.update(func(saved *state) {
-		// A restored volume must not repeat numbers, or a later backup would pass for the current volume.
+		// A restored volume must not repeat status numbers, or a later backup would pass for the current volume.
 		saved.StatusNumber = max(saved.StatusNumber, s.previousNumber) + 1
 		status.Owner, status.Number = saved.Owner, saved.StatusNumber
 	})
@@ -249,7 +249,7 @@ func (s *serverTracker) checkCatalog(ctx context.Context, period table.TimeRange
 		oldest = min(oldest, table.NewTimestamp(status.FlushedUntil))
 		numbers += status.Number
 	}
-	// A cached listing may lack the files that a new watermark promises.
+	// Drop the cached listings after a new status: they may lack files below the new flush watermark.
 	if s.listedNumbers.Load() != numbers {
 		invalidate(s.options.Bucket)
 		invalidate(s.options.Bucket.Scores())
@@ -276,7 +276,7 @@ func (s *serverTracker) importOthers(ctx context.Context) error {
 	if err := hold(ctx, s.lock, func() error { return s.checkPredecessors(ctx) }); err != nil {
 		return err
 	}
-	// The watermarks are read first, so that the import includes every receipt below them.
+	// Read the other servers' flush watermarks first, so that the import includes every receipt below them.
 	oldest := s.options.Now()
 	for shard := range s.options.Servers {
 		if shard == s.options.Shard {

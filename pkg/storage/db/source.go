@@ -68,9 +68,9 @@ func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (quer
 	return snapshot, nil
 }
 
-// takeDisjointView returns a view in which no merged block contains a segment that the view hides, because only whole
-// files can be hidden. Usually that segment was flushed and merged while the view was taken, and a retry succeeds. If
-// the overlap persists, the head was restored from a backup, and the view shows the blocks instead of the segment.
+// takeDisjointView returns the head and the blocks such that no merged block repeats rows of the head, because a query
+// can skip only whole files. Usually a segment was flushed and merged during the listing, and a retry succeeds. If the
+// overlap persists, the head was restored from a backup, and the query reads the blocks instead of the segment.
 func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (*view, error) {
 	var previous []uuid.UUID
 	for range maxListAttempts {
@@ -130,7 +130,7 @@ func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partit
 			release()
 			return nil, nil, err
 		}
-		// Pass a deleted file on. The query's own read then fails too, and the query reopens the partition.
+		// Do not hide that the file was deleted: the query's own read then fails too, and the query reopens the partition.
 		if isGone := errors.Is(err, table.ErrNotFound); !isGone && (err != nil || len(matched) == 0) {
 			return table.Rows{}, release, nil
 		}
@@ -177,7 +177,7 @@ func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.
 	return table.Rows{}, nil, nil
 }
 
-// openRows opens a file for a query. The rows rely on its index, so an erasure must not use them.
+// openRows opens a file for a query. The rows rely on the file's search index, so an erasure must not use them.
 func (s *fileStore) openRows(ctx context.Context, f file) (table.RowSet, func(), error) {
 	opened, err := s.cache.acquire(ctx, f.object)
 	if err != nil {

@@ -116,7 +116,7 @@ func (f *stateFile) ensureOwner(now time.Time) error {
 		// The previous process may have died before the file's name was durable.
 		return f.syncer.SyncDir(filepath.Dir(f.path))
 	}
-	host, _ := os.Hostname() // The name is unique without it.
+	host, _ := os.Hostname() // The UUID makes the owner unique even without a host name.
 	return f.update(func(s *state) {
 		s.Owner = fmt.Sprintf("%s, since %s, %s", host, now.UTC().Format(time.DateTime), uuid.NewString())
 	})

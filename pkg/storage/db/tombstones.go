@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	// tombstonesName is the volume's copy of all tombstones. It applies from the start until the journal is read.
+	// tombstonesName is the volume's copy of all tombstones, which is used after a start until the journal has been read.
 	tombstonesName = "tombstones.json"
 	// tombstonesDir is the journal's directory of tombstoneGroup objects. Each is named DAY/PROCESS.json, after the UTC
 	// day on which its tombstones expire.
@@ -60,7 +60,7 @@ type tombstoneStore struct {
 	process string
 	limit   int
 
-	// mu guards groups and versions, and is held during I/O. Appends use only sets, and so never wait for it.
+	// mu guards groups and versions, and is held during I/O. Appends read only the field sets, and so never wait for mu.
 	mu sync.Mutex
 	// groups maps the names of the journal's objects to their content, and versions to the version that was applied.
 	groups   map[string]tombstoneGroup
@@ -84,7 +84,7 @@ func (s *tombstoneStore) path() string {
 	return filepath.Join(s.options.Dir, tombstonesName)
 }
 
-// load reads the volume's copy, and must be called first.
+// load reads the volume's copy of the tombstones. Call it before any other method.
 func (s *tombstoneStore) load() error {
 	encoded, err := os.ReadFile(s.path())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -135,7 +135,7 @@ func (s *tombstoneStore) importJournal(ctx context.Context, apply func() error) 
 	return nil
 }
 
-// add durably records an erasure, for which matcher.NeedsTombstone must be true.
+// add durably stores a tombstone for an erasure. matcher.NeedsTombstone must be true.
 func (s *tombstoneStore) add(ctx context.Context, matcher *rowfilter.Matcher, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,7 +169,7 @@ func (s *tombstoneStore) chooseKey() []byte {
 		}
 	}
 	key := make([]byte, tombstoneKeyBytes)
-	_, _ = rand.Read(key) // It never fails.
+	_, _ = rand.Read(key) // rand.Read never fails.
 	return key
 }
 
@@ -215,7 +215,7 @@ func (s *tombstoneStore) save() error {
 	return nil
 }
 
-// index rebuilds sets from groups, so that appends see the current tombstones.
+// index rebuilds the sets that incoming events are checked against, after the tombstones have changed.
 func (s *tombstoneStore) index() {
 	byKey := make(map[string][]rowfilter.Tombstone)
 	for _, group := range s.groups {

@@ -26,7 +26,7 @@ type uncompactedDays struct {
 	flushedAt map[string]time.Time
 }
 
-// list returns the days, oldest first.
+// list returns the days that may need compaction, oldest first.
 func (u *uncompactedDays) list() []string {
 	return u.state.get().UncompactedDays
 }

@@ -50,7 +50,7 @@ func (p *versionPurger) completeMerges(ctx context.Context, period table.TimeRan
 	if err != nil {
 		return listing{}, err
 	}
-	// Go on if the volume is full, because deleting frees space. The next save of the state includes the names.
+	// Go on if the volume is full, because deleting frees space. The next save of state.json records the pending purges.
 	if err := p.schedule(listed.superseded); err != nil && !isVolumeFull(err) {
 		return listing{}, err
 	}
@@ -76,7 +76,7 @@ func (p *versionPurger) scheduled() []string {
 	return p.state.get().Purges
 }
 
-// purge calls purgeNames for the scheduled files that may have held a matching row.
+// purge deletes the old versions of those files that await a purge and may have held a matching row.
 func (p *versionPurger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains []string, err error) {
 	return p.purgeNames(ctx, slices.DeleteFunc(slices.Clone(p.scheduled()), func(text string) bool {
 		name, err := block.ParseName(text)
@@ -84,7 +84,7 @@ func (p *versionPurger) purge(ctx context.Context, matcher *rowfilter.Matcher) (
 	}), 0)
 }
 
-// purgeAll purges the old versions of all scheduled files. It needs the rewrite lock.
+// purgeAll deletes the old versions of all files that await a purge. It needs the rewrite lock.
 func (p *versionPurger) purgeAll(ctx context.Context) error {
 	remains, err := p.purgeNames(ctx, p.scheduled(), 0)
 	if len(remains) > 0 {

@@ -20,7 +20,7 @@ import (
 
 // view is the table at one moment. Each row is either in the head or in a block that is not hidden.
 type view struct {
-	// head is nil for a bucket without a head.
+	// head is the snapshot of the head, or nil if only a bucket is read.
 	head   *head.Snapshot
 	blocks fileList
 	// laterSegments were flushed after the head's snapshot. Their blocks are hidden, because they repeat its events.
@@ -105,7 +105,7 @@ func (w *viewer) openView() (*view, error) {
 	return v, nil
 }
 
-// closeView releases a view from openView.
+// closeView releases the head snapshot of a view that openView has returned.
 func (w *viewer) closeView(v *view) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -113,14 +113,14 @@ func (w *viewer) closeView(v *view) {
 	v.head.Release()
 }
 
-// isHidden is [view.hides] for a view that is still open.
+// isHidden reports whether a view that is still being taken skips a block, because the block repeats rows of the head.
 func (w *viewer) isHidden(v *view, name block.Name) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return v.hides(file{name: name})
 }
 
-// hideFromOpenViews hides a segment's blocks from the open views. Call it before the first block is written.
+// hideFromOpenViews makes the queries that are listing the bucket skip a segment's blocks. Call it before the flush.
 func (w *viewer) hideFromOpenViews(id uuid.UUID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
