@@ -20,7 +20,7 @@ var _ table.Appender = (*Head)(nil)
 
 // staged is an event that was written, but may not be durable yet.
 type staged struct {
-	// commit must succeed before the event is acknowledged. For a duplicate, the commit covers the first delivery.
+	// commit is the fsync that must succeed before the event is acknowledged. For a duplicate, it covers the original.
 	commit *commit
 	// newRow is the row that the event has created, or nil.
 	newRow *table.Exchange
@@ -79,8 +79,8 @@ func (h *Head) reserveJoin(ctx context.Context, key table.Digest) error {
 
 var errNeedsRollback = errors.New("an earlier write has failed")
 
-// tenant returns the scope within which an event's IDs are compared, because senders choose their IDs freely. The scope
-// of a numbered event is its agent, so that a redelivery is still recognized after Options.TeamBy has changed.
+// tenant returns a key that separates the event IDs of different senders, who choose their IDs freely. For an event
+// with a sequence number the key is its agent, so that a redelivery is recognized even after Options.TeamBy changes.
 func (h *Head) tenant(x *table.Exchange) table.Digest {
 	if x.Agent == "" {
 		return x.Tenant(h.options.TeamBy)
@@ -122,7 +122,7 @@ func (h *Head) stage(event *table.Event) (result staged, err error) {
 	return result, err
 }
 
-// joinOrWait writes a new event, and returns the row that this creates, if any.
+// joinOrWait joins a new event with its pending partner, or stores it as pending. It returns the new row, if any.
 func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt) (*table.Exchange, error) {
 	other, err := h.readPending(key)
 	if err != nil {
@@ -136,7 +136,7 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 		}
 	}
 
-	// An unpaired event becomes a row at once, unless that row would supersede a pending event with the same key.
+	// An event that expects no partner becomes a row at once, unless the row would replace a pending event with its key.
 	if event.IsUnpaired && other == nil {
 		row := h.rowEntry(key, &event.Exchange)
 		row.receipt = arrival
@@ -167,8 +167,8 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 // backfill adds the body of a duplicate to the stored copy of the event, if the stored copy lacks a body.
 //
 // An agent resends an event without its body if a sink keeps refusing it as too large. An earlier attempt may have
-// succeeded after all, so both copies can arrive, in either order. A subscriber's echo, too, can overtake its original.
-// A backfill never creates a row, so an erased exchange stays erased.
+// succeeded after all, so both copies can arrive, in either order. A copy that a subscriber sends back to the Broker
+// can also overtake its original. A backfill never creates a row, so an erased exchange stays erased.
 func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *receipt) error {
 	if !hadBody(duplicate) {
 		return nil
@@ -199,7 +199,7 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	return nil
 }
 
-// backfillEntry returns the pending event or the row with the body added, or a recordReceipt if the row's
+// backfillEntry returns the record that adds a late body to its pending event or row, or only a receipt if the row's
 // segment is closed. It also returns the loss that the body repairs, if any.
 func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, table.LossReason, error) {
 	stored, err := h.readPending(key)
@@ -235,7 +235,7 @@ func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, t
 	return entry{record: record{kind: recordReceipt, key: key}}, "", nil
 }
 
-// withoutBodyLoss clears the bodyLoss in the encoded receipt of the event whose body has now arrived.
+// withoutBodyLoss edits encoded receipts, so that the event whose body has now arrived no longer counts as a loss.
 func withoutBodyLoss(encoded string, lateCopy *receipt) string {
 	var buf []byte
 	for _, r := range decodeReceipts(encoded) {
@@ -256,7 +256,7 @@ func (h *Head) rowEntry(key table.Digest, x *table.Exchange) entry {
 	return entry{record: record{kind: recordRow, key: key, storedAt: table.NewTimestamp(h.options.Now())}, exchange: x}
 }
 
-// readPending returns nil if no event with the key is pending, or if its record is corrupt.
+// readPending reads the pending event with a join key. It returns nil if there is none, or if its record is corrupt.
 func (h *Head) readPending(key table.Digest) (*entry, error) {
 	event, exists := h.pending[key]
 	if !exists {
@@ -265,11 +265,11 @@ func (h *Head) readPending(key table.Digest) (*entry, error) {
 	return h.readOrDiscard(event.location, bodySection)
 }
 
-// readOrDiscard returns nil for a corrupt record, which is quarantined so that it blocks nothing else.
+// readOrDiscard reads a record. It quarantines a corrupt record and returns nil, so that the record blocks nothing.
 func (h *Head) readOrDiscard(at location, lastSection int) (*entry, error) {
 	stored, err := at.read(lastSection)
 	if errors.Is(err, errCorrupt) {
-		_ = h.discardCorrupt(at) // Snapshots report it.
+		_ = h.discardCorrupt(at) // Later snapshots report the corrupt record.
 		return nil, nil
 	}
 	if err != nil {

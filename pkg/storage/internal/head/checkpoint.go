@@ -27,7 +27,7 @@ const (
 	lockTimeout = time.Second
 )
 
-// The buckets of the checkpoint, with their keys and values. Integers are big-endian, so that keys sort by them.
+// These are the checkpoint's bbolt buckets, with their keys and values. Integers are big-endian, so that they sort.
 var (
 	metaBucket       = []byte("meta")       // versionKey, lastSegmentKey -> integer
 	sendersBucket    = []byte("senders")    // sender -> time of its last event, senderHistory as JSON
@@ -50,9 +50,9 @@ type checkpoint struct {
 	fileBytes   int64
 }
 
-// openCheckpoint also locks the head's directory against other processes.
+// openCheckpoint opens the ledger's bbolt file, which also locks the head's directory against other processes.
 func openCheckpoint(options *Options) (*checkpoint, error) {
-	// bbolt syncs by itself, because it must order the writes within a transaction.
+	// bbolt runs its own fsyncs instead of using Options.Syncer, because it must order the writes within a transaction.
 	_, skipsSync := options.Syncer.(fsync.None)
 	db, err := bolt.Open(filepath.Join(options.Dir, checkpointName), 0o600, &bolt.Options{
 		Timeout:      lockTimeout,

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// chunkBytes is the total size of the records' short sections at which a chunk is full.
+	// chunkBytes is the size at which a chunk, a run of records whose short columns are cached together, is full.
 	chunkBytes = 256 << 10
-	// cachedChunks is enough for a full segment of rows without bodies. A scan of more would evict what it needs next.
+	// cachedChunks sizes the cache of short columns for a full segment of rows without bodies, so one scan fits into it.
 	cachedChunks = DefaultSegmentBytes/chunkBytes + 16
-	// maxCachedBytes is the size of the largest chunk that is cached. The cache itself bounds only their number.
+	// maxCachedBytes bounds one entry in the cache of short columns. The cache itself bounds only the number of entries.
 	maxCachedBytes = 2 * chunkBytes
 )
 
@@ -30,7 +30,7 @@ const (
 type chunk struct {
 	segment *segment
 
-	// mu lets snapshots read a chunk that is still growing.
+	// mu lets snapshots read these records while appends add more.
 	mu sync.Mutex
 	// sections locates each record's short section, which holds all columns but the texts and bodies.
 	sections []extent
@@ -51,11 +51,11 @@ func (c *chunk) isFull() bool {
 	return c.size >= chunkBytes
 }
 
-// chunkData holds the short columns of a chunk's records. Records added after loading are missing.
+// chunkData holds the short columns of a run of records in memory. It lacks the records added after it was loaded.
 type chunkData struct {
 	size    int
 	records []cachedRecord
-	// starts maps a column ID to the position of its value in each record, as bytes before the end. Zero means NULL.
+	// starts maps a column ID to where its value begins in each record, in bytes from the record's end. Zero means NULL.
 	starts map[uint64][]uint32
 }
 
@@ -104,18 +104,18 @@ func (c *chunkData) index(record int, d decoder) {
 	c.records[record] = cachedRecord{columns: columns, err: d.err}
 }
 
-// chunkCache holds the most recently used chunks. It is safe for concurrent use.
+// chunkCache holds the short columns of the most recently read runs of records. It is safe for concurrent use.
 type chunkCache struct {
 	// chunks is an interface, so that importers of this package do not compile the generic type again.
 	chunks simplelru.LRUCache[*chunk, *chunkData]
 }
 
 func newChunkCache() chunkCache {
-	chunks, _ := lru.New[*chunk, *chunkData](cachedChunks) // It fails only for a size below 1.
+	chunks, _ := lru.New[*chunk, *chunkData](cachedChunks) // New fails only for a size below 1.
 	return chunkCache{chunks: chunks}
 }
 
-// get returns data that includes the record at a location.
+// get returns the short columns of the run of records that includes a location. It loads them if they are not cached.
 func (c chunkCache) get(at location) (*chunkData, error) {
 	if data, isCached := c.chunks.Get(at.chunk); isCached && int(at.index) < len(data.records) {
 		return data, nil
@@ -143,7 +143,7 @@ type shortColumnReader struct {
 	cache  chunkCache
 	column *table.Column
 
-	// These fields cache the chunk that the previous call read.
+	// These fields cache the run of records that the previous call read.
 	chunk   *chunk
 	records []cachedRecord
 	starts  []uint32

@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The unexported methods in this file must be called through Head.update, which holds both locks.
+// The unexported methods in this file must be called through Head.update, which holds h.syncToken and h.mu.
 
 const (
 	// tempName is the temporary file that writeFile renames into place.
@@ -29,7 +29,7 @@ const (
 	// A segment that consists mostly of pending events is closed at maxSizeFactor times Options.SegmentBytes.
 	maxSizeFactor = 4
 
-	// reserveName is a file of zeros that reserves 1/reserveDivisor of a segment's size while flushes lag behind.
+	// reserveName is a file of zeros that sets 1/reserveDivisor of a segment's size aside while flushes lag.
 	reserveName    = "reserve"
 	reserveDivisor = 8
 )
@@ -173,9 +173,9 @@ func (h *Head) markFlushed(s *segment) error {
 	return nil
 }
 
-// compact deletes flushed segments, and copies their pending events forward where that is worthwhile.
+// compact deletes flushed segments. Where it is worthwhile, it first copies their pending events to the open segment.
 func (h *Head) compact() error {
-	// Delete before copying, because a full disk lacks space for the copies.
+	// Delete unused segments before copying pending events, because a full disk lacks space for the copies.
 	if err := h.deleteUnused(); err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (h *Head) compact() error {
 	}
 	for _, s := range sparse {
 		if s.number > h.ledger.lastSegment {
-			// The checkpoint lacks this segment's receipts, because writing it failed. cut retries that.
+			// The checkpoint lacks this segment's receipts, because saving it failed. A cut saves it again.
 			if err := h.cut(); err != nil {
 				return err
 			}
@@ -194,7 +194,7 @@ func (h *Head) compact() error {
 		if err := h.copyPending(s); err != nil {
 			return fmt.Errorf("copy pending events: %w", err)
 		}
-		// Each deletion makes room for the next copies.
+		// Delete each segment at once, to make room for the pending events of the next one.
 		if err := h.deleteUnused(); err != nil {
 			return err
 		}
@@ -249,7 +249,7 @@ func (h *Head) holdReserve() {
 }
 
 func (h *Head) releaseReserve() {
-	_ = h.dir.Remove(reserveName) // It usually does not exist.
+	_ = h.dir.Remove(reserveName) // The reserve file usually does not exist.
 	h.reserveBytes = 0
 }
 
@@ -277,7 +277,7 @@ func (h *Head) deleteSegment(s *segment) error {
 		return err
 	}
 	s.isDeleted = true
-	// Each deletion is synced by itself, so that they cannot reach the disk out of order.
+	// Sync each deletion of a segment by itself, so that the deletions cannot reach the disk out of order.
 	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
 		return err
 	}

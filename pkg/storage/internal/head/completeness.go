@@ -63,7 +63,7 @@ func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now tim
 	return v.finish(lost), nil
 }
 
-// estimateCountBytes assumes the worst case, in which each day of each sender gets a verdict of its own.
+// estimateCountBytes estimates the memory of Head.Completeness, assuming a verdict for each day of each sender.
 func (h *Head) estimateCountBytes() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +71,7 @@ func (h *Head) estimateCountBytes() int64 {
 		return 0
 	}
 	size := h.ledger.sequences.overlayBytes
-	// Completeness reports an error of the checkpoint.
+	// Ignore a read error here: Head.Completeness reads the checkpoint again, and reports it.
 	_ = h.ledger.db.View(func(tx *bolt.Tx) error {
 		size += tx.Bucket(sendersBucket).Stats().LeafInuse
 		return nil
@@ -79,7 +79,7 @@ func (h *Head) estimateCountBytes() int64 {
 	return min(2*int64(size), h.options.MaxCompletenessBytes)
 }
 
-// sequenceSnapshot is a sequenceIndex at one moment, so that a count does not block appends.
+// sequenceSnapshot holds the arrived sequence numbers at one moment, so that counting gaps does not block appends.
 type sequenceSnapshot struct {
 	tx      *bolt.Tx
 	overlay map[table.Digest]senderOverlay
@@ -125,7 +125,7 @@ func (s *sequenceSnapshot) forEachSender(since table.Timestamp, visit func(*send
 	})
 }
 
-// visitArrived reads only the pages that exist, because a forged sequence number can make the range huge.
+// visitArrived visits a sender's arrived numbers in a range. It skips absent pages, because a forged range can be huge.
 func (s *sequenceSnapshot) visitArrived(id table.Digest, first, last uint64, visit arrivalVisitor) {
 	visitPage := func(number uint64, p *page) {
 		for i := range uint64(pageLength) {

@@ -15,7 +15,7 @@ import (
 // maxMergeDistance is how many rows MergeConversation looks back. It bounds the time for which appends are blocked.
 const maxMergeDistance = 2048
 
-// MergeConversation changes the conversation ID from to into, in the latest rows of the open segment only.
+// MergeConversation replaces one conversation ID with another, but only in the latest rows of the open segment.
 func (h *Head) MergeConversation(from, into string) error {
 	err := h.update(func() error {
 		rows := h.openSegment().rows

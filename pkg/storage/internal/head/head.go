@@ -64,7 +64,7 @@ type Options struct {
 	// IsErased reports whether a tombstone matches a new event or row. If so, the exchange is dropped, but its events
 	// count as received. It must not call the head.
 	IsErased func(*table.Exchange) bool
-	// OnCommit is called once for each new row after it is durable, but not for a backfill. Calls can be concurrent.
+	// OnCommit is called once for each new row after it is durable, but not for a late body. Calls can be concurrent.
 	OnCommit func(*table.Exchange)
 	// OnCut is called when a segment that needs a flush has been closed. It must not block or call the head.
 	OnCut func()
@@ -118,7 +118,7 @@ type Head struct {
 	// segments is the log, oldest first. It is never empty, unless the head is read-only.
 	segments   []*segment
 	lastNumber uint64
-	// reserveBytes is the size of the file reserveName.
+	// reserveBytes is the disk space that is set aside for copying pending events on a full volume.
 	reserveBytes int64
 	pending      map[table.Digest]pendingEvent
 	// ledger is nil if the head is read-only.
@@ -218,7 +218,7 @@ type Stats struct {
 type Counters struct {
 	// Duplicates counts the events that had been stored before.
 	Duplicates uint64
-	// LateBodies counts the bodies that could not be backfilled, because their row was closed or erased.
+	// LateBodies counts the bodies that arrived too late to be added, because their row's segment was closed or erased.
 	LateBodies uint64
 	// ErasedEvents counts the events that were dropped because their exchange had been erased.
 	ErasedEvents uint64

@@ -98,7 +98,7 @@ func (h *senderHistory) lastEvent() table.Timestamp {
 	return h.Days[len(h.Days)-1].Last
 }
 
-// firstDay returns the day with the lowest sequence number.
+// firstDay returns the sender's day with the lowest sequence number.
 func (h *senderHistory) firstDay() senderDay {
 	return slices.MinFunc(h.Days, func(a, b senderDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
 }

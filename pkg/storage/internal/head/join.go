@@ -79,9 +79,8 @@ func hadBody(event *table.Event) bool {
 	return omitted == table.OmittedRedaction || isKept && size > 0
 }
 
-// addBody backfills x with the body of a duplicate event, and with the columns derived from that body. isAdded is false
-// unless x contains the same event without its body. repaired is the loss that was counted for the missing body, if
-// any.
+// addBody adds to x the body of a duplicate event, and the columns derived from that body. isAdded is false unless x
+// contains the same event without its body. repaired is the loss that was counted for the missing body, if any.
 func addBody(x *table.Exchange, duplicate *table.Event) (repaired table.LossReason, isAdded bool) {
 	from := &duplicate.Exchange
 	isRequest := duplicate.Kind == table.KindRequest

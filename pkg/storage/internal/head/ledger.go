@@ -24,11 +24,11 @@ const (
 	lateBodyWindow = 7 * oneDay
 )
 
-// ledger records which events have arrived. Each of its four indexes consists of buckets in the checkpoint, and of an
-// overlay in memory with the changes since. A replay of the log rebuilds the overlays. Head.mu guards the ledger.
+// ledger records which events have arrived. Each of its four indexes is stored in the checkpoint, a bbolt file, with an
+// overlay in memory for the changes since. A replay of the log rebuilds the overlays. Head.mu guards the ledger.
 type ledger struct {
 	*checkpoint
-	// window is Options.DuplicateWindow.
+	// window is how long, at least, the ID of an event without a sequence number is remembered.
 	window time.Duration
 
 	// sequences finds duplicates and gaps by sequence numbers.
@@ -62,14 +62,14 @@ func (l *ledger) isOverlayFull() bool {
 	return l.sequences.overlayBytes+entries*overlayEntryBytes >= maxOverlayBytes
 }
 
-// recentKey begins with the dedup window in which an event arrived, so that expired keys sort first.
+// recentKey returns an event's key in recentIDs. The key begins with the period of arrival, so expired keys sort first.
 func (l *ledger) recentKey(receivedAt time.Time, eventID table.Digest) []byte {
 	window := max(receivedAt.Unix(), 0) / int64(l.window/time.Second)
 	return append(encodeUint(uint64(window)), eventID[:]...)
 }
 
-// classify returns statusNew, statusDuplicate or statusConflict, and changes nothing. readPage is
-// sequenceIndex.page, or a cache of it.
+// classify reports whether an event is new, is a duplicate, or reuses another event's sequence number. It changes
+// nothing. readPage is sequenceIndex.page, or a cache of it.
 func (l *ledger) classify(r *receipt, readPage func(table.Digest, uint64) (*page, error)) (arrivalStatus, error) {
 	status := statusNew
 	if r.sequence != 0 {
@@ -82,7 +82,7 @@ func (l *ledger) classify(r *receipt, readPage func(table.Digest, uint64) (*page
 		}
 	}
 
-	// A concurrent delivery can be stamped with the next window, and yet be stored first.
+	// Check the adjacent periods too: a concurrent delivery can have a later arrival time, and yet be stored first.
 	for _, shift := range []time.Duration{0, -l.window, l.window} {
 		_, isKnown, err := l.recentIDs.get(l.recentKey(r.receivedAt.Time().Add(shift), r.eventID))
 		if isKnown || err != nil {
@@ -110,8 +110,8 @@ func (l *ledger) add(r *receipt, joinKey table.Digest) error {
 	return nil
 }
 
-// save moves the overlays to the checkpoint. The overlays must hold the receipts of all segments up to lastSegment,
-// and of no later segment.
+// save moves the ledger's changes from memory to the checkpoint. The changes must cover the receipts of all segments up
+// to lastSegment, and of no later segment.
 func (l *ledger) save(lastSegment uint64) error {
 	if lastSegment <= l.lastSegment {
 		return nil
@@ -137,7 +137,7 @@ func (l *ledger) storeOverlays(tx *bolt.Tx) error {
 func (h *Head) ExpireDuplicates(now time.Time) error {
 	return h.update(func() error {
 		l := h.ledger
-		// For example, with a window of an hour, the IDs from 11:00 on stay at 12:30.
+		// IDs expire in whole periods. With a duplicate window of an hour, the IDs from 11:00 on stay at 12:30.
 		end := l.recentKey(now.Add(-l.window), table.Digest{})
 		windowStart := time.Unix(int64(decodeUint(end))*int64(l.window/time.Second), 0)
 		return errors.Join(

@@ -17,7 +17,7 @@ const maxBufferBytes = 4 << 20
 // entry is a record that is about to be written.
 type entry struct {
 	record
-	// exchange is nil for a record without columns.
+	// exchange holds the record's columns. It is nil for a record without columns.
 	exchange *table.Exchange
 }
 
@@ -32,7 +32,7 @@ type commit struct {
 	// isStarted means that the fsync has begun, so later writes need a new commit. Head.mu guards it.
 	isStarted bool
 	done      chan struct{}
-	// err is valid once done is closed.
+	// err is the result of the fsync. It is valid once done is closed.
 	err error
 }
 
@@ -129,7 +129,7 @@ func (h *Head) removePending(key table.Digest) {
 	}
 }
 
-// await waits for a commit. The first waiter to get h.syncToken runs the fsync for all. Call it without locks.
+// await waits for an fsync. The first waiter to get h.syncToken runs the fsync for all. Call it without locks.
 func (h *Head) await(c *commit) error {
 	if c == nil {
 		return nil
@@ -152,7 +152,7 @@ func (h *Head) await(c *commit) error {
 	return c.err
 }
 
-// sync runs the fsync of h.lastCommit, which must not have started. It needs both locks.
+// sync runs the fsync of h.lastCommit, which must not have started. It needs h.syncToken and h.mu.
 func (h *Head) sync(syncFile func(*segment) error) {
 	c := h.lastCommit
 	c.isStarted = true
@@ -160,7 +160,7 @@ func (h *Head) sync(syncFile func(*segment) error) {
 	size := s.size
 
 	if err := syncFile(s); err != nil {
-		// The kernel may have dropped the data, and would report success for another fsync.
+		// Do not retry a failed fsync: the kernel may have dropped the data, and would report success the next time.
 		h.failure = fmt.Errorf("sync the log: %w", err)
 		c.finish(h.failure)
 		_ = h.rollBack() // If it fails, the next operation tries again and reports the error.
@@ -170,7 +170,7 @@ func (h *Head) sync(syncFile func(*segment) error) {
 	c.finish(nil)
 }
 
-// commitWrites syncs the caller's writes. Unlike await, it keeps h.mu during the fsync. It needs both locks.
+// commitWrites syncs the caller's writes. It needs h.syncToken and h.mu, and holds both during the fsync.
 func (h *Head) commitWrites() error {
 	c := h.lastCommit
 	if c == nil || c.isStarted {
@@ -180,7 +180,7 @@ func (h *Head) commitWrites() error {
 	return c.err
 }
 
-// writeDurably writes records and syncs them. It needs both locks.
+// writeDurably writes records and syncs them. It needs h.syncToken and h.mu.
 func (h *Head) writeDurably(entries ...entry) error {
 	if err := h.write(entries...); err != nil {
 		return err
@@ -188,7 +188,7 @@ func (h *Head) writeDurably(entries ...entry) error {
 	return h.commitWrites()
 }
 
-// makeDurable ensures that memory holds exactly what is durable, by a commit or else a rollback. It needs both locks.
+// makeDurable syncs or else rolls back all writes, so that memory matches the disk. It needs h.syncToken and h.mu.
 func (h *Head) makeDurable() error {
 	if h.failure == nil {
 		_ = h.commitWrites() // A failure is reported to the writers, and triggers a rollback.
@@ -199,7 +199,7 @@ func (h *Head) makeDurable() error {
 	return nil
 }
 
-// lock takes h.syncToken and then h.mu. Other comments call these "both locks".
+// lock takes h.syncToken and then h.mu, which excludes all fsyncs and appends.
 func (h *Head) lock() {
 	h.syncToken <- struct{}{}
 	h.mu.Lock()
@@ -210,7 +210,7 @@ func (h *Head) unlock() {
 	<-h.syncToken
 }
 
-// withDurableState calls read with both locks, once every write in memory is durable.
+// withDurableState calls read with h.syncToken and h.mu, once every write in memory is durable.
 func (h *Head) withDurableState(read func() error) error {
 	h.lock()
 	defer h.unlock()
@@ -223,7 +223,7 @@ func (h *Head) withDurableState(read func() error) error {
 	return read()
 }
 
-// update is like withDurableState, for an operation that a read-only head does not support.
+// update calls change with h.syncToken and h.mu, once every write is durable. It fails for a read-only head.
 func (h *Head) update(change func() error) error {
 	if h.options.ReadOnly {
 		return ErrReadOnly

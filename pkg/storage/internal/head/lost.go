@@ -33,7 +33,7 @@ type lostRow struct {
 type corruptRecord struct {
 	segment *segment
 	offset  int64
-	// record is nil if the header or the short section is corrupt.
+	// record holds the decoded fields. It is nil if the record's header or its short columns are corrupt.
 	record             *record
 	namespace, service string
 	// isSuperseded means that a later record has replaced this one, so that the corruption loses nothing.

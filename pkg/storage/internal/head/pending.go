@@ -136,7 +136,7 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 // between the two, and escape the erasure.
 func (h *Head) ErasePending(matches func(*table.Exchange) bool) (erased int, err error) {
 	err = h.update(func() error {
-		// This empty erasure makes Head.compact delete the segment once it is flushed, even if no event matches.
+		// Write an erasure record even if no event matches, so that Head.compact deletes the segment once it is flushed.
 		erasures := []entry{{record: record{kind: recordErasure}}}
 		// The event tombstones are written first, so that a torn write cannot erase an event without its tombstone.
 		var orphans []entry

@@ -22,7 +22,7 @@ const maxUploadTime = time.Minute
 type eventKind byte
 
 const (
-	// kindResponse includes failures.
+	// kindResponse is a response, or the failure of a request.
 	kindResponse eventKind = iota
 	kindRequest
 	kindReport
@@ -65,7 +65,7 @@ type receipt struct {
 	awaitsBody bool
 	// bodyLoss is why the event lost its body, or empty. With statusLateBody, it is the loss that the body repairs.
 	bodyLoss table.LossReason
-	// shedEvents and requestsWhileOff are copied from [table.Event].
+	// shedEvents counts the events that the agent dropped under overload, and requestsWhileOff its unlogged requests.
 	shedEvents       uint64
 	requestsWhileOff uint64
 }
@@ -130,7 +130,7 @@ type eventIdentity struct {
 	id       table.Digest
 }
 
-// identity truncates a numbered event's ID to its fingerprint, because the journal stores no more of it.
+// identity returns a key for the event. It keeps only the start of a numbered event's ID, as the journal does.
 func (r *receipt) identity() eventIdentity {
 	identity := eventIdentity{sender: r.sender, sequence: r.sequence, id: r.eventID}
 	if r.sequence != 0 {
@@ -139,7 +139,7 @@ func (r *receipt) identity() eventIdentity {
 	return identity
 }
 
-// bodyKey is the event's key in ledger.awaitedBodies.
+// bodyKey returns the key under which the ledger remembers that the event's body may still arrive.
 func (r *receipt) bodyKey(joinKey table.Digest) []byte {
 	key := table.NewDigest(string(slices.Concat(r.sender[:], r.eventID[:], joinKey[:], encodeUint(r.sequence))))
 	return key[:]

@@ -114,7 +114,7 @@ func (h *Head) Import(name string, encoded Receipts) (dropped int, err error) {
 }
 
 // mayHaveForgotten reports whether the head may still hold one of the unnumbered events, although the event's ID has
-// left the dedup window.
+// left the duplicate window.
 func (h *Head) mayHaveForgotten(receipts []*receipt) bool {
 	oldest := h.oldestEvent()
 	knownSince := table.NewTimestamp(h.options.Now().Add(-h.options.DuplicateWindow))
@@ -195,7 +195,7 @@ func (h *Head) DropErased() (dropped []table.Timestamp, err error) {
 }
 
 // dropIf durably drops the rows and pending events that decide selects by their short columns. With needsTombstone, a
-// dropped pending event leaves a tombstone for the other event of its exchange. It needs both locks.
+// dropped pending event leaves a tombstone for the other event of its exchange. Call it within Head.update.
 func (h *Head) dropIf(decide func(*entry) (isDropped, needsTombstone bool)) (dropped int, err error) {
 	var entries []entry
 	for _, event := range h.selectPending(anyEvent) {
@@ -250,7 +250,7 @@ func (h *Head) dropIf(decide func(*entry) (isDropped, needsTombstone bool)) (dro
 
 // selectUnknown returns the receipts of the events that have not arrived, each once.
 func (l *ledger) selectUnknown(receipts []*receipt) ([]*receipt, error) {
-	// Without this cache, each event would take a bbolt transaction.
+	// Cache the pages of sequence numbers, or each event would take a bbolt transaction.
 	pages := make(map[eventIdentity]*page)
 	readPage := func(sender table.Digest, number uint64) (_ *page, err error) {
 		key := eventIdentity{sender: sender, sequence: number}
@@ -294,7 +294,7 @@ func (l *ledger) addImported(name string, receipts []*receipt, tombstones timeCh
 		return err
 	}
 
-	// A sender's overlay will overwrite that sender's data in the checkpoint, so the overlay needs the receipts too.
+	// A sender's state in memory will overwrite its state in the checkpoint, so add the receipts in memory too.
 	for _, r := range receipts {
 		if l.sequences.overlay[r.sender] == nil {
 			continue

@@ -60,14 +60,14 @@ var (
 type recordKind byte
 
 const (
-	// recordReceipt stores no columns, as for a report. Its receipt is optional.
+	// recordReceipt is a record without columns, such as an agent's report. It may also lack a receipt.
 	recordReceipt recordKind = iota + 1
 	// recordPending is an event that waits for the other event of its exchange. It supersedes the pending event with
 	// the same key.
 	recordPending
 	// recordRow is a new row. It supersedes the pending event with the same key.
 	recordRow
-	// recordBackfill is a row that supersedes an earlier row of the same segment.
+	// recordBackfill is a row with a late body added. It supersedes the earlier row in the same segment.
 	recordBackfill
 	// recordErasure deletes the row at the offset in replaces, or else the pending event with the same key. The head
 	// deletes the record's segment and all earlier segments as soon as they are flushed.
@@ -82,7 +82,7 @@ const (
 // record holds the fields of a log entry that a replay needs: everything but the columns.
 type record struct {
 	kind recordKind
-	// key is the joinKey of the exchange, or a tombstoneKey.
+	// key pairs the request with the response of an exchange (joinKey), or identifies a tombstone (tombstoneKey).
 	key table.Digest
 	// storedAt is when a pending event arrived, when a row was created, or when a tombstone's erased event was sent.
 	storedAt table.Timestamp
@@ -93,7 +93,7 @@ type record struct {
 	// carried holds the encoded receipts of earlier events that this record contains or erases, such as the request of a
 	// joined row. The flush of this record copies those receipts to the journal.
 	carried string
-	// offsets is set for a recordDiscard, in ascending order.
+	// offsets locates the rows that a recordDiscard erases, in ascending order.
 	offsets []int64
 
 	// The remaining fields summarize the exchange, and are set by appendRecord.

@@ -94,7 +94,7 @@ func (h *Head) replay(names []segmentName) error {
 	if h.options.ReadOnly {
 		flag = os.O_RDONLY
 	}
-	// All files are opened before any is read, so that a reader is not overtaken by a writer that deletes them.
+	// Open all segments before reading any, so that a concurrent writer cannot delete one before it is read.
 	var segments []*segment
 	for _, name := range names {
 		s, err := openSegment(h.dir, name, flag)
@@ -175,7 +175,7 @@ func (h *Head) resumeLog() error {
 	return nil
 }
 
-// rollBack discards everything that was written after the last successful fsync. It needs both locks.
+// rollBack discards everything that was written after the last successful fsync. It needs h.syncToken and h.mu.
 func (h *Head) rollBack() error {
 	if c := h.lastCommit; c != nil && !c.isStarted {
 		c.finish(h.failure)
@@ -193,7 +193,7 @@ func (h *Head) rollBack() error {
 		}
 	}
 	if err := h.replay(names); err != nil {
-		h.openSegment().durableSize = open.durableSize // For the next attempt.
+		h.openSegment().durableSize = open.durableSize // A retry of the rollback truncates to this size.
 		return fmt.Errorf("roll back the log: %w", err)
 	}
 	h.failure = nil

@@ -43,7 +43,7 @@ var segmentNamePattern = regexp.MustCompile(`^(\d{10})-([0-9a-f-]{36})\.(log|flu
 
 // segmentName is the parsed name of a segment's file.
 type segmentName struct {
-	// number orders the log. The ID cannot, because the clock may go back.
+	// number orders the segments. The time-based ID cannot, because the clock may go back.
 	number    uint64
 	id        uuid.UUID
 	extension string
@@ -84,18 +84,18 @@ type segment struct {
 	// corrupt lists the invalid bytes that are not quarantined yet.
 	corrupt []extent
 
-	// rows is in the order of offsets. Snapshots share it, so it is copied before a row is removed.
+	// rows locates the segment's rows, in file order. Snapshots share the slice, so it is copied before a row is removed.
 	rows []location
-	// rowBytes includes superseded rows, and so is zero only if no row was ever written.
+	// rowBytes is the size of all rows written, including superseded ones. It is zero only if no row was ever written.
 	rowBytes int64
-	// checksum changes with each addition and removal of a row. It is part of flushID.
+	// checksum changes with each addition and removal of a row. It becomes part of the names of the segment's blocks.
 	checksum uint32
 	// hasDiscards means that rows were dropped because another head had flushed or erased them.
 	hasDiscards bool
 	// notes locates the records that a flush must journal but that are not rows: reports, erased events and event
 	// tombstones.
 	notes []note
-	// firstNoteAt is the earliest time of the events in notes. It is valid only if notes is not empty.
+	// firstNoteAt is the earliest time of the events that left no row, such as reports. It needs notes to be non-empty.
 	firstNoteAt table.Timestamp
 	times       table.TimeRange
 	firstRowAt  table.Timestamp
@@ -106,12 +106,12 @@ type segment struct {
 	// pendingBytes is the size of the records of the events that are still pending.
 	pendingBytes int64
 
-	// rowChunk and pendingChunk receive the next record of their kind.
+	// rowChunk and pendingChunk are the cached runs of records that the next row and the next pending event will join.
 	rowChunk     *chunk
 	pendingChunk *chunk
 }
 
-// note locates a record without columns.
+// note locates a record that is no row, but that a flush must record in the journal, such as a report.
 type note struct {
 	offset int64
 	sizes  sectionSizes
@@ -143,7 +143,7 @@ func openSegment(dir *os.Root, name segmentName, flag int) (*segment, error) {
 
 func (s *segment) release() {
 	if s.references.Add(-1) == 0 {
-		// Whatever was acknowledged has been synced, so an error loses nothing.
+		// Ignore an error from Close: every acknowledged write has been synced, so nothing is lost.
 		_ = s.file.Close()
 	}
 }
@@ -165,7 +165,7 @@ func (s *segment) addToChecksum(key table.Digest, value int64) {
 	s.checksum = crc32.Update(s.checksum, castagnoli, binary.AppendVarint(key[:], value))
 }
 
-// addNote adds a record to s.notes if it carries receipts or is an event tombstone.
+// addNote remembers a record for the next flush's journal entry, if it carries receipts or is an event tombstone.
 func (s *segment) addNote(r *record, offset int64, sizes sectionSizes) {
 	receipts := decodeReceipts(r.receipts())
 	if _, changesTombstone := r.tombstoneChange(); len(receipts) == 0 && !changesTombstone {
@@ -192,7 +192,7 @@ func (s *segment) discardRows(offsets []int64) {
 	s.hasDiscards = true
 }
 
-// replay calls visit for each valid record, lists invalid bytes in s.corrupt and in found, and sets the size.
+// replay calls visit for each valid record of the segment, lists invalid bytes in s.corrupt and found, and sets s.size.
 func (s *segment) replay(found *corruption, visit func(r *record, offset int64, sizes sectionSizes) error) error {
 	const bufferBytes = 256 << 10
 
@@ -294,7 +294,7 @@ func (s *segment) dropTornTail() int64 {
 		return 0
 	}
 	tail := s.corrupt[len(s.corrupt)-1]
-	// The header was synced before the file got its name, so it cannot be torn.
+	// A crash cannot tear the segment's header, because the header was synced before the file got its name.
 	if tail.offset < segmentHeaderBytes || tail.offset+tail.size < s.size {
 		return 0
 	}
@@ -303,7 +303,7 @@ func (s *segment) dropTornTail() int64 {
 	return tail.size
 }
 
-// locate adds a record to the current chunk of rows or of pending events, and returns its location.
+// locate adds a row or a pending event to the run of records that it will be cached with, and returns its location.
 func (s *segment) locate(r *record, offset int64, sizes sectionSizes) location {
 	if s.eventTimes == nil {
 		s.eventTimes = &table.TimeRange{Min: r.time, Max: r.time}
@@ -395,7 +395,7 @@ func (s *segment) readEntry(offset int64, sizes sectionSizes, lastSection int) (
 	for section := range lastSection + 1 {
 		content := encoded[sizes.start(section):sizes.start(section+1)]
 		if section == shortSection && lastSection != shortSection {
-			// Copy the short section, or a retained ID string would pin the bodies in memory.
+			// Copy the short columns, or a retained ID string would pin the record's bodies in memory.
 			content = bytes.Clone(content)
 		}
 		d := newSectionDecoder(content)

@@ -50,7 +50,7 @@ func (p *page) numberedBy(sequence uint64) (unixSeconds int64) {
 	return int64(binary.BigEndian.Uint32(p[sequence%pageLength][1+fingerprintBytes:]))
 }
 
-// classify returns statusConflict if a different event occupies the receipt's slot.
+// classify reports whether an event is new, is a duplicate, or reuses the sequence number of a different event.
 func (p *page) classify(r *receipt) arrivalStatus {
 	switch {
 	case p.state(r.sequence) != slotArrived:
@@ -72,7 +72,7 @@ func (p *page) add(r *receipt) {
 	binary.BigEndian.PutUint32(slot[1+fingerprintBytes:], uint32(r.numberedBy().Unix()))
 }
 
-// encode omits trailing zeros, because a short-lived agent fills only a few slots.
+// encode omits the page's trailing zeros, because a short-lived agent uses only a few sequence numbers.
 func (p *page) encode() []byte {
 	encoded, _ := binary.Append(nil, binary.BigEndian, p) // An array of bytes cannot fail.
 	return bytes.TrimRight(encoded, "\x00")
@@ -97,13 +97,13 @@ type sequenceIndex struct {
 	overlayBytes int
 }
 
-// senderOverlay replaces a sender's history in the checkpoint, and some of the sender's pages.
+// senderOverlay holds a sender's unsaved history and pages of sequence numbers. They override the checkpoint.
 type senderOverlay struct {
 	history senderHistory
 	pages   map[uint64]*page
 }
 
-// page returns the overlay's page, or else a copy of the checkpoint's page.
+// page returns a page of a sender's sequence numbers: the unsaved one in memory, or else a copy from the checkpoint.
 func (s *sequenceIndex) page(sender table.Digest, number uint64) (*page, error) {
 	if overlay := s.overlay[sender]; overlay != nil && overlay.pages[number] != nil {
 		return overlay.pages[number], nil
@@ -135,7 +135,7 @@ func (s *sequenceIndex) add(r *receipt) error {
 	return nil
 }
 
-// senderOverlay returns the overlay of a receipt's sender, and creates it from the checkpoint if necessary.
+// senderOverlay returns the state in memory of a receipt's sender, and loads it from the checkpoint if necessary.
 func (s *sequenceIndex) senderOverlay(r *receipt) (*senderOverlay, error) {
 	if overlay, exists := s.overlay[r.sender]; exists {
 		return overlay, nil
@@ -159,7 +159,7 @@ func (s *sequenceIndex) senderOverlay(r *receipt) (*senderOverlay, error) {
 	return overlay, nil
 }
 
-// store writes the overlay to the checkpoint.
+// store writes the senders' unsaved changes to the checkpoint.
 func (s *sequenceIndex) store(tx *bolt.Tx) error {
 	pages := tx.Bucket(pagesBucket)
 	pages.FillPercent = 0.9 // A new page usually sorts after its sender's other pages.
@@ -178,7 +178,7 @@ func (s *sequenceIndex) store(tx *bolt.Tx) error {
 	return nil
 }
 
-// putHistory stores the time of the last event before the JSON, so that a count skips old senders without decoding.
+// putHistory stores a sender's history after the time of its last event, so old senders are skipped without decoding.
 func putHistory(tx *bolt.Tx, sender table.Digest, history senderHistory) error {
 	encoded, err := json.Marshal(history)
 	if err != nil {

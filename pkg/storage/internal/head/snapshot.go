@@ -74,7 +74,7 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Log order keeps the records of a chunk together. Sorting is slow, so it runs outside the lock.
+	// Sort in log order, because neighboring records are cached together. Sorting is slow, so it holds no lock.
 	slices.SortFunc(snapshot.Pending.rows, location.compare)
 	return snapshot, nil
 }
@@ -100,12 +100,12 @@ type RowSet struct {
 	ID uuid.UUID
 	// TimeRange includes the time of every row.
 	TimeRange table.TimeRange
-	// HasDiscards is true if the segment has lost rows to [Head.Import] or [Head.DropErased].
+	// HasDiscards is true if rows were dropped from the segment because another head had flushed or erased them.
 	HasDiscards bool
 
 	head *Head
 	rows []location
-	// segment and notes are nil for the pending events.
+	// segment and notes, the segment's records that are not rows, are nil in the row set of the pending events.
 	segment *segment
 	notes   []note
 }

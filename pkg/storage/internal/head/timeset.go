@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// timeSet is a part of the ledger that maps keys to times: a bucket of the checkpoint, and an overlay of changes.
+// timeSet is a part of the ledger that maps keys to times. It consists of a bbolt bucket, and of unsaved changes.
 type timeSet struct {
 	checkpoint *checkpoint
 	bucket     []byte
@@ -42,7 +42,7 @@ func (s *timeSet) get(key []byte) (_ table.Timestamp, exists bool, err error) {
 	return table.Timestamp(decodeUint(value)), value != nil, err
 }
 
-// store writes the overlay to the checkpoint.
+// store writes the set's unsaved changes to the checkpoint.
 func (s *timeSet) store(tx *bolt.Tx) (err error) {
 	bucket := tx.Bucket(s.bucket)
 	for _, key := range slices.Sorted(maps.Keys(s.overlay)) {

@@ -58,7 +58,7 @@ func (h *Head) AddTombstones(halves []*table.Exchange) error {
 	return nil
 }
 
-// dropIfErased drops a new, unpaired event if an event tombstone or an earlier erasure's filter matches the event.
+// dropIfErased drops a new event that has no pending partner, if a tombstone matches the event.
 func (h *Head) dropIfErased(x *table.Exchange, joinKey table.Digest, arrival *receipt) (isDropped bool, err error) {
 	key := tombstoneKey(joinKey, isRequestOnly(x))
 	erasedTime, hasTombstone, err := h.ledger.tombstones.get(key[:])

@@ -19,10 +19,10 @@ const (
 	silenceTimeout = 2 * reportInterval
 )
 
-// arrivalVisitor receives the sequence number of an event that has arrived, and its receipt.numberedBy in Unix seconds.
+// arrivalVisitor receives an arrived event's sequence number, and the Unix time by which the agent had assigned it.
 type arrivalVisitor func(sequence uint64, numberedBy int64)
 
-// sender is a history together with the sequence numbers that have arrived.
+// sender holds the daily summaries of one sender's events, and the sequence numbers that have arrived.
 type sender struct {
 	senderHistory
 	// visitArrived visits the events with the sequence numbers from first to last, in no particular order.
@@ -77,7 +77,7 @@ type lostStart struct {
 	namespace, service string
 	sequence           uint64
 	time               time.Time
-	// limit is LimitInFlight or LimitGap.
+	// limit says whether the agent's absent first events are still in flight (LimitInFlight) or missing (LimitGap).
 	limit table.ProofLimit
 }
 
@@ -104,7 +104,7 @@ func (v *verdicts) finish(lost map[table.Digest]lostRow) []table.Completeness {
 		verdict.CountedUntil = slices.MinFunc([]time.Time{v.watermark, end}, time.Time.Compare)
 		if v.othersWatermark.Before(v.now) && v.othersWatermark.Before(end) {
 			verdict.AddProof(v.othersWatermark, table.LimitOtherServers)
-			// Another server can hold an event of exactly that time, which looks like a gap here.
+			// Another server may hold an unflushed event from exactly its flush watermark, which looks like a gap here.
 			if verdict.Limit == table.LimitRunning && verdict.ProvenUntil.Equal(v.othersWatermark) {
 				verdict.Limit = table.LimitOtherServers
 			}
@@ -133,8 +133,8 @@ func (v *verdicts) get(key verdictKey) *table.Completeness {
 	return v.byDay[key]
 }
 
-// addLostRows counts each lost row on its day. A row whose service and time are unreadable also voids the proof of
-// every service, on every day that the row's segment covers.
+// addLostRows counts each lost row on its day. A row whose service and time are unreadable also makes the verdict of
+// every service uncertain, on every day that the row's segment covers.
 func (v *verdicts) addLostRows(lost map[table.Digest]lostRow) {
 	for _, row := range lost {
 		verdict := v.get(verdictKey{day: startOfDay(row.Last.Time()), namespace: row.Namespace, service: row.Service})
@@ -174,7 +174,7 @@ func (v *verdicts) addSender(s *sender) {
 		return
 	}
 
-	// counted is the highest sequence number that is accounted for.
+	// counted is the highest sequence number up to which gaps have been counted.
 	counted := v.addStart(s)
 	for i, day := range s.Days {
 		v.addGaps(s, day, counted)
@@ -225,7 +225,7 @@ func (v *verdicts) addGaps(s *sender, day senderDay, counted uint64) {
 	}
 }
 
-// addInFlight counts gaps above the watermark. The absent events were sent after provenUntil.
+// addInFlight counts the absent events above the watermark, which may still arrive. They were sent after provenUntil.
 func addInFlight(verdict *table.Completeness, gaps uint64, provenUntil time.Time) {
 	if gaps > 0 {
 		verdict.InFlight = table.SaturatingAdd(verdict.InFlight, gaps)
@@ -252,7 +252,7 @@ func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64
 		v.at(s, date).AddProof(date.Add(oneDay), table.LimitNone)
 		return
 	}
-	// The gap is counted on nextDay, but can begin at any time after this day's last event.
+	// A gap across midnight is counted on the later day, but can begin at any time after the earlier day's last event.
 	if date.Before(v.since) {
 		date = v.since
 	}
@@ -278,7 +278,7 @@ func (v *verdicts) addTail(s *sender) {
 	}
 }
 
-// addLostStart limits the proof of the earlier days on which an agent's first events may have been lost. Each minute's
+// addLostStart marks as uncertain the earlier days on which an agent's first events may have been lost. Each minute's
 // report takes a sequence number. So if number 10 is the first to arrive, the agent had run for at most 10 minutes.
 func (v *verdicts) addLostStart(start lostStart) {
 	if start.time.Before(v.since) {
