@@ -43,7 +43,7 @@ func (f *logFile) read(visit func(line []byte)) error {
 	return nil
 }
 
-// append returns once the lines are durable. What a failure leaves of them is overwritten by the next call.
+// append returns once the lines are durable. The next call overwrites what a failed call has written.
 func (f *logFile) append(lines []byte) error {
 	file, err := os.OpenFile(f.path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -47,16 +47,16 @@ type Entry struct {
 	ReceivedAt time.Time         `json:"received_at"`
 }
 
-// entryState is what the set knows of an entry.
+// entryState is a waiting score, with the progress of the search for its exchange.
 type entryState struct {
 	// IsAmbiguous means that several exchanges carry the score's ID. It stays set even if retention deletes all but one.
 	IsAmbiguous bool `json:"ambiguous,omitempty"`
 	*Entry
 
 	bytes int64
-	// isNew means that the entry, or an exchange with its ID, has arrived since the last TakeNew.
+	// isNew means that the score, or an exchange with its ID, has arrived since the last TakeNew.
 	isNew bool
-	// dueAt is when TakeDue returns the entry next. It is zero if nothing has arrived since the last TakeDue.
+	// dueAt is when the score's exchange is searched for next. It is zero if nothing has arrived since the last search.
 	dueAt time.Time
 	// isSearched means that the whole table has been searched for the exchange.
 	isSearched bool
@@ -71,7 +71,7 @@ func (e *entryState) sender() string {
 	return strings.Join(e.Namespaces, ",")
 }
 
-// share counts the bytes of one sender's entries.
+// share counts the bytes of one sender's waiting scores.
 type share struct {
 	bytes, unsearchedBytes int64
 }
@@ -79,7 +79,7 @@ type share struct {
 // Stats describes a set. The counters count since [Open].
 type Stats struct {
 	Unmatched, Ambiguous int
-	// Unsearched is the part of Unmatched for which the whole table has not been searched yet.
+	// Unsearched counts the unmatched scores for whose exchanges the whole table has not been searched yet.
 	Unsearched                 int
 	Attached, Expired, Evicted uint64
 }
@@ -104,9 +104,9 @@ type Set struct {
 	file   logFile
 
 	mu sync.Mutex
-	// byID indexes the durable entries by Score.Exchange.
+	// byID indexes the durable scores by the ID of the exchange that they name.
 	byID map[string][]*entryState
-	// bytes and shares include the entries that are being written.
+	// bytes is the size of all scores, and shares the size for each sender. Both include the scores being written.
 	bytes  int64
 	shares map[string]share
 	// next collects the entries for the next write. Concurrent calls of Add share its fsync.
@@ -117,7 +117,7 @@ type Set struct {
 type batch struct {
 	entries []*entryState
 	lines   []byte
-	// fileMu guards the result.
+	// isWritten and err are the result of writing the batch. Set.fileMu guards them.
 	isWritten bool
 	err       error
 }
@@ -147,7 +147,7 @@ func entryBytes(line []byte) int64 {
 	return int64(len(line)) + entryOverheadBytes
 }
 
-// account adds bytes, which are negative for a removal, to the totals that an entry is part of. It needs mu.
+// account adds a score's bytes, which are negative for a removal, to the totals of the set and the sender. It needs mu.
 func (s *Set) account(e *entryState, bytes int64) {
 	s.bytes += bytes
 	share := s.shares[e.sender()]
@@ -222,7 +222,7 @@ func (s *Set) writeNext() {
 	}
 }
 
-// makeRoom reports whether a sender may add entries. It needs mu.
+// makeRoom evicts scores while the set is full, and reports whether a sender may add more. It needs mu.
 func (s *Set) makeRoom(sender string) bool {
 	for s.bytes >= s.options.MaxBytes {
 		if !s.evict() {
@@ -233,7 +233,7 @@ func (s *Set) makeRoom(sender string) bool {
 	return true
 }
 
-// evict reports whether it has removed an entry. It needs mu.
+// evict removes the oldest searched scores of the largest sender, and reports whether it removed any. It needs mu.
 func (s *Set) evict() bool {
 	var largest string
 	for sender, share := range s.shares {
@@ -241,7 +241,8 @@ func (s *Set) evict() bool {
 			largest = sender
 		}
 	}
-	// A refusal must not look at all entries, because each new exchange waits for mu in Notify.
+	// Return early if nothing can be evicted. Scanning all scores would block each new exchange, which needs mu in
+	// Notify.
 	if share := s.shares[largest]; share.unsearchedBytes == share.bytes {
 		return false
 	}
@@ -260,7 +261,7 @@ func (s *Set) evict() bool {
 	return len(isEvicted) > 0
 }
 
-// entries is an iterator. It needs mu.
+// entries iterates over all waiting scores. It needs mu.
 func (s *Set) entries(yield func(*entryState) bool) {
 	for entries := range maps.Values(s.byID) {
 		for _, e := range entries {
@@ -271,7 +272,7 @@ func (s *Set) entries(yield func(*entryState) bool) {
 	}
 }
 
-// remove returns the number of entries for which isRemoved was true. It needs mu.
+// remove deletes and counts the scores for which isRemoved is true. It needs mu.
 func (s *Set) remove(isRemoved func(*entryState) bool) (count uint64) {
 	for id, entries := range s.byID {
 		s.byID[id] = slices.DeleteFunc(entries, func(e *entryState) bool {
@@ -289,7 +290,7 @@ func (s *Set) remove(isRemoved func(*entryState) bool) (count uint64) {
 	return count
 }
 
-// Notify says that an exchange with these IDs has arrived.
+// Notify reports that an exchange with these IDs has arrived, which makes the scores that name them due for a lookup.
 func (s *Set) Notify(ids []string, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
