@@ -75,7 +75,7 @@ func checkUnchanged(ctx context.Context, bucket Bucket, objects []Object) error 
 		if err != nil {
 			return fmt.Errorf("check %s: %w", object.Name, err)
 		}
-		_ = reader.Close() // Nothing was written.
+		_ = reader.Close() // The file was only read, so an error loses nothing.
 	}
 	return nil
 }

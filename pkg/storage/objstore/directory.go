@@ -126,7 +126,7 @@ func (d *Directory) appendObjects(objects []Object, dir, prefix string) ([]Objec
 	return objects, nil
 }
 
-// appendObject skips a file that another process has deleted meanwhile.
+// appendObject appends the current version of a file, unless another process has deleted the file meanwhile.
 func (d *Directory) appendObject(objects []Object, name string) ([]Object, error) {
 	version, err := d.currentVersion(name)
 	if err != nil || version == "" {
@@ -297,7 +297,7 @@ func (d *Directory) put(expected Object, write func(io.Writer) error) error {
 	if err != nil && !errors.Is(err, table.ErrConflict) {
 		return err
 	}
-	// Sync after a conflict too. The caller takes it for success, but the earlier attempt may have died before its sync.
+	// Sync even if the name is taken. The caller takes that for success, but the earlier attempt may not have synced.
 	if err := d.syncParents(expected.Name); err != nil {
 		return err
 	}
@@ -330,7 +330,7 @@ func (d *Directory) releaseTemp(temp *os.File) {
 	delete(d.writing, filepath.Base(temp.Name()))
 }
 
-// recoverOnce keeps repeated crashes from filling the volume with temporary files. The caller holds mu.
+// recoverOnce removes the temporary files of earlier processes, which could fill the volume. The caller holds mu.
 func (d *Directory) recoverOnce() error {
 	if d.recovered {
 		return nil
@@ -366,7 +366,7 @@ func (d *Directory) advanceModTime(tempPath, name string) error {
 	}
 	err := os.Chtimes(tempPath, time.Time{}, modTime)
 	if errors.Is(err, fs.ErrPermission) {
-		// Some network volumes do not let their users set times.
+		// Ignore the error: some network volumes do not let their users set modification times.
 		return nil
 	}
 	return err
@@ -424,7 +424,7 @@ func (d *Directory) syncParents(name string) error {
 	return nil
 }
 
-// currentVersion returns the empty string if the name does not exist.
+// currentVersion returns the version of a file, or the empty string if the file does not exist.
 func (d *Directory) currentVersion(name string) (string, error) {
 	info, err := os.Stat(d.path(name))
 	if err != nil {

@@ -45,7 +45,7 @@ type Journal interface {
 // directoryJournal is the [Journal] of a [Directory].
 type directoryJournal struct {
 	files *Directory
-	// putMu guards the temporary file.
+	// putMu serializes calls of Put, which share one temporary file.
 	putMu sync.Mutex
 }
 

@@ -19,8 +19,8 @@ var ErrMisplaced = errors.New("move the table's day= directories into requests/,
 // ListFunc is like [Bucket.List] for the parent of [RequestsName].
 type ListFunc func(ctx context.Context, prefix string) ([]Object, error)
 
-// CheckNoneMisplaced returns [ErrMisplaced] if there is a misplaced object. An owner must refuse even a copy, because
-// an erasure would leave the copy behind.
+// CheckNoneMisplaced returns [ErrMisplaced] if a day= directory lies outside [RequestsName]. An owner must refuse even
+// a copy, because an erasure would leave the copy behind.
 func CheckNoneMisplaced(ctx context.Context, list ListFunc) error {
 	misplaced, err := list(ctx, "day=")
 	if err == nil && len(misplaced) > 0 {
@@ -29,8 +29,8 @@ func CheckNoneMisplaced(ctx context.Context, list ListFunc) error {
 	return err
 }
 
-// CheckNoneHidden returns [ErrMisplaced] if a misplaced object has no copy in [RequestsName], so that a query would
-// miss its rows.
+// CheckNoneHidden returns [ErrMisplaced] if a file in a day= directory outside [RequestsName] has no copy inside, so
+// that a query would miss its rows.
 func CheckNoneHidden(ctx context.Context, list ListFunc) error {
 	misplaced, err := list(ctx, "day=")
 	if err != nil {

@@ -20,7 +20,7 @@ const DefaultNamespace = "sidenote"
 // Location identifies where the files of a table are. Its URLs have no credentials and no parameters that only tune a
 // client, so they can be compared, stored and printed. The zero value is the directory of the table server.
 type Location struct {
-	// Bucket is empty if the files outside a catalog are in the directory of the table server.
+	// Bucket is the bucket's URL. It is empty if the files outside a catalog are in the directory of the table server.
 	Bucket  string `json:"bucket,omitempty"`
 	Catalog string `json:"catalog,omitempty"`
 }
@@ -47,7 +47,7 @@ func NewLocation(bucketURL, catalogURL string) (Location, error) {
 	return location, nil
 }
 
-// formatURL joins the scheme and the host of base, a directory, and the parameters with some names.
+// formatURL builds a URL from the scheme and host of base, a directory, and only the named parameters.
 func formatURL(base *url.URL, directory string, parameters url.Values, names ...string) string {
 	var kept []string
 	for _, name := range names {

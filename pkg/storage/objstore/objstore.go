@@ -72,7 +72,7 @@ type Bucket interface {
 	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner. The error
 	// matches [ErrMisplaced] if the table has any misplaced file.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
-	// TransferOwnership replaces the owner if it is from, and returns the owner. That is empty if the bucket has none.
+	// TransferOwnership changes the owner to to, if it is from. It returns the resulting owner, or "" if there is none.
 	TransferOwnership(ctx context.Context, from, to string) (owner string, err error)
 	// Scores returns the bucket for the scores of this bucket's exchanges, the same one in each call. It does no I/O. That
 	// bucket has no scores of its own, and belongs to the owner of this one.
@@ -125,7 +125,7 @@ type Versioned interface {
 
 // Diverter is a [Bucket] that stores an object in a second place if the proper one keeps failing.
 type Diverter interface {
-	// Diverted returns how many objects Create has diverted.
+	// Diverted returns how many objects Create has stored in the second place because the proper one failed.
 	Diverted() uint64
 }
 

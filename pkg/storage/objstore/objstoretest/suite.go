@@ -21,12 +21,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Names as the table uses them, in sorted order.
+// These are names of blocks as the table writes them, in sorted order.
 const (
 	firstName  = "day=2026-12-21/team-a.120000-120059.01900000-0000-7000-8000-000000000001.parquet"
 	secondName = "day=2026-12-21/team-b.120000-120059.01900000-0000-7000-8000-000000000001.parquet"
 	laterName  = "day=2026-12-22/team-a.120000-120059.01900000-0000-7000-8000-000000000002.parquet"
-	// otherName is not the name of a block, which a catalog stores in another place.
+	// otherName is a name that no block can have. A catalog stores such a file outside its tables.
 	otherName = "other/copy.parquet"
 )
 
@@ -315,7 +315,7 @@ func (f *fixture) purge(name string) {
 	f.wantError("PurgeVersions", f.bucket.PurgeVersions(f.Context(), name), want)
 }
 
-// race runs a change of firstName twice, so that neither write ends before both have begun. One of them must win.
+// race runs two concurrent changes of one object, whose writes overlap. Exactly one of them must succeed.
 func (f *fixture) race(change func(write func(io.Writer) error) error) {
 	f.Helper()
 	f.races++
