@@ -68,7 +68,7 @@ func MkdirAll(syncer Syncer, path string) error {
 		return err
 	}
 	if err := syncer.SyncDir(parent); err != nil {
-		// A retry would find the directory and skip the sync.
+		// Remove the directory after a failed sync, or a retry would find the directory and skip the sync.
 		return errors.Join(err, os.Remove(path))
 	}
 	return nil

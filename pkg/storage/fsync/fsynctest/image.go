@@ -19,7 +19,7 @@ import (
 type image struct {
 	current       map[*inode]entries
 	alwaysDurable []string
-	// random is nil if no unsynced change survives.
+	// random chooses which unsynced changes survive the power failure. If it is nil, none does.
 	random *rand.Rand
 	// survivors has one decision per inode, so that both halves of a rename survive or are lost together.
 	survivors map[*inode]bool
@@ -33,7 +33,7 @@ func (i *image) writeDir(path string, dir *inode) error {
 	maps.Copy(names, dir.entries)
 	maps.Copy(names, i.current[dir])
 
-	// The order is fixed, so that a seed always gives the same image.
+	// Visit the names in sorted order, so that a seed always gives the same files after the crash.
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		node, current := dir.entries[name], i.current[dir][name]
 		if node != current && (i.isAlwaysDurable(name) || i.survives(cmp.Or(current, node))) {
@@ -68,7 +68,7 @@ func (i *image) writeFile(path string, file *inode) error {
 	return os.WriteFile(path, content, 0o600)
 }
 
-// tear returns the content of a file that was on its way from durable to current. It may modify current.
+// tear returns what a power failure leaves of a file with unsynced writes. It may modify current.
 func (i *image) tear(durable, current []byte) []byte {
 	switch outcome := i.random.IntN(4); {
 	case outcome == 0:
@@ -80,7 +80,7 @@ func (i *image) tear(durable, current []byte) []byte {
 		if outcome == 2 {
 			return current[:written]
 		}
-		// The new size reached the disk before the data.
+		// Simulate that the file's new size reached the disk before its data, which then reads as zeros.
 		clear(current[written:])
 		return current
 	}

@@ -181,7 +181,7 @@ func (s *Syncer) beginSync() error {
 	}
 }
 
-// writeImage can run on any goroutine, so it must not call Fatal.
+// writeImage writes what survives a crash to a new directory. It can run on any goroutine, so it must not call Fatal.
 func (s *Syncer) writeImage(random *rand.Rand) string {
 	path := filepath.Join(s.t.TempDir(), "crash")
 	tree, err := s.inodes.scan(s.root)
