@@ -136,7 +136,7 @@ func (b *Block) checkFooter(src *source) error {
 		return err
 	}
 	if !mayHaveLongList(footer) {
-		return nil // The walk would add a third to the time that opening a block takes.
+		return nil // Checking every list would add a third to the time that opening a block takes.
 	}
 	// Decoding into an empty struct walks over every element without keeping it.
 	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
