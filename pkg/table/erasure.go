@@ -23,7 +23,8 @@ const maxReasonBytes = 1024
 
 // EraseRequest is the argument of [Store.Erase].
 type EraseRequest struct {
-	// Filter selects the exchanges. It must have a condition, none with [NotEqual], and one value for each field.
+	// Filter selects the exchanges. It must have a condition, and one value for each field. It can have a condition
+	// with [NotEqual] only in the form of [UnjudgedRows.Conditions].
 	Filter Filter
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
@@ -34,6 +35,11 @@ type EraseRequest struct {
 	// SkipsCascade declares that the caller has erased what goes with the matching exchanges, on all servers: see
 	// package cascade. One server alone does not see the links to the heads of the others.
 	SkipsCascade bool
+	// IsCascadeIncomplete declares that the caller's cascade has found something that remains. The list of erasures
+	// then does not call this erasure complete.
+	IsCascadeIncomplete bool
+	// AllowsOpaqueBodies accepts that bodies which cannot be read as text may still contain the filter's text.
+	AllowsOpaqueBodies bool
 	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
 	Progress func(EraseProgress)
 }
@@ -43,6 +49,8 @@ type EraseStage string
 
 // Values of EraseStage, in their order. An erasure searches again if someone else has changed a file.
 const (
+	// StageJudging looks for rows that have lost their user. It counts exchanges instead of files.
+	StageJudging EraseStage = "judging"
 	// StageScores erases scores. It counts exchanges instead of files.
 	StageScores EraseStage = "scores"
 	// StageWaiting lasts until other erasures, retention and merges have made way, and the head is flushed.
@@ -105,7 +113,7 @@ func (r EraseRequest) Validate() error {
 	}
 	// An event that waits for the other one has NULL where its exchange will have a value: status!=200 matches each
 	// request in flight. A misspelled value would match everything.
-	if negations := r.Filter.negations(); len(negations) > 0 {
+	if negations := r.Filter.negations(); len(negations) > 0 && !r.selectsAnonymousRows() {
 		return Invalidf("refusing to erase by %.100q, which also matches requests that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
@@ -114,6 +122,17 @@ func (r EraseRequest) Validate() error {
 		return Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
 	}
 	return ValidateReason(r.Reason)
+}
+
+// selectsAnonymousRows reports whether the filter selects one service's rows without a user or a session, and negates
+// nothing but [AnyValue]. That is the remedy for [UnjudgedRows].
+func (r EraseRequest) selectsAnonymousRows() bool {
+	negations := r.Filter.negations()
+	negatesValue := slices.ContainsFunc(negations, func(c Comparison) bool { return c.Value != AnyValue })
+	negatesUser := slices.ContainsFunc(negations, func(c Comparison) bool {
+		return c.Field == "user_id" || c.Field == "session_id"
+	})
+	return negatesUser && !negatesValue && r.Filter.Only("service") != ""
 }
 
 // ValidateReason checks the reason for an erasure. The error matches [ErrInvalid].
@@ -137,6 +156,8 @@ type Erasure struct {
 	// Kept lists the exchanges that are linked to erased ones and were not erased, the oldest first. A repeated erasure
 	// no longer finds them.
 	Kept []KeptExchange `json:"kept,omitempty"`
+	// Unjudged lists the rows that were kept although they may be from the filter's user or session.
+	Unjudged []UnjudgedRows `json:"unjudged,omitempty"`
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
@@ -148,6 +169,37 @@ type Erasure struct {
 	// by each. Their names are then not misspelled, even if no exchange has them any more.
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
+
+// IsComplete reports whether every row in the scope of a request was judged, and nothing of a match is known to remain.
+// It decides both the exit status of sidenote erase, and the field complete in the list of erasures.
+func (e *Erasure) IsComplete(request EraseRequest) bool {
+	hasLeftovers := len(e.Remains)+len(e.Kept)+len(e.Unjudged)+len(e.Unreadable) > 0
+	hasOpaqueBodies := e.OpaqueBodies > 0 && !request.AllowsOpaqueBodies
+	return !hasLeftovers && !hasOpaqueBodies && !request.IsCascadeIncomplete
+}
+
+// UnjudgedRows describes rows of one service that name no user, or no session, because something was lost.
+type UnjudgedRows struct {
+	Namespace string         `json:"namespace,omitempty"`
+	Service   string         `json:"service"`
+	Component string         `json:"component,omitempty"`
+	Reason    UnjudgedReason `json:"reason"`
+	// Since is the time of the first such row, and Until is just after the last.
+	Since Timestamp `json:"since"`
+	Until Timestamp `json:"until"`
+	// Conditions select the rows in that period, such as service=llama and user_id!=(any). They also select the other
+	// anonymous rows in between. Once those rows are erased, the erasure no longer lists them.
+	Conditions []string `json:"conditions"`
+}
+
+// UnjudgedReason says what a row without a user has lost.
+type UnjudgedReason string
+
+// Values of UnjudgedReason.
+const (
+	UnjudgedRequest  UnjudgedReason = "responses without their request"
+	UnjudgedOuterHop UnjudgedReason = "inner hops without their outer hop"
+)
 
 // KeptExchange is an exchange that may have the same content as an erased one.
 type KeptExchange struct {
@@ -188,7 +240,9 @@ func (e *Erasure) Add(part Erasure) {
 	e.Exchanges += part.Exchanges
 	e.Files += part.Files
 	e.Scores += part.Scores
+	e.OpaqueBodies += part.OpaqueBodies
 	e.Kept = append(e.Kept, part.Kept...)
+	e.Unjudged = append(e.Unjudged, part.Unjudged...)
 	for _, place := range part.Remains {
 		if !slices.Contains(e.Remains, place) {
 			e.Remains = append(e.Remains, place)

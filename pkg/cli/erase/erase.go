@@ -32,6 +32,11 @@ backends, the files of replay --save, and backups.`
 const lateEventsNote = `Note: matching events that are still on their way will be stored. Only an erasure
 by user_id or session_id, without a text or a comparison, also applies to those.`
 
+const unjudgedNote = `These requests were kept, because they name nobody. Sampling, shedding or a lost
+event has removed what would tell whose they are. Events of the last minutes may
+still arrive, so erase again later. Or erase them, with the requests of others
+that name nobody in the same period:`
+
 type eraseOptions struct {
 	filter       filterflag.Flags
 	from         []string
@@ -65,10 +70,15 @@ also deletes the inner hops of each match, unless they name another user. No lin
 is followed into another namespace or team. The command lists the linked requests
 that it keeps, and then exits with status 1.
 
+A request can lose its user, as when a gateway's request is shed or not sampled,
+and the model's row behind it names nobody. An erasure by user_id or session_id
+cannot judge such rows. It prints the command that erases them, and exits with
+status 1.
+
 Events can still be on their way while you erase. If you erase by user_id or
 session_id, without TEXT or a comparison, the server drops such late events for 14
-days. A filter with != is
-refused, because it also matches the requests that are still being answered.
+days. Apart from that printed command, a filter with != is refused, because it
+also matches the requests that are still being answered.
 
 Exit status 0 means that the requests are gone from the server, the files, the
 catalog and the bucket's object versions. With status 1, the command lists what
@@ -118,7 +128,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	if len(filter.Values()) == 0 {
 		return errors.New("a filter is required, such as --where user_id=42")
 	}
-	request := table.EraseRequest{Filter: filter, Reason: o.reason, AllServers: true}
+	request := table.EraseRequest{Filter: filter, Reason: o.reason, AllServers: true, AllowsOpaqueBodies: o.allowsOpaque}
 	if err := request.Validate(); err != nil {
 		return err
 	}
@@ -234,17 +244,20 @@ func (o *eraseOptions) eraseAll(
 		fmt.Fprintln(out, "These linked requests were kept, and may have the same content. To erase them:")
 		fmt.Fprintf(out, "  %s\n", strings.Join(report.kept, "\n  "))
 	}
-	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
+	if len(report.unjudged) > 0 {
+		fmt.Fprintln(out, unjudgedNote)
+		fmt.Fprintf(out, "  %s\n", strings.Join(report.unjudged, "\n  "))
+	}
+	return errors.Join(errors.Join(errs...), report.check(request))
 }
 
 // erasureReport sums up the erasures of several servers.
 type erasureReport struct {
-	hasResults               bool
-	exchanges, files, scores int
-	remains                  []string
-	unreadable               []*table.UnreadableError
-	// kept describes the linked exchanges that were not erased.
-	kept []string
+	hasResults bool
+	total      table.Erasure
+	remains    []string
+	// kept and unjudged hold a comment and a command for each element of the same fields of total.
+	kept, unjudged []string
 	// opaque has a line for each server with opaque bodies. A sum would count those in a shared catalog several times.
 	opaque          []string
 	keepsLateEvents bool
@@ -254,17 +267,10 @@ type erasureReport struct {
 }
 
 func (r *erasureReport) add(server string, erasure table.Erasure) {
-	r.exchanges += erasure.Exchanges
-	r.files += erasure.Files
-	r.scores += erasure.Scores
+	r.total.Add(erasure)
 	r.knowsAttributes = r.knowsAttributes || erasure.KnowsAttributes
 	for _, place := range erasure.Remains {
 		r.remains = append(r.remains, server+": "+place)
-	}
-	for _, file := range erasure.Unreadable {
-		if !slices.ContainsFunc(r.unreadable, func(listed *table.UnreadableError) bool { return *listed == *file }) {
-			r.unreadable = append(r.unreadable, file)
-		}
 	}
 	if erasure.OpaqueBodies > 0 {
 		r.opaque = append(r.opaque, server+": "+strutil.Count(erasure.OpaqueBodies, "body"))
@@ -273,12 +279,12 @@ func (r *erasureReport) add(server string, erasure table.Erasure) {
 
 func (r *erasureReport) print(out io.Writer) {
 	// A misspelled name must not look like a finished erasure.
-	isMisspelled := r.hasUnknownField && !r.knowsAttributes && r.exchanges == 0
+	isMisspelled := r.hasUnknownField && !r.knowsAttributes && r.total.Exchanges == 0
 	if !isMisspelled {
-		fmt.Fprintf(out, "Erased %s from %s.\n", strutil.Count(r.exchanges, "request"), strutil.Count(r.files, "file"))
+		fmt.Fprintf(out, "Erased %s from %s.\n", strutil.Count(r.total.Exchanges, "request"), strutil.Count(r.total.Files, "file"))
 	}
-	if r.scores > 0 {
-		fmt.Fprintf(out, "Erased %s, counting each version.\n", strutil.Count(r.scores, "score"))
+	if r.total.Scores > 0 {
+		fmt.Fprintf(out, "Erased %s, counting each version.\n", strutil.Count(r.total.Scores, "score"))
 	}
 	if len(r.remains) > 0 {
 		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))
@@ -297,15 +303,21 @@ func (r *erasureReport) print(out io.Writer) {
 }
 
 // check returns a finding unless the exchanges are known to be gone.
-func (r *erasureReport) check(allowsOpaque bool) error {
-	errs := []error{tableclient.UnreadableFilesError(r.unreadable)}
+func (r *erasureReport) check(request table.EraseRequest) error {
+	if r.total.IsComplete(request) {
+		return nil
+	}
+	errs := []error{tableclient.UnreadableFilesError(r.total.Unreadable)}
 	if len(r.remains) > 0 {
 		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
 	}
 	if len(r.kept) > 0 {
 		errs = append(errs, errors.New("the linked requests above were kept: a second run does not list them again"))
 	}
-	if len(r.opaque) > 0 && !allowsOpaque {
+	if len(r.unjudged) > 0 {
+		errs = append(errs, errors.New("the erasure is incomplete: the requests above that name nobody could not be judged"))
+	}
+	if len(r.opaque) > 0 && !request.AllowsOpaqueBodies {
 		errs = append(errs, errors.New("bodies that could not be read may still contain the text: "+
 			"erase their requests with --where, or accept this with --allow-opaque-bodies"))
 	}

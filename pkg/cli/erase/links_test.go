@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -82,7 +81,11 @@ func TestEraseFollowsLinks(t *testing.T) {
 			gate gateway 300 requestid=q userid=42
 			mid transformer 200 requestid=q clientrequestid=r
 			model llm 100 requestid=r
-			other llm 100 requestid=s`, filter: byUser, output: "takes 2 linked", kept: "other", unlisted: "other"},
+			other llm 100 requestid=s userid=7`, filter: byUser, output: "takes 2 linked", kept: "other", unlisted: "other"},
+		"hop without an outer one, behind KServe's logger": {rows: `
+			gate gateway 300 requestid=q userid=42
+			model llm 100 requestid=q
+			other llm 100 requestid=s`, filter: byUser, output: "without their outer hop", kept: "other"},
 		"all hops match": {rows: `
 			gate gateway 300 requestid=q userid=42
 			model llm 100 requestid=q userid=42`, filter: byUser, output: "Erased 2 requests"},
@@ -125,7 +128,6 @@ func TestEraseFollowsLinks(t *testing.T) {
 			chat llm 100 userid=42 derivedfrom=copy
 			copy llm 100 derivedfrom=chat`, filter: byUser, output: "Erased 2 requests"},
 	}
-	command := regexp.MustCompile(`(?m)^  sidenote (erase .*)$`)
 	for name, test := range tests {
 		for _, count := range []int{1, 2} {
 			t.Run(fmt.Sprint(name, " on ", count), func(t *testing.T) {
@@ -144,9 +146,7 @@ func TestEraseFollowsLinks(t *testing.T) {
 				result := cli.Run(t, "erase --yes "+test.filter+from)
 				clitest.CheckResult(t, result, wantStatus, test.output)
 				checkRows(t, test.kept, servers...)
-				for _, match := range command.FindAllStringSubmatch(result.Stdout, -1) {
-					clitest.CheckResult(t, cli.Run(t, match[1]+" --yes"), 0, "Erased 1 request")
-				}
+				followCommands(t, result)
 				checkRows(t, test.unlisted, servers...)
 			})
 		}

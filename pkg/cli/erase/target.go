@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/cascade"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
 // eraseTarget is one table of an erasure.
@@ -97,11 +98,36 @@ func (t *eraseTarget) count(ctx context.Context) error {
 
 // describeKept returns a comment about an exchange, and on a second line the command that erases it.
 func (t *eraseTarget) describeKept(x table.KeptExchange) string {
+	// A client of KServe's logger can give any number of exchanges the same ID.
+	var conditions []string
+	for _, condition := range [][2]string{
+		{"namespace", x.Namespace}, {"service", x.Service}, {"component", x.Component},
+		{"correlation_id", x.CorrelationID}, {"time", x.Time.Time().Format(time.RFC3339Nano)},
+	} {
+		if name, value := condition[0], condition[1]; value != "" {
+			conditions = append(conditions, name+"="+value)
+		}
+	}
+	return fmt.Sprintf("# %s\n  %s", x.Reason, t.eraseCommand(x.Namespace, conditions))
+}
+
+// describeUnjudged is like describeKept.
+func (t *eraseTarget) describeUnjudged(rows table.UnjudgedRows) string {
+	origin := hop.Origin{Service: rows.Service, Component: rows.Component}
+	since, until := rows.Since.Time(), rows.Until.Time()
+	command := t.eraseCommand(rows.Namespace, rows.Conditions,
+		"--since", since.Format(time.RFC3339Nano), "--until", until.Format(time.RFC3339Nano))
+	return fmt.Sprintf("# %s in %q, from %s to %s UTC\n  %s",
+		rows.Reason, origin.Name(), since.Format(time.DateTime), until.Format(time.DateTime), command)
+}
+
+// eraseCommand returns the command line that erases some rows of a namespace from this table.
+func (t *eraseTarget) eraseCommand(rowNamespace string, conditions []string, flags ...string) string {
 	words := []string{"sidenote", "erase"}
 	if t.cluster != nil {
 		namespace := t.cluster.ServerNamespace
-		if x.Namespace == t.cluster.Namespace {
-			namespace = x.Namespace
+		if rowNamespace == t.cluster.Namespace {
+			namespace = rowNamespace
 		}
 		words = append(words, "--context", t.cluster.Context, "-n", namespace)
 	}
@@ -111,33 +137,30 @@ func (t *eraseTarget) describeKept(x table.KeptExchange) string {
 			words = append(words, "--from", withoutCredentials.String())
 		}
 	}
-	// A client of KServe's logger can give any number of exchanges the same ID.
-	conditions := [][2]string{
-		{"namespace", x.Namespace}, {"service", x.Service}, {"component", x.Component},
-		{"correlation_id", x.CorrelationID}, {"time", x.Time.Time().UTC().Format(time.RFC3339Nano)},
-	}
 	for _, condition := range conditions {
-		if name, value := condition[0], condition[1]; value != "" {
-			words = append(words, "--where", name+"="+value)
-		}
+		words = append(words, "--where", condition)
 	}
+	words = append(words, flags...)
 	for i, word := range words {
 		words[i] = strutil.ShellWord(word)
 	}
-	return fmt.Sprintf("# %s\n  %s", x.Reason, strings.Join(words, " "))
+	return strings.Join(words, " ")
 }
 
 // erase takes one server at a time, so that they do not rewrite the same files. Once all that depends on the matches is
 // gone, a server that fails stops no other.
 func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, report *erasureReport) (err error) {
-	var kept []table.KeptExchange
+	var found table.Erasure
 	defer func() {
 		// A second run does not find what was linked to the matches that are gone.
-		if err != nil && len(kept) == 0 {
-			kept = t.preview.Kept
+		if err != nil && len(found.Kept) == 0 {
+			found.Kept = t.preview.Kept
 		}
-		for _, x := range kept {
+		for _, x := range found.Kept {
 			report.kept = append(report.kept, t.describeKept(x))
+		}
+		for _, rows := range found.Unjudged {
+			report.unjudged = append(report.unjudged, t.describeUnjudged(rows))
 		}
 	}()
 
@@ -159,7 +182,8 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 			return fmt.Errorf("no matching request was erased: %w", err)
 		}
 		report.add("the table", erasure)
-		kept = erasure.Kept
+		found.Add(erasure)
+		request.IsCascadeIncomplete = !erasure.IsComplete(request)
 		request.SkipsCascade = true
 	}
 
@@ -173,7 +197,7 @@ func (t *eraseTarget) erase(ctx context.Context, request table.EraseRequest, rep
 			continue
 		}
 		report.add(server.Name, erasure)
-		kept = append(kept, erasure.Kept...)
+		found.Add(erasure)
 		report.hasResults = true
 		report.keepsLateEvents = report.keepsLateEvents || !erasure.CoversLateEvents
 	}

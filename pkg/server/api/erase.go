@@ -14,7 +14,6 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -181,12 +180,13 @@ func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Era
 		return table.Erasure{}, err
 	}
 	options := reasonOption(erase.Reason)
-	options.Set(allServersParameter, strconv.FormatBool(erase.AllServers))
-	req := request{method: http.MethodDelete, path: "/exchanges", filter: erase.Filter, options: options}
-	if erase.SkipsCascade {
-		req.isInternal = true
-		req.options.Set(skipCascadeParameter, "true")
+	for name, flag := range eraseFlags(&erase) {
+		if *flag {
+			options.Set(name, "true")
+		}
 	}
+	req := request{method: http.MethodDelete, path: "/exchanges", filter: erase.Filter, options: options}
+	req.isInternal = erase.SkipsCascade
 	return c.awaitErasure(ctx, req, erase.Progress)
 }
 

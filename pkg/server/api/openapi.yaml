@@ -40,7 +40,7 @@ paths:
       operationId: eraseExchanges
       summary: Permanently delete the matching exchanges.
       description: >-
-        The filter must have a condition, and none with `!=`. A record with `progress` is sent every second, and the last
+        The filter must have a condition, and none with `!=` except as in the `conditions` of `unjudged`. A record with `progress` is sent every second, and the last
         has `erasure` or `error`. Closing the connection stops the erasure. After an error, the same request finishes
         the work.
       parameters:
@@ -50,6 +50,10 @@ paths:
           description: >-
             Declares that the caller sends this request to all servers that share the catalog. Otherwise their
             unflushed exchanges are listed in `remains`.
+          schema: {type: boolean}
+        - name: _allow_opaque_bodies
+          in: query
+          description: Lets the list of erasures call this erasure complete despite `opaque_bodies`.
           schema: {type: boolean}
         - $ref: '#/components/parameters/Reason'
       responses:
@@ -609,7 +613,7 @@ components:
           additionalProperties: false
           required: [stage, done, total]
           properties:
-            stage: {enum: [scores, waiting, searching, rewriting, purging]}
+            stage: {enum: [judging, scores, waiting, searching, rewriting, purging]}
             done: {type: integer}
             total: {type: integer}
         erasure: {$ref: '#/components/schemas/Erasure'}
@@ -789,6 +793,20 @@ components:
               correlation_id: {type: string}
               time: {type: string, format: date-time}
               reason: {type: string}
+        unjudged:
+          type: array
+          description: The exchanges that name no user because something was lost, and so may be from the erased user.
+          items:
+            type: object
+            required: [service, reason, since, until, conditions]
+            properties:
+              namespace: {type: string}
+              service: {type: string}
+              component: {type: string}
+              reason: {type: string}
+              since: {type: string, format: date-time}
+              until: {type: string, format: date-time}
+              conditions: {type: array, items: {type: string}, description: The filter that erases them within that period.}
         covers_late_events:
           type: boolean
           description: Matching events from before the erasure are dropped if they arrive within 14 days.

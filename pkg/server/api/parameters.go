@@ -222,18 +222,27 @@ func (p parameters) engine() (engine table.Engine, err error) {
 
 // The options of a table.EraseRequest, under Prefix and under InternalPrefix.
 var (
-	eraseOptions         = []string{allServersParameter, reasonParameter}
-	internalEraseOptions = []string{allServersParameter, reasonParameter, skipCascadeParameter}
+	eraseOptions         = []string{allServersParameter, allowOpaqueParameter, reasonParameter}
+	internalEraseOptions = append([]string{skipCascadeParameter, cascadeIncompleteParameter}, eraseOptions...)
 )
+
+// eraseFlags maps the boolean parameters of an erasure to the fields of a request.
+func eraseFlags(request *table.EraseRequest) map[string]*bool {
+	return map[string]*bool{
+		allServersParameter:        &request.AllServers,
+		allowOpaqueParameter:       &request.AllowsOpaqueBodies,
+		skipCascadeParameter:       &request.SkipsCascade,
+		cascadeIncompleteParameter: &request.IsCascadeIncomplete,
+	}
+}
 
 func (p parameters) eraseRequest() (table.EraseRequest, error) {
 	request := table.EraseRequest{Filter: p.filter, Reason: p.options.Get(reasonParameter)}
-	var err error
-	if request.AllServers, err = p.flag(allServersParameter); err != nil {
-		return table.EraseRequest{}, err
-	}
-	if request.SkipsCascade, err = p.flag(skipCascadeParameter); err != nil {
-		return table.EraseRequest{}, err
+	for name, flag := range eraseFlags(&request) {
+		var err error
+		if *flag, err = p.flag(name); err != nil {
+			return table.EraseRequest{}, err
+		}
 	}
 	return request, request.Validate()
 }

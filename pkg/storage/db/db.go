@@ -230,26 +230,26 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return table.Erasure{}, err
 	}
 
-	return db.recordErasure(ctx, request.Reason, func(recordDays dayRecorder) (table.Erasure, error) {
+	return db.recordErasure(ctx, request, func(recordDays dayRecorder) (table.Erasure, error) {
 		return db.erase(ctx, request, matcher, recordDays)
 	})
 }
 
 // recordErasure runs an erasure, logs it, and records it in the journal's list of removals.
 func (db *DB) recordErasure(
-	ctx context.Context, reason string, erase func(dayRecorder) (table.Erasure, error),
+	ctx context.Context, request table.EraseRequest, erase func(dayRecorder) (table.Erasure, error),
 ) (table.Erasure, error) {
-	entry := &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByErasure, Reason: reason}
+	entry := &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByErasure, Reason: request.Reason}
 	result, err := erase(func(ctx context.Context, days []string) error { return db.removals.addDays(ctx, entry, days) })
 	recordErr := db.removals.update(ctx, entry, func() {
-		isComplete := err == nil && len(result.Remains)+len(result.Kept)+len(result.Unreadable) == 0
+		isComplete := err == nil && result.IsComplete(request)
 		entry.Outcome = &erasureOutcome{Exchanges: result.Exchanges, Scores: result.Scores, IsComplete: isComplete}
 	})
 	if err = cmp.Or(err, recordErr); err != nil {
 		return result, fmt.Errorf("erase: %w", err)
 	}
 	db.options.Logger.Info("erased exchanges",
-		zap.Int("exchanges", result.Exchanges), zap.String("reason", reason))
+		zap.Int("exchanges", result.Exchanges), zap.String("reason", request.Reason))
 	return result, nil
 }
 

@@ -23,7 +23,9 @@ func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason stri
 	if err := table.ValidateReason(reason); err != nil {
 		return table.Erasure{}, err
 	}
-	return db.recordErasure(ctx, reason, func(recordDays dayRecorder) (table.Erasure, error) {
+	// This is only one step of an erasure, so its entry must not say that the erasure is complete.
+	step := table.EraseRequest{Reason: reason, IsCascadeIncomplete: true}
+	return db.recordErasure(ctx, step, func(recordDays dayRecorder) (table.Erasure, error) {
 		return rowEraser{DB: db, recordDays: recordDays}.EraseRows(ctx, rows, reason)
 	})
 }

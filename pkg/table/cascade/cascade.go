@@ -18,6 +18,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
@@ -29,6 +30,8 @@ type Server interface {
 	table.Querier
 	table.ScoreEraser
 	table.RowEraser
+	// Completeness is as in [table.Store].
+	Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error)
 }
 
 // Table is all servers of an inference table.
@@ -100,6 +103,9 @@ func (t Table) Erase(ctx context.Context, request table.EraseRequest) (table.Era
 		return table.Erasure{}, err
 	}
 	e := &linkEraser{Table: t, request: request, hasScores: true}
+	if e.result.Unjudged, err = t.findUnjudged(ctx, request, w.matcher); err != nil {
+		return table.Erasure{}, fmt.Errorf("look for requests that have lost their user: %w", err)
+	}
 	err = e.eraseScoresWithText(ctx, &w.unreadable)
 	if err == nil {
 		err = w.walk(ctx, e)

@@ -34,11 +34,11 @@ const (
 func Find(
 	ctx context.Context, querier table.Querier, rows []*table.Exchange, unreadable *table.UnreadableFiles,
 ) ([]Chain, error) {
-	return findAmong(ctx, querier, table.Filter{}, rows, unreadable)
+	return FindAmong(ctx, querier, table.Filter{}, rows, unreadable)
 }
 
-// findAmong is Find among the rows that match a filter without IDs.
-func findAmong(
+// FindAmong is [Find] among the rows that match a filter without IDs.
+func FindAmong(
 	ctx context.Context, querier table.Querier, among table.Filter, rows []*table.Exchange,
 	unreadable *table.UnreadableFiles,
 ) ([]Chain, error) {

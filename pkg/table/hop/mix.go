@@ -58,7 +58,7 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, co
 		}
 	}
 
-	chains, err := findAmong(ctx, querier, filter, sample, nil)
+	chains, err := FindAmong(ctx, querier, filter, sample, nil)
 	var mix Mix
 	for _, chain := range chains {
 		if len(chain.Hops) > max(len(mix), 1) {

@@ -50,6 +50,20 @@ func (m *Matcher) HasIdentity() bool {
 	return m.identityName() != ""
 }
 
+// IdentityColumn returns the column user_id if the filter selects a user, or else session_id if it selects a session.
+// It returns nil for any other filter.
+func (m *Matcher) IdentityColumn() (column *table.Column) {
+	for name := range m.filter.Where {
+		switch canonicalName(table.ParseField(name)) {
+		case "user_id", table.MetadataPrefix + "userid":
+			return table.MustColumn("user_id")
+		case "session_id", table.MetadataPrefix + "sessionid":
+			column = table.MustColumn("session_id")
+		}
+	}
+	return column
+}
+
 // identityName returns the first name in the filter that is one of identityFields, or the empty string.
 func (m *Matcher) identityName() string {
 	for _, name := range slices.Sorted(maps.Keys(m.filter.Where)) {

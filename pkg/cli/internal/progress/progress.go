@@ -47,6 +47,7 @@ func Start(
 
 // stageDescriptions keeps the server's text away from the terminal.
 var stageDescriptions = map[table.EraseStage]string{
+	table.StageJudging:   "Checking requests without a user",
 	table.StageScores:    "Erasing scores",
 	table.StageWaiting:   "Waiting for the table",
 	table.StageSearching: "Searching files",
