@@ -20,8 +20,8 @@ secret: ""
 teamBy: ""
 
 # The number of table servers to shard events across, up to 16. More than one requires a catalog,
-# which combines their data, and a Broker that supports spec.filters. The RabbitMQ Broker does not:
-# each server would store all events.
+# which combines their data, a bucket for their journal, and a Broker that supports spec.filters.
+# The RabbitMQ Broker does not: each server would store all events.
 tables: 1
 
 # The number of further table servers that keep running without a Trigger, so that they can flush

@@ -6,6 +6,9 @@ and renders one copy per table server.
 {{- if and (gt $servers 1) (not .Values.catalog) }}
 {{- fail "tables greater than 1 requires a catalog: set catalog, or set tables=1" }}
 {{- end }}
+{{- if and (gt $servers 1) (not .Values.bucket) }}
+{{- fail "tables greater than 1 requires a bucket, in which the servers share their journal: set bucket, or set tables=1" }}
+{{- end }}
 {{- if and .Values.trino (not .Values.catalog) }}
 {{- fail "trino requires a catalog: set catalog, or remove trino" }}
 {{- end }}

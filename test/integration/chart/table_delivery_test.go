@@ -88,7 +88,7 @@ func TestTableTriggerOutlastsRestart(t *testing.T) {
 // TestTableDeliveryValues verifies the delivery of every Trigger, for two shards in two namespaces.
 func TestTableDeliveryValues(t *testing.T) {
 	const (
-		otherValues  = "namespaces: [team-b, team-c], tables: 2, catalog: 'https://catalog.example.com'"
+		otherValues  = "namespaces: [team-b, team-c], tables: 2, bucket: 's3://journal', catalog: 'https://catalog.example.com'"
 		wantTriggers = 4
 		retries      = "retry: 30, backoffPolicy: linear, backoffDelay: PT1S"
 		service      = "apiVersion: v1, kind: Service, name: dead-letters"

@@ -40,7 +40,7 @@ func renderedRoutes(t *testing.T, objects objectSet) (paths, namespaces map[stri
 func TestTableTriggersCarryTheirNamespaces(t *testing.T) {
 	tests := map[string]map[string]string{
 		"": {"Trigger /sidenote-table": "team-a"},
-		"{namespaces: [team-b, '123'], tables: 2, catalog: 'https://catalog.example.com'}": {
+		"{namespaces: [team-b, '123'], tables: 2, bucket: 's3://journal', catalog: 'https://catalog.example.com'}": {
 			"Trigger team-b/sidenote-table":   "team-b",
 			"Trigger team-b/sidenote-table-1": "team-b",
 			"Trigger 123/sidenote-table":      "123",

@@ -180,7 +180,7 @@ func TestTableServersShareCatalogAndBucket(t *testing.T) {
 
 func TestDrainingServerOnlyLosesItsTrigger(t *testing.T) {
 	render := func(counts string) objectSet {
-		return renderTable(t, "{catalog: 'https://catalog', routes: {enabled: false}, "+counts+"}")
+		return renderTable(t, "{bucket: 's3://journal', catalog: 'https://catalog', routes: {enabled: false}, "+counts+"}")
 	}
 	want := render("tables: 3")
 	isTrigger := func(key string) bool { return strings.HasPrefix(key, "Trigger ") }
@@ -201,7 +201,7 @@ func TestDrainingServerOnlyLosesItsTrigger(t *testing.T) {
 
 func TestEveryTableServerGetsTrino(t *testing.T) {
 	const trino = "https://sidenote@trino.example.com:8443/company"
-	objects := renderTable(t, fmt.Sprintf("{trino: %q, catalog: 'https://catalog', tables: 2, secret: login}", trino))
+	objects := renderTable(t, fmt.Sprintf("{trino: %q, bucket: 's3://b', catalog: 'https://catalog', tables: 2, secret: login}", trino))
 
 	for _, name := range []string{"sidenote-table", "sidenote-table-1"} {
 		container := nestedField(objects["Deployment /"+name], "spec", "template", "spec", "containers").([]any)[0]
@@ -233,8 +233,9 @@ func TestTableSinkValues(t *testing.T) {
 
 func TestTableChartRejectsInvalidValues(t *testing.T) {
 	tests := map[string]string{
-		"shards without a catalog":  "tables: 2",
-		"shards without a Broker":   "{tables: 2, catalog: 'https://catalog.example.com', broker: ''}",
+		"shards without a catalog":  "{tables: 2, bucket: 's3://journal'}",
+		"shards without a bucket":   "{tables: 2, catalog: 'https://catalog.example.com'}",
+		"shards without a Broker":   "{tables: 2, bucket: 's3://journal', catalog: 'https://catalog.example.com', broker: ''}",
 		"too many shards":           "tables: 17",
 		"short route key":           "routes: {key: guessable}",
 		"route without a namespace": "routes: {namespaces: {central: []}}",
@@ -271,7 +272,7 @@ func TestEveryShardIsScraped(t *testing.T) {
 		t.Fatalf("got PodMonitor %v, want one with a selector and one endpoint", monitor)
 	}
 
-	objects := renderTable(t, "{tables: 2, catalog: 'https://catalog.example.com'}")
+	objects := renderTable(t, "{tables: 2, bucket: 's3://journal', catalog: 'https://catalog.example.com'}")
 	for _, name := range []string{"sidenote-table", "sidenote-table-1"} {
 		pod := nestedField(objects["Deployment /"+name], "spec", "template")
 		for label, want := range selector {
@@ -287,7 +288,7 @@ func TestEveryShardIsScraped(t *testing.T) {
 
 // TestTableForMultipleNamespaces verifies that each source namespace gets a Trigger for each shard.
 func TestTableForMultipleNamespaces(t *testing.T) {
-	objects := renderTable(t, "{namespaces: [team-a, team-b], tables: 2, catalog: 'https://catalog.example.com'}")
+	objects := renderTable(t, "{namespaces: [team-a, team-b], tables: 2, bucket: 's3://journal', catalog: 'https://catalog.example.com'}")
 
 	got := make(map[string]string)
 	for key, object := range objects {

@@ -153,6 +153,7 @@ func TestReportSurvivesKills(t *testing.T) {
 	var servers []*tableServer
 	for shard := range 2 {
 		servers = append(servers, startTableServer(t, namespace, "--tables=2", fmt.Sprint("--shard=", shard),
+			"--bucket=s3://journal/"+namespace+"?use_path_style=true&region=us-east-1&endpoint="+lab.s3URL,
 			"--flush-interval=3s", "--trino="+lab.trinoURL(), "--trino-min-bytes=1"))
 	}
 	load := startLoad(t, servers)

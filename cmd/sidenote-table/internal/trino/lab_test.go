@@ -122,7 +122,8 @@ func (e *environment) startCatalog() error {
 	e.catalogURL = httptest.NewServer(serializeWrites(httputil.NewSingleHostReverseProxy(catalog))).URL
 
 	shell := exec.Command("weed", "shell", "-master=127.0.0.1:"+ports["master.port"]+"."+ports["master.port.grpc"])
-	shell.Stdin = strings.NewReader("s3tables.bucket -create -name warehouse -account 000000000000\n")
+	shell.Stdin = strings.NewReader("s3tables.bucket -create -name warehouse -account 000000000000\n" +
+		"s3.bucket.create -name journal\n")
 	if output, err := shell.CombinedOutput(); err != nil {
 		return fmt.Errorf("create the warehouse: %w: %s", err, output)
 	}
