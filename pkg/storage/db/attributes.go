@@ -11,7 +11,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxErasedAttributes bounds state.ErasedAttributes. Further names are not remembered.
+// maxErasedAttributes bounds how many attribute names from the filters of past erasures are kept in state.json.
 const maxErasedAttributes = 1000
 
 // rememberAttributes records the attribute names in the filter of an erasure that matched. The erasure may delete the

@@ -76,7 +76,7 @@ func (j *journal) checkFormat() error {
 	return nil
 }
 
-// recheckFormat lets checkFormat succeed again if the newer object was deleted or replaced.
+// recheckFormat lets the server accept events again once the object in a newer format was deleted or replaced.
 func (j *journal) recheckFormat(ctx context.Context) error {
 	newer := j.newer.Load()
 	if newer == nil {

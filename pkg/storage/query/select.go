@@ -276,7 +276,7 @@ type batch struct {
 type batchReader struct {
 	projection table.Projection
 	plan       *plan
-	// end is the time of the plan's newest possible row, or the start of the plan's days if that is later.
+	// end is the time of the newest row that the reader's files can hold, but not before the start of the searched days.
 	end         table.Timestamp
 	ignorePurge func() bool
 
@@ -287,7 +287,8 @@ type batchReader struct {
 	ranker *ranker
 }
 
-// next returns up to count rows, and none only at the end. The error is errPurged if the merger is released.
+// next returns up to count rows, and none only at the end. The error is errPurged if an erasure has made the reader
+// close its files.
 func (r *batchReader) next(ctx context.Context, count int) (batch, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -36,11 +36,11 @@ type senderDay struct {
 	First     table.Timestamp `json:"first"`
 	Last      table.Timestamp `json:"last"`
 	Conflicts uint64          `json:"conflicts,omitempty"`
-	// LastArrival is the time at which the table last received one of these events.
+	// LastArrival is the time at which the table last received an event that was sent on this day.
 	LastArrival table.Timestamp `json:"last_arrival"`
 	// LastExchange is the time of the latest request or response, or 0 if there were only reports.
 	LastExchange table.Timestamp `json:"last_exchange,omitempty"`
-	// FirstUnsplit is the time of the first event about a stream whose messages were not logged one by one, or 0.
+	// FirstUnsplit is when the agent first reported a WebSocket or gRPC stream that it could not log by message, or 0.
 	FirstUnsplit table.Timestamp `json:"first_unsplit,omitempty"`
 	// Shed counts the events that the agent dropped under overload, and added to the weights of this day's events.
 	Shed uint64 `json:"shed,omitempty"`

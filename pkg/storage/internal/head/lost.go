@@ -170,7 +170,7 @@ func (l *ledger) storeLost() error {
 	return err
 }
 
-// lostRows returns all lost rows, both saved and unsaved.
+// lostRows returns the rows that corruption has destroyed, including those that the checkpoint does not list yet.
 func (l *ledger) lostRows() (map[table.Digest]lostRow, error) {
 	rows := maps.Clone(l.unsavedLost)
 	err := l.db.View(func(tx *bolt.Tx) error {
