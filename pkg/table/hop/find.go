@@ -58,7 +58,7 @@ func FindAmong(
 				return nil, fmt.Errorf("look for hops: %w", err)
 			}
 		}
-		unread = onlyFits(unread, fitting)
+		unread = decisiveFits(unread, fitting)
 	}
 
 	chains := make([]Chain, len(rows))
@@ -79,14 +79,14 @@ func readFitting(
 		for _, id := range sharedIDs(x) {
 			rowsByID[id] = append(rowsByID[id], x)
 		}
-		if endTime(x).After(end) {
-			end = endTime(x)
+		if latest := latestInnerStart(x); latest.After(end) {
+			end = latest
 		}
 	}
-	if since := batch[0].Time.Time().Add(-maxDuration - MaxSkew); since.After(filter.Since) {
+	if since := batch[0].Time.Time().Add(-maxDuration - maxDelay); since.After(filter.Since) {
 		filter.Since = since
 	}
-	if until := end.Add(MaxSkew + time.Microsecond); filter.Until.IsZero() || until.Before(filter.Until) {
+	if until := end.Add(time.Microsecond); filter.Until.IsZero() || until.Before(filter.Until) {
 		filter.Until = until
 	}
 	filter.IDs = slices.Sorted(maps.Keys(rowsByID))
@@ -99,7 +99,12 @@ func readFitting(
 		for _, id := range sharedIDs(other) {
 			for _, x := range rowsByID[id] {
 				known := fitting[NewRef(x)]
-				if Fit(x, other) && countOrigin(known, other) < maxFitsPerOrigin && !contains(known, other) {
+				if !Fit(x, other) || contains(known, other) {
+					continue
+				}
+				// The rows of later attempts come first, and must leave room for the nested ones.
+				count := countOrigin(known, other)
+				if count < maxFitsPerOrigin/2 || count < maxFitsPerOrigin && isNested(x, other) {
 					fitting[NewRef(x)] = append(known, other)
 				}
 			}
@@ -108,18 +113,21 @@ func readFitting(
 	return nil
 }
 
-// onlyFits returns the rows that are the only one of their origin to fit one of rows.
-func onlyFits(rows []*table.Exchange, fitting map[Ref][]*table.Exchange) []*table.Exchange {
-	var only []*table.Exchange
+// decisiveFits returns the rows whose own fits decide a link of one of rows. Two nested rows of one origin rule out a
+// link to that origin.
+func decisiveFits(rows []*table.Exchange, fitting map[Ref][]*table.Exchange) []*table.Exchange {
+	var decisive []*table.Exchange
 	for _, x := range rows {
-		others := fitting[NewRef(x)]
+		others := plausibleFits(x, fitting)
+		isLoose := func(other *table.Exchange) bool { return !isNested(x, other) }
+		nested := slices.DeleteFunc(slices.Clone(others), isLoose)
 		for _, other := range others {
-			if countOrigin(others, other) == 1 {
-				only = append(only, other)
+			if countOrigin(nested, other) <= 1 {
+				decisive = append(decisive, other)
 			}
 		}
 	}
-	return only
+	return decisive
 }
 
 // sharedIDs returns the IDs that a row can have in common with another hop.

@@ -19,6 +19,18 @@ import (
 // cache hits of a gateway, which repeat a response ID.
 const MaxSkew = time.Second
 
+const (
+	// minUniqueIDBytes is the length from which a response ID is taken as unique. Ollama's chatcmpl-417 is shorter.
+	minUniqueIDBytes = 16
+	// maxDelay is how long after a row that was cut short its inner hop can begin, as after a queue or a cold start. It
+	// is Knative's default for max-revision-timeout-seconds.
+	maxDelay = 10 * time.Minute
+)
+
+// timeoutStatuses are the HTTP statuses with which a gateway stops waiting: Request Timeout, nginx's Client Closed
+// Request, and Gateway Timeout.
+var timeoutStatuses = []int64{408, 499, 504}
+
 // Origin is what has logged a row. The hops of one request have different origins.
 type Origin struct {
 	Namespace, Service, Component string
@@ -75,15 +87,15 @@ func (c Chain) Has(x *table.Exchange) bool {
 }
 
 // Link returns the chain of a row. Two rows are linked if they [Fit], and neither fits a second row of the other's
-// origin: clients choose the IDs, and Ollama's have three digits. fitting has, for each row, all rows that fit it. A
-// row without an entry is linked to nothing.
+// origin: clients choose the IDs. fitting has, for each row, all rows that fit it. A row without an entry is linked to
+// nothing.
 func Link(x *table.Exchange, fitting map[Ref][]*table.Exchange) Chain {
 	chain := Chain{Hops: []*table.Exchange{x}}
 	for i := 0; i < len(chain.Hops); i++ {
 		known := chain.Hops[i]
-		others := fitting[NewRef(known)]
+		others := plausibleFits(known, fitting)
 		for _, other := range others {
-			isLinked := countOrigin(others, other) == 1 && countOrigin(fitting[NewRef(other)], known) == 1
+			isLinked := countOrigin(others, other) == 1 && countOrigin(plausibleFits(other, fitting), known) == 1
 			switch {
 			case chain.Has(other):
 			case isLinked:
@@ -103,13 +115,58 @@ func Link(x *table.Exchange, fitting map[Ref][]*table.Exchange) Chain {
 	return chain
 }
 
-// Fit reports whether two rows have different origins, share a request ID or a response ID, and the time of one
-// encloses the other's, give or take [MaxSkew]. A row without a duration counts as an instant.
+// plausibleFits returns the rows that fit x, without the pairs of two attempts. For example, a client gives up and
+// retries with the same ID. The model's second row fits both rows of the gateway, but is nested only in the second.
+func plausibleFits(x *table.Exchange, fitting map[Ref][]*table.Exchange) []*table.Exchange {
+	return slices.DeleteFunc(slices.Clone(fitting[NewRef(x)]), func(other *table.Exchange) bool {
+		earlier, later := x, other
+		if outlives(x, other) {
+			earlier, later = other, x
+		}
+		return !isNested(x, other) && slices.ContainsFunc(fitting[NewRef(later)], func(attempt *table.Exchange) bool {
+			return NewOrigin(attempt) == NewOrigin(earlier) && isNested(attempt, later)
+		})
+	})
+}
+
+// Fit reports whether two rows have different origins and share an ID, and whether their times agree. The time of one
+// must enclose the other's, give or take [MaxSkew], unless the earlier row was cut short. A row without a duration
+// counts as an instant.
 func Fit(a, b *table.Exchange) bool {
 	isRequestID := func(id string) bool { return id != "" && (id == b.RequestID || id == b.ClientRequestID) }
-	isSameResponse := a.ResponseID != "" && a.ResponseID == b.ResponseID
-	sharesID := isRequestID(a.RequestID) || isRequestID(a.ClientRequestID) || isSameResponse
-	return sharesID && NewOrigin(a) != NewOrigin(b) && (encloses(a, b) || encloses(b, a))
+	sharesID := isRequestID(a.RequestID) || isRequestID(a.ClientRequestID) || isSameResponse(a, b)
+	return sharesID && NewOrigin(a) != NewOrigin(b) && (isNested(a, b) || outlives(a, b) || outlives(b, a))
+}
+
+// isSameResponse trusts a short ID only together with the token counts. Unknown counts prove nothing.
+func isSameResponse(a, b *table.Exchange) bool {
+	isEqual := func(m, n *int64) bool { return m == n || m != nil && n != nil && *m == *n }
+	hasSameTokens := isEqual(a.InputTokens, b.InputTokens) && isEqual(a.OutputTokens, b.OutputTokens)
+	isTrusted := len(a.ResponseID) >= minUniqueIDBytes || a.HasTokenCounts() && hasSameTokens
+	return a.ResponseID != "" && a.ResponseID == b.ResponseID && isTrusted
+}
+
+// isCutShort reports whether the work for a row can have gone on after its end: its response is pending or lost, or
+// the client or the server has stopped waiting. After a disconnect, the status is absent, or is that of a stream.
+func isCutShort(x *table.Exchange) bool {
+	const minErrorStatus = 400
+	return x.Failed == nil || *x.Failed && (x.Status < minErrorStatus || slices.Contains(timeoutStatuses, x.Status))
+}
+
+// outlives reports whether inner can be work that went on after outer was cut short.
+func outlives(inner, outer *table.Exchange) bool {
+	return isCutShort(outer) && inner.Time > outer.Time && !inner.Time.Time().After(latestInnerStart(outer))
+}
+
+func latestInnerStart(x *table.Exchange) time.Time {
+	if isCutShort(x) {
+		return endTime(x).Add(maxDelay)
+	}
+	return endTime(x).Add(MaxSkew)
+}
+
+func isNested(a, b *table.Exchange) bool {
+	return encloses(a, b) || encloses(b, a)
 }
 
 func encloses(outer, inner *table.Exchange) bool {
@@ -124,13 +181,17 @@ func endTime(x *table.Exchange) time.Time {
 	return x.Time.Time().Add(time.Duration(min(*x.DurationMS, maxDuration.Milliseconds())) * time.Millisecond)
 }
 
-// compareDepth puts the outer hop first: a transformer before its predictor, and otherwise the longer row. It returns 0
-// if a duration is unknown.
+// compareDepth puts the outer hop first: a transformer before its predictor, a row that was cut short before a later
+// one, and otherwise the longer row. It returns 0 if a duration is unknown.
 func compareDepth(a, b *table.Exchange) int {
 	switch {
 	case isUpstreamTransformer(a, b):
 		return -1
 	case isUpstreamTransformer(b, a):
+		return 1
+	case outlives(b, a):
+		return -1
+	case outlives(a, b):
 		return 1
 	case a.DurationMS == nil || b.DurationMS == nil:
 		return 0
