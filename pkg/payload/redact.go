@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
 )
@@ -139,24 +141,31 @@ func (d Decoder) structurePatterns() []string {
 	})
 }
 
-// SplitText is a text that an SDK has split over consecutive parts of a message.
+// SplitText is a text that an SDK has split over consecutive parts of a message, or that a server returns as a
+// list of pieces, such as ["It"," was"," Mar","isol"].
 type SplitText struct {
 	Text string
 	// Spans are the strings that form Text. There are at least two.
 	Spans []Span
 	// Seams are the offsets in Text at which the second string and each later one begins.
 	Seams []int
+	// IsList is true for a list of pieces, which has its own spaces. The parts of a message may lack them.
+	IsList bool
 }
 
-// SplitTexts returns the texts that are split over the parts of a message, in any API. A name may be divided between
-// two parts, so redaction must check the joined text. The spans of different texts never overlap, but may be
-// interleaved.
+// SplitTexts returns the texts that are split over the parts of a message or a list of pieces, in any API. A name may
+// be divided between two parts, so redaction must check the joined text. The spans of different texts never overlap,
+// but may be interleaved.
 func SplitTexts(data []byte) []SplitText {
-	if !mayHaveTextField(view(data)) {
+	if !mayHaveSplitText(view(data)) {
 		return nil
 	}
 	var texts []SplitText
-	for frame := range jsonFrames(view(data)) {
+	frames := jsonFrames(view(data))
+	if whole := parseView(data); isPieceList(whole) { // Only objects are frames.
+		frames = slices.Values([]gjson.Result{whole})
+	}
+	for frame := range frames {
 		texts = appendSplitTexts(texts, frame, maxDepth)
 	}
 	for _, text := range texts {
@@ -172,11 +181,14 @@ type partListReader func(texts []SplitText, list gjson.Result, depth int) []Spli
 var partLists = mergeMaps(protocols, protocol.partLists)
 
 func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitText {
-	if value.Type != gjson.JSON || depth <= 0 || !mayHaveTextField(value.Raw) {
+	if value.Type != gjson.JSON || depth <= 0 || !mayHaveSplitText(value.Raw) {
 		return texts
 	}
+	if len(texts) < maxPieceLists && isPieceList(value) {
+		return joinPieces(texts, value)
+	}
 	for key, child := range value.ForEach {
-		if child.IsArray() && partLists[key.Str] != nil {
+		if child.IsArray() && partLists[key.Str] != nil && !isPieceList(child) {
 			texts = partLists[key.Str](texts, child, depth-1)
 		} else {
 			texts = appendSplitTexts(texts, child, depth-1)
@@ -197,35 +209,88 @@ func joinNestedParts(texts []SplitText, parts gjson.Result, depth int) []SplitTe
 	return joinParts(appendSplitTexts(texts, parts, depth), parts, depth)
 }
 
-// mayHaveTextField is a fast check for a field named text. It looks for the end of the name, because an x is rarer than
-// a quote.
-func mayHaveTextField(raw string) bool {
-	return strings.Contains(raw, `xt"`) || strings.Contains(raw, "007") // In JSON, x is also \u0078, and t \u0074.
+// These limits bound the memory for a body of tiny strings. maxPieces is twice the longest output of today's LLMs.
+const (
+	maxPieces     = 1 << 18
+	maxPieceLists = 1 << 16
+)
+
+// isPieceList reports whether a value is a list of strings of which one continues a text. Joining labels or features,
+// such as ["4111","1111"], would make up values that redaction replaces and an erasure finds.
+func isPieceList(value gjson.Result) bool {
+	if !value.IsArray() {
+		return false
+	}
+	hasContinuation := false
+	var last rune
+	for i, element := range elements(value) {
+		if element.Type != gjson.String || i == maxPieces {
+			return false
+		}
+		first, _ := utf8.DecodeRuneInString(element.Str)
+		hasContinuation = hasContinuation || i > 0 && (unicode.IsSpace(last) || continuesText(first))
+		last, _ = utf8.DecodeLastRuneInString(element.Str)
+	}
+	return hasContinuation
+}
+
+// continuesText is true for spaces, for punctuation within sentences and addresses, and for scripts without spaces.
+func continuesText(r rune) bool {
+	return unicode.IsSpace(r) || strings.ContainsRune(".,!@", r) ||
+		unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai, unicode.Lao, unicode.Khmer,
+			unicode.Myanmar)
+}
+
+func joinPieces(texts []SplitText, pieces gjson.Result) []SplitText {
+	joiner := partJoiner{isList: true}
+	for _, piece := range elements(pieces) {
+		joiner.addString(piece)
+	}
+	return joiner.flush(texts)
+}
+
+// mayHaveSplitText is a fast check for a field named text, or a list that begins with a string. It looks for the end of
+// the name, because an x is rarer than a quote.
+func mayHaveSplitText(raw string) bool {
+	if strings.Contains(raw, `xt"`) || strings.Contains(raw, "007") { // In JSON, x is also \u0078, and t \u0074.
+		return true
+	}
+	for afterBracket := range strings.SplitSeq(raw, "[") {
+		if strings.HasPrefix(strings.TrimSpace(afterBracket), `"`) {
+			return true
+		}
+	}
+	return false
 }
 
 // partJoiner joins the texts of consecutive parts.
 type partJoiner struct {
-	text  []byte
-	spans []Span
-	seams []int
+	text   []byte
+	spans  []Span
+	seams  []int
+	isList bool
 }
 
 func (j *partJoiner) add(parts gjson.Result) {
 	for _, part := range elements(parts) {
 		if text := part.Get("text"); text.Type == gjson.String {
-			if len(j.spans) > 0 {
-				j.seams = append(j.seams, len(j.text))
-			}
-			j.text = append(j.text, text.Str...)
-			j.spans = append(j.spans, spanOfValue(text))
+			j.addString(text)
 		}
 	}
+}
+
+func (j *partJoiner) addString(text gjson.Result) {
+	if len(j.spans) > 0 {
+		j.seams = append(j.seams, len(j.text))
+	}
+	j.text = append(j.text, text.Str...)
+	j.spans = append(j.spans, spanOfValue(text))
 }
 
 // flush appends the text to texts if it has several parts, and begins a new one.
 func (j *partJoiner) flush(texts []SplitText) []SplitText {
 	if len(j.spans) > 1 {
-		texts = append(texts, SplitText{Text: string(j.text), Spans: j.spans, Seams: j.seams})
+		texts = append(texts, SplitText{Text: string(j.text), Spans: j.spans, Seams: j.seams, IsList: j.isList})
 	}
 	*j = partJoiner{}
 	return texts

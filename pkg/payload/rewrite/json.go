@@ -24,6 +24,9 @@ const maxDepth = 32
 // stringBytes is the memory of a string, without its text.
 const stringBytes = 16
 
+// partBytes is the memory of an entry in walker.parts.
+const partBytes = 32
+
 var pathSeed = maphash.MakeSeed()
 
 // walker finds the edits for JSON: a body, or a string within one.
@@ -41,7 +44,7 @@ type walker struct {
 	structure func() []payload.Span
 	// isStream reports that the strings at the same path in each frame are the pieces of one text.
 	isStream bool
-	// parts maps the start of each string that is a part of a message to its text.
+	// parts maps the start of each string that is a part of a message or a piece in a list to its text.
 	parts      map[int]place
 	splitTexts map[place]*splitText
 }
@@ -61,8 +64,10 @@ func (p *pass) newBodyWalker(text string) *walker {
 	w.parts = map[int]place{}
 	hasFrames := !isJSON(text) || !p.source.IsRequest && hasSeveralFrames(decoder, text)
 	w.isStream = hasFrames && !decoder.Protocol().HasWholeFrames()
-	if !w.isStream {
-		for i, split := range payload.SplitTexts(data) {
+	for i, split := range payload.SplitTexts(data) {
+		// The strings of a stream are joined across its frames, unless a list in one frame spells something to replace.
+		isJoined := !w.isStream || split.IsList && len(p.findInText(split.Text, maxNesting)) > 0
+		if isJoined && p.spend(partBytes*len(split.Spans)) {
 			for _, span := range split.Spans {
 				w.parts[span.Start] = place{splitText: i + 1}
 			}
@@ -132,7 +137,10 @@ func (w *walker) isStructure(value gjson.Result) bool {
 
 func (w *walker) walkString(value gjson.Result, s scope) {
 	at, isPiece := w.parts[value.Index]
-	if w.isStream {
+	switch {
+	case isPiece && len(w.findAfterLabel(s.key, value.Str)) > 0: // For example, "phone":["4155552671"," 4155552672"].
+		isPiece = false
+	case w.isStream && !isPiece:
 		at, isPiece = place{pathHash: s.pathHash}, true
 	}
 	if !isPiece {

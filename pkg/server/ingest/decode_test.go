@@ -129,6 +129,29 @@ func TestPhraseIsFoundAcrossPartsThatEndWithAWord(t *testing.T) {
 	}
 }
 
+func TestListOfPiecesIsJoinedOnce(t *testing.T) {
+	const pieces = `["It"," was"," Mar","isol",""," Thorn","berry"]`
+	const text = "It was Marisol Thornberry"
+	for body, want := range map[string]string{
+		pieces:                                           text,
+		`{"output":` + pieces + `}`:                      text,
+		`{"content":` + pieces + `}`:                     text,
+		`{"a":[{"b":[` + pieces + `]}]}`:                 text,
+		"{\"output\": [\n \"Eri\",\n \"ka \",\n \"M\"]}": "Erika M",
+		`{"output":["\u5c71","田","さん"]}`:                 "山田さん",
+		`{"output":["ada","@mail",".test"]}`:             "ada@mail.test",
+		`{"labels":["cat","dog"]}`:                       "",
+		`{"features":["12"," 34",5]}`:                    "",
+	} {
+		for _, bodies := range [][2]string{{body, `{}`}, {`{}`, body}} {
+			x := newFixture(t, PipelineOptions{}).row(newExchange(1, "/predictions", bodies[0], bodies[1])...)
+			if x.SearchText != want || want != "" && !isFound(t, x, want) {
+				t.Errorf("%s: got the search_text %q, want to find %q", bodies, x.SearchText, want)
+			}
+		}
+	}
+}
+
 func TestReadableColumns(t *testing.T) {
 	const stream = `data: {"id":"c-17","choices":[{"delta":{"reasoning_content":"Hm","content":"Erika Muster"}}]}` +
 		"\n\n" +

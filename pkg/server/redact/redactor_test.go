@@ -203,6 +203,18 @@ func TestValuesInBodies(t *testing.T) {
 	})
 }
 
+func TestValuesInListsOfPieces(t *testing.T) {
+	const pieces = `["To"," «ada→<EMAIL_ADDRESS>»","«@ma→»","","«il.test→» now"]`
+	setup{options: allRules, path: "/predictions"}.checkResponses(t, map[string]string{
+		"pieces":     `{"output":` + pieces + `}`,
+		"bare list":  " \n" + pieces,
+		"last frame": "data: {\"chunk\":\"Hi\"}\n\ndata: {\"output\":" + pieces + "}\n\n",
+		"label":      `{"phone":["«4155552671→<PHONE_NUMBER>»"," «4155552672→<PHONE_NUMBER>»"]}`,
+		"features":   `{"output":["4111","1111","1111","1111"]}`,
+		"addresses":  `{"output":["«ada@mail.test→<EMAIL_ADDRESS>»","bob"]}`,
+	})
+}
+
 func TestFeatureNames(t *testing.T) {
 	const mask = `«9→"***"»`
 	s := setup{options: allRules, path: predictPath, featureNames: "age, ssn"}

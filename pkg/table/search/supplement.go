@@ -25,6 +25,9 @@ func Supplement(body []byte, readable string) []string {
 		if split.Text != readable {
 			lines = append(lines, excerptsAround(split.Text, split.Seams)...)
 		}
+		if split.IsList {
+			continue
+		}
 		if separated, seams := separateParts(split); separated != readable {
 			lines = append(lines, excerptsAround(separated, seams)...)
 		}
