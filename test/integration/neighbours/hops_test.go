@@ -60,8 +60,10 @@ type chain struct {
 	tableDir string
 	// isOuter tells the rows of the two servers apart.
 	isOuter func(table.Exchange) bool
-	// ask sends a request of a user. Only the outer server learns who the user is.
+	// ask sends a request of a user.
 	ask func(requestID, user, text string)
+	// forwardsUser is true if the inner server also learns who the user is.
+	forwardsUser bool
 	// replayFlags are what a replay to the outer server needs.
 	replayFlags []string
 }
@@ -90,9 +92,9 @@ func TestHopsThroughKServeTransformer(t *testing.T) {
 // TestBillingBehindLiteLLM holds what the guide says about callers, the cache and IDs.
 func TestBillingBehindLiteLLM(t *testing.T) {
 	c := startLiteLLM(t)
-	request := with(chatOfUser("1", "Hello"), object{"cache": object{"use-cache": true}})
+	request := with(gatewayChat("Hello"), object{"cache": object{"use-cache": true}})
 	for _, rows := range []int{2, 3} { // The second request does not reach the model.
-		c.post(t, chatPath, request, gatewayKey, "X-Tenant: acme")
+		c.post(t, chatPath, request, gatewayKey, "X-User: 1", "X-Tenant: acme")
 		c.waitForMatches(t, rows, "Hello")
 	}
 	for _, test := range []struct{ where, by, want string }{
@@ -110,7 +112,7 @@ func TestBillingBehindLiteLLM(t *testing.T) {
 	}
 
 	// LiteLLM keeps the response ID of a chat. The Responses API needs a request ID.
-	c.post(t, chatPath, chatOfUser("3", "quokka"), gatewayKey)
+	c.post(t, chatPath, gatewayChat("quokka"), gatewayKey)
 	c.post(t, "/v1/responses", object{"model": "chat", "input": "wombat"}, gatewayKey)
 	c.post(t, "/v1/responses", object{"model": "chat", "input": "numbat"}, gatewayKey, "X-Client-Request-Id: r-1")
 	for word, wantLink := range map[string]bool{"quokka": true, "wombat": false, "numbat": true} {
@@ -127,8 +129,11 @@ func (c *chain) checkRequestFromStartToErasure(t *testing.T) {
 	c.ask("question-17", "42", "Where is my "+erasedWord)
 	hops := c.waitForMatches(t, 2, erasedWord)
 	outer, inner := hops[0], hops[1]
-	if !c.isOuter(outer) || c.isOuter(inner) || outer.UserID != "42" || inner.UserID != "" {
-		t.Fatalf("got the rows %+v, want the outer one first, and only it with a user", hops)
+	if !c.isOuter(outer) || c.isOuter(inner) || outer.UserID != "42" {
+		t.Fatalf("got the rows %+v, want the outer one first, with its user", hops)
+	}
+	if namesUser := inner.UserID == "42"; namesUser != c.forwardsUser {
+		t.Fatalf("the inner row names the user: %t, want %t", namesUser, c.forwardsUser)
 	}
 	c.waitForHops(t, "question-17", 2)
 
@@ -199,14 +204,15 @@ func startLiteLLM(t *testing.T) *chain {
 
 	c.isOuter = func(x table.Exchange) bool { return x.Service == "gateway" }
 	c.ask = func(requestID, user, text string) {
-		c.post(t, chatPath, chatOfUser(user, text), gatewayKey, "X-Request-Id: "+requestID)
+		c.post(t, chatPath, gatewayChat(text), gatewayKey, "X-Request-Id: "+requestID, "X-User: "+user)
 	}
+	c.forwardsUser = true
 	c.replayFlags = []string{"--header", gatewayKey}
 	return c
 }
 
-func chatOfUser(user, text string) object {
-	return object{"model": "chat", "user": user, "messages": []object{{"role": "user", "content": text}}}
+func gatewayChat(text string) object {
+	return object{"model": "chat", "messages": []object{{"role": "user", "content": text}}}
 }
 
 // startChain runs "sidenote dev", and returns the URL that the outer server must call. The caller then starts that
