@@ -24,7 +24,10 @@ import (
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
-const monthDays = 30
+const (
+	monthDays       = 30
+	trinoWarmUpRuns = 2
+)
 
 var monthStart = time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC)
 
@@ -38,6 +41,11 @@ func BenchmarkMonth(b *testing.B) {
 			embedded.kill()
 
 			server := startTableServer(b, namespace, "--trino="+lab.trinoURL(), "--trino-min-bytes=1")
+			// New JVMs spend their first reports on compiling, and Trino caches no results.
+			for range trinoWarmUpRuns {
+				_, err := server.report(b, reportFlags(monthDays)...)
+				check(b, err)
+			}
 			got := measureReport(b, server, table.EngineTrino)
 			if diff := cmp.Diff(want.Rows, got.Rows); diff != "" || got.Total.Requests != int64(rows) {
 				b.Fatalf("got %d requests (-embedded +Trino):\n%s", got.Total.Requests, diff)
