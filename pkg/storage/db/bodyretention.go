@@ -113,12 +113,9 @@ func (r *retentionEnforcer) expireBodiesInDirectory(
 
 // purgeBodies deletes the old versions of the rewritten blocks. It needs the rewrite lock. Versions that cannot be
 // deleted, as under Object Lock, are logged and retried the next day.
-func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) (err error) {
+func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilter.Matcher) error {
 	job := r.eraser.newJob(eraseTarget{matcher: isExpired})
-	if job.result.Remains, err = r.purger.purge(ctx, isExpired); err != nil {
-		return err
-	}
-	err = job.finishPurge(ctx)
+	err := job.purge(ctx)
 	if remains := job.result.Remains; len(remains) > 0 {
 		r.logger.Warn("expired bodies may remain in old versions of files",
 			zap.Int("places", len(remains)), zap.String("first", remains[0]))

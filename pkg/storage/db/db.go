@@ -39,7 +39,6 @@ type DB struct {
 	journal            *journal
 	servers            *serverTracker
 	losses             *lossCounter
-	dropped            droppedRows
 	models             *modelRegistry
 	router             *router
 
@@ -69,10 +68,13 @@ func Open(options Options) (*DB, error) {
 		files:            newFileStore(options.Bucket, maxOpenBlocks),
 		acquireOwnership: db.AcquireOwnership,
 		isErased:         db.tombstones.matches,
-		importErasures:   db.importErasures,
-		journal:          db.journal,
-		journalPrefix:    "exchanges/",
-		recordExpiry:     db.recordExpiry,
+		importErasures: func(ctx context.Context) error {
+			_, err := db.importErasures(ctx)
+			return err
+		},
+		journal:       db.journal,
+		journalPrefix: "exchanges/",
+		recordExpiry:  db.recordExpiry,
 	}
 	config.options.OnCommit = db.onCommit
 	var err error
@@ -125,15 +127,15 @@ func (db *DB) assemble() error {
 }
 
 // importErasures reads the tombstones of other servers and volumes, and drops the matching events from the head.
-func (db *DB) importErasures(ctx context.Context) error {
-	return db.tombstones.importJournal(ctx, func() error {
-		dropped, err := db.exchanges.head.DropErased()
-		if len(dropped) > 0 {
-			db.dropped.add(dropped)
+// It returns their times, and needs the write lock.
+func (db *DB) importErasures(ctx context.Context) (dropped []table.Timestamp, err error) {
+	err = db.tombstones.importJournal(ctx, func() (err error) {
+		if dropped, err = db.exchanges.head.DropErased(); len(dropped) > 0 {
 			db.options.OnErase()
 		}
 		return err
 	})
+	return dropped, err
 }
 
 func (db *DB) recordExpiry(ctx context.Context, days []string) error {
@@ -273,7 +275,7 @@ func (db *DB) erase(
 	}
 
 	target := eraseTarget{matcher: matcher, progress: request.Progress, recordDays: recordDays}
-	result, err := db.eraseExchanges(ctx, target)
+	result, err := db.eraseMatches(ctx, target)
 	result.Add(linked)
 	if result.Exchanges > 0 {
 		db.rememberAttributes(matcher.Filter())
@@ -291,26 +293,37 @@ func (db *DB) erase(
 	return result, err
 }
 
-func (db *DB) eraseExchanges(ctx context.Context, target eraseTarget) (result table.Erasure, err error) {
-	db.dropped.take() // Reset the count, which belongs to earlier erasures.
-	err = db.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
-		defer db.options.OnErase()
-		defer db.exchanges.executor.Purge()
-
+// eraseMatches erases the matching rows, and the matching events that arrive later.
+func (db *DB) eraseMatches(ctx context.Context, target eraseTarget) (result table.Erasure, err error) {
+	err = db.rewriteExchanges(ctx, func() error {
+		// If another server ran this erasure first, its tombstone drops rows from this head. They count too.
+		var dropped []table.Timestamp
+		err := db.exchanges.lock.betweenFlushes(ctx, func() (err error) {
+			dropped, err = db.importErasures(ctx)
+			return ignoreFullVolume(err)
+		})
+		if err := errors.Join(err, target.recordDays.recordTimes(ctx, dropped)); err != nil {
+			return err
+		}
 		isCovered, remains, err := db.tombstones.coverLateEvents(ctx, target.matcher, db.options.Now())
 		if err != nil {
 			return err
 		}
 		result, err = db.exchanges.eraser.erase(ctx, target)
-		// If another server ran this erasure first, its tombstone has dropped rows from this head. Count them too.
-		count, days := db.dropped.take()
-		result.Exchanges += count
-		err = errors.Join(err, target.recordDays(ctx, days))
+		result.Add(table.Erasure{Exchanges: len(dropped), Remains: remains})
 		result.CoversLateEvents = isCovered
-		result.Remains = append(result.Remains, remains...)
 		return err
 	})
 	return result, err
+}
+
+// rewriteExchanges calls erase with the rewrite lock, and then drops all that was derived from the erased rows.
+func (db *DB) rewriteExchanges(ctx context.Context, erase func() error) error {
+	return db.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
+		defer db.options.OnErase()
+		defer db.exchanges.executor.Purge()
+		return erase()
+	})
 }
 
 // ServerInfo implements [table.Store].

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -65,12 +64,17 @@ type eraseTarget struct {
 	recordDays dayRecorder
 }
 
-// erase removes every matching event that was acknowledged before the call. Rows that arrive meanwhile may stay. The
-// result counts what was removed, also after an error. It needs the rewrite lock.
+// erase removes every matching event that was acknowledged before the call: from the head, then from the blocks, then
+// from old versions. Rows that arrive meanwhile may stay. The result counts what was removed, also after an error, and
+// a repetition finds all that is left. It needs the rewrite lock.
 func (e *eraser) erase(ctx context.Context, target eraseTarget) (table.Erasure, error) {
 	job := e.newJob(target)
-	err := job.run(ctx)
-	return job.result, err
+	for _, step := range []func(context.Context) error{job.erasePending, job.eraseFiles, job.purge} {
+		if err := step(ctx); err != nil {
+			return job.result, err
+		}
+	}
+	return job.result, nil
 }
 
 func (e *eraser) newJob(target eraseTarget) *eraseJob {
@@ -111,39 +115,26 @@ type finding struct {
 	err          error
 }
 
-// run erases from the head, then from the blocks, then from old object versions. After a failure, it can be repeated.
-func (e *eraseJob) run(ctx context.Context) error {
-	days := make(map[string]bool)
-	var err error
+// erasePending deletes the matching pending events, and flushes the rows of all teams.
+func (e *eraseJob) erasePending(ctx context.Context) (err error) {
+	var times []table.Timestamp
 	e.result.Exchanges, err = e.flusher.eraseFromHead(ctx, func(x *table.Exchange) bool {
 		isMatch := e.matcher.Matches(x)
 		if isMatch {
-			days[formatDay(x.Time.Time())] = true
+			times = append(times, x.Time)
 		}
 		return isMatch
 	})
-	if e.recordDays != nil {
-		err = errors.Join(err, e.recordDays(ctx, slices.Collect(maps.Keys(days))))
-	}
-	if err != nil {
-		return err
-	}
-	if err := e.eraseFiles(ctx); err != nil {
-		return err
-	}
+	return errors.Join(err, e.recordDays.recordTimes(ctx, times))
+}
+
+// purge deletes the old versions of the changed files. It adds the versions and snapshots that may still hold matching
+// rows to result.Remains.
+func (e *eraseJob) purge(ctx context.Context) (err error) {
 	e.progress(table.EraseProgress{Stage: table.StagePurging})
 	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
 		return err
 	}
-	if err := e.finishPurge(ctx); err != nil {
-		return err
-	}
-	return e.reportQuarantine()
-}
-
-// finishPurge adds to result.Remains the old versions and snapshots that may still hold matching rows. It skips the
-// files that are scheduled for a purge, because versionPurger has already reported those.
-func (e *eraseJob) finishPurge(ctx context.Context) error {
 	bucket, isVersioned := e.files.bucket.(objstore.Versioned)
 	if !isVersioned {
 		return nil
@@ -155,6 +146,7 @@ func (e *eraseJob) finishPurge(ctx context.Context) error {
 	}
 	defer e.viewer.closeView(v)
 
+	// The purger has already reported the files that are still scheduled.
 	scheduled := e.purger.scheduled()
 	mayMatch := func(text string) bool {
 		_, isScheduled := slices.BinarySearch(scheduled, text)
@@ -189,7 +181,7 @@ func (e *eraseJob) eraseFiles(ctx context.Context) error {
 // in the head first, so that a concurrent flush cannot make it miss a body.
 func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	var err error
-	if e.result.OpaqueBodies, err = e.countOpaqueInHead(ctx); err != nil {
+	if e.result.OpaqueBodies, err = e.inspectHead(ctx); err != nil {
 		return nil, err
 	}
 	files, err := e.purger.listSettled(ctx, e.matcher.TimeRange())
@@ -316,8 +308,9 @@ func (e *eraseJob) skipFile(err error) {
 	}
 }
 
-// countOpaqueInHead counts the bodies of pending events and unflushed rows that a text search cannot read.
-func (e *eraseJob) countOpaqueInHead(ctx context.Context) (total int, err error) {
+// inspectHead counts the bodies of pending events and unflushed rows that a text search cannot read. It also reports
+// the head's corrupt files, because they may hold matching rows.
+func (e *eraseJob) inspectHead(ctx context.Context) (opaqueBodies int, err error) {
 	snapshot, err := e.head.Snapshot()
 	if err != nil {
 		return 0, err
@@ -331,20 +324,10 @@ func (e *eraseJob) countOpaqueInHead(ctx context.Context) (total int, err error)
 		} else if err != nil {
 			return 0, err
 		}
-		total += bodies
+		opaqueBodies += bodies
 	}
-	return total, nil
-}
-
-// reportQuarantine adds the head's corrupt files to the erasure's result, because they may hold matching exchanges.
-func (e *eraseJob) reportQuarantine() error {
-	snapshot, err := e.head.Snapshot()
-	if err != nil {
-		return err
-	}
-	defer snapshot.Release()
 	e.result.AddUnreadable(snapshot.Unreadable...)
-	return nil
+	return opaqueBodies, nil
 }
 
 // apply rewrites the file without the rows, or deletes it if none is left. Call versionPurger.schedule for it first.

@@ -145,35 +145,20 @@ func formatDay(t time.Time) string {
 	return t.UTC().Format(time.DateOnly)
 }
 
-// droppedRows counts the rows that the head drops because of other servers' tombstones. It is safe for concurrent use.
-type droppedRows struct {
-	mu    sync.Mutex
-	count int
-	days  []string
-}
-
-func (d *droppedRows) add(times []table.Timestamp) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.count += len(times)
-	for _, at := range times {
-		if day := formatDay(at.Time()); !slices.Contains(d.days, day) {
-			d.days = append(d.days, day)
-		}
-	}
-}
-
-// take returns the count and the days of the rows that were added since the previous take.
-func (d *droppedRows) take() (count int, days []string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	count, days = d.count, d.days
-	d.count, d.days = 0, nil
-	return count, days
-}
-
 // dayRecorder records in the journal the days on which a removal deletes rows.
 type dayRecorder func(ctx context.Context, days []string) error
+
+// recordTimes records the days of rows, unless record is nil.
+func (record dayRecorder) recordTimes(ctx context.Context, times []table.Timestamp) error {
+	if record == nil {
+		return nil
+	}
+	days := make(map[string]bool)
+	for _, at := range times {
+		days[formatDay(at.Time())] = true
+	}
+	return record(ctx, slices.Collect(maps.Keys(days)))
+}
 
 // recordRemovals records the days of the rows that are about to be removed, unless record is nil. It opens a file
 // only if the file's name does not tell the day.
@@ -181,16 +166,16 @@ func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, 
 	if record == nil {
 		return nil
 	}
-	days := make(map[string]bool)
+	var times []table.Timestamp
 	for _, r := range removals {
 		if day, hasDay := r.file.name.Day(); hasDay {
-			days[formatDay(day)] = true
+			times = append(times, table.NewTimestamp(day))
 			continue
 		}
 		opened, err := block.Open(ctx, files.bucket, r.file.object)
 		if err == nil {
 			err = opened.Scan(ctx, table.TimeColumn, r.rows, func(_ int, value table.Value) {
-				days[formatDay(table.Timestamp(value.Int).Time())] = true
+				times = append(times, table.Timestamp(value.Int))
 			})
 			_ = opened.Close() // The file was only read, so an error loses nothing.
 		}
@@ -199,5 +184,5 @@ func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, 
 			return err
 		}
 	}
-	return record(ctx, slices.Collect(maps.Keys(days)))
+	return record.recordTimes(ctx, times)
 }

@@ -47,9 +47,7 @@ func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ stri
 		return table.Erasure{}, err
 	}
 	matcher := candidates.Narrow(set.Contains)
-	err = e.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
-		defer e.options.OnErase()
-		defer e.exchanges.executor.Purge()
+	err = e.rewriteExchanges(ctx, func() error {
 		result, err = e.exchanges.eraser.erase(ctx, eraseTarget{matcher: matcher, recordDays: e.recordDays})
 		return err
 	})

@@ -55,7 +55,7 @@ type Preview struct {
 
 // Preview changes nothing. Its memory grows with the number of linked exchanges.
 func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error) {
-	w, err := newWalker(t, filter)
+	w, err := newWalker(t, table.EraseRequest{Filter: filter})
 	if err != nil {
 		return Preview{}, err
 	}
@@ -65,61 +65,39 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 		return Preview{}, err
 	}
 
-	counter := linkCounter{}
-	if err := w.walk(ctx, counter); err != nil {
+	w.isPreview = true
+	if err := w.walk(ctx); err != nil {
 		return Preview{}, err
 	}
-	for ref := range counter {
-		delete(w.kept, ref)
-	}
-	preview.Linked, preview.Kept = len(counter), w.listKept()
+	preview.Linked, preview.Kept = len(w.previewed), w.listKept()
 	return preview, nil
-}
-
-// linkCounter is a visitor that collects the linked rows.
-type linkCounter map[hop.Ref]bool
-
-func (linkCounter) dropOtherEvents(context.Context, []*table.Exchange) error {
-	return nil
-}
-
-func (linkCounter) eraseScores(context.Context, []*table.Exchange) error {
-	return nil
-}
-
-func (c linkCounter) eraseRows(_ context.Context, rows []*table.Exchange) error {
-	for _, x := range rows {
-		c[hop.NewRef(x)] = true
-	}
-	return nil
 }
 
 // Erase deletes all that goes with the exchanges that match a request, and the scores that have its text. The caller
 // then erases the matches, and must hold the scores of all servers until that has ended. The result counts what is
 // done, also after an error.
 func (t Table) Erase(ctx context.Context, request table.EraseRequest) (table.Erasure, error) {
-	w, err := newWalker(t, request.Filter)
+	w, err := newWalker(t, request)
 	if err != nil {
 		return table.Erasure{}, err
 	}
-	e := &linkEraser{Table: t, request: request, hasScores: true}
-	if e.result.Unjudged, err = t.findUnjudged(ctx, request, w.matcher); err != nil {
+	if w.result.Unjudged, err = t.findUnjudged(ctx, request, w.matcher); err != nil {
 		return table.Erasure{}, fmt.Errorf("look for requests that have lost their user: %w", err)
 	}
-	err = e.eraseScoresWithText(ctx, &w.unreadable)
+	err = w.eraseScoresWithText(ctx)
 	if err == nil {
-		err = w.walk(ctx, e)
+		err = w.walk(ctx)
 	}
 	if err == nil {
 		// Without targets, this finishes what an earlier erasure has left, whose exchanges may be gone.
-		err = e.eraseScores(ctx, nil)
+		err = w.eraseScores(ctx, nil)
 	}
-	e.result.AddUnreadable(w.unreadable...)
-	e.result.Kept = w.listKept()
+	w.result.AddUnreadable(w.unreadable...)
+	w.result.Kept = w.listKept()
 	if w.isKeptFull {
-		e.result.Remains = append(e.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
+		w.result.Remains = append(w.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
 	}
-	return e.result, err
+	return w.result, err
 }
 
 func (t Table) scoreErasers() []table.ScoreEraser {
@@ -130,49 +108,41 @@ func (t Table) scoreErasers() []table.ScoreEraser {
 	return erasers
 }
 
-// linkEraser is the visitor of an erasure. Each step reaches all servers before the next begins, because the head of
-// any of them can have a score or a half of a row.
-type linkEraser struct {
-	Table
-	request   table.EraseRequest
-	hasScores bool
-	// scoreTargets counts the rows whose scores are gone.
-	scoreTargets int
-	result       table.Erasure
-}
-
-func (e *linkEraser) eraseScoresWithText(ctx context.Context, unreadable *table.UnreadableFiles) error {
-	found := scoring.FindByText(ctx, e.Querier, e.scoreErasers(), e.request.Filter)
-	for batch, err := range batches(table.SkipUnreadable(found, unreadable)) {
+func (w *walker) eraseScoresWithText(ctx context.Context) error {
+	found := scoring.FindByText(ctx, w.Querier, w.scoreErasers(), w.request.Filter)
+	for batch, err := range batches(table.SkipUnreadable(found, &w.unreadable)) {
 		if errors.Is(err, scoring.ErrNoScores) {
-			e.hasScores = false
+			w.hasScores = false
 			return nil
 		}
 		if err != nil {
 			return fmt.Errorf("find the scores to erase: %w", err)
 		}
-		if err := e.eraseScores(ctx, batch); err != nil {
+		if err := w.eraseScores(ctx, batch); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (e *linkEraser) eraseScores(ctx context.Context, targets []*table.Exchange) error {
-	if !e.hasScores {
+func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
+	if w.isPreview || !w.hasScores {
 		return nil
 	}
-	erasure, err := scoring.Erase(ctx, e.scoreErasers(), e.request.Filter, targets)
-	e.result.Add(erasure)
-	e.scoreTargets += len(targets)
-	if e.request.Progress != nil && len(targets) > 0 {
-		e.request.Progress(table.EraseProgress{Stage: table.StageScores, Done: e.scoreTargets})
+	erasure, err := scoring.Erase(ctx, w.scoreErasers(), w.request.Filter, targets)
+	w.result.Add(erasure)
+	w.scoreTargets += len(targets)
+	if w.request.Progress != nil && len(targets) > 0 {
+		w.request.Progress(table.EraseProgress{Stage: table.StageScores, Done: w.scoreTargets})
 	}
 	return err
 }
 
-func (e *linkEraser) dropOtherEvents(ctx context.Context, halves []*table.Exchange) error {
-	for _, server := range e.Servers {
+func (w *walker) dropOtherEvents(ctx context.Context, halves []*table.Exchange) error {
+	if w.isPreview {
+		return nil
+	}
+	for _, server := range w.Servers {
 		if err := server.DropOtherEvents(ctx, halves); err != nil {
 			return fmt.Errorf("drop the other events of split requests: %w", err)
 		}
@@ -180,13 +150,27 @@ func (e *linkEraser) dropOtherEvents(ctx context.Context, halves []*table.Exchan
 	return nil
 }
 
-func (e *linkEraser) eraseRows(ctx context.Context, rows []*table.Exchange) error {
-	for _, server := range e.Servers {
-		erasure, err := server.EraseRows(ctx, rows, e.request.Reason)
-		e.result.Add(erasure)
+// eraseRows erases one of the [batches] of linked rows. It leaves the matches to the caller of [Table.Erase].
+func (w *walker) eraseRows(ctx context.Context, rows []*table.Exchange) error {
+	rows, err := w.withoutMatches(ctx, rows)
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	if w.isPreview {
+		for _, x := range rows {
+			w.previewed[hop.NewRef(x)] = true
+		}
+		return nil
+	}
+	for _, server := range w.Servers {
+		erasure, err := server.EraseRows(ctx, rows, w.request.Reason)
+		w.result.Add(erasure)
 		if err != nil {
 			return fmt.Errorf("erase linked requests: %w", err)
 		}
+	}
+	for _, x := range rows {
+		delete(w.kept, hop.NewRef(x))
 	}
 	return nil
 }

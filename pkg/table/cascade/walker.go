@@ -31,40 +31,46 @@ const (
 	clockMargin = 24 * time.Hour
 )
 
-// visitor does the steps of an erasure. Each gets one of the [batches].
-type visitor interface {
-	dropOtherEvents(ctx context.Context, halves []*table.Exchange) error
-	eraseScores(ctx context.Context, rows []*table.Exchange) error
-	// eraseRows gets no row that matches the filter, and each after all that depends on it.
-	eraseRows(ctx context.Context, rows []*table.Exchange) error
-}
-
-// walker follows the links of the rows that match a filter, depth first.
+// walker follows the links of the rows that match a filter, depth first. Each step reaches all servers before the next
+// begins, because the head of any of them can have a score or a half of a row.
 type walker struct {
 	Table
+	request table.EraseRequest
 	matcher *rowfilter.Matcher
-	visitor visitor
 	// isOpen has the rows whose links are being followed. Links can form a circle.
 	isOpen map[hop.Ref]bool
 
+	// A preview changes nothing, and adds the linked rows to previewed instead.
+	isPreview bool
+	previewed map[hop.Ref]bool
+	hasScores bool
+	// scoreTargets counts the rows whose scores are gone.
+	scoreTargets int
+
+	result     table.Erasure
 	kept       map[hop.Ref]table.KeptExchange
 	isKeptFull bool
 	unreadable table.UnreadableFiles
 }
 
-func newWalker(t Table, filter table.Filter) (*walker, error) {
-	matcher, err := rowfilter.Compile(filter)
+func newWalker(t Table, request table.EraseRequest) (*walker, error) {
+	matcher, err := rowfilter.Compile(request.Filter)
 	if err != nil {
 		return nil, err
 	}
 	return &walker{
-		Table: t, matcher: matcher, isOpen: make(map[hop.Ref]bool), kept: make(map[hop.Ref]table.KeptExchange),
+		Table:     t,
+		request:   request,
+		matcher:   matcher,
+		hasScores: true,
+		isOpen:    make(map[hop.Ref]bool),
+		previewed: make(map[hop.Ref]bool),
+		kept:      make(map[hop.Ref]table.KeptExchange),
 	}, nil
 }
 
-func (w *walker) walk(ctx context.Context, visitor visitor) error {
-	w.visitor = visitor
-	return w.readBatches(ctx, w.matcher.Filter(), func(matches []*table.Exchange) error {
+func (w *walker) walk(ctx context.Context) error {
+	return w.readBatches(ctx, w.request.Filter, func(matches []*table.Exchange) error {
 		return w.follow(ctx, matches, 0)
 	})
 }
@@ -72,7 +78,7 @@ func (w *walker) walk(ctx context.Context, visitor visitor) error {
 // follow erases all that depends on a batch of rows, which are depth links away from a match.
 func (w *walker) follow(ctx context.Context, rows []*table.Exchange, depth int) error {
 	defer w.open(rows)()
-	if err := w.visitor.eraseScores(ctx, rows); err != nil {
+	if err := w.eraseScores(ctx, rows); err != nil {
 		return err
 	}
 	others, err := w.findOtherHalves(ctx, rows)
@@ -95,10 +101,10 @@ func (w *walker) follow(ctx context.Context, rows []*table.Exchange, depth int) 
 		return err
 	}
 	return inBatches(others, func(batch []*table.Exchange) error {
-		if err := w.visitor.eraseScores(ctx, batch); err != nil {
+		if err := w.eraseScores(ctx, batch); err != nil {
 			return err
 		}
-		return w.erase(ctx, batch)
+		return w.eraseRows(ctx, batch)
 	})
 }
 
@@ -130,7 +136,7 @@ func (w *walker) findOtherHalves(ctx context.Context, rows []*table.Exchange) ([
 		return nil, nil
 	}
 	// This precedes the search, or an event could arrive in between.
-	if err := w.visitor.dropOtherEvents(ctx, halves); err != nil {
+	if err := w.dropOtherEvents(ctx, halves); err != nil {
 		return nil, err
 	}
 	// Two halves can have the same key, and the union of the servers would take them for one row.
@@ -233,22 +239,8 @@ func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) er
 		if err := w.follow(ctx, batch, depth); err != nil {
 			return err
 		}
-		return w.erase(ctx, batch)
+		return w.eraseRows(ctx, batch)
 	})
-}
-
-func (w *walker) erase(ctx context.Context, rows []*table.Exchange) error {
-	rows, err := w.withoutMatches(ctx, rows)
-	if err != nil || len(rows) == 0 {
-		return err
-	}
-	if err := w.visitor.eraseRows(ctx, rows); err != nil {
-		return err
-	}
-	for _, x := range rows {
-		delete(w.kept, hop.NewRef(x))
-	}
-	return nil
 }
 
 // keep lists linked rows that stay, unless another link erases them later.
@@ -268,6 +260,7 @@ func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason table.
 }
 
 func (w *walker) listKept() []table.KeptExchange {
+	maps.DeleteFunc(w.kept, func(ref hop.Ref, _ table.KeptExchange) bool { return w.previewed[ref] })
 	return slices.SortedFunc(maps.Values(w.kept), func(a, b table.KeptExchange) int {
 		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.CorrelationID, b.CorrelationID))
 	})
@@ -275,7 +268,7 @@ func (w *walker) listKept() []table.KeptExchange {
 
 // withoutMatches omits the rows that the erasure deletes anyway. The short columns do not show whether one has a text.
 func (w *walker) withoutMatches(ctx context.Context, rows []*table.Exchange) ([]*table.Exchange, error) {
-	filter := w.matcher.Filter()
+	filter := w.request.Filter
 	if !filter.HasWords() {
 		return slices.DeleteFunc(slices.Clone(rows), w.matcher.Matches), nil
 	}
