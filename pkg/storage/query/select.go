@@ -175,7 +175,12 @@ func (s *selector) newReader(ctx context.Context, window table.TimeRange) (*batc
 func (s *selector) yieldWindow(ctx context.Context, reader *batchReader) (hasStopped bool, err error) {
 	defer reader.close()
 	maxRows, _ := reader.plan.batchLimits()
-	for batchRows := minBatchRows; s.query.Limit == 0 || s.returned < s.query.Limit; {
+	batchRows := minBatchRows
+	if s.query.Projection == table.ShortColumns && s.query.Limit == 0 {
+		// Growing batches would decode the same pages several times, and these rows are small.
+		batchRows = maxRows
+	}
+	for s.query.Limit == 0 || s.returned < s.query.Limit {
 		if s.query.Limit > 0 {
 			batchRows = min(batchRows, s.query.Limit-s.returned)
 		}
