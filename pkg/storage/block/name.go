@@ -267,6 +267,11 @@ func (n Name) CatalogTable() string {
 	return strings.ReplaceAll(team, "-", "_")
 }
 
+// TeamTable returns the [Name.CatalogTable] of a team's new blocks.
+func TeamTable(team string) string {
+	return strings.ReplaceAll(teamSlug(team), "-", "_")
+}
+
 // MayMatch returns false if the name proves that no row of the file matches.
 func (n Name) MayMatch(matcher *rowfilter.Matcher) bool {
 	if !n.times.Overlaps(matcher.TimeRange()) {
@@ -308,7 +313,7 @@ func (n Name) IsOfOtherTeam(filter table.Filter, teamBy string) bool {
 	if n.kind != KindCompacted {
 		return false
 	}
-	isOwner := func(team string) bool { return strings.ReplaceAll(teamSlug(team), "-", "_") == n.catalogTable }
+	isOwner := func(team string) bool { return TeamTable(team) == n.catalogTable }
 	if scope := filter.Scope; scope != nil && scope.TeamBy == teamBy && !slices.ContainsFunc(scope.Teams, isOwner) {
 		return true
 	}

@@ -49,6 +49,7 @@ func (r *retentionEnforcer) expireBodiesBefore(ctx context.Context, cutoff time.
 // expireBodiesInFiles rewrites the expired blocks that still hold bodies. It skips a day whose listing is unchanged
 // since that day was found free of bodies. A "done until" date would miss a late row, a merge or a restore.
 func (r *retentionEnforcer) expireBodiesInFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
+	invalidate(r.files.bucket)
 	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err

@@ -173,7 +173,7 @@ func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) 
 		return own, err
 	}
 	err = c.flusher.catchUpAndRewrite(ctx, func() error {
-		listed, err := c.purger.completeMerges(ctx, block.DirectoryTimes(day))
+		listed, err := c.purger.completeMerges(ctx, block.DirectoryTimes(day), allTeams())
 		c.purgeLater(listed.superseded)
 		return err
 	})
@@ -332,7 +332,7 @@ func (c *compactor) purge(ctx context.Context, grace time.Duration) error {
 		for _, name := range names {
 			delete(c.unpurged, name)
 		}
-		remains, err := c.purger.purgeNames(ctx, names, grace)
+		remains, err := c.purger.purgeNames(ctx, names, allTeams(), grace)
 		scheduled := c.purger.scheduled()
 		others := sortedDifference(scheduled, names)
 		if err != nil || len(others) == len(scheduled) {

@@ -65,10 +65,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Erasure and retention
 //
-// An erasure (eraser.go) flushes the head, and then rewrites or deletes the blocks with a matching row. Last, it purges
-// their old versions from the bucket. The intent to purge is durable before a block changes. The filter is never
-// stored, so the caller repeats an interrupted erasure. Retention (retention.go) does the same for whole days, by a
-// time that is guarded against clock jumps (clock.go).
+// docs/architecture/inference-table.md describes the steps of an erasure. Retention (retention.go) deletes and purges
+// whole days in the same way, by a time that is guarded against clock jumps (clock.go).
 //
 // # Scores
 //

@@ -47,6 +47,7 @@ type eraser struct {
 	viewer  *viewer
 	flusher *flusher
 	purger  *versionPurger
+	teamBy  string
 }
 
 // eraseTarget describes the rows to erase. Only matcher is required.
@@ -84,13 +85,14 @@ func (e *eraser) newJob(target eraseTarget) *eraseJob {
 	if target.progress == nil {
 		target.progress = func(table.EraseProgress) {}
 	}
-	return &eraseJob{eraser: e, eraseTarget: target}
+	return &eraseJob{eraser: e, eraseTarget: target, teams: newTeamScope(target.matcher.Filter(), e.teamBy)}
 }
 
 // eraseJob is the state of one erasure.
 type eraseJob struct {
 	*eraser
 	eraseTarget
+	teams teamScope
 
 	// unmatched maps each searched file without a match to its number of bodies that a text search cannot read.
 	unmatched map[objstore.Object]int
@@ -132,7 +134,11 @@ func (e *eraseJob) erasePending(ctx context.Context) (err error) {
 // rows to result.Remains.
 func (e *eraseJob) purge(ctx context.Context) (err error) {
 	e.progress(table.EraseProgress{Stage: table.StagePurging})
-	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
+	due := slices.DeleteFunc(slices.Clone(e.purger.scheduled()), func(text string) bool {
+		name, err := block.ParseName(text)
+		return err == nil && !name.MayMatch(e.matcher)
+	})
+	if e.result.Remains, err = e.purger.purgeNames(ctx, due, e.teams, 0); err != nil {
 		return err
 	}
 	bucket, isVersioned := e.files.bucket.(objstore.Versioned)
@@ -151,7 +157,8 @@ func (e *eraseJob) purge(ctx context.Context) (err error) {
 	mayMatch := func(text string) bool {
 		_, isScheduled := slices.BinarySearch(scheduled, text)
 		name, err := block.ParseName(text)
-		return !isScheduled && err == nil && name.MayMatch(e.matcher) && !e.viewer.isHidden(v, name)
+		isInScope := err == nil && name.MayMatch(e.matcher) && e.teams.contains(name)
+		return isInScope && !isScheduled && !e.viewer.isHidden(v, name)
 	}
 	for _, err := range bucket.FinishPurge(ctx, mayMatch) {
 		if !slices.Contains(e.result.Remains, err.Error()) {
@@ -184,7 +191,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	if e.result.OpaqueBodies, err = e.inspectHead(ctx); err != nil {
 		return nil, err
 	}
-	files, err := e.purger.listSettled(ctx, e.matcher.TimeRange())
+	files, err := e.purger.listSettled(ctx, e.matcher.TimeRange(), e.teams)
 	if err != nil {
 		return nil, err
 	}
@@ -205,9 +212,14 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 	var removals []removal
 	for i, found := range findings {
 		e.result.OpaqueBodies += found.opaqueBodies
+		// A compacted file in another team's table is searched in case --team-by has changed.
+		name := unknown[i].name
+		if len(found.rows) > 0 || e.teams.contains(name) {
+			e.teams.tables[name.CatalogTable()] = true
+		}
 		switch {
 		case found.err != nil:
-			e.skipFile(found.err)
+			e.skipFile(name, found.err)
 		case len(found.rows) > 0:
 			removals = append(removals, removal{file: unknown[i], rows: found.rows, onlyBodies: e.onlyBodies})
 		default:
@@ -284,7 +296,7 @@ func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error 
 			e.result.Exchanges += len(r.rows)
 			e.result.Files++
 		case concernsOneFile(err):
-			e.skipFile(err)
+			e.skipFile(r.file.name, err)
 		default:
 			return err
 		}
@@ -300,11 +312,11 @@ func concernsOneFile(err error) bool {
 }
 
 // skipFile reports a corrupt file in the result, or marks the listing as stale if the file has changed.
-func (e *eraseJob) skipFile(err error) {
-	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-		e.result.AddUnreadable(unreadable)
-	} else {
+func (e *eraseJob) skipFile(name block.Name, err error) {
+	if unreadable, isUnreadable := table.AsUnreadable(err); !isUnreadable {
 		e.isStale = true
+	} else if e.teams.contains(name) {
+		e.result.AddUnreadable(unreadable)
 	}
 }
 

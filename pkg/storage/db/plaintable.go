@@ -138,7 +138,9 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 		retries:  make(map[block.Name]retry),
 		unpurged: make(map[string]time.Time),
 	}
-	t.eraser = &eraser{head: h, files: files, viewer: t.viewer, flusher: t.flusher, purger: t.purger}
+	t.eraser = &eraser{
+		head: h, files: files, viewer: t.viewer, flusher: t.flusher, purger: t.purger, teamBy: options.TeamBy,
+	}
 	t.retention = &retentionEnforcer{
 		head: h, files: files, state: t.state, flusher: t.flusher, purger: t.purger, eraser: t.eraser,
 		logger: options.Logger, recordExpiry: config.recordExpiry,

@@ -151,6 +151,7 @@ func (l *receiptLog) settleFlush(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	invalidate(l.files.bucket)
 	for _, text := range slices.Sorted(maps.Keys(record.Blocks)) {
 		stored, err := l.files.bucket.List(ctx, strings.TrimSuffix(text, objstore.Extension))
 		if err != nil {

@@ -70,7 +70,7 @@ func (r *retentionEnforcer) flushExpired(ctx context.Context, isExpired, isDropp
 }
 
 func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilter.Matcher) error {
-	files, err := r.purger.listSettled(ctx, isExpired.TimeRange())
+	files, err := r.purger.listSettled(ctx, isExpired.TimeRange(), allTeams())
 	if err != nil {
 		return err
 	}

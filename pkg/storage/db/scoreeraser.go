@@ -26,7 +26,7 @@ func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
 // FindScores implements [table.ScoreEraser].
 func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
-		matcher, err := scoring.NewMatcher(filter, nil)
+		matcher, err := scoring.NewMatcher(filter, nil, db.options.TeamBy)
 		if err != nil {
 			yield(nil, err)
 			return
@@ -40,8 +40,9 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 			return
 		}
 		// Refresh the listings: another server may just have flushed the scores or their exchanges.
-		invalidate(db.options.Bucket)
-		invalidate(store.table.options.Bucket)
+		teams := newTeamScope(filter, db.options.TeamBy)
+		teams.refresh(ctx, db.options.Bucket)
+		teams.refresh(ctx, store.table.options.Bucket)
 		if filter.Text == "" {
 			return
 		}
@@ -54,9 +55,7 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 				return
 			}
 		}
-		candidates := table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
-		rows := store.table.executor.Select(ctx, table.Query{Filter: candidates, Projection: table.WithoutBodies})
-		for row, err := range rows {
+		for row, err := range db.searchScores(ctx, store, filter) {
 			if err == nil {
 				if score, _ := scoring.ParseRow(row); !matcher.HasText(score) {
 					continue
@@ -70,9 +69,35 @@ func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*ta
 	}
 }
 
+// searchScores returns the rows of scores that have the filter's text in its period. It searches all teams, because a
+// score from before a change of --team-by does not name its team. It reports only the unreadable files of the filter's.
+func (db *DB) searchScores(
+	ctx context.Context, store *scoreStore, filter table.Filter,
+) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		query := table.Query{Projection: table.WithoutBodies}
+		query.Filter = table.Filter{Text: filter.Text, Since: filter.Since, Until: filter.Until}
+		var skipped table.UnreadableFiles
+		for row, err := range table.SkipUnreadable(store.table.executor.Select(ctx, query), &skipped) {
+			if !yield(row, err) {
+				return
+			}
+		}
+		if len(skipped) == 0 {
+			return
+		}
+		query.Filter = query.Filter.Within(filter, db.options.TeamBy)
+		for _, err := range store.table.executor.Select(ctx, query) {
+			if err != nil && !yield(nil, err) {
+				return
+			}
+		}
+	}
+}
+
 // EraseScores implements [table.ScoreEraser].
 func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (table.Erasure, error) {
-	matcher, err := scoring.NewMatcher(filter, targets)
+	matcher, err := scoring.NewMatcher(filter, targets, db.options.TeamBy)
 	if err != nil {
 		return table.Erasure{}, err
 	}

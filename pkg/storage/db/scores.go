@@ -148,14 +148,10 @@ func (k *scoreKeeper) tableConfig(logger *zap.Logger) tableConfig {
 		Shard:             k.options.Shard,
 	}
 	options.applyDefaults()
-	acquireOwnership := func(ctx context.Context) error {
-		invalidate(k.files.bucket)
-		return k.acquireOwnership(ctx)
-	}
 	return tableConfig{
 		options:          options,
 		files:            k.files,
-		acquireOwnership: acquireOwnership,
+		acquireOwnership: k.acquireOwnership,
 		journal:          k.journal,
 		journalPrefix:    objstore.ScoresName + "/",
 		// Scores carry no sequence numbers, so their IDs must be remembered as long as a redelivery is possible.

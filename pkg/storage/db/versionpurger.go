@@ -18,7 +18,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 // versionPurger deletes the old versions that a bucket keeps of replaced and deleted files. It is safe for concurrent use.
@@ -42,14 +41,16 @@ func (p *versionPurger) schedule(files []file) error {
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
 }
 
-// completeMerges deletes the leftover inputs of the merges in a period, and returns the listing from before that. It
-// needs the rewrite lock. Call it before removing rows: the inputs hold copies, which deleting the merged block
-// reveals.
-func (p *versionPurger) completeMerges(ctx context.Context, period table.TimeRange) (listing, error) {
+// completeMerges deletes the leftover inputs of some teams' merges in a period, and returns the listing from before
+// that. It needs the rewrite lock. Call it before removing rows: the inputs hold copies, which deleting the merged
+// block reveals.
+func (p *versionPurger) completeMerges(ctx context.Context, period table.TimeRange, teams teamScope) (listing, error) {
+	teams.refresh(ctx, p.files.bucket)
 	listed, err := p.files.list(ctx, period)
 	if err != nil {
 		return listing{}, err
 	}
+	listed.superseded = slices.DeleteFunc(listed.superseded, func(f file) bool { return !teams.contains(f.name) })
 	// Go on if the volume is full, because deleting frees space. The next save of state.json records the pending purges.
 	if err := p.schedule(listed.superseded); err != nil && !isVolumeFull(err) {
 		return listing{}, err
@@ -64,8 +65,8 @@ func (p *versionPurger) completeMerges(ctx context.Context, period table.TimeRan
 
 // listSettled returns the blocks of a period that erasures and retention may change. Their segments have left the head,
 // so no flush will write them again. It needs the rewrite lock.
-func (p *versionPurger) listSettled(ctx context.Context, period table.TimeRange) (fileList, error) {
-	listed, err := p.completeMerges(ctx, period)
+func (p *versionPurger) listSettled(ctx context.Context, period table.TimeRange, teams teamScope) (fileList, error) {
+	listed, err := p.completeMerges(ctx, period, teams)
 	unflushed := p.head.ClosedSegments()
 	isUnflushed := func(b file) bool { return slices.Contains(unflushed, b.name.Segment()) }
 	return slices.DeleteFunc(listed.blocks, isUnflushed), err
@@ -76,17 +77,9 @@ func (p *versionPurger) scheduled() []string {
 	return p.state.get().Purges
 }
 
-// purge deletes the old versions of those files that await a purge and may have held a matching row.
-func (p *versionPurger) purge(ctx context.Context, matcher *rowfilter.Matcher) (remains []string, err error) {
-	return p.purgeNames(ctx, slices.DeleteFunc(slices.Clone(p.scheduled()), func(text string) bool {
-		name, err := block.ParseName(text)
-		return err == nil && !name.MayMatch(matcher)
-	}), 0)
-}
-
 // purgeAll deletes the old versions of all files that await a purge. It needs the rewrite lock.
 func (p *versionPurger) purgeAll(ctx context.Context) error {
-	remains, err := p.purgeNames(ctx, p.scheduled(), 0)
+	remains, err := p.purgeNames(ctx, p.scheduled(), allTeams(), 0)
 	if len(remains) > 0 {
 		p.logger.Warn("old versions of deleted files remain in the bucket",
 			zap.Int("files", len(remains)), zap.String("first", remains[0]))
@@ -94,19 +87,22 @@ func (p *versionPurger) purgeAll(ctx context.Context) error {
 	return err
 }
 
-// purgeNames deletes the old versions of scheduled files, and describes the failures. Failed files stay scheduled. If
-// the bucket cannot purge at all, only one example file is kept and retried, so that the list does not grow forever.
+// purgeNames deletes the old versions of scheduled files in some teams, and describes the failures. Failed files stay
+// scheduled. If the bucket cannot purge at all, only an example is kept and retried, so that the list stays short.
 //
 // Purging a file between schedule and its change would unschedule it too early. So the caller must hold the rewrite
 // lock unless the files are gone, and the blocks of a running flush are left for a later call.
 //
 // grace keeps recent Iceberg snapshots for running queries: see [objstore.Catalog.PurgeVersionsAfter].
-func (p *versionPurger) purgeNames(ctx context.Context, names []string, grace time.Duration) (remains []string, err error) {
+func (p *versionPurger) purgeNames(
+	ctx context.Context, names []string, teams teamScope, grace time.Duration,
+) (remains []string, err error) {
 	unflushed := p.head.ClosedSegments()
 	var finished, unsupported []string
 	for _, text := range sortedUnion(names, p.state.get().UnsupportedPurges) {
-		name, _ := block.ParseName(text) // An invalid name has no segment.
-		if ctx.Err() != nil || slices.Contains(unflushed, name.Segment()) {
+		name, nameErr := block.ParseName(text) // An invalid name has no segment.
+		isOfOtherTeam := nameErr == nil && !teams.contains(name)
+		if ctx.Err() != nil || isOfOtherTeam || slices.Contains(unflushed, name.Segment()) {
 			continue
 		}
 

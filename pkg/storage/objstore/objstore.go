@@ -39,8 +39,8 @@ const MaxQueryDuration = 5 * time.Minute
 // Any method can return an error that matches table.ErrUnavailable. No call blocks without a deadline.
 type Bucket interface {
 	// List returns the objects whose names begin with prefix and end in [Extension], sorted by name. It reflects all
-	// changes made through this Bucket. The changes of other processes may show only after AcquireOwnership, or after
-	// they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
+	// changes made through this Bucket. The changes of other processes may show only after a call of [Invalidator], or
+	// after they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
 	//
 	// The error matches [ErrMisplaced] if a listing would miss files, also for ListDirectories.
 	//
@@ -119,7 +119,7 @@ type Upload struct {
 type Versioned interface {
 	// FinishPurge expires old snapshots and deletes Sidenote's abandoned uploads. It then returns errors that say which
 	// old data is still listed, or could not be listed. It reads no rows, and ignores the files whose names do not
-	// satisfy mayMatch.
+	// satisfy mayMatch, and the tables of a [Catalog] whose compacted files do not.
 	FinishPurge(ctx context.Context, mayMatch func(name string) bool) []error
 }
 
@@ -146,6 +146,8 @@ type Catalog interface {
 type Invalidator interface {
 	// Invalidate makes the next List show what other processes have changed.
 	Invalidate()
+	// Reload is Invalidate for one table of a [Catalog]. If that table cannot be loaded, List shows it as unreadable.
+	Reload(ctx context.Context, tableName string)
 }
 
 // Object is one version of a stored file.

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
@@ -108,8 +109,11 @@ func isWaitingRow(row *table.Exchange) bool {
 func hasMatchingExchange(
 	ctx context.Context, exchanges table.Querier, row *table.Exchange, matcher *rowfilter.Matcher,
 ) (bool, error) {
-	for x, err := range exchanges.Select(ctx, table.Query{Filter: row.Key().Filter(), Projection: table.ShortColumns}) {
-		if err != nil || hasSameTenant(row, x) && matcher.Matches(x) {
+	// With the erasure's equalities, the query reads no file of another team.
+	filter := row.Key().Filter()
+	maps.Copy(filter.Where, matcher.Filter().Where)
+	for x, err := range exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns}) {
+		if err != nil || x.Key() == row.Key() && hasSameTenant(row, x) && matcher.Matches(x) {
 			return err == nil, err
 		}
 	}

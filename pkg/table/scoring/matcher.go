@@ -22,8 +22,9 @@ type Matcher struct {
 	targets             map[string][]*table.Exchange
 }
 
-// NewMatcher validates the filter. The error matches [table.ErrInvalid].
-func NewMatcher(filter table.Filter, targets []*table.Exchange) (*Matcher, error) {
+// NewMatcher validates the filter, whose namespace and team the targets must be in. The error matches
+// [table.ErrInvalid].
+func NewMatcher(filter table.Filter, targets []*table.Exchange, teamBy string) (*Matcher, error) {
 	m := &Matcher{targets: make(map[string][]*table.Exchange)}
 	var err error
 	if m.filter, err = rowfilter.Compile(filter); err != nil {
@@ -34,7 +35,8 @@ func NewMatcher(filter table.Filter, targets []*table.Exchange) (*Matcher, error
 	if len(targets) > 0 {
 		byTime := func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) }
 		first, last := slices.MinFunc(targets, byTime).Time, slices.MaxFunc(targets, byTime).Time
-		m.files, _ = rowfilter.Compile(table.Filter{Since: first.Time(), Until: (last + 1).Time()}) // Any period is valid.
+		period := table.Filter{Since: first.Time(), Until: (last + 1).Time()}
+		m.files, _ = rowfilter.Compile(period.Within(filter, teamBy)) // Any period is valid.
 	}
 	for _, x := range targets {
 		for _, id := range x.ScorableIDs() {

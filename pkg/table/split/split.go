@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -108,15 +109,30 @@ func (s *Set) Rows() []*table.Exchange {
 	return slices.SortedFunc(maps.Values(s.rows), func(a, b *table.Exchange) int { return cmp.Compare(a.Time, b.Time) })
 }
 
-// Filter returns a filter that matches at least the elements and their other halves. The set must not be empty.
+// Filter returns a filter that matches at least the elements and their other halves. It names the namespace and
+// the team if all elements share them. The set must not be empty.
 func (s *Set) Filter() table.Filter {
 	rows := s.Rows()
 	filter := table.Filter{
 		Since: rows[0].Time.Time().Add(-searchMargin),
 		Until: rows[len(rows)-1].Time.Time().Add(searchMargin),
 	}
+	namespace, team := rows[0].Namespace, rows[0].Team(s.teamBy)
 	for _, x := range rows {
 		filter.IDs = append(filter.IDs, x.CorrelationID)
+		if x.Namespace != namespace {
+			namespace = ""
+		}
+		if x.Team(s.teamBy) != team {
+			team = ""
+		}
+	}
+	// A filter cannot have a blank value.
+	shared := map[string]string{table.NamespaceColumn.Name: namespace, table.TeamField(s.teamBy): team}
+	for field, value := range shared {
+		if strings.TrimSpace(value) != "" {
+			filter = filter.With(field, value)
+		}
 	}
 	return filter
 }

@@ -265,9 +265,8 @@ func (b *Bucket) findCurrent(ctx context.Context, name block.Name) (team *teamTa
 }
 
 // AcquireOwnership implements objstore.Bucket. Only the fallback bucket has an owner: table servers can share a
-// catalog. The caller is about to change files, so the next List asks the catalog again.
+// catalog.
 func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
-	b.tables.invalidate()
 	return b.fallback.AcquireOwnership(ctx, candidate)
 }
 
@@ -284,6 +283,13 @@ func (b *Bucket) Journal() objstore.Journal {
 // Invalidate implements objstore.Invalidator.
 func (b *Bucket) Invalidate() {
 	b.tables.invalidate()
+}
+
+// Reload implements objstore.Invalidator.
+func (b *Bucket) Reload(ctx context.Context, tableName string) {
+	if !b.tables.reload(ctx, tableName) {
+		b.tables.invalidate() // Otherwise a brief fault, or a canceled call, would be remembered for a minute.
+	}
 }
 
 // reader notices when another process has purged its file, so that the next List shows what replaced it.

@@ -153,8 +153,9 @@ func TestListShowsCommitsOfOtherServers(t *testing.T) {
 	wantListed(t, reader, 1)
 
 	create(t, writer, 2, "two")
-	_, err := reader.AcquireOwnership(t.Context(), "me")
-	must(t, err)
+	reader.Reload(t.Context(), "sales")
+	wantListed(t, reader, 1)
+	reader.Reload(t.Context(), "risk")
 	wantListed(t, reader, 2)
 
 	must(t, w.DropTable(t.Context(), riskTable))

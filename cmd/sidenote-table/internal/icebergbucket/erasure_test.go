@@ -311,7 +311,7 @@ func TestUploadThatIsCommittedMeanwhileDoesNotRemain(t *testing.T) {
 		if isUpload {
 			must(t, lateCommit())
 		}
-		return isUpload
+		return isUpload || strings.HasPrefix(name, "day=any/")
 	})
 	must(t, errors.Join(errs...))
 	w.wantRequests("risk", "one two")

@@ -13,8 +13,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
@@ -29,12 +31,18 @@ func (b *Bucket) FinishPurge(ctx context.Context, mayMatch func(name string) boo
 	if err != nil {
 		return append(errs, fmt.Errorf("cannot check old snapshots: %w", err))
 	}
-	for _, name := range slices.Sorted(maps.Keys(faults)) {
+	// A compacted file can have any row of its table. If none may match, the table belongs to another team.
+	isIgnored := func(tableName string) bool {
+		return !mayMatch(block.NewCompactedName(tableName, time.Time{}, "").String())
+	}
+	for _, name := range slices.DeleteFunc(slices.Sorted(maps.Keys(faults)), isIgnored) {
 		errs = append(errs, fmt.Errorf("cannot check the old snapshots of Iceberg table %s: it cannot be loaded", name))
 	}
 
 	// A table gets a second try after all others, because another server may have been about to commit an upload.
-	isClean := func(team *teamTable) bool { return b.finishTablePurge(ctx, team.name, mayMatch) == nil }
+	isClean := func(team *teamTable) bool {
+		return isIgnored(team.name) || b.finishTablePurge(ctx, team.name, mayMatch) == nil
+	}
 	tables = slices.DeleteFunc(tables, isClean)
 	slices.SortFunc(tables, func(a, b *teamTable) int { return strings.Compare(a.name, b.name) })
 	for _, team := range tables {

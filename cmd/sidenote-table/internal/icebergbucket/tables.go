@@ -252,14 +252,21 @@ func (c *tableCache) loadAll(ctx context.Context) error {
 	group.SetLimit(maxConcurrentRequests)
 	for _, name := range names {
 		group.Go(func() error {
-			load, previous := c.beginLoad(name)
-			if _, err := c.loadIfExists(ctx, name); err != nil && !errors.Is(err, errUnmanaged) {
-				c.store(name, cacheEntry{table: previous, load: load, fault: err})
-			}
+			c.reload(ctx, name)
 			return nil
 		})
 	}
 	return group.Wait()
+}
+
+// reload loads a table, and stores a failure as the table's fault.
+func (c *tableCache) reload(ctx context.Context, name string) (isLoaded bool) {
+	load, previous := c.beginLoad(name)
+	if _, err := c.loadIfExists(ctx, name); err != nil && !errors.Is(err, errUnmanaged) {
+		c.store(name, cacheEntry{table: previous, load: load, fault: err})
+		return false
+	}
+	return true
 }
 
 // beginLoad returns the number of a new load, and the last known state of the table.

@@ -61,8 +61,8 @@ type warehouse struct {
 	accessKey string
 	listErr   error
 	// forgetsStatistics makes each commit drop the statistics of earlier ones, as SeaweedFS 4.18 does.
-	forgetsStatistics bool
-	lists, commits    atomic.Int64
+	forgetsStatistics     bool
+	lists, loads, commits atomic.Int64
 	// elapsed is added to the clock of the buckets.
 	elapsed atomic.Int64
 }
@@ -88,6 +88,7 @@ func (w *warehouse) s3Properties(accessKey string) iceberg.Properties {
 
 // LoadTable returns a table whose commits go through the hooks.
 func (w *warehouse) LoadTable(ctx context.Context, id icebergtable.Identifier) (*icebergtable.Table, error) {
+	w.loads.Add(1)
 	loaded, err := w.Catalog.LoadTable(ctx, id)
 	if hook := w.afterLoad; hook != nil {
 		w.afterLoad = nil
