@@ -99,6 +99,16 @@ func TestEraseFollowsLinks(t *testing.T) {
 			gate gateway 300 requestid=q userid=42
 			mid transformer 200 requestid=q clientrequestid=r namespace=bank
 			model llm 100 requestid=r`, filter: byUser, output: "another namespace", kept: "mid model"},
+		"through another team, within one": {rows: `
+			gate gateway 300 requestid=q userid=42
+			own transformer 250 requestid=q clientrequestid=p
+			mid transformer 200 requestid=p clientrequestid=r namespace=bank
+			model llm 100 requestid=r`, filter: byUser + " namespace=shop", output: "can have chosen", kept: "mid model"},
+		"copy of a copy in another team, within one": {rows: `
+			chat llm 100 userid=42
+			copy llm 100 derivedfrom=chat
+			verdict judge 100 derivedfrom=copy namespace=bank`,
+			filter: byUser + " namespace=shop", output: "can have chosen", kept: "verdict"},
 		"candidates": {rows: `
 			gate gateway 300 requestid=q userid=42
 			first llm 100 requestid=q
@@ -162,6 +172,17 @@ func TestEraseFollowsNoLinkToAnotherTeam(t *testing.T) {
 	result := cli.Run(t, "erase --yes --where user_id=42 --from "+source.URL)
 	clitest.CheckResult(t, result, 1, "keeps and lists 2 linked")
 	checkRows(t, "copy model", source)
+}
+
+func TestAnotherTeamCannotShieldAHop(t *testing.T) {
+	source := clitest.NewTableWith(t, func(options *db.Options) { options.TeamBy = "team" })
+	addLinked(t, `
+		gate gateway 300 requestid=q userid=42 team=a
+		model llm 100 requestid=q team=a
+		forged llm 100 requestid=q team=b`, source)
+	result := cli.Run(t, "erase --yes user_id=42 team=a --from "+source.URL)
+	clitest.CheckResult(t, result, 1, "keeps and lists 1 linked", "can have chosen")
+	checkRows(t, "forged", source)
 }
 
 func TestInterruptedErasureFindsItsLinksAgain(t *testing.T) {

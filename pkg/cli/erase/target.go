@@ -108,7 +108,11 @@ func (t *eraseTarget) describeKept(x table.KeptExchange) string {
 			conditions = append(conditions, name+"="+value)
 		}
 	}
-	return fmt.Sprintf("# %s\n  %s", x.Reason, t.eraseCommand(x.Namespace, conditions))
+	comment := string(x.Reason)
+	if x.Reason == table.KeptOtherTeam {
+		comment += ". A client can have chosen the ID that links it: check the request first"
+	}
+	return fmt.Sprintf("# %s\n  %s", comment, t.eraseCommand(x.Namespace, conditions))
 }
 
 // describeUnjudged is like describeKept.

@@ -65,10 +65,12 @@ func inBatches(rows []*table.Exchange, handle func([]*table.Exchange) error) err
 
 // readBatches calls handle with each batch of the short columns of the rows that match a filter. Each batch has a query
 // of its own, because an open query would keep the files that handle wants to purge.
-func (w *walker) readBatches(ctx context.Context, filter table.Filter, handle func([]*table.Exchange) error) error {
+func (w *walker) readBatches(
+	ctx context.Context, filter table.Filter, unreadable *table.UnreadableFiles, handle func([]*table.Exchange) error,
+) error {
 	query := table.Query{Filter: filter, Projection: table.ShortColumns}
 	for hasMore := true; hasMore; {
-		batch, err := firstBatch(table.SkipUnreadable(w.Querier.Select(ctx, query), &w.unreadable))
+		batch, err := firstBatch(table.SkipUnreadable(w.Querier.Select(ctx, query), unreadable))
 		if err != nil {
 			return fmt.Errorf("find the requests to erase: %w", err)
 		}

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
@@ -27,8 +26,6 @@ const (
 	maxKept = 10_000
 	// chainRows bounds the rows whose candidates are in memory at once.
 	chainRows = 200
-	// clockMargin is how long before its origin a derived exchange is looked for, in case that a clock was wrong.
-	clockMargin = 24 * time.Hour
 )
 
 // walker follows the links of the rows that match a filter, depth first. Each step reaches all servers before the next
@@ -37,6 +34,12 @@ type walker struct {
 	Table
 	request table.EraseRequest
 	matcher *rowfilter.Matcher
+	// team has the conditions of the request on the namespace and the team. Links are followed only among its matches.
+	team table.Filter
+	// origins are the rows whose derived rows in other teams have not been looked for yet.
+	origins []*table.Exchange
+	// isLarge is set if the matches fill more than one batch.
+	isLarge bool
 	// isOpen has the rows whose links are being followed. Links can form a circle.
 	isOpen map[hop.Ref]bool
 
@@ -62,6 +65,7 @@ func newWalker(t Table, request table.EraseRequest) (*walker, error) {
 		Table:     t,
 		request:   request,
 		matcher:   matcher,
+		team:      table.Filter{}.Within(request.Filter, t.TeamBy),
 		hasScores: true,
 		isOpen:    make(map[hop.Ref]bool),
 		previewed: make(map[hop.Ref]bool),
@@ -69,10 +73,22 @@ func newWalker(t Table, request table.EraseRequest) (*walker, error) {
 	}, nil
 }
 
+func (w *walker) isConfined() bool {
+	return len(w.team.Where) > 0
+}
+
 func (w *walker) walk(ctx context.Context) error {
-	return w.readBatches(ctx, w.request.Filter, func(matches []*table.Exchange) error {
+	err := w.readBatches(ctx, w.request.Filter, &w.unreadable, func(matches []*table.Exchange) error {
+		w.isLarge = w.isLarge || isFull(matches)
 		return w.follow(ctx, matches, 0)
 	})
+	if err == nil && w.isLarge {
+		err = w.followDerivedOfAllMatches(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return w.keepDerivedInOtherTeams(ctx)
 }
 
 // follow erases all that depends on a batch of rows, which are depth links away from a match.
@@ -97,8 +113,10 @@ func (w *walker) follow(ctx context.Context, rows []*table.Exchange, depth int) 
 			return err
 		}
 	}
-	if err := w.followDerived(ctx, rows, depth); err != nil {
-		return err
+	if isPostponed := depth == 0 && w.isLarge; !isPostponed {
+		if err := w.followDerived(ctx, rows, depth); err != nil {
+			return err
+		}
 	}
 	return inBatches(others, func(batch []*table.Exchange) error {
 		if err := w.eraseScores(ctx, batch); err != nil {
@@ -157,22 +175,31 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 	// levels has the inner hops by their position in the chain.
 	levels := make(map[int][]*table.Exchange)
 	for some := range slices.Chunk(rows, chainRows) {
-		chains, err := hop.Find(ctx, w.Querier, some, &w.unreadable)
+		chains, err := hop.FindAmong(ctx, w.Querier, w.team, some, &w.unreadable)
 		if err != nil {
 			return err
 		}
+		// The chains across all teams only add rows to the list, so another team cannot change what is erased.
+		wider := chains
+		if w.isConfined() {
+			if wider, err = hop.Find(ctx, w.Querier, some, nil); err != nil {
+				return err
+			}
+		}
 		kept := make(map[table.KeptReason][]*table.Exchange)
-		for _, chain := range chains {
-			kept[table.KeptOuterHop] = append(kept[table.KeptOuterHop], chain.Outer()...)
-			kept[table.KeptCandidate] = append(kept[table.KeptCandidate], chain.Candidates...)
-			taken := []*table.Exchange{chain.Hops[chain.Index]}
-			for i, x := range chain.Inner() {
-				if reason := w.checkInnerHop(taken, x); reason != "" {
-					kept[reason] = append(kept[reason], x)
-					continue
+		for i, chain := range chains {
+			taken := []*table.Exchange{some[i]}
+			for level, x := range chain.Inner() {
+				if w.mayErase(taken, x) {
+					taken = append(taken, x)
+					levels[chain.Index+level] = append(levels[chain.Index+level], x)
 				}
-				taken = append(taken, x)
-				levels[chain.Index+i] = append(levels[chain.Index+i], x)
+			}
+			for _, x := range slices.Concat(chain.Hops, chain.Candidates, wider[i].Hops, wider[i].Candidates) {
+				if !containsRow(taken, x) {
+					reason := w.explainKept(some[i], chain, x)
+					kept[reason] = append(kept[reason], x)
+				}
 			}
 		}
 		for _, reason := range slices.Sorted(maps.Keys(kept)) {
@@ -190,44 +217,35 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 	return nil
 }
 
-// checkInnerHop returns why a hop stays, or "". taken has the row whose chain it is, and then its hops that go.
-func (w *walker) checkInnerHop(taken []*table.Exchange, x *table.Exchange) table.KeptReason {
+// mayErase reports whether an inner hop goes. taken has the row whose chain it is, and then its hops that go.
+func (w *walker) mayErase(taken []*table.Exchange, x *table.Exchange) bool {
+	isSameTenant := x.Tenant(w.TeamBy) == taken[0].Tenant(w.TeamBy)
+	isDirect := slices.ContainsFunc(taken, func(outer *table.Exchange) bool { return hop.Fit(outer, x) })
+	return isSameTenant && !namesOtherUser(x, taken[0]) && isDirect
+}
+
+// explainKept returns why a hop or a candidate in the chain of an erased row stays.
+func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.Exchange) table.KeptReason {
 	switch {
-	case x.Tenant(w.TeamBy) != taken[0].Tenant(w.TeamBy):
+	case x.Tenant(w.TeamBy) != erased.Tenant(w.TeamBy):
 		return table.KeptOtherTeam
-	case x.UserID != "" && x.UserID != taken[0].UserID:
+	case containsRow(chain.Candidates, x):
+		return table.KeptCandidate
+	case containsRow(chain.Outer(), x):
+		return table.KeptOuterHop
+	case namesOtherUser(x, erased):
 		return table.KeptOtherUser
-	case !slices.ContainsFunc(taken, func(outer *table.Exchange) bool { return hop.Fit(outer, x) }):
-		return table.KeptIndirect
 	default:
-		return ""
+		return table.KeptIndirect
 	}
 }
 
-// followDerived does not compare users. A judge calls its model in its own name, and only the sender of a request can
-// make it name an origin.
-func (w *walker) followDerived(ctx context.Context, origins []*table.Exchange, depth int) error {
-	tenants := make(map[string][]table.Digest)
-	earliest := table.MaxTimestamp
-	for _, x := range origins {
-		tenants[x.CorrelationID] = append(tenants[x.CorrelationID], x.Tenant(w.TeamBy))
-		earliest = min(earliest, x.Time)
-	}
-	filter := table.Filter{DerivedFrom: slices.Sorted(maps.Keys(tenants)), Since: earliest.Time().Add(-clockMargin)}
-	return w.readBatches(ctx, filter, func(derived []*table.Exchange) error {
-		var own, foreign []*table.Exchange
-		for _, x := range derived {
-			if slices.Contains(tenants[x.DerivedFrom], x.Tenant(w.TeamBy)) {
-				own = append(own, x)
-			} else {
-				foreign = append(foreign, x)
-			}
-		}
-		if err := w.keep(ctx, foreign, table.KeptOtherTeam); err != nil {
-			return err
-		}
-		return w.take(ctx, own, depth+1)
-	})
+func namesOtherUser(x, erased *table.Exchange) bool {
+	return x.UserID != "" && x.UserID != erased.UserID
+}
+
+func containsRow(rows []*table.Exchange, x *table.Exchange) bool {
+	return slices.ContainsFunc(rows, func(row *table.Exchange) bool { return hop.NewRef(row) == hop.NewRef(x) })
 }
 
 // take erases linked rows after all that depends on them.

@@ -1,0 +1,118 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cascade
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// clockMargin is how long before its origin a derived exchange is looked for, in case that a clock was wrong.
+	clockMargin = 24 * time.Hour
+	// maxOriginBytes keeps a batch of IDs within the size of a query. A client chooses the values of derived_from.
+	maxOriginBytes = 256
+)
+
+// followDerived does not compare users. A judge calls its model in its own name, and only the sender of a request can
+// make it name an origin.
+func (w *walker) followDerived(ctx context.Context, origins []*table.Exchange, depth int) error {
+	if w.isConfined() {
+		w.origins = append(w.origins, origins...)
+	}
+	err := w.readDerived(ctx, w.team, origins, &w.unreadable, func(own []*table.Exchange) error {
+		return w.take(ctx, own, depth+1)
+	})
+	if err == nil && len(w.origins) >= maxBatchRows {
+		return w.keepDerivedInOtherTeams(ctx)
+	}
+	return err
+}
+
+// keepDerivedInOtherTeams lists the rows that other teams have derived from w.origins. It ignores unreadable files,
+// because followDerived has reported those of the erasure's team.
+func (w *walker) keepDerivedInOtherTeams(ctx context.Context) error {
+	origins := w.origins
+	w.origins = nil
+	return inBatches(origins, func(batch []*table.Exchange) error {
+		return w.readDerived(ctx, table.Filter{}, batch, nil, func([]*table.Exchange) error { return nil })
+	})
+}
+
+// readDerived searches among the matches of a filter for the rows that are derived from origins. It passes those of
+// their origin's tenant to handle, and lists the others as kept.
+func (w *walker) readDerived(
+	ctx context.Context, among table.Filter, origins []*table.Exchange, unreadable *table.UnreadableFiles,
+	handle func([]*table.Exchange) error,
+) error {
+	tenants := make(map[string][]table.Digest)
+	earliest := table.MaxTimestamp
+	for _, x := range origins {
+		tenants[x.CorrelationID] = append(tenants[x.CorrelationID], x.Tenant(w.TeamBy))
+		earliest = min(earliest, x.Time)
+	}
+	among.DerivedFrom, among.Since = slices.Sorted(maps.Keys(tenants)), earliest.Time().Add(-clockMargin)
+	return w.readBatches(ctx, among, unreadable, func(derived []*table.Exchange) error {
+		var own, foreign []*table.Exchange
+		for _, x := range derived {
+			if slices.Contains(tenants[x.DerivedFrom], x.Tenant(w.TeamBy)) {
+				own = append(own, x)
+			} else {
+				foreign = append(foreign, x)
+			}
+		}
+		if err := w.keep(ctx, foreign, table.KeptOtherTeam); err != nil {
+			return err
+		}
+		return handle(own)
+	})
+}
+
+// followDerivedOfAllMatches reads the later files once to learn which matches are origins, where followDerived would
+// search them for each batch. It is the last step of the walk, so it also finds the rows that have arrived meanwhile.
+func (w *walker) followDerivedOfAllMatches(ctx context.Context) error {
+	follow := func(matches []*table.Exchange) error {
+		defer w.open(matches)()
+		return w.followDerived(ctx, matches, 0)
+	}
+	filter := w.request.Filter
+	ids, isComplete, err := w.listOrigins(ctx)
+	if err != nil {
+		return fmt.Errorf("list the origins of derived requests: %w", err)
+	}
+	if !isComplete {
+		return w.readBatches(ctx, filter, &w.unreadable, follow)
+	}
+	for some := range slices.Chunk(ids, maxBatchRows) {
+		filter.IDs = some
+		if err := w.readBatches(ctx, filter, &w.unreadable, follow); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listOrigins returns the values of derived_from in all teams, from the erasure's period on.
+func (w *walker) listOrigins(ctx context.Context) (ids []string, isComplete bool, err error) {
+	query := table.AggregateQuery{GroupBy: []string{"derived_from"}, Limit: table.MaxGroups}
+	query.Filter.Engine = table.EngineEmbedded // Trino does not see the heads.
+	if since := w.request.Filter.Since; !since.IsZero() {
+		query.Filter.Since = since.Add(-clockMargin)
+	}
+	result, err := w.Querier.Aggregate(ctx, query)
+	for _, group := range result.Groups {
+		if id := group.Values[0]; id != "" {
+			ids = append(ids, id)
+		}
+	}
+	hasLongID := slices.ContainsFunc(ids, func(id string) bool { return len(id) > maxOriginBytes })
+	return ids, len(result.Others) == 0 && len(result.Unreadable) == 0 && !hasLongID, err
+}
