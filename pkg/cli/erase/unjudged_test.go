@@ -239,6 +239,27 @@ func TestRemedyTakesOnlyThePeriodOfTheLoss(t *testing.T) {
 	}
 }
 
+// The first erasure drops the gateway's late events, which closes their gap. The second must still see the model's row.
+func TestLateOuterHopLeavesItsInnerHopUnjudged(t *testing.T) {
+	s := newShop(t, 1)
+	at := time.Now().Add(-time.Minute)
+	s.model.chat("late", at, time.Millisecond, "", "secret of ada", 1)
+	s.model.chat("other", at.Add(time.Millisecond), time.Millisecond, "", "secret of bob", 1)
+	s.gateway.sequence = 2
+	s.gateway.chat("other", at, time.Second, "bob", "secret of bob", 1)
+	s.gateway.send("report", "", at.Add(5*time.Second), `{"final":true}`, nil)
+	clitest.CheckResult(t, s.run("erase user_id=ada --yes"), 1, "erase again later")
+
+	s.gateway.sequence = 0
+	s.gateway.chat("late", at, time.Second, "ada", "secret of ada", 1)
+	result := s.run("erase user_id=ada --yes")
+	clitest.CheckResult(t, result, 1, "without their outer hop")
+	followCommands(t, result)
+	if got := s.count(table.Filter{Text: "secret"}); got != 2 {
+		t.Errorf("got %d rows, want only both of bob's", got)
+	}
+}
+
 func TestEraseRefusesOtherNegations(t *testing.T) {
 	s := newShop(t, 1)
 	for _, filter := range []string{"user_id!=(any)", "service=llm user_id!=42", "service=llm status!=(any)"} {

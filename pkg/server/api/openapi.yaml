@@ -756,6 +756,9 @@ components:
         silent_agents:
           type: integer
           description: The agents whose events have ended on this day without a final report. Absent if it is 0.
+        erased_on_arrival:
+          type: integer
+          description: The events that were dropped because an earlier erasure covers them. Absent if it is 0.
         conflicts: {type: integer, description: The events that have the sequence number of another event.}
         unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}
         unsplit: {type: boolean, description: Messages of a WebSocket or gRPC stream were not logged one by one.}

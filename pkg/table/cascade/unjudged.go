@@ -52,12 +52,7 @@ func (t Table) findUnjudged(
 	if j.user == nil {
 		return nil, nil
 	}
-	j.scope = table.Filter{Since: request.Filter.Since, Until: request.Filter.Until}
-	for name := range request.Filter.Where {
-		if field := table.ParseField(name); name == "namespace" || field.IsMetadata() && field.MetadataKey == t.TeamBy {
-			j.scope = j.scope.With(name, request.Filter.Only(name))
-		}
-	}
+	j.scope = table.Filter{Since: request.Filter.Since, Until: request.Filter.Until}.Within(request.Filter, t.TeamBy)
 
 	anonymous, err := j.countByOrigin(ctx, without(j.scope, j.user.Name))
 	if err != nil || len(anonymous) == 0 {
@@ -246,10 +241,11 @@ func unprovenPeriods(days []table.Completeness) (periods []table.TimeRange) {
 	for i, verdict := range days {
 		since := verdict.ProvenUntil
 		isProven := verdict.Limit == table.LimitNone || verdict.Limit == table.LimitStopped
+		mayLackRows := verdict.Unnumbered || verdict.ErasedOnArrival > 0 || len(verdict.Findings()) > 0
 		switch {
 		case verdict.RequestsWhileOff > 0:
 			since = table.MinPlausibleTime // Logging may have been off since any earlier day.
-		case verdict.Unnumbered || len(verdict.Findings()) > 0 || since.Before(verdict.Day):
+		case mayLackRows || since.Before(verdict.Day):
 			since = verdict.Day
 		case isProven:
 			continue

@@ -63,6 +63,8 @@ type receipt struct {
 	isUnsplit bool
 	// awaitsBody means that the event arrived without its body, and that a redelivery may still bring the body.
 	awaitsBody bool
+	// isErased means that the event was dropped on arrival, because of an earlier erasure.
+	isErased bool
 	// bodyLoss is why the event lost its body, or empty. With statusLateBody, it is the loss that the body repairs.
 	bodyLoss table.LossReason
 	// shedEvents counts the events that the agent dropped under overload, and requestsWhileOff its unlogged requests.
@@ -146,7 +148,7 @@ func (r *receipt) bodyKey(joinKey table.Digest) []byte {
 }
 
 func appendReceipt(buf []byte, r *receipt) []byte {
-	buf = append(buf, byte(r.kind), byte(r.status), packFlags(r.isUnsplit, r.awaitsBody))
+	buf = append(buf, byte(r.kind), byte(r.status), packFlags(r.isUnsplit, r.awaitsBody, r.isErased))
 	buf = appendString(buf, string(r.bodyLoss))
 	buf = binary.AppendUvarint(buf, r.shedEvents)
 	buf = binary.AppendUvarint(buf, r.requestsWhileOff)
@@ -163,7 +165,7 @@ func (d *decoder) receipt() *receipt {
 	r := new(receipt)
 	r.kind = eventKind(d.byte())
 	r.status = arrivalStatus(d.byte())
-	d.flags(&r.isUnsplit, &r.awaitsBody)
+	d.flags(&r.isUnsplit, &r.awaitsBody, &r.isErased)
 	r.bodyLoss = table.LossReason(strings.Clone(d.string()))
 	r.shedEvents = d.uint()
 	r.requestsWhileOff = d.uint()

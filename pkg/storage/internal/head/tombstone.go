@@ -78,6 +78,7 @@ func (h *Head) dropIfErased(x *table.Exchange, joinKey table.Digest, arrival *re
 // The receipt goes into the last record: after a torn write, a redelivery then writes all records again.
 func (h *Head) drop(arrival *receipt, entries ...entry) error {
 	arrival.awaitsBody = false
+	arrival.isErased = true
 	entries[len(entries)-1].receipt = arrival
 	if err := h.write(entries...); err != nil {
 		return err
