@@ -218,6 +218,26 @@ func TestMovedFileIsNotOpenedAgain(t *testing.T) {
 	}
 }
 
+func TestSelectKeepsFinishedDaysAfterAMove(t *testing.T) {
+	for _, test := range []struct {
+		oldestFirst     bool
+		finished, moved string
+	}{{false, "1", "0"}, {true, "0", "1"}} {
+		s, executor := newStorage(t, table.Rows{turn("", "a", 0)}, table.Rows{turn("", "b", daySeconds)})
+		s.fail = func(f *file, _ string) error {
+			if f.name != test.moved {
+				return nil
+			}
+			s.files[slices.Index(s.files, f)] = &file{name: "merged", rows: f.rows}
+			return query.ErrMoved
+		}
+		filter := table.Filter{IDs: []string{map[string]string{"0": "a", "1": "b"}[test.moved]}}
+		got, err := countDistinct(executor.Select(t.Context(), table.Query{Filter: filter, OldestFirst: test.oldestFirst}))
+		expectEqual(t, "result", must(got, err), outcome{Exchanges: 1})
+		expectEqual(t, "times that the finished day was opened", s.operations[test.finished+" open"], 1)
+	}
+}
+
 func TestFileThatKeepsDisappearingIsAConflict(t *testing.T) {
 	failAtEachStep(t, func(*file, bool) error { return table.ErrNotFound }, func(t *testing.T, _ outcome, err error) {
 		if !errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound) {

@@ -111,16 +111,22 @@ func (s *selector) yieldRemaining(ctx context.Context) error {
 	defer latest.close()
 	s.planner.period.Max = min(s.planner.period.Max, latest.end)
 
-	for _, window := range windows {
+	for i, window := range windows {
 		reader := latest
 		if window != latestWindow {
 			if reader, err = s.newReader(ctx, window); err != nil {
 				return err
 			}
 		}
-		if hasStopped, err := s.yieldWindow(ctx, reader); hasStopped {
+		if hasStopped, err := s.yieldWindow(ctx, reader); hasStopped || i == len(windows)-1 {
 			return err
 		}
+		// A retry skips the finished windows. Otherwise each merge would restart a search that has no match yet.
+		remaining := table.TimeRange{Min: math.MinInt64, Max: window.Min - 1}
+		if s.query.OldestFirst {
+			remaining = table.TimeRange{Min: window.Max + 1, Max: math.MaxInt64}
+		}
+		s.planner.period = s.planner.period.Intersect(remaining)
 	}
 	return nil
 }
