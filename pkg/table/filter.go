@@ -297,9 +297,13 @@ var ExchangeIDColumns = []*Column{
 	CorrelationIDColumn, MustColumn("request_id"), MustColumn("client_request_id"), MustColumn("response_id"),
 }
 
-// IDColumns are the columns that the field "id" stands for. Blocks index them, so adding a column that existing files
-// have needs a new index version.
+// IDColumns are the columns that the field "id" stands for.
 var IDColumns = append(slices.Clip(ExchangeIDColumns), MustColumn("trace_id"))
+
+// IndexedColumns are the columns whose values a block's index lists as IDs. Adding a column that existing files have
+// needs a new index version.
+var IndexedColumns = append(slices.Clip(IDColumns),
+	MustColumn("user_id"), MustColumn("session_id"), MustColumn("derived_from"))
 
 // ParseField returns the field with the given name. Any name that is neither one of [ColumnFields] nor score.NAME is a
 // metadata attribute.

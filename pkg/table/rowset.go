@@ -58,7 +58,7 @@ func ReadNumbers(ctx context.Context, set RowSet, column *Column, rows Selection
 type Lookup struct {
 	// Terms must each occur in one of [SearchedColumns].
 	Terms search.Terms
-	// IDHashes must have the [HashID] of the value of one of [IDColumns].
+	// IDHashes must have the [HashID] of the value of one of [IndexedColumns], or of its [PresenceID].
 	IDHashes map[uint32]bool
 }
 
@@ -69,6 +69,15 @@ func NewIDLookup(ids ...string) Lookup {
 		hashes[HashID(id)] = true
 	}
 	return Lookup{IDHashes: hashes}
+}
+
+// PresenceID returns the ID that an index lists for rows in which a column is set, or for rows in which it is NULL. A
+// real ID with the same text only causes a needless scan.
+func PresenceID(column *Column, isSet bool) string {
+	if isSet {
+		return column.Name + " is set"
+	}
+	return column.Name + " is null"
 }
 
 // HashID returns what an index stores of an ID, so a change needs a new index version.

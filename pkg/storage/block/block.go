@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -38,6 +39,9 @@ const (
 // ErrClosed is the error for reading a block whose file has been closed.
 var ErrClosed = errors.New("block is closed")
 
+// ErrRuledOut is the error of [Open] for a file whose index shows that no row matches.
+var ErrRuledOut = errors.New("the index rules out all rows")
+
 // Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use.
 //
 // The file stays open until the owner has called [Block.Close] and every reader has called [Block.Release], so a cache
@@ -64,31 +68,41 @@ type Block struct {
 var _ table.RowSet = (*Block)(nil)
 
 // Open opens an object of a bucket and reads its footer. The block outlives ctx.
-func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object) (*Block, error) {
+//
+// If the file's index rules out all rows for one of the lookups, Open returns [ErrRuledOut] before it decodes the
+// footer, which takes most of its time. An erasure must pass no lookups: see [Block.Indexed].
+func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object, lookups ...table.Lookup) (*Block, error) {
 	reader, err := bucket.Open(ctx, object)
 	if err != nil {
 		return nil, bucketError(bucket.Path(object), err)
 	}
-	return open(ctx, object.Name, bucket.Path(object), reader)
+	return open(ctx, object.Name, bucket.Path(object), reader, lookups)
 }
 
 // OpenReader is like [Open] for a file that is already open. name is used in errors. The block takes over the reader,
 // which is closed if there is an error.
 func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Block, error) {
-	return open(ctx, name, name, reader)
+	return open(ctx, name, name, reader, nil)
 }
 
-func open(ctx context.Context, name, path string, reader objstore.Reader) (*Block, error) {
+func open(ctx context.Context, name, path string, reader objstore.Reader, lookups []table.Lookup) (*Block, error) {
 	b := &Block{name: name, path: path, reader: reader, size: reader.Size()}
 	src := &source{ctx: ctx, block: b}
-	if err := src.decode(func() error { return b.readFooter(src) }); err != nil {
+	err := src.decode(func() error { return b.readTail(src) })
+	if err == nil && slices.ContainsFunc(lookups, func(l table.Lookup) bool { return indexRulesOut(src, l) }) {
+		err = ErrRuledOut
+	}
+	if err == nil {
+		err = src.decode(func() error { return b.readFooter(src) })
+	}
+	if err != nil {
 		_ = reader.Close() // Nothing was written, and the first error is the one that helps.
 		return nil, err
 	}
 	return b, nil
 }
 
-func (b *Block) readFooter(src *source) error {
+func (b *Block) readTail(src *source) error {
 	if b.size < trailerBytes {
 		return errCorrupt
 	}
@@ -97,6 +111,10 @@ func (b *Block) readFooter(src *source) error {
 		return err
 	}
 	b.tail = tail
+	return nil
+}
+
+func (b *Block) readFooter(src *source) error {
 	if err := b.checkFooter(src); err != nil {
 		return err
 	}

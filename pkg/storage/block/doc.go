@@ -24,7 +24,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // Labels and conversation_id have dictionaries, which let a filter skip a column chunk without decoding its rows.
 // conversation_id also has a bloom filter: see [ConversationFilter]. [Write] adds an index of words and IDs, which only
-// [Block.Indexed] uses.
+// [Block.Indexed] and the lookups of [Open] use.
 //
 // # Unreadable files
 //

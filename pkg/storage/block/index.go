@@ -21,18 +21,36 @@ import (
 )
 
 const (
-	// indexProperty is the footer key that locates the search index. The index consists of compressed lists of words and
-	// IDs, followed by a table of granules (runs of rows) that point to those lists. The key's value holds the version,
-	// the index's offset in the file, and the byte range of that table.
-	indexProperty       = "sidenote.index"
-	indexPropertyFormat = "%s %d %d %d %d"
-	// indexVersion combines the version of the search index's layout with the version of its word lists.
-	indexVersion = "1-" + search.VocabularyVersion
-
 	// maxSpanBytes bounds what a reader allocates for one byte range of the search index, before and after decompression.
 	maxSpanBytes = 4 << 20
 	idHashBytes  = 4
 )
+
+// indexVersion identifies the format of the file, the layout of its index, and the rules for its words.
+var indexVersion = crc32.ChecksumIEEE(
+	fmt.Appendf(nil, "sidenote %d index 2 vocabulary %s", FormatVersion, search.VocabularyVersion))
+
+// locator tells where the search index is. The index consists of compressed lists of words and IDs, followed by a table
+// of granules (runs of rows) that point to those lists. The locator is the last field of the footer, and has a fixed
+// size, so a reader finds it without decoding the footer.
+type locator struct {
+	Offset   int64
+	Granules span
+	Version  uint32
+}
+
+var locatorBytes = binary.Size(locator{})
+
+// appendTo adds the locator to an encoded footer, as the field that Parquet reserves for extensions and that other
+// readers skip: https://github.com/apache/parquet-format/blob/master/BinaryProtocolExtensions.md.
+func (l locator) appendTo(footer []byte) []byte {
+	const fieldHeader, stopField = "\x08\xFF\xFF\x01", 0
+
+	footer = append(footer[:len(footer)-1], fieldHeader...)
+	footer = binary.AppendUvarint(footer, uint64(locatorBytes))
+	footer, _ = binary.Append(footer, binary.LittleEndian, l) // It fails only for types without a fixed size.
+	return append(footer, stopField)
+}
 
 // span is a range of bytes from the start of the index, with their CRC-32.
 type span struct {
@@ -41,6 +59,7 @@ type span struct {
 
 // granule indexes the rows [FirstRow, EndRow). It points either to the two lists of a [search.Vocabulary], or to a list
 // of ID hashes. Granules of one kind are in ascending order. A row outside every granule is never ruled out.
+// The last granule is empty, and begins at the number of rows in the file.
 type granule struct {
 	FirstRow, EndRow     uint32
 	Words, HexWords, IDs span
@@ -63,7 +82,7 @@ type indexedRows struct {
 }
 
 // Candidates returns the rows that the search index cannot rule out. It ignores an invalid index instead of failing,
-// because PyArrow keeps indexProperty when it rewrites a file.
+// because the rows can still be scanned.
 func (b indexedRows) Candidates(
 	ctx context.Context, rows table.Selection, lookup table.Lookup,
 ) (table.Selection, error) {
@@ -89,6 +108,19 @@ func (b indexedRows) Candidates(
 	return append(kept, rows...), nil
 }
 
+// indexRulesOut reports whether the index shows that no row of the file matches a lookup. It needs no footer.
+func indexRulesOut(src *source, lookup table.Lookup) bool {
+	reader := &indexReader{src: src}
+	granules := reader.readGranules()
+	var ruledOutRows uint32
+	for _, g := range granules {
+		if g.FirstRow == ruledOutRows && reader.rulesOut(g, lookup) {
+			ruledOutRows = g.EndRow
+		}
+	}
+	return len(granules) > 0 && ruledOutRows == granules[len(granules)-1].EndRow
+}
+
 // indexReader reads a block's search index for one lookup of words or IDs.
 type indexReader struct {
 	src    *source
@@ -101,11 +133,14 @@ type indexReader struct {
 
 // readGranules returns the entries of the search index, or none unless the index is intact and of this version.
 func (r *indexReader) readGranules() []granule {
-	property, _ := r.src.block.file.Lookup(indexProperty)
-	var version string
-	var at span
-	_, err := fmt.Sscanf(property, indexPropertyFormat, &version, &r.offset, &at.Offset, &at.Length, &at.Checksum)
-	if err != nil || version != indexVersion || !r.readSpan(at) {
+	tail := r.src.block.tail
+	start := len(tail) - trailerBytes - 1 - locatorBytes // One byte ends the footer.
+	var at locator
+	if _, err := binary.Decode(tail[max(start, 0):], binary.LittleEndian, &at); err != nil {
+		return nil
+	}
+	r.offset = at.Offset
+	if at.Version != indexVersion || !r.readSpan(at.Granules) {
 		return nil
 	}
 	granules := make([]granule, len(r.raw)/binary.Size(granule{}))

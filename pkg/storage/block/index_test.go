@@ -7,10 +7,10 @@ package block
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -45,9 +45,66 @@ func findCandidates(t *testing.T, b *Block, lookup table.Lookup) table.Selection
 	return rows
 }
 
+// isRuledOut opens a file for some lookups, and also returns how often that has read.
+func isRuledOut(t *testing.T, content []byte, lookups ...table.Lookup) (bool, int64) {
+	t.Helper()
+	reader := &memoryReader{content: content}
+	_, err := open(t.Context(), testFile, testFile, reader, lookups)
+	if !errors.Is(err, ErrRuledOut) {
+		check(t, err)
+	}
+	return err != nil, reader.reads.Load()
+}
+
+// locatorOf returns the bytes of a file's locator.
+func locatorOf(content []byte) []byte {
+	return content[len(content)-trailerBytes-1-locatorBytes:][:locatorBytes]
+}
+
+func TestRuledOutFileCostsOneRead(t *testing.T) {
+	rows := numberedRows(100)
+	for _, x := range rows {
+		x.UserID = "alice"
+	}
+	rows[7].SessionID = "morning"
+	content := writeRows(t, rows)
+	where := func(field string, operator table.Operator, value string) table.Filter {
+		return table.Filter{Comparisons: []table.Comparison{{Field: field, Operator: operator, Value: value}}}
+	}
+
+	for _, test := range []struct {
+		filter table.Filter
+		want   bool
+	}{
+		{table.Filter{Text: "zebrafish"}, true},
+		{table.Filter{Text: "ticket99x"}, false},
+		{table.Filter{Text: "zebrafish"}.With("user_id", "alice"), true},
+		{table.Filter{DerivedFrom: []string{"other"}}, true},
+		{table.Filter{Where: map[string][]string{"user_id": {"bob", "carol"}}}, true},
+		{table.Filter{Where: map[string][]string{"user_id": {"bob", "alice"}}}, false},
+		{table.Filter{}.With("session_id", "evening"), true},
+		{table.Filter{}.With("session_id", "morning"), false},
+		{table.Filter{}.With("derived_from", "other"), true},
+		{where("user_id", table.NotEqual, table.AnyValue), true},
+		{where("user_id", table.NotEqual, "bob"), false},
+		{where("session_id", table.NotEqual, table.AnyValue), false},
+		{where("derived_from", table.NotEqual, table.AnyValue), false},
+		{where("derived_from", table.GreaterOrEqual, "0"), true},
+		{where("session_id", table.GreaterOrEqual, "0"), false},
+	} {
+		matcher, err := rowfilter.Compile(test.filter)
+		check(t, err)
+		got, reads := isRuledOut(t, content, matcher.Lookups()...)
+		if got != test.want || got && reads != 1 {
+			t.Errorf("%v: got ruled out: %t after %d reads, want %t", test.filter.Values(), got, reads, test.want)
+		}
+	}
+}
+
 func TestIndexRulesOutOtherGranules(t *testing.T) {
 	rows := numberedRows(2*maxGranuleRows + 10)
-	b, _ := openBytes(t, writeRows(t, rows))
+	content := writeRows(t, rows)
+	b, _ := openBytes(t, content)
 	all := table.AllRows(rows)
 	first, second, third := all[:maxGranuleRows], all[maxGranuleRows:2*maxGranuleRows], all[2*maxGranuleRows:]
 
@@ -70,6 +127,9 @@ func TestIndexRulesOutOtherGranules(t *testing.T) {
 		if got := findCandidates(t, b, test.lookup); !slices.Equal(got, test.want) {
 			t.Errorf("%s: got %d rows, want %d", name, len(got), len(test.want))
 		}
+		if got, _ := isRuledOut(t, content, test.lookup); got != (test.want == nil) {
+			t.Errorf("%s: got the file ruled out: %t", name, got)
+		}
 	}
 }
 
@@ -85,6 +145,11 @@ func TestIndexChangesNoResult(t *testing.T) {
 		filters = append(filters, table.Filter{Text: key}, table.Filter{Search: text + " ticket"},
 			table.Filter{Text: "é before_" + column.Name}, table.Filter{Where: map[string][]string{"id": {text}}},
 			table.Filter{Comparisons: []table.Comparison{{Field: "id", Operator: table.NotEqual, Value: text}}})
+		if slices.Contains(table.IndexedColumns, column) {
+			filters = append(filters, table.Filter{}.With(column.Name, text),
+				table.Filter{Comparisons: []table.Comparison{{Field: column.Name, Operator: table.LessOrEqual, Value: text}}},
+				table.Filter{Comparisons: []table.Comparison{{Field: column.Name, Operator: table.NotEqual, Value: table.AnyValue}}})
+		}
 	}
 	b, _ := openBytes(t, writeRows(t, rows))
 
@@ -142,31 +207,36 @@ func TestRowsAfterAFullIndexAreScanned(t *testing.T) {
 		if got := findCandidates(t, b, lookup); !slices.Equal(got, table.Selection{2, 3}) {
 			t.Errorf("got the candidates %v, want the last two rows", got)
 		}
+		if got, _ := isRuledOut(t, file.Bytes(), lookup); got {
+			t.Error("the file is ruled out")
+		}
 	}
 }
 
 func TestFileWithoutAUsableIndexIsScanned(t *testing.T) {
 	rows := numberedRows(10)
-	withProperty := func(value string) []byte {
-		var file bytes.Buffer
-		writer := NewWriter(&file)
-		for _, x := range rows {
-			check(t, writer.Append(x))
-		}
-		writer.SetProperty(indexProperty, value)
-		check(t, writer.Close())
-		return file.Bytes()
+	withLocator := func(change func(*locator)) []byte {
+		content := writeRows(t, rows)
+		var at locator
+		_, err := binary.Decode(locatorOf(content), binary.LittleEndian, &at)
+		check(t, err)
+		change(&at)
+		_, err = binary.Encode(locatorOf(content), binary.LittleEndian, at)
+		check(t, err)
+		return content
 	}
-	indexed := writeRows(t, rows)
-	property, _ := openParquet(t, indexed).Lookup(indexProperty)
 
 	for name, content := range map[string][]byte{
 		"no index":        appendRows(t, rows, maxRowGroupBytes),
-		"other version":   bytes.Replace(indexed, []byte(indexVersion), []byte(strings.ToUpper(indexVersion)), 1),
-		"copied property": withProperty(property),
-		"huge length":     withProperty(indexVersion + " 0 0 4294967295 0"),
-		"negative offset": withProperty(indexVersion + " -9 0 44 0"),
+		"other version":   withLocator(func(l *locator) { l.Version++ }),
+		"moved index":     withLocator(func(l *locator) { l.Offset++ }),
+		"huge length":     withLocator(func(l *locator) { l.Granules.Length = 1<<32 - 1 }),
+		"no granules":     withLocator(func(l *locator) { l.Granules = span{} }),
+		"negative offset": withLocator(func(l *locator) { l.Offset = -1 << 40 }),
 	} {
+		if got, _ := isRuledOut(t, content, textLookup(t, "zebrafish")); got {
+			t.Errorf("%s: the file is ruled out", name)
+		}
 		b, _ := openBytes(t, content)
 		if got := findCandidates(t, b, textLookup(t, "zebrafish")); len(got) != len(rows) {
 			t.Errorf("%s: got the candidates %v, want all rows", name, got)
@@ -188,7 +258,8 @@ func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
 	for i := range index {
 		index[i] ^= 1
 		for _, lookup := range lookups {
-			if !slices.Contains(findCandidates(t, b, lookup), 1) {
+			isHidden, _ := isRuledOut(t, b.tail, lookup)
+			if isHidden || !slices.Contains(findCandidates(t, b, lookup), 1) {
 				t.Fatalf("a change of byte %d of the index hides a row", i)
 			}
 		}
@@ -198,7 +269,7 @@ func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
 
 func TestIndexReportsAnUnavailableBucket(t *testing.T) {
 	b, reader := openBytes(t, writeRows(t, numberedRows(maxGranuleRows)))
-	b.tail = nil
+	b.tail = b.tail[len(b.tail)-100:]
 	reader.err = table.ErrUnavailable
 	_, err := b.Indexed().Candidates(t.Context(), table.AllRows(b), table.NewIDLookup("other"))
 	if !errors.Is(err, table.ErrUnavailable) {
@@ -218,8 +289,7 @@ func TestFileOfExpiredRowsHasNoIndex(t *testing.T) {
 		{"expired beside stored", table.Rows{stored.WithExpiredBodies(), stored}, true},
 		{"never stored", table.Rows{table.ShortColumns.Apply(stored)}, true},
 	} {
-		written, _ := openBytes(t, writeRows(t, test.rows))
-		if _, hasIndex := written.file.Lookup(indexProperty); hasIndex != test.wantIndex {
+		if hasIndex, _ := isRuledOut(t, writeRows(t, test.rows), table.NewIDLookup("other")); hasIndex != test.wantIndex {
 			t.Errorf("%s: got an index: %t, want %t", test.name, hasIndex, test.wantIndex)
 		}
 	}

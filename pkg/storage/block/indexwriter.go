@@ -7,7 +7,6 @@ package block
 
 import (
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
 	"slices"
 
@@ -34,9 +33,10 @@ const (
 	maxGranules   = 1 << 16
 )
 
-// indexWriter builds the index of a file. The zero value has no rows.
+// indexWriter builds the index of a file.
 type indexWriter struct {
-	numRows uint32
+	// numRows counts the rows up to the limits of an index, and fileRows all rows.
+	numRows, fileRows uint32
 
 	// vocabulary collects the words of the rows from firstWordRow on. rowBytes is the size of those rows.
 	vocabulary   search.Vocabulary
@@ -45,6 +45,8 @@ type indexWriter struct {
 	// ids collects the ID hashes of the rows from firstIDRow on.
 	ids        []byte
 	firstIDRow uint32
+	// setRows counts, for each of table.IndexedColumns, in how many of those rows the column is set.
+	setRows map[*table.Column]uint32
 
 	// spans are the encoded parts of the search index so far. size is their total length.
 	spans    [][]byte
@@ -54,12 +56,14 @@ type indexWriter struct {
 
 // append adds a row to the search index. The row must be in the form in which the file stores it.
 func (w *indexWriter) append(x *table.Exchange) {
+	w.fileRows++
 	if w.size >= maxIndexBytes || len(w.granules) >= maxGranules {
 		return
 	}
-	for _, column := range table.IDColumns {
+	for _, column := range table.IndexedColumns {
 		if id, isSet := column.Get(x); isSet {
 			w.ids = appendIDHash(w.ids, id.Text)
+			w.setRows[column]++
 		}
 	}
 	if !w.addWords(x) {
@@ -114,10 +118,19 @@ func (w *indexWriter) cutWords() {
 }
 
 func (w *indexWriter) cutIDs() {
+	for _, column := range table.IndexedColumns {
+		if w.setRows[column] > 0 {
+			w.ids = appendIDHash(w.ids, table.PresenceID(column, true))
+		}
+		if w.setRows[column] < w.numRows-w.firstIDRow {
+			w.ids = appendIDHash(w.ids, table.PresenceID(column, false))
+		}
+	}
 	if w.numRows > w.firstIDRow {
 		w.granules = append(w.granules, granule{FirstRow: w.firstIDRow, EndRow: w.numRows, IDs: w.addList(w.ids)})
 	}
 	w.ids = w.ids[:0]
+	clear(w.setRows)
 	w.firstIDRow = w.numRows
 }
 
@@ -133,12 +146,11 @@ func (w *indexWriter) addSpan(data []byte) span {
 	return added
 }
 
-// finish completes the search index, which will be stored at offset in the file, and returns the value of
-// indexProperty.
-func (w *indexWriter) finish(offset int64) string {
+// finish completes the search index, which will be stored at offset in the file, and returns its locator.
+func (w *indexWriter) finish(offset int64) locator {
 	w.cutWords()
 	w.cutIDs()
+	w.granules = append(w.granules, granule{FirstRow: w.fileRows, EndRow: w.fileRows})
 	granules, _ := binary.Append(nil, binary.LittleEndian, w.granules) // It fails only for types without a fixed size.
-	at := w.addSpan(granules)
-	return fmt.Sprintf(indexPropertyFormat, indexVersion, offset, at.Offset, at.Length, at.Checksum)
+	return locator{Offset: offset, Granules: w.addSpan(granules), Version: indexVersion}
 }

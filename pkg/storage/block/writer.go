@@ -54,7 +54,7 @@ type redirector struct {
 // newIndexedWriter returns a Writer for a file of the table, which has an index.
 func newIndexedWriter(output io.Writer) *Writer {
 	w := NewWriter(output)
-	w.index = new(indexWriter)
+	w.index = &indexWriter{setRows: make(map[*table.Column]uint32)}
 	return w
 }
 
@@ -153,7 +153,7 @@ func (w *Writer) Close() error {
 // reader fetches first. parquet-go cannot leave a gap, so this holds back what it writes, and corrects its footer.
 func (w *Writer) closeWithIndex() error {
 	indexOffset := w.file.File().Size()
-	w.SetProperty(indexProperty, w.index.finish(indexOffset))
+	indexLocator := w.index.finish(indexOffset)
 
 	output := w.output.Writer
 	var tail bytes.Buffer
@@ -177,6 +177,7 @@ func (w *Writer) closeWithIndex() error {
 	if err != nil {
 		return err
 	}
+	footer = indexLocator.appendTo(footer)
 	binary.LittleEndian.PutUint32(trailer, uint32(len(footer)))
 
 	for _, part := range slices.Concat([][]byte{rowGroupEnd}, w.index.spans, [][]byte{pageIndexes, footer, trailer}) {

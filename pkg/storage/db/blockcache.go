@@ -55,8 +55,11 @@ func newBlockCache(bucket objstore.Bucket, maxBlocks int, maxFilterBytes int64) 
 	return c
 }
 
-// acquire returns an open block. The caller must call its Release method.
-func (c *blockCache) acquire(ctx context.Context, object objstore.Object) (*block.Block, error) {
+// acquire returns an open block. The caller must call its Release method. Unless the block is cached, the lookups
+// can cause [block.ErrRuledOut].
+func (c *blockCache) acquire(
+	ctx context.Context, object objstore.Object, lookups ...table.Lookup,
+) (*block.Block, error) {
 	c.mu.Lock()
 	cached, isCached := c.blocks.Get(object)
 	isAcquired := isCached && cached.Acquire()
@@ -66,7 +69,7 @@ func (c *blockCache) acquire(ctx context.Context, object objstore.Object) (*bloc
 		return cached, nil
 	}
 
-	opened, err := block.Open(ctx, evictingBucket{Bucket: c.bucket, cache: c}, object)
+	opened, err := block.Open(ctx, evictingBucket{Bucket: c.bucket, cache: c}, object, lookups...)
 	if err != nil {
 		return nil, err
 	}

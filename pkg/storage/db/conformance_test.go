@@ -46,7 +46,8 @@ func (b unindexedBucket) Create(ctx context.Context, name string, write func(io.
 		if err := write(&file); err != nil {
 			return err
 		}
-		_, err := w.Write(bytes.ReplaceAll(file.Bytes(), []byte("sidenote.index"), []byte("sidenote.other")))
+		locator(file.Bytes())[locatorBytes-1]++ // The locator ends with its version.
+		_, err := w.Write(file.Bytes())
 		return err
 	})
 }

@@ -7,18 +7,25 @@ package db
 
 import (
 	"bytes"
+	"encoding/binary"
+	"errors"
 	"io"
-	"regexp"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-var indexOffsetPattern = regexp.MustCompile(`(?s)sidenote\.index.+?\S+ (\d+)`)
+const locatorBytes = 24
+
+// locator returns the bytes of a file that locate its index. They begin with the index's offset.
+func locator(file []byte) []byte {
+	return file[len(file)-9-locatorBytes:][:locatorBytes]
+}
 
 // forgeIndex returns a file with the first rows, and the index of the others, which must take as many bytes.
 func forgeIndex(t *testing.T, rows, claimed table.Rows) []byte {
@@ -27,12 +34,30 @@ func forgeIndex(t *testing.T, rows, claimed table.Rows) []byte {
 	var offsets [2]int
 	for i, set := range []table.Rows{rows, claimed} {
 		check(t, writeRows(set)(&files[i]))
-		offsets[i], _ = strconv.Atoi(string(indexOffsetPattern.FindSubmatch(files[i].Bytes())[1]))
+		offsets[i] = int(binary.LittleEndian.Uint64(locator(files[i].Bytes())))
 	}
 	if offsets[0] != offsets[1] {
 		t.Fatalf("the indexes are at %v, want one offset", offsets)
 	}
 	return slices.Concat(files[0].Bytes()[:offsets[0]], files[1].Bytes()[offsets[0]:])
+}
+
+func TestMergeInterruptsOnlyAQueryThatMayMatch(t *testing.T) {
+	for id, want := range map[string]error{"absent": nil, pastExchange(1).id: query.ErrMoved} {
+		db := openTable(t, Options{Now: atNoon})
+		flushPast(t, db, 1, 2)
+		matcher, err := rowfilter.Compile(table.Filter{IDs: []string{id}})
+		check(t, err)
+		blocks := &source{files: db.exchanges.files, takeView: db.exchanges.takeView}
+		snapshot, err := blocks.Snapshot(t.Context(), matcher)
+		check(t, err)
+		defer snapshot.Release()
+
+		check(t, db.Compact(t.Context()))
+		if _, _, err := snapshot.Partitions[0].Open(t.Context()); !errors.Is(err, want) {
+			t.Errorf("ID %s: got %v, want %v", id, err, want)
+		}
+	}
 }
 
 func TestErasureDoesNotTrustTheIndex(t *testing.T) {

@@ -37,12 +37,13 @@ func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (quer
 	}
 
 	conversationIDs := matcher.Filter().Where[table.ConversationIDColumn.Name]
+	lookups := matcher.Lookups()
 	var snapshot query.Snapshot
 	for _, f := range v.blocks {
 		if !f.name.MayMatch(matcher) || v.hides(f) {
 			continue
 		}
-		partition := s.blockPartition(f, v.blocks, conversationIDs)
+		partition := s.blockPartition(f, v.blocks, conversationIDs, lookups)
 		if f.name.IsOfOtherTeam(matcher.Filter(), s.teamBy) {
 			partition = isolate(partition, matcher)
 		}
@@ -93,7 +94,9 @@ func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (
 }
 
 // blockPartition describes a listed block. conversationIDs is nil unless the query names conversations.
-func (s *source) blockPartition(f file, listed fileList, conversationIDs []string) query.Partition {
+func (s *source) blockPartition(
+	f file, listed fileList, conversationIDs []string, lookups []table.Lookup,
+) query.Partition {
 	namespace, teamBy, team := f.name.Tenant()
 	return query.Partition{
 		Name:     f.object.Name,
@@ -106,7 +109,7 @@ func (s *source) blockPartition(f file, listed fileList, conversationIDs []strin
 					return table.Rows{}, nil, err
 				}
 			}
-			return s.openBlock(ctx, f, listed)
+			return s.openBlock(ctx, f, listed, lookups)
 		},
 		MayContainConversations: func(ctx context.Context, ids []string) (bool, error) {
 			return s.mayContain(ctx, f, ids)
@@ -152,9 +155,11 @@ func (s *source) mayContain(ctx context.Context, f file, conversationIDs []strin
 }
 
 // openBlock opens a listed block. If the block has been rewritten since, it opens the new version. If the block is
-// gone, it returns query.ErrMoved when a new merged file may hold the rows, and otherwise no rows.
-func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.RowSet, func(), error) {
-	rows, release, err := s.files.openRows(ctx, f)
+// gone, it returns query.ErrMoved when a new merged file may hold matching rows, and otherwise no rows.
+func (s *source) openBlock(
+	ctx context.Context, f file, listed fileList, lookups []table.Lookup,
+) (table.RowSet, func(), error) {
+	rows, release, err := s.files.openRows(ctx, f, lookups)
 	if !errors.Is(err, table.ErrNotFound) {
 		return rows, release, err
 	}
@@ -164,12 +169,13 @@ func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.
 		return nil, nil, err
 	}
 	if current, exists := blocks.find(f.object.Name); exists {
-		return s.files.openRows(ctx, current)
+		return s.files.openRows(ctx, current, lookups)
 	}
 	mayHaveRows := func(other file) bool {
 		_, wasListed := listed.find(other.object.Name)
 		isMerged := other.name.Kind() == block.KindMerged && other.name.Partition() == f.name.Partition()
-		return !wasListed && (isMerged || other.name.Kind() == block.KindCompacted)
+		isReplacement := !wasListed && (isMerged || other.name.Kind() == block.KindCompacted)
+		return isReplacement && !s.files.rulesOut(ctx, other, lookups)
 	}
 	if slices.ContainsFunc(blocks, mayHaveRows) {
 		return nil, nil, query.ErrMoved
@@ -177,9 +183,21 @@ func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.
 	return table.Rows{}, nil, nil
 }
 
+// rulesOut reports whether the index of a file shows that no row matches. After a failure it returns false.
+func (s *fileStore) rulesOut(ctx context.Context, f file, lookups []table.Lookup) bool {
+	opened, err := block.Open(ctx, s.bucket, f.object, lookups...)
+	if err == nil {
+		_ = opened.Close() // Nothing was written.
+	}
+	return errors.Is(err, block.ErrRuledOut)
+}
+
 // openRows opens a file for a query. The rows rely on the file's search index, so an erasure must not use them.
-func (s *fileStore) openRows(ctx context.Context, f file) (table.RowSet, func(), error) {
-	opened, err := s.cache.acquire(ctx, f.object)
+func (s *fileStore) openRows(ctx context.Context, f file, lookups []table.Lookup) (table.RowSet, func(), error) {
+	opened, err := s.cache.acquire(ctx, f.object, lookups...)
+	if errors.Is(err, block.ErrRuledOut) {
+		return table.Rows{}, func() {}, nil
+	}
 	if err != nil {
 		return nil, nil, err
 	}

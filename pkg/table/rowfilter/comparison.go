@@ -15,10 +15,8 @@ import (
 
 // clauseCondition compiles a clause of a valid filter.
 func clauseCondition(clause []table.Comparison) condition {
-	var values []string
 	var predicates []func(table.Value) bool
 	for _, c := range clause {
-		values = append(values, c.Value)
 		predicates = append(predicates, comparisonPredicate(c))
 	}
 
@@ -29,10 +27,29 @@ func clauseCondition(clause []table.Comparison) condition {
 			return slices.ContainsFunc(predicates, func(accepts func(table.Value) bool) bool { return accepts(v) })
 		}
 	}
-	if operator == table.Equal && slices.Contains(table.IDColumns, columns[0]) {
-		compiled.lookup = new(table.NewIDLookup(values...))
+	if slices.Contains(table.IndexedColumns, columns[0]) {
+		compiled.lookup = clauseLookup(clause)
 	}
 	return compiled
+}
+
+// clauseLookup returns what an index lists for each row that meets a clause on indexed columns, or nil.
+func clauseLookup(clause []table.Comparison) *table.Lookup {
+	var ids []string
+	for _, c := range clause {
+		switch {
+		case c.Operator == table.Equal:
+			ids = append(ids, c.Value)
+		case c.Operator == table.NotEqual && c.Value != table.AnyValue:
+			return nil // Both NULL and other values match.
+		default:
+			// NULL is the only match of !=(any), and never a match of an order such as >.
+			for _, column := range c.ParsedField().Columns {
+				ids = append(ids, table.PresenceID(column, c.Operator.HasOrder()))
+			}
+		}
+	}
+	return new(table.NewIDLookup(ids...))
 }
 
 func comparisonPredicate(c table.Comparison) func(table.Value) bool {

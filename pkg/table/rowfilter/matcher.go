@@ -50,10 +50,10 @@ func Compile(filter table.Filter) (*Matcher, error) {
 		m.conditions = append(m.conditions, scopeCondition(filter.Scope))
 	}
 	if filter.IDs != nil {
-		m.conditions = append(m.conditions, idsCondition(filter.IDs))
+		m.conditions = append(m.conditions, idsCondition(filter.IDs, table.ExchangeIDColumns...))
 	}
 	if filter.DerivedFrom != nil {
-		m.conditions = append(m.conditions, oneOfCondition(filter.DerivedFrom, table.MustColumn("derived_from")))
+		m.conditions = append(m.conditions, idsCondition(filter.DerivedFrom, table.MustColumn("derived_from")))
 	}
 	for _, clause := range filter.Clauses() {
 		m.conditions = append(m.conditions, clauseCondition(clause))
@@ -80,6 +80,17 @@ func (m *Matcher) Narrow(accepts func(*table.Exchange) bool) *Matcher {
 // Filter returns the filter that m was compiled from.
 func (m *Matcher) Filter() table.Filter {
 	return m.filter
+}
+
+// Lookups returns questions to an index. A row that one of them rules out does not match.
+func (m *Matcher) Lookups() []table.Lookup {
+	var lookups []table.Lookup
+	for _, c := range m.conditions {
+		if c.lookup != nil {
+			lookups = append(lookups, *c.lookup)
+		}
+	}
+	return lookups
 }
 
 // SelectWithoutWords is Select for the conditions other than Text and Search.
@@ -212,16 +223,15 @@ func scopeCondition(scope *table.Scope) condition {
 	}
 }
 
-func idsCondition(ids []string) condition {
-	c := oneOfCondition(ids, table.ExchangeIDColumns...)
-	c.lookup = new(table.NewIDLookup(ids...))
-	return c
-}
-
-func oneOfCondition(values []string, columns ...*table.Column) condition {
-	isWanted := make(map[string]bool, len(values))
-	for _, value := range values {
-		isWanted[value] = true
+// idsCondition holds if one of the columns, which must be among [table.IndexedColumns], has one of the IDs.
+func idsCondition(ids []string, columns ...*table.Column) condition {
+	isWanted := make(map[string]bool, len(ids))
+	for _, id := range ids {
+		isWanted[id] = true
 	}
-	return condition{columns: columns, predicate: func(v table.Value) bool { return isWanted[v.Text] }}
+	return condition{
+		columns:   columns,
+		predicate: func(v table.Value) bool { return isWanted[v.Text] },
+		lookup:    new(table.NewIDLookup(ids...)),
+	}
 }
