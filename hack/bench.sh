@@ -20,7 +20,8 @@ The sidecar:
   vllm     The latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
 
 The inference table:
-  table    The table server's disk, CPU, memory and queries, against commit 519b0297. Needs 4 GB.
+  table    The table server's disk, CPU, memory and queries, against commit 6378fccb, and against ClickHouse and
+           DuckDB, which it installs with pip. Needs 4 GB.
   usage    The CPU time of a month's usage report, against DuckDB's, which it installs with pip.
   trino    A month's usage report on Trino, against the embedded engine. Needs what make trino needs, and 16 GB.
   phoenix  The time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
@@ -49,7 +50,9 @@ vllm)
     ./test/integration/neighbours -installed="$PWD/bin/neighbours"
   ;;
 table)
-  go run ./test/performance/tablebench
+  python3 -m venv bin/duckdb
+  bin/duckdb/bin/pip install --quiet duckdb==2.0.1 chdb==4.5.1 chdb-core==26.11.1
+  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench
   go -C cmd/sidenote-table test -run='^$' -bench='Erase$' -benchtime=1x ./internal/cloudbucket
   go -C cmd/sidenote-table test -run='^$' -bench='Commit$' -benchtime=20x ./internal/icebergbucket
   ;;

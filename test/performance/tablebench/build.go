@@ -23,10 +23,13 @@ const (
 )
 
 // baselineCommit is the commit to which the targets are relative.
-const baselineCommit = "519b0297"
+const baselineCommit = "6378fccb"
 
-// extractBaseline puts the baseline's tree into the directory $1.
-const extractBaseline = `mkdir -p "$1" && git archive ` + baselineCommit + ` | tar -x -C "$1"`
+const generator = "./test/performance/tablebench/generate"
+
+// extractBaseline puts the baseline's tree into the directory $1, with the current generator.
+const extractBaseline = `mkdir -p "$1" && git archive ` + baselineCommit + ` | tar -x -C "$1" && ` +
+	`cp ` + generator + `/*.go "$1"/` + generator
 
 // build is the programs sidenote, agent and generate of one tree.
 type build struct {
@@ -39,9 +42,8 @@ func (b *build) compile(ctx context.Context, dir string) (err error) {
 	if b.binDir, err = filepath.Abs(filepath.Join(dir, "bin", b.name)); err != nil {
 		return err
 	}
-	source, generator := ".", "./test/performance/tablebench/generate"
+	source := "."
 	if b.name == baseline {
-		generator = "./test/tablebench/generate"
 		source = filepath.Join(dir, "source")
 		defer os.RemoveAll(source)
 		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source); err != nil {

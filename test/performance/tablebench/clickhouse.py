@@ -9,6 +9,7 @@
 chDB is ClickHouse's engine in a process, so the process's CPU time is that of the engine.
 """
 
+import contextlib
 import multiprocessing
 import sys
 import tempfile
@@ -19,6 +20,7 @@ from chdb import session
 LABELS = "namespace service source model request_model path method finish_reason agent request_type response_type"
 BODIES = "lower(concat(request, ' ', response))"
 NEEDLE = r"'%invoice\\_1101.pdf%'"
+SIZE = "SELECT round(sum(bytes_on_disk) / 1e6) FROM system.parts WHERE active AND table = 'x'"
 
 QUERIES = {
     "chart": """SELECT toStartOfMinute(time), count(), countIf(failed), quantiles(0.5, 0.99)(duration_ms),
@@ -46,7 +48,6 @@ def measure(name, run, sql):
 
 
 def load(directory, table):
-    """Returns the ID of the exchange that has the rare word."""
     run = connect(directory)
     print("ClickHouse", run("SELECT version()"))
     files = f"file('{table}/day=*/*.parquet')"
@@ -67,12 +68,16 @@ def load(directory, table):
         ENGINE MergeTree PARTITION BY toYYYYMM(time)
         ORDER BY (toStartOfHour(time), namespace, conversation_id, time)""")
 
-    size = "SELECT round(sum(bytes_on_disk) / 1e6) FROM system.parts WHERE active AND table = 'x'"
     measure("load", run, f"INSERT INTO x SELECT * FROM {files} SETTINGS min_insert_block_size_bytes = 600000000")
-    print("MB:", run(size))
+    print("MB:", run(SIZE), flush=True)
+
+
+def add_text_index(directory):
+    """Returns the ID of the exchange that has the rare word."""
+    run = connect(directory)
     run(f"ALTER TABLE x ADD INDEX words {BODIES} TYPE text(tokenizer = 'splitByNonAlpha')")
     measure("text index", run, "ALTER TABLE x MATERIALIZE INDEX words SETTINGS mutations_sync = 2")
-    print("MB with the text index:", run(size))
+    print("MB with the text index:", run(SIZE))
     return run(QUERIES["rare word, whole tokens"])
 
 
@@ -84,14 +89,21 @@ def query(directory, exchange_id):
         measure(name, run, sql.format(id=exchange_id))
 
 
-def main():
+@contextlib.contextmanager
+def workspace():
+    """Yields a directory for a database, and a pool that runs each task in a new process, with cold caches."""
     with tempfile.TemporaryDirectory() as directory:
         with open(f"{directory}/config.xml", "w") as config:
             config.write("<clickhouse><send_crash_reports><enabled>false</enabled></send_crash_reports></clickhouse>")
-        # The queries have a process of their own, whose caches are cold.
         with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:
-            exchange_id = pool.apply(load, (directory, sys.argv[1]))
-            pool.apply(query, (directory, exchange_id))
+            yield directory, pool
+
+
+def main():
+    with workspace() as (directory, pool):
+        pool.apply(load, (directory, sys.argv[1]))
+        exchange_id = pool.apply(add_text_index, (directory,))
+        pool.apply(query, (directory, exchange_id))
 
 
 if __name__ == "__main__":

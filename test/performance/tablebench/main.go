@@ -54,6 +54,10 @@ type figures map[string]float64
 
 // workloads measure one build.
 var workloads = map[string]func(*bench, context.Context) (figures, error){
+	"merge":       (*bench).measureMerge,
+	"search":      (*bench).measureSearch,
+	"peers":       (*bench).measurePeers,
+	"erase":       (*bench).measureErase,
 	"month":       (*bench).measureMonth,
 	"three-teams": (*bench).measureThreeTeams,
 	"day":         (*bench).measureDay,
@@ -85,9 +89,10 @@ func main() {
 	flag.IntVar(&opts.rows, "rows", targetRows, "`number` of exchanges of a busy day. A month has 3/10 of it")
 	flag.IntVar(&opts.rounds, "rounds", 3, "`number` of turns that each build has at each workload")
 	flag.StringVar(&opts.builds, "builds", baseline+","+current, "comma-separated `names`")
-	flag.StringVar(&opts.workloads, "workloads", "month,three-teams,day,ingest,streams,sessions,year",
+	flag.StringVar(&opts.workloads, "workloads",
+		"merge,search,peers,erase,month,three-teams,day,ingest,streams,sessions,year",
 		"comma-separated `names`. There is also curve, which grows a table to ten busy days, "+
-			"scores, and usage, which needs DuckDB in python3")
+			"scores, and usage. usage needs DuckDB in python3, and peers also chDB")
 	flag.BoolVar(&opts.reuseTables, "reuse-tables", false,
 		"keep the tables from the last run, if only queries have changed")
 	flag.Parse()
@@ -180,8 +185,12 @@ func takeTurns(ctx context.Context, benches []*bench, workload string, rounds in
 func (b *bench) medians() figures {
 	result := figures{}
 	for name, values := range b.samples {
-		slices.Sort(values)
-		result[name] = (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+		result[name] = median(values)
 	}
 	return result
+}
+
+func median(values []float64) float64 {
+	values = slices.Sorted(slices.Values(values))
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 }

@@ -46,7 +46,7 @@ func (b *bench) busyDay(index int) traffic.Chats {
 }
 
 // ensureTable returns the directory of a table of chats, which it generates unless an earlier turn has.
-func (b *bench) ensureTable(ctx context.Context, name string, chats traffic.Chats) (string, error) {
+func (b *bench) ensureTable(ctx context.Context, name string, chats traffic.Chats, flags ...string) (string, error) {
 	dir := filepath.Join(b.dir, name)
 	if exists(dir) {
 		return dir, nil
@@ -56,9 +56,9 @@ func (b *bench) ensureTable(ctx context.Context, name string, chats traffic.Chat
 		return "", err
 	}
 	log.Printf("generating %d exchanges in %s", chats.Count, dir)
-	compactionCPU, cpu, err := execute(ctx, b.program("generate"), "-dir", unfinished,
+	compactionCPU, cpu, err := execute(ctx, b.program("generate"), append(flags, "-dir", unfinished,
 		"-count", strconv.Itoa(chats.Count), "-teams", strconv.Itoa(chats.Teams),
-		"-start", chats.Start.Format(time.RFC3339), "-interval", chats.Interval.String())
+		"-start", chats.Start.Format(time.RFC3339), "-interval", chats.Interval.String())...)
 	if err != nil {
 		return "", err
 	}
@@ -156,7 +156,7 @@ func (b *bench) measureBusyDays(ctx context.Context, dir string, days int, suffi
 // measureYear measures a server's memory while it flushes one exchange, and finds it among those of the last five
 // minutes. The year consists of hard links to the files of the month, whose rows have the times of that month.
 func (b *bench) measureYear(ctx context.Context) (figures, error) {
-	month, err := b.ensureTable(ctx, "month", b.month())
+	month, err := b.ensureMerged(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -187,9 +187,10 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 	result := figures{yearMemory: used.peakMebibytes(), yearFiles: float64(len(parquetFiles(dir)))}
 
 	used, err = b.withServer(ctx, dir, func(s *server) error {
-		output, _, err := execute(ctx, b.program("sidenote"), "find", "zebrafish", "--from", s.uiURL)
-		if output != "" {
-			return fmt.Errorf("the search for an absent word printed %.200q", output)
+		word, id := b.month().Needle()
+		output, _, err := execute(ctx, b.program("sidenote"), "find", word, "--output=json", "--from", s.uiURL)
+		if err == nil && !strings.Contains(output, id) {
+			return fmt.Errorf("the search for %s printed %.200q, want exchange %s", word, output, id)
 		}
 		return err
 	})
@@ -210,15 +211,16 @@ func (b *bench) measureYear(ctx context.Context) (figures, error) {
 	return result, err
 }
 
-// linkYear fills the 365 days before firstDay with the days of another table, in turns.
+// linkYear links the days of a table that begins at firstDay, and repeats them before firstDay to fill 365 days.
 func linkYear(ctx context.Context, source, dir string) error {
 	if err := os.MkdirAll(requestsDir(dir), 0o700); err != nil {
 		return err
 	}
 	days := glob(requestsDir(source), "day=*")
 	for i := range 365 {
-		_, _, err := execute(ctx, "cp", "-Rl", days[i%len(days)], dayDir(requestsDir(dir), firstDay.AddDate(0, 0, -1-i)))
-		if err != nil {
+		last := len(days) - 1
+		link := dayDir(requestsDir(dir), firstDay.AddDate(0, 0, last-i))
+		if _, _, err := execute(ctx, "cp", "-Rl", days[last-i%len(days)], link); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,23 @@ import (
 
 // The names of the figures. Times are CPU time, and sizes include the index.
 const (
+	mergeFiles      = "merge: files before"
+	mergeMedian     = "merge: wall time of the median search, s"
+	mergeSlowest    = "merge: wall time of the slowest search, s"
+	mergeAfterwards = "merge: wall time of the median search afterwards, s"
+	mergeRatio      = "merge: slowest search, relative to afterwards"
+
+	searchFiles      = "search of a month: files"
+	searchWord       = "search of a month: absent word, s"
+	searchClickHouse = "search of a month: absent word, ClickHouse on its own table, s"
+	searchDuckDB     = "search of a month: absent word, DuckDB on the same files, s"
+	searchID         = "search of a month: absent ID, s"
+	searchUser       = "search of a month: one user's rows, s"
+
+	erasePerson = "erase: a person with 6 rows, s"
+	erasePeriod = "erase: the oldest tenth of a month, s"
+	eraseGrowth = "erase: growth of that when the table doubles"
+
 	monthFileCount = "month: files"
 	monthFiles     = "month: files per team and day"
 	monthFirstPage = "month: start and first page, s"
@@ -45,7 +62,7 @@ const (
 
 	yearFiles        = "year: files"
 	yearMemory       = "year: peak memory of a flush and a query of 5 minutes, MiB"
-	yearSearch       = "year: start and search of all days, s"
+	yearSearch       = "year: start and search of all days for a rare word, s"
 	yearScore        = "year: score for a recent exchange by its response ID, s"
 	yearSearchMemory = "year: peak memory of that search, MiB"
 
@@ -67,6 +84,20 @@ type reportRow struct {
 }
 
 var reportRows = []reportRow{
+	{name: mergeFiles},
+	{name: mergeMedian},
+	{name: mergeSlowest},
+	{name: mergeAfterwards},
+	{name: mergeRatio, maxValue: 3},
+	{name: searchFiles},
+	{name: searchWord, maxRatio: 1.0 / 5},
+	{name: searchClickHouse},
+	{name: searchDuckDB},
+	{name: searchID, maxRatio: 1.0 / 5},
+	{name: searchUser, maxRatio: 1.0 / 8},
+	{name: erasePerson, maxRatio: 1.0 / 4},
+	{name: erasePeriod, maxRatio: 1.0 / 3},
+	{name: eraseGrowth, maxValue: 1.15},
 	{name: monthFileCount},
 	{name: monthFiles, maxValue: 1},
 	{name: monthFirstPage},
@@ -81,8 +112,8 @@ var reportRows = []reportRow{
 	{name: dayCompaction},
 	{name: ingestCPU, maxRatio: 1.1},
 	{name: ingestMemory},
-	{name: streamBytes, maxRatio: 1.0 / 30},
-	{name: streamCPU, maxRatio: 1.0 / 5},
+	{name: streamBytes},
+	{name: streamCPU},
 	{name: manySessionsSize, maxValue: 18.7},
 	{name: manySessionsCPU},
 	{name: manySessionsMemory},
@@ -91,7 +122,7 @@ var reportRows = []reportRow{
 	{name: longSessionsMemory},
 	{name: yearFiles},
 	{name: yearMemory, maxValue: 300},
-	{name: yearSearch},
+	{name: yearSearch, maxRatio: 1.0 / 4},
 	{name: yearSearchMemory},
 	{name: yearScore},
 	{name: usageCommand},

@@ -29,6 +29,9 @@ import (
 // flushInterval is how often a server with the default settings flushes.
 const flushInterval = db.DefaultFlushInterval - time.Minute
 
+// backlogSegmentBytes leaves a month of 100 teams in about 4,300 files, which compaction merges into 3,000.
+const backlogSegmentBytes = db.DefaultSegmentBytes * 5 / 12
+
 func main() {
 	var chats traffic.Chats
 	dir := flag.String("dir", "", "`directory` of the table")
@@ -36,14 +39,15 @@ func main() {
 	flag.TextVar(&chats.Start, "start", time.Time{}, "`time` of the first exchange")
 	flag.DurationVar(&chats.Interval, "interval", time.Second, "time between two exchanges")
 	flag.IntVar(&chats.Teams, "teams", traffic.MaxTeams, "`number` of teams")
+	isBacklog := flag.Bool("backlog", false, "flush by size and merge nothing, as when a backlog arrives")
 	flag.Parse()
 
-	if err := generate(context.Background(), *dir, chats); err != nil {
+	if err := generate(context.Background(), *dir, chats, *isBacklog); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func generate(ctx context.Context, dir string, chats traffic.Chats) (err error) {
+func generate(ctx context.Context, dir string, chats traffic.Chats, isBacklog bool) (err error) {
 	corpus, err := traffic.ReadCorpus(ctx)
 	if err != nil {
 		return err
@@ -68,6 +72,9 @@ func generate(ctx context.Context, dir string, chats traffic.Chats) (err error) 
 		if err := database.Flush(ctx); err != nil {
 			return fmt.Errorf("flush: %w", err)
 		}
+		if isBacklog {
+			return nil
+		}
 		before := cpuTime()
 		err := database.Compact(ctx)
 		compactionCPU += cpuTime() - before
@@ -75,15 +82,19 @@ func generate(ctx context.Context, dir string, chats traffic.Chats) (err error) 
 	}
 
 	var segmentBytes int64
+	maxSegmentBytes := int64(db.DefaultSegmentBytes)
+	if isBacklog {
+		maxSegmentBytes = backlogSegmentBytes
+	}
 	nextFlush := chats.Start.Add(flushInterval)
 	for x := range chats.Exchanges(corpus) {
 		now := x.Time.Time()
 		clock.Store(now.UnixMicro())
-		isDue := !now.Before(nextFlush)
+		isDue := !isBacklog && !now.Before(nextFlush)
 		if isDue {
 			nextFlush = nextFlush.Add(flushInterval)
 		}
-		if isDue || segmentBytes >= db.DefaultSegmentBytes {
+		if isDue || segmentBytes >= maxSegmentBytes {
 			if err := flush(); err != nil {
 				return err
 			}
