@@ -133,14 +133,14 @@ func ParseName(text string) (Name, error) {
 
 	directory, file, _ := strings.Cut(text, "/")
 	times := DirectoryTimes(directory)
-	if times != allTimes || directory+"/" == anyDayPrefix {
-		if parts := compactedPattern.FindStringSubmatch(file); parts != nil {
-			return Name{text: text, kind: KindCompacted, times: times, catalogTable: parts[1]}, nil
-		}
-	}
 	if times != allTimes {
 		if name, isPartitioned := parsePartitionedName(text, file, times.Min); isPartitioned {
 			return name, nil
+		}
+	}
+	if times != allTimes || directory+"/" == anyDayPrefix {
+		if parts := compactedPattern.FindStringSubmatch(file); parts != nil {
+			return Name{text: text, kind: KindCompacted, times: times, catalogTable: parts[1]}, nil
 		}
 	}
 	return Name{text: text, kind: KindForeign, times: times}, nil

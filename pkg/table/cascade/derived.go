@@ -103,6 +103,8 @@ func (w *walker) followDerivedOfAllMatches(ctx context.Context) error {
 // listOrigins returns the values of derived_from in all teams, from the erasure's period on.
 func (w *walker) listOrigins(ctx context.Context) (ids []string, isComplete bool, err error) {
 	query := table.AggregateQuery{GroupBy: []string{"derived_from"}, Limit: table.MaxGroups}
+	// Every ID meets this condition. It lets the index rule out the files without a derived row.
+	query.Filter.Comparisons = []table.Comparison{{Field: "derived_from", Operator: table.GreaterOrEqual, Value: "\x00"}}
 	query.Filter.Engine = table.EngineEmbedded // Trino does not see the heads.
 	if since := w.request.Filter.Since; !since.IsZero() {
 		query.Filter.Since = since.Add(-clockMargin)
