@@ -32,10 +32,10 @@ backends, the files of replay --save, and backups.`
 const lateEventsNote = `Note: matching events that are still on their way will be stored. Only an erasure
 by user_id or session_id, without a text or a comparison, also applies to those.`
 
-const unjudgedNote = `These requests were kept, because they name nobody. Sampling, shedding or a lost
-event has removed what would tell whose they are. Events of the last minutes may
-still arrive, so erase again later. Or erase them, with the requests of others
-that name nobody in the same period:`
+const unjudgedNote = `These requests were kept, because they have no value in the field you named.
+Sampling, shedding or a lost event has removed what would tell whose they are.
+If they are from the last ten minutes, erase again later. Otherwise erase them,
+together with the requests of other people without one in the same period:`
 
 type eraseOptions struct {
 	filter       filterflag.Flags
@@ -315,7 +315,7 @@ func (r *erasureReport) check(request table.EraseRequest) error {
 		errs = append(errs, errors.New("the linked requests above were kept: a second run does not list them again"))
 	}
 	if len(r.unjudged) > 0 {
-		errs = append(errs, errors.New("the erasure is incomplete: the requests above that name nobody could not be judged"))
+		errs = append(errs, errors.New("the erasure is incomplete: the requests above could not be judged"))
 	}
 	if len(r.opaque) > 0 && !request.AllowsOpaqueBodies {
 		errs = append(errs, errors.New("bodies that could not be read may still contain the text: "+

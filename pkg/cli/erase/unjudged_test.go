@@ -27,10 +27,10 @@ var modelSeeds = flag.Int("model-seeds", 4, "number of random histories that Tes
 
 // sidecar numbers the events of one service, and delivers those that are not lost.
 type sidecar struct {
-	t        *testing.T
-	server   *clitest.Table
-	service  string
-	sequence int
+	t              *testing.T
+	server         *clitest.Table
+	service, agent string
+	sequence       int
 	// isLost is asked once for each event of an exchange.
 	isLost func() bool
 }
@@ -41,7 +41,7 @@ func (s *sidecar) send(kind, id string, at time.Time, body string, attributes ma
 		return
 	}
 	event := cloudevents.New()
-	event.SetID(fmt.Sprint(s.service, s.sequence))
+	event.SetID(fmt.Sprint(s.agent, s.sequence))
 	event.SetSource(s.service)
 	event.SetSubject("/v1/chat/completions")
 	event.SetType("io.kubeflow.serving.inference." + kind)
@@ -49,7 +49,7 @@ func (s *sidecar) send(kind, id string, at time.Time, body string, attributes ma
 	event.SetExtension("namespace", "shop")
 	event.SetExtension("correlationid", s.service+"-"+id)
 	event.SetExtension("requestid", id)
-	event.SetExtension("agentinstance", s.service)
+	event.SetExtension("agentinstance", s.agent)
 	event.SetExtension("agentsequence", fmt.Sprintf("%012d", s.sequence))
 	for name, value := range attributes {
 		event.SetExtension(name, value)
@@ -90,7 +90,9 @@ func newShop(t *testing.T, servers int) *shop {
 		s.servers, s.bucketDir = []*clitest.Table{a, b}, dirs[0]
 	}
 	start := func(service string, server int) *sidecar {
-		return &sidecar{t: t, server: s.servers[server%servers], service: service, isLost: func() bool { return false }}
+		return &sidecar{
+			t: t, server: s.servers[server%servers], service: service, agent: service, isLost: func() bool { return false },
+		}
 	}
 	s.gateway, s.model, s.fraud = start("gateway", 0), start("llm", 1), start("fraud", 0)
 	return s
@@ -257,6 +259,42 @@ func TestLateOuterHopLeavesItsInnerHopUnjudged(t *testing.T) {
 	followCommands(t, result)
 	if got := s.count(table.Filter{Text: "secret"}); got != 2 {
 		t.Errorf("got %d rows, want only both of bob's", got)
+	}
+}
+
+func TestLossesThatTheGatewaysVerdictForTheDayHides(t *testing.T) {
+	midnight := time.Now().UTC().Truncate(24 * time.Hour).Add(-48 * time.Hour)
+	// Each history has one complete request on the day before, and leaves a row of ada at the given time in the model.
+	tests := map[string]struct {
+		history func(s *shop, at time.Time)
+		flags   string
+	}{
+		"a gateway that was killed before midnight": {history: func(s *shop, at time.Time) {
+			successor := *s.gateway
+			successor.agent, successor.sequence = "successor", 0
+			successor.send("report", "", at.Add(time.Hour), `{"final":true}`, nil)
+		}},
+		"a gateway that went silent before the period": {
+			history: func(*shop, time.Time) {},
+			flags:   " --since " + midnight.Format(time.RFC3339),
+		},
+		"a sampled day with only failures": {history: func(s *shop, at time.Time) {
+			s.gateway.chat("sampled", midnight.Add(-time.Minute), time.Second, "bob", "question", 100)
+			s.gateway.send("failure", "failed", at.Add(time.Minute), `{}`, map[string]string{"userid": "bob"})
+			s.gateway.send("report", "", at.Add(time.Hour), `{"final":true}`, nil)
+		}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t, 1)
+			before, at := midnight.Add(-time.Hour), midnight.Add(10*time.Minute)
+			s.gateway.chat("whole", before, time.Second, "bob", "question", 1)
+			s.model.chat("whole", before, time.Millisecond, "", "question", 1)
+			s.model.chat("lost", at, time.Millisecond, "", "secret of ada", 1)
+			s.model.send("report", "", at.Add(time.Hour), `{"final":true}`, nil)
+			test.history(s, at)
+			clitest.CheckResult(t, s.run("erase user_id=ada --yes"+test.flags), 1, "without their outer hop")
+		})
 	}
 }
 

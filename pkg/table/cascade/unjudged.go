@@ -26,6 +26,15 @@ const (
 	lossMargin = time.Minute
 )
 
+// summedColumns are the sums of each aggregation here, in the order of these indexes.
+var summedColumns = []string{"request_bytes", "sampled_rate", "failed"}
+
+const (
+	requestBytesSum = iota
+	sampledRateSum
+	failedSum
+)
+
 // farFuture ends a period that is still open. Unlike table.MaxTimestamp, it can be written in a URL.
 var farFuture = table.NewTimestamp(time.Date(3000, 1, 1, 0, 0, 0, 0, time.UTC))
 
@@ -36,10 +45,15 @@ type judge struct {
 	request table.EraseRequest
 	// user is the column that names the user.
 	user *table.Column
-	// scope is the namespace, the team and the period of the erasure.
-	scope table.Filter
-	// fronts counts the rows of each service that has users, and that the erasure's filter admits.
-	fronts map[hop.Origin]table.Group
+	// team has the erasure's conditions on the namespace and the team. It lacks the period, because a gateway that went
+	// silent before the period can lack rows within the period.
+	team table.Filter
+	// all and anonymous count each service's rows, and those without a user.
+	all, anonymous map[hop.Origin]table.Group
+	// outerServices lists the services in front of each service.
+	outerServices map[hop.Origin][]hop.Origin
+	// verdicts holds the verdicts of each server, once findLosses has needed them.
+	verdicts [][]table.Completeness
 	// checked counts the rows whose hops were looked up.
 	checked int
 }
@@ -52,38 +66,27 @@ func (t Table) findUnjudged(
 	if j.user == nil {
 		return nil, nil
 	}
-	j.scope = table.Filter{Since: request.Filter.Since, Until: request.Filter.Until}.Within(request.Filter, t.TeamBy)
+	j.team = table.Filter{}.Within(request.Filter, t.TeamBy)
 
-	anonymous, err := j.countByOrigin(ctx, without(j.scope, j.user.Name))
-	if err != nil || len(anonymous) == 0 {
+	var err error
+	if j.anonymous, err = j.countByOrigin(ctx, without(j.team, j.user.Name)); err != nil || len(j.anonymous) == 0 {
 		return nil, err
 	}
-	if j.fronts, err = j.countByOrigin(ctx, j.scope); err != nil {
+	if j.all, err = j.countByOrigin(ctx, j.team); err != nil {
 		return nil, err
 	}
-	for origin, all := range j.fronts {
-		isAdmitted := request.Filter.Admits("service", origin.Service) && request.Filter.Admits("component", origin.Component)
-		if !isAdmitted || all.Exchanges <= anonymous[origin].Exchanges {
-			delete(j.fronts, origin)
-		}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(j.all)), j.hasUsers) {
+		return nil, nil
 	}
-	lossesInFront, err := j.findLossesInFront(ctx, anonymous)
-	if err != nil {
+	if err := j.findOuterServices(ctx); err != nil {
 		return nil, err
 	}
 
 	var unjudged []table.UnjudgedRows
-	for origin, rows := range anonymous {
-		filter := without(j.selectOrigin(origin), j.user.Name)
-		var suspects []suspect
-		if _, hasUsers := j.fronts[origin]; hasUsers && rows.Sums[0].Count < int64(rows.Exchanges) {
-			suspects = append(suspects, suspect{filter: without(filter, "request_bytes"), reason: table.UnjudgedRequest})
-		}
-		for _, period := range mergePeriods(lossesInFront[origin]) {
-			if period = period.Intersect(matcher.TimeRange()); period.Min <= period.Max {
-				filter.Since, filter.Until = period.Min.Time().Add(-hop.MaxSkew), period.Max.Time().Add(lossMargin)
-				suspects = append(suspects, suspect{filter: filter, reason: table.UnjudgedOuterHop})
-			}
+	for origin := range j.anonymous {
+		suspects, err := j.listSuspects(ctx, origin, matcher.TimeRange())
+		if err != nil {
+			return nil, err
 		}
 		for _, s := range suspects {
 			found, err := j.narrow(ctx, origin, s)
@@ -97,6 +100,52 @@ func (t Table) findUnjudged(
 	return unjudged, nil
 }
 
+// hasUsers reports whether a service has rows with a user, and the erasure's filter admits the service.
+func (j *judge) hasUsers(origin hop.Origin) bool {
+	filter := j.request.Filter
+	isAdmitted := filter.Admits("service", origin.Service) && filter.Admits("component", origin.Component)
+	return isAdmitted && j.all[origin].Exchanges > j.anonymous[origin].Exchanges
+}
+
+// isBehindUsers reports whether a service stands behind a service with users.
+func (j *judge) isBehindUsers(origin hop.Origin) bool {
+	return slices.ContainsFunc(j.outerServices[origin], j.hasUsers)
+}
+
+// listSuspects returns the anonymous rows of a service and a period that may have lost their user.
+func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period table.TimeRange) ([]suspect, error) {
+	var suspects []suspect
+	filter := without(j.selectOrigin(origin), j.user.Name)
+	filter.Since, filter.Until = j.request.Filter.Since, j.request.Filter.Until
+	rows := j.anonymous[origin]
+	if j.hasUsers(origin) && rows.Sums[requestBytesSum].Count < int64(rows.Exchanges) {
+		suspects = append(suspects, suspect{filter: without(filter, "request_bytes"), reason: table.UnjudgedRequest})
+	}
+	if !j.isBehindUsers(origin) {
+		return suspects, nil
+	}
+	// A lost response can have carried the only ID that the row shares with its outer hop.
+	if rows.Sums[failedSum].Count < int64(rows.Exchanges) {
+		suspects = append(suspects, suspect{filter: without(filter, "failed"), reason: table.UnjudgedOuterHop})
+	}
+
+	var losses []table.TimeRange
+	for _, service := range j.outerServices[origin] {
+		periods, err := j.findLosses(ctx, service)
+		if err != nil {
+			return nil, err
+		}
+		losses = append(losses, periods...)
+	}
+	for _, loss := range mergePeriods(losses) {
+		if loss = loss.Intersect(period); loss.Min <= loss.Max {
+			filter.Since, filter.Until = loss.Min.Time().Add(-hop.MaxSkew), loss.Max.Time().Add(lossMargin)
+			suspects = append(suspects, suspect{filter: filter, reason: table.UnjudgedOuterHop})
+		}
+	}
+	return suspects, nil
+}
+
 // without narrows a filter to the rows in which a field is NULL.
 func without(filter table.Filter, field string) table.Filter {
 	isNull := table.Comparison{Field: field, Operator: table.NotEqual, Value: table.AnyValue}
@@ -105,7 +154,7 @@ func without(filter table.Filter, field string) table.Filter {
 }
 
 func (j *judge) selectOrigin(origin hop.Origin) table.Filter {
-	filter := j.scope
+	filter := j.team
 	for _, condition := range [][2]string{
 		{"namespace", origin.Namespace}, {"service", origin.Service}, {"component", origin.Component},
 	} {
@@ -118,12 +167,11 @@ func (j *judge) selectOrigin(origin hop.Origin) table.Filter {
 	return filter
 }
 
-// countByOrigin returns weighted counts. The first sum of each group counts the rows with a whole request body.
 func (j *judge) countByOrigin(ctx context.Context, filter table.Filter) (map[hop.Origin]table.Group, error) {
 	filter.Engine = table.EngineEmbedded
 	result, err := j.Querier.Aggregate(ctx, table.AggregateQuery{
-		Filter: filter, GroupBy: []string{"namespace", "service", "component"}, Sums: []string{"request_bytes"},
-		IsWeighted: true, Limit: table.MaxGroups,
+		Filter: filter, GroupBy: []string{"namespace", "service", "component"}, Sums: summedColumns,
+		Limit: table.MaxGroups,
 	})
 	if err != nil {
 		return nil, err
@@ -138,71 +186,54 @@ func (j *judge) countByOrigin(ctx context.Context, filter table.Filter) (map[hop
 	return counts, nil
 }
 
-// findLossesInFront returns, for each service with anonymous rows, the periods in which a service with users in front
-// of that service may lack rows.
-func (j *judge) findLossesInFront(
-	ctx context.Context, anonymous map[hop.Origin]table.Group,
-) (map[hop.Origin][]table.TimeRange, error) {
-	losses, err := j.findLosses(ctx)
-	if err != nil || len(losses) == 0 {
-		return nil, err
+// findOuterServices follows the hops of each service's newest rows. It looks from both sides: a gateway may rarely use
+// one model, and a model may rarely be reached through one gateway.
+func (j *judge) findOuterServices(ctx context.Context) error {
+	j.outerServices = make(map[hop.Origin][]hop.Origin)
+	add := func(inner, outer hop.Origin) {
+		if inner != outer && !slices.Contains(j.outerServices[inner], outer) {
+			j.outerServices[inner] = append(j.outerServices[inner], outer)
+		}
 	}
-	// Both sides are sampled: a gateway may rarely use one model, and a model may rarely be reached through one gateway.
-	sampled := make(map[hop.Origin]int)
-	for origin, rows := range anonymous {
-		sampled[origin] = rows.Exchanges
-	}
-	for origin := range losses {
-		sampled[origin] = j.fronts[origin].Exchanges
-	}
-	isBehind := make(map[[2]hop.Origin]bool)
-	for origin, rows := range sampled {
-		query := table.Query{Filter: j.selectOrigin(origin), Limit: min(rows, linkSampleRows)}
+	for origin, rows := range j.all {
+		query := table.Query{Filter: j.selectOrigin(origin), Limit: min(rows.Exchanges, linkSampleRows)}
 		for chain, err := range j.readChains(ctx, query) {
 			if err != nil {
-				return nil, err
+				return err
 			}
 			for _, other := range slices.Concat(chain.Outer(), chain.Candidates) {
-				isBehind[[2]hop.Origin{origin, hop.NewOrigin(other)}] = true
+				add(origin, hop.NewOrigin(other))
 			}
 			for _, other := range slices.Concat(chain.Inner(), chain.Candidates) {
-				isBehind[[2]hop.Origin{hop.NewOrigin(other), origin}] = true
+				add(hop.NewOrigin(other), origin)
 			}
 		}
 	}
-
-	inFront := make(map[hop.Origin][]table.TimeRange)
-	for pair := range isBehind {
-		if inner, outer := pair[0], pair[1]; inner != outer {
-			inFront[inner] = append(inFront[inner], losses[outer]...)
-		}
-	}
-	return inFront, nil
+	return nil
 }
 
-// findLosses returns the periods in which each service with users may lack rows.
-func (j *judge) findLosses(ctx context.Context) (map[hop.Origin][]table.TimeRange, error) {
-	losses := make(map[hop.Origin][]table.TimeRange)
-	for _, server := range j.Servers {
-		verdicts, err := server.Completeness(ctx, j.scope.Since)
+// findLosses returns the periods in which a service may lack rows, according to any server.
+func (j *judge) findLosses(ctx context.Context, origin hop.Origin) (losses []table.TimeRange, err error) {
+	for _, server := range j.Servers[len(j.verdicts):] {
+		verdicts, err := server.Completeness(ctx, time.Time{})
 		if err != nil {
 			return nil, err
 		}
-		byService := make(map[[2]string][]table.Completeness)
-		for _, verdict := range verdicts {
-			service := [2]string{verdict.Namespace, verdict.Service}
-			byService[service] = append(byService[service], verdict)
-		}
-		for origin := range j.fronts {
-			days := byService[[2]string{origin.Namespace, origin.Service}]
-			sampled, err := j.findSampledPeriods(ctx, origin, days)
-			if err != nil {
-				return nil, err
-			}
-			losses[origin] = slices.Concat(losses[origin], sampled, unprovenPeriods(days))
-		}
+		j.verdicts = append(j.verdicts, verdicts)
 	}
-	maps.DeleteFunc(losses, func(_ hop.Origin, periods []table.TimeRange) bool { return len(periods) == 0 })
+	for _, verdicts := range j.verdicts {
+		var days []table.Completeness
+		for _, verdict := range verdicts {
+			if verdict.Namespace == origin.Namespace && verdict.Service == origin.Service {
+				days = append(days, verdict)
+			}
+		}
+		sampled, err := j.findSampledPeriods(ctx, origin, days)
+		if err != nil {
+			return nil, err
+		}
+		losses = slices.Concat(losses, sampled, unprovenPeriods(days))
+	}
 	return losses, nil
 }
 
@@ -211,17 +242,17 @@ func (j *judge) findLosses(ctx context.Context) (map[hop.Origin][]table.TimeRang
 func (j *judge) findSampledPeriods(
 	ctx context.Context, origin hop.Origin, days []table.Completeness,
 ) (periods []table.TimeRange, err error) {
-	if all := j.fronts[origin]; len(days) == 0 || all.Weight <= int64(all.Exchanges) {
+	if len(days) == 0 || !mayBeSampled(j.all[origin]) {
 		return nil, nil
 	}
-	query := table.AggregateQuery{Filter: j.selectOrigin(origin), Step: table.Day, IsWeighted: true}
+	query := table.AggregateQuery{Filter: j.selectOrigin(origin), Step: table.Day, Sums: summedColumns}
 	query.Filter.Since, query.Filter.Until = days[len(days)-1].Day, days[0].Day.Add(oneDay)
 	query.Filter.Engine = table.EngineEmbedded
 	result, err := j.Querier.Aggregate(ctx, query)
 
 	since := table.NewTimestamp(query.Filter.Since)
 	for _, day := range result.Groups {
-		if isUnsampled := day.Weight <= int64(day.Exchanges); !isUnsampled {
+		if mayBeSampled(day) {
 			continue
 		}
 		if since < day.Start {
@@ -233,6 +264,11 @@ func (j *judge) findSampledPeriods(
 		periods = append(periods, table.TimeRange{Min: since, Max: farFuture})
 	}
 	return periods, err
+}
+
+// mayBeSampled reports whether some rows have a weight, or whether all are failures, which bypass sampling.
+func mayBeSampled(rows table.Group) bool {
+	return rows.Exchanges > 0 && (rows.Sums[sampledRateSum].Count > 0 || rows.Sums[failedSum].Total == int64(rows.Exchanges))
 }
 
 // unprovenPeriods returns the periods in which a service's verdicts do not rule out lost rows. days is sorted, the
@@ -251,8 +287,12 @@ func unprovenPeriods(days []table.Completeness) (periods []table.TimeRange) {
 			continue
 		}
 		period := table.TimeRange{Min: table.NewTimestamp(since), Max: table.NewTimestamp(verdict.Day.Add(oneDay))}
-		if isLatest := i == 0; isLatest && !isProven {
-			period.Max = farFuture // Later days have no verdict if none of the service's events arrives any more.
+		// The events of an agent that went silent can be lost beyond midnight, without a sign in the later verdicts.
+		switch isLatest := i == 0; {
+		case isLatest && !isProven:
+			period.Max = farFuture
+		case !isLatest && verdict.SilentAgents > 0:
+			period.Max = table.NewTimestamp(days[i-1].Day.Add(oneDay))
 		}
 		periods = append(periods, period)
 	}
@@ -318,8 +358,8 @@ func (j *judge) isJudged(ctx context.Context, chain hop.Chain, reason table.Unju
 		return isSet
 	}
 	isAnonymousFront := func(x *table.Exchange) bool {
-		_, hasUsers := j.fronts[hop.NewOrigin(x)]
-		return hasUsers && hasRequest(x)
+		origin := hop.NewOrigin(x)
+		return j.hasUsers(origin) && !j.isBehindUsers(origin) && hasRequest(x)
 	}
 	switch x := chain.Hops[chain.Index]; {
 	case slices.ContainsFunc(chain.Hops, namesUser), slices.ContainsFunc(chain.Outer(), isAnonymousFront):
@@ -351,7 +391,7 @@ func (j *judge) readChains(ctx context.Context, query table.Query) iter.Seq2[hop
 				return
 			}
 			for rows := range slices.Chunk(batch, chainRows) {
-				chains, err := hop.FindAmong(ctx, j.Querier, table.Filter{Where: j.scope.Where}, rows, nil)
+				chains, err := hop.FindAmong(ctx, j.Querier, j.team, rows, nil)
 				if err != nil {
 					yield(hop.Chain{}, err)
 					return
