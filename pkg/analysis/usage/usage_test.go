@@ -222,7 +222,7 @@ func TestDoubleCounting(t *testing.T) {
 			names := strings.Split(row, "/")
 			rows = append(rows, &table.Exchange{
 				Time: table.NewTimestamp(start), DurationMS: new(int64(100 - i)), Model: "a",
-				Service: names[0], Component: names[1], ResponseID: names[2],
+				Service: names[0], Component: names[1], ResponseID: "chatcmpl-4f9a1c7be02d" + names[2],
 			})
 		}
 		// The newest rows belong to a busy service without hops.

@@ -519,6 +519,14 @@ func (s *simulation) checkMissing() {
 		}
 	}
 	wantMissing := highestOld - deliveredOld
+	// Unlike a real agent, the simulation can number a new event below an old one. The lowest event decides about the
+	// gap before it.
+	if highestOld > 0 {
+		bySequence := func(a, b func() *table.Event) int { return int(a().Sequence) - int(b().Sequence) }
+		if lowest := slices.MinFunc(s.delivered, bySequence)(); !lowest.Time.Before(noon) {
+			wantMissing -= lowest.Sequence - 1
+		}
+	}
 	wantInFlight := highest - uint64(len(s.delivered)) - wantMissing
 
 	verdicts, err := s.db.Completeness(s.t.Context(), time.Time{})
