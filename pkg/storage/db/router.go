@@ -21,7 +21,7 @@ import (
 )
 
 // DefaultTrinoMinBytes is the default of [Options.TrinoMinBytes]. It is about eight million short chats. For three
-// million, make bench SUITE=trino measured 5 s of CPU time in the embedded engine, and 41 s in Trino's workers.
+// million, make bench SUITE=trino measured 15 s of CPU time in the embedded engine, and 60 s in Trino's workers.
 const DefaultTrinoMinBytes = 4 << 30
 
 // Trino answers queries over tables of an [objstore.Catalog], as [table.Querier] does over their rows. exchanges and
