@@ -162,7 +162,7 @@ func (h *Head) markFlushed(s *segment) error {
 		if err := h.dir.Rename(s.fileName(), renamed.fileName()); err != nil {
 			return err
 		}
-		s.segmentName = renamed
+		s.extension = flushedExtension // Snapshots read the ID without a lock, so it must not be written.
 	}
 	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
 		return err
