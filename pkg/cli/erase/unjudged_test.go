@@ -143,12 +143,16 @@ func TestModel(t *testing.T) {
 		"losses in flight":   {gatewayLoss: 0.2, modelLoss: 0.2, sampledRate: 1, step: 5 * time.Second},
 		"sampled separately": {sampledRate: 2, step: 2 * time.Hour},
 	}
+	seeds := *modelSeeds
+	if testing.Short() {
+		seeds = 1
+	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const requests = 40
 			var erasuresWithRemains int
-			for seed := range *modelSeeds {
+			for seed := range seeds {
 				random := rand.New(rand.NewPCG(uint64(seed), 90))
 				s := newShop(t, 1+seed%2)
 				s.gateway.isLost = func() bool { return random.Float64() < test.gatewayLoss }

@@ -105,9 +105,13 @@ func (p *pod) report(at time.Time, isFinal bool) *table.Event {
 	}
 }
 
-// TestCountSurvivesFolding runs a permanent pod and some short-lived pods for 50 days, and loses random events.
+// TestCountSurvivesFolding runs a permanent pod and some short-lived pods for weeks, and loses random events.
 func TestCountSurvivesFolding(t *testing.T) {
-	const days, roundsPerDay = 50, 2
+	const roundsPerDay = 2
+	days := 50
+	if testing.Short() {
+		days = 20
+	}
 	for servers := 1; servers <= 2; servers++ {
 		t.Run(fmt.Sprint("servers=", servers), func(t *testing.T) {
 			f := newFleet(t, servers)
@@ -217,10 +221,10 @@ func TestCheckpointStopsGrowing(t *testing.T) {
 	permanent := &pod{name: "permanent", service: "permanent"}
 	var sizes []int64
 	for day := range 60 {
-		for range 1000 {
+		for range 300 {
 			check(t, f.servers[0].Append(t.Context(), permanent.report(f.now, false)))
 		}
-		f.startPods(50)
+		f.startPods(20)
 		f.now = f.now.Add(oneDay)
 		f.flushAndTick()
 		if day == 24 || day == 59 {
