@@ -82,7 +82,7 @@ func (db *DB) countJournalFailures(task func(context.Context) error) func(contex
 	}
 }
 
-// cleanUp deletes the tombstones, the exchanges and the scores that have expired by a day.
+// cleanUp deletes the tombstones, the exchanges and the scores that have expired as of the midnight that began today.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	// Ignore a failed purge of the journal. Only old tombstones must be purged, which tombstones.expire checks.
 	_ = db.journal.PurgeVersions(ctx, "")

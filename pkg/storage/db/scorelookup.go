@@ -130,7 +130,7 @@ func (a *attacher) lookUp(ctx context.Context, entries []*waiting.Entry, since t
 	return lookups, nil
 }
 
-// chooseHops decides the lookups whose matches may be hops of one request, such as a transformer and its predictor.
+// chooseHops picks one exchange for each score whose ID may match several hops of one request, as behind a gateway.
 func (a *attacher) chooseHops(ctx context.Context, lookups []*lookup) error {
 	var undecided []*lookup
 	var rows []*table.Exchange

@@ -14,8 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
-// teamScope selects the files of the namespace and the team that a filter names. The faults and the leftovers of all
-// other files are no concern of an erasure by that filter.
+// teamScope selects the files of the namespace and the team that a filter names. An erasure by that filter ignores
+// all other files, even if they are unreadable or have old versions.
 type teamScope struct {
 	matcher *rowfilter.Matcher
 	teamBy  string

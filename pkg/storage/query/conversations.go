@@ -361,7 +361,7 @@ func newTurnLookup(query table.ConversationQuery, candidates []*table.Exchange) 
 	return lookup
 }
 
-// findListed returns the IDs of the conversations with a turn in this partition that an earlier page has covered.
+// findListed returns the IDs of the conversations that an earlier page has listed, as far as this partition shows.
 func (l *turnLookup) findListed(ctx context.Context, p *plan, partition *Partition) ([]string, error) {
 	set, release, err := partition.openConversations(ctx, l.ids)
 	if err != nil {

@@ -152,7 +152,7 @@ func (r *ranker) scanValues(
 // shortlist keeps, in order, the rows that can be among the next r.passRows results, judged without correlation IDs.
 func (r *ranker) shortlist(rows []rankedRow) []rankedRow {
 	// r.after is the last row already returned. A row with the same sort value and time may have been returned too, so
-	// only the strictly later rows count toward the limit r.passRows.
+	// only the strictly later rows count toward r.passRows, the number of rows that one scan of the files selects.
 	var later []*rankedRow
 	if r.after != nil {
 		rows = slices.DeleteFunc(rows, func(row rankedRow) bool { return r.compareRoughly(&row, r.after) < 0 })
