@@ -121,7 +121,8 @@ func TestTableSharding(t *testing.T) {
 
 	for shards := 1; shards <= maxShards; shards++ {
 		t.Run(fmt.Sprintf("%d shards", shards), func(t *testing.T) {
-			values := fmt.Sprintf("{tables: %d, catalog: '%s', secret: keys, broker: %s}", shards, catalogURL, broker)
+			values := fmt.Sprintf("{tables: %d, bucket: 's3://journal', catalog: '%s', secret: keys, broker: %s}",
+				shards, catalogURL, broker)
 			objects := renderTable(t, values)
 			if got, want := len(objects), shards*objectsPerShard+sharedObjects; got != want {
 				t.Errorf("got %d objects, want %d", got, want)
