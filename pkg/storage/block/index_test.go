@@ -56,8 +56,8 @@ func isRuledOut(t *testing.T, content []byte, lookups ...table.Lookup) (bool, in
 	return err != nil, reader.reads.Load()
 }
 
-// locatorOf returns the bytes of a file's locator.
-func locatorOf(content []byte) []byte {
+// findLocator returns the bytes of a file's locator.
+func findLocator(content []byte) []byte {
 	return content[len(content)-trailerBytes-1-locatorBytes:][:locatorBytes]
 }
 
@@ -218,10 +218,10 @@ func TestFileWithoutAUsableIndexIsScanned(t *testing.T) {
 	withLocator := func(change func(*locator)) []byte {
 		content := writeRows(t, rows)
 		var at locator
-		_, err := binary.Decode(locatorOf(content), binary.LittleEndian, &at)
+		_, err := binary.Decode(findLocator(content), binary.LittleEndian, &at)
 		check(t, err)
 		change(&at)
-		_, err = binary.Encode(locatorOf(content), binary.LittleEndian, at)
+		_, err = binary.Encode(findLocator(content), binary.LittleEndian, at)
 		check(t, err)
 		return content
 	}

@@ -118,7 +118,7 @@ type Head struct {
 	// segments is the log, oldest first. It is never empty, unless the head is read-only.
 	segments   []*segment
 	lastNumber uint64
-	// reserveBytes is the disk space that is set aside for copying pending events on a full volume.
+	// reserveBytes is the disk space that is reserved for copying pending events on a full volume.
 	reserveBytes int64
 	pending      map[table.Digest]pendingEvent
 	// ledger is nil if the head is read-only.
