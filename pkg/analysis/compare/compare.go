@@ -16,19 +16,23 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const revisionField = "revision"
+const (
+	revisionField     = "revision"
+	maxListedServices = 5
+)
 
-// revisionScope has the fields in which two Revisions must agree to be versions of the same thing.
-var revisionScope = []string{"namespace", "service", "component"}
+// serviceFields identify a service. Two values must agree in them to be versions of the same thing.
+var serviceFields = []string{"namespace", "service", "component"}
 
 // Comparison is the result of [New].
 type Comparison struct {
 	// Field is the column or attribute whose values are compared.
 	Field string
-	// Pairs has the worse candidates first, and then those with too few requests.
+	// Pairs lists the worse candidates first, and then the pairs that cannot be judged.
 	Pairs []Pair
 	// Report is the usage of the same requests. Its warnings apply to the comparison.
 	Report *usage.Report
@@ -46,11 +50,16 @@ type Pair struct {
 	Scope     string `json:"scope"`
 	Baseline  Side   `json:"baseline"`
 	Candidate Side   `json:"candidate"`
-	// Verdict is the first of worse, too few requests, better and no difference that one of the measures has.
+	// Verdict is the first of worse, silent, too few requests, better and no difference that applies.
 	Verdict Verdict `json:"verdict"`
 	// Summary is the verdict as a sentence.
 	Summary  string    `json:"summary"`
 	Measures []Measure `json:"measures"`
+
+	// service holds the conditions that select the pair's service, such as "namespace=prod service=shop".
+	service string
+	// silence is nil unless one side has fallen silent.
+	silence *silence
 }
 
 // Side is the baseline or the candidate of a [Pair].
@@ -58,6 +67,9 @@ type Side struct {
 	Value string
 	// Filter selects the requests.
 	Filter table.Filter
+
+	// logged counts the rows, without their weights.
+	logged int
 }
 
 // MarshalText returns the value.
@@ -71,9 +83,9 @@ type scope struct {
 	samples []*sample
 }
 
-// New compares the values of the last field of query.By, among the requests that agree in the other fields. Revisions
-// must also agree in namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it
-// compares each Revision with the oldest one, and each value of another field with the one that has the most requests.
+// New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
+// namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
+// Revision with the oldest one, and each value of another field with the one that has the most requests.
 // The error matches [table.ErrInvalid] for a bad query.
 func New(
 	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string,
@@ -87,10 +99,7 @@ func New(
 	}
 	c := &Comparison{Field: query.By[len(query.By)-1], isNamed: isNamed}
 	query.Step = ""
-	if c.Field == revisionField {
-		isImplied := func(field string) bool { return slices.Contains(revisionScope, field) }
-		query.By = slices.Concat(revisionScope, slices.DeleteFunc(slices.Clone(query.By), isImplied))
-	}
+	query.By = withServiceFields(query.By)
 	var err error
 	if c.Report, err = usage.NewReport(ctx, querier, query); err != nil {
 		return nil, err
@@ -121,10 +130,32 @@ func New(
 		}
 	}
 	for _, m := range matches {
-		c.Pairs = append(c.Pairs, c.judge(m.scope, m.baseline, m.candidate, len(matches)))
+		pair := c.judge(m.scope, m.baseline, m.candidate, len(matches))
+		if pair.Verdict != Worse {
+			if pair.silence, err = findSilence(ctx, querier, pair); err != nil {
+				return nil, err
+			}
+		}
+		if pair.silence != nil {
+			pair.Verdict = Silent
+		}
+		pair.Summary = c.summarize(pair)
+		c.Pairs = append(c.Pairs, pair)
 	}
 	slices.SortStableFunc(c.Pairs, func(a, b Pair) int { return comparePrecedence(a.Verdict, b.Verdict) })
 	return c, nil
+}
+
+// withServiceFields puts [serviceFields] first, and keeps the compared field last, even if it is one of them.
+func withServiceFields(by []string) []string {
+	compared := by[len(by)-1]
+	var fields []string
+	for _, field := range slices.Concat(serviceFields, by) {
+		if field != compared && !slices.Contains(fields, field) {
+			fields = append(fields, field)
+		}
+	}
+	return append(fields, compared)
 }
 
 // readScopes counts the requests again, without weights: a row that stands for 100 requests is the evidence of one.
@@ -215,9 +246,7 @@ func (c *Comparison) chooseBaseline(ctx context.Context, querier table.Querier, 
 
 	firstRequests := map[*sample]time.Time{}
 	for _, revision := range s.samples {
-		filter := c.side(s.values, revision).Filter
-		filter.Engine = table.EngineEmbedded // The period may have no end, which a search through Trino needs.
-		first, err := usage.FindFirstRequest(ctx, querier, filter)
+		first, err := findRequest(ctx, querier, table.Query{Filter: c.side(s.values, revision).Filter, OldestFirst: true})
 		if err != nil {
 			return nil, err
 		}
@@ -238,7 +267,7 @@ func (s *scope) findNamed(baseline, candidate string) (*sample, []*sample) {
 
 func (c *Comparison) side(scope []string, s *sample) Side {
 	row := usage.Row{Values: slices.Concat(scope, []string{s.value})}
-	return Side{Value: s.value, Filter: c.Report.RowFilter(row)}
+	return Side{Value: s.value, Filter: c.Report.RowFilter(row), logged: s.logged}
 }
 
 func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs int) Pair {
@@ -248,6 +277,7 @@ func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs in
 		Baseline:  c.side(scope, baseline),
 		Candidate: c.side(scope, candidate),
 		Verdict:   NoDifference,
+		service:   c.serviceConditions(scope),
 	}
 	for _, m := range measures {
 		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit}
@@ -261,13 +291,29 @@ func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs in
 		pair.Measures = append(pair.Measures, measure)
 	}
 	pair.Measures = append(pair.Measures, scoreMeasures(baseline.totals, candidate.totals)...)
+	return pair
+}
 
-	subject := fmt.Sprintf("%s %q", c.Field, candidate.value)
+// serviceConditions returns the words of a filter for the service of a scope.
+func (c *Comparison) serviceConditions(scope []string) string {
+	var conditions []string
+	for i, value := range scope {
+		if field := c.Report.By[i]; value != "" && slices.Contains(serviceFields, field) {
+			conditions = append(conditions, strutil.ShellWord(field+"="+value))
+		}
+	}
+	return strings.Join(conditions, " ")
+}
+
+func (c *Comparison) summarize(pair Pair) string {
+	subject := fmt.Sprintf("%s %q", c.Field, pair.Candidate.Value)
 	if pair.Scope != "" {
 		subject += fmt.Sprintf(" of %q", pair.Scope)
 	}
-	pair.Summary = fmt.Sprintf(summaries[pair.Verdict], subject, baseline.value)
-	return pair
+	if pair.Verdict == Silent {
+		return fmt.Sprintf("The %s cannot be judged: %s.", subject, pair.silence)
+	}
+	return fmt.Sprintf(summaries[pair.Verdict], subject, pair.Baseline.Value)
 }
 
 var summaries = map[Verdict]string{
@@ -280,7 +326,7 @@ var summaries = map[Verdict]string{
 // Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].
 func (c *Comparison) Notes() []string {
 	if len(c.Pairs) == 0 {
-		return []string{fmt.Sprintf("There is nothing to compare: the requests lack two such values of %s.", c.Field)}
+		return []string{fmt.Sprintf("There is nothing to compare: no service has two such values of %s.", c.Field)}
 	}
 	notes := []string{"The verdicts treat requests as independent, " +
 		"so a batch that fails together or a few long conversations can cause a false one."}
@@ -297,16 +343,19 @@ func (c *Comparison) Notes() []string {
 // Gate decides whether the candidates may be rolled out: they may if it returns false and nil. An error says why it
 // cannot tell.
 func (c *Comparison) Gate() (isWorse bool, err error) {
+	services := c.services()
 	switch {
 	case c.unreadable > 0:
 		return false, fmt.Errorf("some files are unreadable (%d)", c.unreadable)
 	case len(c.Pairs) == 0:
-		return false, fmt.Errorf("the requests lack two such values of %s", c.Field)
+		return false, fmt.Errorf("no service has two such values of %s", c.Field)
+	case c.isNamed && len(services) > 1:
+		return false, fmt.Errorf("the values match several services, so add one of these filters: %s",
+			strutil.JoinFirst(services, maxListedServices))
 	case c.Pairs[0].Verdict == Worse:
 		return true, nil
-	case c.Pairs[0].Verdict == TooFewRequests:
-		return false, fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
-			c.Pairs[0].Candidate.Value, c.Pairs[0].Baseline.Value)
+	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
+		return false, c.Pairs[0].missingEvidence()
 	}
 	// Only Knative's numbers prove which value is the canary. If it is worse, its predecessor is "better".
 	for _, pair := range c.Pairs {
@@ -316,6 +365,33 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 		}
 	}
 	return false, nil
+}
+
+// services returns a filter for each service that has a pair, in ascending order.
+func (c *Comparison) services() []string {
+	var services []string
+	for _, pair := range c.Pairs {
+		services = append(services, pair.service)
+	}
+	slices.Sort(services)
+	return slices.Compact(services)
+}
+
+// missingEvidence says why a pair cannot be judged, and what to do about it.
+func (p Pair) missingEvidence() error {
+	switch {
+	case p.silence != nil:
+		return fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", p.silence)
+	case p.Baseline.logged == 0:
+		return fmt.Errorf("the baseline %q has never logged a request: check its name. "+
+			"If it runs without the sidecar, skip the gate for this rollout", p.Baseline.Value)
+	case p.Candidate.logged == 0:
+		return fmt.Errorf("%q has logged no request yet: check its name, and that it is ready and gets traffic",
+			p.Candidate.Value)
+	default:
+		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
+			p.Candidate.Value, p.Baseline.Value)
+	}
 }
 
 // hasLatestRevision reports whether Knative's numbers, as in shop-00002, show that the candidate is the latest Revision

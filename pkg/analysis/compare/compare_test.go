@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
@@ -277,6 +278,82 @@ func TestGate(t *testing.T) {
 		}
 		if got != test.want {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+// start is the time at which the tests' rollouts begin.
+var start = time.Date(2026, 11, 2, 12, 0, 0, 0, time.UTC)
+
+// steady returns successful requests at equal intervals. The first is at the second from, and the last before the
+// second until.
+func steady(name string, requests, from, until int, changes ...func(*table.Exchange)) table.Rows {
+	interval := time.Duration(until-from) * time.Second / time.Duration(requests)
+	var rows table.Rows
+	for i := range requests {
+		row := revision(name, 1, 0, 0, changes...)[0]
+		row.Time = table.NewTimestamp(start.Add(time.Duration(from)*time.Second + time.Duration(i)*interval))
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+func TestGateNeedsBothSides(t *testing.T) {
+	const pass, worse = "pass", "worse"
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
+	staging := func(x *table.Exchange) { x.Namespace = "staging" }
+	// The old Revision logs one request each second, for 15 minutes.
+	old := steady("shop-1", 900, 0, 900)
+	tests := map[string]struct {
+		rows []table.Rows
+		want string
+	}{
+		"both go on": {[]table.Rows{old, steady("shop-2", 900, 0, 900)}, pass},
+		"the canary has died": {
+			[]table.Rows{old, steady("shop-2", 300, 0, 300)},
+			`"shop-2" has logged no request since 2026-11-02T12:04:59Z, while "shop-1" has logged 600`,
+		},
+		"the baseline has died": {
+			[]table.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
+		},
+		"the canary has died before the period": {
+			[]table.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02T11:58:59Z`,
+		},
+		"half of 39 requests is too little": {[]table.Rows{old, steady("shop-2", 861, 0, 861)}, pass},
+		"half of 40 requests is enough":     {[]table.Rows{old, steady("shop-2", 860, 0, 860)}, "no request since"},
+		"a small canary pauses":             {[]table.Rows{old, steady("shop-2", 200, 0, 820)}, pass},
+		"a late canary has died":            {[]table.Rows{old, steady("shop-2", 200, 750, 850)}, "no request since"},
+		"a sampled canary pauses":           {[]table.Rows{old, steady("shop-2", 200, 0, 820, sampled)}, pass},
+		"the canary's events are late": {
+			[]table.Rows{steady("shop-1", 1000, 0, 10), steady("shop-2", 700, 0, 7)}, pass,
+		},
+		"worse, and then silent":      {[]table.Rows{old, steady("shop-2", 300, 0, 300, slow)}, worse},
+		"one request":                 {[]table.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for more"},
+		"the canary has never logged": {[]table.Rows{old}, "no request yet"},
+		"the baseline has no sidecar": {[]table.Rows{steady("shop-2", 900, 0, 900)}, "skip the gate"},
+		"another namespace is worse": {
+			[]table.Rows{
+				old, steady("shop-2", 900, 0, 900),
+				steady("shop-1", 900, 0, 900, staging), steady("shop-2", 900, 0, 900, staging, slow),
+			},
+			"filters: namespace=ns service=shop, namespace=staging service=shop",
+		},
+	}
+	for name, test := range tests {
+		period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
+		c, err := New(t.Context(), rowQuerier{rows: slices.Concat(test.rows...)}, period, "shop-1", "shop-2")
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		got := pass
+		if isWorse, err := c.Gate(); err != nil {
+			got = err.Error()
+		} else if isWorse {
+			got = worse
+		}
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
 }

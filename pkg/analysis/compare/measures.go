@@ -30,10 +30,12 @@ const (
 	NoDifference Verdict = "no difference"
 	// TooFewRequests means that a large change for the worse was neither found nor ruled out.
 	TooFewRequests Verdict = "too few requests"
+	// Silent means that one side has stopped logging while the other side went on. It applies only to a [Pair].
+	Silent Verdict = "silent"
 )
 
 // precedence lists first the verdict that decides over the others.
-var precedence = []Verdict{Worse, TooFewRequests, Better, NoDifference}
+var precedence = []Verdict{Worse, Silent, TooFewRequests, Better, NoDifference}
 
 func comparePrecedence(a, b Verdict) int {
 	return slices.Index(precedence, a) - slices.Index(precedence, b)
@@ -88,6 +90,8 @@ type Measure struct {
 type sample struct {
 	value  string
 	totals usage.Totals
+	// logged counts the rows, without their weights.
+	logged int
 	// A request that is in flight, that hangs, or whose response was lost is unanswered.
 	failed, succeeded, unanswered count
 	durations, firstTokens        durations
@@ -98,6 +102,7 @@ type sample struct {
 // addResults adds an unweighted group whose last values are failed and sampled_rate, with histograms of duration_ms
 // and first_token_ms.
 func (s *sample) addResults(group table.Group) {
+	s.logged += group.Exchanges
 	failed, weight := splitGroup(group)
 	switch requests := weigh(int64(group.Exchanges), weight); failed {
 	case "true":

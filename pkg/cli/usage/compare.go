@@ -41,7 +41,7 @@ func (f *compareFlags) addTo(command *cobra.Command) {
 		"which then defaults to revision. Without them, the baseline is the oldest Revision, or else the busiest value")
 	flags.Lookup("compare").NoOptDefVal = allValues
 	flags.BoolVar(&f.failIfWorse, "fail-if-worse", false,
-		"with --compare, exit with 1 if a candidate is worse, and with 2 if there are too few requests to tell")
+		"with --compare, exit with 1 if a candidate is worse, and with 2 if the requests cannot tell")
 	command.MarkFlagsMutuallyExclusive("compare", "step")
 
 	// pflag does not record where a flag stood, but it normalizes each name when it reaches it.

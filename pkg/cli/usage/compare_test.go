@@ -25,7 +25,8 @@ func TestCompare(t *testing.T) {
 	if len(blocks) != 4 {
 		t.Fatalf("got the blocks %q, want 4", blocks)
 	}
-	gate, output, byVersion, versionGate := blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1]
+	// TestCanaryGate in test/e2e runs the last block.
+	gate, output, versionGate := blocks[0][1], blocks[1][1], blocks[2][1]
 
 	tt := clitest.NewTable(t)
 	const shop = chat + "namespace=default inferenceservicename=shop "
@@ -47,11 +48,11 @@ func TestCompare(t *testing.T) {
 	}{
 		{gate, 1, "requests as independent"},
 		{versionGate, 1, `is worse than "v1".`},
-		{byVersion, 0, `"scope":"shop","baseline":"v1","candidate":"v2","verdict":"worse"`},
+		{"usage --by service,version --compare=v1,v2 -o json", 0, `"scope":"default/shop","baseline":"v1","candidate":"v2","verdict":"worse"`},
 		{"usage --compare", 0, `is worse than "shop-00001".`},
 		{"usage --compare --fail-if-worse", 1, `to compare the revision "shop-00003"`},
 		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, "is better than"},
-		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, "too few requests"},
+		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, `"shop-00004" has logged no request yet`},
 		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot judge"},
 		{csvSince2020, 0, ",v1,v2,duration_p50_ms,40,60,worse,2020-01-01T00:00:00Z,"},
 		{csvSince2020, 0, ",v1,'=v3,cost_per_success,,,,2020-01-01T00:00:00Z,"},
@@ -65,4 +66,23 @@ func TestCompare(t *testing.T) {
 	} {
 		clitest.CheckResult(t, cli.Run(t, strings.TrimSpace(test.command)+" --from "+tt.URL), test.status, test.want)
 	}
+}
+
+// TestGateAsksForOneService follows the gate's advice. The canary in prod has logged nothing, and the one in staging is
+// fine.
+func TestGateAsksForOneService(t *testing.T) {
+	tt := clitest.NewTable(t)
+	const shop = chat + "inferenceservicename=shop "
+	addResponses(tt, time.Now().Add(-time.Minute), slices.Concat(
+		slices.Repeat([]string{shop + "namespace=prod version=v1"}, 100),
+		slices.Repeat([]string{shop + "namespace=staging version=v1", shop + "namespace=staging version=v2"}, 100),
+	)...)
+
+	gate := "usage --by version --compare=v1,v2 --fail-if-worse --from " + tt.URL
+	refusal := cli.Run(t, gate)
+	clitest.CheckResult(t, refusal, 2, "several services")
+	_, advice, _ := strings.Cut(strings.TrimSpace(refusal.Stderr), "one of these filters: ")
+	prod, staging, _ := strings.Cut(advice, ", ")
+	clitest.CheckResult(t, cli.Run(t, gate+" "+prod), 2, `"v2" has logged no request yet`)
+	clitest.CheckResult(t, cli.Run(t, gate+" "+staging), 0, "shows no difference")
 }
