@@ -24,6 +24,7 @@ builds:
 - {id: controller, main: ./cmd/controller}
 - {id: inferenceservice-controller, main: ./cmd/inferenceservice-controller}
 - {id: queue-proxy, main: ./cmd/queue-proxy}
+- {id: sidenote, main: ./cmd/sidenote}
 - {id: webhook, main: ./cmd/webhook}
 - {id: judge, main: ./samples/judge}
 - {id: event-display, main: ./test/test_images/event-display}

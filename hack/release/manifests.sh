@@ -40,5 +40,7 @@ done
 write_manifest table-direct config/table/table.yaml config/table-direct
 write_manifest sample-deployment samples/deployment
 write_manifest sample-judge samples/judge/cluster.yaml
+write_manifest sample-gate samples/gate/{rbac,job}.yaml
+write_manifest sample-gate-argo-rollouts samples/gate/{rbac,argo-rollouts}.yaml
 
 sed -n "s|.*image: \($KO_DOCKER_REPO/\)|\1|p" "$dist"/*.yaml | sort -u >"$dist/images.txt"
