@@ -29,7 +29,7 @@ var (
 // buffer, and must clone each string that they keep.
 //
 // A field pattern is a path of JSON field names separated by dots, in which * is any field or array element, as in
-// "tools.*.authorization".
+// "choices.*.message".
 type protocol interface {
 	name() Protocol
 	family() Family
@@ -49,7 +49,8 @@ type protocol interface {
 	decodeRequest(d Decoder, body Body, p *Payload)
 	decodeResponse(d Decoder, body Body, p *Payload)
 
-	// credentials returns the patterns of the fields that the API defines as secrets.
+	// credentials returns the patterns of the fields that the API defines as secrets. Those of an MCP server have no
+	// fixed place: see findRemoteTools.
 	credentials() []string
 	// structure returns the patterns of the fields that have no data of a user, and without which the rest is unusable,
 	// such as roles, token counts and the definitions of tools.

@@ -27,12 +27,7 @@ func (anthropic) name() Protocol           { return ProtocolAnthropic }
 func (anthropic) routes() []Route          { return nil }
 func (anthropic) outputRepeats() []string  { return nil }
 func (anthropic) volatileFields() []string { return []string{"content.*.signature"} }
-
-func (anthropic) credentials() []string {
-	return []string{
-		"mcp_servers.*.authorization_token", "requests.*.params.mcp_servers.*.authorization_token",
-	}
-}
+func (anthropic) credentials() []string    { return nil }
 
 func (anthropic) partLists() map[string]partListReader {
 	return map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts}
@@ -172,9 +167,6 @@ func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 }
 
 func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	if !isEmpty(request.Get("mcp_servers")) {
-		return ReplayAgentCall
-	}
 	if container := request.Get("container"); container.Str != "" || container.Get("id").Str != "" {
 		return ReplayServerState
 	}

@@ -33,8 +33,6 @@ func (gemini) routes() []Route {
 
 func (gemini) credentials() []string {
 	return []string{
-		"tools.*.mcpServers.*.streamableHttpTransport.headers.*",
-		"tools.*.mcp_servers.*.streamable_http_transport.headers.*",
 		"tools.*.retrieval.externalApi.authConfig.apiKeyConfig.apiKeyString",
 		"tools.*.retrieval.externalApi.apiAuth.apiKeyConfig.apiKeyString",
 	}
@@ -319,11 +317,6 @@ func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 func (gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	if firstField(request, "cachedContent", "cached_content").Exists() {
 		return ReplayServerState
-	}
-	for _, tool := range elements(request.Get("tools")) {
-		if hasAnyField(tool, "mcpServers", "mcp_servers") {
-			return ReplayAgentCall
-		}
 	}
 	return ReplaySafe
 }

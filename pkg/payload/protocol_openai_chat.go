@@ -212,9 +212,7 @@ func collectChoices(c *collector, choices gjson.Result) {
 }
 
 // replayBlocker covers LiteLLM, which accepts the MCP tools of the Responses API here too.
-func (openAIChat) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	return remoteToolsBlocker(request)
-}
+func (openAIChat) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
 
 func (openAIChat) historyField() string   { return "messages" }
 func (openAIChat) modelMarkers() []string { return []string{`"role":"assistant"`} }

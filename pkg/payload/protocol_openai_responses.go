@@ -32,14 +32,7 @@ type openAIResponses struct {
 func (openAIResponses) name() Protocol  { return ProtocolOpenAIResponses }
 func (openAIResponses) routes() []Route { return nil }
 
-// credentials are in responses too, which repeat the tools of their request.
-func (openAIResponses) credentials() []string {
-	return []string{
-		"tools.*.authorization", "tools.*.headers.*", "response.tools.*.authorization", "response.tools.*.headers.*",
-		"tools.*.*.network_policy.domain_secrets.*.value", "response.tools.*.*.network_policy.domain_secrets.*.value",
-	}
-}
-
+func (openAIResponses) credentials() []string   { return nil }
 func (openAIResponses) outputRepeats() []string { return nil }
 
 func (openAIResponses) partLists() map[string]partListReader {
@@ -247,7 +240,7 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 	if hasStoredHistory || request.Get("background").Bool() {
 		return ReplayServerState
 	}
-	return remoteToolsBlocker(request)
+	return ReplaySafe
 }
 
 // HTTPBody returns the body with which a request is sent over HTTP. A WebSocket message loses the fields that
@@ -258,16 +251,6 @@ func HTTPBody(body []byte) []byte {
 		return body
 	}
 	return append(openObject(request, "type", "stream_id", "generate", "stream"), `"stream":true}`...)
-}
-
-// remoteToolsBlocker recognises a request for which the server would call the tools of a remote MCP server again.
-func remoteToolsBlocker(request gjson.Result) ReplayBlocker {
-	for _, tool := range elements(request.Get("tools")) {
-		if tool.Get("type").Str == "mcp" {
-			return ReplayAgentCall
-		}
-	}
-	return ReplaySafe
 }
 
 func (openAIResponses) historyField() string  { return "input" }

@@ -45,10 +45,19 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 func Credentials(data []byte) []Span {
 	// Most bodies have neither kind, and are then scanned only once.
 	spans := findPatterns(data, credentialAndFlatPushPatterns())
-	if len(spans) == 0 || hasFlatPushConfig(parseView(data)) {
-		return spans
+	if len(spans) > 0 && !hasFlatPushConfig(parseView(data)) {
+		spans = findPatterns(data, credentialPatterns())
 	}
-	return findPatterns(data, credentialPatterns())
+	inTools, _ := findRemoteTools(data)
+	spans = append(spans, inTools...)
+	// A part of a form can be JSON, as the session of a realtime call and the file of a batch are.
+	for part := range FormParts(data) {
+		inPart, _ := findRemoteTools(data[part.Content.Start:part.Content.End])
+		for _, span := range inPart {
+			spans = append(spans, Span{Start: part.Content.Start + span.Start, End: part.Content.Start + span.End})
+		}
+	}
+	return orderSpans(spans, len(data))
 }
 
 var credentialAndFlatPushPatterns = sync.OnceValue(func() []string {
@@ -305,11 +314,20 @@ func findPatterns(data []byte, patterns []string) []Span {
 	for frame := range jsonFrames(terminated(data)) {
 		spans = appendMatches(spans, frame, patterns)
 	}
-	for i := range spans {
-		spans[i].End = min(spans[i].End, len(data))
-	}
+	return orderSpans(spans, len(data))
+}
+
+// orderSpans sorts the spans of JSON values, drops those within another, and ends a truncated one at bodyBytes.
+func orderSpans(spans []Span, bodyBytes int) []Span {
 	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.Start, b.Start) })
-	return spans
+	ordered, end := spans[:0], 0
+	for _, span := range spans {
+		if span.Start >= end && span.Start < bodyBytes {
+			end = min(span.End, bodyBytes)
+			ordered = append(ordered, Span{Start: span.Start, End: end})
+		}
+	}
+	return ordered
 }
 
 // appendMatches visits every field, so it also finds a field that occurs twice or has an escaped name.

@@ -73,7 +73,8 @@ func MatchInferencePath(requestPath string) (isListed, hasPrefix bool) {
 // ReplayBlocker reports whether the body of a request asks for side effects, or depends on the state of the server. The
 // Decoder must have been detected with the method and the body. The path is for the caller to check.
 func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
-	if d.Family() == FamilyAgent {
+	// The target would call the tools of an MCP server again.
+	if _, hasMCPServer := findRemoteTools(request.Data); hasMCPServer || d.Family() == FamilyAgent {
 		return ReplayAgentCall
 	}
 	// A shape can add a reason, and never removes one.

@@ -57,15 +57,6 @@ func TestEscapedPaths(t *testing.T) {
 	}
 }
 
-func TestRemoteToolsAreNotReplayed(t *testing.T) {
-	body := textBody(`{"tools":[{"type":"mcp","server_url":"litellm_proxy"}]}`)
-	for _, path := range []string{"/v1/chat/completions", "/v1/responses"} {
-		if got := payload.ForPath(path).ReplayBlocker(body); got != payload.ReplayAgentCall {
-			t.Errorf("%s: got blocker %q, want %q", path, got, payload.ReplayAgentCall)
-		}
-	}
-}
-
 func TestWithModel(t *testing.T) {
 	path, body := payload.WithModel("/v1/models/a:predict", []byte(` {"x":{"model":"a"}, "model": "a"}`), "b$1")
 	if path != "/v1/models/b$1:predict" || string(body) != ` {"x":{"model":"a"}, "model": "b$1"}` {

@@ -1,0 +1,78 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// mcpCredentials are the patterns of the secrets within the definition of an MCP server. OpenAI's agents and Gemini
+// have them in an object for the transport.
+var mcpCredentials = []string{
+	"authorization", "authorization_token", "headers.*", "*.authorization", "*.headers.*", "transport.env.*",
+}
+
+// isMCPServer reports whether an object defines a remote MCP server, whose tools the model's server calls. list is the
+// name of the list that contains the object, or "".
+func isMCPServer(list string, object gjson.Result) bool {
+	switch objectType := object.Get("type").Str; {
+	case list == "mcp_servers", list == "mcpServers": // Anthropic and Gemini
+		return true
+	case objectType == "mcp", objectType == "mcp_server": // OpenAI, and Gemini's Interactions API
+		// The type alone may be a feature of a predictive model.
+		return hasAnyField(object, "server_label", "server_url", "url", "transport", "authorization", "headers")
+	default:
+		// A truncated tool may lack its type.
+		return list == "tools" && firstField(object, "authorization", "headers").Exists()
+	}
+}
+
+// findRemoteTools returns the credentials in the definitions of tools, and whether one defines an MCP server. APIs take
+// and repeat such definitions in many places, such as input items, sessions and batches, so only the shape counts.
+func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
+	if !mayHaveRemoteTool(view(data)) {
+		return nil, false
+	}
+	var visit func(list string, value gjson.Result, depth int)
+	visit = func(list string, value gjson.Result, depth int) {
+		if value.Type != gjson.JSON || depth == 0 || !mayHaveRemoteTool(list) && !mayHaveRemoteTool(value.Raw) {
+			return
+		}
+		switch {
+		case value.IsArray():
+		case isMCPServer(list, value):
+			hasMCPServer = true
+			credentials = appendMatches(credentials, value, mcpCredentials)
+		case list == "domain_secrets": // The network policy of OpenAI's containers
+			credentials = appendMatches(credentials, value, []string{"value"})
+		}
+		for key, child := range value.ForEach {
+			switch {
+			case value.IsArray():
+				visit(list, child, depth-1)
+			case child.IsArray():
+				visit(key.Str, child, depth-1)
+			default:
+				visit("", child, depth-1)
+			}
+		}
+	}
+	for frame := range jsonFrames(terminated(data)) {
+		visit("", frame, maxDepth)
+	}
+	return orderSpans(credentials, len(data)), hasMCPServer
+}
+
+// remoteToolHints has a part of each shape that findRemoteTools knows, and the escape that can hide any of them.
+var remoteToolHints = []string{"mcp", `authorization"`, `headers"`, "domain_secrets", `\u00`}
+
+// mayHaveRemoteTool is a fast check that spares most values from being parsed.
+func mayHaveRemoteTool(text string) bool {
+	return slices.ContainsFunc(remoteToolHints, func(hint string) bool { return strings.Contains(text, hint) })
+}

@@ -1,0 +1,89 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+func redactCredentials(body string) string {
+	return string(payload.Replace([]byte(body), payload.Credentials([]byte(body)), `"***"`))
+}
+
+// The shapes are those of the SDKs openai 3.76.1, anthropic 2.25.0 and google-genai 3.12.0.
+func TestMCPServerIsFoundAnywhere(t *testing.T) {
+	definitions := map[string]string{
+		"OpenAI":       `"tools":[{"authorization":"KEY","headers":{"A":"KEY","B":"KEY"},"server_label":"s","type":"mcp"}]`,
+		"no key":       `"tools":[{"type":"mcp","server_url":"litellm_proxy"}]`,
+		"no list":      `"tool":{"type": "mcp", "authorization": "KEY"}`,
+		"no type":      `"tools":[{"server_label":"s","authorization":"KEY"}]`,
+		"escapes":      `"tool":{"type":"m\u0063p","\u0061uthorization":"KEY"}`,
+		"agent":        `"tools":[{"type":"mcp","transport":{"type":"http","authorization":"KEY","headers":{"A":"KEY"}}}]`,
+		"stdio":        `"tools":[{"type":"mcp","transport":{"type":"stdio","command":"c","env":{"A":"KEY"}}}]`,
+		"found twice":  `"tools":[{"type":"mcp","transport":{"type":"mcp","authorization":"KEY"}}]`,
+		"Anthropic":    `"mcp_servers":[{"type":"url","name":"s","url":"u","authorization_token":"KEY"}]`,
+		"Gemini":       `"tools":[{"mcpServers":[{"name":"s","streamableHttpTransport":{"headers":{"A":"KEY"}}}]}]`,
+		"snake case":   `"tools":[{"mcp_servers":[{"streamable_http_transport":{"url":"u","headers":{"A":"KEY"}}}]}]`,
+		"Interactions": `"tools":[{"type":"mcp_server","url":"u","headers":{"A":"KEY"}}]`,
+	}
+	places := []struct {
+		path, body string
+		isRequest  bool
+	}{
+		{"/v1/chat/completions", `{"model":"m",DEFINITION}`, true},
+		{"/v1/responses", `{"input":[{"type":"additional_tools",DEFINITION}]}`, true},
+		{"/v1/responses", `{"type":"response.create","input":[{"type":"tool_search_output",DEFINITION}]}`, true},
+		{"/v1/realtime/client_secrets", `{"session":{DEFINITION}}`, true},
+		{"/v1/messages/batches", `{"requests":[{"params":{DEFINITION}}]}`, true},
+		{"/v1/models/m:predict", `{"instances":[{DEFINITION}]}`, true},
+		{"stream", "data: {}\n\nevent: e\ndata: {\"item\":{DEFINITION}}\n\n", false},
+		{"JSON lines", "{}\n{\"body\":{DEFINITION}}\n", false},
+		{"validation error", `{"detail":[{"input":[{DEFINITION}]}]}`, false},
+		{"form", "--b\r\nContent-Disposition: form-data; name=\"session\"\r\n\r\n{DEFINITION}\r\n--b--\r\n", false},
+	}
+	for name, definition := range definitions {
+		for _, place := range places {
+			body := strings.Replace(place.body, "DEFINITION", definition, 1)
+			if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEY", "***"); got != want {
+				t.Errorf("%s in %s: got %s, want %s", name, place.path, got, want)
+			}
+			blocker := payload.ForPath(place.path).ReplayBlocker(textBody(body))
+			if place.isRequest && blocker != payload.ReplayAgentCall {
+				t.Errorf("%s in %s: got blocker %q, want %q", name, place.path, blocker, payload.ReplayAgentCall)
+			}
+			for end := range len(body) {
+				if got := redactCredentials(body[:end]); strings.Contains(got, `"K`) {
+					t.Errorf("%s in %s: truncated to %s", name, place.path, got)
+				}
+			}
+		}
+	}
+}
+
+func TestOtherObjectsAreNoMCPServer(t *testing.T) {
+	for _, body := range []string{
+		`{"instances":[{"type":"mcp","angle":4}]}`,
+		`{"instances":[{"authorization":"granted","headers":{"From":"a"}}]}`,
+		`{"mcp_servers":[]}`,
+		`{"tools":[{"type":"function","name":"a","headers":null}]}`,
+		`{"input":[{"type":"mcp_call","server_label":"s","arguments":"{}"}]}`,
+		`{"tools":[{"name":"mcp__a","input_schema":{"properties":{"headers":{"type":"object"},` +
+			`"authorization":{"type":"string"},"mcp_servers":{"type":"array"},"tools":{"type":"array"}}}}]}`,
+		`{"tools":[{"name":"a","input_schema":{"properties":{"mcp_servers":{"$ref":"#/$defs/a"}}}}]}`,
+		`{"input":[{"type":"additional_tools","tools":[{"container":{"network_policy":` +
+			`{"domain_secrets":[{"name":"A","value":"KEY"}]}}}]}]}`,
+	} {
+		if got, want := redactCredentials(body), strings.ReplaceAll(body, "KEY", "***"); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		if blocker := payload.ForPath("/v1/responses").ReplayBlocker(textBody(body)); blocker != payload.ReplaySafe {
+			t.Errorf("%s: got blocker %q", body, blocker)
+		}
+	}
+}
