@@ -91,6 +91,21 @@ var promptFields = [...]promptField{
 	{"queries", llm.RoleUser}, {"text_1", llm.RoleUser}, {"data_1", llm.RoleUser},
 }
 
+// RerankInputs returns the query and the documents of a request to a reranker, under any of their names. Either is zero
+// if the request lacks it.
+func RerankInputs(request gjson.Result) (query, documents gjson.Result) {
+	for _, field := range promptFields {
+		switch value := request.Get(field.name); {
+		case value.Type == gjson.Null:
+		case field.role == llm.RoleUser:
+			query = value
+		case field.role == "documents":
+			documents = value
+		}
+	}
+	return query, documents
+}
+
 func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 	var values [len(promptFields)]gjson.Result
 	var user userFields

@@ -49,9 +49,9 @@ func (p *parser) parseTaskResponse(decoder payload.Decoder, response gjson.Resul
 	}
 }
 
-// parseDocuments parses a reranker's request. Each row repeats the query. vLLM's /score has text_1 and text_2.
+// parseDocuments parses a reranker's request. Each row repeats the query.
 func (p *parser) parseDocuments(request gjson.Result) layouts {
-	documents := firstField(request, "documents", "texts", "text_2")
+	query, documents := payload.RerankInputs(request)
 	if !documents.Exists() {
 		return noLayout(ProblemFormat)
 	}
@@ -60,7 +60,7 @@ func (p *parser) parseDocuments(request gjson.Result) layouts {
 	if texts := documents.Get("#.text"); seriesLength(texts) == count {
 		documents = texts
 	}
-	p.addList("query", firstField(request, "query", "text_1"))
+	p.addList("query", query)
 	p.addList("document", documents)
 	if p.hasFailed() {
 		return noLayout(p.problem)
@@ -91,16 +91,6 @@ func firstList(value gjson.Result, paths ...string) gjson.Result {
 	for _, path := range paths {
 		if list := value.Get(path); list.IsArray() {
 			return list
-		}
-	}
-	return gjson.Result{}
-}
-
-// firstField returns the first of the fields that an object has.
-func firstField(object gjson.Result, names ...string) gjson.Result {
-	for _, name := range names {
-		if value := object.Get(name); value.Exists() {
-			return value
 		}
 	}
 	return gjson.Result{}
