@@ -66,7 +66,45 @@ func (p *parser) parseObject(object gjson.Result) layouts {
 		return p.parseBatch(object)
 	default:
 		p.addRecord(object)
-		return layouts{preferred: p.records.table(), isRecord: true}
+		return layouts{preferred: p.records.table(), record: object}
+	}
+}
+
+// splitRecord reads a record as a batch beside options, such as {"texts":["a","b"],"language":"en"}. It reports false
+// unless a list has rowCount elements. Otherwise it overwrites the record's first layout.
+func (p *parser) splitRecord(record gjson.Result, rowCount int) (table, bool) {
+	hasBatch := false
+	for _, value := range p.leaves(record) {
+		hasBatch = hasBatch || value.IsArray() && seriesLength(value) == rowCount
+	}
+	if !hasBatch {
+		return table{}, false
+	}
+	for name, value := range p.leaves(record) {
+		if startsWith(value.Raw, "[{") && seriesLength(value) == rowCount {
+			p.records.reset(p.maxCells)
+			p.addColumns(name, p.parseRecords(value).preferred)
+		} else {
+			p.addList(name, value)
+		}
+	}
+	if p.hasFailed() {
+		return table{problem: p.problem}, true
+	}
+	return p.arraySet(false).fit(rowCount), true
+}
+
+// addColumns adds each column of a table as an array. A table with a problem becomes one odd array with the name.
+func (p *parser) addColumns(name string, t table) {
+	if t.problem != ProblemNone {
+		p.addArray(oddArray(name, t.problem))
+	}
+	for i, columnName := range formatNames(t.columns, "feature") {
+		start := len(p.cells)
+		for row := range t.rowCount() {
+			p.addCell(t.cells[row*len(t.columns)+i])
+		}
+		p.addArray(array{name: columnName, cells: p.cells[start:], width: 1})
 	}
 }
 

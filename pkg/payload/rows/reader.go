@@ -64,6 +64,11 @@ func (r *Reader) Read(source Source) *Batch {
 	}
 
 	features := chooseFeatures(request, response, countNames(featureNames))
+	if rowCount := response.likelyRows(); rowCount > 1 {
+		if batch, isBatch := r.request.splitRecord(request.record, rowCount); isBatch {
+			features = batch
+		}
+	}
 	// If the inputs differ in length, the response says which is the batch's, or else most of them do.
 	for _, rowCount := range []int{response.likelyRows(), request.likelyRows()} {
 		if features.problem == ProblemRagged && request.arrays.hasRowCount(rowCount) {

@@ -5,7 +5,13 @@ SPDX-License-Identifier: Apache-2.0
 
 package rows
 
-import "strconv"
+import (
+	"strconv"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
 
 const (
 	// maxNameBytes limits the name of a column.
@@ -131,8 +137,9 @@ func isDefaultHeader(names []string) bool {
 type layouts struct {
 	preferred   table
 	alternative alternative
-	// isRecord reports that the body is a single row, and not a batch of one.
-	isRecord bool
+	// record is set if the body is an object that was read as a single row, and not as a batch of one. It may still be a
+	// batch beside options: see [parser.splitRecord].
+	record gjson.Result
 	// arrays are set if the body consists of them. If they differ in length, some may still form a table.
 	arrays arraySet
 	// declaredRows is the first dimension of the first tensor, or the number of instances or predictions, even if their
@@ -150,7 +157,12 @@ func (l layouts) likelyRows() int {
 
 // batchRows returns the number of rows of a body that is a batch, and 0 if it may be a single row.
 func (l layouts) batchRows() int {
-	if l.isRecord || l.alternative.isAsLikely {
+	for _, value := range rawjson.Fields(l.record) {
+		if startsWith(value.Raw, "[[") && seriesLength(value) > 1 { // A matrix does not fit into one row.
+			return seriesLength(value)
+		}
+	}
+	if l.record.Exists() || l.alternative.isAsLikely {
 		return 0
 	}
 	return l.likelyRows()
