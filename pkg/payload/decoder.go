@@ -259,9 +259,9 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 	p := Payload{Metadata: stream.Metadata()}
 	stream.protocol.decodeResponse(d, body, &p)
 	// The other strings in the frames of an answer without text are bookkeeping.
-	isEmptyAnswer := stream.isRecognized && p.Operation.GeneratesText()
+	isEmptyAnswer := stream.isRecognized && p.Operation.GeneratesText() || p.HasMedia
 	if len(p.Messages) == 0 && p.Text == "" && p.ErrorMessage == "" && !isEmptyAnswer {
-		decodeGeneric(body, p.IsStream || strings.Contains(strings.ToLower(d.path), "stream"), &p)
+		decodeGeneric(withoutMedia(body), p.IsStream || strings.Contains(strings.ToLower(d.path), "stream"), &p)
 	}
 	if p.ResponseID == "" {
 		p.ResponseID = topLevelID(body.Data, p.IsStream)

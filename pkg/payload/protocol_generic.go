@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
 const (
@@ -82,6 +83,51 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 	}
 	p.Truncated = p.Truncated || len(body.Data) > maxTextBytes
 	p.setText(unescapeJSON(string(body.Data[:min(len(body.Data), maxTextBytes)])))
+}
+
+// withoutMedia returns a body with an ellipsis in place of the sound and pictures in its JSON strings.
+func withoutMedia(body Body) Body {
+	if body.IsProtobuf() || !isText(body.Data) {
+		return body
+	}
+	text := view(body.Data)
+	var result []byte
+	var previous gjson.Result
+	for copied, end := 0, 0; ; {
+		gap, _, found := strings.Cut(text[end:], `"`)
+		if !found {
+			if copied > 0 {
+				body.Data = append(result, text[copied:]...)
+			}
+			return body
+		}
+		start := end + len(gap)
+		value := gjson.Parse(text[start:])
+		end = start + len(value.Raw)
+		var key string
+		if strings.TrimSpace(gap) == ":" {
+			key = previous.Str
+		}
+		if short := elideMedia(key, value.Str); short != value.Str {
+			result = rawjson.AppendQuoted(append(result, text[copied:start]...), short)
+			copied = end
+		}
+		previous = value
+	}
+}
+
+// elideMedia replaces the base64 of binary data in the value of a field by an ellipsis.
+func elideMedia(key, value string) string {
+	var media []Span
+	for blob := range unescape.Blobs(key, value) {
+		if !blob.IsText {
+			media = append(media, Span{Start: blob.Start, End: blob.End})
+		}
+	}
+	if len(media) == 0 {
+		return value
+	}
+	return string(Replace(rawjson.Bytes(value), media, "…"))
 }
 
 func (p *Payload) setText(text string) {
@@ -168,7 +214,7 @@ func (j *frameJoiner) splitTexts() string {
 
 func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
 	if value.Type != gjson.JSON {
-		j.addString(pathHash, value.Str)
+		j.addString(pathHash, elideMedia("", value.Str))
 		return
 	}
 	if depth == 0 {

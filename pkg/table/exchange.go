@@ -104,8 +104,8 @@ type Exchange struct {
 	// the body is not stored or has nothing readable.
 	Input string `json:"input,omitempty" column:"28,text"`
 	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
-	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if the body is
-	// not stored or has nothing readable.
+	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. Sound and pictures in
+	// base64 are left out. NULL if the body is not stored or has nothing readable.
 	Output string `json:"output,omitempty" column:"29,text"`
 	// Reasoning is the reasoning that an LLM returned in a field, or in tags before its output. NULL if there is none.
 	Reasoning string `json:"reasoning,omitempty" column:"30,text"`
