@@ -109,6 +109,8 @@ const (
 	mergeDelta
 	// mergeWhole is a value that is repeated or updated rather than continued, even within a delta field.
 	mergeWhole
+	// mergeFirst is a string of which the first value counts, unless that is empty.
+	mergeFirst
 	// mergeSources is a list of whole objects, such as citations, or one of them. They are collected in a list.
 	mergeSources
 	// mergeChoices is a list of objects, of which one without an index has the index 0.
@@ -241,6 +243,9 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 		return
 	}
 	rule := m.protocol.mergeRule(name)
+	if rule == mergeFirst && previous.is(nodeString) && previous.text() != "" {
+		return
+	}
 	continuesDelta := isDelta && rule != mergeWhole
 	isDelta = continuesDelta || rule == mergeDelta
 
@@ -275,8 +280,6 @@ func (m *merger) mergeString(target *node, name string, value gjson.Result, isFr
 
 	previous := target.fields[name]
 	switch {
-	case name == "id" && previous.is(nodeString) && previous.text() != "":
-		// The first ID counts. Groq's compound models give each frame another one, and the last frame "stub".
 	case !isFragment || previous.isNull():
 		if !previous.is(nodeString) || previous.text() != value.Str {
 			m.set(target, name, nodeString, value.Str)
@@ -285,12 +288,14 @@ func (m *merger) mergeString(target *node, name string, value gjson.Result, isFr
 		previous.data = append(previous.data, value.Str...)
 		m.contentBytes += int64(len(value.Str))
 		m.template.recordAppend(previous, name, value)
-	case previous.kind == nodeArray && depth > 0:
-		// Mistral's content is a list of blocks during the reasoning, and then a string.
-		m.template.recordChange() // The string has no position in the frame.
-		m.mergeArray(target, name, gjson.Parse(`[{"type":"text","text":`+value.Raw+`}]`), true, depth-1)
 	default:
-		m.fail(ErrNotMergeable)
+		lister, canList := m.protocol.(textLister)
+		if !canList || previous.kind != nodeArray || depth <= 0 {
+			m.fail(ErrNotMergeable)
+			return
+		}
+		m.template.recordChange() // The list has no position in the frame.
+		m.mergeArray(target, name, lister.listText(value), true, depth-1)
 	}
 }
 
@@ -423,18 +428,20 @@ func (k itemKey) find(array *node) *node {
 		if (k.index != noIndex || k.isChoice) && k.index != item.index && !isFirstChoice {
 			continue
 		}
-		// Some servers give every tool call the index 0, or none.
-		previousID := item.field("id").text()
-		isOtherID := k.id != "" && previousID != "" && k.id != previousID
-		if item.kind != nodeObject || isOtherID {
-			return nil
-		}
-		if k.identifiesItem() || k.isText {
+		if item.kind == nodeObject && k.continues(item.field("id").text()) {
 			return item
 		}
 		return nil
 	}
 	return nil
+}
+
+// continues reports whether the element continues the latest item at its index, given the ID of that item. The index
+// alone cannot decide, because some servers give every tool call the index 0, or none. So another ID begins a new call,
+// and a call without an index continues the previous call only if its ID is "".
+func (k itemKey) continues(previousID string) bool {
+	isOtherID := k.id != "" && previousID != "" && k.id != previousID
+	return !isOtherID && (k.identifiesItem() || k.isText)
 }
 
 func (k itemKey) identifiesItem() bool {

@@ -105,6 +105,12 @@ type llmProtocol interface {
 	settingAliases() map[string]string
 }
 
+// textLister is an llmProtocol in whose streams a string can continue a field that began as a list.
+type textLister interface {
+	// listText returns a list whose only element stands for the string.
+	listText(text gjson.Result) gjson.Result
+}
+
 // chatProtocol is an llmProtocol whose requests have a history.
 type chatProtocol interface {
 	llmProtocol

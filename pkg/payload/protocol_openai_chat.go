@@ -138,7 +138,17 @@ func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
 }
 
 // mergeRule includes the fields that llama.cpp adds from its native API.
-func (openAIChat) mergeRule(name string) mergeRule { return llamaCpp{}.mergeRule(name) }
+func (openAIChat) mergeRule(name string) mergeRule {
+	if name == "id" {
+		return mergeFirst // Groq's compound models give each frame another ID, and the last frame "stub".
+	}
+	return llamaCpp{}.mergeRule(name)
+}
+
+// listText serves Mistral, whose content is a list of blocks during the reasoning, and then a string.
+func (openAIChat) listText(text gjson.Result) gjson.Result {
+	return gjson.Parse(`[{"type":"text","text":` + text.Raw + `}]`)
+}
 
 func (openAIChat) allowsTemplate(s *summary) bool { return s.finishedChoices() == 0 }
 
