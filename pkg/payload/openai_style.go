@@ -22,6 +22,24 @@ const (
 	maxParameters = 200
 )
 
+// The fields of a message and of an error, with those that servers and gateways add.
+var (
+	messageType = contentType{
+		content: [][]string{{"content"}, {"refusal"}, reasoningFields},
+		annotations: []string{
+			"annotations", "audio", "text", "parts", "stop_details",
+			"reasoning_details", "thinking_blocks", "executed_tools", "context", // OpenRouter, LiteLLM, Groq and Azure
+			"reasoning_text",             // GitHub Copilot
+			"variables", "prompt_string", // A prompt of the Responses API, and of llama.cpp
+		},
+		media: []string{"images", "audio"},
+	}
+	errorType = contentType{annotations: []string{
+		"message", "detail", "error", "loc", "msg",
+		"metadata", "raw", "failed_generation", // OpenRouter and Groq
+	}}
+)
+
 // openAIStyle reads the APIs that resemble OpenAI's: a request has a model, and messages with a role and content.
 // Servers mix their fields, and without a path they cannot be told apart, so all are read for each. It has no answers
 // about secrets, redaction and replay, which each decoder must give.

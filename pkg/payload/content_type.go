@@ -1,0 +1,90 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"slices"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+)
+
+// contentType describes a message, or an object in one. All its lists have names of fields.
+type contentType struct {
+	// inexact is Exact if content has all that the model gets of the object.
+	inexact llm.Inexactness
+	// content has groups of alternatives, of which the first that is not empty counts. The others are annotations.
+	content [][]string
+	// annotations are the other fields that a person reads. A field that is in neither list is skipped.
+	annotations []string
+	media       []string
+	// isItem marks what can be an element of a history without having a role.
+	isItem bool
+	// isResult marks the result of a tool that the client runs.
+	isResult bool
+	// action has the arguments of a built-in tool that the client runs. Such a call is named after its type.
+	action []string
+}
+
+var (
+	// reasoningFields are the names that servers have for the reasoning of a message.
+	reasoningFields = []string{"reasoning_content", "reasoning", "thinking"}
+	// sourceFields have the search results and the cited pages of a message. A stream never divides one over frames.
+	sourceFields = []string{"annotations", "citations", "citation", "executed_tools"}
+)
+
+var (
+	textType = contentType{
+		content:     [][]string{{"text", "refusal"}},
+		annotations: []string{"annotations", "citations", "citation", "explanation", "data"},
+	}
+	mediaType = contentType{inexact: llm.Media, annotations: []string{
+		"image_url", "audio_url", "video_url", "file_url", "document_url", "file", "filename", "source", "title", "context",
+	}}
+	toolMessageType = contentType{content: [][]string{{"content"}}, media: messageType.media}
+	compactionType  = contentType{inexact: llm.ServerState, annotations: []string{"content"}}
+)
+
+// textFields are read in an object without an entry in contentTypes, such as a citation or the result of a built-in
+// tool. "resource" and "uri" belong to MCP.
+var textFields = slices.Concat(concatLists(chatProtocols, chatProtocol.textFields), schemaFields,
+	[]string{"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri"})
+
+// schemaFields are the names of a tool's JSON schema in all APIs.
+var schemaFields = []string{"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema"}
+
+func lookupContentType(name string) contentType {
+	if known, isKnown := contentTypes[name]; isKnown {
+		return known
+	}
+	return contentType{inexact: llm.Unsupported, annotations: textFields}
+}
+
+// typedObject is an object with the value of its field "type", and what is known about that.
+type typedObject struct {
+	value    gjson.Result
+	typeName string
+	contentType
+}
+
+func (o *typedObject) isContent(field string) bool {
+	for _, group := range o.content {
+		if i := slices.Index(group, field); i >= 0 {
+			return !firstField(o.value, group[:i]...).Exists()
+		}
+	}
+	return false
+}
+
+// isReadable reports whether a person reads a field of the object.
+func (o *typedObject) isReadable(at position, field string) bool {
+	if at.isFreeForm {
+		return field != "type"
+	}
+	hasField := func(group []string) bool { return slices.Contains(group, field) }
+	return slices.ContainsFunc(o.content, hasField) || hasField(o.annotations)
+}
