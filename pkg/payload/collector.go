@@ -18,329 +18,282 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-const (
-	// maxFragments limits the fragments of a message or a response. Further texts are appended to the last one.
-	maxFragments = 1000
-	// errorChoice is the pseudo choice that has the texts of an error.
-	errorChoice = math.MaxInt
-	// sourcesItem is the pseudo item that has the sources of a message, so that they follow all its other texts.
-	sourcesItem = math.MaxInt
-)
-
-// position is where a text is. In a stream, a text continues the earlier one at the same position.
-type position struct {
-	choice, item, part int
-	field              string
-	hasItem            bool
-	isCall             bool
-	// isAside marks what is not the message itself: reasoning, or the result of a tool, which also has isResult.
-	isAside, isResult bool
-	// isSource marks a search result or a cited page.
-	isSource bool
-	// isFreeForm marks JSON whose fields the user has named, such as a schema. All of them are read.
-	isFreeForm bool
-}
-
-// fragment is a text, or a tool call with its arguments.
-type fragment struct {
-	position
-	id, name, namespace string
-	text                []byte
-	// result numbers the results of tools, each of which can have several fragments.
-	result  int
-	inexact llm.Inexactness
-	// isEmptyResult keeps a result without text, which still shows that its call has returned.
-	isEmptyResult bool
-}
-
-// isAnswer reports whether a fragment of a response is the answer itself, rather than how the model arrived at it.
-func (f *fragment) isAnswer() bool {
-	switch f.field {
-	case "content", "text", "refusal", "transcript", "response", "message", "explanation":
-		return !f.isAside && !f.isSource
-	}
-	return f.isCall && !f.isAside
-}
-
-// rank orders the fragments of an item. The reasoning comes first, whatever the order of a message's fields is.
-func (f *fragment) rank() int {
-	isThought := f.isAside && !f.isResult && f.field == "text"
-	if isThought || slices.Contains(reasoningFields, f.field) {
-		return 0
-	}
-	return 1
-}
-
-// collector collects the readable texts of LLM requests and responses. It reads only the fields that it knows: see
-// contentType. It records on each text whether that is content or an annotation.
+// collector reads the JSON of LLM requests and responses, and turns it into messages. It walks a message with a cursor,
+// and reads only the fields that contentType names. Its assembler joins the texts that a stream divides.
 type collector struct {
-	fragments []fragment
-	// indexes finds the fragment at a position that can be continued.
-	indexes map[position]int
-	// isStream makes texts at the same position one text.
-	isStream bool
-	// isVerbatim keeps what has no text, and leaves texts as they are. See [Decoder.DecodeChat].
-	isVerbatim bool
-	// unknown joins the strings of all other fields in a streamed response, or is nil.
+	assembler
+	// errors receives the texts of a response's errors.
+	errors assembler
+	// unknown joins the strings of the fields that a streamed response has beside the known ones, or is nil.
 	unknown *frameJoiner
-	// hasMedia is set once audio or an image has been read.
+
+	// isStream reports that the values passed to read are the frames of a stream.
+	isStream bool
+	// isVerbatim keeps fragments without text, and leaves texts as they are. See [Decoder.DecodeChat].
+	isVerbatim bool
+	// participant and isOutsideHistory go into the message that flushMessage adds.
+	participant      string
+	isOutsideHistory bool
+
+	// results counts the results of tools so far, and hasMedia is set once audio or an image has been read.
+	results  int
 	hasMedia bool
-
-	// These describe what is being read, and go into each new fragment or message.
-	resultID, participant string
-	result                int
-	inexact               llm.Inexactness
-	isOutsideHistory      bool
 }
 
-func (c *collector) reset() {
-	c.fragments = c.fragments[:0]
-	clear(c.indexes)
-	c.participant, c.inexact = "", llm.Exact
+// cursor describes the JSON value that is being read. It is passed by value, so a change applies to that value and to
+// all that it contains, and to nothing else. The zero cursor is at the top of a whole message.
+type cursor struct {
+	position
+	// depth counts the enclosing objects and lists.
+	depth int
+	// isPiece makes a text continue the earlier text at the same position.
+	isPiece bool
+	isError bool
+	// isFreeForm marks JSON whose fields the user has named, such as a schema. All those fields are read.
+	isFreeForm bool
+	inexact    llm.Inexactness
+	// resultID is the ID of the call whose result is being read.
+	resultID string
 }
 
-// markInexact applies to all that is read until the message ends, or until the caller restores c.inexact. The outermost
-// reason counts, so an image within an annotation is an annotation.
-func (c *collector) markInexact(at position, inexact llm.Inexactness) {
-	c.hasMedia = c.hasMedia || inexact == llm.Media
-	if c.inexact != llm.Exact || inexact == llm.Exact {
-		return
+// inCall returns the cursor for a tool call at the same place.
+func (at cursor) inCall() cursor {
+	at.isCall, at.field = true, ""
+	return at
+}
+
+// read collects all texts of a message, or of a frame if the collector reads a stream.
+func (c *collector) read(at cursor, value gjson.Result) {
+	at.isPiece = c.isStream
+	c.readValue(at, value)
+}
+
+// readError collects the texts of an error.
+func (c *collector) readError(value gjson.Result) {
+	c.read(cursor{isError: true}, value)
+}
+
+// replace reads a whole value in place of the pieces that preceded it: one item, or all items if at names none.
+func (c *collector) replace(at cursor, value gjson.Result) {
+	if c.isStream && !isValidJSON(value.Raw) {
+		return // The value is truncated, so the pieces contain more.
 	}
-	c.inexact = inexact
-	if inexact != llm.Annotation {
-		c.keepEmpty(position{item: at.item, part: -1})
-	}
+	c.discard(func(f fragment) bool { return f.choice == 0 && (!at.hasItem || f.item == at.item) })
+	clear(c.errors.open)
+	at.field = "text"
+	c.readValue(at, value)
 }
 
-// keepEmpty adds a fragment without text if the collector is verbatim.
-func (c *collector) keepEmpty(at position) {
-	if c.isVerbatim {
-		c.fragmentAt(at)
-	}
-}
-
-// read collects all texts of a value.
-func (c *collector) read(at position, value gjson.Result) {
-	c.readValue(at, value, maxDepth)
-}
-
-func (c *collector) readValue(at position, value gjson.Result, depth int) {
+func (c *collector) readValue(at cursor, value gjson.Result) {
 	switch {
 	case value.Type == gjson.String:
 		c.addText(at, value.Str)
 	case value.Type != gjson.JSON:
-	case depth <= 0:
+	case at.depth >= maxDepth:
 		c.addText(at, value.Raw)
 	case value.IsArray():
 		for i, element := range elements(value) {
-			elementAt := at
-			if at.hasItem {
-				elementAt.part = i
-			} else {
-				elementAt.item, elementAt.hasItem = i, true
-			}
-			outer := c.inexact
-			if !element.IsObject() {
-				c.markInexact(elementAt, llm.Unsupported)
-			}
-			c.readValue(elementAt, element, depth-1)
-			c.inexact = outer
+			c.readElement(at, i, element)
 		}
 	default:
-		c.readObject(at, value, depth)
+		c.readObject(at, value)
 	}
 }
 
-func (c *collector) readObject(at position, value gjson.Result, depth int) {
+func (c *collector) readElement(at cursor, index int, element gjson.Result) {
+	at.depth++
+	if at.hasItem {
+		at.part = index
+	} else {
+		at.item, at.hasItem = index, true
+	}
+	if !element.IsObject() {
+		at = c.markInexact(at, llm.Unsupported)
+	}
+	c.readValue(at, element)
+}
+
+func (c *collector) readObject(at cursor, value gjson.Result) {
 	object := typedObject{value: value, typeName: value.Get("type").Str}
-	isMessage := depth == maxDepth && (object.typeName == "" || value.Get("role").Exists())
+	isMessage := at.depth == 0 && (object.typeName == "" || value.Get("role").Exists())
 	switch {
-	case at.choice == errorChoice:
+	case at.isError:
 		object.contentType = errorType
 	case isMessage:
 		object.contentType = messageType
 	case !at.isCall: // The objects within a call have no type that matters.
 		object.contentType = lookupContentType(object.typeName)
 	}
-	outerResultID, outerInexact := c.resultID, c.inexact
-	c.markInexact(at, object.inexact)
+	at = c.enterObject(at, &object)
 
-	switch {
-	case hasAnySuffix(object.typeName, "_result", "_output"):
-		at.isAside, at.isResult = true, true
-		c.resultID = cmp.Or(label(firstField(value, "tool_use_id", "call_id")), outerResultID)
-		if c.inexact == llm.Exact {
-			c.result++
-		}
-	case hasAnyPrefix(object.typeName, "reasoning", "thinking", "compaction"):
-		at.isAside = true
-	case hasAnySuffix(object.typeName, "_use", "_call"), object.typeName == "input_json_delta":
-		at.isCall, at.field = true, ""
-		c.keepEmpty(at)
-	}
 	fragmentsBefore := len(c.fragments)
 	for name, field := range fields(value) {
 		if isMessage && name == "name" {
 			c.participant = label(field)
 		}
-		c.readField(at, &object, name, field, depth-1)
+		c.readField(at, &object, name, field)
 	}
 	if object.isResult && len(c.fragments) == fragmentsBefore {
 		c.fragmentAt(at).isEmptyResult = true
 	}
-	c.resultID, c.inexact = outerResultID, outerInexact
 }
 
-func (c *collector) readField(at position, object *typedObject, name string, value gjson.Result, depth int) {
-	outer := c.inexact
+// enterObject returns the cursor for the fields of an object. The name of the object's type shows whether it is a
+// result, a thought or a call, so that this also works for a built-in tool that no protocol lists.
+func (c *collector) enterObject(at cursor, object *typedObject) cursor {
+	at = c.markInexact(at, object.inexact)
+	at.depth++
+	switch {
+	case hasAnySuffix(object.typeName, "_result", "_output"):
+		at.section = sectionResult
+		at.resultID = cmp.Or(label(firstField(object.value, "tool_use_id", "call_id")), at.resultID)
+		if at.inexact == llm.Exact {
+			c.results++
+		}
+	case hasAnyPrefix(object.typeName, "reasoning", "thinking", "compaction"):
+		at.section = max(at.section, sectionThought)
+	case hasAnySuffix(object.typeName, "_use", "_call"), object.typeName == "input_json_delta":
+		at = at.inCall()
+		c.keepEmpty(at)
+	}
+	return at
+}
+
+func (c *collector) readField(at cursor, object *typedObject, name string, value gjson.Result) {
 	if slices.Contains(object.media, name) && !isEmpty(value) {
-		c.markInexact(at, llm.Media)
+		at = c.markInexact(at, llm.Media)
+	}
+	if at.isCall && c.readCallField(at, object, name, value) {
+		return
 	}
 	switch {
-	case name == "tool_calls" && isEmpty(value):
-	case name == "tool_calls" && value.IsArray():
-		for _, call := range elements(value) {
-			c.readCall(at, call, depth)
-		}
 	case name == "tool_calls":
-		c.readCall(at, value, depth) // TGI
+		collectToolCalls(c, at, value)
 	case name == "function_call":
-		at.isCall, at.field = true, ""
-		c.readValue(at, value, depth)
-	case at.isCall && name == "name":
-		call := c.fragmentAt(at)
-		call.name = cmp.Or(value.Str, call.name)
-	case at.isCall && name == "namespace" && c.isVerbatim:
-		c.fragmentAt(at).namespace = label(value)
-	case at.isCall && name == "input" && c.isVerbatim && value.Type == gjson.String && object.typeName != "tool_use":
-		c.addText(at, `{"input":`+value.Raw+`}`) // See customToolSchema.
-	case at.isCall && name == "call_id":
+		c.readValue(at.inCall(), value)
+	case object.isReadable(at, name):
+		c.readTextField(at, object, name, value)
+	case c.unknown != nil && at.isPiece && name != "data": // The field "data" is speech, in base64.
+		at.field = name
+		place := cursor{position: at.position, isError: at.isError}
+		c.unknown.add(int(maphash.Comparable(c.unknown.seed, place)), value, maxDepth-at.depth)
+	}
+}
+
+// readCallField reads the ID, the name or the arguments of a call. It returns false for any other field.
+func (c *collector) readCallField(at cursor, object *typedObject, name string, value gjson.Result) bool {
+	switch name {
+	case "function", "custom":
+		c.readValue(at, value)
+	case "call_id":
 		c.fragmentAt(at).id = value.Str
-	case at.isCall && name == "id":
+	case "id":
 		call := c.fragmentAt(at)
 		call.id = cmp.Or(call.id, value.Str)
-	case at.isCall && (name == "arguments" || name == "input" || name == "partial_json"):
+	case "name":
+		call := c.fragmentAt(at)
+		call.name = cmp.Or(value.Str, call.name)
+	case "namespace":
+		if !c.isVerbatim {
+			return false
+		}
+		c.fragmentAt(at).namespace = label(value)
+	case "arguments", "input", "partial_json":
+		isCustomInput := name == "input" && value.Type == gjson.String && object.typeName != "tool_use"
+		if isCustomInput && c.isVerbatim {
+			value = gjson.Parse(`{"input":` + value.Raw + `}`) // See customToolSchema.
+		}
 		c.addArguments(at, value)
-	case at.isCall && slices.Contains(object.action, name):
+	default:
+		if !slices.Contains(object.action, name) {
+			return false
+		}
 		c.fragmentAt(at).name = strings.TrimSuffix(object.typeName, "_call")
 		c.addArguments(at, value)
-	case at.isCall && (name == "function" || name == "custom"):
-		c.readValue(at, value, depth)
-	case !object.isReadable(at, name):
-		if c.unknown != nil && c.isStream && name != "data" { // That is speech, in base64.
-			at.field = name
-			c.unknown.add(int(maphash.Comparable(c.unknown.seed, at)), value, depth)
-		}
-	default:
-		if at.isCall {
-			at.isAside, at.isResult = true, true // What a server-side tool returned.
-			c.resultID = label(firstField(object.value, "call_id", "id"))
-		}
-		at.isCall, at.field = false, name
-		at.isFreeForm = at.isFreeForm || name == "variables" || slices.Contains(schemaFields, name)
-		if slices.Contains(sourceFields, name) && !at.isFreeForm {
-			c.readSources(at, value, depth)
-		} else {
-			c.readContent(at, object.isContent(name), value, depth)
-		}
 	}
-	c.inexact = outer
+	return true
 }
 
-// readSources reads one of sourceFields. None of its texts continues another, and none is the answer.
-func (c *collector) readSources(at position, value gjson.Result, depth int) {
-	at.isSource = true
-	if !at.hasItem {
-		at.item, at.hasItem = sourcesItem, true
+// readTextField reads a field that a person reads: the content, an annotation or a list of sources.
+func (c *collector) readTextField(at cursor, object *typedObject, name string, value gjson.Result) {
+	if at.isCall { // The call of a server-side tool also contains what the tool returned.
+		at.isCall, at.section = false, sectionResult
+		at.resultID = label(firstField(object.value, "call_id", "id"))
 	}
-	wasStream := c.isStream
-	c.isStream = false
-	c.readContent(at, false, value, depth)
-	c.isStream = wasStream
+	at.field = name
+	at.isFreeForm = at.isFreeForm || name == "variables" || slices.Contains(schemaFields, name)
+
+	switch {
+	case slices.Contains(sourceFields, name) && !at.isFreeForm:
+		at.isSource, at.isPiece = true, false
+		if !at.hasItem {
+			at.item, at.hasItem = math.MaxInt, true // The sources of a whole message follow all its items.
+		}
+	case object.isContent(name):
+		c.readContent(at, value)
+		return
+	}
+	c.readValue(c.markInexact(at, llm.Annotation), value)
 }
 
-// readContent reads the value of a field. Content is a string or a list of parts, but the result of a tool may be any
-// JSON, which the model reads as a whole.
-func (c *collector) readContent(at position, isContent bool, value gjson.Result, depth int) {
-	isJSON := value.Type != gjson.String && value.Type != gjson.Null && !value.IsArray()
-	if isContent && at.isResult && value.IsArray() {
-		isJSON = value.Get("0").IsObject() && !hasAnyField(value.Get("0"), "type", "text")
+// readContent reads a string or a list of parts. The result of a tool may also be any other JSON, which the model reads
+// as one text.
+func (c *collector) readContent(at cursor, value gjson.Result) {
+	isResult := at.section == sectionResult
+	isOtherJSON := value.Type != gjson.String && value.Type != gjson.Null && !value.IsArray()
+	if isResult && value.IsArray() {
+		isOtherJSON = value.Get("0").IsObject() && !hasAnyField(value.Get("0"), "type", "text")
 	}
-	if isContent && isJSON && (at.isResult || c.isVerbatim && at.field == "content") {
+	switch {
+	case !isOtherJSON:
+		c.readValue(at, value)
+	case isResult, c.isVerbatim && at.field == "content":
 		c.addText(at, compact(value.Raw))
-		return
+	default:
+		c.readValue(c.markInexact(at, llm.Annotation), value)
 	}
-	if !isContent || isJSON {
-		c.markInexact(at, llm.Annotation)
-	}
-	c.readValue(at, value, depth)
 }
 
-// readCall reads an element of tool_calls, or a fragment of one.
-func (c *collector) readCall(at position, call gjson.Result, depth int) {
-	if !c.isStream && !firstField(call, "function", "custom").IsObject() {
-		c.markInexact(at, llm.Unsupported)
+// markInexact returns the cursor for a value whose texts are not exactly what the model gets. The outermost reason
+// counts, so an image within an annotation is an annotation.
+func (c *collector) markInexact(at cursor, inexact llm.Inexactness) cursor {
+	c.hasMedia = c.hasMedia || inexact == llm.Media
+	if at.inexact != llm.Exact || inexact == llm.Exact {
+		return at
 	}
-	if !call.IsObject() {
-		return
+	at.inexact = inexact
+	if inexact != llm.Annotation {
+		marker := at // The value may contain no text that could carry the reason.
+		marker.position = position{item: at.item, part: -1}
+		c.keepEmpty(marker)
 	}
-	id, index := call.Get("id"), call.Get("index")
-	at.isCall, at.field, at.part = true, "", int(index.Int())
-	if i, found := c.indexes[at]; found {
-		// Some servers give every call the index 0, or none.
-		previousID := c.fragments[i].id
-		isUnnumbered := !index.Exists() && (!id.Exists() || id.Str != "")
-		isOtherID := id.Str != "" && previousID != "" && id.Str != previousID
-		if !c.isStream || isUnnumbered || isOtherID {
-			delete(c.indexes, at)
-		}
-	}
-	c.readValue(at, call, depth)
+	return at
 }
 
-// replace reads a whole value in place of the fragments that preceded it: one item, or all if at has no item.
-func (c *collector) replace(at position, value gjson.Result) {
-	if c.isStream && !isValidJSON(value.Raw) {
-		return // It is truncated, so the fragments have more.
+// fragmentAt returns the fragment to which a text at the cursor is appended. The fields of a call always share one.
+func (c *collector) fragmentAt(at cursor) *fragment {
+	target, limit := &c.assembler, maxFragments
+	if at.isError {
+		target = &c.errors
 	}
-	c.fragments = slices.DeleteFunc(c.fragments, func(f fragment) bool {
-		return f.choice == 0 && (!at.hasItem || f.item == at.item)
-	})
-	clear(c.indexes)
-	wasStream := c.isStream
-	c.isStream = false
-	at.field = "text"
-	c.read(at, value)
-	c.isStream = wasStream
-}
-
-// fragmentAt returns the fragment to which a text at a position is appended.
-func (c *collector) fragmentAt(at position) *fragment {
-	canContinue := c.isStream || at.isCall
-	if i, found := c.indexes[at]; found && canContinue {
-		return &c.fragments[i]
-	}
-	limit := maxFragments
 	if c.isVerbatim {
 		limit = maxMessages
 	}
-	if len(c.fragments) == limit {
-		last := &c.fragments[limit-1]
-		last.text = append(last.text, '\n')
-		last.inexact = llm.Unreadable
-		return last
+	empty := fragment{position: at.position, id: at.resultID, result: c.results, inexact: at.inexact}
+	if at.isPiece || at.isCall {
+		return target.join(empty, limit)
 	}
-	if canContinue {
-		if c.indexes == nil {
-			c.indexes = map[position]int{}
-		}
-		c.indexes[at] = len(c.fragments)
-	}
-	c.fragments = append(c.fragments, fragment{position: at, id: c.resultID, result: c.result, inexact: c.inexact})
-	return &c.fragments[len(c.fragments)-1]
+	return target.add(empty, limit)
 }
 
-func (c *collector) addText(at position, text string) {
+// keepEmpty adds a fragment without text if the collector is verbatim.
+func (c *collector) keepEmpty(at cursor) {
+	if c.isVerbatim {
+		c.fragmentAt(at)
+	}
+}
+
+func (c *collector) addText(at cursor, text string) {
 	isDataURL := strings.HasPrefix(text, "data:") && strings.Contains(text[:min(len(text), 200)], ";base64,")
 	if text == "" || isDataURL && !c.isVerbatim {
 		return
@@ -349,7 +302,7 @@ func (c *collector) addText(at position, text string) {
 	f.text = append(f.text, text...)
 }
 
-func (c *collector) addArguments(at position, arguments gjson.Result) {
+func (c *collector) addArguments(at cursor, arguments gjson.Result) {
 	text := arguments.Raw
 	if arguments.Type == gjson.String {
 		text = arguments.Str
@@ -360,19 +313,17 @@ func (c *collector) addArguments(at position, arguments gjson.Result) {
 	}
 }
 
-// sortedFragments returns the fragments in order, without the empty ones unless the collector is verbatim. Some servers
-// send the reasoning in two fields, so an immediate repetition of it is dropped.
-func (c *collector) sortedFragments() []fragment {
-	slices.SortStableFunc(c.fragments, func(a, b fragment) int {
-		return cmp.Or(cmp.Compare(a.choice, b.choice), cmp.Compare(a.item, b.item), cmp.Compare(a.rank(), b.rank()))
-	})
+// takeFragments returns the fragments in order, without the empty ones unless the collector is verbatim. Some servers
+// send the reasoning in two fields, so an immediate repetition of the reasoning is dropped.
+func (c *collector) takeFragments() []fragment {
+	fragments := c.take()
 	var previousReasoning *fragment
-	kept := c.fragments[:0]
-	for _, f := range c.fragments {
-		if len(f.text) == 0 && f.name == "" && !f.isEmptyResult && !c.isVerbatim {
+	kept := fragments[:0]
+	for _, f := range fragments {
+		if f.isEmpty() && !c.isVerbatim {
 			continue
 		}
-		isReasoning := !f.isAnswer() && !f.isResult && f.choice != errorChoice && len(f.text) > 0
+		isReasoning := !f.isAnswer() && f.section != sectionResult && len(f.text) > 0
 		if isReasoning && previousReasoning != nil && bytes.Equal(f.text, previousReasoning.text) {
 			if f.inexact == llm.Exact {
 				previousReasoning.inexact = llm.Exact
@@ -384,7 +335,6 @@ func (c *collector) sortedFragments() []fragment {
 			previousReasoning = &kept[len(kept)-1]
 		}
 	}
-	c.fragments = kept
 	return kept
 }
 
@@ -398,12 +348,12 @@ func (c *collector) toPart(f fragment, role string) llm.Part {
 		part.Text = readable(part.Text)
 	}
 	switch {
-	case f.isResult, role == llm.RoleTool:
+	case f.section == sectionResult, role == llm.RoleTool:
 		part.Kind, part.ToolCallID, part.ToolName = llm.PartToolResult, validUTF8(f.id), validUTF8(f.name)
-	case f.isAside, role == llm.RoleAssistant && !f.isAnswer():
+	case f.section == sectionThought, role == llm.RoleAssistant && !f.isAnswer():
 		part.Kind = llm.PartReasoning
 	}
-	isThought := !f.isResult && (f.isAside || f.field != "" && !f.isAnswer())
+	isThought := f.section == sectionThought || f.section == sectionMessage && f.field != "" && !f.isAnswer()
 	if isThought && role != llm.RoleAssistant {
 		part.Inexact = cmp.Or(part.Inexact, llm.Unsupported)
 	}
@@ -414,7 +364,7 @@ func (c *collector) toCall(f fragment) llm.Part {
 	call := newToolCall(f.id, f.name, string(f.text))
 	call.Inexact, call.Namespace = f.inexact, f.namespace
 	switch {
-	case f.isAside:
+	case f.section != sectionMessage:
 		return llm.Part{Kind: llm.PartReasoning, Inexact: cmp.Or(f.inexact, llm.Unsupported), Text: call.String()}
 	case c.isVerbatim:
 		arguments, isValid := portableObject(cmp.Or(string(f.text), "{}"), false)
@@ -436,13 +386,13 @@ func newToolCall(id, name, arguments string) llm.Part {
 	}
 }
 
-// flushMessage appends the fragments to p as a message of a request. Tool results and other asides that a user message
-// carries become a tool message before it.
+// flushMessage appends the fragments to p as a message of a request. The results and the thoughts in a user message
+// become a tool message before it.
 func (c *collector) flushMessage(role string, p *Payload) {
 	var parts, asides []llm.Part
 	result := 0
-	for _, f := range c.sortedFragments() {
-		if role != llm.RoleUser || !f.isAside {
+	for _, f := range c.takeFragments() {
+		if role != llm.RoleUser || f.section == sectionMessage {
 			parts = append(parts, c.toPart(f, role))
 			continue
 		}
@@ -461,26 +411,28 @@ func (c *collector) flushMessage(role string, p *Payload) {
 		added := &p.Messages[len(p.Messages)-1]
 		added.Name, added.IsOutsideHistory = c.participant, c.isOutsideHistory
 	}
-	c.reset()
+	c.participant = ""
 }
 
 // flushResponse appends one message per choice to p, and sets its error message.
 func (c *collector) flushResponse(p *Payload) {
 	var parts []llm.Part
-	var errorLines []string
 	choice := 0
-	for _, f := range c.sortedFragments() {
+	for _, f := range c.takeFragments() {
 		if f.choice != choice {
 			p.addMessage(llm.RoleAssistant, parts...)
 			parts, choice = nil, f.choice
 		}
-		if part := c.toPart(f, llm.RoleAssistant); f.choice == errorChoice {
-			errorLines = append(errorLines, part.String())
-		} else {
-			parts = append(parts, part)
-		}
+		parts = append(parts, c.toPart(f, llm.RoleAssistant))
 	}
 	p.addMessage(llm.RoleAssistant, parts...)
+
+	var errorLines []string
+	for _, f := range c.errors.take() {
+		if !f.isEmpty() {
+			errorLines = append(errorLines, c.toPart(f, llm.RoleAssistant).String())
+		}
+	}
 	p.ErrorMessage = strings.Join(errorLines, "\n")
 	p.HasMedia = c.hasMedia
 }

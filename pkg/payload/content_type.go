@@ -81,7 +81,7 @@ func (o *typedObject) isContent(field string) bool {
 }
 
 // isReadable reports whether a person reads a field of the object.
-func (o *typedObject) isReadable(at position, field string) bool {
+func (o *typedObject) isReadable(at cursor, field string) bool {
 	if at.isFreeForm {
 		return field != "type"
 	}

@@ -157,15 +157,16 @@ func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 			role = llm.RoleUser // There is no query.
 		}
 		c := collector{isVerbatim: d.isVerbatim, isOutsideHistory: name != "messages" && name != "input"}
+		at := cursor{isFreeForm: role == "documents"}
 		switch {
 		case role == "tools":
-			c.markInexact(position{}, llm.Annotation)
+			at = c.markInexact(at, llm.Annotation)
 		case !c.isOutsideHistory && value.IsObject():
-			c.markInexact(position{}, llm.Unreadable)
+			at = c.markInexact(at, llm.Unreadable)
 		}
 		switch {
 		case role != llm.RoleUser || !value.IsArray() || !value.Get("0").IsObject():
-			c.read(position{isFreeForm: role == "documents"}, value)
+			c.read(at, value)
 			c.flushMessage(role, p)
 		case d.isBrief:
 			collectBriefHistory(&c, value, p)
@@ -189,40 +190,41 @@ func (openAIStyle) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 func collectMessage(c *collector, message gjson.Result, p *Payload) {
 	role := label(message.Get("role"))
 	hasRole := role != ""
+	at := cursor{resultID: label(message.Get("tool_call_id"))}
 	if !hasRole {
 		role = messageRole(message)
 		if itemType := lookupContentType(message.Get("type").Str); !itemType.isItem {
-			c.markInexact(position{}, cmp.Or(itemType.inexact, llm.Unsupported))
+			at = c.markInexact(at, cmp.Or(itemType.inexact, llm.Unsupported))
 		}
 	}
-	c.resultID = label(message.Get("tool_call_id"))
 	if role == llm.RoleTool && hasRole {
-		collectToolMessage(c, message)
+		collectToolMessage(c, at, message)
 		c.flushMessage(role, p)
 	} else {
-		collectMessageAs(c, role, message, p)
+		collectMessageAs(c, at, role, message, p)
 	}
 }
 
 // collectMessageAs reads a message whose role is known.
-func collectMessageAs(c *collector, role string, message gjson.Result, p *Payload) {
-	c.read(position{}, message)
+func collectMessageAs(c *collector, at cursor, role string, message gjson.Result, p *Payload) {
+	c.read(at, message)
 	if len(c.fragments) == 0 {
-		c.keepEmpty(position{field: "content"})
+		at.field = "content"
+		c.keepEmpty(at)
 	}
 	c.flushMessage(role, p)
 }
 
 // collectToolMessage reads a message that is the result of one call. The name of the tool is no part of the result.
-func collectToolMessage(c *collector, message gjson.Result) {
-	at := position{isAside: true, isResult: true}
+func collectToolMessage(c *collector, at cursor, message gjson.Result) {
+	at.section, at.depth = sectionResult, 1
 	object := typedObject{value: message, contentType: toolMessageType}
 	var toolName string
 	for name, value := range fields(message) {
 		if name == "name" || name == "tool_name" {
 			toolName = label(value)
 		} else {
-			c.readField(at, &object, name, value, maxDepth-1)
+			c.readField(at, &object, name, value)
 		}
 	}
 	if len(c.fragments) == 0 {
@@ -385,7 +387,7 @@ func collectResponse(body Body, p *Payload, collect func(c *collector, frame gjs
 
 // collectFrame reads the fields in which the LLM APIs have their output and their errors.
 func collectFrame(c *collector, frame gjson.Result) {
-	var at position
+	var at cursor
 	if index := frame.Get("index"); index.Exists() {
 		at.item, at.hasItem = int(index.Int()), true
 	}
@@ -395,10 +397,10 @@ func collectFrame(c *collector, frame gjson.Result) {
 			collectChoices(c, value)
 		case "output":
 			if value.Get("0").Exists() { // Some servers send the output only in the events of its items.
-				c.replace(position{}, value)
+				c.replace(cursor{}, value)
 			}
 		case "error", "detail":
-			c.read(position{choice: errorChoice}, value)
+			c.readError(value)
 		case "message", "response", "content", "text", "thinking", "results", "content_block", "delta", "stop_details":
 			// Beside a list of outputs, these are settings or a gateway's status.
 			if !firstField(frame, "choices", "output").Exists() {

@@ -139,13 +139,13 @@ func (a a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
 	request := parseCopy(body.Data)
 	message := firstField(request, "params.message", "message")
 	p.Session = a.readClaims(request).Session.Value
-	c := collector{isStream: true}
-	collectA2AParts(&c, position{}, message)
+	var c collector
+	collectA2AParts(&c, cursor{}, message)
 	c.flushMessage(llm.RoleUser, p)
 }
 
 func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
-	c := collector{isStream: true}
+	var c collector
 	// items numbers the artifacts by their IDs. Item 0 has the messages.
 	items := map[string]int{}
 	collectArtifact := func(artifact gjson.Result) {
@@ -153,16 +153,16 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 		if items[id] == 0 && len(items) < maxFragments {
 			items[id] = len(items) + 1
 		}
-		collectA2AParts(&c, position{item: items[id]}, artifact)
+		collectA2AParts(&c, cursor{position: position{item: items[id]}}, artifact)
 	}
 
 	for frame := range jsonFrames(terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		event := a2aEvent(frame)
 		setLabel(&p.Session, event.Get("contextId"))
-		collectA2AParts(&c, position{}, event)
+		collectA2AParts(&c, cursor{}, event)
 		// Some agents stream their answer as status messages, so these form one text too.
-		collectA2AParts(&c, position{}, event.Get("status.message"))
+		collectA2AParts(&c, cursor{}, event.Get("status.message"))
 		if artifact := event.Get("artifact"); artifact.Exists() {
 			collectArtifact(artifact)
 		}
@@ -175,8 +175,8 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 
 // collectA2AParts reads the parts of a message or an artifact. Its text parts form one text, because the SDK keeps
 // each streamed chunk as a part, even inside a word.
-func collectA2AParts(c *collector, at position, holder gjson.Result) {
-	at.field = "text"
+func collectA2AParts(c *collector, at cursor, holder gjson.Result) {
+	at.field, at.isPiece = "text", true
 	for _, part := range elements(holder.Get("parts")) {
 		if text := part.Get("text"); text.Exists() {
 			c.addText(at, text.Str)

@@ -189,7 +189,7 @@ func (anthropic) textFields() []string {
 }
 
 func (anthropic) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	collectMessageAs(c, llm.RoleAssistant, response, p)
+	collectMessageAs(c, cursor{}, llm.RoleAssistant, response, p)
 	return slices.Values([]string{response.Get("stop_reason").Str})
 }
 

@@ -167,7 +167,7 @@ func (gemini) readClaims(gjson.Result) Claims { return Claims{} }
 
 func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 	request := parseCopy(body.Data)
-	c := collector{isStream: true, isVerbatim: d.isVerbatim, isOutsideHistory: true}
+	c := collector{isVerbatim: d.isVerbatim, isOutsideHistory: true}
 	collectGeminiParts(&c, 0, firstField(request, "systemInstruction", "system_instruction"), llm.RoleSystem)
 	c.flushMessage(llm.RoleSystem, p)
 
@@ -176,8 +176,8 @@ func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 		functions := firstField(tool, "functionDeclarations", "function_declarations")
 		p.addTools(functions, gjson.Result{})
 	}
-	toolTexts := collector{inexact: llm.Annotation, isOutsideHistory: true}
-	toolTexts.read(position{}, tools)
+	toolTexts := collector{isOutsideHistory: true}
+	toolTexts.read(cursor{inexact: llm.Annotation}, tools)
 	toolTexts.flushMessage("tools", p)
 
 	for name, value := range fields(request) {
@@ -216,7 +216,6 @@ func (gemini) textFields() []string {
 
 // collectTurn joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.
 func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
-	c.isStream = true
 	if turn.Get("role").Str == "model" {
 		collectGeminiParts(c, 0, turn, llm.RoleAssistant)
 		return
@@ -227,7 +226,6 @@ func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 }
 
 func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	c.isStream = true
 	return func(yield func(string) bool) {
 		for _, candidate := range elements(response.Get("candidates")) {
 			collectGeminiParts(c, 0, candidate.Get("content"), llm.RoleAssistant)
@@ -250,9 +248,13 @@ func (gemini) hiddenInputs() map[string]llm.Inexactness {
 // a word.
 func collectGeminiParts(c *collector, choice int, content gjson.Result, role string) {
 	for i, part := range elements(content.Get("parts")) {
-		textAt := position{choice: choice, field: "text", isAside: part.Get("thought").Bool()}
+		at := cursor{position: position{choice: choice}, isPiece: true}
+		textAt := at
+		textAt.field = "text"
 		if role != llm.RoleAssistant {
-			textAt.part, textAt.isAside = -i, false // The other fields of parts have positive numbers.
+			textAt.part = -i // The other fields of parts have positive numbers.
+		} else if part.Get("thought").Bool() {
+			textAt.section = sectionThought
 		}
 		if !part.IsObject() {
 			c.markInexact(textAt, llm.Unsupported)
@@ -264,16 +266,15 @@ func collectGeminiParts(c *collector, choice int, content gjson.Result, role str
 				c.keepEmpty(textAt)
 				c.addText(textAt, value.Str)
 			default:
-				collectGeminiField(c, position{choice: choice, part: len(c.fragments) + 1}, name, value)
+				at.part = len(c.fragments) + 1
+				collectGeminiField(c, at, name, value)
 			}
-			c.inexact = llm.Exact
 		}
-		c.inexact = llm.Exact
 	}
 }
 
 // collectGeminiField reads a field of a part other than its text. The API accepts camel case and snake case.
-func collectGeminiField(c *collector, at position, name string, value gjson.Result) {
+func collectGeminiField(c *collector, at cursor, name string, value gjson.Result) {
 	switch strings.ToLower(strings.ReplaceAll(name, "_", "")) {
 	case "thought", "thoughtsignature", "partmetadata", "videometadata", "mediaresolution":
 	case "functioncall":
@@ -283,20 +284,20 @@ func collectGeminiField(c *collector, at position, name string, value gjson.Resu
 		c.addArguments(at, value.Get("args"))
 	case "functionresponse":
 		if !isEmpty(value.Get("parts")) {
-			c.markInexact(at, llm.Media)
+			at = c.markInexact(at, llm.Media)
 		}
-		at.isAside, at.isResult = true, true
-		c.result++
+		at.section = sectionResult
+		c.results++
 		result := c.fragmentAt(at)
 		result.id, result.name = label(value.Get("id")), label(value.Get("name"))
 		c.addText(at, compact(value.Get("response").Raw))
 	case "inlinedata", "filedata":
-		c.markInexact(at, llm.Media)
+		at = c.markInexact(at, llm.Media)
 		at.field = "text"
 		c.addText(at, firstField(value, "fileUri", "file_uri").Str)
 	case "executablecode", "codeexecutionresult":
-		c.markInexact(at, llm.Unsupported)
-		at.isAside = true
+		at = c.markInexact(at, llm.Unsupported)
+		at.section = sectionThought
 		c.addText(at, cmp.Or(value.Get("code").Str, value.Get("output").Str))
 	default:
 		c.markInexact(at, llm.Unsupported)
@@ -305,12 +306,11 @@ func collectGeminiField(c *collector, at position, name string, value gjson.Resu
 
 func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
-		c.isStream = true
 		setID(&p.ResponseID, frame, "responseId")
 		for _, candidate := range elements(frame.Get("candidates")) {
 			collectGeminiParts(c, int(candidate.Get("index").Int()), candidate.Get("content"), llm.RoleAssistant)
 		}
-		c.read(position{choice: errorChoice}, frame.Get("error.message"))
+		c.readError(frame.Get("error.message"))
 	})
 }
 

@@ -189,12 +189,12 @@ func joinFrames(data []byte) string {
 
 // frameJoiner joins strings by the hash of their JSON path. The ID of a fragment is its first string.
 type frameJoiner struct {
-	collector
+	assembler
 	seed maphash.Seed
 }
 
 func newFrameJoiner() *frameJoiner {
-	return &frameJoiner{collector: collector{isStream: true}, seed: maphash.MakeSeed()}
+	return &frameJoiner{seed: maphash.MakeSeed()}
 }
 
 func isRepetition(text, piece string) bool {
@@ -256,7 +256,7 @@ func (j *frameJoiner) addString(pathHash int, text string) {
 	if text == "" {
 		return
 	}
-	f := j.fragmentAt(position{item: pathHash})
+	f := j.join(fragment{position: position{item: pathHash}}, maxFragments)
 	if f.id == "" {
 		f.id = text
 	}

@@ -131,12 +131,12 @@ func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
 	for frame := range jsonFrames(terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		result := frame.Get("result")
-		c.read(position{}, firstField(result, "content", "contents", "messages"))
+		c.read(cursor{}, firstField(result, "content", "contents", "messages"))
 		for _, request := range fields(result.Get("inputRequests")) {
-			c.read(position{}, request.Get("params.message"))
+			c.read(cursor{}, request.Get("params.message"))
 		}
 		if structured := result.Get("structuredContent"); len(c.fragments) == 0 && !isEmpty(structured) {
-			c.addText(position{}, compact(structured.Raw))
+			c.addText(cursor{}, compact(structured.Raw))
 		}
 	}
 	var parts []llm.Part

@@ -135,7 +135,7 @@ func (ollama) naturalEnds() []string  { return []string{"stop"} }
 func (ollama) textFields() []string   { return nil }
 
 func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
-	collectMessageAs(c, llm.RoleAssistant, response.Get("message"), p)
+	collectMessageAs(c, cursor{}, llm.RoleAssistant, response.Get("message"), p)
 	return slices.Values([]string{response.Get("done_reason").Str})
 }
 

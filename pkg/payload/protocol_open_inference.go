@@ -184,8 +184,8 @@ func decodeGenerated(body Body, p *Payload) {
 		setLabel(&p.ResponseModel, frame.Get("model_name"))
 		text := frame.Get("text_output")
 		hasText = hasText || text.Exists()
-		c.read(position{field: "text"}, text)
-		c.read(position{choice: errorChoice}, frame.Get("error"))
+		c.read(cursor{position: position{field: "text"}}, text)
+		c.readError(frame.Get("error"))
 	})
 	if !hasText && p.IsStream {
 		p.Messages, p.ErrorMessage = nil, ""

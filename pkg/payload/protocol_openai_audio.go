@@ -74,9 +74,9 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
 		switch frame.Get("type").Str {
 		case "transcript.text.delta":
-			c.read(position{field: "text"}, frame.Get("delta"))
+			c.read(cursor{position: position{field: "text"}}, frame.Get("delta"))
 		case "transcript.text.done":
-			c.replace(position{}, frame.Get("text"))
+			c.replace(cursor{}, frame.Get("text"))
 		case "speech.audio.delta":
 			c.hasMedia = true
 		default:

@@ -207,7 +207,7 @@ func finishChoice(m *merger, choice *node) {
 
 func collectChoices(c *collector, choices gjson.Result) {
 	for i, choice := range elements(choices) {
-		at := position{choice: i, field: "text"}
+		at := cursor{position: position{choice: i, field: "text"}}
 		if index := choice.Get("index"); index.Exists() {
 			at.choice = int(index.Int())
 		}
@@ -219,6 +219,35 @@ func collectChoices(c *collector, choices gjson.Result) {
 			c.read(at, choice.Get("text"))
 		}
 	}
+}
+
+// collectToolCalls reads the field tool_calls of a message or a delta.
+func collectToolCalls(c *collector, at cursor, calls gjson.Result) {
+	switch {
+	case calls.IsArray():
+		for _, call := range elements(calls) {
+			collectToolCall(c, at, call)
+		}
+	case !isEmpty(calls):
+		collectToolCall(c, at, calls) // TGI sends one call without a list.
+	}
+}
+
+func collectToolCall(c *collector, at cursor, call gjson.Result) {
+	if !at.isPiece && !firstField(call, "function", "custom").IsObject() {
+		at = c.markInexact(at, llm.Unsupported)
+	}
+	if !call.IsObject() {
+		return
+	}
+	key := itemKey{index: noIndex} // A whole call continues no other.
+	if at.isPiece {
+		key = parseItemKey(call, false)
+	}
+	at = at.inCall()
+	at.part = int(max(key.index, 0))
+	c.beginCall(at.position, key)
+	c.readValue(at, call)
 }
 
 // replayBlocker covers LiteLLM, which accepts the MCP tools of the Responses API here too.
@@ -240,7 +269,7 @@ func (openAIChat) textFields() []string {
 func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, choice := range elements(response.Get("choices")) {
-			collectMessageAs(c, llm.RoleAssistant, choice.Get("message"), p)
+			collectMessageAs(c, cursor{}, llm.RoleAssistant, choice.Get("message"), p)
 			// vLLM's stop_reason is the text that ended the answer, so finish_reason comes first.
 			reason := firstField(choice, "finish_reason", "stop_reason").Str
 			if reason == "" && choice.Get("finish_reason").Exists() {

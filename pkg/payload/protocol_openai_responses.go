@@ -186,7 +186,7 @@ func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
 			collectFrame(c, frame)
 			return
 		}
-		at := position{item: int(frame.Get("output_index").Int()), hasItem: true}
+		at := cursor{position: position{item: int(frame.Get("output_index").Int()), hasItem: true}}
 		switch {
 		case strings.HasPrefix(eventType, "response.output_item."):
 			item := frame.Get("item")
@@ -219,14 +219,15 @@ func (p *Payload) addItemID(item gjson.Result) {
 	}
 }
 
-func collectResponseDelta(c *collector, eventType string, at position, delta gjson.Result) {
+func collectResponseDelta(c *collector, eventType string, at cursor, delta gjson.Result) {
 	switch {
 	case strings.Contains(eventType, "arguments"), strings.Contains(eventType, "_input"):
-		at.isCall = true
-		c.addArguments(at, delta)
+		c.addArguments(at.inCall(), delta)
 	default:
 		at.field = "text"
-		at.isAside = strings.Contains(eventType, "reasoning") || strings.Contains(eventType, "call")
+		if strings.Contains(eventType, "reasoning") || strings.Contains(eventType, "call") {
+			at.section = sectionThought
+		}
 		c.read(at, delta)
 	}
 }

@@ -1,0 +1,135 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+)
+
+// maxFragments limits the fragments of a message or a response.
+const maxFragments = 1000
+
+// section says whether a text belongs to the message itself. If sections are nested, the greater one applies.
+type section int
+
+const (
+	sectionMessage section = iota
+	sectionThought
+	// sectionResult is what a tool returned.
+	sectionResult
+)
+
+// position identifies a text or a tool call across the frames of a stream.
+type position struct {
+	// item is the index in the outermost list of a choice, such as its content blocks. part is the index in the
+	// innermost list below that item.
+	choice, item, part int
+	// hasItem reports that item is set, so that a further list numbers the parts.
+	hasItem bool
+	// field is the name of the JSON field that contains the text. It is empty for a call.
+	field   string
+	section section
+	isCall  bool
+	// isSource marks a search result or a cited page.
+	isSource bool
+}
+
+// fragment is a text, or a tool call with its arguments as the text.
+type fragment struct {
+	position
+	// id, name and namespace identify a call, or the call to which a result belongs.
+	id, name, namespace string
+	text                []byte
+	// result is the number of the latest result of a tool. One result can consist of several fragments.
+	result  int
+	inexact llm.Inexactness
+	// isEmptyResult keeps a result without text, which still shows that its call has returned.
+	isEmptyResult bool
+}
+
+func (f *fragment) isEmpty() bool {
+	return len(f.text) == 0 && f.name == "" && !f.isEmptyResult
+}
+
+// isAnswer reports whether a fragment of a response is the answer itself, rather than how the model arrived at it.
+func (f *fragment) isAnswer() bool {
+	switch f.field {
+	case "content", "text", "refusal", "transcript", "response", "message", "explanation":
+		return f.section == sectionMessage && !f.isSource
+	}
+	return f.section == sectionMessage && f.isCall
+}
+
+// rank orders the fragments of an item. The reasoning comes first, whatever the order of a message's fields is.
+func (f *fragment) rank() int {
+	isThought := f.section == sectionThought && f.field == "text"
+	if isThought || slices.Contains(reasoningFields, f.field) {
+		return 0
+	}
+	return 1
+}
+
+// assembler joins the pieces of texts and tool calls by their position. It reads no JSON. Unlike the merger, it also
+// serves a stream that failed or broke off. A fragment that it returns is valid until the next one is added.
+type assembler struct {
+	fragments []fragment
+	// open maps a position to the index of the fragment that the next piece continues.
+	open map[position]int
+}
+
+// add appends a fragment that nothing continues. Once there are limit fragments, it returns the last one instead, so
+// that no text is lost.
+func (a *assembler) add(f fragment, limit int) *fragment {
+	if len(a.fragments) == limit {
+		last := &a.fragments[limit-1]
+		last.text = append(last.text, '\n')
+		last.inexact = llm.Unreadable
+		return last
+	}
+	a.fragments = append(a.fragments, f)
+	return &a.fragments[len(a.fragments)-1]
+}
+
+// join returns the open fragment at the position of f. If there is none, it adds f and leaves it open.
+func (a *assembler) join(f fragment, limit int) *fragment {
+	if i, isOpen := a.open[f.position]; isOpen {
+		return &a.fragments[i]
+	}
+	if a.open == nil {
+		a.open = map[position]int{}
+	}
+	if len(a.fragments) < limit {
+		a.open[f.position] = len(a.fragments)
+	}
+	return a.add(f, limit)
+}
+
+// beginCall closes the call at a position, unless the element with the key continues that call.
+func (a *assembler) beginCall(at position, key itemKey) {
+	if i, isOpen := a.open[at]; isOpen && !key.continues(a.fragments[i].id) {
+		delete(a.open, at)
+	}
+}
+
+// discard deletes the fragments that match, and closes all others.
+func (a *assembler) discard(matches func(fragment) bool) {
+	a.fragments = slices.DeleteFunc(a.fragments, matches)
+	clear(a.open)
+}
+
+// take returns the fragments in reading order, and empties the assembler, which then reuses their memory.
+func (a *assembler) take() []fragment {
+	fragments := a.fragments
+	slices.SortStableFunc(fragments, func(f, g fragment) int {
+		return cmp.Or(cmp.Compare(f.choice, g.choice), cmp.Compare(f.item, g.item), cmp.Compare(f.rank(), g.rank()))
+	})
+	a.fragments = a.fragments[:0]
+	clear(a.open)
+	return fragments
+}
