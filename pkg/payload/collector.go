@@ -68,9 +68,9 @@ func (c *collector) read(at cursor, value gjson.Result) {
 	c.readValue(at, value)
 }
 
-// readError collects the texts of an error.
+// readError collects the texts of an error, which a stream never divides.
 func (c *collector) readError(value gjson.Result) {
-	c.read(cursor{isError: true}, value)
+	c.readValue(cursor{isError: true}, value)
 }
 
 // replace reads a whole value in place of the pieces that preceded it: one item, or all items if at names none.
@@ -79,7 +79,6 @@ func (c *collector) replace(at cursor, value gjson.Result) {
 		return // The value is truncated, so the pieces contain more.
 	}
 	c.discard(func(f fragment) bool { return f.choice == 0 && (!at.hasItem || f.item == at.item) })
-	clear(c.errors.open)
 	at.field = "text"
 	c.readValue(at, value)
 }
@@ -175,8 +174,7 @@ func (c *collector) readField(at cursor, object *typedObject, name string, value
 		c.readTextField(at, object, name, value)
 	case c.unknown != nil && at.isPiece && name != "data": // The field "data" is speech, in base64.
 		at.field = name
-		place := cursor{position: at.position, isError: at.isError}
-		c.unknown.add(int(maphash.Comparable(c.unknown.seed, place)), value, maxDepth-at.depth)
+		c.unknown.add(int(maphash.Comparable(c.unknown.seed, at.position)), value, maxDepth-at.depth)
 	}
 }
 

@@ -87,3 +87,11 @@ func TestKnownFieldsAreContent(t *testing.T) {
 		t.Errorf("texts (-want, +got):\n%s", diff)
 	}
 }
+
+func TestErrorsOfTwoFramesStayApart(t *testing.T) {
+	stream := events(`{"error":{"message":"Out of memory"}}`, `{"error":{"message":"Engine is dead"}}`)
+	got := payload.ForPath(chatPath).DecodeResponse(textBody(stream)).ErrorMessage
+	if want := "Out of memory\nEngine is dead"; got != want {
+		t.Errorf("got error message %q, want %q", got, want)
+	}
+}
