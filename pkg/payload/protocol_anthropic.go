@@ -61,7 +61,9 @@ func (anthropic) matchResponse(frame gjson.Result) bool {
 
 func (anthropic) observe(frame gjson.Result, s *summary) {
 	switch frame.Get("type").Str {
-	case "content_block_start", "content_block_delta", "content_block_stop", "ping":
+	case "content_block_delta", "content_block_stop", "ping":
+	case "content_block_start":
+		setLabel(&s.model, fallbackModel(frame))
 	case "message_start":
 		observeAnthropicMessage(frame.Get("message"), s)
 	case "message_delta":
@@ -78,6 +80,21 @@ func (anthropic) observe(frame gjson.Result, s *summary) {
 	default:
 		observeAnthropicMessage(frame, s)
 	}
+}
+
+// fallbackModel returns the model that takes over at the event content_block_start, if the block is a server-side
+// fallback. The event message_start named the model that declined, whereas a whole message names the last model.
+func fallbackModel(frame gjson.Result) gjson.Result {
+	if block := frame.Get("content_block"); block.Get("type").Str == "fallback" {
+		return block.Get("to.model")
+	}
+	return gjson.Result{}
+}
+
+// withdrawsBlock reports whether an event takes its block out of the message's content. The server withdraws a block
+// that a fallback or a limit has interrupted, and gives its index to the next block.
+func withdrawsBlock(frame gjson.Result) bool {
+	return frame.Get("type").Str == "content_block_stop" && frame.Get("incomplete").Type == gjson.True
 }
 
 func observeAnthropicMessage(message gjson.Result, s *summary) {
@@ -103,6 +120,10 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 			}
 		}
 	case "content_block_start":
+		m.remove(m.root, "incomplete_content") // It only shows a block at which the response stopped.
+		if model := fallbackModel(frame); model.Str != "" {
+			m.set(m.root, "model", nodeString, model.Str)
+		}
 		// A block is whole at its start, except for the strings and citations that deltas extend.
 		block := m.appendItem(m.array(m.root, "content"), nodeObject, "", parseIndex(frame.Get("index")))
 		for name, value := range fields(frame.Get("content_block")) {
@@ -127,7 +148,11 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 				m.mergeField(m.root, name, value, false, maxDepth)
 			}
 		}
-	case "content_block_stop", "message_stop", "ping":
+	case "content_block_stop":
+		if withdrawsBlock(frame) {
+			withdrawBlock(m, contentBlock(m, frame))
+		}
+	case "message_stop", "ping":
 	default:
 		m.fail(ErrNotMergeable)
 	}
@@ -141,6 +166,24 @@ func contentBlock(m *merger, frame gjson.Result) *node {
 		return block
 	}
 	return m.appendItem(content, nodeObject, "", key.index)
+}
+
+// withdrawBlock moves a block from content to incomplete_content, in the form of the SDK's BetaIncompleteContentBlock.
+func withdrawBlock(m *merger, block *node) {
+	if m.err != nil {
+		return
+	}
+	content, incomplete := m.array(m.root, "content"), m.set(m.root, "incomplete_content", nodeArray, "")
+	content.items = slices.DeleteFunc(content.items, func(item *node) bool { return item == block })
+	incomplete.items = []*node{block}
+
+	m.set(block, "type", nodeString, "incomplete_"+block.field("type").text())
+	if id := block.field("id"); id != nil {
+		m.set(block, "tool_use_id", nodeString, id.text())
+	}
+	m.remove(block, "id")
+	m.remove(block, "input")
+	m.remove(block, "signature")
 }
 
 func (anthropic) finishMerge(m *merger, _ *summary) {
@@ -157,13 +200,27 @@ func (anthropic) finishMerge(m *merger, _ *summary) {
 	}
 }
 
+// decodeResponse keeps the texts of withdrawn blocks for a search, because the frames may divide a name.
 func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
+	var withdrawn []string
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
 		if p.ResponseID == "" {
 			setID(&p.ResponseID, frame.Get("message"), "id") // The event message_start has it.
 		}
-		collectFrame(c, frame)
+		if !withdrawsBlock(frame) {
+			collectFrame(c, frame)
+			return
+		}
+		index := int(frame.Get("index").Int())
+		c.discard(func(f fragment) bool {
+			isWithdrawn := f.hasItem && f.item == index
+			if isWithdrawn {
+				withdrawn = append(withdrawn, readable(validUTF8(string(f.text))))
+			}
+			return isWithdrawn
+		})
 	})
+	p.SearchText = joinLines(p.SearchText, strings.Join(withdrawn, "\n"))
 }
 
 func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
