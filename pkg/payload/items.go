@@ -54,8 +54,8 @@ func RefersToResponses(request Body) bool {
 	return !isEmpty(parseView(request.Data).Get("previous_response_id")) || FirstItemReference(request) != ""
 }
 
-// FirstItemReference returns the ID of the first stored item to which a request refers, or "". Only a protocol that
-// [Protocol.StoresResponses] has such references.
+// FirstItemReference returns the ID of the first stored item to which a request refers, or "". Only the Responses API
+// has such references.
 func FirstItemReference(request Body) string {
 	for _, item := range elements(parseView(request.Data).Get("input")) {
 		if isItemReference(item) {

@@ -134,6 +134,8 @@ func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 			continue
 		case "previous_response_id":
 			p.PreviousResponseID = label(value)
+		case "thread":
+			p.PreviousResponseID = cmp.Or(previousMessageID(value), p.PreviousResponseID)
 		case "conversation":
 			p.ServerConversationID = cmp.Or(label(value), label(value.Get("id")))
 		case "tools", "functions":

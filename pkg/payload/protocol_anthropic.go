@@ -42,7 +42,8 @@ func (anthropic) settingAliases() map[string]string {
 
 func (anthropic) structure() []string {
 	return expandPatterns([]string{"messages.*.content.*", "content.*", "content_block"},
-		[]string{"type", "id", "name", "tool_use_id"}, "type", "role", "delta.type", "message.usage", "thinking")
+		[]string{"type", "id", "name", "tool_use_id"}, "type", "role", "delta.type", "message.usage", "thinking",
+		"thread", "message.id")
 }
 
 func (anthropic) matchPath(path string) (Operation, bool) {
@@ -224,16 +225,25 @@ func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 }
 
 func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	if container := request.Get("container"); container.Str != "" || container.Get("id").Str != "" {
+	container := request.Get("container")
+	reusesContainer := container.Str != "" || container.Get("id").Str != ""
+	resumesTurn := !isEmpty(request.Get("resumption.token"))
+	if reusesContainer || resumesTurn || previousMessageID(request.Get("thread")) != "" {
 		return ReplayServerState
 	}
 	return ReplaySafe
 }
 
+// previousMessageID returns the response that the field "thread" of a request continues, or "". The server keeps the
+// thread's history, system prompt and tools, so such a request contains only the new turn.
+func previousMessageID(thread gjson.Result) string {
+	return label(thread.Get("previous_message_id"))
+}
+
 func (anthropic) historyField() string   { return "messages" }
 func (anthropic) modelMarkers() []string { return []string{`"role":"assistant"`} }
 func (anthropic) assignsCallIDs() bool   { return true }
-func (anthropic) storesResponses() bool  { return false }
+func (anthropic) storesResponses() bool  { return true }
 
 func (anthropic) naturalEnds() []string {
 	return []string{"end_turn", "stop_sequence", "tool_use"}

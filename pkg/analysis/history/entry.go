@@ -85,7 +85,7 @@ func newInputEntry(x *table.Exchange) *entry {
 // newEntries returns one entry per output item if ofItems is set, and otherwise one for the whole response.
 func newEntries(x *table.Exchange, ofItems bool) []*entry {
 	// A GET only repeats a response, and lacks its input.
-	if x.Method == http.MethodGet || !x.Decoder().Protocol().StoresResponses() {
+	if x.Method == http.MethodGet || x.Decoder().Protocol() != payload.ProtocolOpenAIResponses {
 		return nil
 	}
 	stored, isWhole := payload.OutputItems(x.ResponseBody())

@@ -90,7 +90,7 @@ func (r *Resolver) Resolve(ctx context.Context, x *table.Exchange) (*table.Excha
 }
 
 func refersToResponses(x *table.Exchange) bool {
-	return x.Decoder().Protocol().StoresResponses() && payload.RefersToResponses(x.RequestBody())
+	return x.Decoder().Protocol() == payload.ProtocolOpenAIResponses && payload.RefersToResponses(x.RequestBody())
 }
 
 // findChain returns a turn and all its previous responses, newest first, or nil if one is missing.

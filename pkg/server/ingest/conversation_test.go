@@ -556,6 +556,38 @@ func TestPreviousResponseID(t *testing.T) {
 	}
 }
 
+func TestAnthropicThreads(t *testing.T) {
+	const response = `{"type":"message","id":%q,"role":"assistant","stop_reason":"end_turn",` +
+		`"content":[{"type":"text","text":%[1]q}]}`
+	message := func(thread, id string) turn {
+		return turn{
+			path:     "/v1/messages",
+			request:  `{"model":"m","thread":` + thread + `,"messages":` + list(question) + `}`,
+			response: fmt.Sprintf(response, id),
+		}
+	}
+	next := func(previousID, id string) turn {
+		return message(`{"type":"continue","previous_message_id":"`+previousID+`"}`, id)
+	}
+	start, other := message(`{"type":"create"}`, "msg_1"), message(`{"type":"create"}`, "msg_7")
+
+	for name, test := range map[string]struct {
+		want  string
+		turns []turn
+	}{
+		"chain":            {"aaa", []turn{start, next("msg_1", "msg_2"), next("msg_2", "msg_3")}},
+		"two threads":      {"abab", []turn{start, other, next("msg_1", "msg_2"), next("msg_7", "msg_8")}},
+		"late predecessor": {"aaa", []turn{next("msg_1", "msg_2"), start, next("msg_2", "msg_3")}},
+		"session":          {"aa", []turn{start.with("sessionid", "1"), next("msg_1", "msg_2").with("sessionid", "1")}},
+		"other user":       {"ab", []turn{start, next("msg_1", "msg_2").with("userid", "ada")}},
+		"KServe's logger":  {"aa", []turn{start.at(noPath), next("msg_1", "msg_2").at(noPath)}},
+	} {
+		if got := letterPattern(t, idsInOrder(t, PipelineOptions{}, test.turns)); got != test.want {
+			t.Errorf("%s: conversations = %s, want %s", name, got, test.want)
+		}
+	}
+}
+
 func TestPredecessorIsLookedUpWhenTheRowIsFinalized(t *testing.T) {
 	f := newFixture(t, PipelineOptions{})
 	events := successor("resp_1", "resp_2").events(2)

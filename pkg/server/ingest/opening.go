@@ -66,7 +66,7 @@ func newLink(request payload.Payload, body payload.Body) link {
 
 	opening := findOpening(request)
 	result := link{question: opening.question}
-	if request.Protocol.StoresResponses() {
+	if request.Protocol == payload.ProtocolOpenAIResponses {
 		if id := payload.FirstItemReference(body); isUsableID(id) {
 			result.references = append(result.references, itemDigest(id))
 		}

@@ -206,6 +206,9 @@ func (t *Turn) setSettings(parent, next *thread) {
 		t.Instructions = convertMessages(next.instructions)
 	}
 
+	if next.inheritsTools {
+		next.tools = parent.tools
+	}
 	t.HasNewTools = !slices.Equal(parent.tools, next.tools)
 	if t.HasNewTools {
 		for _, tool := range next.tools {

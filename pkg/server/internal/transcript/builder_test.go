@@ -398,6 +398,17 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 				`{"role":"tool","tool_call_id":"1","name":"f","content":"F"}`), pending}},
 			want: []string{"starts user:Q f({})=F g({})=G =>"},
 		},
+		"thread of Anthropic's": {
+			path: "/v1/messages",
+			exchanges: []exchange{
+				{
+					`{"system":"S","tools":[{"name":"f"}],"thread":{"type":"create"},"messages":[` + user("Q") + `]}`,
+					`{"id":"msg_1","type":"message","content":[{"type":"text","text":"A"}]}`,
+				},
+				{`{"thread":{"type":"continue","previous_message_id":"msg_1"},"messages":[` + user("R") + `]}`, pending},
+			},
+			want: []string{"starts tools=1 system:S user:Q => assistant:A", "continues 1 user:R =>"},
+		},
 		"previous_response_id": {
 			path: responsesPath,
 			exchanges: []exchange{

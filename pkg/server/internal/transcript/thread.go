@@ -26,6 +26,8 @@ type thread struct {
 	// isStateful is true if the server has the earlier messages.
 	isStateful         bool
 	previousResponseID string
+	// inheritsTools is set for a continued thread of Anthropic's, whose tools the server keeps.
+	inheritsTools bool
 	// isWarmUp is true if the request only precedes another, with which it need not share an item.
 	isWarmUp bool
 
@@ -78,6 +80,7 @@ type answerPart struct {
 func newThread(request payload.Payload) *thread {
 	t := &thread{tools: request.Tools, previousResponseID: request.PreviousResponseID, isWarmUp: request.IsWarmUp}
 	t.isStateful = t.previousResponseID != "" || request.ServerConversationID != ""
+	t.inheritsTools = t.isStateful && request.Protocol == payload.ProtocolAnthropic && len(t.tools) == 0
 	t.items = make([]item, 0, 2*len(request.Messages))
 
 	var reasoning []llm.Part
