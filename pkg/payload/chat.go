@@ -102,6 +102,11 @@ func IsCutOff(finishReason string) bool {
 	return finishReason != "" && finishReason != stopWord && !slices.Contains(naturalEnds, strings.ToLower(finishReason))
 }
 
+// IsTokenLimit reports whether a finish reason says that an answer has as many tokens as it may have.
+func IsTokenLimit(finishReason string) bool {
+	return slices.Contains([]string{"length", "limit", "max_tokens", "max_output_tokens"}, strings.ToLower(finishReason))
+}
+
 // parseWhole parses a copy of a body that must not be truncated.
 func parseWhole(data []byte) (value gjson.Result, isValid bool) {
 	text := strings.TrimLeft(string(data), leadingSpace)

@@ -63,6 +63,7 @@ func (gemini) settingAliases() map[string]string {
 		"toolConfig": "tool_choice", "tool_config": "tool_choice",
 		"candidateCount": "n", "candidate_count": "n",
 		"maxOutputTokens": "max_tokens", "max_output_tokens": "max_tokens",
+		"responseLogprobs": "logprobs", "response_logprobs": "logprobs",
 		"stopSequences": "stop", "stop_sequences": "stop",
 		"frequencyPenalty": "frequency_penalty", "presencePenalty": "presence_penalty",
 		"topP": "top_p", "topK": "top_k", "outputDimensionality": "dimensions",

@@ -24,7 +24,7 @@ func (llamaCpp) credentials() []string                { return nil }
 func (llamaCpp) outputRepeats() []string              { return nil }
 func (llamaCpp) partLists() map[string]partListReader { return nil }
 func (llamaCpp) settingAliases() map[string]string {
-	return map[string]string{"n_predict": "max_tokens"}
+	return map[string]string{"n_predict": "max_tokens", "n_probs": "logprobs"}
 }
 
 func (llamaCpp) routes() []Route {

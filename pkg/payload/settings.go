@@ -35,6 +35,8 @@ type Settings struct {
 	TopK, MaxTokens, Seed, Choices, Dimensions           *int64
 	// Stream reports whether the body or the path asks for a stream.
 	Stream bool
+	// Logprobs reports whether the request asks for the probabilities of tokens.
+	Logprobs bool
 	// OutputType is json or text.
 	OutputType string
 	// ReasoningLevel is a word such as low or high.
@@ -50,6 +52,17 @@ type Settings struct {
 	CallNumber *int64
 
 	Content SettingsContent
+}
+
+// WantsOneToken reports whether the request is for at most one token. A negative limit means none.
+func (s Settings) WantsOneToken() bool {
+	return s.MaxTokens != nil && (*s.MaxTokens == 0 || *s.MaxTokens == 1)
+}
+
+// IsScoring reports whether the result of the request is probabilities rather than text, as with the multiple-choice
+// tasks of lm-evaluation-harness.
+func (s Settings) IsScoring() bool {
+	return s.Logprobs && s.WantsOneToken()
 }
 
 // SettingsContent has the settings that are free text, and so are as sensitive as a prompt. Each has at most 1 KiB.
@@ -114,6 +127,9 @@ func (s *Settings) readField(name string, value gjson.Result) {
 		s.TopK = wholeNumber(value)
 	case "max_tokens", "max_completion_tokens":
 		s.MaxTokens = cmp.Or(wholeNumber(value), s.MaxTokens)
+	case "logprobs", "top_logprobs", "prompt_logprobs":
+		// The number counts alternatives, so 0 still asks for the probability of each chosen token.
+		s.Logprobs = s.Logprobs || value.Type == gjson.True || value.Type == gjson.Number
 	case "seed":
 		s.Seed = wholeNumber(value)
 	case "n":

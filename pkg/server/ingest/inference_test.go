@@ -58,6 +58,42 @@ func TestInferenceStatus(t *testing.T) {
 	}
 }
 
+func TestRequestForOneTokenIsNotCutOff(t *testing.T) {
+	const (
+		completions, gemini = "/v1/completions", "/v1beta/models/m:generateContent"
+		yes, blank          = `{"choices":[{"text":"Yes"}]}`, `{"choices":[{"text":" "}]}`
+	)
+	for name, test := range map[string]struct{ path, settings, response, reason, want string }{
+		"one token":     {completions, `"max_tokens":1`, yes, "length", "finished"},
+		"no token":      {completions, `"max_tokens":0`, blank, "length", "finished"},
+		"batch":         {completions, `"max_tokens":1`, yes, "stop,length", "finished"},
+		"chat":          {chatPath, `"max_completion_tokens":1`, yes, "length", "finished"},
+		"Anthropic":     {"/v1/messages", `"max_tokens":1`, "", "max_tokens", "finished"},
+		"Responses":     {"/v1/responses", `"max_output_tokens":1`, "", "max_output_tokens", "finished"},
+		"Gemini":        {gemini, `"generationConfig":{"maxOutputTokens":1}`, "", "MAX_TOKENS", "finished"},
+		"Ollama":        {"/api/generate", `"options":{"num_predict":1}`, "", "length", "finished"},
+		"llama.cpp":     {"/completion", `"n_predict":1`, "", "limit", "finished"},
+		"no request":    {completions, "", yes, "length", "finished"},
+		"only scores":   {completions, `"max_tokens":1,"prompt_logprobs":0`, blank, "stop", "finished"},
+		"missing label": {completions, `"max_tokens":1,"logprobs":null`, blank, "stop", "empty"},
+		"two tokens":    {completions, `"max_tokens":2,"logprobs":1`, yes, "length", "cut_off"},
+		"no limit":      {"/completion", `"n_predict":-1`, "", "limit", "cut_off"},
+		"filter":        {completions, `"max_tokens":1`, blank, "length,content_filter", "cut_off"},
+	} {
+		request := ""
+		if test.settings != "" {
+			request = `{"model":"m","prompt":"Is it?",` + test.settings + "}"
+		}
+		x := newFixture(t, PipelineOptions{}).row(
+			newEvent(table.KindRequest, 1, test.path, request),
+			newEvent(table.KindResponse, 1, test.path, test.response,
+				"genaifinishreasons", test.reason, "genaioutputtokens", "1"))
+		if x.InferenceStatus != test.want {
+			t.Errorf("%s: got %q, want %q", name, x.InferenceStatus, test.want)
+		}
+	}
+}
+
 func TestFetchOfStoredResponseIsNoGeneration(t *testing.T) {
 	events := newExchange(1, "/v1/responses/resp_1", "", `{"object":"response","output":[]}`, "httpmethod", "GET")
 	if x := newFixture(t, PipelineOptions{}).row(events...); x.InferenceStatus != "" {

@@ -187,11 +187,12 @@ func (c *content) addOutputMessages(x *table.Exchange, response payload.Payload)
 // standardFinishReason maps an API's finish reason to OpenTelemetry's value, such as Anthropic's end_turn to stop. It
 // returns other reasons unchanged.
 func standardFinishReason(reason string) string {
+	if payload.IsTokenLimit(reason) {
+		return "length"
+	}
 	switch strings.ToLower(reason) {
 	case "stop", "end_turn", "stop_sequence", "completed", "eos", "word":
 		return "stop"
-	case "max_tokens", "max_output_tokens", "limit":
-		return "length"
 	case "tool_calls", "tool_use", "function_call":
 		return "tool_call"
 	}

@@ -56,9 +56,11 @@ func InferenceStatus(x *table.Exchange) string {
 		return ""
 	case *x.Failed:
 		return table.InferenceInterrupted
-	case operation.GeneratesText() && isCutOff(x):
+	case !operation.GeneratesText(), isOneTokenAnswer(x):
+		return table.InferenceFinished
+	case isCutOff(x):
 		return table.InferenceCutOff
-	case operation.GeneratesText() && isEmptyAnswer(x):
+	case isEmptyAnswer(x) && !x.Decoder().RequestSettings(x.RequestBody()).IsScoring():
 		return table.InferenceEmpty
 	default:
 		return table.InferenceFinished
@@ -73,6 +75,21 @@ func isRejected(x *table.Exchange) bool {
 	hasError := x.ErrorType != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	hasBegun := x.FirstTokenMS != nil || x.HasTokenCounts()
 	return hasError && !hasBegun && len(x.Decoder().DecodeResponse(x.ResponseBody()).Messages) == 0
+}
+
+// isOneTokenAnswer reports whether nothing but a limit of at most one token ended the answer. The client then got all
+// that it asked for, even if that token is white space or reasoning.
+func isOneTokenAnswer(x *table.Exchange) bool {
+	cutOffs := slices.DeleteFunc(strings.Split(x.FinishReason, ","), func(s string) bool { return !payload.IsCutOff(s) })
+	if len(cutOffs) == 0 || slices.ContainsFunc(cutOffs, func(s string) bool { return !payload.IsTokenLimit(s) }) {
+		return false
+	}
+	request := x.RequestBody()
+	if len(request.Data) == 0 {
+		// Without the request, only the count tells what the limit was.
+		return x.OutputTokens != nil && *x.OutputTokens <= 1
+	}
+	return x.Decoder().RequestSettings(request).WantsOneToken()
 }
 
 // isCutOff agrees with what an export skips as unfinished.

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
@@ -349,7 +350,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	row := listRow{
 		URL:      filter.url(exchangePath(latest.Key())),
 		Latest:   latest,
-		Warning:  finishWarning(latest.FinishReason),
+		Warning:  finishWarning(latest),
 		Duration: formatDuration(latest.DurationMS),
 		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
 		Tags:     newRowTags(filter, latest),
@@ -407,12 +408,12 @@ func elapsedMS(conversation table.Conversation) *int64 {
 }
 
 // finishWarning returns a word for an answer that has a successful status, although the model did not finish it.
-func finishWarning(finishReasons string) string {
-	for reason := range strings.SplitSeq(strings.ToLower(finishReasons), ",") {
-		switch reason {
-		case "length", "limit", "max_tokens", "max_output_tokens":
+func finishWarning(x *table.Exchange) string {
+	for reason := range strings.SplitSeq(strings.ToLower(x.FinishReason), ",") {
+		switch {
+		case payload.IsTokenLimit(reason) && x.InferenceStatus != table.InferenceFinished:
 			return "cut off"
-		case "content_filter", "refusal", "safety":
+		case reason == "content_filter", reason == "refusal", reason == "safety":
 			return "refused"
 		}
 	}

@@ -70,6 +70,14 @@ func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
 	list.assertLacks("row-opening")
 }
 
+func TestAnswerOfOneTokenHasNoWarning(t *testing.T) {
+	x := newChat(1, "Is it?", "Yes")
+	x.FinishReason, x.InferenceStatus = "length", table.InferenceFinished
+	list := newClient(t, newStore(x)).get("/")
+	list.assertContains("Yes")
+	list.assertLacks(">cut off<")
+}
+
 func TestPagingShowsEachConversationOnce(t *testing.T) {
 	// The turns of the long conversation lie between the rows of all pages.
 	store := newStore()
