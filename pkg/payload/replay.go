@@ -26,6 +26,7 @@ const (
 	ReplayServerState  ReplayBlocker = "depends on server state"
 	ReplaySharedMemory ReplayBlocker = "shared memory"
 	ReplayWarmUp       ReplayBlocker = "WebSocket warm-up"
+	ReplayWebhook      ReplayBlocker = "names a webhook"
 )
 
 var inferencePaths = append(concatLists(protocols, protocol.inferencePaths), generic{}.inferencePaths()...)
@@ -76,6 +77,10 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 	// The target would call the tools of an MCP server again.
 	if _, hasMCPServer := findRemoteTools(request.Data); hasMCPServer || d.Family() == FamilyAgent {
 		return ReplayAgentCall
+	}
+	// The target would call the recorded receiver again.
+	if webhook := parseView(request.Data).Get("webhook"); webhook.Str != "" || webhook.IsObject() {
+		return ReplayWebhook
 	}
 	// A shape can add a reason, and never removes one.
 	byPath := Detect(Request{Method: d.method, Path: d.rawPath})

@@ -71,12 +71,15 @@ type Difference struct {
 	Fields []string
 	// IsRedacted is true if a compared value was redacted. A Share of 0 is then no claim of equivalence.
 	IsRedacted bool
+
+	// remainder is zero unless the recorded response has an ignored field.
+	remainder remainder
 }
 
 // Compare compares the responses of two exchanges that have the same request.
 func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 	isEqual := recorded.Response == replayed.Response && bytes.Equal(recorded.ResponseBinary, replayed.ResponseBinary)
-	if isEqual && !recorded.Redacted {
+	if isEqual && !recorded.Redacted && len(c.IgnoredFields) == 0 {
 		return Difference{}
 	}
 	state := comparison{Comparer: c, isRedactedRow: recorded.Redacted}
@@ -87,6 +90,7 @@ func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 		MaxRelativeError: state.maxRelativeError,
 		Fields:           slices.Sorted(maps.Keys(state.changedFields)),
 		IsRedacted:       state.hasRedactedValue,
+		remainder:        state.remainder,
 	}
 	if difference.Share > 0 {
 		difference.Before, difference.Now = state.worst.excerpts(recorded.Output, replayed.Output)
@@ -94,15 +98,25 @@ func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 	return difference
 }
 
-// compareResponses compares what an LLM has generated, or else the bodies without the server's bookkeeping.
+// compareResponses compares what an LLM has generated, or else the bodies without the server's bookkeeping. The
+// result of a scoring request is its log probabilities, which only the body has.
 func (c *comparison) compareResponses(a, b *table.Exchange) {
 	partsA := a.Decoder().Generated(a.ResponseBody())
 	partsB := b.Decoder().Generated(b.ResponseBody())
-	if len(partsA) > 0 || len(partsB) > 0 {
-		c.compareGenerations(newGeneration(partsA, len(a.Response)), newGeneration(partsB, len(b.Response)))
+	hasGenerated := len(partsA) > 0 || len(partsB) > 0
+	if hasGenerated && !a.Decoder().RequestSettings(a.RequestBody()).IsScoring() {
+		recorded := newGeneration(partsA, len(a.Response))
+		c.compareGenerations(recorded, newGeneration(partsB, len(b.Response)))
+		if c.hasIgnoredField && len(recorded.calls) == 0 {
+			c.remainder = newRemainder(recorded.fields)
+		}
 		return
 	}
-	c.compareValues("", responseValue(a), responseValue(b))
+	recorded := responseValue(a)
+	c.compareValues("", recorded, responseValue(b))
+	if c.hasIgnoredField {
+		c.remainder = newRemainder(recorded)
+	}
 }
 
 // binaryBody is a response that is neither text nor tensors, such as audio or an image.
@@ -147,6 +161,8 @@ type comparison struct {
 	changedFields    map[string]bool
 	maxRelativeError float64
 	hasRedactedValue bool
+	hasIgnoredField  bool
+	remainder        remainder
 	// worst is the first of the most severe changes.
 	worst change
 }
@@ -285,6 +301,8 @@ func (c *comparison) compareObjects(a, b map[string]any) {
 			valueB, isInB := b[field]
 			switch {
 			case len(c.IgnoredFields) > 0 && slices.Contains(c.IgnoredFields, c.fieldPath()):
+				c.hasIgnoredField = c.hasIgnoredField || isInA
+				delete(a, field) // The rest of the recorded tree is its remainder.
 			case !isInA:
 				c.recordChange(1, SeverityLabel, absent{}, valueB)
 			case !isInB:

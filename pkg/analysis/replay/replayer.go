@@ -107,8 +107,9 @@ func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 		r.discountNoise(ctx, result)
 	}
 
+	isReceipt := result.Recorded.Status == http.StatusAccepted
 	switch {
-	case result.Difference.Share == 0 && result.Difference.IsRedacted:
+	case result.Difference.Share == 0 && (result.Difference.IsRedacted || isReceipt):
 		result.Replayed.Outcome = OutcomeNew
 	case result.Difference.Share == 0:
 		result.Replayed.Outcome = OutcomeSame
@@ -145,6 +146,6 @@ func (r *Replayer) discountNoise(ctx context.Context, result *Result) {
 
 	result.IsBaselineOutlier = fromResampled.exceeds(result.Difference) && noise.exceeds(result.Difference)
 	if !result.Difference.exceeds(noise) || !fromResampled.exceeds(noise) {
-		result.Difference = Difference{IsRedacted: result.Difference.IsRedacted}
+		result.Difference = Difference{IsRedacted: result.Difference.IsRedacted, remainder: result.Difference.remainder}
 	}
 }

@@ -41,6 +41,36 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
+func TestReceiptIsNeverTheSame(t *testing.T) {
+	const receipt = `{"status":"starting"}`
+	x := newExchange("/predictions", `{"input":{}}`, receipt)
+	x.Status = http.StatusAccepted
+	replayer := New(Options{Target: serve(t, respondWith(receipt))})
+	if got := replayer.Send(t.Context(), x).Replayed.Outcome; got != OutcomeNew {
+		t.Errorf("got %q, want %q", got, OutcomeNew)
+	}
+}
+
+func TestScoredTextIsComparedByItsScores(t *testing.T) {
+	const scoring = `{"prompt":"a b","echo":true,"logprobs":1,"max_tokens":0}`
+	scored := func(logprob string) string {
+		return `{"id":"` + logprob + `","choices":[{"text":"a b","logprobs":{"token_logprobs":[null,` + logprob + `]}}]}`
+	}
+	streamed := func(logprob string) string { return "data: " + scored(logprob) + "\n\ndata: [DONE]\n\n" }
+	for name, test := range map[string]struct{ request, recorded, replayed, want string }{
+		"other scores": {scoring, scored("-0.5"), scored("-9.0"), OutcomeChanged},
+		"stream":       {scoring, streamed("-0.5"), streamed("-9.0"), OutcomeChanged},
+		"close scores": {scoring, scored("-0.5"), scored("-0.50001"), OutcomeSame},
+		"generation":   {`{"prompt":"a","logprobs":1,"max_tokens":9}`, scored("-0.5"), scored("-9.0"), OutcomeSame},
+	} {
+		replayer := New(Options{Target: serve(t, respondWith(test.replayed)), Comparer: DefaultComparer()})
+		x := newExchange("/v1/completions", test.request, test.recorded)
+		if got := replayer.Send(t.Context(), x).Replayed.Outcome; got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
 func TestRedactedPartsDecideNothing(t *testing.T) {
 	call := func(arguments string) string {
 		return fmt.Sprintf(`{"choices":[{"message":{"tool_calls":[{"function":{"name":"f","arguments":%q}}]}}]}`, arguments)

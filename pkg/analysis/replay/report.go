@@ -23,6 +23,11 @@ type Report struct {
 	// Requests is the number of results, and Outcomes counts them by outcome.
 	Requests int            `json:"requests"`
 	Outcomes map[string]int `json:"outcomes"`
+	// Constant is how many responses count as [OutcomeNew] because, without the ignored fields, all responses of their
+	// route are the same. ConstantRoutes has the [RouteID] of each such route, in ascending order. That is known only at
+	// the end, so their results still have [OutcomeSame].
+	Constant       int      `json:"constant,omitempty"`
+	ConstantRoutes []string `json:"constantRoutes,omitempty"`
 	// BaselineNoise is how many of the changed responses the original model's own variation explains.
 	BaselineNoise int `json:"byChance,omitempty"`
 	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
@@ -143,8 +148,11 @@ func (r *Report) Text() string {
 	}
 	text.line("outputs", "%d unchanged, %d changed (%s%s)",
 		r.Outcomes[OutcomeSame], r.Changed(), format.Percent(r.ChangedShare()), noise)
-	if count := r.Outcomes[OutcomeNew]; count > 0 {
+	if count := r.Outcomes[OutcomeNew] - r.Constant; count > 0 {
 		text.line("", "%d without a recorded output to compare with, or with a redacted one", count)
+	}
+	if r.Constant > 0 {
+		text.line("", "%d not compared, because --ignore leaves the same output for every request", r.Constant)
 	}
 	text.reasons("problems", r.Problems)
 

@@ -22,7 +22,7 @@ const (
 	overflowKey    = "other"
 )
 
-// ReportBuilder accumulates a [Report]. It keeps no exchanges, and at most five numbers per result. The zero value is
+// ReportBuilder accumulates a [Report]. It keeps no exchanges, and a few numbers per result. The zero value is
 // ready to use, and is safe for concurrent use.
 type ReportBuilder struct {
 	// Setup is copied to the report. Set it before the first call.
@@ -42,6 +42,8 @@ type ReportBuilder struct {
 	failureExamples map[string]failureExample
 	// netChanges has, for each API, the number of changed responses minus the number of baseline outliers.
 	netChanges map[serviceAPI]int
+	// routes has an entry for each RouteID with a compared response, if fields are ignored.
+	routes map[string]*routeOutputs
 
 	relativeErrors []float64
 	latency        latencyBuilder
@@ -113,6 +115,11 @@ func (b *ReportBuilder) Add(result Result) {
 		b.relativeErrors = append(b.relativeErrors, result.Difference.MaxRelativeError)
 	}
 
+	isCompared := result.Replayed.Outcome == OutcomeSame || result.Replayed.Outcome == OutcomeChanged
+	if isCompared && len(b.Setup.Comparer().IgnoredFields) > 0 {
+		b.addToRoute(result)
+	}
+
 	isChanged := result.Difference.Share > 0
 	if result.IsBaselineOutlier {
 		b.addNetChange(result.Recorded, -1)
@@ -122,6 +129,17 @@ func (b *ReportBuilder) Add(result Result) {
 	if isChanged || result.Replayed.Outcome == OutcomeFailed {
 		b.addFinding(result)
 	}
+}
+
+func (b *ReportBuilder) addToRoute(result Result) {
+	if b.routes == nil {
+		b.routes = make(map[string]*routeOutputs)
+	}
+	id := RouteID(result.Recorded)
+	if b.routes[id] == nil {
+		b.routes[id] = new(routeOutputs)
+	}
+	b.routes[id].add(result)
 }
 
 func (b *ReportBuilder) addFailure(failure *Failure) {
@@ -215,6 +233,16 @@ func (b *ReportBuilder) summary() *Report {
 		Tokens:         b.tokens,
 		Interrupted:    b.interrupted,
 	}
+	for _, id := range slices.Sorted(maps.Keys(b.routes)) {
+		if route := b.routes[id]; route.isConstant() {
+			report.ConstantRoutes = append(report.ConstantRoutes, id)
+			report.Constant += route.count
+			report.Outcomes[OutcomeSame] -= route.count
+			report.Outcomes[OutcomeNew] += route.count
+		}
+	}
+	maps.DeleteFunc(report.Outcomes, func(_ string, count int) bool { return count == 0 })
+
 	// The changes that remain after subtracting the outliers are real, and all others are noise.
 	report.BaselineNoise = report.Changed()
 	for _, changes := range b.netChanges {

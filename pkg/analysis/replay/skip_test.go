@@ -24,6 +24,8 @@ func TestSkipReason(t *testing.T) {
 	}{
 		"chat":           {path: chatPath, body: `{"messages":[]}`},
 		"own API":        {path: "/predict", body: `{"a":1}`},
+		"webhook":        {path: "/predictions", body: `{"input":{},"webhook":"http://a.test"}`, want: "names a webhook"},
+		"no webhook":     {path: "/predictions", body: `{"input":{"webhook":"a"},"webhook":null}`},
 		"shared input":   {path: inferPath, body: `{"inputs":[{},` + sharedTensor + `]}`, want: "shared memory"},
 		"shared output":  {path: inferPath, body: `{"inputs":[{}],"outputs":[` + sharedTensor + `]}`, want: "shared memory"},
 		"first response": {path: "/v1/responses", body: `{"input":"a","previous_response_id":null}`},

@@ -151,7 +151,10 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 			Timeout:      f.timeout,
 			MaxRetryWait: cmp.Or(f.maxWait, -1),
 		},
-		limits:     replayLimits{requiresComparison: command.Flags().Changed("max-changed")},
+		limits: replayLimits{
+			requiresComparison: command.Flags().Changed("max-changed"),
+			hasMaxFailed:       command.Flags().Changed("max-failed"),
+		},
 		saveDir:    f.saveDir,
 		printsJSON: f.output.IsJSON(),
 	}

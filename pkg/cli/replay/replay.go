@@ -150,14 +150,13 @@ type replayLimits struct {
 	maxFailed  float64
 	// requiresComparison is true if --max-changed was given.
 	requiresComparison bool
+	// hasMaxFailed is true if --max-failed was given, as for a load test, which needs no recorded outputs.
+	hasMaxFailed bool
 }
 
 // check returns an error for each reason why the new model does not pass. Only an exceeded limit is a finding.
 func (l replayLimits) check(report *replay.Report) error {
 	var errs, exceeded []error
-	if l.requiresComparison && report.Compared() == 0 {
-		errs = append(errs, errors.New("cannot check --max-changed: no outputs could be compared"))
-	}
 	if len(report.Problems) > 0 {
 		errs = append(errs, errors.New("the baseline failed: see the problems in the report"))
 	}
@@ -168,6 +167,15 @@ func (l replayLimits) check(report *replay.Report) error {
 	if share := report.FailedShare(); share > l.maxFailed {
 		exceeded = append(exceeded, fmt.Errorf("%.3g%% of the requests are new failures, which exceeds --max-failed %.6g%%",
 			100*share, 100*l.maxFailed))
+	}
+	switch passes := len(exceeded) == 0; {
+	case passes && report.Constant > 0:
+		errs = append(errs, errors.New("cannot judge the model: --ignore leaves the same output for every request to a "+
+			"path. Ignore fewer fields, or replay more varied requests. If the path only starts jobs, filter it out"))
+	case report.Compared() == 0 && l.requiresComparison:
+		errs = append(errs, errors.New("cannot check --max-changed: no outputs could be compared"))
+	case report.Compared() == 0 && passes && !l.hasMaxFailed:
+		errs = append(errs, errors.New("no outputs could be compared: to check only for failures, add --max-failed 0%"))
 	}
 	return errors.Join(errors.Join(errs...), exitstatus.Found(errors.Join(exceeded...)))
 }

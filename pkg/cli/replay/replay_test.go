@@ -208,6 +208,77 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 	}
 }
 
+func TestReplayPassesNothingThatItHasNotCompared(t *testing.T) {
+	const queued, running = `{"id":"ID","status":"queued"}`, `{"id":"ID","status":"running"}`
+	const ignore = "--ignore id"
+	type row struct{ path, request, recorded, replayed string }
+	job := func(request, response string) row { return row{"/submit", request, response, response} }
+	jobs := []row{job("1", queued), job("2", queued)}
+	label := row{"/invocations", "3", `{"label":"cat"}`, `{"label":"cat"}`}
+
+	for name, test := range map[string]struct {
+		rows       []row
+		flags      string
+		wantStatus int
+		want       string
+	}{
+		"receipts":            {jobs, ignore, 2, "new new"},
+		"beside results":      {append(jobs[:2:2], label), ignore, 2, "new new same"},
+		"beside a change":     {append(jobs[:2:2], row{"/invocations", "3", "1", "2"}), ignore, 1, "changed new new"},
+		"nothing is left":     {[]row{job("1", `{"id":"ID"}`)}, ignore, 2, "new"},
+		"one request":         {jobs[:1], ignore, 0, "same"},
+		"one request twice":   {[]row{jobs[0], jobs[0]}, ignore, 0, "same same"},
+		"outputs differ":      {[]row{jobs[0], job("2", running)}, ignore, 0, "same same"},
+		"no longer constant":  {[]row{jobs[0], {"/submit", "2", queued, running}}, ignore, 1, "changed same"},
+		"one label":           {[]row{job("1", label.recorded), job("2", label.recorded)}, "", 0, "same same"},
+		"nothing was ignored": {[]row{job("1", label.recorded), job("2", label.recorded)}, ignore, 0, "same same"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			source := clitest.NewTable(t)
+			responses := map[string]string{}
+			for n, row := range test.rows {
+				source.AddEvent(n, "request", row.path, row.request)
+				source.AddEvent(n, "response", row.path, strings.ReplaceAll(row.recorded, "ID", fmt.Sprint(n)))
+				responses[row.request] = row.replayed
+			}
+			model := clitest.ServeHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+				request, _ := io.ReadAll(r.Body)
+				fmt.Fprint(w, responses[string(request)])
+			})
+
+			report, got := replayJSON(t, "--from %s --to %s --path /submit %s", source.URL, model, test.flags)
+			if got.Status() != test.wantStatus || report.Outcomes["same"] != strings.Count(test.want, "same") {
+				t.Errorf("want status %d and the outcomes %q, got %s", test.wantStatus, test.want, got)
+			}
+			var outcomes []string
+			_, results := downloadReplay(t, report.WebURL)
+			for _, result := range results {
+				outcomes = append(outcomes, result.Outcome)
+			}
+			slices.Sort(outcomes)
+			if got := strings.Join(outcomes, " "); got != test.want {
+				t.Errorf("the web UI has the outcomes %q, want %q", got, test.want)
+			}
+			_, page := getPage(t, report.WebURL)
+			if got, want := strings.Contains(string(page), "Not compared: "), strings.Contains(test.want, "new"); got != want {
+				t.Errorf("the page has a notice: got %t, want %t", got, want)
+			}
+		})
+	}
+}
+
+func TestReplayWithoutRecordedOutputsChecksOnlyFailures(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddEvent(1, "request", "/invocations", "1")
+	source.AddEvent(1, "failure", "/invocations", "")
+	model := clitest.ServeHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "1") })
+	for flags, wantStatus := range map[string]int{"": 2, "--max-failed 0%": 0} {
+		if _, got := replayJSON(t, "--from %s --to %s %s", source.URL, model, flags); got.Status() != wantStatus {
+			t.Errorf("%q: want status %d, got %s", flags, wantStatus, got)
+		}
+	}
+}
+
 func TestReplayHasAnAbsoluteTolerance(t *testing.T) {
 	source := clitest.NewTable(t)
 	source.AddExchange(1, "/invocations", `{"score":0.00030}`)

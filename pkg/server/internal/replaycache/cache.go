@@ -13,6 +13,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"iter"
 	"slices"
@@ -65,6 +66,7 @@ type Replay struct {
 // result is encoded, so that its size is exact and it shares no memory with a larger buffer.
 type result struct {
 	key     table.Key
+	route   string
 	rank    replay.Rank
 	encoded []byte
 }
@@ -95,13 +97,15 @@ func (c *Cache) SaveReplay(
 		if err != nil {
 			return "", err
 		}
+		route := replay.RouteID(x) // Redaction can remove the path.
 		c.prepare(x)
 		x.Sanitize() // prepare derives columns, and CBOR refuses to decode a string that is not UTF-8.
 		encoded, err := cbor.Marshal(x)
 		if err != nil {
 			return "", fmt.Errorf("encode a replay result: %w", err)
 		}
-		if err := c.add(running, result{key: x.Key(), rank: replay.StoredRank(x), encoded: encoded}); err != nil {
+		added := result{key: x.Key(), route: route, rank: replay.StoredRank(x), encoded: encoded}
+		if err := c.add(running, added); err != nil {
 			return "", err
 		}
 	}
@@ -142,6 +146,9 @@ func (c *Cache) add(running *Replay, added result) error {
 }
 
 func (c *Cache) finish(running *Replay, report []byte) error {
+	var decoded replay.Report
+	_ = json.Unmarshal(report, &decoded) // The pages that show a malformed report say so.
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if running.isErased {
@@ -150,6 +157,14 @@ func (c *Cache) finish(running *Replay, report []byte) error {
 	if entryBytes+len(report) > c.maxBytes {
 		return table.Invalidf("the report of the replay has %d bytes, which do not fit in memory", len(report))
 	}
+	for i, kept := range running.results {
+		_, isConstant := slices.BinarySearch(decoded.ConstantRoutes, kept.route)
+		if isConstant && kept.rank.Outcome == replay.OutcomeSame {
+			running.results[i].rank.Outcome = replay.OutcomeNew
+			c.usedBytes += running.results[i].sizeBytes() - kept.sizeBytes()
+		}
+	}
+	slices.SortStableFunc(running.results, compareResults)
 	running.report = report
 	running.isFinished = true
 	c.usedBytes += entryBytes + len(report)
@@ -269,5 +284,6 @@ func (r *Replay) Read(entry Entry) (*table.Exchange, error) {
 	if err := cbor.Unmarshal(r.results[entry.position].encoded, x); err != nil {
 		return nil, fmt.Errorf("decode a replay result: %w", err)
 	}
+	x.Outcome = r.results[entry.position].rank.Outcome // The report can have revised it.
 	return x, nil
 }

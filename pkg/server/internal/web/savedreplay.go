@@ -256,7 +256,7 @@ var verdicts = map[string]string{
 	replay.OutcomeSame:         "The output is the same.",
 	replay.OutcomeFailed:       "The request succeeded before, and fails now.",
 	replay.OutcomeFailedBefore: "The request failed both times.",
-	replay.OutcomeNew:          "The recorded output is missing or redacted, so there is nothing to compare.",
+	replay.OutcomeNew:          "The recorded output is missing, redacted or uninformative, so nothing was compared.",
 }
 
 var changeVerdicts = map[replay.Severity]string{

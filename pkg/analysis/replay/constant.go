@@ -1,0 +1,65 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"fmt"
+	"hash/fnv"
+	"hash/maphash"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+var hashSeed = maphash.MakeSeed()
+
+// RouteID identifies the path of an exchange within its service. It is a hash, because a summary quotes no request.
+func RouteID(x *table.Exchange) string {
+	hash := fnv.New64a()
+	fmt.Fprintf(hash, "%q %q %q", x.Namespace, x.Service, x.Path)
+	return fmt.Sprintf("%016x", hash.Sum64())
+}
+
+// remainder describes what is left of a recorded response without its ignored fields.
+type remainder struct {
+	exists  bool
+	isEmpty bool
+	hash    uint64
+}
+
+func newRemainder(tree any) remainder {
+	fields, isObject := tree.(map[string]any)
+	// fmt sorts the keys of a map, and unlike JSON accepts NaN.
+	hash := maphash.String(hashSeed, fmt.Sprint(tree))
+	return remainder{exists: true, isEmpty: isObject && len(fields) == 0, hash: hash}
+}
+
+// routeOutputs finds out whether the ignored fields were all that told the responses of one route apart. For example,
+// {"task_id":"7f","status":"queued"} without task_id is the same for any request, and for any model.
+type routeOutputs struct {
+	count          int
+	firstRemainder remainder
+	firstRequest   uint64
+	outputsDiffer  bool
+	requestsDiffer bool
+}
+
+// add takes a result whose responses were compared.
+func (r *routeOutputs) add(result Result) {
+	remainder := result.Difference.remainder
+	request := maphash.Bytes(hashSeed, result.Recorded.RequestBody().Data)
+	if r.count == 0 {
+		r.firstRemainder = remainder
+		r.firstRequest = request
+	}
+	r.count++
+	r.outputsDiffer = r.outputsDiffer || remainder != r.firstRemainder || result.Difference.Share > 0
+	r.requestsDiffer = r.requestsDiffer || request != r.firstRequest
+}
+
+// isConstant is false for one request, however often it was sent, unless nothing at all is left of its response.
+func (r *routeOutputs) isConstant() bool {
+	return r.firstRemainder.exists && !r.outputsDiffer && (r.requestsDiffer || r.firstRemainder.isEmpty)
+}
