@@ -144,19 +144,36 @@ func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
 // noteIgnoredContent names the columns whose values were not compared. If no output is left, the model could have
 // changed in any way.
 func (r *Result) noteIgnoredContent() {
-	var names []string
+	var ignored, constant []string
 	var hasIgnoredOutput, hasComparedOutput bool
-	for _, finding := range r.Findings {
-		if finding.isContentIgnored {
-			names = append(names, finding.Name)
+	for i := range r.Findings {
+		finding := &r.Findings[i]
+		switch {
+		case finding.Output && finding.isConstant && finding.Verdict == Usual:
+			constant = append(constant, finding.Name)
+			finding.Sentence = "never varies, so it tells nothing about the model"
+		case finding.isContentIgnored:
+			ignored = append(ignored, finding.Name)
+		default:
+			hasComparedOutput = hasComparedOutput || finding.Output
+			continue
 		}
-		hasIgnoredOutput = hasIgnoredOutput || finding.Output && finding.isContentIgnored
-		hasComparedOutput = hasComparedOutput || finding.Output && !finding.isContentIgnored
+		hasIgnoredOutput = hasIgnoredOutput || finding.Output
+		if finding.Output && finding.Verdict == Usual {
+			finding.Verdict = NotCompared
+		}
 	}
-	note := "Not compared, because they look like text, IDs or counters: " + listNames(names) + "."
-	if hasIgnoredOutput && !hasComparedOutput {
+
+	var sentences []string
+	if len(ignored) > 0 {
+		sentences = append(sentences, "Not compared, because they look like text, IDs or counters: "+listNames(ignored)+".")
+	}
+	if len(constant) > 0 {
+		sentences = append(sentences, "Not compared, because they have one value throughout: "+listNames(constant)+".")
+	}
+	if note := strings.Join(sentences, " "); hasIgnoredOutput && !hasComparedOutput {
 		r.skip(note + " That leaves no output.")
-	} else if len(names) > 0 {
+	} else if note != "" {
 		r.Notes = append(r.Notes, note)
 	}
 }
@@ -164,7 +181,8 @@ func (r *Result) noteIgnoredContent() {
 // addOutputs compares the outputs, and merges the result into the report on the features.
 func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	if unknown := r.Rows - outputs.current.Rows(); float64(unknown) > minChange*float64(r.Rows) {
-		r.skip(fmt.Sprintf("The outputs of %d of %d rows are unknown, because their responses are not stored.",
+		r.skip(fmt.Sprintf(
+			"The outputs of %d of %d rows are unknown, because their responses are not stored, or are only receipts.",
 			unknown, r.Rows))
 	}
 	other := Compare(outputs.current, outputs.reference)

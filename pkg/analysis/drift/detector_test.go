@@ -44,7 +44,7 @@ func dayOfTraffic(daysAgo, requests, rowsEach int, row func(elapsed float64, n i
 			Path:          "/v1/models/churn:predict",
 			Failed:        new(false),
 			Request:       `{"instances":[` + strings.Join(instances, ",") + `]}`,
-			Response:      `{"predictions":[1` + strings.Repeat(",1", rowsEach-1) + `]}`,
+			Response:      fmt.Sprintf(`{"predictions":[%d%s]}`, i%2, strings.Repeat(",1", rowsEach-1)),
 		})
 	}
 	return exchanges
@@ -395,8 +395,8 @@ func TestDetectorNeverVouchesForBrokenModel(t *testing.T) {
 	} {
 		day := func(daysAgo int, apply change) table.Rows {
 			exchanges := dayOfTraffic(daysAgo, 400, 1, calmRow)
-			for _, x := range exchanges {
-				x.Model, x.Response = "churn", `{"predictions":[{"label":1,"score":0.5}]}`
+			for n, x := range exchanges {
+				x.Model, x.Response = "churn", fmt.Sprintf(`{"predictions":[{"label":1,"score":0.%d}]}`, n%3)
 				apply(x)
 			}
 			return exchanges
@@ -518,7 +518,10 @@ func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
 	label := func(_, n int) string { return fmt.Sprintf(`"class %d"`, n%3) }
 	stuck := func(int, int) string { return `"class 0"` }
 	text := func(daysAgo, n int) string { return fmt.Sprintf(`"text %d of day %d"`, n, daysAgo) }
-	both := func(daysAgo, n int) string { return "[" + label(daysAgo, n) + "," + text(daysAgo, n) + "]" }
+	zero := func(int, int) string { return "0" }
+	pair := func(a, b part) part {
+		return func(daysAgo, n int) string { return "[" + a(daysAgo, n) + "," + b(daysAgo, n) + "]" }
+	}
 	since := func(first int, usual, then part) part {
 		return func(daysAgo, n int) string {
 			if daysAgo == 0 && n >= first {
@@ -539,7 +542,14 @@ func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
 		"images since noon":  {since(250, numbers, image), label, drift.Partial, "for 250 of 500 rows"},
 		"text in":            {text, label, drift.Usual, "IDs or counters: feature_0."},
 		"text out":           {numbers, text, drift.Partial, "prediction. That leaves no output."},
-		"text and label out": {numbers, both, drift.Usual, "IDs or counters: prediction_1."},
+		"one label":          {numbers, stuck, drift.Partial, "throughout: prediction. That leaves no output."},
+		"one number":         {numbers, zero, drift.Partial, "throughout: prediction. That leaves no output."},
+		"receipt":            {numbers, pair(stuck, text), drift.Partial, "throughout: prediction_0. That leaves no output."},
+		"constant and label": {numbers, pair(stuck, label), drift.Usual, "throughout: prediction_0."},
+		"no longer constant": {numbers, since(0, stuck, label), drift.Drifted, ""},
+		"one exception":      {numbers, since(499, stuck, label), drift.Usual, ""},
+		"constant feature":   {zero, label, drift.Usual, ""},
+		"text and label out": {numbers, pair(label, text), drift.Usual, "IDs or counters: prediction_1."},
 	} {
 		var days []table.Rows
 		for daysAgo := range 3 {
@@ -554,5 +564,22 @@ func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
 		if notes := strings.Join(result.Notes, " "); result.Verdict != test.want || !strings.Contains(notes, test.wantNote) {
 			t.Errorf("%s: got %s and %q, want %s and %q", name, result.Verdict, notes, test.want, test.wantNote)
 		}
+		for _, finding := range result.Findings {
+			if finding.Output && finding.Verdict == drift.Usual && strings.Contains(test.wantNote, finding.Name+".") {
+				t.Errorf("%s: %s was not compared, and is called usual", name, finding.Name)
+			}
+		}
+	}
+}
+
+func TestReceiptsAreNoOutputs(t *testing.T) {
+	today, yesterday := dayOfTraffic(0, 500, 1, calmRow), dayOfTraffic(1, 500, 1, calmRow)
+	for n, x := range slices.Concat(today, yesterday) {
+		x.Status = 202
+		x.Response = fmt.Sprintf(`{"queue_position":%d}`, n%5)
+	}
+	detector, _ := newDetector(today, yesterday)
+	if result := compareOnlyService(t, detector, nil); result.Verdict != drift.Partial {
+		t.Errorf("got %s and %q, want %s", result.Verdict, result.Notes, drift.Partial)
 	}
 }

@@ -20,6 +20,8 @@ const (
 	// Partial means that something was not compared, and that the rest is usual. The notes say what. It is no claim
 	// that nothing drifted either.
 	Partial Verdict = "partial"
+	// NotCompared is the verdict on one output whose values tell nothing about the model. A Report never has it.
+	NotCompared Verdict = "not_compared"
 )
 
 // Reason says how a column drifted. It holds no payload.
@@ -83,6 +85,8 @@ type Finding struct {
 
 	// isContentIgnored reports that the values look like text, IDs or a counter, and so could not have drifted.
 	isContentIgnored bool
+	// isConstant reports that the period and the reference together have at most one value.
+	isConstant bool
 }
 
 // Bin is one bar of a histogram.

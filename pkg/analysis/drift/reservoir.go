@@ -99,6 +99,10 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 
 // isOutputKnown is false if the outputs are absent only because the response was not logged, or was redacted.
 func isOutputKnown(x *table.Exchange, batch *rows.Batch) bool {
+	const statusAccepted = 202 // The response is the receipt for a job.
+	if x.Status == statusAccepted && !x.HasFailed() {
+		return false
+	}
 	isIntact := x.Failed != nil && x.ResponseOmitted == "" && !x.Redacted
 	return isIntact || x.HasFailed() || batch.Outputs.Problem == rows.ProblemNone
 }

@@ -108,6 +108,7 @@ func (c *comparison) judge() Finding {
 		return finding
 	}
 	outage, hasOutage := c.findOutage()
+	isConstant := c.isConstant()
 	c.dropIncidents()
 
 	isVolatile := false
@@ -125,7 +126,7 @@ func (c *comparison) judge() Finding {
 		return outage
 	}
 
-	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram()}
+	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram(), isConstant: isConstant}
 	isText := c.current.numbers == 0 && c.current.strings > 0 && c.vocabulary == nil
 	finding.isContentIgnored = isText || c.isSequence()
 	missing := Condition{Operator: IsMissing}
@@ -148,6 +149,14 @@ func (c *comparison) judge() Finding {
 		finding.Sentence = "looks like text or IDs, whose content is not compared"
 	}
 	return finding
+}
+
+// isConstant reports whether all values are the same, in the period and in the reference.
+func (c *comparison) isConstant() bool {
+	all := append(pool{c.current}, c.reference...)
+	present := all.sum((*distribution).present)
+	isOnlyValue := func(value Condition) bool { return all.count(value) == present }
+	return present == 0 || slices.ContainsFunc(commonValues(c.current), isOnlyValue)
 }
 
 // threshold returns the smallest change that is both relevant and beyond sampling noise.

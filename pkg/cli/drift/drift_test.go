@@ -174,8 +174,8 @@ func TestModelKeepsItsHistory(t *testing.T) {
 		}
 	}
 	answer := func(model string) string {
-		return `{"model_name":"` + model + `","outputs":[{"name":"y","shape":[100],"datatype":"FP32","data":[0` +
-			strings.Repeat(",0", 99) + `]}]}`
+		return `{"model_name":"` + model + `","outputs":[{"name":"y","shape":[100],"datatype":"FP32","data":[0,1` +
+			strings.Repeat(",0,1", 49) + `]}]}`
 	}
 	for i := range 30 {
 		now := time.Duration(i+1) * time.Minute

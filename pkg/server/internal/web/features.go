@@ -229,6 +229,7 @@ func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 	for _, finding := range result.Findings {
 		switch {
 		case result.Verdict == drift.Drifted && finding.Verdict != drift.Drifted:
+		case finding.Verdict == drift.NotCompared:
 		case finding.Output:
 			outputs++
 		default:
