@@ -64,7 +64,9 @@ func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
 
 func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows int) layouts {
 	if !document.IsObject() {
-		return p.parseBatch(document)
+		result := p.parseBatch(document)
+		result.isScalar = !document.IsArray()
+		return result
 	}
 	if payload.ReportsError(document) {
 		return noLayout(ProblemFailed)

@@ -6,6 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package rows
 
 import (
+	"iter"
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -70,16 +73,39 @@ func (p *parser) parseObject(object gjson.Result) layouts {
 	}
 }
 
-// splitRecord reads a record as a batch beside options, such as {"texts":["a","b"],"language":"en"}. It reports false
-// unless a list has rowCount elements. Otherwise it overwrites the record's first layout.
-func (p *parser) splitRecord(record gjson.Result, rowCount int) (table, bool) {
-	hasBatch := false
-	for _, value := range p.leaves(record) {
-		hasBatch = hasBatch || value.IsArray() && seriesLength(value) == rowCount
+// isBatchBesideOptions reports whether a record, such as {"texts":["a","b"],"language":"en"}, has a list with one
+// element for each row of the response.
+func isBatchBesideOptions(fields iter.Seq2[string, gjson.Result], response layouts) bool {
+	rowCount := response.likelyRows()
+	if rowCount == 0 || response.record.Exists() || response.isScalar {
+		return false
 	}
-	if !hasBatch {
-		return table{}, false
+	for _, value := range fields {
+		if !value.IsArray() || seriesLength(value) != rowCount {
+			continue
+		}
+		// Unlike records and a matrix, a flat list also fits into one row.
+		isFlat := value.Get("0").Type != gjson.JSON
+		if !isFlat || rowCount > 1 && !isProbabilities(response.preferred) {
+			return true
+		}
 	}
+	return false
+}
+
+// isProbabilities reports whether a table is one column of fractions that add up to 1, as a classifier's answer to one
+// row does.
+func isProbabilities(t table) bool {
+	const roundingError = 1e-3
+	sum := 0.0
+	for _, cell := range t.cells {
+		sum += cell.Number
+	}
+	return len(t.columns) == 1 && slices.ContainsFunc(t.cells, isFraction) && math.Abs(sum-1) < roundingError
+}
+
+// splitRecord reads a record as a batch beside options. It overwrites the record's first layout.
+func (p *parser) splitRecord(record gjson.Result, rowCount int) table {
 	for name, value := range p.leaves(record) {
 		if startsWith(value.Raw, "[{") && seriesLength(value) == rowCount {
 			p.records.reset(p.maxCells)
@@ -89,9 +115,9 @@ func (p *parser) splitRecord(record gjson.Result, rowCount int) (table, bool) {
 		}
 	}
 	if p.hasFailed() {
-		return table{problem: p.problem}, true
+		return table{problem: p.problem}
 	}
-	return p.arraySet(false).fit(rowCount), true
+	return p.arraySet(false).fit(rowCount)
 }
 
 // addColumns adds each column of a table as an array. A table with a problem becomes one odd array with the name.

@@ -64,10 +64,8 @@ func (r *Reader) Read(source Source) *Batch {
 	}
 
 	features := chooseFeatures(request, response, countNames(featureNames))
-	if rowCount := response.likelyRows(); rowCount > 1 {
-		if batch, isBatch := r.request.splitRecord(request.record, rowCount); isBatch {
-			features = batch
-		}
+	if isBatchBesideOptions(r.request.leaves(request.record), response) {
+		features = r.request.splitRecord(request.record, response.likelyRows())
 	}
 	// If the inputs differ in length, the response says which is the batch's, or else most of them do.
 	for _, rowCount := range []int{response.likelyRows(), request.likelyRows()} {

@@ -140,6 +140,8 @@ type layouts struct {
 	// record is set if the body is an object that was read as a single row, and not as a batch of one. It may still be a
 	// batch beside options: see [parser.splitRecord].
 	record gjson.Result
+	// isScalar reports that a response is a bare value, and so no batch of one.
+	isScalar bool
 	// arrays are set if the body consists of them. If they differ in length, some may still form a table.
 	arrays arraySet
 	// declaredRows is the first dimension of the first tensor, or the number of instances or predictions, even if their
