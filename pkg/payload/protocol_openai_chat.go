@@ -250,7 +250,6 @@ func collectToolCall(c *collector, at cursor, call gjson.Result) {
 	c.readValue(at, call)
 }
 
-// replayBlocker covers LiteLLM, which accepts the MCP tools of the Responses API here too.
 func (openAIChat) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
 
 func (openAIChat) historyField() string   { return "messages" }
