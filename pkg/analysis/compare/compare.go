@@ -354,6 +354,8 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 			strutil.JoinFirst(services, maxListedServices))
 	case c.Pairs[0].Verdict == Worse:
 		return true, nil
+	case c.Pairs[0].Verdict == Silent && !c.isNamed:
+		return false, fmt.Errorf("%w. If it was rolled back, name the old and the new value", c.Pairs[0].missingEvidence())
 	case c.Pairs[0].Verdict == Silent, c.Pairs[0].Verdict == TooFewRequests:
 		return false, c.Pairs[0].missingEvidence()
 	}

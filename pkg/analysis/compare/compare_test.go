@@ -357,3 +357,17 @@ func TestGateNeedsBothSides(t *testing.T) {
 		}
 	}
 }
+
+func TestGateAdvisesToNameRevisionsAfterRollback(t *testing.T) {
+	rolledBack := steady("shop-2", 300, 0, 300)
+	rows := slices.Concat(steady("shop-1", 900, 0, 900), rolledBack, steady("shop-3", 400, 500, 900))
+	period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
+	c, err := New(t.Context(), rowQuerier{rows: rows}, period, "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "name the old and the new value"
+	if _, err := c.Gate(); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want the advice %q", err, want)
+	}
+}
