@@ -8,7 +8,9 @@ package dev
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -31,17 +34,36 @@ In another terminal:
   %[2]s erase --where user_id=42%[4]s      # a customer asks to be forgotten
   %[3]s
 
-Made-up requests continue through the sidecars. Ctrl-C stops the demo and deletes its data.
+Send scores to the Broker: %[6]s
+Made-up requests continue through the sidecars. Ctrl-C stops the demo and %[5]s.
 `
+
+// demoMarker is a file in the directory of a table whose traffic is made up.
+const demoMarker = "sidenote-demo"
 
 // checkDemoFlags refuses the flags with which made-up traffic would reach real servers or data, and the flags that the
 // demo would ignore.
 func checkDemoFlags(cmd *cobra.Command) error {
-	for _, name := range []string{"target", "filename", "save", "otlp", "metadata", "prices", "once"} {
+	for _, name := range []string{"target", "filename", "otlp", "metadata", "prices", "once"} {
 		if cmd.Flags().Changed(name) {
 			return fmt.Errorf("cannot use --%s with --demo, which has its own models and keeps its made-up traffic "+
 				"to itself", name)
 		}
+	}
+	return nil
+}
+
+// checkSaveDir keeps made-up and real traffic in separate tables. The demo does not continue its own table either,
+// because its stories are set in the last hours before the start. Opening the table reports an unreadable directory.
+func checkSaveDir(options Options) error {
+	entries, _ := os.ReadDir(options.SaveDir)
+	isMarker := func(entry os.DirEntry) bool { return entry.Name() == demoMarker }
+	switch {
+	case slices.ContainsFunc(entries, isMarker):
+		return fmt.Errorf("cannot use --save %s, which has the made-up traffic of an earlier demo: "+
+			"delete the directory, or choose another", options.SaveDir)
+	case options.Demo && len(entries) > 0:
+		return fmt.Errorf("cannot use --save %s with --demo: choose a new or empty directory", options.SaveDir)
 	}
 	return nil
 }
@@ -63,8 +85,12 @@ func newDemoTopology() *topology {
 	return t
 }
 
-// storeDemoHistory bypasses the Broker, so that the past week is not printed.
+// storeDemoHistory bypasses the Broker, so that the past week is not printed. With --save, the week is in the
+// Parquet files when storeDemoHistory returns.
 func (p *pipeline) storeDemoHistory(ctx context.Context) error {
+	if err := os.WriteFile(filepath.Join(p.table.dir, demoMarker), nil, 0o600); err != nil {
+		return fmt.Errorf("mark the table as made up: %w", err)
+	}
 	history, err := demo.NewHistory(ctx, time.Now())
 	if err != nil {
 		return fmt.Errorf("make up the demo's traffic: %w", err)
@@ -79,14 +105,35 @@ func (p *pipeline) storeDemoHistory(ctx context.Context) error {
 			return fmt.Errorf("store the demo's scores: %w", err)
 		}
 	}
+	if p.table.temporary {
+		return nil
+	}
+	if err := p.table.DB.Flush(ctx); err != nil {
+		return fmt.Errorf("write the demo's files: %w", err)
+	}
 	return nil
 }
 
-// runDemo prints what to try, and sends requests until ctx is done.
+// runDemo prints what to try, saves a replay, and sends requests until ctx is done.
 func (p *pipeline) runDemo(ctx context.Context, uiURL string) {
 	const question = `{"model": "shop-a", "messages": [{"role": "user", "content": "Where is my order 1057?"}]}`
-	example := curlCommand(p.topology.models[0].agentURL+"/v1/chat/completions", question)
-	fmt.Fprintf(p.options.infoWriter(), demoInstructions, demo.Notice, os.Args[0], example, fromFlag(uiURL))
+	assistant := p.topology.models[0]
+	example := curlCommand(assistant.agentURL+"/v1/chat/completions", question)
+	atExit := "deletes its data"
+	if !p.table.temporary {
+		atExit = "keeps its files in " + p.table.dir
+	}
+	fmt.Fprintf(p.options.infoWriter(), demoInstructions,
+		demo.Notice, os.Args[0], example, fromFlag(uiURL), atExit, assistant.brokerURL)
+
+	// The replay bypasses the sidecar, so that it adds nothing to the bill.
+	tableURL, err := url.Parse(uiURL)
+	if err == nil {
+		err = demo.Replay(ctx, api.NewClient(tableURL), assistant.target.baseURL)
+	}
+	if err != nil && ctx.Err() == nil {
+		fmt.Fprintf(p.options.Stderr, "The replay of the demo failed: %v\n", err)
+	}
 
 	sidecars := make(demo.Sidecars)
 	for _, m := range p.topology.models {

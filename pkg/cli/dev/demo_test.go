@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,8 +39,8 @@ func TestDemo(t *testing.T) {
 		" --until " + midnight.Add(time.Second).Format(time.RFC3339)
 	for command, pattern := range map[string]string{
 		"usage --by demo":               `DEMO .*\ntrue .*\n\n`,
-		"usage --since 24h --by team":   `(\w+ .* \d\.\d\d .*\n){3}support .* 1\d\.\d\d `,
-		"usage --since 4h --by service": `copywriter +\d\d +[2-6]\d `,
+		"usage --since 24h --by team":   `(\w+ .* \d\.\d\d .*\n){3}support .* [23]\.\d\d `,
+		"usage --since 4h --by service": `copywriter +[23]\d +1\d `,
 		"usage --by team":               `mixes hops.* service=gateway`,
 		"find kettle of the week":       `(?s)copywriter.*gateway.*2 of 2 `,
 		"find --where user_id=42":       `kettle from order 1042`,
@@ -60,6 +61,40 @@ func TestDemo(t *testing.T) {
 
 	// The terminal prints only what a sidecar has sent.
 	waitForMatch(t, output, `(?s)200`+exchangePattern+`.*demo=true`)
+	// The live requests begin after the replay.
+	check("Replays", getBody(t, browser, tableURL+"/replays"), `shop-a → shop-b: [1-9] of 20 changed`)
+}
+
+func TestSavedDemo(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "my-table")
+	output, stop := startDev(t, dev.Options{Demo: true, SaveDir: dir})
+	waitForMatch(t, output, "keeps its files in")
+	for _, name := range []string{"requests", "scores"} {
+		if files, _ := filepath.Glob(filepath.Join(dir, name, "day=*", "*.parquet")); len(files) < 7 {
+			t.Errorf("got the files %q while the demo runs, want %s for each day of a week", files, name)
+		}
+	}
+	stop()
+
+	// A start that is not refused must not run forever.
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	realDir := t.TempDir()
+	_, stop = startDev(t, dev.Options{SaveDir: realDir})
+	stop()
+	for name, options := range map[string]dev.Options{
+		"a second demo":                    {Demo: true, SaveDir: dir},
+		"real traffic in the demo's table": {SaveDir: dir},
+		"the demo in a real table":         {Demo: true, SaveDir: realDir},
+	} {
+		options.Stdout, options.Stderr = io.Discard, io.Discard
+		if err := dev.Run(ctx, options); err == nil || !strings.Contains(err.Error(), "cannot use --save") {
+			t.Errorf("%s: got error %v, want a refusal", name, err)
+		}
+	}
+	if got := runTableCommand("find", "--from", dir, "4990"); !strings.Contains(got, "2 of 2 requests") {
+		t.Errorf("got %q from the saved table, want the wrong refund once", got)
+	}
 }
 
 func TestDemoStaysAwayFromRealData(t *testing.T) {
@@ -70,7 +105,6 @@ func TestDemoStaysAwayFromRealData(t *testing.T) {
 		"--target":   "http://127.0.0.1:1",
 		"--otlp":     "http://127.0.0.1:1",
 		"--filename": quickstartDir,
-		"--save":     t.TempDir(),
 	} {
 		cmd := dev.NewCommand()
 		cmd.SetOut(io.Discard)

@@ -76,6 +76,9 @@ func Run(ctx context.Context, options Options) error {
 	if err != nil {
 		return err
 	}
+	if err := checkSaveDir(options); err != nil {
+		return err
+	}
 	p, err := newPipeline(ctx, topology, options)
 	if err != nil {
 		return err

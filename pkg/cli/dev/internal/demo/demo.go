@@ -39,8 +39,9 @@ models:
 
 	// wordTime is how long an LLM takes to generate a word.
 	wordTime = 25 * time.Millisecond
-	// visitInterval is the mean time between two visits, both live and at the end of the history.
-	visitInterval = 20 * time.Second
+	// visitInterval is the mean time between two visits, both live and in the history. A shorter one would delay the
+	// start, which stores a week of visits.
+	visitInterval = 110 * time.Second
 
 	// The copywriter fails this share of its requests, since outageAge before the start.
 	outageFailureRate = 0.6

@@ -77,7 +77,7 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	r := &recorder{models: newModelServer(shopmodel.Server{}), random: rand.New(rand.NewPCG(1, 0)), end: now}
 	clients := shop{post: r.post, random: r.random}
 	for number, age := 0, refundAge; age < week; number++ {
-		age += time.Duration(r.random.ExpFloat64() * float64(meanInterval(age)))
+		age += time.Duration(r.random.ExpFloat64() * float64(visitInterval))
 		r.clock = now.Add(-age)
 		clients.lacksDistance = age < driftAge
 		if err := clients.visit(ctx, number); err != nil && !errors.Is(err, errOverloaded) {
@@ -117,13 +117,6 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 	}
 	r.numberEvents()
 	return r.History, nil
-}
-
-// meanInterval returns the time between two visits at the given age. The shop grows, and levels off at the live rate,
-// because a whole week at that rate would delay the start.
-func meanInterval(age time.Duration) time.Duration {
-	days := float64(age) / float64(day)
-	return time.Duration(float64(visitInterval) * (1 + days*days))
 }
 
 // latestMidnight is today for both the CLI, whose days are local, and the table server, whose days are in UTC.

@@ -11,25 +11,24 @@ import (
 	"time"
 )
 
-// A chart must show no step where the live traffic begins.
-func TestHistoryEndsAtTheLiveRate(t *testing.T) {
-	const (
-		period = 3 * time.Hour
-		// Half of the visits are one request to the finder.
-		want = float64(period/visitInterval) / 2
-	)
+// A chart must show neither growth, nor a step where the live traffic begins.
+func TestEachDayHasTheLiveRate(t *testing.T) {
+	// Five of twelve visits are one request to the finder.
+	const want = float64(day/visitInterval) * 5 / 12
 	now := time.Now()
 	history, err := NewHistory(t.Context(), now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got float64
+	requests := make(map[time.Duration]float64)
 	for _, event := range history.Events {
-		if event.Source() == finder.Name && event.Type() == eventTypePrefix+"request" && now.Sub(event.Time()) < period {
-			got++
+		if event.Source() == finder.Name && event.Type() == eventTypePrefix+"request" {
+			requests[now.Sub(event.Time()).Truncate(day)]++
 		}
 	}
-	if math.Abs(got-want) > want/5 {
-		t.Errorf("got %v requests to the finder in the last %v, want about %v", got, period, want)
+	for age := time.Duration(0); age < week; age += day {
+		if got := requests[age]; math.Abs(got-want) > want/5 {
+			t.Errorf("got %v requests to the finder in the day that ended %v ago, want about %.0f", got, age, want)
+		}
 	}
 }

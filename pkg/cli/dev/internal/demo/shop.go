@@ -67,7 +67,7 @@ func (s *shop) visit(ctx context.Context, number int) error {
 		return s.refund(ctx, item, order)
 	case 2, 9:
 		return s.checkPayments(ctx, paymentsPerBatch)
-	case 6:
+	case 6, 11:
 		return s.chat(ctx, copywriter, fmt.Sprintf("Advertise: %s %s no. %d", color, item.name, order), nil)
 	default:
 		return s.chat(ctx, finder, fmt.Sprintf("Find: %s %s under €%d", color, item.name, budget), nil)
