@@ -169,6 +169,23 @@ func TestPythonGuideAgreesWithUsage(t *testing.T) {
 	}
 }
 
+func TestPythonGuideReadsTheDemo(t *testing.T) {
+	r := newPythonReader(t)
+	sidenote := buildBinary(t, "sidenote")
+	command := strings.Replace(guideExample(t, pythonGuide, "--demo"), "sidenote", `cd "$0" && exec "$1"`, 1)
+	dev := startProcess(t, "sh", "-c", command, r.dir, sidenote)
+	dev.waitForOutput(t, `(keeps its files) in`)
+	dev.stop()
+
+	report := r.run(t, 0, sidenote, strings.Fields("usage --from my-table --by team --where service!=gateway -o csv")...)
+	for _, library := range []string{"import pandas", "import duckdb"} {
+		got := parseTotals(t, r.run(t, 0, r.python, "-c", guideExample(t, pythonGuide, library)))
+		if diff := cmp.Diff(parseTotals(t, report), got); diff != "" || len(got) == 0 {
+			t.Errorf("%s differs from sidenote usage, or is empty (-want +got):\n%s", library, diff)
+		}
+	}
+}
+
 // recordTwoHops writes my-table, with sampling, failures, auxiliary calls and an erasure.
 func recordTwoHops(t *testing.T, r *pythonReader, sidenote string) {
 	var llamaURL atomic.Value

@@ -50,8 +50,8 @@ func TestDocumentedQueries(t *testing.T) {
 	// The rows that each query returns, in the order of the code blocks.
 	wantRows := [][]string{
 		nil, // The first block creates the view.
-		{`["request"] ["response"]`, "Hello Hi", "What came? An invoice"},
-		{"2026-12-21 14:02:00 Hello Hi", "2026-12-21 14:03:00 What came? An invoice"},
+		{"Hello Hi"},
+		{"2026-12-21 14:02:00 Hello Hi", "2026-12-21 14:03:00 What came? A kettle"},
 		{"risk 6 4", "search <nil> <nil>"},
 		{"2026-12-21 14:02:00 1 2 Hello", "2026-12-21 14:03:00 1 2 What came?"},
 		{
@@ -63,7 +63,7 @@ func TestDocumentedQueries(t *testing.T) {
 		},
 		{"2026-12-21 14:00:00 my-model 1"},
 		{"Hello helpful 0 Curt", "Hello helpful 0.5 <nil>"},
-		{"What came? An invoice Hi", `<nil> {"label":"cat"} Hi`},
+		{"What came? A kettle Hi", `<nil> {"label":"cat"} Hi`},
 	}
 
 	guide, err := os.ReadFile(inferenceTableGuide)
@@ -98,33 +98,34 @@ func TestDocumentedQueries(t *testing.T) {
 // binary request, and an exchange from KServe's logger.
 func sampleEvents(start time.Time) []*cloudevents.Event {
 	const (
-		chatRequest = `{"messages":[{"role":"system","content":"Invoices only"},{"role":"user","content":"Hello"}]}`
+		chatRequest = `{"messages":[{"role":"system","content":"Kettles only"},{"role":"user","content":"Hello"}]}`
 		chatReply   = `{"choices":[{"message":{"content":"Hi"}}]}`
 
 		streamRequest = `{"messages":[{"role":"user","content":"What came?"}],"stream":true}`
-		streamReply   = `data: {"choices":[{"delta":{"content":"An inv"}}]}` + "\n\n" +
-			`data: {"choices":[{"delta":{"content":"oice"}}]}` + "\n\n" +
+		streamReply   = `data: {"choices":[{"delta":{"content":"A ket"}}]}` + "\n\n" +
+			`data: {"choices":[{"delta":{"content":"tle"}}]}` + "\n\n" +
 			"data: [DONE]\n\n"
 
 		jpegHeader = "\xff\xd8\xff\xe0"
 	)
 	minute := func(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
 	requestAttributes := []string{"subject", chatPath, "team", "risk"}
-	responseAttributes := func(durationMillis string) []string {
+	responseAttributes := func(durationMillis, finishReason string) []string {
 		return slices.Concat(requestAttributes, []string{
 			"statuscode", "200",
 			"genaiinputtokens", "3",
 			"genaioutputtokens", "2",
+			"genaifinishreasons", finishReason,
 			"durationms", durationMillis,
 		})
 	}
 
 	return []*cloudevents.Event{
 		newEvent("request", 1, minute(0), chatRequest, requestAttributes...),
-		newEvent("response", 1, minute(0), chatReply, responseAttributes("30")...),
+		newEvent("response", 1, minute(0), chatReply, responseAttributes("30", "stop")...),
 
 		newEvent("request", 2, minute(1), streamRequest, requestAttributes...),
-		newEvent("response", 2, minute(1), streamReply, responseAttributes("20")...),
+		newEvent("response", 2, minute(1), streamReply, responseAttributes("20", "length")...),
 
 		newEvent("request", 3, minute(2), `{"instances":[1]}`, "team", "search"),
 		newEvent("failure", 3, minute(2).Add(time.Second), "overloaded",
