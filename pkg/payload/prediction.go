@@ -98,8 +98,8 @@ func joinValues(values []gjson.Result, isCut bool, depth int) string {
 func formatPrediction(value gjson.Result, isNested bool, depth int) string {
 	var text, brackets string
 	switch {
-	case value.Type == gjson.Number:
-		return roundFraction(value)
+	case value.Type == gjson.Number && strings.Contains(value.Raw, "."):
+		return RoundPrediction(value.Num)
 	case value.Type == gjson.String:
 		return validUTF8(value.Str)
 	case value.Type != gjson.JSON:
@@ -134,15 +134,11 @@ func formatFields(object gjson.Result, depth int) string {
 	return strings.Join(parts, ", ")
 }
 
-// roundFraction keeps four significant digits, and all digits before the point.
-func roundFraction(number gjson.Result) string {
+// RoundPrediction keeps four significant digits, and all digits before the point.
+func RoundPrediction(number float64) string {
 	const digits, limit, maxExactInteger = 4, 1000, 1 << 53
-	switch size := max(number.Num, -number.Num); {
-	case !strings.Contains(number.Raw, "."):
-		return validUTF8(number.Raw)
-	case size >= limit && size < maxExactInteger:
-		return strconv.FormatFloat(number.Num, 'f', 0, 64)
-	default:
-		return strconv.FormatFloat(number.Num, 'g', digits, 64)
+	if size := max(number, -number); size >= limit && size < maxExactInteger {
+		return strconv.FormatFloat(number, 'f', 0, 64)
 	}
+	return strconv.FormatFloat(number, 'g', digits, 64)
 }

@@ -108,3 +108,11 @@ func splitBody(data []byte, jsonBytes *int64) (text string, binary []byte) {
 func HasBinaryTensors(body payload.Body) bool {
 	return body.JSONBytes > 0 && body.JSONBytes < int64(len(body.Data)) && json.Valid(body.Data[:body.JSONBytes])
 }
+
+// NamedError returns ErrorType, or "" if that only stands for an error without a type.
+func (x *Exchange) NamedError() string {
+	if x.ErrorType == payload.ErrorTypeOther {
+		return ""
+	}
+	return x.ErrorType
+}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -108,22 +109,22 @@ func (c Completeness) Findings() []string {
 	var findings []string
 	switch {
 	case c.Shed > 0:
-		findings = append(findings, fmt.Sprintf("%d missing (%d shed under overload)", c.Missing, c.Shed))
+		findings = append(findings, format.Count(c.Missing)+" missing ("+format.Count(c.Shed)+" shed under overload)")
 	case c.Missing > 0:
-		findings = append(findings, fmt.Sprintf("%d missing", c.Missing))
+		findings = append(findings, format.Count(c.Missing)+" missing")
 	}
 	if c.MissingAtStart > 0 {
-		const format = "%d missing before an agent's first stored event (lost, or older than the table)"
-		findings = append(findings, fmt.Sprintf(format, c.MissingAtStart))
+		const finding = " missing before an agent's first stored event (lost, or older than the table)"
+		findings = append(findings, format.Count(c.MissingAtStart)+finding)
 	}
 	if c.Conflicts > 0 {
-		findings = append(findings, fmt.Sprintf("%d may be forged (conflicting sequence numbers)", c.Conflicts))
+		findings = append(findings, format.Count(c.Conflicts)+" may be forged (conflicting sequence numbers)")
 	}
 	for _, reason := range slices.Sorted(maps.Keys(c.Losses)) {
 		if reason == LossStorage {
-			findings = append(findings, fmt.Sprintf("%d lost in storage", c.Losses[reason]))
+			findings = append(findings, format.Count(c.Losses[reason])+" lost in storage")
 		} else {
-			findings = append(findings, fmt.Sprintf("%d without a body (%s)", c.Losses[reason], reason))
+			findings = append(findings, fmt.Sprintf("%s without a body (%s)", format.Count(c.Losses[reason]), reason))
 		}
 	}
 	if c.RequestsWhileOff > 0 {

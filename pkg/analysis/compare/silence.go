@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -31,8 +32,8 @@ type silence struct {
 }
 
 func (s *silence) String() string {
-	return fmt.Sprintf("%q has logged no request since %s, while %q has logged %d",
-		s.quiet, s.lastRequest.UTC().Format(time.RFC3339), s.busy, s.laterRequests)
+	return fmt.Sprintf("%q has logged no request since %s, while %q has logged %s",
+		s.quiet, s.lastRequest.UTC().Format(time.RFC3339), s.busy, format.Count(s.laterRequests))
 }
 
 // findSilence returns nil unless the earlier share of one side predicts at least [minMissedRequests] after its last

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -137,7 +138,7 @@ func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
 	case withoutFeatures == rowCount:
 		r.Notes = append(r.Notes, "Only outputs were compared, because the requests have no readable features.")
 	case float64(withoutFeatures) > minChange*float64(rowCount):
-		r.skip(fmt.Sprintf("No feature could be read for %d of %d rows.", withoutFeatures, rowCount))
+		r.skip(fmt.Sprintf("No feature could be read for %s rows.", format.Part(withoutFeatures, rowCount)))
 	}
 }
 
@@ -182,15 +183,15 @@ func (r *Result) noteIgnoredContent() {
 func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	if unknown := r.Rows - outputs.current.Rows(); float64(unknown) > minChange*float64(r.Rows) {
 		r.skip(fmt.Sprintf(
-			"The outputs of %d of %d rows are unknown, because their responses are not stored, or are only receipts.",
-			unknown, r.Rows))
+			"The outputs of %s rows are unknown, because their responses are not stored, or are only receipts.",
+			format.Part(unknown, r.Rows)))
 	}
 	other := Compare(outputs.current, outputs.reference)
 	isCompared := other.ReferenceRows > 0 && (len(other.Findings) > 0 || other.IsPartial)
 	// It may be usual that some rows get no output, but never that all do.
 	isUnexplained := !isCompared || rowsWithoutOutput == other.Rows && other.Verdict != Drifted
 	if isUnexplained && float64(rowsWithoutOutput) > minChange*float64(r.Rows) {
-		r.skip(fmt.Sprintf("No output could be read for %d of %d rows.", rowsWithoutOutput, r.Rows))
+		r.skip(fmt.Sprintf("No output could be read for %s rows.", format.Part(rowsWithoutOutput, r.Rows)))
 	}
 	if !isCompared {
 		const note = "Outputs were not compared, because one side has none."
@@ -231,8 +232,8 @@ func (r *Result) addNotes(omitted map[string]int) {
 		r.Notes = append(r.Notes, note)
 	}
 	if r.Rows > 0 && areMany(r.UnreadExchanges) {
-		r.skip(fmt.Sprintf("%d of %d requests could not be read as rows. If they are no predictions, filter them out.",
-			r.UnreadExchanges, r.SampledExchanges))
+		r.skip(fmt.Sprintf("%s requests could not be read as rows. If they are no predictions, filter them out.",
+			format.Part(r.UnreadExchanges, r.SampledExchanges)))
 	}
 	if len(r.Unreadable) > 0 {
 		r.skip("The rows of unreadable files were not compared.")

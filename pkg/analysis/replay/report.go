@@ -131,11 +131,11 @@ func (r *Report) PathHint() string {
 // Text formats the report for a terminal.
 func (r *Report) Text() string {
 	var text reportText
-	text.line("requests", "%d, %s (%d also failed before)",
-		r.Requests, strutil.Count(r.Outcomes[OutcomeFailed], "new failure"), r.Outcomes[OutcomeFailedBefore])
+	text.line("requests", "%s, %s (%s also failed before)", format.Count(r.Requests),
+		strutil.Count(r.Outcomes[OutcomeFailed], "new failure"), format.Count(r.Outcomes[OutcomeFailedBefore]))
 	text.reasons("failures", r.Failures)
 	if r.Retries > 0 {
-		text.line("retries", "%d after status 429 or 503", r.Retries)
+		text.line("retries", "%s after status 429 or 503", format.Count(r.Retries))
 	}
 	text.reasons("skipped", r.Skipped)
 	if hint := r.PathHint(); hint != "" {
@@ -144,15 +144,15 @@ func (r *Report) Text() string {
 
 	noise := ""
 	if r.BaselineNoise > 0 {
-		noise = fmt.Sprintf(", excluding %d attributed to baseline noise", r.BaselineNoise)
+		noise = fmt.Sprintf(", excluding %s attributed to baseline noise", format.Count(r.BaselineNoise))
 	}
-	text.line("outputs", "%d unchanged, %d changed (%s%s)",
-		r.Outcomes[OutcomeSame], r.Changed(), format.Percent(r.ChangedShare()), noise)
+	text.line("outputs", "%s unchanged, %s changed (%s%s)",
+		format.Count(r.Outcomes[OutcomeSame]), format.Count(r.Changed()), format.Percent(r.ChangedShare()), noise)
 	if count := r.Outcomes[OutcomeNew] - r.Constant; count > 0 {
-		text.line("", "%d without a recorded output to compare with, or with a redacted one", count)
+		text.line("", "%s without a recorded output to compare with, or with a redacted one", format.Count(count))
 	}
 	if r.Constant > 0 {
-		text.line("", "%d not compared, because --ignore leaves the same output for every request", r.Constant)
+		text.line("", "%s not compared, because --ignore leaves the same output for every request", format.Count(r.Constant))
 	}
 	text.reasons("problems", r.Problems)
 
@@ -195,7 +195,7 @@ func (t *reportText) line(label, template string, args ...any) {
 
 func (t *reportText) reasons(label string, counts map[string]int) {
 	for _, reason := range keysByCount(counts) {
-		t.line(label, "%d × %s", counts[reason], reason)
+		t.line(label, "%s × %s", format.Count(counts[reason]), reason)
 		label = ""
 	}
 }
@@ -221,7 +221,7 @@ func formatFields(counts map[string]int) string {
 
 	var formatted []string
 	for _, field := range keysByCount(counts)[:min(len(counts), maxFields)] {
-		formatted = append(formatted, fmt.Sprintf("%s (%d)", field, counts[field]))
+		formatted = append(formatted, fmt.Sprintf("%s (%s)", field, format.Count(counts[field])))
 	}
 	return strings.Join(formatted, ", ")
 }

@@ -22,12 +22,17 @@ type Measure struct {
 	IsSum bool
 
 	isEstimate func(Totals) bool
+	// isExpected reports whether requests without a value should have one. If it is nil, all should.
+	isExpected func(Totals) bool
 }
 
-// Describe writes the value, or "unknown". It marks a sum that sampling or shedding has made an estimate.
+// Describe writes the value, "unknown", or a dash if none applies, as for the tokens of a predictive model. It marks a
+// sum that sampling or shedding has made an estimate.
 func (m Measure) Describe(totals Totals) string {
 	value, isKnown := m.Value(totals)
 	switch {
+	case !isKnown && m.isExpected != nil && !m.isExpected(totals):
+		return "–"
 	case !isKnown:
 		return "unknown"
 	case m.isEstimate != nil && m.isEstimate(totals):
@@ -72,14 +77,15 @@ var (
 	WithoutTokens = newGap("Without tokens", func(t Totals) int64 { return t.WithoutTokens })
 	WithoutPrice  = newGap("Without price", func(t Totals) int64 { return t.WithoutPrice })
 
-	MedianLatency = newLatency("duration_p50_ms", "Median latency", 0.5, durations)
-	TailLatency   = newLatency("", "p95 latency", 0.95, durations)
-	FirstToken    = newLatency("first_token_p50_ms", "First token", 0.5, firstTokens)
+	MedianLatency = newLatency("duration_p50_ms", "Median latency", 0.5, durations, hasNotFailed)
+	TailLatency   = newLatency("", "p95 latency", 0.95, durations, hasNotFailed)
+	FirstToken    = newLatency("first_token_p50_ms", "First token", 0.5, firstTokens, isOptional)
 )
 
-// Cost returns the measure of costs. It writes the currency after each amount, unless that is empty.
-func Cost(currency string) Measure {
-	return Measure{
+// Cost returns the measure of costs. It writes the currency after each amount, unless that is empty. If it is given
+// the totals of a column, it writes all amounts with the same number of decimals.
+func Cost(currency string, column ...Totals) Measure {
+	measure := Measure{
 		Name:       "cost",
 		Label:      "Cost",
 		Value:      func(t Totals) (float64, bool) { return t.Cost.Decimal.InexactFloat64(), t.Cost.Valid },
@@ -87,14 +93,25 @@ func Cost(currency string) Measure {
 		Unit:       currency,
 		IsSum:      true,
 		isEstimate: Totals.IsEstimate,
+		isExpected: func(t Totals) bool { return t.WithoutPrice > 0 || hasNotFailed(t) || lacksTokens(t) },
 	}
+	if len(column) > 0 {
+		amounts := make([]float64, len(column))
+		for i, totals := range column {
+			amounts[i], _ = measure.Value(totals)
+		}
+		measure.Format = format.MoneyColumn(amounts, currency)
+	}
+	return measure
 }
 
 // Score returns the mean of the scores with a name, and the number of requests that have one.
 func Score(name string) (mean, count Measure) {
 	value := func(t Totals) (float64, bool) { return t.MeanScore(name) }
-	count = newCount("", "Scored", func(t Totals) table.Sum { return table.Sum{Total: t.Scores[name].Count, Count: 1} })
-	return Measure{Label: "Mean " + name, Value: value, Format: format.Mean}, count
+	count = newCount("", "Scored "+name, func(t Totals) table.Sum {
+		return table.Sum{Total: t.Scores[name].Count, Count: 1}
+	})
+	return Measure{Label: "Mean " + name, Value: value, Format: format.Mean, isExpected: isOptional}, count
 }
 
 // newCount returns a measure that is unknown for a sum without any value. A count of 0 is no estimate.
@@ -107,6 +124,7 @@ func newCount(name, label string, count func(Totals) table.Sum) Measure {
 		Unit:       "count",
 		IsSum:      true,
 		isEstimate: func(t Totals) bool { return t.IsEstimate() && count(t).Total > 0 },
+		isExpected: lacksTokens,
 	}
 }
 
@@ -116,10 +134,18 @@ func newGap(label string, count func(Totals) int64) Measure {
 	return Measure{Label: label, Value: value, Format: format.Count[float64]}
 }
 
-func newLatency(name, label string, quantile float64, histogram func(Totals) table.Histogram) Measure {
+func newLatency(
+	name, label string, quantile float64, histogram func(Totals) table.Histogram, isExpected func(Totals) bool,
+) Measure {
 	value := func(t Totals) (float64, bool) { return float64(histogram(t).Quantile(quantile)), len(histogram(t)) > 0 }
-	return Measure{Name: name, Label: label, Value: value, Format: format.Milliseconds[float64], Unit: "ms"}
+	return Measure{
+		Name: name, Label: label, Value: value, Format: format.Milliseconds[float64], Unit: "ms", isExpected: isExpected,
+	}
 }
+
+func lacksTokens(t Totals) bool  { return t.WithoutTokens > 0 }
+func hasNotFailed(t Totals) bool { return t.Requests > t.Failures }
+func isOptional(Totals) bool     { return false }
 
 func durations(t Totals) table.Histogram   { return t.Duration }
 func firstTokens(t Totals) table.Histogram { return t.FirstToken }

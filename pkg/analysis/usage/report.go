@@ -324,3 +324,12 @@ func (r *Report) RowFilter(row Row) table.Filter {
 	}
 	return filter
 }
+
+// Column returns the totals of each row, and then their sum.
+func (r *Report) Column() []Totals {
+	column := make([]Totals, 0, len(r.Rows)+1)
+	for _, row := range r.Rows {
+		column = append(column, row.Totals)
+	}
+	return append(column, r.Total)
+}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -30,11 +31,12 @@ func (r *Report) Warnings() []string {
 	}
 	switch c := r.Completeness; {
 	case c != nil && c.Shed > 0:
-		warn("Totals are estimates: %d of about %d requests were logged. Overloaded agents shed %s on these days, "+
+		warn("Totals are estimates: %s of about %s requests were logged. Overloaded agents shed %s on these days, "+
 			"of all teams. The weights of logged requests already count them, unless those requests were erased.",
-			r.Total.Logged, r.Total.Requests, strutil.Count(c.Shed, "event"))
+			format.Count(r.Total.Logged), format.Count(r.Total.Requests), strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():
-		warn("Totals are estimates: sampling logged %d of about %d requests.", r.Total.Logged, r.Total.Requests)
+		warn("Totals are estimates: sampling logged %s of about %s requests.",
+			format.Count(r.Total.Logged), format.Count(r.Total.Requests))
 	}
 	if count := r.Total.WithoutResponse; count > 0 {
 		warn("Failures and tokens are unknown for %s whose response is pending, lost or not logged. "+

@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -235,8 +236,8 @@ func reportLabels(out io.Writer, labels *export.LabelSummary) error {
 	if labels == nil {
 		return nil
 	}
-	fmt.Fprintf(out, "Labels by %s: %d matched, %d did not match, %d matched twice or more. %s without a label\n",
-		labels.Key, labels.Matched, labels.Unmatched, labels.MatchedTwice,
+	fmt.Fprintf(out, "Labels by %s: %s matched, %s did not match, %s matched twice or more. %s without a label\n",
+		labels.Key, format.Count(labels.Matched), format.Count(labels.Unmatched), format.Count(labels.MatchedTwice),
 		strutil.Count(labels.UnlabeledRows, "row"))
 	if labels.Replaced > 0 {
 		fmt.Fprintf(out, "Ignored %s: a later line has the same key\n", strutil.Count(labels.Replaced, "label"))

@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
 // A replay can run in the pod of a table server, and share its memory. Below the limit, it collects garbage rarely.
@@ -132,7 +133,7 @@ func printReport(out io.Writer, report *replay.Report, asJSON bool) error {
 func noRequestsError(source *tableclient.Table, report *replay.Report) error {
 	var reasons []string
 	for _, reason := range slices.Sorted(maps.Keys(report.Skipped)) {
-		reasons = append(reasons, fmt.Sprintf("%d × %s", report.Skipped[reason], reason))
+		reasons = append(reasons, fmt.Sprintf("%s × %s", format.Count(report.Skipped[reason]), reason))
 	}
 	if len(reasons) == 0 {
 		return fmt.Errorf("no replayable requests in %s: check the filters with sidenote find", source.Name)

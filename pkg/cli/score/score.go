@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -208,7 +209,8 @@ func report(out io.Writer, scores []table.Score, states []table.ScoreState) erro
 	for i, state := range states {
 		exchanges[state] = append(exchanges[state], scores[i].Exchange)
 	}
-	fmt.Fprintf(out, "Attached %d of %s\n", len(exchanges[table.ScoreAttached]), strutil.Count(len(scores), "score"))
+	fmt.Fprintf(out, "Attached %s of %s\n",
+		format.Count(len(exchanges[table.ScoreAttached])), strutil.Count(len(scores), "score"))
 
 	var findings []error
 	for _, problem := range []struct {

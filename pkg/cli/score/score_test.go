@@ -128,7 +128,7 @@ func TestScoresThatAreNotAttachedAreAFinding(t *testing.T) {
 		file += fmt.Sprintf("exchange-1,name%d,1\n", n)
 	}
 	clitest.CheckResult(t, run(file+"typo,a,1\ntwice,a,1\n", "score -f -"), 1,
-		"Attached 1000 of 1002 scores", "are still to come:\n  typo\n", "instead of these:\n  twice\n")
+		"Attached 1,000 of 1,002 scores", "are still to come:\n  typo\n", "instead of these:\n  twice\n")
 
 	clitest.CheckResult(t, run("", "score twice a=1 --where correlation_id=exchange-11"), 0)
 	clitest.CheckResult(t, run("", "find --where score.a=1"), 0, "1 of 1 request")

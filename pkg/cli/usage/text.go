@@ -42,6 +42,9 @@ func writeText(out io.Writer, report *usage.Report) error {
 		headings = append(headings, strings.ToUpper(name), "SCORED")
 	}
 	printLine(names, headings)
+	// The heading names the currency.
+	cost := usage.Cost("", report.Column()...)
+	costWidth := len(cost.Describe(report.Total))
 	for _, row := range report.Rows {
 		var labels []string
 		if report.Step != "" {
@@ -50,12 +53,12 @@ func writeText(out io.Writer, report *usage.Report) error {
 		for _, value := range row.Values {
 			labels = append(labels, cmp.Or(strutil.Preview(value), usage.NullLabel))
 		}
-		printLine(labels, formatTotals(row.Totals, scores))
+		printLine(labels, formatTotals(row.Totals, cost, costWidth, scores))
 	}
 	if len(report.Rows) > 1 {
 		labels := make([]string, len(names))
 		labels[0] = "TOTAL"
-		printLine(labels, formatTotals(report.Total, scores))
+		printLine(labels, formatTotals(report.Total, cost, costWidth, scores))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -72,11 +75,10 @@ func writeText(out io.Writer, report *usage.Report) error {
 	return err
 }
 
-func formatTotals(t usage.Totals, scores []string) []string {
-	// The heading names the currency.
+func formatTotals(t usage.Totals, cost usage.Measure, costWidth int, scores []string) []string {
 	columns := []usage.Measure{
 		usage.Requests, usage.Failures, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
-		usage.MedianLatency, usage.TailLatency, usage.Cost(""), usage.WithoutTokens, usage.WithoutPrice,
+		usage.MedianLatency, usage.TailLatency, cost, usage.WithoutTokens, usage.WithoutPrice,
 	}
 	for _, name := range scores {
 		mean, count := usage.Score(name)
@@ -87,6 +89,9 @@ func formatTotals(t usage.Totals, scores []string) []string {
 		cells[i] = unknown
 		if _, isKnown := column.Value(t); isKnown {
 			cells[i] = column.Describe(t)
+		}
+		if column.Name == cost.Name && cells[i] != unknown {
+			cells[i] = fmt.Sprintf("%*s", costWidth, cells[i])
 		}
 	}
 	return cells

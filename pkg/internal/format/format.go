@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/shopspring/decimal"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // Number is a type in which callers hold a count, a size or milliseconds.
@@ -20,16 +22,14 @@ type Number interface {
 	~int | ~int64 | ~uint64 | ~float64
 }
 
-// Count writes all digits of a count, rounded to a whole number. It groups five digits or more: 9999, 10,000.
+// Count writes all digits of a count, rounded to a whole number: 999, 1,000.
 func Count[N Number](count N) string {
-	digits := strconv.FormatFloat(float64(count), 'f', 0, 64)
-	if count < 10_000 {
-		return digits
-	}
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
+	return strutil.GroupThousands(strconv.FormatFloat(float64(count), 'f', 0, 64))
+}
+
+// Part writes two counts: 5 of 1,000.
+func Part[N Number](part, whole N) string {
+	return Count(part) + " of " + Count(whole)
 }
 
 // Milliseconds writes a duration in the unit that suits it: 135 ms, 3.7 s, 2.5 min, 12.0 h.
@@ -65,15 +65,33 @@ func Money(amount float64, currency string) string {
 	return strings.TrimSpace(Mean(amount) + " " + currency)
 }
 
+// MoneyColumn returns a function like [Money] for the amounts of one column. It gives each amount the decimals that
+// the smallest one needs, so that their points align: 0.025100 USD, 0.000465 USD.
+func MoneyColumn(amounts []float64, currency string) func(float64) string {
+	decimals := neededDecimals(0)
+	for _, amount := range amounts {
+		decimals = max(decimals, neededDecimals(amount))
+	}
+	return func(amount float64) string { return strings.TrimSpace(fixed(amount, decimals) + " " + currency) }
+}
+
 // Mean writes a finite number with two decimals, or with three significant digits if it is less than 0.1.
 func Mean(value float64) string {
-	// A decimal rounds 0.125 up, as an accountant does.
+	return fixed(value, neededDecimals(value))
+}
+
+func neededDecimals(value float64) int32 {
 	number := decimal.NewFromFloat(value)
 	leadingZeros := -number.Exponent() - int32(number.NumDigits())
 	if number.IsZero() || leadingZeros <= 0 {
-		return number.StringFixed(2)
+		return 2
 	}
-	return number.StringFixed(leadingZeros + 3)
+	return leadingZeros + 3
+}
+
+// fixed rounds 0.125 up, as an accountant does.
+func fixed(value float64, decimals int32) string {
+	return strutil.GroupThousands(decimal.NewFromFloat(value).StringFixed(decimals))
 }
 
 // Percent writes a share, where 1 is all, with two significant digits: 0.42 %, 4.2 %, 42 %. It keeps 0 % and 100 % for

@@ -14,7 +14,13 @@ import (
 func TestForms(t *testing.T) {
 	for _, test := range []struct{ got, want string }{
 		{format.Count(0), "0"},
-		{format.Count(9999), "9999"},
+		{format.Count(999), "999"},
+		{format.Count(1000), "1,000"},
+		{format.Part(5, 1000), "5 of 1,000"},
+		{format.Money(12345.678, "USD"), "12,345.68 USD"},
+		{format.Mean(-123.456), "-123.46"},
+		{format.MoneyColumn([]float64{0, 0.0251, 0.000465}, "EUR")(0.0251), "0.025100 EUR"},
+		{format.MoneyColumn([]float64{0, 1200}, "")(0), "0.00"},
 		{format.Count(10_000), "10,000"},
 		{format.Count(int64(123_456_789)), "123,456,789"},
 		{format.Count(2.6), "3"},

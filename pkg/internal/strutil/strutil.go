@@ -45,7 +45,7 @@ func TruncateRunes(s string, maxRunes int) string {
 	return string([]rune(s)[:maxRunes]) + "…"
 }
 
-// Count returns a number with a noun, such as "1 file" or "2 bodies". The noun must have a regular plural.
+// Count returns a number with a noun, such as "1 file" or "2,000 bodies". The noun must have a regular plural.
 func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
 	if number == 1 {
 		return "1 " + noun
@@ -55,7 +55,17 @@ func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
 	if endsInY && !followsVowel {
 		noun = stem + "ie"
 	}
-	return fmt.Sprintf("%d %ss", number, noun)
+	return GroupThousands(fmt.Sprint(number)) + " " + noun + "s"
+}
+
+// GroupThousands puts commas into the whole part of a decimal number: -1234.5678 becomes -1,234.5678.
+func GroupThousands(number string) string {
+	whole, _, _ := strings.Cut(number, ".")
+	signBytes := len(whole) - len(strings.TrimPrefix(whole, "-"))
+	for i := len(whole) - 3; i > signBytes; i -= 3 {
+		number = number[:i] + "," + number[i:]
+	}
+	return number
 }
 
 // ValidUTF8 replaces each run of invalid bytes with U+FFFD. It returns a valid string as it is.

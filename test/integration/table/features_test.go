@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"math"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -32,6 +33,11 @@ func TestFeatures(t *testing.T) {
 
 	server.addEvents(churnEvents(now)...)
 	b.navigate(server.url + "/features")
+	// Each end of a range has a date, also if that is today.
+	instants := evaluate[string](b, `[...document.querySelectorAll(".histogram-legend time")].map(t => t.innerText).join()`)
+	if !regexp.MustCompile(`^(\d+ \w+ [\d:]{8},?){4}$`).MatchString(instants) {
+		t.Errorf("got the periods %q, want four times with dates", instants)
+	}
 	drifted := evaluate[[]string](b, `[...document.querySelectorAll(".features li:has(.error) a")].map(a => a.text)`)
 	if want := []string{"income", "support_calls", "monthly_bill"}; !slices.Equal(drifted, want) {
 		t.Errorf("got the drifted features %q, want %q", drifted, want)

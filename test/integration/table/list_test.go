@@ -108,7 +108,7 @@ func TestLongConversationIsOneRowOnOnePage(t *testing.T) {
 		return evaluate[[]string](b, `[...document.querySelectorAll("`+selector+`")].map(node => node.innerText)`)
 	}
 	b.navigate(server.loginURL())
-	b.waitVisible(`//tr[.//small="200 requests" and .//small="2000 in, 400 out"]`)
+	b.waitVisible(`//tr[.//small="200 requests" and .//small="2,000 in, 400 out"]`)
 
 	rows := textsOf(rowLinkSelector)
 	for range 2 {
@@ -121,7 +121,7 @@ func TestLongConversationIsOneRowOnOnePage(t *testing.T) {
 
 	b.navigate(server.url)
 	b.navigateToLink(rowLinkSelector)
-	b.waitVisible(`//p[b="200 requests" and span="Tokens: 2000 in, 400 out"]`)
+	b.waitVisible(`//p[b="200 requests" and span="Tokens: 2,000 in, 400 out"]`)
 	// Turns outside the window are not laid out, so they have no innerText.
 	got := evaluate[[]string](b, `[...document.querySelectorAll(".turns .input")].map(node => node.textContent.trim())`)
 	if !slices.Equal(got, wantTurns) {

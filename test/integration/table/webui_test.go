@@ -44,7 +44,7 @@ func TestUntrustedContentIsEscaped(t *testing.T) {
 		url, _, _ := strings.Cut(queue[0], "#")
 		queue = queue[1:]
 		isBodyDownload := strings.HasSuffix(url, "/request") || strings.HasSuffix(url, "/response")
-		isDownload := isBodyDownload || strings.Contains(url, "/download.")
+		isDownload := isBodyDownload || strings.Contains(url, "/download")
 		if visited[url] || !strings.HasPrefix(url, server.url) || isDownload {
 			continue
 		}
@@ -59,8 +59,8 @@ func TestUntrustedContentIsEscaped(t *testing.T) {
 			if !strings.HasPrefix(link, server.url) {
 				t.Errorf("%s: got a link to %s, want only same-origin links", url, link)
 			}
-			// Visit filtered lists last, because there are very many of them.
-			if strings.HasPrefix(link, server.url+"/?") {
+			// Visit filtered lists and sorted reports last, because there are very many of them.
+			if strings.HasPrefix(link, server.url+"/?") || strings.Contains(link, "_order=") {
 				queue = append(queue, link)
 			} else {
 				queue = slices.Insert(queue, 0, link)

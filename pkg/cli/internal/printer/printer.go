@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
@@ -84,7 +86,7 @@ func FormatHit(hit table.Hit, sort table.Sort) string {
 	if input := table.Excerpt(x.Input); input != "" && inputs == nil {
 		inputs = []string{formatField("input", strutil.Preview(input))}
 	}
-	if output := table.Excerpt(x.Output); output != "" && outputs == nil {
+	if output := table.Excerpt(roundPredictions(x)); output != "" && outputs == nil {
 		outputs = []string{formatField("output", strutil.Preview(output))}
 	}
 	if len(x.Scores) > 0 {
@@ -94,6 +96,20 @@ func FormatHit(hit table.Hit, sort table.Sort) string {
 		outputs = append(outputs, formatField("warning", table.ExplainUnsplit(x.Unsplit)))
 	}
 	return heading + "\n" + strings.Join(slices.Concat(inputs, others, outputs), "")
+}
+
+// longFraction matches a JSON number with five decimals or more, together with what precedes it.
+var longFraction = regexp.MustCompile(`[\[,:]\s*-?\d+\.\d{5,}([eE][-+]?\d+)?`)
+
+// roundPredictions returns the output of an exchange, with the numbers of a predictive model rounded as in the web UI.
+func roundPredictions(x *table.Exchange) string {
+	if x.FinishReason != "" || payload.Prediction(x.Output) == "" {
+		return x.Output
+	}
+	return longFraction.ReplaceAllStringFunc(x.Output, func(match string) string {
+		number, _ := strconv.ParseFloat(strings.TrimSpace(match[1:]), 64) // An overflow gives an infinity.
+		return match[:1] + payload.RoundPrediction(number)
+	})
 }
 
 // formatScores returns the values by which a filter selects, such as: helpful=0.5  topic=billing.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -87,6 +88,9 @@ func newGroupSeries(rank int, values []string) chartSeries {
 func formatGroup(values []string) string {
 	var names []string
 	for _, value := range values {
+		if value == payload.ErrorTypeOther {
+			value = "(other)"
+		}
 		names = append(names, cmp.Or(strutil.Truncate(value, maxNameBytes), usage.NullLabel))
 	}
 	return strings.Join(names, ", ")

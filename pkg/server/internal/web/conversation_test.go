@@ -312,10 +312,10 @@ func TestPagesSayWhichDaysOfAConversationTheyCover(t *testing.T) {
 	c.get("/?since=24h").assertLacks("sums up")
 
 	p := c.get(list.rowURLs()[0])
-	p.assertContains("4 requests", "asked 3 days ago", "Only turns from 17 Dec to 25 Dec")
-	all := c.get(p.findAll(`href="([^"]*)">Search all days`)[0])
+	p.assertContains("4 requests", "asked 3 days ago", `title="This page covers 17 Dec to 25 Dec`)
+	all := c.get(p.findAll(`href="([^"]*)">Look for turns on other days`)[0])
 	all.assertContains("5 requests", "asked 30 days ago")
-	all.assertLacks("Only turns from")
+	all.assertLacks("other days")
 	c.get(p.findAll(`href="([^"]*json)" download>`)[0]).assertContains("asked 30 days ago")
 
 	c.get(pathOf(rows[1])).assertContains("Turn 1 of 4", "from 14 Dec to 22 Dec")

@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -138,13 +139,16 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 	view.Total, view.Sampled, view.Exchanges = matches.Total, matches.SampledExchanges, matches.Exchanges
 	view.Unreadable = newUnreadableView(slices.Concat(page.result.Unreadable, matches.Unreadable))
 	for _, match := range matches.Matches {
-		x := match.Exchange
+		x, value := match.Exchange, match.FirstValue.String()
+		if view.Line.Output && match.FirstValue.Kind == rows.CellNumber {
+			value = payload.RoundPrediction(match.FirstValue.Number)
+		}
 		view.Requests = append(view.Requests, featureRequest{
 			URL:          r.filter.withoutConditions().url(exchangePath(x.Key())),
 			Exchange:     &table.Exchange{Time: x.Time, Status: x.Status, GRPCStatus: x.GRPCStatus, Failed: x.Failed},
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,
-			Value:        strutil.Truncate(match.FirstValue.String(), maxValueBytes),
+			Value:        strutil.Truncate(value, maxValueBytes),
 			IsMissing:    match.FirstValue.Kind == rows.CellMissing,
 			Row:          match.FirstRow,
 		})

@@ -81,7 +81,7 @@ func TestFeaturesDivideAFirstTryAtItsPause(t *testing.T) {
 	assertEqual(t, "verdict", p.verdict(), "1 feature drifted")
 	assertEqual(t, "lines", p.featureNames(), []string{"income", "age", "plan", "prediction"})
 	assertEqual(t, "sample", p.sampleText(),
-		"600 rows from 30 requests, compared with 1200 rows. The requests are divided at their longest pause.")
+		"600 rows from 30 requests, compared with 1,200 rows. The requests are divided at their longest pause.")
 	p.assertContains("missing in 60 % of rows, usually 0 %", "Ordinary variation is unknown", ">missing</text>")
 	p.assertContains(">21 Dec 11:53:30 UTC</time> to ")
 	p.assertLacks("<i>plus", "NaN")
@@ -106,11 +106,11 @@ func TestFeaturePeriods(t *testing.T) {
 		wantSample  string
 	}{
 		{"history", withHistory, "", "1 feature drifted",
-			"1800 rows from 90 requests, compared with 4200 rows of 7 earlier days."},
+			"1,800 rows from 90 requests, compared with 4,200 rows of 7 earlier days."},
 		{"history that is not wanted", withHistory, "?_usual=split", "1 feature drifted",
-			"600 rows from 30 requests, compared with 1200 rows. The requests are divided at their longest pause."},
+			"600 rows from 30 requests, compared with 1,200 rows. The requests are divided at their longest pause."},
 		{"a start", newFirstTry(), "?since=18m", "1 feature drifted",
-			"600 rows from 30 requests, compared with 1200 rows."},
+			"600 rows from 30 requests, compared with 1,200 rows."},
 		{"two windows", newFirstTry(), "?since=19m30s&until=18m&_usual_since=20m", "No drift in 3 features and 1 output",
 			"580 rows from 29 requests, compared with 600 rows."},
 		{"no pause", newStore(newPredictions(time.Hour, 60, false)...), "", "No drift in 3 features and 1 output",
@@ -119,7 +119,7 @@ func TestFeaturePeriods(t *testing.T) {
 		{"an earlier day", newStore(append(newPredictions(2*day, 30, true), newPredictions(3*day, 30, false)...)...),
 			"?since=49h&until=47h", "1 feature drifted", "600 rows from 30 requests, compared with 600 rows of 1 earlier day."},
 		{"all time", newFirstTry(), "?since=all", "1 feature drifted",
-			"600 rows from 30 requests, compared with 1200 rows. The requests are divided at their longest pause."},
+			"600 rows from 30 requests, compared with 1,200 rows. The requests are divided at their longest pause."},
 		{"two requests", newStore(newPredictions(time.Hour, 2, false)...), "", "Too few rows to rule out drift",
 			"20 rows from 1 request, compared with 20 rows. " +
 				"The later half of the requests is compared with the earlier half."},

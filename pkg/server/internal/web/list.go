@@ -201,10 +201,15 @@ func (s *Server) describeCosts(r *request, rows []table.Conversation) ([]string,
 		}
 	}
 
+	amounts := make([]float64, len(rows))
+	for i, total := range totals {
+		amounts[i] = total.Cost.Decimal.InexactFloat64()
+	}
 	costs := make([]string, len(rows))
+	formatCost := format.MoneyColumn(amounts, s.costMeasure().Unit)
 	for i, total := range totals {
 		if total.Cost.Valid {
-			costs[i] = atLeast(total.WithoutCost > 0) + s.formatCost(total.Cost.Decimal.InexactFloat64())
+			costs[i] = atLeast(total.WithoutCost > 0) + formatCost(amounts[i])
 		}
 	}
 	return costs, nil

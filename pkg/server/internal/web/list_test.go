@@ -42,14 +42,14 @@ func TestConversationIsOneRow(t *testing.T) {
 	assertEqual(t, "first questions", list.findAll(`class="row-opening">([^<]*)`), []string{"turn 1"})
 	assertEqual(t, "links", list.rowURLs(), []string{pathOf(single), "/conversation/long?_day=2026-12-21"})
 	assertEqual(t, "summaries", list.findAll(summaryPattern), []string{"200 requests, 1 failed"})
-	assertEqual(t, "tokens", list.findAll(`>(\d+ in, \d+ out)<`), []string{"10 in, 1 out", "2000 in, 200 out"})
+	assertEqual(t, "tokens", list.findAll(`>([\d,]+ in, \d+ out)<`), []string{"10 in, 1 out", "2,000 in, 200 out"})
 	assertEqual(t, "next page", list.nextURL(), "")
 
 	filtered := c.get("/?failed=false")
 	assertEqual(t, "filtered summaries", filtered.findAll(summaryPattern), []string{"199 matching requests"})
 
 	store.rows[0].InputTokens, store.rows[0].OutputTokens = nil, nil
-	c.get("/").assertContains(">≥ 2189 <small>1990 in, 199 out<")
+	c.get("/").assertContains(">≥ 2,189 <small>1,990 in, 199 out<")
 }
 
 func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {

@@ -168,7 +168,7 @@ func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
 func newOutcomeLinks(saved *savedReplay, filter urlFilter) []link {
 	newLink := func(label, outcome string, count int) link {
 		return link{
-			Label:     fmt.Sprintf("%s %d", label, count),
+			Label:     fmt.Sprintf("%s %s", label, format.Count(count)),
 			URL:       filter.url(saved.URL(), outcomeField, outcome),
 			IsCurrent: outcome == filter.Only(outcomeField),
 		}

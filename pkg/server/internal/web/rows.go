@@ -65,7 +65,7 @@ func newRowsView(batch *rows.Batch) *rowsView {
 	view.Omitted = omitted[:min(len(omitted), maxTableFeatures)]
 	for i := range min(batch.Count, maxTableRows) {
 		view.Rows = append(view.Rows, rowView{
-			Outputs:  cellViews(outputs.Row(i), maxTableOutputs),
+			Outputs:  predictionViews(outputs.Row(i)),
 			Features: cellViews(features.Row(i), maxTableFeatures),
 		})
 	}
@@ -99,6 +99,17 @@ func cellViews(cells []rows.Cell, limit int) []cellView {
 	for i := range views {
 		views[i].Text = strutil.Truncate(cells[i].String(), maxCellBytes)
 		views[i].IsMissing = cells[i].Kind == rows.CellMissing
+	}
+	return views
+}
+
+// predictionViews rounds numbers as the list does. The raw body has all digits.
+func predictionViews(cells []rows.Cell) []cellView {
+	views := cellViews(cells, maxTableOutputs)
+	for i := range views {
+		if cells[i].Kind == rows.CellNumber {
+			views[i].Text = payload.RoundPrediction(cells[i].Number)
+		}
 	}
 	return views
 }

@@ -27,7 +27,7 @@ func (p page) tableCells() []string {
 }
 
 func TestRequestAsTable(t *testing.T) {
-	x := newPrediction(`{"instances":[[30,"<b>"],[null,"Bonn"]]}`, `{"predictions":[0.25,1]}`, "age, city")
+	x := newPrediction(`{"instances":[[30,"<b>"],[null,"Bonn"]]}`, `{"predictions":[0.25000000372529030,1]}`, "age, city")
 	ui := newClient(t, newStore(x))
 
 	p := ui.get(pathOf(x))

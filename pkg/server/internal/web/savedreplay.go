@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
@@ -110,10 +111,10 @@ func (s *savedReplay) Title() string {
 	report := s.Report
 	var counts []string
 	if report.Compared() > 0 {
-		counts = append(counts, fmt.Sprintf("%d of %d changed", report.Changed(), report.Compared()))
+		counts = append(counts, format.Part(report.Changed(), report.Compared())+" changed")
 	}
 	if failed := report.Outcomes[replay.OutcomeFailed]; failed > 0 {
-		counts = append(counts, fmt.Sprintf("%d failed", failed))
+		counts = append(counts, format.Count(failed)+" failed")
 	}
 	if len(counts) == 0 {
 		counts = append(counts, "nothing to compare")

@@ -259,6 +259,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"duration":    formatDuration,
 		"size":        format.Bytes[int64],
 		"number":      format.Count[int],
+		"number64":    format.Count[int64],
 		"tokens":      formatExchangeTokens,
 		"cost":        s.formatCost,
 		"score":       table.FormatScoreValue,

@@ -10,8 +10,11 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
+	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
@@ -136,4 +139,45 @@ func describeSortValue(sort table.Sort, x *table.Exchange) string {
 		return ""
 	}
 	return sort.Describe(x)
+}
+
+// newUsageHeader links to the order firstOrder, or to the reverse of the current order if that is by this column.
+func newUsageHeader(filter urlFilter, label, firstOrder string) sortHeader {
+	header, next := sortHeader{Label: label}, firstOrder
+	switch filter.options.Get(orderParameter) {
+	case label:
+		header.Order, next = "ascending", "-"+label
+	case "-" + label:
+		header.Order, next = "descending", label
+	}
+	header.URL = filter.url(usagePath, orderParameter, next) + "#groups"
+	return header
+}
+
+// orderUsageRows returns the indexes of the rows in the order of orderParameter. Rows without a value come last. An
+// order that names no column changes nothing, because a link keeps it when the columns change.
+func orderUsageRows(rows []usage.Row, groupLabel string, columns []usage.Measure, order string) []int {
+	label, isDescending := strings.CutPrefix(order, "-")
+	sign := 1
+	if isDescending {
+		sign = -1
+	}
+	indexes, keys := make([]int, len(rows)), make([]float64, len(rows))
+	column := slices.IndexFunc(columns, func(m usage.Measure) bool { return m.Label == label })
+	for i, row := range rows {
+		indexes[i], keys[i] = i, math.Inf(1)
+		if column < 0 {
+			continue
+		}
+		if value, isKnown := columns[column].Value(row.Totals); isKnown {
+			keys[i] = float64(sign) * value
+		}
+	}
+	slices.SortStableFunc(indexes, func(a, b int) int {
+		if label == groupLabel {
+			return sign * slices.Compare(rows[a].Values, rows[b].Values)
+		}
+		return cmp.Compare(keys[a], keys[b])
+	})
+	return indexes
 }

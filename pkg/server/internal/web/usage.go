@@ -43,6 +43,8 @@ const (
 	// compareParameter compares the values of the last field: "true" for all, or two as OLD,NEW. Revisions are always
 	// compared.
 	compareParameter = "_compare"
+	// orderParameter is the label of the column that orders the table. A minus sign puts the largest value first.
+	orderParameter = "_order"
 	// stepParameter divides the rows of a download by time.
 	stepParameter = "_step"
 )
@@ -51,7 +53,7 @@ const (
 func (s *Server) handleUsageRoute(path string, handler func(http.ResponseWriter, *request) error) {
 	s.handle("GET "+usagePath+path, func(w http.ResponseWriter, r *request) error {
 		r.filter.page, r.filter.options = usagePath, url.Values{}
-		for _, name := range []string{byParameter, measureParameter, compareParameter} {
+		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter} {
 			if value := r.URL.Query().Get(name); value != "" {
 				r.filter.options.Set(name, value)
 			}
@@ -120,8 +122,8 @@ type usageView struct {
 	Chart      usageChart
 	Warnings   []string
 	EngineNote string
-	// Columns heads the cells of Rows and Total. OmittedRows counts the further rows.
-	Columns     []string
+	// Headers has the groups, and then the cells of Rows and Total. OmittedRows counts the further rows.
+	Headers     []sortHeader
 	Rows        []usageRow
 	Total       []string
 	OmittedRows int
@@ -229,7 +231,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		bySize := cmp.Compare(groupSize(measure, b.Totals), groupSize(measure, a.Totals))
 		return cmp.Or(bySize, cmp.Compare(b.Requests, a.Requests))
 	})
-	s.addUsageTable(view, report)
+	s.addUsageTable(view, report, r.filter)
 	if view.Chart, err = queryUsageChart(r, report, measure); err != nil {
 		return err
 	}
@@ -267,19 +269,23 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	return nil
 }
 
-// addUsageTable lists the first rows of a sorted report.
-func (s *Server) addUsageTable(view *usageView, report *usage.Report) {
-	columns := s.usageColumns(report.Total)
+// addUsageTable lists the first rows of a report, which is in the order of the chart.
+func (s *Server) addUsageTable(view *usageView, report *usage.Report, filter urlFilter) {
+	columns := s.usageColumns(report)
 	cells := func(totals usage.Totals) (texts []string) {
 		for _, column := range columns {
 			texts = append(texts, column.Describe(totals))
 		}
 		return texts
 	}
+	groupLabel := strings.Join(report.By, ", ")
+	view.Headers = []sortHeader{newUsageHeader(filter, groupLabel, groupLabel)}
 	for _, column := range columns {
-		view.Columns = append(view.Columns, column.Label)
+		view.Headers = append(view.Headers, newUsageHeader(filter, column.Label, "-"+column.Label))
 	}
-	for rank, row := range report.Rows[:min(len(report.Rows), maxUsageRows)] {
+	ranks := orderUsageRows(report.Rows, groupLabel, columns, filter.options.Get(orderParameter))
+	for _, rank := range ranks[:min(len(ranks), maxUsageRows)] {
+		row := report.Rows[rank]
 		series := chartSeries{Class: "series-others"}
 		if rank < maxUsageGroups {
 			series = newGroupSeries(rank, row.Values)

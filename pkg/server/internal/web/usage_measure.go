@@ -20,11 +20,11 @@ func groupSize(m usage.Measure, totals usage.Totals) float64 {
 	return value
 }
 
-func (s *Server) costMeasure() usage.Measure {
+func (s *Server) costMeasure(column ...usage.Totals) usage.Measure {
 	if s.prices == nil {
 		return usage.Cost("")
 	}
-	return usage.Cost(s.prices.Currency)
+	return usage.Cost(s.prices.Currency, column...)
 }
 
 // usageMeasures returns the measures that have a chart. Tokens and cost are there even if they are unknown, because
@@ -38,10 +38,11 @@ func (s *Server) usageMeasures(total usage.Totals) []usage.Measure {
 }
 
 // usageColumns returns the columns of the table. It omits those that are unknown in all rows.
-func (s *Server) usageColumns(total usage.Totals) []usage.Measure {
+func (s *Server) usageColumns(report *usage.Report) []usage.Measure {
+	total := report.Total
 	columns := []usage.Measure{
 		usage.Requests, usage.FailureRate, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
-		usage.MedianLatency, usage.FirstToken, s.costMeasure(),
+		usage.MedianLatency, usage.FirstToken, s.costMeasure(report.Column()...),
 	}
 	for _, name := range total.ScoreNames() {
 		mean, count := usage.Score(name)

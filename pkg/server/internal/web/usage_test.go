@@ -199,3 +199,44 @@ func TestConversationShowsItsCost(t *testing.T) {
 		newClient(t, store).get(target).assertLacks("Cost:")
 	}
 }
+
+func TestUsageHeadersSort(t *testing.T) {
+	store := newStore()
+	store.addUsage("b", time.Hour).DurationMS = new(int64(900))
+	store.addUsage("a", time.Hour).DurationMS = nil
+	store.addUsage("c", time.Hour)
+	store.addUsage("c", time.Hour)
+	c := newPricedClient(t, store)
+
+	p := c.get("/usage")
+	for _, click := range []struct{ header, want string }{
+		{"Median latency", "b c a"}, {"Median latency", "c b a"}, {"team", "a b c"}, {"team", "c b a"}, {"Cost", "c a b"},
+	} {
+		p = c.get(strings.TrimSuffix(p.headerURL(click.header), "#groups"))
+		assertEqual(t, click.header, strings.Join(p.findAll(usageRowPattern), " "), click.want)
+		assertEqual(t, "sorted column", p.findAll(`aria-sort="\w+"><a[^>]*>([^<]*)`), []string{click.header})
+	}
+}
+
+func TestCostsOfAColumnHaveTheSameDecimals(t *testing.T) {
+	store := newStore()
+	store.addUsage("large", time.Hour).InputTokens = new(int64(60_000))
+	small := store.addUsage("small", time.Hour)
+	small.Service, small.InputTokens = "small", new(int64(0))
+	c := newPricedClient(t, store)
+
+	for _, target := range []string{"/", "/models", "/usage"} {
+		c.get(target).assertContains(">1,200.0500 EUR<", ">0.0500 EUR<")
+	}
+}
+
+func TestUsageDoesNotCallUnknownWhatDoesNotApply(t *testing.T) {
+	store := newStore(newPrediction(`{"instances":[[1]]}`, `{"predictions":[1]}`, "age"))
+	store.rows[0].DurationMS = new(int64(5))
+	store.addUsage("chat", time.Minute).FirstTokenMS = new(int64(10))
+
+	row := newPricedClient(t, store).get("/usage")
+	row.body = row.find(`<td><i [^>]*></i><a[^>]*>loans(.*?)</tr>`)
+	// Only the cost is unknown, because the model has no price.
+	assertEqual(t, "cells", row.findAll(`<td>([^<]*)`), []string{"1", "0 %", "–", "–", "5 ms", "–", "unknown", "1"})
+}

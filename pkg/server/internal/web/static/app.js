@@ -33,8 +33,9 @@ function setUpLocalTimes() {
   function format(date, className) {
     if (className === "exact") return exactFormat.format(date);
     if (className === "minute") return `${dayFormat.format(date)} ${minuteFormat.format(date)}`;
-    const isToday = date.toDateString() === new Date().toDateString();
-    return isToday ? clockFormat.format(date) : `${dayFormat.format(date)} ${clockFormat.format(date)}`;
+    // The end of a range keeps its date, or it would seem to be on the day of the start.
+    const omitsDate = className !== "instant" && date.toDateString() === new Date().toDateString();
+    return omitsDate ? clockFormat.format(date) : `${dayFormat.format(date)} ${clockFormat.format(date)}`;
   }
 
   function localize() {

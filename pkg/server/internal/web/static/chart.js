@@ -27,11 +27,11 @@ function paintGroups(container) {
 
 // Ticks are round numbers. All other numbers arrive as texts, from the server's formatter.
 function formatValueTick(value, unit) {
-  const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 }).format;
-  if (unit === "count" || value === 0) return compact(value);
-  if (unit === "share") return `${compact(100 * value)} %`;
-  if (unit === "ms" && value >= 1000) return `${compact(value / 1000)} s`;
-  return `${compact(value)} ${unit}`;
+  const number = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 }).format;
+  if (unit === "count" || value === 0) return number(value);
+  if (unit === "share") return `${number(100 * value)} %`;
+  if (unit === "ms" && value >= 1000) return `${number(value / 1000)} s`;
+  return `${number(value)} ${unit}`;
 }
 
 function formatTimeTick(time, intervalMS) {
