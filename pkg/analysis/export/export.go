@@ -11,6 +11,7 @@ import (
 	"iter"
 	"os"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -23,13 +24,17 @@ type Exporter struct {
 	Select func(table.Query) iter.Seq2[*table.Exchange, error]
 	// Progress is called once for each exchange that has been read. It may be nil.
 	Progress func()
+	// Prices gives a CSV file its costs. It may be nil.
+	Prices *usage.Prices
 }
 
-// Write calls the method of a format, which must be chats, evals or rows. Only rows has options.
+// Write calls the method of a format, which must be chats, csv, evals or rows. Only rows has options.
 func (e *Exporter) Write(ctx context.Context, format string, out *os.File, options RowOptions) (*Summary, error) {
 	switch format {
 	case "chats":
 		return e.WriteChats(ctx, out)
+	case "csv":
+		return e.WriteCSV(ctx, out)
 	case "evals":
 		return e.WriteEvals(ctx, out)
 	default:
@@ -60,17 +65,18 @@ func (s *Summary) skip(reason string, exchanges int) {
 	s.Skipped[reason] += exchanges
 }
 
+func (e *Exporter) selectExchanges(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	if e.Select != nil {
+		return e.Select(query)
+	}
+	return e.Querier.Select(ctx, query)
+}
+
 // read yields the result of a query, reports the progress, and adds unreadable files to the summary. It skips and
 // counts derived exchanges. Any error that it yields is the last element.
 func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
-		var exchanges iter.Seq2[*table.Exchange, error]
-		if e.Select != nil {
-			exchanges = e.Select(query)
-		} else {
-			exchanges = e.Querier.Select(ctx, query)
-		}
-		for x, err := range table.SkipUnreadable(exchanges, &summary.Unreadable) {
+		for x, err := range table.SkipUnreadable(e.selectExchanges(ctx, query), &summary.Unreadable) {
 			if err == nil && e.Progress != nil {
 				e.Progress()
 			}

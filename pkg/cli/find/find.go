@@ -9,14 +9,17 @@ package find
 import (
 	"context"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -67,6 +70,9 @@ not been flushed yet.`,
   # Search a directory that sidenote dev --save has written:
   sidenote find --from my-table invoice
 
+  # Open the failures in a spreadsheet:
+  sidenote find failed=true -o csv > failures.csv
+
   # Print complete requests as JSON lines:
   sidenote find --where service=my-model --limit 0 -o json | jq .output`,
 		RunE: func(command *cobra.Command, args []string) error {
@@ -80,9 +86,11 @@ not been flushed yet.`,
 		"`column` to sort by, or total_tokens. A minus sign puts the largest first: -duration_ms is the slowest first, "+
 			"and -total_tokens the most tokens first. Requests without a value come last")
 	command.Flags().BoolVar(&options.includesResent, "include-resent", false, filterflag.IncludeResentUsage)
+	options.output.AllowsCSV = true
 	options.output.AddTo(command,
 		"each request is printed as one line with all its columns, "+
-			"and for a search with the fields snippets and resent")
+			"and for a search with the fields snippets and resent. "+
+			"With csv, each match is a line with the columns of the web UI's list, and --limit defaults to 0")
 	return command
 }
 
@@ -90,7 +98,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	if o.limit < 0 {
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", o.limit)
 	}
-	o.filter.ShowsTimes = !o.output.IsJSON()
+	o.filter.ShowsTimes = !o.output.IsJSON() && !o.output.IsCSV()
 	filter, err := o.filter.ParseSearch(args)
 	if err != nil {
 		return err
@@ -108,6 +116,9 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	defer source.Close()
 
 	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies, WithScores: true}
+	if o.output.IsCSV() {
+		return printCSV(command, source, query)
+	}
 	printHit := printer.NewText(command.OutOrStdout(), sort)
 	if o.output.IsJSON() {
 		query.Projection = table.AllColumns
@@ -136,6 +147,32 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	return nil
 }
 
+// printCSV prints the file that the web UI downloads. It has every match, unless the user has set a limit.
+func printCSV(command *cobra.Command, source *tableclient.Table, query table.Query) error {
+	ctx := command.Context()
+	if !command.Flags().Changed("limit") {
+		query.Limit = 0
+	}
+	prices, err := source.Prices(ctx)
+	if err != nil {
+		return fmt.Errorf("get the prices: %w", err)
+	}
+	exporter := export.Exporter{Querier: source, Filter: query.Filter, Prices: prices}
+	exporter.Select = func(columns table.Query) iter.Seq2[*table.Exchange, error] {
+		columns.Sort, columns.Limit = query.Sort, query.Limit
+		return source.Select(ctx, columns)
+	}
+	summary, err := exporter.WriteCSV(ctx, command.OutOrStdout())
+	if err != nil {
+		return err
+	}
+	if len(summary.Unreadable) > 0 {
+		return tableclient.UnreadableFilesError(summary.Unreadable)
+	}
+	fmt.Fprintln(command.ErrOrStderr(), summarizeFind(ctx, source, query, summary.Records, 0))
+	return nil
+}
+
 // summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those.
 func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Query, printed, resent int) string {
 	if printed == 0 {
@@ -155,5 +192,6 @@ func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Q
 			return fmt.Sprintf("First %s in %s (total unknown)%s", strutil.Count(printed, "request"), source.Name, note)
 		}
 	}
-	return fmt.Sprintf("%d of %s in %s%s", printed, strutil.Count(total.Exchanges, "request"), source.Name, note)
+	matches := strutil.Count(total.Exchanges, "request")
+	return fmt.Sprintf("%s of %s in %s%s", format.Count(printed), matches, source.Name, note)
 }

@@ -7,7 +7,9 @@ package find
 
 import (
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -48,7 +50,7 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: "--where duration_ms", wantStderr: "a comparison in quotes", wantStatus: 2},
 		{args: "--sort -duration", wantStderr: `--sort: cannot sort by "duration": use duration_ms`, wantStatus: 2},
 		{args: "--limit -1", wantStderr: "invalid --limit -1", wantStatus: 2},
-		{args: "-o yaml", wantStderr: "must be text or json\n", wantStatus: 2},
+		{args: "-o yaml", wantStderr: "must be text, csv or json\n", wantStatus: 2},
 	}
 	for _, from := range []string{source.URL, source.Dir} {
 		for _, test := range tests {
@@ -196,5 +198,43 @@ func TestFindShowsAWordAtTheTurnThatIntroducedIt(t *testing.T) {
 		clitest.CheckResult(t, find("müller erika"), 0, "No request matches")
 		clitest.CheckResult(t, find("müller", "--include-resent"), 0, "3 of 3 requests")
 		clitest.CheckResult(t, find("müller", "-o", "json"), 0, `"correlation_id":"turn-1"`, `"place":"tool result"`, `"resent":2}`)
+	}
+}
+
+func TestFindPrintsTheDownloadAsCSV(t *testing.T) {
+	source := clitest.NewTable(t)
+	for n := range 60 {
+		source.AddChat(n, "Grüße,\n\"two\"", "=1+1")
+	}
+	response, err := http.Get(source.URL + "/download/csv?since=all")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	download, err := io.ReadAll(response.Body)
+	if err != nil || strings.Count(string(download), `,"Grüße, ""two""",'=1+1,`) != 60 {
+		t.Fatalf("got the error %v and the download:\n%s", err, download)
+	}
+
+	for _, from := range []string{source.URL, source.Dir} {
+		if got := cli.Run(t, "find -o csv --from "+from); got.Stdout != string(download) {
+			t.Errorf("--from %s: got %s, want:\n%s", from, got, download)
+		}
+		got := cli.Run(t, "find -o csv --limit 2 --from "+from)
+		if strings.Count(got.Stdout, "\n") != 3 || !strings.Contains(got.Stderr, "2 of 60") {
+			t.Errorf("--from %s: got %s, want a header and 2 of 60 requests", from, got)
+		}
+	}
+}
+
+func TestFindRoundsPredictionsOnlyInText(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddExchange(1, "/v1/models/m:predict", `{"predictions":[0.5432136168629449,-1.234567e-7,2]}`)
+	for args, want := range map[string]string{
+		"": "[0.5432,-1.235e-07,2]", "-o csv": "0.5432136168629449", "-o json": "0.5432136168629449",
+	} {
+		if got := cli.Run(t, "find --from "+source.URL+" "+args); !strings.Contains(got.Stdout, want) {
+			t.Errorf("find %s: got %s, want %s", args, got, want)
+		}
 	}
 }

@@ -3,11 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package outputflag defines the flag -o, --output of the commands that print either text or JSON.
+// Package outputflag defines the flag -o, --output of the commands that print text or JSON, and perhaps CSV.
 package outputflag
 
 import (
+	"cmp"
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -15,41 +18,59 @@ import (
 const (
 	textFormat = "text"
 	jsonFormat = "json"
+	csvFormat  = "csv"
 )
 
 // Format is the value of the flag. The zero value is text.
 type Format struct {
-	isJSON bool
+	// AllowsCSV must be set before AddTo.
+	AllowsCSV bool
+
+	name string
 }
 
 // AddTo adds the flag and its shell completion to a command. jsonHelp completes the sentence "With json, ...".
 func (f *Format) AddTo(command *cobra.Command, jsonHelp string) {
-	command.Flags().VarP(f, "output", "o", "output `format`: text or json. With json, "+jsonHelp)
-	complete := cobra.FixedCompletions([]string{textFormat, jsonFormat}, cobra.ShellCompDirectiveNoFileComp)
+	command.Flags().VarP(f, "output", "o", "output `format`: "+f.describeChoices()+". With json, "+jsonHelp)
+	complete := cobra.FixedCompletions(f.choices(), cobra.ShellCompDirectiveNoFileComp)
 	// The only possible errors are a missing flag and a second completion.
 	_ = command.RegisterFlagCompletionFunc("output", complete)
 }
 
+func (f *Format) choices() []string {
+	if f.AllowsCSV {
+		return []string{textFormat, csvFormat, jsonFormat}
+	}
+	return []string{textFormat, jsonFormat}
+}
+
+func (f *Format) describeChoices() string {
+	choices := f.choices()
+	return strings.Join(choices[:len(choices)-1], ", ") + " or " + choices[len(choices)-1]
+}
+
+// IsCSV reports whether the user has asked for CSV.
+func (f *Format) IsCSV() bool {
+	return f.name == csvFormat
+}
+
 // IsJSON reports whether the user has asked for JSON.
 func (f *Format) IsJSON() bool {
-	return f.isJSON
+	return f.name == jsonFormat
 }
 
 // Set implements pflag.Value. An empty value means text, as in kubectl.
 func (f *Format) Set(value string) error {
-	if value != "" && value != textFormat && value != jsonFormat {
-		return errors.New("must be text or json")
+	if value != "" && !slices.Contains(f.choices(), value) {
+		return errors.New("must be " + f.describeChoices())
 	}
-	f.isJSON = value == jsonFormat
+	f.name = value
 	return nil
 }
 
 // String implements pflag.Value.
 func (f *Format) String() string {
-	if f.isJSON {
-		return jsonFormat
-	}
-	return textFormat
+	return cmp.Or(f.name, textFormat)
 }
 
 // Type implements pflag.Value.

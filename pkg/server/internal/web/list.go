@@ -144,7 +144,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		view.Rows[i].Cost = costs[i]
 	}
 	view.Form = newListForm(r, page.Conversations)
-	view.Download = newDownloadMenu(r, page.Conversations)
+	view.Download = newDownloadMenu(r)
 	view.HasPrices = s.prices != nil
 	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
 	if len(page.Conversations) == 0 {

@@ -34,15 +34,16 @@ const (
 	downloadTimeout = 5 * time.Minute
 )
 
-// downloadFormat is a value of sidenote export --format.
+// downloadFormat is a format of [export.Exporter.Write]. FileName lacks the extension.
 type downloadFormat struct {
-	Name, Extension, Label, Description string
+	Name, FileName, Extension, Label, Description string
 }
 
 var downloadFormats = []downloadFormat{
-	{"evals", ".jsonl", "Test cases", "Each chat request with its answer and scores"},
-	{"chats", ".jsonl", "Chats", "Conversations for training, without failed or unfinished answers"},
-	{"rows", ".parquet", "Rows", "The features and outputs of one predictive model"},
+	{"csv", "requests", ".csv", "Spreadsheet", "Each request, with the columns of this list"},
+	{"evals", "evals", ".jsonl", "Test cases", "Each chat request with its answer and scores"},
+	{"chats", "chats", ".jsonl", "Chats", "Conversations for training, without failed or unfinished answers"},
+	{"rows", "rows", ".parquet", "Rows", "The features and outputs of one predictive model"},
 }
 
 // handleListDownload writes the whole file before it responds. So a failure is an error page, and a browser notices by
@@ -71,6 +72,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	exporter := export.Exporter{
 		Querier:  r.querier,
 		Filter:   r.filter.Filter,
+		Prices:   s.prices,
 		Progress: func() { rows++ },
 		Select: func(query table.Query) iter.Seq2[*table.Exchange, error] {
 			return limitBytes(s.selectDownload(ctx, r, query, chosen), file)
@@ -89,12 +91,12 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	}
 
 	// The name is the only place where a browser shows that the file lacks requests.
-	name := chosen.Name
+	name := chosen.FileName
 	if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(summary.Exchanges) + "-of"
 	}
-	if rows >= maxDownloadRows {
-		name += "-first-" + strconv.Itoa(maxDownloadRows)
+	if limit := downloadLimit(r.filter); rows >= limit {
+		name += "-first-" + strconv.Itoa(limit)
 	} else if len(summary.Skipped) > 0 {
 		name += "-" + strconv.Itoa(rows)
 	}
@@ -154,13 +156,21 @@ func checkDownload(summary *export.Summary, chosen downloadFormat) error {
 	}
 }
 
+// downloadLimit returns how many requests of a list a download has at most.
+func downloadLimit(filter urlFilter) int {
+	if filter.sort == costSort {
+		return mostExpensiveRows
+	}
+	return maxDownloadRows
+}
+
 // downloadMenu is the view of the button Download.
 type downloadMenu struct {
 	Options []downloadOption
-	// Default is the option that one click gives: test cases if the page lists a request to an LLM, and else rows.
+	// Default is the option that one click gives.
 	Default downloadOption
 	MaxRows int
-	// Command exports all requests that match.
+	// Command writes all requests that match in the default format.
 	Command string
 }
 
@@ -169,23 +179,11 @@ type downloadOption struct {
 	URL string
 }
 
-func newDownloadMenu(r *request, listed []table.Conversation) downloadMenu {
-	menu := downloadMenu{MaxRows: maxDownloadRows}
-	if r.filter.sort == costSort {
-		menu.MaxRows = mostExpensiveRows
-	}
-	defaultName := "rows"
-	if slices.ContainsFunc(listed, func(c table.Conversation) bool { return isLLMExchange(c.Latest) }) {
-		defaultName = "evals"
-	}
+func newDownloadMenu(r *request) downloadMenu {
+	menu := downloadMenu{MaxRows: downloadLimit(r.filter), Command: filterCommand(r, "find") + " -o csv > requests.csv"}
 	for _, choice := range downloadFormats {
-		option := downloadOption{choice, r.filter.url("/download/" + choice.Name)}
-		menu.Options = append(menu.Options, option)
-		if choice.Name == defaultName {
-			menu.Default = option
-		}
+		menu.Options = append(menu.Options, downloadOption{choice, r.filter.url("/download/" + choice.Name)})
 	}
-	file := defaultName + menu.Default.Extension
-	menu.Command = filterCommand(r, "export") + " --format " + defaultName + " --output " + file
+	menu.Default = menu.Options[0]
 	return menu
 }

@@ -6,12 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"encoding/csv"
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -54,15 +57,15 @@ func TestDownloadHasTheRowsOfTheList(t *testing.T) {
 	// The score has a menu although none of the listed rows has it.
 	c.get("/?duration_ms<40").assertContains("/values/score.helpful")
 	thumbsDown := c.get(c.get("/values/score.helpful").find(`href="([^"]*)">0 \(thumbs down\)`))
-	assertEqual(t, "thumbs down", c.get(thumbsDown.find(defaultDownload)).questions(), []string{"q40"})
-	thumbsDown.assertContains("--since 24h", "--where score.helpful=0", "sidenote export ")
+	assertEqual(t, "thumbs down", c.get(thumbsDown.downloadURL("Test cases")).questions(), []string{"q40"})
+	thumbsDown.assertContains("--since 24h", "--where score.helpful=0", "sidenote find ", "-o csv")
 }
 
-func TestDownloadOfAPredictiveModelIsRows(t *testing.T) {
+func TestDownloadOfRows(t *testing.T) {
 	store := newStore()
 	store.rows = append(store.rows, newExchange(0, "/v1/models/m:predict", `{"instances":[[1]]}`, `{"predictions":[2]}`))
 	c := newClient(t, store)
-	file := c.get(c.get("/").find(defaultDownload))
+	file := c.get(c.get("/").downloadURL("Rows"))
 	assertEqual(t, "name", file.header.Get("Content-Disposition"), "attachment; filename=rows.parquet")
 }
 
@@ -89,6 +92,8 @@ func TestDownloadSaysThatItIsLimited(t *testing.T) {
 	newest := c.get("/download/evals")
 	assertEqual(t, "newest", newest.questions(), []string{"10000"})
 	assertEqual(t, "name", newest.header.Get("Content-Disposition"), "attachment; filename=evals-1-of-first-10000.jsonl")
+	assertEqual(t, "CSV", c.get("/download/csv").header.Get("Content-Disposition"),
+		"attachment; filename=requests-first-10000.csv")
 	assertEqual(t, "oldest", c.get("/download/chats?_sort=time").questions(), []string{"0"})
 	assertEqual(t, "Parquet", strings.HasSuffix(c.get("/download/rows").body, "PAR1"), true)
 }
@@ -110,11 +115,12 @@ func TestFailedDownloadIsNoFile(t *testing.T) {
 		p.assertContains(message)
 		assertEqual(t, "attachment", p.header.Get("Content-Disposition"), "")
 	}
-	assertFails("/download/csv", http.StatusNotFound, "format")
+	assertFails("/download/xml", http.StatusNotFound, "format")
 	assertFails("/download/rows", http.StatusBadRequest, "Choose another format")
 	assertFails("/download/evals?status=500", http.StatusBadRequest, "no request matches")
 	store.unreadable = []*table.UnreadableError{{File: "a.parquet", Reason: "damaged"}}
 	assertFails("/download/evals", http.StatusInternalServerError, "a.parquet")
+	assertFails("/download/csv", http.StatusInternalServerError, "a.parquet")
 	store.err = table.ErrUnavailable
 	assertFails("/download/evals", http.StatusServiceUnavailable, "nothing was downloaded")
 }
@@ -140,6 +146,7 @@ func TestTeamDownloadsOnlyItsOwnRows(t *testing.T) {
 		assertEqual(t, target, file.questions(), []string{"own"})
 		file.assertLacks("secret")
 	}
+	newTeamClient(t, store, options, "risk").get("/download/csv").assertLacks("secret", "sales")
 	newTeamClient(t, store, options, "risk", "sales").get("/download/evals").assertContains(`"content":"and"`, "secret")
 }
 
@@ -170,4 +177,47 @@ func TestDownloadOfLargeRequestsIsRefused(t *testing.T) {
 	p := newClient(t, store).do(http.MethodGet, "/download/evals", nil)
 	p.assertStatus(http.StatusBadRequest)
 	p.assertContains("too large: select fewer")
+}
+
+func TestDefaultDownloadIsTheListAsCSV(t *testing.T) {
+	store := newStore()
+	failed := store.addUsage("risk", 2*time.Hour)
+	failed.Failed, failed.ErrorType, failed.DerivedFrom = new(true), "_OTHER", "other"
+	store.addUsage("", time.Hour).UserID = "ada"
+	store.setScores(table.Score{Name: "tone", ID: "judge", Value: new(-0.5)})
+	c := newPricedClient(t, store)
+
+	assertEqual(t, "lines", strings.Split(c.get(c.get("/").find(defaultDownload)).body, "\n"), []string{
+		"\ufefftime,status,failed,error_type,namespace,service,component,model,input,output,duration_ms," +
+			"input_tokens,output_tokens,cost,currency,sampled_rate,user_id,session_id,correlation_id,score.tone,team",
+		"2026-12-21T11:10:30.000Z,200,false,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,ada,,id/0001,-0.5,",
+		"2026-12-21T10:10:30.000Z,200,true,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,,,id/0000,,risk",
+		"",
+	})
+	c.get(pathOf(failed)).assertLacks("_OTHER")
+	c.get("/usage?_by=error_type").assertLacks(">_OTHER")
+}
+
+func TestCSVCellsAreSafeInASpreadsheet(t *testing.T) {
+	for input, want := range map[string]string{
+		"=1+1":                      "'=1+1",
+		"\t@SUM(A1)":                "'@SUM(A1)",
+		"a;+1+1":                    "a;'+1+1",
+		"-1+1":                      "'-1+1",
+		"-1.5":                      "-1.5",
+		"one\r\n\r\ntwo":            "one two",
+		"日本語":                       "日本語",
+		"007":                       "'007",
+		"12345678901234567890":      "'12345678901234567890",
+		"1234e567":                  "'1234e567",
+		strings.Repeat("a", 40_000): strings.Repeat("a", 32_000) + "…",
+	} {
+		x := newChat(1, "", "ok")
+		x.Input = input
+		records, err := csv.NewReader(strings.NewReader(newClient(t, newStore(x)).get("/download/csv").body)).ReadAll()
+		if err != nil || len(records) != 2 {
+			t.Fatalf("%.20q: got %d records and the error %v", input, len(records), err)
+		}
+		assertEqual(t, "cell", records[1][slices.Index(records[0], "input")], want)
+	}
 }

@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"context"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
+)
+
+// maxCellBytes is below Excel's limit of 32,767 characters, beyond which a text spills into the next row.
+const maxCellBytes = 32_000
+
+// csvColumn is a column of [Exporter.WriteCSV]. An empty value is NULL.
+type csvColumn struct {
+	name  string
+	value func(*table.Exchange) string
+}
+
+// WriteCSV writes the columns of the web UI's list for a spreadsheet, with one line for each exchange. Unlike the other
+// formats, it skips no exchange. It holds one exchange in memory at a time.
+func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error) {
+	columns, err := e.csvColumns(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Without the mark, Excel does not read the file as UTF-8.
+	if _, err := io.WriteString(out, byteOrderMark); err != nil {
+		return nil, fmt.Errorf("write CSV: %w", err)
+	}
+	writer := csv.NewWriter(out)
+	record := make([]string, len(columns))
+	for i, column := range columns {
+		record[i] = spreadsheetCell(column.name)
+	}
+	_ = writer.Write(record) // The writer keeps its error.
+
+	summary := new(Summary)
+	query := table.Query{Filter: e.Filter, Projection: table.WithoutBodies, WithScores: true}
+	for x, err := range table.SkipUnreadable(e.selectExchanges(ctx, query), &summary.Unreadable) {
+		if err != nil {
+			return nil, err
+		}
+		for i, column := range columns {
+			record[i] = spreadsheetCell(column.value(x))
+		}
+		if writer.Write(record) != nil {
+			break
+		}
+		if e.Progress != nil {
+			e.Progress()
+		}
+		summary.Records++
+		summary.Exchanges++
+	}
+	writer.Flush()
+	if err := writer.Error(); err != nil {
+		return nil, fmt.Errorf("write CSV: %w", err)
+	}
+	return summary, nil
+}
+
+// csvColumns ends with a column for each score and each attribute that a matching exchange has.
+func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
+	scores, err := table.ScoreNames(ctx, e.Querier, e.Filter)
+	if err != nil {
+		return nil, err
+	}
+	attributes, err := e.Querier.MetadataKeys(ctx, e.Filter)
+	if err != nil {
+		return nil, fmt.Errorf("list the attributes: %w", err)
+	}
+
+	columns := slices.Concat(
+		[]csvColumn{{"time", func(x *table.Exchange) string { return x.Time.Time().Format("2006-01-02T15:04:05.000Z") }}},
+		storedColumns("status", "failed"),
+		[]csvColumn{{"error_type", (*table.Exchange).NamedError}},
+		storedColumns("namespace", "service", "component", "model", "input", "output", "duration_ms"),
+		storedColumns("input_tokens", "output_tokens"),
+		costColumns(e.Prices),
+		storedColumns("sampled_rate", "user_id", "session_id", "correlation_id"),
+	)
+	for _, name := range scores {
+		value := func(x *table.Exchange) string { return scoring.Values(x.Scores)[name] }
+		columns = append(columns, csvColumn{table.ScorePrefix + name, value})
+	}
+	for _, name := range attributes {
+		hasColumn := slices.ContainsFunc(table.Columns, func(c *table.Column) bool { return c.Attribute == name })
+		if !hasColumn && name != table.FeatureNamesAttribute {
+			value := func(x *table.Exchange) string { return x.Metadata[name] }
+			columns = append(columns, csvColumn{table.MetadataField(name), value})
+		}
+	}
+	return columns, nil
+}
+
+func storedColumns(names ...string) []csvColumn {
+	columns := make([]csvColumn, len(names))
+	for i, name := range names {
+		column := table.MustColumn(name)
+		columns[i] = csvColumn{name, func(x *table.Exchange) string {
+			if value, exists := column.Get(x); exists {
+				return column.Format(value)
+			}
+			return ""
+		}}
+	}
+	return columns
+}
+
+func costColumns(prices *usage.Prices) []csvColumn {
+	if prices == nil {
+		return nil
+	}
+	amount := func(x *table.Exchange) string {
+		if cost := prices.Cost(x); cost.Valid {
+			return cost.Decimal.String()
+		}
+		return ""
+	}
+	return []csvColumn{{"cost", amount}, {"currency", func(*table.Exchange) string { return prices.Currency }}}
+}
+
+var (
+	// plainNumber matches a number that a spreadsheet shows as it is written.
+	plainNumber = regexp.MustCompile(`^-?(0|[1-9]\d{0,10})(\.\d+)?$`)
+	// numericID matches the other texts that it would read as numbers, and so change: 007, 12e345, or 12 digits or more.
+	numericID = regexp.MustCompile(`^\d+([eE]\d+)?$`)
+)
+
+// spreadsheetCell returns a value as one line that a spreadsheet neither runs nor rounds. Quotes would not protect a
+// line break in the locales that split cells at semicolons.
+func spreadsheetCell(value string) string {
+	switch {
+	case plainNumber.MatchString(value):
+		return value
+	case numericID.MatchString(value):
+		return strutil.Truncate("'"+value, maxCellBytes)
+	}
+	line := strings.Join(strings.FieldsFunc(strutil.Truncate(value, maxCellBytes), unicode.IsControl), " ")
+	return strutil.Truncate(usage.EscapeFormula(line), maxCellBytes)
+}
