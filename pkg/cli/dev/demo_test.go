@@ -32,6 +32,12 @@ func TestDemo(t *testing.T) {
 		}
 	}
 
+	jar, _ := cookiejar.New(nil)
+	browser := &http.Client{Jar: jar}
+	check("the list", getBody(t, browser, waitForMatch(t, output, uiURLPattern)), `(?s)is made up.*refunded €4990`)
+	// The first view has the verdict, without a wait for the monitor.
+	check("Models", getBody(t, browser, tableURL+"/models"), `(?s)>fraud</a>[^@]{0,100}Drifted`)
+
 	// This is what drift sees of a demo that starts just after midnight.
 	localMidnight := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.Local)
 	midnight := slices.MaxFunc([]time.Time{localMidnight, now.Truncate(24 * time.Hour)}, time.Time.Compare)
@@ -54,9 +60,6 @@ func TestDemo(t *testing.T) {
 		check(command, runTableCommand(args[0], args[1:]...), pattern)
 	}
 
-	jar, _ := cookiejar.New(nil)
-	browser := &http.Client{Jar: jar}
-	check("the list", getBody(t, browser, waitForMatch(t, output, uiURLPattern)), `(?s)is made up.*refunded €4990`)
 	check("Usage", getBody(t, browser, tableURL+"/usage"), `(?s)is made up.*support.*\d\.\d\d.EUR`)
 
 	// The terminal prints only what a sidecar has sent.

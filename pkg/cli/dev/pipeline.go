@@ -133,6 +133,8 @@ func (p *pipeline) run(ctx context.Context) error {
 		if err := p.storeDemoHistory(p.abortCtx); err != nil {
 			return err
 		}
+		// Models then marks the broken model from its first view on.
+		p.table.Drift.Check(ctx)
 	}
 	if err := p.registerModels(); err != nil {
 		return err

@@ -68,6 +68,7 @@ type round struct {
 	// isComplete is true if all models were listed.
 	isComplete bool
 	services   map[serviceLabels]*serviceResults
+	verdicts   []Verdict
 }
 
 // serviceLabels has neither the team nor the model, which can come from a request.

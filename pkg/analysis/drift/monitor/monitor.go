@@ -168,11 +168,28 @@ func (m *Monitor) checkAll(ctx context.Context, pause func(worked time.Duration)
 				zap.String("namespace", service.Namespace), zap.String("service", service.Name), zap.Error(err))
 		}
 		results.add(service, result, err)
+		if result != nil && result.Rows > 0 {
+			results.verdicts = append(results.verdicts, Verdict{service, today, len(result.Drifted())})
+		}
 		pause(m.options.Now().Sub(checkedAt))
 	}
 	if ctx.Err() == nil {
 		m.metrics.lastRound.Store(results)
 	}
+}
+
+// Verdict is the result of the check of one model. It has no names or values of features.
+type Verdict struct {
+	Service drift.Service
+	Period  drift.Period
+	// Drifted counts the features and outputs that drift. 0 is no claim that all were compared.
+	Drifted int
+}
+
+// Verdicts returns the models of all teams in which the last round has found rows, and nothing before the first round.
+// The caller must not change the result.
+func (m *Monitor) Verdicts() []Verdict {
+	return m.metrics.lastRound.Load().verdicts
 }
 
 // guard keeps a slow or a harmful model from stopping the others, or the table server.

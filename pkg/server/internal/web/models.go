@@ -43,7 +43,9 @@ type modelsView struct {
 
 type modelRow struct {
 	*usage.Service
+	// FeaturesURL and RevisionsURL are empty if their page would have nothing to show.
 	RequestsURL, FeaturesURL, RevisionsURL string
+	Drift                                  []driftLabel
 	// Lines has one element for each component, and none for a silent service.
 	Lines []modelLine
 	// Missing is the count of missing events, and Losses the most serious finding, if any.
@@ -79,6 +81,16 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
+	analyses, err := s.findAnalyses(ctx, r.querier, report.Filter)
+	if err != nil {
+		return err
+	}
+	// Drift comes after failures, and before the other problems.
+	rank := func(service *usage.Service) int {
+		hasDrifted := len(analyses.drifted[serviceKey{service.Namespace, service.Name}]) > 0
+		return slices.Index([]bool{service.IsFailing(), hasDrifted, true}, true)
+	}
+	slices.SortStableFunc(services, func(a, b *usage.Service) int { return cmp.Compare(rank(a), rank(b)) })
 
 	view := modelsView{
 		OmittedRows:    max(len(services)-maxModelRows, 0),
@@ -91,25 +103,45 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 		AllTimeURL:     r.filter.allTimeURL(),
 		CountedUntil:   report.CountedUntil(),
 	}
-	for _, service := range services[:min(len(services), maxModelRows)] {
-		view.Rows = append(view.Rows, s.newModelRow(filter, service, steps, r.now.Location()))
+	services = services[:min(len(services), maxModelRows)]
+	var column []usage.Totals
+	for _, service := range services {
+		for _, component := range service.Components {
+			column = append(column, component.Totals)
+		}
+	}
+	cost := s.costMeasure(column...)
+	for _, service := range services {
+		view.Rows = append(view.Rows, newModelRow(filter, service, analyses, cost, steps, r.now.Location()))
 	}
 	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)
 	return nil
 }
 
-func (s *Server) newModelRow(
-	filter urlFilter, service *usage.Service, steps []table.Timestamp, zone *time.Location,
+func newModelRow(
+	filter urlFilter, service *usage.Service, analyses serviceAnalyses, cost usage.Measure,
+	steps []table.Timestamp, zone *time.Location,
 ) modelRow {
 	filter.options = filter.query("namespace", service.Namespace, "service", service.Name)
 	row := modelRow{
-		Service:      service,
-		RequestsURL:  filter.url("/"),
-		FeaturesURL:  filter.url(featuresPath),
-		RevisionsURL: filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name),
-		Missing:      link{Label: describeMissing(service.Verdicts), URL: filter.url(lossesPath)},
+		Service:     service,
+		RequestsURL: filter.url("/"),
+		Missing:     link{Label: describeMissing(service.Verdicts), URL: filter.url(lossesPath)},
 	}
-	if service.IsSilent() {
+	key := serviceKey{service.Namespace, service.Name}
+	if analyses.hasFeatures[key] {
+		row.FeaturesURL = filter.url(featuresPath)
+	}
+	if analyses.hasRevisions[key] {
+		row.RevisionsURL = filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
+	}
+	for _, verdict := range analyses.drifted[key] {
+		row.Drift = append(row.Drift, newDriftLabel(verdict))
+	}
+	switch {
+	case service.LastRequest == 0:
+		row.RequestsURL = row.Missing.URL
+	case service.IsSilent():
 		row.RequestsURL = filter.url("/", table.SinceParameter, allTime)
 	}
 	if service.HasLosses() {
@@ -122,7 +154,7 @@ func (s *Server) newModelRow(
 			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
 			FailureRate: usage.FailureRate.Describe(component.Totals),
 			Latency:     usage.TailLatency.Describe(component.Totals),
-			Cost:        s.costMeasure().Describe(component.Totals),
+			Cost:        cost.Describe(component.Totals),
 			FailuresURL: filter.url("/", "component", component.Name, "failed", "true"),
 		}
 		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)

@@ -6,11 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -31,7 +34,7 @@ func (s *memoryStore) addRequests(service string, age time.Duration, count, fail
 // modelRows returns the text of each row, with a bar between its cells, and without its links to analyses.
 func (p page) modelRows() []string {
 	var rows []string
-	for _, row := range p.findAll(`<th scope="row">(.*?)<td>(?:<a[^>]*>Features.*?)?</td>\s*</tr>`) {
+	for _, row := range p.findAll(`<th scope="row">(.*?)<td>(?:<a[^>]*>(?:Features|Revisions)</a> ?)*</td>\s*</tr>`) {
 		text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(strings.ReplaceAll(row, "<td>", " | "), " ")
 		rows = append(rows, strings.Join(strings.Fields(text), " "))
 	}
@@ -100,10 +103,7 @@ func TestModelsLeadToTheirDetails(t *testing.T) {
 	assertEqual(t, "failures", c.get(p.find(`href="([^"]*)">5 % of`)).rowInputs(), []string{"failing"})
 	assertEqual(t, "silent", c.get(p.find(`href="([^"]*)">since-weeks`)).rowInputs(), []string{"since-weeks"})
 	c.get(p.find(`href="([^"]*)">76<`)).assertContains("Missing events of no-rows", "76 missing")
-	for _, label := range []string{"Features", "Revisions"} {
-		target := p.find(`<tbody>.*?href="([^"]*)">` + label)
-		c.get(target).assertContains("failing", "Last 7 days")
-	}
+	c.get(p.find(`href="([^"]*)">no-rows`)).assertContains("Missing events of no-rows")
 	c.get("/models?since=all").assertContains("deleted", "76 events missing")
 }
 
@@ -142,4 +142,46 @@ func TestModelsSayUpToWhenTheyCounted(t *testing.T) {
 	models = c.get("/models")
 	assertEqual(t, "count", models.find(`<td><a href="/models[^>]*>([^<]*)`), "unknown")
 	models.assertLacks(", up to")
+}
+
+func TestModelsLinkOnlyToAnalysesThatHaveSomethingToShow(t *testing.T) {
+	store := newStore(newPrediction(`{"instances":[[1]]}`, `{"predictions":[1]}`, "age"))
+	store.addRequests("one-revision", time.Hour, 2, 0)[0].Revision = "one-1"
+	for i, x := range store.addRequests("canary", time.Hour, 2, 0) {
+		x.Revision = fmt.Sprint("canary-", i+1)
+	}
+	for i, x := range store.addRequests("two-hops", time.Hour, 2, 0) {
+		x.Component, x.Revision = fmt.Sprint("hop", i), fmt.Sprint("hop", i, "-1")
+	}
+	c := newClient(t, store)
+
+	p := c.get("/models?since=7d")
+	p.body = p.body[strings.Index(p.body, "<tbody>"):]
+	assertEqual(t, "links", p.findAll(`>(canary|my-model|one-revision|two-hops|Features|Revisions)</a>`),
+		[]string{"canary", "Revisions", "my-model", "Features", "one-revision", "two-hops"})
+	c.get(p.find(`href="([^"]*)">Revisions`)).assertContains("canary-2", `class="card" open`, "Last 7 days")
+	c.get(p.find(`href="([^"]*)">Features`)).assertContains("has 1 row in this period", "Last 7 days")
+}
+
+func TestModelsMarkDriftOnlyForTheTeamOfTheVerdict(t *testing.T) {
+	store := newModelsStore()
+	var verdicts []monitor.Verdict
+	latest := func() []monitor.Verdict { return verdicts }
+	operator := client{t: t, handler: web.New(web.Options{Store: store, TeamBy: "team", Drift: latest, Now: fixedClock})}
+	options := web.TeamOptions{Proxy: testProxy, TeamBy: "team", Drift: latest}
+	operator.get("/models").assertLacks("Drifted")
+
+	today := drift.Today(now.UTC())
+	verdicts = []monitor.Verdict{
+		{Service: drift.Service{Namespace: "default", Team: "risk", Name: "a-well"}, Period: today, Drifted: 2},
+		{Service: drift.Service{Namespace: "default", Team: "risk", Name: "recovered"}, Period: today},
+	}
+	p := operator.get("/models")
+	assertEqual(t, "order", p.findAll(`class="name"[^>]*>([^<]*)`)[:4],
+		[]string{"failing", "just-broken", "a-well", "no-rows"})
+	assertEqual(t, "labels", p.findAll(`Drifted</span>\s*<a[^>]*>([^<]*)`), []string{"2 features or outputs, as of "})
+	operator.get("/models?since=2026-12-19&until=2026-12-20").assertLacks("Drifted")
+	newTeamClient(t, store, options, "risk").get("/models").assertContains("Drifted")
+	// This team uses the same service.
+	newTeamClient(t, store, options, "sales").get("/models").assertLacks("Drifted", "service=a-well\">Features")
 }

@@ -30,6 +30,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -58,6 +59,8 @@ type Options struct {
 	TeamBy string
 	// Prices can be nil. Without them no page shows a cost.
 	Prices *usage.Prices
+	// Drift optionally returns the latest verdicts on the models of all teams.
+	Drift func() []monitor.Verdict
 	// Notice is shown at the top of each page.
 	Notice string
 	// Refusal optionally says why the table refuses all events. It returns "" if the table does not.
@@ -89,6 +92,8 @@ type Server struct {
 	teamBy    string
 	prices    *usage.Prices
 	budget    *membudget.Budget
+	// drift can be nil. Its result covers all teams.
+	drift func() []monitor.Verdict
 
 	// These are set only in the operator's UI.
 	store         table.Store
@@ -105,6 +110,7 @@ func New(options Options) *Server {
 	s.budget = options.Budget
 	s.teamBy = options.TeamBy
 	s.prices = options.Prices
+	s.drift = options.Drift
 	s.notice = options.Notice
 	s.refusal = options.Refusal
 	s.store = options.Store

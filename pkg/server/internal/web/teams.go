@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -33,6 +34,8 @@ type TeamOptions struct {
 	TeamBy string
 	// Prices can be nil. Without them no page shows a cost.
 	Prices *usage.Prices
+	// Drift optionally returns the latest verdicts on the models of all teams.
+	Drift func() []monitor.Verdict
 	// Proxy contains the addresses of the authenticating proxy. Requests from all other addresses are rejected.
 	Proxy netip.Prefix
 	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses.
@@ -54,6 +57,7 @@ func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 	s := newServer(options.Now, options.Logger)
 	s.teamBy = options.TeamBy
 	s.prices = options.Prices
+	s.drift = options.Drift
 	s.budget = options.Budget
 	s.authorize = func(r *http.Request) (table.Querier, string, error) {
 		teams, err := userTeams(r, options)

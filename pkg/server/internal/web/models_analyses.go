@@ -1,0 +1,111 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+type serviceKey struct{ namespace, name string }
+
+// serviceAnalyses says what the pages about features and Revisions have to show for each service.
+type serviceAnalyses struct {
+	hasFeatures, hasRevisions map[serviceKey]bool
+	drifted                   map[serviceKey][]monitor.Verdict
+}
+
+// findAnalyses reads no body. It takes a verdict only if the querier has requests of the verdict's team to that
+// component, so that a user learns nothing about another team's traffic to a shared service.
+func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period table.Filter) (serviceAnalyses, error) {
+	type componentKey struct {
+		serviceKey
+		component string
+	}
+	type tenantKey struct {
+		componentKey
+		team string
+	}
+
+	found := serviceAnalyses{map[serviceKey]bool{}, map[serviceKey]bool{}, map[serviceKey][]monitor.Verdict{}}
+	query := table.AggregateQuery{Filter: period, GroupBy: []string{"namespace", "service", "path"}, Limit: table.MaxGroups}
+	paths, err := querier.Aggregate(ctx, query)
+	if err != nil {
+		return found, fmt.Errorf("list the paths of the services: %w", err)
+	}
+	for _, group := range paths.Groups {
+		if payload.ForPath(group.Values[2]).Predicts() {
+			found.hasFeatures[serviceKey{group.Values[0], group.Values[1]}] = true
+		}
+	}
+
+	query.GroupBy = []string{"namespace", "service", "component", "revision"}
+	if s.teamBy != "" {
+		query.GroupBy = append(query.GroupBy, table.MetadataField(s.teamBy))
+	}
+	revisions, err := querier.Aggregate(ctx, query)
+	if err != nil {
+		return found, fmt.Errorf("list the Revisions of the services: %w", err)
+	}
+	isVisible, firstRevisions := map[tenantKey]bool{}, map[componentKey]string{}
+	for _, group := range revisions.Groups {
+		key := tenantKey{componentKey: componentKey{serviceKey{group.Values[0], group.Values[1]}, group.Values[2]}}
+		if s.teamBy != "" {
+			key.team = group.Values[4]
+		}
+		isVisible[key] = true
+		switch revision, first := group.Values[3], firstRevisions[key.componentKey]; {
+		case first == "":
+			firstRevisions[key.componentKey] = revision
+		case revision != "" && revision != first:
+			found.hasRevisions[key.serviceKey] = true
+		}
+	}
+
+	if s.drift == nil {
+		return found, nil
+	}
+	for _, verdict := range s.drift() {
+		key := serviceKey{verdict.Service.Namespace, verdict.Service.Name}
+		if !isVisible[tenantKey{componentKey{key, verdict.Service.Component}, verdict.Service.Team}] {
+			continue
+		}
+		// Only its bodies tell that a model at a path of its own has features.
+		found.hasFeatures[key] = true
+		if verdict.Drifted > 0 && period.Until.After(verdict.Period.Since) {
+			found.drifted[key] = append(found.drifted[key], verdict)
+		}
+	}
+	return found, nil
+}
+
+// driftLabel describes a model that has drifted.
+type driftLabel struct {
+	// Model is empty if the model needs no name beside that of its service.
+	Model, URL string
+	Columns    int
+	CheckedAt  time.Time
+}
+
+// newDriftLabel links to the comparison that gave the verdict.
+func newDriftLabel(verdict monitor.Verdict) driftLabel {
+	service, period := verdict.Service, verdict.Period
+	// A whole second is easier to read in links and commands.
+	period.Until = period.Until.Truncate(time.Second).Add(time.Second)
+	parameters := append(driftPeriods{Current: period}.parameters(), serviceParameter, serviceID(service))
+	label := driftLabel{
+		URL: urlFilter{}.url(featuresPath, parameters...), Columns: verdict.Drifted, CheckedAt: verdict.Period.Until,
+	}
+	if service.Model != service.Name {
+		label.Model = service.Model
+	}
+	return label
+}
