@@ -27,6 +27,8 @@ type Totals struct {
 	WithoutResponse int64
 	// WithoutTokens counts the generations without final token counts: see [table.MissingTokens].
 	WithoutTokens int64
+	// unanswered is the part of WithoutTokens that is in WithoutResponse too.
+	unanswered int64
 	// WithoutPrice counts the requests whose model has no price, except for failures without tokens.
 	WithoutPrice int64
 	// Cost is the exact sum of the known costs. It is invalid if none is known.
@@ -61,6 +63,7 @@ func newTotals(group table.Group, failed string, scores []string) Totals {
 		t.LoggedFailures = group.Exchanges
 	case "":
 		t.WithoutResponse = group.Weight
+		t.unanswered = t.WithoutTokens
 	default:
 		t.Duration, t.FirstToken = group.Histograms[0], group.Histograms[1]
 	}
@@ -114,6 +117,7 @@ func (t *Totals) Add(other Totals) {
 	add(&t.Failures, other.Failures)
 	add(&t.WithoutResponse, other.WithoutResponse)
 	add(&t.WithoutTokens, other.WithoutTokens)
+	add(&t.unanswered, other.unanswered)
 	add(&t.WithoutPrice, other.WithoutPrice)
 	t.InputTokens.Add(other.InputTokens)
 	t.CachedTokens.Add(other.CachedTokens)

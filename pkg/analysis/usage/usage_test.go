@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -210,11 +212,18 @@ func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 
 func TestDoubleCounting(t *testing.T) {
 	// Each row is SERVICE/COMPONENT/RESPONSE_ID, and is shorter than the one before it.
-	for _, test := range []struct{ rows, service, want string }{
-		{rows: "gateway//1 vllm//1", want: "service=gateway (the outermost), or service=vllm."},
+	for _, test := range []struct {
+		rows, service, want string
+		// requests is what remains of the rows with the advised filter.
+		requests int64
+	}{
+		{rows: "gateway//1 vllm//1", want: "service!=gateway", requests: 1},
 		{rows: "gateway//1 vllm//1", service: "gateway"},
-		{rows: "s/predictor/1 s/transformer/1", want: "component=transformer (the outermost), or component=predictor."},
-		{rows: "g//1 s//1 s/predictor/1", want: "service=s and component!=(any), or service=s and component=predictor."},
+		{rows: "s/predictor/1 s/transformer/1 plain/predictor/2", want: "component!=transformer", requests: 2},
+		{rows: "s/predictor/1 s/transformer/1 t/transformer/2", want: "source!=s-transformer", requests: 2},
+		{rows: "g//1 s/transformer/1 s/predictor/1", want: "service!=g component!=transformer", requests: 1},
+		{rows: "g//1 a//1 h//2 b//2", want: "service!=h service!=g", requests: 2},
+		{rows: "g//1 s//1 s/predictor/1", want: "service!=g source!=s-", requests: 1},
 		{rows: "s/predictor/1 t/transformer/2"},
 	} {
 		var rows table.Rows
@@ -223,6 +232,7 @@ func TestDoubleCounting(t *testing.T) {
 			rows = append(rows, &table.Exchange{
 				Time: table.NewTimestamp(start), DurationMS: new(int64(100 - i)), Model: "a",
 				Service: names[0], Component: names[1], ResponseID: "chatcmpl-4f9a1c7be02d" + names[2],
+				Source: names[0] + "-" + names[1],
 			})
 		}
 		// The newest rows belong to a busy service without hops.
@@ -237,10 +247,38 @@ func TestDoubleCounting(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := strings.Join(report.Warnings(), "\n")
-		if strings.Contains(got, "twice") != (test.want != "") || !strings.Contains(got, test.want) {
-			t.Errorf("%s: got warnings %q, want %q", test.rows, got, test.want)
+		_, advice, _ := strings.Cut(strings.Join(report.Warnings(), "\n"), "add the filter ")
+		advice, _, _ = strings.Cut(advice, "\n")
+		sorted := func(filter string) []string { return slices.Sorted(strings.FieldsSeq(filter)) }
+		if !slices.Equal(sorted(advice), sorted(test.want)) {
+			t.Errorf("%s: got the advice %q, want %q", test.rows, advice, test.want)
 		}
+		if advice == "" {
+			continue
+		}
+
+		if q.Filter, err = table.ParseFilter(url.Values{"search": {advice}}, start); err != nil {
+			t.Fatal(err)
+		}
+		if report, err = usage.NewReport(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), q); err != nil {
+			t.Fatal(err)
+		}
+		if want := 1000 + test.requests; report.Total.Requests != want || report.MixesHops() {
+			t.Errorf("%s with %s: got %d requests and %q, want %d", test.rows, advice, report.Total.Requests,
+				report.Warnings(), want)
+		}
+	}
+}
+
+func TestRequestInFlightRaisesNoAdviceOnStreams(t *testing.T) {
+	rows := table.Rows{{Time: table.NewTimestamp(start), RequestModel: "a", InferenceStatus: table.InferenceUnanswered}}
+	report, err := usage.NewReport(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), usage.Query{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(report.Warnings(), "\n")
+	if !strings.Contains(got, "pending") || strings.Contains(got, "include_usage") {
+		t.Errorf("got the warnings %q, want only the one about a pending response", got)
 	}
 }
 

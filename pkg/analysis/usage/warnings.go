@@ -42,7 +42,7 @@ func (r *Report) Warnings() []string {
 		warn("Failures and tokens are unknown for %s whose response is pending, lost or not logged. "+
 			"Only a price per request is charged for those.", strutil.Count(count, "request"))
 	}
-	if count := r.Total.WithoutTokens; count > 0 {
+	if count := r.Total.WithoutTokens - r.Total.unanswered; count > 0 {
 		warn("Tokens and their cost are unknown for %s without final counts. A stream has them only at its end, and only "+
 			"if the client sets stream_options.include_usage, or vLLM runs with --enable-force-include-usage.",
 			strutil.Count(count, "request"))

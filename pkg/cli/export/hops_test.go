@@ -24,7 +24,7 @@ func TestWarnsOfMixedHops(t *testing.T) {
 	}
 
 	command := "export --output rows.parquet --labels labels.csv --from " + tt.URL
-	clitest.CheckResult(t, cli.Run(t, command), 0, "mixes hops", "component=transformer (the outermost)")
+	clitest.CheckResult(t, cli.Run(t, command), 0, "several hops", "add the filter component!=transformer\n")
 	got := cli.Run(t, command+" --where component=transformer")
 	clitest.CheckResult(t, got, 0, "request_id: 1 matched")
 	if strings.Contains(got.Stderr, "hops") {

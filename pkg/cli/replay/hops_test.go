@@ -22,5 +22,5 @@ func TestWarnsOfMixedHops(t *testing.T) {
 	})
 
 	got := cli.Run(t, "replay --from "+tt.URL+" --to "+target)
-	clitest.CheckResult(t, got, 0, "mixes hops", "component=transformer (the outermost)")
+	clitest.CheckResult(t, got, 0, "several hops", "add the filter component!=transformer\n")
 }

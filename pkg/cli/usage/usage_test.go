@@ -96,7 +96,7 @@ func TestGuide(t *testing.T) {
 
 	addResponses(tt, at.Add(time.Second), chat+"team=risk requestid=q inferenceservicename=gateway",
 		chat+"team=risk requestid=q durationms=30")
-	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "service=gateway (the outermost)", "set --prices")
+	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "add the filter service!=gateway", "set --prices")
 	if got := cli.Run(t, commands[2]+" --from "+tt.URL); got.Err != nil || strings.Contains(got.Stderr, "twice") {
 		t.Errorf("got %s", got)
 	}

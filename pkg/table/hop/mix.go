@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -22,9 +21,9 @@ const (
 	sampledRowsPerOrigin = 25
 )
 
-// Mix has the origins of one request's hops that a selection contains, from the outermost to the innermost. It is empty
-// if the selection is not known to mix hops.
-type Mix []Origin
+// Mix has the conditions that leave the outer hops out of a selection, so that it has each request once. It is empty
+// if the selection is not known to have a request twice.
+type Mix []table.Comparison
 
 // CountOrigins returns how many rows of a selection each service and component has. The origins have no namespace.
 func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filter) (map[Origin]int64, error) {
@@ -59,47 +58,62 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, co
 	}
 
 	chains, err := FindAmong(ctx, querier, filter, sample, nil)
+	slices.SortStableFunc(chains, func(a, b Chain) int { return cmp.Compare(len(b.Hops), len(a.Hops)) })
 	var mix Mix
 	for _, chain := range chains {
-		if len(chain.Hops) > max(len(mix), 1) {
-			mix = nil
-			for _, x := range chain.Hops {
-				mix = append(mix, NewOrigin(x))
-			}
+		hops := slices.DeleteFunc(slices.Clone(chain.Hops), mix.leavesOut)
+		for len(hops) > 1 {
+			mix = append(mix, leaveOut(hops[0], hops[len(hops)-1], counts))
+			hops = slices.DeleteFunc(hops[1:], mix.leavesOut)
 		}
 	}
 	return mix, err
 }
 
-// Warning returns sentences with the filter that picks each hop. The mix must not be empty.
+// Warning returns sentences with the filter to add. The mix must not be empty.
 func (m Mix) Warning() string {
-	var filters []string
-	for _, origin := range m {
-		filters = append(filters, m.filter(origin))
-	}
-	filters[0] += " (the outermost)"
-	return "The selection mixes hops, so it has some requests twice or more. Pick one hop with the filter " +
-		strings.Join(filters, ", or ") + "."
+	return "Some requests appear twice or more, because several hops have logged them, such as a gateway and its model. " +
+		"To leave out the outer hops, add the filter " + table.JoinSearch(m, "")
 }
 
-// filter returns the fewest conditions that tell one hop from the others.
-func (m Mix) filter(origin Origin) string {
-	var conditions []string
-	others := slices.Clone(m)
-	narrow := func(field string, value func(Origin) string) {
-		before := len(others)
-		others = slices.DeleteFunc(others, func(other Origin) bool { return value(other) != value(origin) })
-		if len(others) == before {
-			return
-		}
-		condition := table.Comparison{Field: field, Operator: table.Equal, Value: value(origin)}
-		if condition.Value == "" {
-			condition.Operator, condition.Value = table.NotEqual, table.AnyValue
-		}
-		conditions = append(conditions, condition.String())
+func (m Mix) leavesOut(x *table.Exchange) bool {
+	return slices.ContainsFunc(m, func(c table.Comparison) bool {
+		return (columnText(x, c.Field) == c.Value) == (c.Operator == table.NotEqual)
+	})
+}
+
+// leaveOut returns a condition that drops an outer hop, and keeps the inner hop and the other services.
+func leaveOut(outer, inner *table.Exchange, counts map[Origin]int64) table.Comparison {
+	fields := []string{"service", "component", "source", "namespace"}
+	if isOnlyComponent(outer.Component, counts) {
+		fields = []string{"service", "source", "component", "namespace"}
 	}
-	narrow("service", func(o Origin) string { return o.Service })
-	narrow("component", func(o Origin) string { return o.Component })
-	narrow("namespace", func(o Origin) string { return o.Namespace })
-	return strings.Join(conditions, " and ")
+	isShared := func(field string) bool { return columnText(outer, field) == columnText(inner, field) }
+	fields = slices.DeleteFunc(fields, isShared)
+	for _, field := range fields {
+		if value := columnText(outer, field); value != "" {
+			return table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
+		}
+	}
+	// Two hops differ in their origins, so the inner hop has a value that the outer one lacks.
+	return table.Comparison{Field: fields[0], Operator: table.Equal, Value: columnText(inner, fields[0])}
+}
+
+// isOnlyComponent reports whether some service logs only this component, such as a transformer without its predictor.
+func isOnlyComponent(component string, counts map[Origin]int64) bool {
+	components := make(map[string]int)
+	for origin := range counts {
+		components[origin.Service]++
+	}
+	for origin := range counts {
+		if origin.Component == component && components[origin.Service] == 1 {
+			return true
+		}
+	}
+	return false
+}
+
+func columnText(x *table.Exchange, name string) string {
+	value, _ := table.MustColumn(name).Get(x)
+	return value.Text
 }

@@ -156,7 +156,8 @@ func (c *chain) checkRequestFromStartToErasure(t *testing.T) {
 	}
 
 	// The replay passes both loggers, and so makes two more copies of the text.
-	flags := slices.Concat(filter, c.replayFlags, []string{"--to", c.agentURL, "--to-same-model"})
+	outerHop := []string{"--where", strings.Replace(filter[1], "!=", "=", 1)}
+	flags := slices.Concat(outerHop, c.replayFlags, []string{"--to", c.agentURL, "--to-same-model"})
 	if outcomes := runReplay(t, c.devSession, flags...).Outcomes; outcomes[replay.OutcomeSame] != 1 {
 		t.Errorf("replay: got %v, want one unchanged output", outcomes)
 	}
@@ -336,9 +337,9 @@ func (c *chain) usage(t *testing.T, args ...string) usageReport {
 	return report
 }
 
-// hopFilter returns the flags that the warning about hops gives for the outermost one.
+// hopFilter returns the flags that the warning about hops gives to leave out the outer one.
 func (r usageReport) hopFilter() []string {
-	match := regexp.MustCompile(`(\w+=[\w-]+) \(the outermost\)`).FindStringSubmatch(strings.Join(r.Warnings, "\n"))
+	match := regexp.MustCompile(`add the filter (\w+!=[\w-]+)`).FindStringSubmatch(strings.Join(r.Warnings, "\n"))
 	if match == nil {
 		return nil
 	}
