@@ -42,7 +42,23 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	if _, isUnknown := errors.AsType[*UnknownFieldError](err); !isUnknown {
 		return err
 	}
-	return checkAttributes(ctx, querier, wholeTable, names)
+	err = checkAttributes(ctx, querier, wholeTable, names)
+	if unknown, isUnknown := errors.AsType[*UnknownFieldError](err); isUnknown && isTextField(unknown.Name) {
+		unknown.Similar = suggestTextCondition(filter, unknown.Name)
+	}
+	return err
+}
+
+// suggestTextCondition returns input:refund for a filter with input=refund.
+func suggestTextCondition(filter Filter, field string) string {
+	conditions := filter.Conditions()
+	isMeant := func(c Comparison) bool { return c.ParsedField().MetadataKey == field }
+	meant := conditions[slices.IndexFunc(conditions, isMeant)]
+	suggested := Comparison{Field: field, Operator: Contains, Value: meant.Value}
+	if meant.Operator == NotEqual {
+		suggested.Operator = NotContains
+	}
+	return JoinSearch([]Comparison{suggested}, "")
 }
 
 func checkScore(ctx context.Context, querier Querier, wholeTable Filter, field string) error {
@@ -105,7 +121,7 @@ const maxListedNames = 100
 // [ErrInvalid].
 type UnknownFieldError struct {
 	Name string
-	// Similar is the field that was probably meant, or empty.
+	// Similar is the field or the condition that was probably meant, or empty.
 	Similar string
 	listed  []string
 }
@@ -144,11 +160,14 @@ func listChoices(names []string) string {
 	return "one of " + strings.Join(names, ", ")
 }
 
-// similarName returns the name that is most like a wrong one, or "" if none is similar.
+// similarName returns the name that is most like a wrong one, or "" if each is more than two edits away. A missing
+// unit, as in user for user_id or duration for duration_ms, is no edit.
 func similarName(wrong string, names []string) string {
+	const maxEdits = 2
+
 	wrong = strings.ToLower(wrong[:min(len(wrong), maxNameBytes)])
 	distance := func(name string) int {
-		if strings.HasPrefix(name, wrong) { // Such as user for user_id.
+		if name == wrong+"_id" || name == wrong+"_ms" {
 			return 0
 		}
 		return levenshtein.ComputeDistance(wrong, name)
@@ -156,7 +175,7 @@ func similarName(wrong string, names []string) string {
 	closest := slices.MinFunc(names, func(a, b string) int {
 		return cmp.Or(cmp.Compare(distance(a), distance(b)), cmp.Compare(a, b))
 	})
-	if wrong == "" || 2*distance(closest) > len(wrong) {
+	if wrong == "" || distance(closest) > min(maxEdits, len(wrong)/2) {
 		return ""
 	}
 	return closest

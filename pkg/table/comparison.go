@@ -6,11 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"cmp"
 	"context"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // Operator says how a [Comparison] compares.
@@ -24,21 +28,28 @@ const (
 	LessOrEqual    Operator = "<="
 	Greater        Operator = ">"
 	GreaterOrEqual Operator = ">="
+	// Contains and NotContains apply only to the columns input and output. The value is a phrase, as [Filter.Text] is.
+	Contains    Operator = ":"
+	NotContains Operator = "!:"
 )
 
-// AnyValue stands for all values after [NotEqual]. So team!=(any) selects the exchanges without a team. For a score, it
-// does so after [Equal] too.
+// AnyValue stands for all values after [NotEqual]. So team!=(any) selects the exchanges without a team. For a score and
+// for [ToolField], it does so after [Equal] too.
 const AnyValue = "(any)"
 
 // operators has <= before <, and >= before >, so that the longest match is found first.
 var operators = []Operator{NotEqual, LessOrEqual, GreaterOrEqual, Equal, Less, Greater}
 
+// textConditionStart matches the field and the operator of a condition such as input:refund. After any other name, a
+// colon is part of a word or of a value.
+var textConditionStart = regexp.MustCompile(`^(input|output)(!?:)`)
+
 // Comparison is a condition on a [Field] or on the time, such as duration_ms>2000. It is written the same way in URLs,
 // in the search box of the web UI, and in --where.
 //
-// NotEqual selects exactly the exchanges that Equal does not, so it includes those in which the field is NULL. No other
-// operator matches NULL. Strings are ordered by their bytes, and false is less than true. A status class and a date are
-// ranges: status>4xx begins at 500. Metadata attributes and the field id have no order.
+// NotEqual selects exactly the exchanges that Equal does not, so it includes those in which the field is NULL, and so
+// does NotContains. No other operator matches NULL. Strings are ordered by their bytes, and false is less than true. A
+// status class and a date are ranges: status>4xx begins at 500. Metadata attributes, id and tool have no order.
 type Comparison struct {
 	Field    string
 	Operator Operator
@@ -50,6 +61,9 @@ type Comparison struct {
 func ParseComparison(text string) (Comparison, error) {
 	c := splitComparison(text)
 	c.Value = strings.TrimSpace(c.Value)
+	if c.Operator.SearchesText() {
+		c.Value = strings.Trim(c.Value, `"`)
+	}
 	if c.Field == "" || c.Value == "" {
 		return Comparison{}, Invalidf(
 			"invalid condition %.100q: must be NAME=VALUE, or the same with !=, <, <=, > or >=", text)
@@ -59,6 +73,9 @@ func ParseComparison(text string) (Comparison, error) {
 
 // splitComparison returns the zero value if the text has no operator.
 func splitComparison(text string) Comparison {
+	if match := textConditionStart.FindStringSubmatch(text); match != nil {
+		return Comparison{Field: match[1], Operator: Operator(match[2]), Value: text[len(match[0]):]}
+	}
 	for i := range text {
 		for _, operator := range operators {
 			if value, isFound := strings.CutPrefix(text[i:], string(operator)); isFound {
@@ -86,7 +103,8 @@ func (c Comparison) Parameter() (name, value string) {
 // IsComparisonParameter reports whether the name of a URL parameter has an operator other than [Equal]. Such a
 // parameter can lack a value.
 func IsComparisonParameter(name string) bool {
-	return strings.ContainsAny(name, "<>") || strings.Contains(name+"=", string(NotEqual))
+	return strings.ContainsAny(name, "<>") || strings.Contains(name+"=", string(NotEqual)) ||
+		textConditionStart.MatchString(name)
 }
 
 // ParameterComparison is the inverse of [Comparison.Parameter].
@@ -99,15 +117,28 @@ func ParameterComparison(name, value string) Comparison {
 
 // HasOrder reports whether the operator is one of <, <=, > and >=.
 func (o Operator) HasOrder() bool {
-	return o != Equal && o != NotEqual
+	return o != Equal && o != NotEqual && !o.SearchesText()
 }
 
-// ParsedField is [ParseField], but also knows the time.
+// SearchesText reports whether the operator is [Contains] or [NotContains].
+func (o Operator) SearchesText() bool {
+	return o == Contains || o == NotContains
+}
+
+// ParsedField is [ParseField], but also knows the time, and the texts of [Contains].
 func (c Comparison) ParsedField() Field {
-	if c.Field == TimeColumn.Name {
-		return Field{Columns: []*Column{TimeColumn}}
+	if c.Field == TimeColumn.Name || c.searchesText() {
+		return Field{Columns: []*Column{MustColumn(c.Field)}}
 	}
 	return ParseField(c.Field)
+}
+
+func (c Comparison) searchesText() bool {
+	return c.Operator.SearchesText() && isTextField(c.Field)
+}
+
+func isTextField(name string) bool {
+	return name == "input" || name == "output"
 }
 
 // Range returns the least and the greatest [Value.Int] that the value stands for, such as 500 and 599 for status>=5xx.
@@ -156,6 +187,11 @@ func (c Comparison) validate() error {
 	switch {
 	case c.Field == "":
 		return Invalidf("missing field in %.100q: write a condition such as duration_ms>2000", c)
+	case c.searchesText() && strings.TrimSpace(c.Value) == "":
+		return Invalidf(`missing word after %[1]s%[2]s: write it without a space, as in %[1]s%[2]srefund or `+
+			`%[1]s%[2]s"not sure"`, c.Field, c.Operator)
+	case c.searchesText():
+		return nil
 	case !slices.Contains(operators, c.Operator):
 		return Invalidf("invalid operator %q for %s: must be =, !=, <, <=, > or >=", c.Operator, c.Field)
 	case c.Value == "":
@@ -166,9 +202,13 @@ func (c Comparison) validate() error {
 		return Invalidf("invalid operator in %.100q: must be =, !=, <, <=, > or >=", c)
 	case c.Field == anyIDField:
 		return Invalidf("cannot compare id with %s, because it stands for several columns: name one of them", c.Operator)
+	case c.Field == ToolField:
+		return Invalidf("cannot compare tool with %s: use = or !=", c.Operator)
 	case c.ParsedField().IsMetadata():
+		const otherwise = "one such as duration_ms. To select by a feature or a prediction, write the rows with " +
+			"sidenote export --format rows, and query that file"
 		return Invalidf("cannot compare %.100q with %s, which needs a scalar column: use %s",
-			c.Field, c.Operator, suggestName(c.Field, scalarColumnNames(), scalarColumnNames()))
+			c.Field, c.Operator, cmp.Or(similarName(c.Field, scalarColumnNames()), otherwise))
 	default:
 		return nil
 	}
@@ -177,6 +217,11 @@ func (c Comparison) validate() error {
 // validateValue checks that the field of a valid comparison can have its value.
 func (c Comparison) validateValue() error {
 	switch {
+	case c.searchesText():
+		if err := search.Validate("", c.Value); err != nil {
+			return Invalidf("invalid value for %s: %w", c.Field, err)
+		}
+		return nil
 	case IsScore(c.Field):
 		if _, isNumber := c.ScoreNumber(); c.Operator.HasOrder() && !isNumber {
 			return Invalidf("invalid value %.100q for %s: %s needs a number, as in 0.5", c.Value, c.Field, c.Operator)

@@ -108,7 +108,7 @@ func TestInvalidComparisonsNameTheFieldAndTheRemedy(t *testing.T) {
 	for query, want := range map[string]string{
 		"duration_ms>2s":            `"2s" for duration_ms: must be an integer`,
 		"duration>2000":             `"duration" with >, which needs a scalar column: use duration_ms`,
-		"team>a":                    "use one of agent, ",
+		"team>a":                    "use one such as duration_ms",
 		"id>a":                      "name one of them",
 		"status!=":                  "missing value for status",
 		"status>=":                  "missing value for status",

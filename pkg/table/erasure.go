@@ -78,6 +78,10 @@ func ParseErasureFilter(values url.Values, now time.Time) (Filter, error) {
 		for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
 			var term string
 			term, rest = search.CutTerm(rest)
+			if term == "OR" || term == "AND" || term == "NOT" {
+				return Filter{}, Invalidf("refusing to erase by a text with %s, which is no operator here: "+
+					"erase by one text at a time, or put the whole text in double quotes", term)
+			}
 			conditions, _ := SplitSearch(term)
 			start := brokenCondition.FindString(term)
 			// In user_id==42, the value would be "=42", which matches nobody.
@@ -100,6 +104,14 @@ func (r EraseRequest) Validate() error {
 	if r.Filter.Search != "" {
 		return Invalidf("refusing to erase by words in any order: give one phrase as %s instead of %s",
 			TextParameter, SearchParameter)
+	}
+	if conditions := r.Filter.textConditions(); len(conditions) > 0 {
+		return Invalidf("refusing to erase by %.100q, because later turns resend a text in their history: erase by the "+
+			"text alone, or by id. To erase by this very text, put it in double quotes", conditions[0])
+	}
+	if slices.ContainsFunc(r.Filter.Conditions(), func(c Comparison) bool { return c.Field == ToolField }) {
+		return Invalidf("refusing to erase by a called tool: list the requests with find, and erase them by id. " +
+			"For an attribute with that name, write metadata.tool")
 	}
 	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
 	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0

@@ -91,6 +91,9 @@ type Exchange struct {
 	// FinishReason is why the LLM stopped generating, such as stop or length. The reasons of several choices are
 	// separated by commas. NULL if the response has no choices.
 	FinishReason string `json:"finish_reason,omitempty" column:"26,label"`
+	// CalledTools is the names of the tools that the model calls in the response, sorted and separated by commas. Each
+	// name occurs once. NULL if the response calls no tool, and if its body never arrived.
+	CalledTools string `json:"called_tools,omitempty" column:"68,label"`
 	// ErrorType is the type or code of an error in the response body, which can occur with status 200. It is
 	// _OTHER for an error without a type. NULL if the response contains no error.
 	ErrorType string `json:"error_type,omitempty" column:"27,label"`

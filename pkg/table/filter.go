@@ -99,6 +99,7 @@ func (f *Filter) addParameter(name, value string, now time.Time) (err error) {
 		f.Text = trimmed
 	case name == SearchParameter:
 		f.Search = trimmed
+		err = checkWords(trimmed)
 	case name == SinceParameter || name == UntilParameter:
 		err = f.addBound(name, trimmed, now)
 	default:
@@ -136,6 +137,9 @@ func (f Filter) Validate() error {
 		if err := comparison.validateValue(); err != nil {
 			return err
 		}
+	}
+	if len(f.textConditions()) > search.MaxTerms {
+		return Invalidf("too many conditions on input and output: use at most %d", search.MaxTerms)
 	}
 	if err := search.Validate(f.Search, f.Text); err != nil {
 		return Invalidf("%w", err)
@@ -220,6 +224,15 @@ func (f Filter) HasWords() bool {
 	return f.Text != "" || f.Search != ""
 }
 
+// ReadsTexts reports whether the filter has words, or a condition such as input:refund. Trino answers neither.
+func (f Filter) ReadsTexts() bool {
+	return f.HasWords() || len(f.textConditions()) > 0
+}
+
+func (f Filter) textConditions() []Comparison {
+	return slices.DeleteFunc(slices.Clone(f.Comparisons), func(c Comparison) bool { return !c.Operator.SearchesText() })
+}
+
 var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
 
 // resolveDay rewrites today, "yesterday 14:00", "2026-12-21 14:00" and 14:00 in one of timeLayouts.
@@ -277,8 +290,8 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 		`today, yesterday, or a time such as 2026-12-21, 14:00, "2026-12-21 14:00" or "yesterday 14:00"`, text, parameter)
 }
 
-// Field is something to filter or group by: a short column, a metadata attribute, a score (see [ScoresColumn]), or "id",
-// which stands for any of [IDColumns]. Its name is the same in URLs, in the web UI and in --where.
+// Field is something to filter or group by: a short column, a metadata attribute, a score (see [ScoresColumn]),
+// [ToolField], or "id", which stands for any of [IDColumns]. Its name is the same in URLs, the web UI and --where.
 type Field struct {
 	// Columns hold the field's value. A filter needs a match in only one of them.
 	Columns []*Column
@@ -288,6 +301,8 @@ type Field struct {
 
 const (
 	anyIDField = "id"
+	// ToolField stands for any of the names in [Exchange.CalledTools]. As a group, it is that whole column.
+	ToolField = "tool"
 	// MetadataPrefix selects a metadata attribute that has the name of a column or of a URL parameter.
 	MetadataPrefix = "metadata."
 )
@@ -314,6 +329,9 @@ func ParseField(name string) Field {
 	if name == anyIDField {
 		return Field{Columns: IDColumns}
 	}
+	if name == ToolField {
+		return Field{Columns: []*Column{MustColumn("called_tools")}}
+	}
 	if column, exists := LookupColumn(name); exists && isFilterable(column) {
 		return Field{Columns: []*Column{column}}
 	}
@@ -327,7 +345,7 @@ func (f Field) IsMetadata() bool {
 
 // ColumnFields returns the sorted names of all fields except the metadata attributes.
 func ColumnFields() []string {
-	names := []string{anyIDField}
+	names := []string{anyIDField, ToolField}
 	for _, column := range Columns {
 		if isFilterable(column) {
 			names = append(names, column.Name)
@@ -340,7 +358,7 @@ func ColumnFields() []string {
 // MetadataField returns the name of the field for a metadata attribute.
 func MetadataField(attribute string) string {
 	_, isColumn := LookupColumn(attribute)
-	isTaken := isColumn || attribute == anyIDField || !isFieldParameter(attribute) || IsScore(attribute)
+	isTaken := isColumn || !ParseField(attribute).IsMetadata() || !isFieldParameter(attribute)
 	// The web UI and the API begin their own URL parameters with an underscore.
 	hasReservedPrefix := strings.HasPrefix(attribute, MetadataPrefix) || strings.HasPrefix(attribute, "_")
 	if isTaken || hasReservedPrefix {

@@ -19,7 +19,7 @@ import (
 
 // conditionPattern matches a name, an operator with the spaces around it, and a value that may be in quotes.
 var conditionPattern = regexp.MustCompile(
-	`^(score\.[\w.-]+|[a-z][a-z0-9_.]*)(\s*(?:!=|<=|>=|=|<|>)\s*)` +
+	`^(score\.[\w.-]+|[a-z][a-z0-9_.]*)(!?:|\s*(?:!=|<=|>=|=|<|>)\s*)` +
 		`(?:("(?:[^"\\]|\\.)*")|["“„]([^"”“]*)["”“]|([^\s\pZ]*))`)
 
 // ExpandSearch returns the URL parameters of a filter with the conditions in its search as parameters of their own.
@@ -51,9 +51,9 @@ func ExpandSearch(values url.Values) url.Values {
 	return expanded
 }
 
-// quoteConditions keeps [SplitSearch] from finding a condition among the words of a [Filter.Search].
+// quoteConditions keeps [ParseFilter] from finding a condition or an operator among the words of a [Filter.Search].
 func quoteConditions(words string) string {
-	if conditions, _ := SplitSearch(words); len(conditions) == 0 {
+	if conditions, _ := SplitSearch(words); len(conditions) == 0 && checkWords(words) == nil {
 		return words
 	}
 	return `"` + strings.Join(search.Split(words), `" "`) + `"`
@@ -107,6 +107,8 @@ func cutCondition(text string) (condition Comparison, rest string, isFound bool)
 
 	isBlank := strings.TrimSpace(condition.Value) == ""
 	switch {
+	case condition.Operator.SearchesText():
+		isFound = condition.searchesText()
 	case name == SearchParameter || isBlank && condition.Operator == Equal:
 	case !condition.ParsedField().IsMetadata():
 		isFound = true

@@ -27,6 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // recordNouns says for each value of --format what the summary calls one record.
@@ -198,7 +199,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 
 	if summary.Records == 0 {
 		printExportDetails(stderr, summary)
-		return errors.Join(o.explainEmpty(source, summary), tableclient.UnreadableFilesError(summary.Unreadable))
+		return errors.Join(o.explainEmpty(source, filter, summary), tableclient.UnreadableFilesError(summary.Unreadable))
 	}
 	if err := file.commit(); err != nil {
 		return err
@@ -210,7 +211,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 }
 
 // explainEmpty returns the error of an export without records. An empty file would only fail later, in another tool.
-func (o *exportOptions) explainEmpty(source *tableclient.Table, summary *export.Summary) error {
+func (o *exportOptions) explainEmpty(source *tableclient.Table, filter table.Filter, summary *export.Summary) error {
 	if len(summary.Skipped) > 0 {
 		advice := "For an LLM, use --format chats or evals"
 		if o.format != "rows" {
@@ -219,7 +220,8 @@ func (o *exportOptions) explainEmpty(source *tableclient.Table, summary *export.
 		return fmt.Errorf("%s was not written: no matching request can be exported with --format %s. %s",
 			o.output, o.format, advice)
 	}
-	return fmt.Errorf("%s was not written: no request matches in %s. Check the filters", o.output, source.Name)
+	return fmt.Errorf("%s was not written: no request matches in %s.%s Check the filters",
+		o.output, source.Name, filter.ExplainEmpty())
 }
 
 func printExportDetails(out io.Writer, summary *export.Summary) {

@@ -61,6 +61,10 @@ not been flushed yet.`,
   # Find a phrase and a word in one request:
   sidenote find "out of stock" refund
 
+  # Find what users asked and the model answered, and the calls of a tool:
+  sidenote find input:refund output:"not sure"
+  sidenote find tool=issue_refund
+
   # List a team's failures in the last 24 hours:
   sidenote find team=risk failed=true --since 24h
 
@@ -176,7 +180,7 @@ func printCSV(command *cobra.Command, source *tableclient.Table, query table.Que
 // summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those.
 func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Query, printed, resent int) string {
 	if printed == 0 {
-		return "No request matches in " + source.Name
+		return "No request matches in " + source.Name + "." + query.Filter.ExplainEmpty()
 	}
 
 	var note string

@@ -50,6 +50,10 @@ Warnings on stderr say what the report lacks, or may count twice.`,
 		Example: `  # Tokens and cost per team, model and day:
   sidenote usage --by team,model --step day --since 30d
 
+  # Count the requests in which a user asked for a refund, or a tool was called:
+  sidenote usage input:refund
+  sidenote usage tool=issue_refund
+
   # One month as a spreadsheet:
   sidenote usage --by team --since 2026-11-01 --until 2026-12-01 --time-zone UTC -o csv
 
@@ -125,7 +129,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	}
 
 	if len(report.Rows) == 0 {
-		fmt.Fprintln(stderr, "No request matches in", source.Name)
+		fmt.Fprintf(stderr, "No request matches in %s.%s\n", source.Name, o.query.Filter.ExplainEmpty())
 	} else if report.Prices == nil {
 		fmt.Fprintln(stderr, "To see costs, set --prices here or on the table server.")
 	}

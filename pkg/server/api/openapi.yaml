@@ -470,6 +470,9 @@ components:
         A condition can also compare, as in `?duration_ms>2000&duration_ms<=5000&status!=5xx&time<2026-12-21`. `!=`
         selects all that `=` does not, including NULL, and is an error for an attribute that no exchange has. `<`, `<=`,
         `>` and `>=` need a scalar column or a score, and never match NULL.
+
+        `?input:refund` and `?output:not%20sure` search one column for a phrase, and `!:` selects all other exchanges.
+        `?tool=issue_refund` selects the responses that call a tool.
       schema:
         type: object
         properties:

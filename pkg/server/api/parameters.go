@@ -83,7 +83,7 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 	filter.Where, filter.Comparisons = nil, nil
 	values := filter.Values()
 	for _, condition := range conditions {
-		if field := table.ParseField(condition.Field); field.IsMetadata() && condition.Field != table.TimeColumn.Name {
+		if field := condition.ParsedField(); field.IsMetadata() {
 			condition.Field = table.MetadataField(field.MetadataKey)
 		}
 		name, value := condition.Parameter()

@@ -90,7 +90,7 @@ func (r *router) chooseEngine(ctx context.Context, filter table.Filter) (table.E
 		return 0, table.ErrNoTrino
 	case filter.Engine != table.EngineAuto:
 		return filter.Engine, nil
-	case !hasTrino || filter.HasWords():
+	case !hasTrino || filter.ReadsTexts():
 		return table.EngineEmbedded, nil
 	}
 	_, bytes, err := r.findTables(ctx, r.exchangeFiles, filter)

@@ -108,7 +108,7 @@ func (p *plan) selectRows(
 
 // parallelism returns how many partitions can be matched at once.
 func (p *plan) parallelism() int {
-	if p.matcher.Filter().HasWords() {
+	if p.matcher.Filter().ReadsTexts() {
 		return maxParallelReads
 	}
 	return maxParallelScans

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -45,6 +46,7 @@ func Response(x *table.Exchange) payload.Payload {
 
 	x.Output = response.Output()
 	x.Reasoning = response.Reasoning()
+	x.CalledTools = joinCalledTools(response.Messages)
 	x.ResponseID = response.ResponseID
 	fillIdentity(x, response.Identity)
 	addSearchText(x, body, response.SearchText, x.Output)
@@ -57,6 +59,22 @@ func Response(x *table.Exchange) payload.Payload {
 		x.Model = cmp.Or(x.Model, inPath, response.ResponseModel)
 	}
 	return response
+}
+
+// joinCalledTools returns [table.Exchange.CalledTools]. It skips a name with a comma, which no API allows, and which
+// would be read as two tools.
+func joinCalledTools(messages []llm.Message) string {
+	var names []string
+	for _, message := range messages {
+		for _, part := range message.Parts {
+			if part.Kind == llm.PartToolCall && part.ToolName != "" && !strings.Contains(part.ToolName, ",") {
+				names = append(names, part.ToolName)
+			}
+		}
+	}
+	slices.Sort(names)
+	// A single name would share the memory of the body, which a short column outlives.
+	return strings.Clone(strings.Join(slices.Compact(names), ","))
 }
 
 // Bodies sets the columns that derive from both bodies, and replaces SearchText.

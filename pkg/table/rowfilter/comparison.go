@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // clauseCondition compiles a clause of a valid filter.
@@ -31,6 +32,23 @@ func clauseCondition(clause []table.Comparison) condition {
 		compiled.lookup = clauseLookup(clause)
 	}
 	return compiled
+}
+
+// textCondition compiles a condition such as input:refund.
+func textCondition(c table.Comparison) (condition, error) {
+	terms, err := search.Parse("", c.Value)
+	if err != nil {
+		return condition{}, table.Invalidf("%w", err)
+	}
+	compiled := condition{
+		columns:   c.ParsedField().Columns,
+		predicate: func(v table.Value) bool { return terms.OccursIn(v.Text) },
+		isNegated: c.Operator == table.NotContains,
+	}
+	if !compiled.isNegated {
+		compiled.lookup = &table.Lookup{Terms: terms}
+	}
+	return compiled, nil
 }
 
 // clauseLookup returns what an index lists for each row that meets a clause on indexed columns, or nil.
@@ -57,6 +75,10 @@ func comparisonPredicate(c table.Comparison) func(table.Value) bool {
 	switch {
 	case table.IsScore(c.Field):
 		return scorePredicate(c)
+	case c.Field == table.ToolField:
+		return func(v table.Value) bool {
+			return c.Value == table.AnyValue || slices.Contains(strings.Split(v.Text, ","), c.Value)
+		}
 	case c.Operator == table.NotEqual && c.Value == table.AnyValue:
 		return func(v table.Value) bool { return v.Key == field.MetadataKey && (v.Text != "" || !field.IsMetadata()) }
 	case field.Columns[0].IsNumeric():

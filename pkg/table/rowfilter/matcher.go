@@ -56,10 +56,21 @@ func Compile(filter table.Filter) (*Matcher, error) {
 		m.conditions = append(m.conditions, idsCondition(filter.DerivedFrom, table.MustColumn("derived_from")))
 	}
 	for _, clause := range filter.Clauses() {
-		m.conditions = append(m.conditions, clauseCondition(clause))
+		if !clause[0].Operator.SearchesText() {
+			m.conditions = append(m.conditions, clauseCondition(clause))
+		}
 	}
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
+	}
+	for _, comparison := range filter.Comparisons {
+		if comparison.Operator.SearchesText() {
+			compiled, err := textCondition(comparison)
+			if err != nil {
+				return nil, err
+			}
+			m.conditions = append(m.conditions, compiled)
+		}
 	}
 
 	var err error

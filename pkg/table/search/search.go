@@ -18,8 +18,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// maxTerms bounds the words and phrases of a search, each of which can take a pass over the bodies.
-const maxTerms = 32
+// MaxTerms bounds the words and phrases of a search, each of which can take a pass over the bodies.
+const MaxTerms = 32
 
 // termPattern matches a quoted phrase or a word. Quotes count only at the ends of words, so "a":"b" is one phrase.
 // Phones type curly quotes.
@@ -68,8 +68,8 @@ func splitTerms(search string) ([]string, error) {
 	if len(terms) == 0 && search != "" {
 		return nil, fmt.Errorf("invalid search %q: must have a word", search)
 	}
-	if len(terms) > maxTerms {
-		return nil, fmt.Errorf("search has too many words: use at most %d, or put quotes around a phrase", maxTerms)
+	if len(terms) > MaxTerms {
+		return nil, fmt.Errorf("search has too many words: use at most %d, or put quotes around a phrase", MaxTerms)
 	}
 	return terms, nil
 }

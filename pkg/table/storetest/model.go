@@ -131,6 +131,13 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 	switch {
 	case operator == table.NotEqual:
 		return !r.satisfies(field, table.Equal, operand)
+	case operator == table.NotContains:
+		return !r.satisfies(field, table.Contains, operand)
+	case operator == table.Contains:
+		text, _ := value.(string)
+		return haveAll([]string{fold(text)}, wordPatterns(table.Filter{Text: operand}))
+	case field == "tool":
+		return r.CalledTools != "" && operand == table.AnyValue || strings.Contains(","+r.CalledTools+",", ","+operand+",")
 	case field == "id":
 		return slices.Contains([]string{r.CorrelationID, r.RequestID, r.ClientRequestID, r.ResponseID, r.TraceID}, operand)
 	case operand == table.AnyValue:

@@ -31,6 +31,7 @@ var (
 		{Comparisons: []table.Comparison{{Field: "score.helpfull", Operator: table.NotEqual, Value: "1"}}},
 		{Comparisons: []table.Comparison{{Field: "score.helpful", Operator: table.Less, Value: "good"}}},
 		{Where: map[string][]string{"score.": {"1"}}},
+		{Comparisons: []table.Comparison{{Field: "model", Operator: table.Contains, Value: "m"}}},
 		{Text: strings.Repeat("a", 1001)},
 	}
 )
@@ -80,7 +81,8 @@ func (s *suite) addEquality(filter *table.Filter, anchor *row) {
 	filter.Where[field] = []string{s.operand(field, anchor)}
 }
 
-// tryAlternatives calls try with a filter for each field, in which that field has two or three values.
+// tryAlternatives calls try with a filter for each field, in which that field has two or three values, and
+// with each of the contentFilters.
 func (s *suite) tryAlternatives(try func(table.Filter) error) error {
 	fields := slices.Concat(orderedFields, attributeFields, scoreFields, []string{"id"})
 	if s.backend.View == nil {
@@ -95,7 +97,30 @@ func (s *suite) tryAlternatives(try func(table.Filter) error) error {
 			return fmt.Errorf("filter %s: %w", toJSON(filter), err)
 		}
 	}
+	for _, filter := range contentFilters() {
+		if err := try(filter); err != nil {
+			return fmt.Errorf("filter %s: %w", toJSON(filter), err)
+		}
+	}
 	return nil
+}
+
+// contentFilters returns filters on the called tools, and on the input and the output for each word of a dataset.
+func contentFilters() []table.Filter {
+	var filters []table.Filter
+	add := func(field string, operator table.Operator, value string) {
+		condition := table.Comparison{Field: field, Operator: operator, Value: value}
+		filters = append(filters, table.Filter{Comparisons: []table.Comparison{condition}})
+	}
+	for _, tools := range [][]string{{"look"}, {"look_up", "pay"}, {table.AnyValue}} {
+		filters = append(filters, table.Filter{Where: map[string][]string{"tool": tools}})
+		add("tool", table.NotEqual, tools[0])
+	}
+	for i, word := range words {
+		field := []string{"input", "output"}[i%2]
+		add(field, []table.Operator{table.Contains, table.Contains, table.NotContains}[i%3], strings.ToUpper(word))
+	}
+	return filters
 }
 
 func (s *suite) addOrder(filter *table.Filter, anchor *row) {

@@ -98,7 +98,7 @@ type router struct {
 }
 
 func (r router) Aggregate(ctx context.Context, q table.AggregateQuery) (table.Aggregation, error) {
-	if q.Filter.HasWords() {
+	if q.Filter.ReadsTexts() {
 		return r.Executor.Aggregate(ctx, q)
 	}
 	key, err := json.Marshal(q)
@@ -115,7 +115,7 @@ func (r router) Aggregate(ctx context.Context, q table.AggregateQuery) (table.Ag
 }
 
 func (r router) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
-	if filter.HasWords() {
+	if filter.ReadsTexts() {
 		return r.Executor.MetadataKeys(ctx, filter)
 	}
 	if err := table.CheckNegations(ctx, r.Executor, filter); err != nil {

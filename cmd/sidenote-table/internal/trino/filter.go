@@ -18,7 +18,7 @@ func filterCondition(filter table.Filter) (fragment, error) {
 	if err != nil {
 		return fragment{}, err
 	}
-	if filter.HasWords() {
+	if filter.ReadsTexts() {
 		return fragment{}, table.Invalidf("cannot search for words through Trino: remove them from the filter")
 	}
 
@@ -81,8 +81,10 @@ func compare(c table.Comparison) (fragment, error) {
 			value = attribute(field.MetadataKey)
 		}
 		switch {
-		case c.Operator == table.NotEqual && c.Value == table.AnyValue:
+		case c.Value == table.AnyValue && (c.Operator == table.NotEqual || c.Field == table.ToolField):
 			alternatives = append(alternatives, build("? IS NOT NULL", value))
+		case c.Field == table.ToolField:
+			alternatives = append(alternatives, build("contains(split(?, ','), ?)", value, c.Value))
 		case stored.Type == table.TypeString || field.IsMetadata():
 			alternatives = append(alternatives, build(operators[c.Operator], value, c.Value))
 		default:

@@ -49,8 +49,12 @@ func (f *Flags) AddTo(command *cobra.Command) {
 
 	// People guess flags such as --user.
 	command.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		if _, isUnknown := errors.AsType[*pflag.NotExistError](err); !isUnknown {
+		unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
+		if !isUnknown {
 			return err
+		}
+		if unknown.GetSpecifiedShortnames() != "" && command.Name() != "erase" {
+			err = fmt.Errorf("%w. To leave out a word, write 'input!:WORD' or 'output!:WORD'", err)
 		}
 		if flags.Lookup("since").Hidden {
 			return fmt.Errorf("%w. To filter, use search text and --where NAME=VALUE", err)
@@ -65,8 +69,13 @@ func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 	for i, arg := range args {
 		// The shell has removed the quotes of a phrase. With a condition, they were around a whole search.
 		conditions, _ := table.SplitSearch(arg)
-		if len(conditions) == 0 && len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, `"“„`) {
+		hasLostQuotes := len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, `"“„`)
+		whole, _ := table.ParseComparison(arg)
+		switch {
+		case hasLostQuotes && len(conditions) == 0:
 			terms[i] = `"` + arg + `"`
+		case hasLostQuotes && len(conditions) == 1 && whole.Operator.SearchesText(): // As in output:"not sure".
+			terms[i] = table.JoinSearch([]table.Comparison{whole}, "")
 		}
 	}
 	return f.parse(table.ParseFilter, terms)
@@ -117,7 +126,7 @@ func ParseWhere(conditions []string) (url.Values, error) {
 		comparison, err := table.ParseComparison(condition)
 		if err != nil {
 			return nil, fmt.Errorf("invalid --where %s: must be NAME=VALUE, or a comparison in quotes, "+
-				"such as 'duration_ms>2000' or 'status!=200'", condition)
+				"such as 'duration_ms>2000', 'status!=200' or 'input:refund'", condition)
 		}
 		parameters.Add(comparison.Parameter())
 	}

@@ -210,6 +210,8 @@ type filterForm struct {
 	ClearURL string
 	// AllTimeURL is for an empty result.
 	AllTimeURL string
+	// Searched names the conditions and words, for an empty result.
+	Searched string
 }
 
 type fieldMenu struct {
@@ -220,7 +222,7 @@ type fieldMenu struct {
 }
 
 // commonFields always have a menu.
-var commonFields = []string{"service", "status", "failed", "model", "user_id"}
+var commonFields = []string{"service", "status", "failed", "model", table.ToolField, "user_id"}
 
 // newFilterForm has menus for the common fields, for the fields in the filter, and for the given metadata attributes
 // and other fields.
@@ -229,6 +231,7 @@ func newFilterForm(filter urlFilter, attributes []string, fields ...string) filt
 	form := filterForm{Text: filter.searchBox(hasMenu), Options: cleared.query(), AllTimeURL: filter.allTimeURL()}
 	if !filter.isEmpty() {
 		form.ClearURL = cleared.url(filter.page)
+		form.Searched = filter.ExplainEmpty()
 	}
 
 	others := append(slices.Collect(maps.Keys(filter.Where)), fields...)

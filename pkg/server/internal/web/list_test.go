@@ -170,13 +170,22 @@ func TestEmptyListSaysWhy(t *testing.T) {
 	c.get("/?team=sales").assertContains("No requests match", "Show all time", "Clear the filter")
 }
 
+func TestToolMenuCountsEachTool(t *testing.T) {
+	both, one := newChat(1, "one", "ok"), newChat(2, "two", "ok")
+	both.CalledTools, one.CalledTools = "book,pay", "pay"
+	c := newClient(t, newStore(both, one))
+
+	assertEqual(t, "tools", c.get("/values/tool").findAll(`tool=(\w+)`), []string{"pay", "book"})
+	c.get("/?tool=look&search=input:zebra").assertContains("Searched for tool=look, and input:zebra.")
+}
+
 func TestMenusAndTagsNameFields(t *testing.T) {
 	x := newChat(1, "one", "ok")
 	x.UserID = "u"
 	x.Metadata = map[string]string{"userid": "u", "region": "eu", "text": "t"}
 	list := newClient(t, newStore(x)).get("/?namespace=default")
 
-	menus := []string{"service", "status", "failed", "model", "user_id", "metadata.text", "namespace", "region"}
+	menus := []string{"service", "status", "failed", "model", "tool", "user_id", "metadata.text", "namespace", "region"}
 	assertEqual(t, "menus", list.findAll(`hx-get="/values/([^?"]*)`), menus)
 	list.assertContains(">user_id=u<", ">metadata.text=t<", "_tokens_by=region")
 }

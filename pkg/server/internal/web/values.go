@@ -7,7 +7,10 @@ package web
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -36,6 +39,22 @@ type valueOption struct {
 	Exchanges int
 }
 
+// splitTools turns the counts for each set of called tools into those for each tool, the largest first.
+func splitTools(sets []table.Group) []table.Group {
+	counts := make(map[string]int)
+	for _, set := range sets {
+		for name := range strings.SplitSeq(set.Values[0], ",") {
+			counts[name] += set.Exchanges
+		}
+	}
+	var tools []table.Group
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		tools = append(tools, table.Group{Values: []string{name}, Exchanges: counts[name]})
+	}
+	slices.SortStableFunc(tools, func(a, b table.Group) int { return cmp.Compare(b.Exchanges, a.Exchanges) })
+	return tools
+}
+
 // handleValues lists the values that a field has in the exchanges that match the rest of the filter.
 func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	field := r.PathValue("field")
@@ -49,6 +68,10 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	var counts table.Aggregation
 	if err == nil {
 		counts, err = table.CountBy(ctx, r.querier, filter, groupBy)
+	}
+
+	if field == table.ToolField {
+		counts.Groups = splitTools(counts.Groups)
 	}
 
 	shown := counts.Groups[:min(len(counts.Groups), maxMenuValues)]

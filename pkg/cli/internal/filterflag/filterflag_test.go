@@ -1,0 +1,30 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package filterflag_test
+
+import (
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+)
+
+func TestPhraseSurvivesTheShell(t *testing.T) {
+	for arg, want := range map[string]string{
+		`output:not sure`:        `output:"not sure"`,
+		`output:"not sure" plum`: `output:"not sure", and the word "plum"`,
+		`input:a output:b`:       `input:a, and output:b`,
+		`DO NOT REPLY`:           `the phrase "DO NOT REPLY"`,
+	} {
+		var flags filterflag.Flags
+		flags.AddTo(new(cobra.Command))
+		filter, err := flags.ParseSearch([]string{arg})
+		if got := filter.ExplainEmpty(); err != nil || got != " Searched for "+want+"." {
+			t.Errorf("%s: got %q and %v, want %s", arg, got, err, want)
+		}
+	}
+}

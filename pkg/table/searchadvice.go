@@ -1,0 +1,114 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
+)
+
+// The operators of other search engines. As words, they would silently select nothing. The patterns leave out texts
+// such as -5, --flag, (555), llama3:8b and URLs.
+var (
+	negationPattern    = regexp.MustCompile(`^-[\pL"“„]`)
+	parenthesisPattern = regexp.MustCompile(`^\((?:[\pL"“„(]|$)`)
+	colonPattern       = regexp.MustCompile(`^([A-Za-z_]+|score\.[\w.-]+):(.+)`)
+	plainValuePattern  = regexp.MustCompile(`^(?:\pL+$|["“„])`)
+)
+
+// checkWords refuses a [Filter.Search] with an operator of another search engine, and names the form that works.
+func checkWords(words string) error {
+	for rest := strings.TrimSpace(words); rest != ""; rest = strings.TrimSpace(rest) {
+		var term string
+		term, rest = search.CutTerm(rest)
+		if advice := adviseOnTerm(term); advice != "" {
+			return Invalidf("cannot search for %.100s: %s. To search for that text itself, put it in double quotes",
+				term, advice)
+		}
+	}
+	return nil
+}
+
+// adviseOnTerm returns what to write instead of an operator, or "" for a word or a quoted phrase.
+func adviseOnTerm(term string) string {
+	const alternatives = "to match any of several values, repeat the field, as in status=429 status=5xx. " +
+		"For either of two words, search twice"
+
+	switch {
+	case term == "OR":
+		return alternatives
+	case term == "AND":
+		return "leave it out, because all words and conditions must hold anyway"
+	case parenthesisPattern.MatchString(term):
+		return "a filter has no parentheses, and " + alternatives
+	case term == "NOT":
+		return "negate a condition instead, as in status!=200, input!:refund or output!:refund"
+	case negationPattern.MatchString(term):
+		return adviseOnNegation(term[len("-"):])
+	}
+
+	match := colonPattern.FindStringSubmatch(term)
+	if match == nil {
+		return ""
+	}
+	name, value := strings.ToLower(match[1]), match[2]
+	switch {
+	case isTextField(name):
+		return fmt.Sprintf("write %s:%.100s", name, value)
+	case name == TimeColumn.Name || !ParseField(name).IsMetadata():
+		return fmt.Sprintf("write %.100s=%.100s", name, value)
+	case plainValuePattern.MatchString(value):
+		return fmt.Sprintf("write input:%.100[2]s for what the user asked, output:%.100[2]s for the answer, "+
+			"or %.100[1]s=%.100[2]s for an attribute", name, value)
+	default:
+		return ""
+	}
+}
+
+// adviseOnNegation takes what follows a minus sign.
+func adviseOnNegation(term string) string {
+	conditions, _ := SplitSearch(term)
+	isNegatable := func(c Comparison) bool { return c.Operator == Equal || c.Operator == Contains }
+	switch {
+	case slices.ContainsFunc(conditions, isNegatable):
+		conditions[0].Operator = "!" + conditions[0].Operator
+		return fmt.Sprintf("write %.200s", JoinSearch(conditions, ""))
+	case len(conditions) > 0:
+		return "use the opposite operator"
+	default:
+		return fmt.Sprintf("to leave out a word, write input!:%.100[1]s or output!:%.100[1]s", term)
+	}
+}
+
+// ExplainEmpty returns a sentence that names the conditions, words and phrases as they were understood, for a result
+// without rows. It begins with a space, and is empty for a filter that has only a period.
+func (f Filter) ExplainEmpty() string {
+	var parts []string
+	for _, clause := range f.Clauses() {
+		var alternatives []string
+		for _, condition := range clause {
+			alternatives = append(alternatives, JoinSearch([]Comparison{condition}, ""))
+		}
+		parts = append(parts, strings.Join(alternatives, " or "))
+	}
+	for _, term := range append(search.Split(f.Search), f.Text) {
+		switch len(strings.Fields(term)) {
+		case 0:
+		case 1:
+			parts = append(parts, fmt.Sprintf("the word %q", term))
+		default:
+			parts = append(parts, fmt.Sprintf("the phrase %q", term))
+		}
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return " Searched for " + strings.Join(parts, ", and ") + "."
+}

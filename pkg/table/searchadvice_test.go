@@ -1,0 +1,71 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table_test
+
+import (
+	"errors"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestSearchIsUnderstoodOrRefused(t *testing.T) {
+	for _, test := range []struct{ search, understood, advice string }{
+		{search: `input:refund output:"not sure" x`, understood: `input:refund, and output:"not sure", and the word "x"`},
+		{search: `input!:a=b tool=a tool=b`, understood: `tool=a or tool=b, and input!:"a=b"`},
+		{search: `"OR" "input:a b"`, understood: `the word "OR", and the phrase "input:a b"`},
+		{search: `-5 --flag or`, understood: `the word "-5", and the word "--flag", and the word "or"`},
+		{search: `https://example.com/a`, understood: `the word "https://example.com/a"`},
+		{search: `llama3:8b Error: f(x)`, understood: `the word "llama3:8b", and the word "Error:", and the word "f(x)"`},
+		{search: `model=qwen:latest`, understood: `model=qwen:latest`},
+		{search: `apple OR plum`, advice: "search twice"},
+		{search: `team=a OR team=b`, advice: "repeat the field"},
+		{search: `apple AND plum`, advice: "leave it out"},
+		{search: `NOT plum`, advice: "input!:"},
+		{search: `(apple plum)`, advice: "no parentheses"},
+		{search: `refund -kettle`, advice: "write input!:kettle or output!:kettle"},
+		{search: `-status=200`, advice: "write status!=200"},
+		{search: `-input:refund`, advice: "write input!:refund"},
+		{search: `status:500`, advice: "write status=500"},
+		{search: `tool:issue_refund`, advice: "write tool=issue_refund"},
+		{search: `Input:refund`, advice: "write input:refund"},
+		{search: `prompt:refund`, advice: "write input:refund for what the user asked"},
+		{search: `input: refund`, advice: "without a space"},
+		{search: `tool>a`, advice: "use = or !="},
+		{search: `prediction>0.9`, advice: "sidenote export --format rows"},
+	} {
+		filter, err := table.ParseFilter(url.Values{"search": {test.search}}, time.Time{})
+		if test.advice != "" {
+			if !errors.Is(err, table.ErrInvalid) || !strings.Contains(err.Error(), test.advice) {
+				t.Errorf("%s: got %v, want the advice %q", test.search, err, test.advice)
+			}
+			continue
+		}
+		sent, sendErr := table.ParseFilter(filter.Values(), time.Time{})
+		want := " Searched for " + test.understood + "."
+		if err := errors.Join(err, sendErr); err != nil || filter.ExplainEmpty() != want || sent.ExplainEmpty() != want {
+			t.Errorf("%s: got %q, %q as URL parameters, and %v", test.search, filter.ExplainEmpty(), sent.ExplainEmpty(), err)
+		}
+	}
+}
+
+func TestErasureRefusesConditionsOnContent(t *testing.T) {
+	for search, isAccepted := range map[string]bool{
+		"input:refund": false, "user_id=1 output!:a": false, "tool=pay": false, "Erika OR Max": false,
+		`"input:refund"`: true, "metadata.tool=pay": true, `"Portland OR 97201"`: true, "user:erika -x (y)": true,
+	} {
+		filter, err := table.ParseErasureFilter(url.Values{"search": {search}}, time.Time{})
+		if err == nil {
+			err = table.EraseRequest{Filter: filter}.Validate()
+		}
+		if (err == nil) != isAccepted {
+			t.Errorf("%s: got the error %v", search, err)
+		}
+	}
+}
