@@ -108,7 +108,9 @@ func newAnalysisJob(t *testing.T, canary string) string {
 	var template struct {
 		Spec struct {
 			Metrics []struct {
-				Provider struct{ Job struct{ Spec json.RawMessage } }
+				Provider struct {
+					Job struct{ Spec json.RawMessage }
+				}
 			}
 		}
 	}
