@@ -401,6 +401,13 @@ func (c *collector) flushMessage(role string, p *Payload) {
 		asides = append(asides, c.toPart(f, llm.RoleTool))
 	}
 	p.addMessage(llm.RoleTool, asides...)
+	if role == llm.RoleUser {
+		// A picture without a text is a turn too. Otherwise, its answer would look like the assistant's greeting.
+		if c.hasMedia && len(parts)+len(asides) == 0 {
+			parts = []llm.Part{{Inexact: llm.Media}}
+		}
+		c.hasMedia = false
+	}
 
 	isContent := func(part llm.Part) bool { return part.Inexact != llm.Annotation }
 	hasOnlyResults := c.isVerbatim && len(asides) > 0 && !slices.ContainsFunc(parts, isContent)

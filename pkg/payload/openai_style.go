@@ -259,7 +259,7 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 			later.Messages = later.Messages[:0]
 			collectMessage(c, message, &later)
 			switch last := len(later.Messages) - 1; {
-			case last < 0 || later.Messages[last].Role != llm.RoleUser:
+			case last < 0 || later.Messages[last].Role != llm.RoleUser || later.Messages[last].Text() == "":
 			case later.Messages[last].OwnWords() == "":
 				lastInserted = later.Messages[last]
 			default:

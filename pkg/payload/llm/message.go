@@ -20,7 +20,8 @@ const (
 	RoleTool      = "tool"
 )
 
-// Message is one turn of a conversation. It has at least one part. Of a file it has the name or URL.
+// Message is one turn of a conversation. It has at least one part. Of a file it has the name or URL. A
+// user's message with nothing but embedded media has one part without text.
 type Message struct {
 	Role string
 	// Name is the name of the participant, if the request has one.

@@ -193,6 +193,41 @@ func TestOpeningIsRecognisedWithoutItsMedia(t *testing.T) {
 	checkStateless(t, PipelineOptions{}, "aa", turns)
 }
 
+func TestChatThatOpensWithOnlyAPictureIsOneConversation(t *testing.T) {
+	const (
+		openAI    = `{"role":"user","content":[{"type":"image_url","image_url":{"url":"data:image/png;base64,AAAA"}}]}`
+		anthropic = `{"role":"user","content":[{"type":"image","source":{"type":"base64","data":"AAAA"}}]}`
+		responses = `{"role":"user","content":[{"type":"input_image","image_url":"data:image/png;base64,AAAA"}]}`
+		ollama    = `{"role":"user","content":"","images":["AAAA"]}`
+	)
+	gemini := geminiContent("user", `{"inlineData":{"data":"AAAA","mime_type":"image/png"}}`)
+	kite, greeting, next := assistant("A kite."), assistant("Hello"), user("Go on")
+	ollamaTurn := func(items ...string) turn {
+		return turn{path: "/api/chat", request: messages(items...), response: `{"message":` + kite + `,"done":true}`}
+	}
+	for name, turns := range map[string][]turn{
+		"OpenAI":           {chat(openAI, kite), followUp(openAI, kite)},
+		"after a greeting": {chat(greeting, openAI, kite), followUp(greeting, openAI, kite)},
+		"Ollama":           {ollamaTurn(ollama), ollamaTurn(ollama, kite, next)},
+		"Anthropic": {
+			anthropicTurn(messages(anthropic), textPart("A kite.")),
+			anthropicTurn(messages(anthropic, kite, next), textPart("No.")),
+		},
+		"Responses": {
+			responsesTurn(input(responses), "resp_1", outputText("A kite.")),
+			responsesTurn(input(responses, outputText("A kite."), next), "resp_2", outputText("No.")),
+		},
+		"Gemini": {
+			geminiTurn(candidate(`{"text":"A kite."}`), gemini),
+			geminiTurn(candidate(`{"text":"No."}`),
+				gemini, geminiContent("model", `{"text":"A kite."}`), geminiContent("user", `{"text":"Go on"}`)),
+		},
+	} {
+		t.Run(name, func(t *testing.T) { checkStateless(t, PipelineOptions{}, "aa", turns) })
+	}
+	checkStateless(t, PipelineOptions{}, "ab", []turn{chat(openAI, kite), chat(openAI, assistant("A cat."))})
+}
+
 func TestResentOpeningIsRecognised(t *testing.T) {
 	const (
 		toolResult   = `{"role":"tool","tool_call_id":"1","content":"Snow"}`
