@@ -201,9 +201,15 @@ func (b body) images() iter.Seq[embeddedImage] {
 	}
 }
 
-// decodeBase64 decodes as much of a JSON string as it can. Some encoders escape slashes.
+// toStandardBase64 undoes the URL-safe alphabet of google-genai, and the escapes of JSON encoders: PHP's slashes,
+// .NET's plus signs, and the line breaks of MIME. It drops the padding, which Gson escapes.
+var toStandardBase64 = strings.NewReplacer(
+	"-", "+", "_", "/", `\/`, "/", `\u002B`, "+", `\u002b`, "+", `\r`, "", `\n`, "", "=", "", `\u003d`, "", `\u003D`, "",
+)
+
+// decodeBase64 decodes as much of a JSON string as it can.
 func decodeBase64(encoded string) []byte {
-	data, _ := base64.StdEncoding.DecodeString(strings.ReplaceAll(encoded, `\`, ""))
+	data, _ := base64.RawStdEncoding.DecodeString(toStandardBase64.Replace(encoded))
 	return data
 }
 
