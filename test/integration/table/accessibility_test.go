@@ -60,6 +60,12 @@ func TestAccessibility(t *testing.T) {
 		t.Fatalf("got %d pages, want %d: %v", len(paths), wantPages, paths)
 	}
 
+	for _, path := range rowPaths {
+		b.navigate(server.url + "/?_open=" + path)
+		b.waitUntil(isPanelLoaded)
+		b.waitForCharts()
+		assertNoAxeViolations(b, axeSource, "panel with "+path)
+	}
 	for _, path := range paths {
 		b.navigate(server.url + path)
 		assertNoAxeViolations(b, axeSource, path)
@@ -98,6 +104,11 @@ func TestAccessibility(t *testing.T) {
 	for _, thumb := range []string{".up", ".down"} {
 		b.run(chromedp.Click(chromedp.CSS(thumb)), chromedp.WaitVisible(chromedp.CSS(thumb+"[aria-pressed=true]")))
 		assertNoAxeViolations(b, axeSource, "scores with the thumb "+thumb)
+		b.navigate(usageServer.url + "/?score.Relevance-v2=0.25")
+		b.waitForCharts()
+		b.openInPanel(chromedp.Click(chromedp.CSS(rowLinkSelector)))
+		assertNoAxeViolations(b, axeSource, "list and panel with the thumb "+thumb)
+		b.navigateToLink(rowLinkSelector)
 	}
 }
 

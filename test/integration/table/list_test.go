@@ -53,12 +53,12 @@ func TestListGroupsConversations(t *testing.T) {
 	for row, messages := range messagesByRow {
 		b.navigate(server.url)
 		b.waitForCharts()
-		clickAndWaitForLoad(b, `//a[text()="`+row+`"]`)
+		b.openInPanel(chromedp.Click(`//a[text()="` + row + `"]`))
 		for _, message := range messages {
 			b.waitVisible(`//ol[@class="turns"]//*[text()="` + message + `"]`)
 		}
 
-		linkedExchanges := evaluate[int](b, `new Set([...document.querySelectorAll("main a")]
+		linkedExchanges := evaluate[int](b, `new Set([...document.querySelectorAll("#panel-content a")]
 			.map(link => link.pathname)
 			.filter(path => path.startsWith("/exchange/"))).size`)
 		if linkedExchanges != 2 {
@@ -211,8 +211,8 @@ func TestListShortcutsAndTextSelection(t *testing.T) {
 
 	// "j" and "k" move down and up, and Enter opens the row.
 	b.pressKeys("j", "j", "j", "k", kb.Enter)
-	b.waitVisible(`//a[text()="All requests"]`)
-	got := evaluate[string](b, `document.body.innerText.match(/Question number ./)[0]`)
+	b.waitUntil(isPanelLoaded)
+	got := evaluate[string](b, `document.querySelector("#panel").innerText.match(/Question number ./)[0]`)
 	if want := "Question number 2"; got != want {
 		t.Errorf("got the page of %q, want %q", got, want)
 	}

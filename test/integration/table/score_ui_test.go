@@ -83,7 +83,7 @@ func TestThumbs(t *testing.T) {
 	b.run(chromedp.SendKeys(chromedp.CSS("[type=search]"), "score.helpful<0.5 score.Relevance-v2<1"))
 	b.loadPage(chromedp.KeyEvent(kb.Enter))
 	tags := evaluate[string](b, `[...document.querySelectorAll(".meta .score")].map(tag => tag.textContent).join()`)
-	if want := "Relevance-v2 0.25,helpful 0"; tags != want {
+	if want := "Relevance-v2 0.25,Not helpful"; tags != want {
 		t.Errorf("the list has the scores %q, want %q", tags, want)
 	}
 	b.navigateToLink(rowLinkSelector)

@@ -151,6 +151,7 @@ func assertDisplayedWordsSearchable(
 	// These labels only appear if there is a payload.
 	uiWords := append(displayedWords(emptyRow), "Input", "Output", "Reasoning", "earlier", "Parameters", "Conversation")
 	uiWords = append(uiWords, "Tool", "results", "Turn", "Previous", "Next", "Trace", "Table", "feature")
+	uiWords = append(uiWords, "User", "Assistant", "more", "turn", "Session", "Cost")
 
 	checkedWords := make(map[string]bool)
 	for _, row := range rows {

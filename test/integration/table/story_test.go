@@ -57,11 +57,13 @@ func TestDebugAgentAndShareResult(t *testing.T) {
 		.find(row => row.innerText.includes('"price"'))?.id ?? "row-with-the-price"`)
 	b.assertText(row+" .row-snippet", "tool result", `"price":`+wrongAmount)
 	b.assertText(row+" .row-snippet mark", wrongAmount)
-	clickAndWaitForLoad(b, chromedp.CSS(row+" "+rowLinkSelector))
+	b.openInPanel(chromedp.Click(chromedp.CSS(row + " " + rowLinkSelector)))
 	b.assertText("#match", wrongAmount)
 
 	// The run opens at that result, which is beside its call.
-	clickAndWaitForLoad(b, `//a[text()="Conversation"]`)
+	b.openInPanel(chromedp.Click(`//a[text()="Conversation"]`))
+	b.assertText("#panel .tool-result mark", wrongAmount)
+	clickAndWaitForLoad(b, `//a[text()="Open as a page"]`)
 	b.assertText(":target .tool-result mark", wrongAmount)
 	assertShowsCause(b)
 	runFile := b.downloadHTML()

@@ -265,6 +265,7 @@ type conversationView struct {
 	Totals  table.Conversation
 	Outline outline
 	Tokens  string
+	Owners  []ownerView
 	// Period names the days that were searched for turns, unless all were. AllDaysURL searches all.
 	Period, AllDaysURL string
 
@@ -346,6 +347,7 @@ func (c *conversationReader) readView(
 		return conversationView{}, err
 	}
 	view := conversationView{Totals: c.totals, Outline: outline, Tokens: formatConversationTokens(c.totals)}
+	view.Owners = newOwnerViews(c.totals.Latest, formatter.filter, nil)
 
 	var toolsMS int64
 	err = c.eachTurn(ctx, outline.context, func(turn *transcript.Turn) bool {

@@ -166,7 +166,7 @@ func TestSearchOpensAtTheMatch(t *testing.T) {
 	for _, format := range []string{"chat", "text", "json", "raw"} {
 		c.get(pathOf(rows[2]) + "?search=needle&_format=" + format).assertContains(`<mark id="match">needle</mark>`)
 	}
-	c.get(pathOf(rows[3]) + "?search=refund").assertContains("<details open>")
+	c.get(pathOf(rows[3]) + "?search=hay").assertContains(`<details class="folded" open>`)
 
 	// The third request has the result of the second turn's call.
 	c.get(pathOf(rows[2])+"?search=needle").assertContains("Turn 3 of 4", `search=needle#turn-2"`)

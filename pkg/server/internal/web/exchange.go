@@ -13,10 +13,10 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
@@ -49,10 +49,13 @@ var (
 type exchangeView struct {
 	Exchange *table.Exchange
 	Title    string
-	Formats  []link
-	ListURL  string
-	Context  contextView
-	Scores   scoresView
+	// Cost is empty if it is unknown.
+	Cost    string
+	Owners  []ownerView
+	Formats []link
+	ListURL string
+	Context contextView
+	Scores  scoresView
 	// ResendURL is empty for teams, and if there is a SkipReason.
 	ResendURL, SkipReason string
 
@@ -73,11 +76,13 @@ type exchangeView struct {
 // chatView is an exchange with a language model, as messages.
 type chatView struct {
 	Input, Output, Reasoning message
-	// Results are the results of the tools that the previous response called.
-	History, Results messages
-	// OutputTitle is the heading of the output, and Warning says what is wrong with it despite its status.
-	OutputTitle, Warning string
-	IsTruncated          bool
+	// History precedes the input. Steps and then LastStep follow it, such as an agent's calls of tools, and Results are
+	// the results with which the request ends.
+	History, Steps, Results messages
+	LastStep                *message
+	// InputTitle and OutputTitle name the roles. Warning says what is wrong with the output despite its status.
+	InputTitle, OutputTitle, Warning string
+	IsTruncated                      bool
 }
 
 type metadataEntry struct {
@@ -94,8 +99,11 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	}
 
 	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
-	view.Title = exchangeTitle(x)
-	view.Scores = newScoresView(x, exchangeScoreLimits, s.isOperator())
+	view.Title = strutil.TruncateRunes(exchangeTitle(x), maxTitleRunes)
+	if cost := s.prices.Cost(x); cost.Valid {
+		view.Cost = s.formatCost(cost.Decimal.InexactFloat64())
+	}
+	view.Scores = newScoresView(x, r.filter, exchangeScoreLimits, s.isOperator())
 	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
 	view.Context = s.readContext(r, x, matchesResult)
 	if s.isOperator() {
@@ -108,17 +116,41 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 			view.ResendURL = r.filter.url(resendPath(x.Key()))
 		}
 	}
-	s.renderPage(w, r, http.StatusOK, view.Title, "exchange.html", view)
+	tabTitle := view.Title
+	if input := table.Excerpt(listInput(x)); input != "" {
+		tabTitle = strutil.TruncateRunes(input, maxTitleRunes) + " – " + view.Title
+	}
+	s.renderPage(w, r, http.StatusOK, tabTitle, "exchange.html", view)
 	return nil
 }
 
-// exchangeTitle returns the service and the beginning of the input. The path stands in only if there is neither.
-func exchangeTitle(x *table.Exchange) string {
-	const maxRunes = 100
+const maxTitleRunes = 100
 
-	parts := []string{serviceLabel(x), table.Excerpt(listInput(x))}
-	title := strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
-	return strutil.TruncateRunes(cmp.Or(title, x.Path, "Request"), maxRunes)
+// exchangeTitle names the service, or else the path. A text after a name such as "assistant" would read as a quote.
+func exchangeTitle(x *table.Exchange) string {
+	if target := cmp.Or(serviceLabel(x), x.Path); target != "" {
+		return "Request to " + target
+	}
+	return "Request"
+}
+
+// ownerView is the user or the session of an exchange, with a link to all of their requests.
+type ownerView struct {
+	Title, URL string
+	Marked     template.HTML
+}
+
+func newOwnerViews(x *table.Exchange, filter urlFilter, marker *marker) []ownerView {
+	var views []ownerView
+	add := func(title, field, id string) {
+		if id != "" {
+			listURL := filter.withoutConditions().url("/", field, id)
+			views = append(views, ownerView{Title: title, URL: listURL, Marked: marker.markText(id)})
+		}
+	}
+	add("User", "user_id", x.UserID)
+	add("Session", "session_id", x.SessionID)
+	return views
 }
 
 // exchange reads the exchange whose key is in the path.
@@ -164,6 +196,9 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.Formats = append(view.Formats, link{Label: format.label, URL: formatURL, IsCurrent: format == current})
 	}
 	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
+		if attribute == metadata.UserID || attribute == metadata.SessionID {
+			continue // These are the Owners.
+		}
 		entry := metadataEntry{Field: attributeField(attribute), Value: x.Metadata[attribute]}
 		entry.URL = filter.withoutConditions().url("/", entry.Field, entry.Value)
 		entry.IsFolded = attribute == table.FeatureNamesAttribute
@@ -188,6 +223,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.Request.mark(marker)
 		view.Response.mark(marker)
 	}
+	view.Owners = newOwnerViews(x, filter, marker)
 	for i, entry := range view.Metadata {
 		view.Metadata[i].Marked = marker.markText(entry.Value)
 		view.Metadata[i].IsFolded = entry.IsFolded && !marker.matches(entry.Value)
@@ -196,7 +232,10 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 }
 
 func newChatView(x *table.Exchange, request payload.Payload, formatter *messageFormatter) *chatView {
-	view := &chatView{OutputTitle: "Output"}
+	view := &chatView{InputTitle: "Input", OutputTitle: "Output"}
+	if request.Operation == payload.OperationChat {
+		view.InputTitle, view.OutputTitle = "User", "Assistant"
+	}
 	// The most important texts get the budget first, but the page opens at the snippet of the list.
 	marker := formatter.marker
 	place := marker.firstPlace(x)
@@ -211,7 +250,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	marker.holdAnchor(place != "reasoning")
 	view.Reasoning = formatter.format(llm.RoleAssistant, x.Reasoning)
 	marker.holdAnchor(false)
-	view.History, view.Results = formatter.formatHistory(request, x.Input)
+	formatter.formatRequest(view, request.Messages, x.Input)
 	view.IsTruncated = formatter.isTruncated
 
 	switch {

@@ -29,8 +29,17 @@ func TestChatShowsAllMessages(t *testing.T) {
 	const response = `{"choices":[{"message":{"reasoning_content":"It is elsewhere","content":"There"}}]}`
 
 	p := getExchange(t, newExchange(1, chatPath, request, response), "")
-	p.assertContains(">Input<", ">Output<", "Be brief", "Where?", "Nothing found", "It is elsewhere", "There")
-	p.assertContains("<li>look</li>", "<dt>top_k</dt><dd>7</dd>", "3 earlier messages", ">Tool results<")
+	_, rest, _ := strings.Cut(p.body, "<main>")
+	for _, text := range []string{
+		"1 earlier message", "Be brief", ">User<", ">Where?<", ">assistant<", "look(", "Nothing found", "It is elsewhere",
+		">Assistant<", ">There<",
+	} {
+		var isFound bool
+		if _, rest, isFound = strings.Cut(rest, text); !isFound {
+			t.Fatalf("%q is missing or out of order:\n%s", text, p.body)
+		}
+	}
+	p.assertContains("<li>look</li>", "<dt>top_k</dt><dd>7</dd>", ">Tool results<")
 	p.assertLacks(">Conversation<")
 }
 
@@ -62,8 +71,8 @@ func TestStatusIsShown(t *testing.T) {
 		status int64
 		want   []string
 	}{
-		{failed: nil, want: []string{">…<", ">Output<"}},
-		{failed: new(false), want: []string{">ok<", ">Output<"}},
+		{failed: nil, want: []string{">…<", ">Assistant<"}},
+		{failed: new(false), want: []string{">ok<", ">Assistant<"}},
 		{failed: new(true), want: []string{">failed<", ">Error<"}},
 		{failed: new(true), status: 200, want: []string{">200 broken<", ">The response is incomplete"}},
 		{failed: new(true), status: 503, want: []string{">503<", ">Error<"}},
@@ -144,7 +153,7 @@ func TestMarkdownIsRenderedSafely(t *testing.T) {
 }
 
 func TestEmbeddedImagesAreShown(t *testing.T) {
-	const png = "\x89PNG\r\n\x1a\n and some bytes ???>>>"
+	const png = "\x89PNG\r\n\x1a\n and some bytes ???>>>>>"
 	encoded := base64.StdEncoding.EncodeToString([]byte(png))
 	dataURL := "data:image/png;base64," + encoded
 	svgURL := "data:image/svg+xml;base64," + base64.StdEncoding.EncodeToString([]byte("<svg/>"))
@@ -162,6 +171,9 @@ func TestEmbeddedImagesAreShown(t *testing.T) {
 	}{
 		"OpenAI chat":     {path: chatPath, request: withURL(dataURL), wantImages: 1},
 		"escaped slashes": {path: chatPath, request: withURL(strings.ReplaceAll(dataURL, "/", `\/`)), wantImages: 1},
+		"URL-safe":        {path: chatPath, request: withURL(base64.URLEncoding.EncodeToString([]byte(png))), wantImages: 1},
+		"escaped plus":    {path: chatPath, request: withURL(strings.ReplaceAll(dataURL, "+", `\u002B`)), wantImages: 1},
+		"wrapped lines":   {path: chatPath, request: withURL(encoded[:16] + `\r\n` + encoded[16:]), wantImages: 1},
 		"OpenAI responses": {
 			path:       "/v1/responses",
 			request:    `{"input":[{"role":"user","content":[{"type":"input_image","image_url":"` + dataURL + `"}]}]}`,
@@ -252,9 +264,19 @@ func TestToolResultNamesItsTool(t *testing.T) {
 func TestRequestIsTitledByServiceAndInput(t *testing.T) {
 	chat, empty := newChat(1, "Where is <my> parcel?", "ok"), newExchange(2, "/health", "", "")
 	c := newClient(t, newStore(chat, empty))
-	for x, want := range map[*table.Exchange]string{chat: "my-model: Where is <my> parcel?", empty: "my-model"} {
+	for x, want := range map[*table.Exchange]string{chat: "Where is <my> parcel? – ", empty: ""} {
 		p := c.get(pathOf(x))
-		assertEqual(t, "title", p.find(`<title>(.*?) – Sidenote`), want)
-		assertEqual(t, "heading", p.find(`<bdi>([^<]*)</bdi></h1>`), want)
+		assertEqual(t, "title", p.find(`<title>(.*?)Request to my-model – Sidenote`), want)
+		assertEqual(t, "heading", p.find(`<h1><bdi>([^<]*)</bdi>`), "Request to my-model")
+	}
+}
+
+func TestRequestLinksToItsUserAndSession(t *testing.T) {
+	first, second, third := newChat(1, "first", "ok"), newChat(2, "second", "ok"), newChat(3, "third", "ok")
+	first.UserID, first.SessionID, second.UserID = "a&b", "s", "a&b"
+	c := newClient(t, newStore(first, second, third))
+	p := c.get(pathOf(first) + "?search=first")
+	for title, want := range map[string][]string{"User": {"second", "first"}, "Session": {"first"}} {
+		assertEqual(t, title, c.get(p.find(title+`</dt><dd><a href="(.*?)"`)).rowInputs(), want)
 	}
 }

@@ -198,6 +198,17 @@ func attributeField(attribute string) string {
 	return table.MetadataField(attribute)
 }
 
+// fieldLabel is what a menu or a tag calls a field: "user" for user_id, and "helpful score" for score.helpful.
+func fieldLabel(field string) string {
+	if name, isScore := strings.CutPrefix(field, table.ScorePrefix); isScore {
+		return name + " score"
+	}
+	if field == "user_id" || field == "session_id" {
+		return strings.TrimSuffix(field, "_id")
+	}
+	return field
+}
+
 // filterForm is the view of the search box and the menus.
 type filterForm struct {
 	Text   string

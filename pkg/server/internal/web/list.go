@@ -106,7 +106,7 @@ type listRow struct {
 	Service      link
 	Models, Tags []link
 	// Scores are the scores of Latest.
-	Scores []link
+	Scores rowScores
 	Match  rowMatch
 }
 
@@ -359,7 +359,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 		Duration: formatDuration(latest.DurationMS),
 		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
 		Tags:     newRowTags(filter, latest),
-		Scores:   newScoreTags(filter, latest),
+		Scores:   rowScores{Key: latest.Key(), Tags: newScoreTags(filter, latest)},
 	}
 	for i, model := range append([]string{latest.Model}, conversation.Models...) {
 		if model != "" && model != latest.Service && (i == 0 || model != latest.Model) {
@@ -431,9 +431,13 @@ func newRowTags(filter urlFilter, x *table.Exchange) []link {
 	attributes := listedAttributes(x.Metadata)
 	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
 		field, value := attributeField(attribute), x.Metadata[attribute]
-		label := field + "=" + value
+		prefix := field + "="
+		if name := fieldLabel(field); name != field {
+			prefix = name + "\u00a0"
+		}
+		label := prefix + value
 		if id := []rune(value); attribute == metadata.SessionID && len(id) > 2*sessionTagRunes {
-			label = field + "=…" + string(id[len(id)-sessionTagRunes:])
+			label = prefix + "…" + string(id[len(id)-sessionTagRunes:])
 		}
 		tags = append(tags, filter.link(label, field, value))
 	}

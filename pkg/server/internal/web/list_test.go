@@ -187,7 +187,7 @@ func TestMenusAndTagsNameFields(t *testing.T) {
 
 	menus := []string{"service", "status", "failed", "model", "tool", "user_id", "metadata.text", "namespace", "region"}
 	assertEqual(t, "menus", list.findAll(`hx-get="/values/([^?"]*)`), menus)
-	list.assertContains(">user_id=u<", ">metadata.text=t<", "_tokens_by=region")
+	list.assertContains(">user\u00a0u<", ">metadata.text=t<", "_tokens_by=region")
 }
 
 func TestValuesIgnoreTheirOwnCondition(t *testing.T) {

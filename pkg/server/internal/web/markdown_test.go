@@ -127,6 +127,6 @@ func TestOnlyAnswersAreMarkdown(t *testing.T) {
 	c := newClient(t, newStore(chat, tool))
 
 	assertEqual(t, "conversation", c.get("/conversation/c").findAll(`<em>(\w+)`), []string{"earlier", "answer"})
-	assertEqual(t, "chat", c.get(pathOf(chat)).findAll(`<em>(\w+)`), []string{"answer", "earlier"})
+	assertEqual(t, "chat", c.get(pathOf(chat)).findAll(`<em>(\w+)`), []string{"earlier", "answer"})
 	c.get(pathOf(tool)).assertContains("Use *file*")
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -80,20 +79,42 @@ func (f *messageFormatter) format(role, text string) message {
 	return newMessage(role, strutil.Truncate(text, remaining), &f.markdown, f.marker)
 }
 
-// formatHistory returns the messages of a request that a page does not show elsewhere, in two groups: the results of
-// tools with which it ends, and all others except the tool definitions, and except the input if it comes last.
-func (f *messageFormatter) formatHistory(request payload.Payload, input string) (history, results messages) {
-	earlier := request.Messages
-	if last := len(earlier) - 1; last >= 0 && earlier[last].Text() == input {
-		earlier = earlier[:last]
-	}
-	end := len(earlier)
-	for end > 0 && earlier[end-1].Role == llm.RoleTool {
+// formatRequest fills in the messages around the input: the history before it, and the steps and results after it. It
+// leaves out the tool definitions, and the input itself unless the request has more in that message.
+func (f *messageFormatter) formatRequest(view *chatView, all []llm.Message, input string) {
+	end := len(all)
+	for end > 0 && all[end-1].Role == llm.RoleTool {
 		end--
 	}
-	results = f.formatMessages(earlier[end:])
-	names := toolNames(earlier[:end])
-	for i, original := range earlier[end:] {
+	history, steps := all[:end], all[:0]
+	if i := findInput(history, input); i >= 0 {
+		history, steps = all[:i+1], all[i+1:end]
+		if all[i].Text() == input {
+			history = all[:i]
+		}
+	}
+	view.Results = f.formatResults(all[end:], toolNames(all[:end]))
+	view.Steps = f.formatMessages(steps)
+	if last := len(view.Steps) - 1; last >= 0 {
+		view.Steps, view.LastStep = view.Steps[:last], &view.Steps[last]
+	}
+	view.History = f.formatMessages(history)
+}
+
+// findInput returns the index of the last message of the user that contains the input, or -1.
+func findInput(all []llm.Message, input string) int {
+	for i, original := range slices.Backward(all) {
+		if original.Role == llm.RoleUser && strings.Contains(original.Text(), input) {
+			return i
+		}
+	}
+	return -1
+}
+
+// formatResults names the tools above their results. names maps the ID of a call to its tool.
+func (f *messageFormatter) formatResults(originals []llm.Message, names map[string]string) messages {
+	results := f.formatMessages(originals)
+	for i, original := range originals {
 		for _, part := range original.Parts {
 			name := strutil.Truncate(cmp.Or(part.ToolName, names[part.ToolCallID]), partBytes)
 			if name != "" && len(results[i].Tools) < maxResultTools && !slices.Contains(results[i].Tools, name) {
@@ -101,7 +122,7 @@ func (f *messageFormatter) formatHistory(request payload.Payload, input string) 
 			}
 		}
 	}
-	return f.formatMessages(earlier[:end]), results
+	return results
 }
 
 // maxResultTools bounds the names above one message.

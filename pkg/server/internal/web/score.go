@@ -54,12 +54,33 @@ type thumbsView struct {
 	Value, Note string
 	// Status is the outcome of a click.
 	Status string
+	// Row is set after a click. It updates the list beside the panel.
+	Row *rowScores
 }
 
-func newScoresView(x *table.Exchange, limits scoreLimits, isEditable bool) scoresView {
+// rowScores are the scores in a row of the list.
+type rowScores struct {
+	Key  table.Key
+	Tags []scoreTag
+}
+
+// scoreTag narrows the filter to the value of a score.
+type scoreTag struct {
+	Name, Value, URL string
+}
+
+// thumbDirection returns "up" or "down" for a score that a page shows as a thumb, and otherwise "".
+func thumbDirection(name, value string) string {
+	if name != thumbName {
+		return ""
+	}
+	return map[string]string{"0": "down", "1": "up"}[value]
+}
+
+func newScoresView(x *table.Exchange, filter urlFilter, limits scoreLimits, isEditable bool) scoresView {
 	var view scoresView
 	if hasResponse := x.Failed != nil; isEditable && hasResponse {
-		view.Thumbs = newThumbsView(x)
+		view.Thumbs = newThumbsView(x, filter)
 	}
 	for _, score := range x.Scores {
 		switch {
@@ -74,8 +95,8 @@ func newScoresView(x *table.Exchange, limits scoreLimits, isEditable bool) score
 	return view
 }
 
-func newThumbsView(x *table.Exchange) *thumbsView {
-	view := &thumbsView{Key: x.Key(), URL: exchangePath(x.Key()) + "/thumb"}
+func newThumbsView(x *table.Exchange, filter urlFilter) *thumbsView {
+	view := &thumbsView{Key: x.Key(), URL: filter.url(exchangePath(x.Key()) + "/thumb")}
 	if i := slices.IndexFunc(x.Scores, isThumb); i >= 0 {
 		view.Value, view.Note = table.FormatScoreValue(*x.Scores[i].Value), x.Scores[i].Explanation
 	}
@@ -130,7 +151,8 @@ func (s *Server) saveThumb(r *request) (*thumbsView, error) {
 	if x, err = r.selectExchange(query); err != nil {
 		return nil, err
 	}
-	view := newThumbsView(x)
+	view := newThumbsView(x, r.filter)
+	view.Row = &rowScores{Key: x.Key(), Tags: newScoreTags(r.filter, x)}
 	view.Status = "Saved"
 	if states[0] == table.ScoreWaiting {
 		view.Status = "Saved, but not attached to the request yet. Reload later."
@@ -139,12 +161,13 @@ func (s *Server) saveThumb(r *request) (*thumbsView, error) {
 }
 
 // newScoreTags returns links that narrow the filter to the scores of an exchange.
-func newScoreTags(filter urlFilter, x *table.Exchange) []link {
-	var tags []link
+func newScoreTags(filter urlFilter, x *table.Exchange) []scoreTag {
+	var tags []scoreTag
 	values := scoring.Values(x.Scores)
 	names := slices.Sorted(maps.Keys(values))
 	for _, name := range names[:min(len(names), maxRowScores)] {
-		tags = append(tags, filter.link(name+" "+values[name], table.ScorePrefix+name, values[name]))
+		tag := filter.link(values[name], table.ScorePrefix+name, values[name])
+		tags = append(tags, scoreTag{Name: name, Value: tag.Label, URL: tag.URL})
 	}
 	return tags
 }

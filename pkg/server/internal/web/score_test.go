@@ -50,7 +50,7 @@ func TestScoresAreShownInBothUIs(t *testing.T) {
 		c.get("/usage").assertContains("Mean helpful", "<td>0.50</td><td>1</td>")
 		for _, path := range []string{exchange, exchange + "?_format=raw", "/conversation/c"} {
 			p := c.get(path)
-			p.assertContains("helpful 1", "&lt;i&gt;rude", "&lt;i&gt;shouts **loudly**", "&gt;&lt;i&gt;note")
+			p.assertContains("</svg>Helpful<", "&lt;i&gt;rude", "&lt;i&gt;shouts **loudly**", "&gt;&lt;i&gt;note")
 			p.assertLacks("<i>")
 		}
 	}
@@ -59,7 +59,7 @@ func TestScoresAreShownInBothUIs(t *testing.T) {
 		[]string{"Not helpful"})
 	download := operator.get("/conversation/c/download.html")
 	for _, p := range []page{team.get(exchange), team.get("/conversation/c"), download} {
-		p.assertContains("helpful 0")
+		p.assertContains(`class="score down"`, "</svg>Not helpful<")
 		p.assertLacks(`class="thumbs"`)
 	}
 	team.do(http.MethodPost, exchange+"/thumb", url.Values{"value": {"1"}}).assertStatus(http.StatusMethodNotAllowed)

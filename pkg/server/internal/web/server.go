@@ -269,6 +269,8 @@ func (s *Server) parseTemplates() *template.Template {
 		"tokens":      formatExchangeTokens,
 		"cost":        s.formatCost,
 		"score":       table.FormatScoreValue,
+		"thumb":       thumbDirection,
+		"fieldLabel":  fieldLabel,
 		"requestsURL": requestsURL,
 		"count":       strutil.Count[int],
 		"status":      newStatusBadge,

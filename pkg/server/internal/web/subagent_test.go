@@ -46,7 +46,7 @@ func TestHeadingIsTheFirstQuestion(t *testing.T) {
 			p := c.get(target)
 			assertEqual(t, name, p.findAll(`<(?:title|h1 dir="auto")>([^<]*)</(?:title>\n  <[ls]|h1)`),
 				[]string{test.want + " – Sidenote", test.want})
-			assertEqual(t, name+": IDs", len(p.findAll(`<small>((?:Session|Conversation) c)</small>`)), 1)
+			assertEqual(t, name+": IDs", len(p.findAll(`>(Session: (?:<a [^>]*>)?c|Conversation c)<`)), 1)
 		}
 		c.get("/conversation/c").assertContains(`aria-current="location">Requests`)
 	}
@@ -112,6 +112,6 @@ func TestListShortensTheIDsOfASession(t *testing.T) {
 	x := newChat(1, "Count", "Four")
 	x.Metadata = map[string]string{"sessionid": id, "threadid": id, "parentthreadid": id}
 	list := newClient(t, newStore(x)).get("/")
-	list.assertContains(`<a href="/?session_id=` + id + `">session_id=…087f5e</a>`)
+	list.assertContains(`<a href="/?session_id=` + id + "\">session\u00a0…087f5e</a>")
 	list.assertLacks("threadid")
 }

@@ -136,7 +136,7 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 		TraceURL: traceURL(x.TraceID),
 		Notes:    describeRequest(turn),
 		ToolsMS:  turn.ToolsMS,
-		Scores:   newScoresView(x, turnScoreLimits, f.hasThumbs),
+		Scores:   newScoresView(x, f.filter, turnScoreLimits, f.hasThumbs),
 	}
 	x.Scores = nil // The view would keep the whole explanations in memory.
 	budget := min(max(f.limits.totalBytes-f.bytes, minTurnBytes), f.limits.turnBytes)

@@ -48,6 +48,7 @@ function setUpLocalTimes() {
 
   localize();
   document.addEventListener("htmx:after:swap", localize);
+  document.addEventListener("panel:load", localize);
 }
 
 // The server needs the time zone to know where days begin. A page that it made without it is loaded again, once.
@@ -102,7 +103,8 @@ function setUpPolling(indicator) {
     const selection = getSelection();
     const isScrolled = list().getBoundingClientRect().top < 0;
     const hasSelection = !selection.isCollapsed && list().contains(selection.anchorNode);
-    return isScrolled || hasSelection || list().matches(":hover, :focus-within");
+    const isPanelOpen = !document.getElementById("panel").hidden;
+    return isScrolled || hasSelection || isPanelOpen || list().matches(":hover, :focus-within");
   }
 
   function updateIndicator() {
@@ -121,7 +123,7 @@ function setUpPolling(indicator) {
   });
   document.addEventListener("htmx:before:response", (event) => {
     if (event.target !== list()) return;
-    const isOK = event.detail.ctx.response.raw.ok;
+    const isOK = event.detail.ctx.response.raw.ok && !list().dataset.isExtended;
     lastSuccess = isOK ? Date.now() : 0;
     // Keep the rows instead of swapping in an error page.
     if (!isOK) event.preventDefault();
@@ -134,6 +136,12 @@ function setUpPolling(indicator) {
   // The charts of an empty list wait for its first row.
   document.addEventListener("htmx:after:swap", () => {
     if (list().querySelector(".row-input")) document.getElementById("charts").dispatchEvent(new Event("wake"));
+  });
+  // A poll would remove the rows of later pages, which the panel has added.
+  document.addEventListener("htmx:before:request", (event) => {
+    if (event.target !== list() || !list().dataset.isExtended) return;
+    event.preventDefault();
+    Object.assign(document.getElementById("pause"), { href: list().getAttribute("hx-get"), text: "Show the latest" });
   });
   // Trino takes seconds for each query, so its charts are not refreshed.
   document.addEventListener("htmx:before:request", (event) => {
