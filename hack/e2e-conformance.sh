@@ -3,8 +3,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Runs Knative Serving's conformance tests twice: with Knative's queue-proxy, and with Sidenote's
-# queue-proxy and logging enabled for every Service. It fails if a test passes only in the first run,
-# and fails again when it is repeated.
+# queue-proxy and logging enabled for every Service. It fails if a test passes only in the first run.
 #
 # Changing the queue-proxy image restarts the pods of all Knative Services in the cluster. See
 # hack/environment.sh for how the cluster is selected. Arguments are passed to the test binaries,
@@ -130,14 +129,7 @@ kubectl -n serving-tests create --dry-run=server -o json -f - <<<"$probe_service
   fail "the LoggerBinding does not enable the agent in queue-proxy"
 run_conformance_tests sidenote "$@"
 
-# The local cluster's Traefik reports a route as ready after a fixed delay, without a probe. So a test can get a 404 or
-# the previous Revision's answer, with either queue-proxy.
 regressions=$(comm -23 "$work_dir/knative" "$work_dir/sidenote")
-if [[ -n $regressions ]]; then
-  run_conformance_tests sidenote-retry "$@" -test.run="^(${regressions//$'\n'/|})\$"
-  sort -o "$work_dir/sidenote" "$work_dir/sidenote" "$work_dir/sidenote-retry"
-  regressions=$(comm -23 "$work_dir/knative" "$work_dir/sidenote")
-fi
 [[ -z $regressions ]] || fail "these tests pass only with Knative's queue-proxy: $regressions"
 log_step "$(wc -l <"$work_dir/knative") tests passed with Knative's queue-proxy," \
   "$(wc -l <"$work_dir/sidenote") with Sidenote's"

@@ -118,7 +118,12 @@ func nodeDaemons(cfg clusterConfig) []daemon {
 		{
 			name: "traefik",
 			args: []string{cfg.binary("traefik"), "--configFile=" + cfg.ConfigPath("traefik.yaml")},
-			env:  []string{"KUBECONFIG=" + cfg.KubeconfigFile("traefik")},
+			env: []string{
+				"KUBECONFIG=" + cfg.KubeconfigFile("traefik"),
+				// third_party/traefik/_patch/probe.go reads these.
+				"PUBLIC_INGRESS_URL=http://" + loopbackAddress(ingressPort),
+				"PRIVATE_INGRESS_URL=http://" + loopbackAddress(internalIngressPort),
+			},
 		},
 	}
 }

@@ -10,13 +10,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // A third of the code that Traefik compiles is cloud SDKs, which its ACME library, lego, uses for
 // DNS challenges. This cluster never requests certificates, so Traefik is built against a copy of
 // lego whose list of DNS providers is empty. The rest of the copy is unmodified.
 
-const legoModule = "github.com/go-acme/lego/v4"
+const (
+	legoModule    = "github.com/go-acme/lego/v4"
+	traefikModule = "github.com/traefik/traefik/v3"
+)
 
 // dnsProvidersStub replaces lego's generated list of DNS providers.
 const dnsProvidersStub = `package dns
@@ -33,10 +37,22 @@ func NewDNSChallengeProviderByName(name string) (challenge.Provider, error) {
 }
 `
 
-// generateTraefikModfile copies go.mod and go.sum from third_party/traefik and adds a replace
-// directive for the patched lego. It returns the path of the new go.mod.
+// probeEdits connect Traefik's Knative provider to third_party/traefik/_patch/probe.go, which says why. The
+// provider then marks no Ingress as ready by itself.
+var probeEdits = []struct{ old, new string }{
+	{"p.buildRouters(ctx, ingress)", "p.buildRouters(ctx, withProbeRoutes(ingress))"},
+	{"ingressStatuses = append(ingressStatuses, ingress)", ""},
+	{"throttledChan := ", "go p.markServedIngresses(ctxPool); throttledChan := "},
+}
+
+// generateTraefikModfile copies go.mod and go.sum from third_party/traefik and adds replace
+// directives for the patched lego and Traefik. It returns the path of the new go.mod.
 func generateTraefikModfile(ctx context.Context, l layout) (string, error) {
 	legoDir, err := writePatchedLego(ctx, l)
+	if err != nil {
+		return "", err
+	}
+	traefikDir, err := writePatchedTraefik(ctx, l)
 	if err != nil {
 		return "", err
 	}
@@ -51,6 +67,7 @@ func generateTraefikModfile(ctx context.Context, l layout) (string, error) {
 		return "", err
 	}
 	goMod = fmt.Appendf(goMod, "\nreplace %s => %s\n", legoModule, legoDir)
+	goMod = fmt.Appendf(goMod, "\nreplace %s => %s\n", traefikModule, traefikDir)
 
 	modfile := l.sourcePath("traefik.mod")
 	if err := writeFileAtomic(modfile, goMod, 0o644); err != nil {
@@ -65,17 +82,9 @@ func generateTraefikModfile(ctx context.Context, l layout) (string, error) {
 // writePatchedLego copies lego from the module cache, removes its DNS providers from the provider
 // list, and returns the directory of the copy.
 func writePatchedLego(ctx context.Context, l layout) (string, error) {
-	cacheDir, err := downloadModule(ctx, l.moduleDir("traefik"), legoModule)
-	if err != nil {
-		return "", err
-	}
-
 	legoDir := l.sourcePath("lego")
-	if err := os.RemoveAll(legoDir); err != nil {
+	if err := copyTraefikModule(ctx, l, legoModule, legoDir); err != nil {
 		return "", err
-	}
-	if err := os.CopyFS(legoDir, os.DirFS(cacheDir)); err != nil {
-		return "", fmt.Errorf("copy lego: %w", err)
 	}
 
 	providersFile := filepath.Join(legoDir, "providers", "dns", "zz_gen_dns_providers.go")
@@ -83,4 +92,46 @@ func writePatchedLego(ctx context.Context, l layout) (string, error) {
 		return "", err
 	}
 	return legoDir, nil
+}
+
+// writePatchedTraefik copies Traefik from the module cache, applies probeEdits, and returns the
+// directory of the copy.
+func writePatchedTraefik(ctx context.Context, l layout) (string, error) {
+	traefikDir := l.sourcePath("traefik")
+	if err := copyTraefikModule(ctx, l, traefikModule, traefikDir); err != nil {
+		return "", err
+	}
+	providerDir := filepath.Join(traefikDir, "pkg", "provider", "kubernetes", "knative")
+	if err := os.CopyFS(providerDir, os.DirFS(filepath.Join(l.moduleDir("traefik"), "_patch"))); err != nil {
+		return "", fmt.Errorf("add the probe to Traefik: %w", err)
+	}
+
+	providerFile := filepath.Join(providerDir, "kubernetes.go")
+	content, err := os.ReadFile(providerFile)
+	if err != nil {
+		return "", err
+	}
+	source := string(content)
+	for _, edit := range probeEdits {
+		if strings.Count(source, edit.old) != 1 {
+			return "", fmt.Errorf("%s must contain %q once: adapt probeEdits to this Traefik", providerFile, edit.old)
+		}
+		source = strings.Replace(source, edit.old, edit.new, 1)
+	}
+	return traefikDir, writeFileAtomic(providerFile, []byte(source), 0o644)
+}
+
+// copyTraefikModule replaces dir with a writable copy of a module that third_party/traefik pins.
+func copyTraefikModule(ctx context.Context, l layout, module, dir string) error {
+	cacheDir, err := downloadModule(ctx, l.moduleDir("traefik"), module)
+	if err != nil {
+		return err
+	}
+	if err := os.RemoveAll(dir); err != nil {
+		return err
+	}
+	if err := os.CopyFS(dir, os.DirFS(cacheDir)); err != nil {
+		return fmt.Errorf("copy %s: %w", module, err)
+	}
+	return nil
 }

@@ -18,11 +18,10 @@ entryPoints:
       respondingTimeouts:
         readTimeout: 0s
 providers:
-  # Traefik marks an Ingress as ready once it has read it. With the default
-  # throttle, the routes would take effect up to two seconds later.
+  # With the default throttle, routes would take up to two seconds longer to become ready.
   providersThrottleDuration: 0s
   knative:
-    # The delay between reading an Ingress and marking it as ready.
+    # Each change of any Service would otherwise rebuild all routes.
     throttleDuration: 200ms
     publicEntrypoints: [web]
     publicService:
