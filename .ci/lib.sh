@@ -4,7 +4,7 @@
 # What .ci/run and .ci/nightly share. Source this file from the repository root.
 #
 # When the script exits, for whatever reason, it stops its jobs and its cluster, and then prints one
-# line for each stage that ended.
+# line for each step that ended.
 
 # A skipped test now fails. See hack/stricttest.
 export CI=true
@@ -49,8 +49,8 @@ install_promtool() {
     install "$state_dir/prometheus/usr/bin/promtool" /usr/local/bin
 }
 
-# stage NAME COMMAND... runs a command, and records its outcome and its duration.
-stage() {
+# step NAME COMMAND... runs a command, and records its outcome and its duration.
+step() {
   local name=$1 start=$SECONDS outcome=passed
   shift
   echo "==> $name"
@@ -76,10 +76,10 @@ finish_job() {
   return "$status"
 }
 
-# run_stage NAME COMMAND... runs a stage as a job. Bash would delay a signal until a foreground
+# run_step NAME COMMAND... runs a step as a job. Bash would delay a signal until a foreground
 # command has ended.
-run_stage() {
-  start_job stage "$@"
+run_step() {
+  start_job step "$@"
   finish_job $!
 }
 
