@@ -23,11 +23,21 @@ fi
 state_dir=$(mktemp -d)
 touch "$state_dir/summary"
 
+# as_root COMMAND... runs a command as root. Root keeps its own Go caches, so that it leaves no file in
+# those of the user.
+as_root() {
+  if (($(id -u) == 0)); then
+    "$@"
+  else
+    sudo --preserve-env --set-home env "PATH=$PATH" "$@"
+  fi
+}
+
 # install_packages PACKAGE... installs Debian packages.
 install_packages() {
   echo "ci: installing $*"
-  apt-get update --quiet &&
-    apt-get install --quiet --yes --no-install-recommends "$@" ca-certificates
+  as_root apt-get update --quiet &&
+    as_root apt-get install --quiet --yes --no-install-recommends "$@" ca-certificates
 }
 
 # install_tools COMMAND[:PACKAGE]... installs the commands that are missing. The package has the
@@ -43,10 +53,10 @@ install_tools() {
 # install_promtool unpacks only that program, because installing Debian's package starts a Prometheus.
 install_promtool() {
   command -v promtool >/dev/null && return
-  apt-get update --quiet &&
+  as_root apt-get update --quiet &&
     (cd "$state_dir" && apt-get download --quiet prometheus) &&
     dpkg-deb --extract "$state_dir"/prometheus_*.deb "$state_dir/prometheus" &&
-    install "$state_dir/prometheus/usr/bin/promtool" /usr/local/bin
+    as_root install "$state_dir/prometheus/usr/bin/promtool" /usr/local/bin
 }
 
 # step NAME COMMAND... runs a command, and records its outcome and its duration.
@@ -87,13 +97,13 @@ run_step() {
 # that third_party pins. TARGET is up, up-kserve or up-standard.
 start_cluster() {
   touch "$state_dir/cluster"
-  make "$1"
+  as_root make "$1"
 }
 
 # stop_cluster stops the cluster, if this script has started it.
 stop_cluster() {
   if [[ -e $state_dir/cluster ]]; then
-    make down && rm "$state_dir/cluster"
+    as_root make down && rm "$state_dir/cluster"
   fi
 }
 

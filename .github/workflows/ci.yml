@@ -10,7 +10,13 @@ permissions:
   contents: read
 jobs:
   run:
+    name: ${{ matrix.stage }}
     runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        # test/integration/ci checks that no stage is missing.
+        stage: [static, test, race, cluster]
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -19,5 +25,9 @@ jobs:
       with:
         go-version-file: go.mod
     - name: Free 25 GiB of disk for the test cluster
+      if: matrix.stage == 'cluster'
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/hostedtoolcache/CodeQL
-    - run: sudo --preserve-env env "PATH=$PATH" .ci/run
+    - name: Allow the user namespaces of Chromium's sandbox
+      if: matrix.stage == 'test'
+      run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+    - run: .ci/run ${{ matrix.stage }}

@@ -5,7 +5,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package ci tests the scripts in .ci, with stand-ins for make, go and apt-get.
+// Package ci tests the scripts in .ci, with stand-ins for make, go, apt-get and sudo.
 package ci
 
 import (
@@ -50,6 +50,12 @@ esac
 [[ $CI == true && -z ${KUBECONFIG:-} && " $FAIL " != *" $1 "* && " $FAIL " != *" ${2:-none} "* ]]
 `
 
+// identityStandIns let a test be any user, as USER_ID says. sudo records its command without its four options.
+var identityStandIns = map[string]string{
+	"id":   "#!/usr/bin/env bash\necho ${USER_ID:-0}\n",
+	"sudo": "#!/usr/bin/env bash\nshift 4\necho \"sudo $1 $2\" >>\"$CALLS\"\nexec \"$@\"\n",
+}
+
 var (
 	documentedTarget = regexp.MustCompile(`(?m)^([a-z0-9-]+):.*## `)
 	summaryLine      = regexp.MustCompile(`^(\S+) +(passed|FAILED) in \d+m\d\ds$`)
@@ -71,9 +77,12 @@ func newMachine(t *testing.T, env ...string) *machine {
 		m.must(os.Symlink(path, filepath.Join(m.binDir, name)))
 	}
 	const standIns = "make go apt-get git curl gcc g++ strace chromium npm jq openssl java javac mvn pgrep " +
-		"micromamba promtool"
+		"micromamba promtool aws"
 	for _, name := range strings.Fields(standIns) {
 		m.must(os.WriteFile(filepath.Join(m.binDir, name), []byte(standIn), 0o700))
+	}
+	for name, script := range identityStandIns {
+		m.must(os.WriteFile(filepath.Join(m.binDir, name), []byte(script), 0o700))
 	}
 	m.must(os.WriteFile(m.callsFile(), nil, 0o600))
 	return m
@@ -188,28 +197,66 @@ func TestEveryJudgingTargetRuns(t *testing.T) {
 	}
 }
 
-func TestWorkflowNamesEverySuite(t *testing.T) {
-	var workflow struct {
-		Jobs map[string]struct {
-			Strategy struct{ Matrix struct{ Suites []string } }
+func TestWorkflowsRunEverything(t *testing.T) {
+	tests := []struct{ workflow, dimension, script string }{
+		{"ci.yml", "stage", ".ci/run"},
+		{"nightly.yml", "suites", ".ci/nightly"},
+	}
+	for _, test := range tests {
+		var workflow struct {
+			Jobs map[string]struct {
+				Strategy struct{ Matrix map[string][]string }
+			}
 		}
-	}
-	if err := yaml.Unmarshal(readFile(t, ".github/workflows/nightly.yml"), &workflow); err != nil {
-		t.Fatal(err)
-	}
+		if err := yaml.Unmarshal(readFile(t, ".github/workflows/"+test.workflow), &workflow); err != nil {
+			t.Fatal(err)
+		}
 
-	m := newMachine(t)
-	var got []string
-	for _, suites := range workflow.Jobs["run"].Strategy.Matrix.Suites {
-		got = append(got, m.run(".ci/nightly", strings.Fields(suites)...).summary...)
+		m := newMachine(t)
+		var got []string
+		for _, arguments := range workflow.Jobs["run"].Strategy.Matrix[test.dimension] {
+			got = append(got, m.run(test.script, strings.Fields(arguments)...).summary...)
+		}
+		want := m.run(test.script).summary
+		if len(want) == 0 {
+			t.Fatalf("%s ran nothing", test.script)
+		}
+		slices.Sort(got)
+		slices.Sort(want)
+		// Each job installs its tools.
+		expectEqual(t, "the steps of "+test.workflow, slices.Compact(got), want)
 	}
-	want := m.run(".ci/nightly").summary
-	if len(want) == 0 {
-		t.Fatal(".ci/nightly ran no suite")
+}
+
+func TestStages(t *testing.T) {
+	tests := []struct {
+		stages, missing string
+		wantStatus      int
+		wantSummary     string
+		wantSudo        string
+	}{
+		{stages: "static", missing: "chromium", wantSummary: "tools verify chart client alerts"},
+		{stages: "race", missing: "gcc", wantSummary: "tools race", wantSudo: "apt-get update, apt-get install"},
+		{stages: "race test", wantSummary: "tools quickstart test faults table race", wantSudo: "make faults"},
+		{
+			stages: "cluster", wantSummary: "tools control-plane up-kserve e2e-kserve-page e2e",
+			wantSudo: "make up-kserve, make e2e, make e2e, make down",
+		},
+		{stages: "test lint", wantStatus: 2},
 	}
-	slices.Sort(got)
-	slices.Sort(want)
-	expectEqual(t, "suites", got, want)
+	for _, test := range tests {
+		t.Run(test.stages, func(t *testing.T) {
+			m := newMachine(t, "USER_ID=1000")
+			if test.missing != "" {
+				m.must(os.Remove(filepath.Join(m.binDir, test.missing)))
+			}
+			got := m.run(".ci/run", strings.Fields(test.stages)...)
+
+			expectEqual(t, "status", got.status, test.wantStatus)
+			expectEqual(t, "steps", strings.ReplaceAll(strings.Join(got.summary, " "), " passed", ""), test.wantSummary)
+			expectEqual(t, "commands as root", strings.Join(m.calls("sudo"), ", "), test.wantSudo)
+		})
+	}
 }
 
 func TestNightly(t *testing.T) {
