@@ -22,7 +22,7 @@ type cellRef struct {
 	index int
 }
 
-// column returns the cells of a feature or an output.
+// column returns the cells of the named feature or output, from all sampled rows.
 func (r *reservoir) column(name string) []cellRef {
 	var cells []cellRef
 	for _, row := range r.rows {
@@ -35,9 +35,9 @@ func (r *reservoir) column(name string) []cellRef {
 	return cells
 }
 
-// align removes the differences between a column of a reference and of the traffic that come only from how each was
-// stored. It changes both sides in the same way: text that is a time becomes a number, and so does any text that
-// spells one if a side is untyped. Numbers are rounded to float32, or to float16 if one side has only such fractions.
+// align removes the differences between a reference's column and the traffic's column that come only from their storage
+// formats. It converts both sides in place, by the same rules. Dates and times become numbers. If isUntyped, so does
+// numeric text such as "42". Numbers are rounded to float32, or to float16 if isFloat16 is true for either side.
 func align(reference *packedCells, traffic []cellRef, isUntyped bool) {
 	cells := slices.Clip(traffic)
 	for i := range reference.numbers {
@@ -56,10 +56,11 @@ func align(reference *packedCells, traffic []cellRef, isUntyped bool) {
 	}
 }
 
-// timeLayouts are the usual forms of ISO 8601. Each accepts a fraction of a second, and is in UTC if it has no zone.
+// timeLayouts are the usual forms of ISO 8601. A time may include a fraction of a second, and defaults to UTC.
 var timeLayouts = []string{time.DateOnly, time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04:05Z07"}
 
-// parseText returns a time as milliseconds since 1970, which is also how pandas writes it to JSON.
+// parseText converts a date or time to milliseconds since the Unix epoch, as pandas does when it writes JSON. Other
+// text is parsed like a CSV field if isUntyped, and otherwise stays a category.
 func parseText(text string, isUntyped bool) Value {
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
@@ -72,7 +73,8 @@ func parseText(text string, isUntyped bool) Value {
 	return Category(text)
 }
 
-// isFloat16 reports whether a float16 holds all numbers, and some are no integers.
+// isFloat16 reports whether the cells seem to have been stored as float16: every number fits a float16 to the precision
+// of a float32, and at least one number is not an integer.
 func isFloat16(cells []cellRef) bool {
 	hasFraction := false
 	for _, ref := range cells {
@@ -86,7 +88,8 @@ func isFloat16(cells []cellRef) bool {
 	return hasFraction
 }
 
-// round leaves a number alone that is too large for a float32 to hold every integer, such as a time or an ID.
+// round rounds to float32, or to float16 if isHalf. Magnitudes from 2^24 on, such as times and IDs, stay unchanged,
+// because a float32 cannot represent every integer there.
 func round(number float64, isHalf bool) float64 {
 	if math.Abs(number) >= 1<<24 {
 		return number

@@ -14,7 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
-// categoryCount is the number of rows with one string. Only its hash is kept, because a column can have thousands.
+// categoryCount counts the rows with one string. It keeps only the string's hash, because a column can contain
+// thousands of distinct strings.
 type categoryCount struct {
 	hash  uint32
 	count uint16
@@ -24,19 +25,21 @@ func hashCategory(category string) uint32 {
 	return crc32.ChecksumIEEE([]byte(category))
 }
 
-// vocabulary is all strings of a reference. It finds changes that are spread over too many categories to show in one.
+// vocabulary counts every distinct string of a column in the reference. It reveals changes that are spread over too
+// many categories to show in any single category.
 type vocabulary struct {
 	days   pool
 	counts map[uint32]int
 	total  int
-	// turnover is the share of strings that is expected to be new in another period.
+	// turnover is the expected share of a new period's string values that the reference does not contain.
 	turnover float64
-	// spread is the sum of the square roots of all shares.
+	// spread is the sum of the square roots of the categories' shares. The sampling noise of the total variation distance
+	// is proportional to it.
 	spread float64
 }
 
-// newVocabulary returns nil if the strings cannot be compared, or if they are IDs: so many of them are new in every
-// period that even a gross change would not stand out.
+// newVocabulary returns nil if either side lacks allCategories, or if the strings are IDs: so many strings are new in
+// every period that an increase by grossChange would be impossible.
 func newVocabulary(current *distribution, reference pool) *vocabulary {
 	v := &vocabulary{counts: map[uint32]int{}}
 	for _, day := range reference {
@@ -56,7 +59,7 @@ func newVocabulary(current *distribution, reference pool) *vocabulary {
 		v.spread += math.Sqrt(float64(count) / float64(v.total))
 	}
 
-	// Cross-validation estimates the turnover: each day is held out, or else each part of the only period.
+	// Cross-validation estimates the turnover. It holds out each day in turn, or each part of a single period.
 	v.turnover = v.days[0].turnover
 	if len(v.days) > 1 {
 		v.turnover = 0
@@ -71,8 +74,8 @@ func newVocabulary(current *distribution, reference pool) *vocabulary {
 	return v
 }
 
-// compare returns the share of a period's strings that no other period has, and the sum of the shares that the other
-// categories have gained. Together they are the total variation distance.
+// compare returns the share of a period's string values that occur in no other period of the reference, and the summed
+// increase in the shares of the remaining categories. The two add up to the total variation distance.
 func (v *vocabulary) compare(d *distribution) (unseen, gained float64) {
 	own := 0
 	if slices.Contains(v.days, d) {
@@ -89,7 +92,7 @@ func (v *vocabulary) compare(d *distribution) (unseen, gained float64) {
 	return unseen / max(total, 1), gained
 }
 
-// categoryMeasures returns a measure of new categories, and one of all the others together.
+// categoryMeasures returns two measures: the share of new categories, and the shift among the known categories.
 func (c *comparison) categoryMeasures() []measure {
 	v := c.vocabulary
 	if v == nil {
@@ -113,7 +116,7 @@ func (c *comparison) categoryMeasures() []measure {
 		reason: ReasonShifted,
 		size: func(d *distribution) float64 {
 			_, gained := v.compare(d)
-			// Each category adds its own noise. By Jensen's inequality, their sum is at most this on average.
+			// Subtract the gain that sampling noise alone causes. By Jensen's inequality, this term bounds its expectation.
 			return gained - v.spread/2*c.standardError(measure{}, d)
 		},
 		explain: func() (Condition, string) {
@@ -124,8 +127,8 @@ func (c *comparison) categoryMeasures() []measure {
 	return []measure{newCategories, otherMix}
 }
 
-// selectCategories returns a condition that matches the common categories whose share has grown. If there are none, it
-// matches all rare categories.
+// selectCategories returns a condition that matches the current period's common categories for which hasGrown is true.
+// If there are none, the condition matches all rare categories.
 func (c *comparison) selectCategories(hasGrown func(share, usual float64) bool) Condition {
 	common := commonCategories(pool{c.current}, keptCategories)
 	grown := slices.DeleteFunc(slices.Clone(common), func(category string) bool {
@@ -138,7 +141,9 @@ func (c *comparison) selectCategories(hasGrown func(share, usual float64) bool) 
 	return Condition{Operator: IsCategory, Categories: grown}
 }
 
-// rareClassMeasures returns a measure for each rare value of a column with few strings or integers, such as a flag.
+// rareClassMeasures returns a measure for each class whose share is below minChange on either side, and changed by more
+// than a factor of minRatio. The classes are the values of a column with few distinct strings or integers, such as a
+// fraud flag.
 func (c *comparison) rareClassMeasures() []measure {
 	all := append(pool{c.current}, c.reference...)
 	numbers, areFew := fewNumbers(all, keptCategories)

@@ -13,10 +13,10 @@ import (
 const (
 	// HistoryDays is the number of preceding days that a day is compared with.
 	HistoryDays = 28
-	// MinDays is the number of days that it takes to know the ordinary variation.
+	// MinDays is the number of days of history needed to estimate the ordinary day-to-day variation.
 	MinDays = 7
 
-	// minDayRows is the number of rows that a day needs to tell anything about the ordinary variation.
+	// minDayRows is the number of rows that a day needs to count towards the ordinary variation.
 	minDayRows = 30
 	// maxFindings leaves room for every column to be renamed once.
 	maxFindings = 2 * (MaxColumns + maxOutputs)
@@ -76,7 +76,7 @@ func Compare(current *Summary, reference []*Summary) *Report {
 	return report
 }
 
-// allColumns returns the features and then the outputs, and whether any were omitted.
+// allColumns returns the union of the summaries' columns, features before outputs, and whether a limit omitted any.
 func allColumns(summaries []*Summary) (columns []Column, omitted bool) {
 	var outputs []Column
 	seen := map[Column]bool{}

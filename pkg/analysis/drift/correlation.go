@@ -9,7 +9,8 @@ import (
 	"math"
 )
 
-// rowProperty says whether a row has some property. applies is false for a row that does not count either way.
+// rowProperty is a binary variable of a row, such as "the value is missing". applies is false for a row on which the
+// variable is undefined, such as "below the median" for a row without a number.
 type rowProperty func(row int) (has, applies bool)
 
 // isMissing is a rowProperty that applies to all rows.
@@ -17,7 +18,8 @@ func (c *sampleColumn) isMissing(row int) (has, applies bool) {
 	return math.IsNaN(c.numberAt(row)) && c.codeAt(row) == 0, true
 }
 
-// splitAtMedian returns a property that divides the column's numbers in two. There must be at least one.
+// splitAtMedian returns the property "below the median", or "above the median" if the median is also the minimum.
+// sorted holds the column's numbers, and must not be empty.
 func (c *sampleColumn) splitAtMedian(sorted []float64) rowProperty {
 	median := sorted[len(sorted)/2]
 	isLowest := median == sorted[0]
@@ -30,7 +32,7 @@ func (c *sampleColumn) splitAtMedian(sorted []float64) rowProperty {
 	}
 }
 
-// splitByCommonest returns a property that divides the column's strings into the most common one and the rest.
+// splitByCommonest returns the property "equal to the column's most common string".
 func (c *sampleColumn) splitByCommonest(commonCodes []uint16) rowProperty {
 	var commonest uint16 = otherCode
 	if len(commonCodes) > 0 {
@@ -42,12 +44,14 @@ func (c *sampleColumn) splitByCommonest(commonCodes []uint16) rowProperty {
 	}
 }
 
-// batchCount counts the rows of one request to which a property applies, and those that have it.
+// batchCount counts the rows of one request: size those to which a property applies, and hits those for which the
+// property is true.
 type batchCount struct {
 	size, hits uint16
 }
 
-// correlation estimates how alike the rows of one request are in a property, from 0 to 1.
+// correlation estimates the intraclass correlation of a property within requests: 0 if the rows of a request are
+// independent, and 1 if they always agree.
 func (s *Sample) correlation(property rowProperty) float64 {
 	counts := make([]batchCount, s.Rows())
 	for row, batch := range s.batches {

@@ -18,29 +18,30 @@ import (
 
 // Dataset is a fixed reference, such as a training set. Up to MaxRows of its rows are compared.
 type Dataset struct {
-	// Names has the names of the columns, by which they are matched with features and outputs.
+	// Names lists the columns, which are matched with features and outputs by name.
 	Names []string
-	// Untyped has the Names whose numbers cannot be told from strings of digits, as in CSV.
+	// Untyped lists the Names in which a number cannot be distinguished from a string of digits, as in CSV.
 	Untyped []string
-	// Unreadable names further columns, which have no cells.
+	// Unreadable lists the columns whose cells cannot be read. They are not in Names.
 	Unreadable []string
 	Rows       int64
-	// Cells yields one cell per row for an index of Names. It is called only for the columns that match.
+	// Cells yields one cell per row of the column Names[column]. It is called only for the columns that match.
 	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
 }
 
-// MismatchError means that no column of a reference has the name of a feature.
+// MismatchError means that no column of a reference matches a feature by name.
 type MismatchError struct {
 	Columns, Features []string
 }
 
-// Error quotes the names, which are payload.
+// Error lists the names, so the message contains text from payloads.
 func (e *MismatchError) Error() string {
 	return fmt.Sprintf("no column of the reference (%s) has the name of a feature (%s)",
 		listNames(e.Columns), listNames(e.Features))
 }
 
-// match returns the columns that both sides have, and lists the others in the result.
+// match summarizes the columns that occur in both the data set and the traffic, and lists the unmatched names in
+// result.
 func (d *Dataset) match(
 	ctx context.Context, s *sampler, current *reservoir, result *Result,
 ) (features, outputs sides, err error) {
@@ -49,7 +50,7 @@ func (d *Dataset) match(
 		return !slices.Contains(featureNames, name) && !slices.Contains(outputNames, name)
 	}
 	if len(featureNames) > 0 && slices.ContainsFunc(d.Names, isUnknown) {
-		// Only earlier traffic tells a column that has vanished from one that was never sent, such as the label.
+		// Only earlier traffic distinguishes a vanished feature from a column that was never sent, such as the label.
 		var earlier reservoir
 		history := Period{Since: result.Period.History()[0].Since, Until: result.Period.Since}
 		if _, _, err := s.visit(ctx, history, earlier.addExchange); err != nil {
@@ -76,7 +77,8 @@ func (d *Dataset) match(
 		return sides{}, sides{}, &MismatchError{Columns: d.Names, Features: featureNames}
 	}
 
-	// A reference need not have outputs, but those that it has must be compared. A list NAME is NAME_0 in the traffic.
+	// A reference may lack outputs, but an output whose column is unreadable must be reported. Match by prefix, because
+	// the traffic splits a list NAME into NAME_0, NAME_1 and so on.
 	for _, name := range outputNames {
 		isPrefix := func(column string) bool { return strings.HasPrefix(name, column) }
 		if !isMatched[name] && slices.ContainsFunc(d.Unreadable, isPrefix) {
@@ -92,8 +94,8 @@ func (d *Dataset) match(
 	return features, outputs, err
 }
 
-// summarize returns one summary of the columns with the given names, or none if there are no such columns. It
-// aligns them and the current rows with each other.
+// summarize returns one summary of the named columns, or none if the data set lacks them all. It also calls align on
+// each column, which modifies the rows in current.
 func (d *Dataset) summarize(ctx context.Context, current *reservoir, names []string, isOutput bool) ([]*Summary, error) {
 	var cells []Cell
 	var columns []packedCells
@@ -144,8 +146,8 @@ func (d *Dataset) sampleColumn(ctx context.Context, index int) (packedCells, err
 	return column, nil
 }
 
-// sampledRow divides the rows into MaxRows equal parts, and picks one row of a part by a hash. A file may be sorted, or
-// repeat a pattern, so neither its first rows nor every hundredth would do.
+// sampledRow returns the index of the row to sample from a part. The sample is stratified: a hash picks one row from
+// each of MaxRows equal parts. The first rows would be biased in a sorted file, and every nth row in a periodic one.
 func (d *Dataset) sampledRow(part int64) int64 {
 	if d.Rows <= MaxRows {
 		return part

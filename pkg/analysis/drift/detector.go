@@ -20,53 +20,55 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// Detector finds drift in an inference table. It resamples in each call, and caches nothing, so an erasure
+// Detector finds drift in an inference table. It samples the table anew in each call, and caches nothing, so an erasure
 // takes effect at once. It is safe for concurrent use.
 type Detector struct {
 	Querier table.Querier
 	// TeamBy is the metadata attribute whose values are teams, or empty if each namespace is a team.
 	TeamBy string
-	// FeatureNames is a comma-separated list that takes the place of the attribute featurenames, unless it is empty.
+	// FeatureNames is a comma-separated list that overrides the attribute featurenames, unless the list is empty.
 	FeatureNames string
 }
 
 // Query is the argument of [Detector.Compare].
 type Query struct {
-	// Service is one of those that [Detector.Services] returns.
+	// Service must come from [Detector.Services].
 	Service Service
 	// Current is the period to judge, such as [Today].
 	Current Period
-	// Baseline is what it is compared with, such as another window of the same day. Nil means Current.History().
+	// Baseline lists the periods to compare with, such as another window of the same day. Nil means Current.History().
 	Baseline []Period
 	// Reference is a fixed data set that takes the place of Baseline, or nil.
 	Reference *Dataset
 }
 
-// Result is the result of [Detector.Compare]. It holds payload.
+// Result is the result of [Detector.Compare]. It contains names and values from payloads.
 type Result struct {
 	Service Service `json:"service"`
 	Period  Period  `json:"period"`
-	// Report also has Notes for the Problems, and for the columns that do not match a reference.
+	// Report.Notes also describes the Problems, and the columns that do not match a reference.
 	Report
 	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges that were read.
 	Exchanges        int `json:"exchanges"`
 	SampledExchanges int `json:"sampled_exchanges"`
-	// UnreadExchanges counts the SampledExchanges that gave no rows.
+	// UnreadExchanges counts the SampledExchanges from which no row could be decoded.
 	UnreadExchanges int `json:"unread_exchanges,omitempty"`
-	// Problems counts the exchanges that were read, in any period, and did not give all their rows, outputs or names.
+	// Problems counts, by cause, the sampled exchanges of all periods whose rows, outputs or feature names could not be
+	// read in full.
 	Problems map[rows.Problem]int `json:"problems,omitempty"`
-	// UnmatchedColumns are in the reference, and not in the traffic. UnmatchedFeatures are the reverse.
+	// UnmatchedColumns occur only in the reference data set, and UnmatchedFeatures only in the traffic.
 	UnmatchedColumns  []string `json:"unmatched_columns,omitempty"`
 	UnmatchedFeatures []string `json:"unmatched_features,omitempty"`
 	// Unreadable lists the files that were skipped.
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
 }
 
-// sampleBytes is the memory for the samples of a comparison.
+// sampleBytes is the memory that a comparison reserves for its samples.
 const sampleBytes = 64 << 20
 
-// Compare samples up to MaxRows rows of each period, and judges the current one. The same table gives the same result.
-// The error matches [table.ErrInvalid] for an empty period, and is a [*MismatchError] for a useless reference.
+// Compare samples up to MaxRows rows of each period, and judges the current period. The result is deterministic. The
+// error matches [table.ErrInvalid] if a period does not start before it ends, and is a [*MismatchError] if no column of
+// the reference matches a feature.
 func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	memory := membudget.NewScope(ctx)
 	defer memory.Release()
@@ -97,7 +99,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 
 	result.Problems, result.Unreadable = s.problems, s.unreadable
 	result.compareFeatures(features, outputs, len(current.rows))
-	// With logger.mode request, no period has outputs to judge.
+	// With logger.mode request, no responses are logged, so there are no outputs to judge.
 	if result.Rows > 0 && result.ReferenceRows > 0 && s.responses > 0 {
 		result.addOutputs(outputs, rowsWithoutOutput)
 	}
@@ -106,8 +108,8 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	return result, nil
 }
 
-// sides holds the arguments of Compare. Features and outputs have one each, because the outputs of a request whose
-// response was not logged are unknown, and must not count as missing.
+// sides holds the arguments of Compare. Features and outputs are summarized separately, because the outputs of a
+// request whose response was not logged are unknown, and must not count as missing.
 type sides struct {
 	current   *Summary
 	reference []*Summary
@@ -117,7 +119,8 @@ func (s sides) hasReference() bool {
 	return slices.ContainsFunc(s.reference, func(summary *Summary) bool { return summary.Rows() > 0 })
 }
 
-// compareFeatures begins the report on a period with rowCount rows, some or all of which may have only outputs.
+// compareFeatures initializes the report from the features. rowCount is the number of rows sampled from the current
+// period, including those with outputs but no readable features.
 func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
 	withoutFeatures := rowCount - features.current.Rows()
 	onlyCurrentLacks := withoutFeatures == rowCount && features.hasReference()
@@ -125,7 +128,7 @@ func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
 	if withoutFeatures < rowCount && !onlyReferenceLacks || outputs.current.Rows() == 0 {
 		r.Report = *Compare(features.current, features.reference)
 	} else {
-		// The outputs alone decide. addOutputs adds their findings.
+		// The outputs alone decide the verdict. addOutputs adds their findings later.
 		r.Report = *Compare(outputs.current, outputs.reference)
 		r.Findings = r.Findings[:0]
 	}
@@ -142,8 +145,8 @@ func (r *Result) compareFeatures(features, outputs sides, rowCount int) {
 	}
 }
 
-// noteIgnoredContent names the columns whose values were not compared. If no output is left, the model could have
-// changed in any way.
+// noteIgnoredContent adds a note that names the columns whose values were not compared. If those include all outputs,
+// the report becomes partial, because any change of the model would go unnoticed.
 func (r *Result) noteIgnoredContent() {
 	var ignored, constant []string
 	var hasIgnoredOutput, hasComparedOutput bool
@@ -188,7 +191,7 @@ func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	}
 	other := Compare(outputs.current, outputs.reference)
 	isCompared := other.ReferenceRows > 0 && (len(other.Findings) > 0 || other.IsPartial)
-	// It may be usual that some rows get no output, but never that all do.
+	// Some rows without an output may be usual. A period in which no row got an output never is.
 	isUnexplained := !isCompared || rowsWithoutOutput == other.Rows && other.Verdict != Drifted
 	if isUnexplained && float64(rowsWithoutOutput) > minChange*float64(r.Rows) {
 		r.skip(fmt.Sprintf("No output could be read for %s rows.", format.Part(rowsWithoutOutput, r.Rows)))
@@ -215,10 +218,11 @@ func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	}
 }
 
-// verdictsBySeverity is in ascending order. A report has the most severe verdict of its parts.
+// verdictsBySeverity is in ascending order. A report takes the more severe verdict of its features and its outputs.
 var verdictsBySeverity = []Verdict{Usual, Partial, TooFewRows, Drifted}
 
-// addNotes says what was not read.
+// addNotes adds notes on the requests, columns and files that were not read or not matched. omitted is sampler.omitted
+// for the current period.
 func (r *Result) addNotes(omitted map[string]int) {
 	for _, problem := range slices.Sorted(maps.Keys(r.Problems)) {
 		exchanges := strutil.Count(r.Problems[problem], "request")
@@ -264,16 +268,17 @@ type MatchQuery struct {
 
 // Matches is the result of [Detector.Matches].
 type Matches struct {
-	// Matches has the newest first.
+	// Matches is sorted by time, newest first.
 	Matches []Match
-	// Total counts the matches among the SampledExchanges, which were read from all Exchanges of the period.
+	// Total counts the matching exchanges in the sample. SampledExchanges is the size of the sample, and Exchanges the
+	// number of exchanges in the period.
 	Total, SampledExchanges, Exchanges int
 	Unreadable                         []*table.UnreadableError
 }
 
 // Match is an exchange with at least one row that satisfies a condition.
 type Match struct {
-	// Exchange has neither bodies nor texts.
+	// Exchange is stripped of its bodies and its search text.
 	Exchange *table.Exchange
 	// Rows counts the rows of the exchange, and MatchingRows the rows that satisfy the condition.
 	MatchingRows, Rows int
@@ -282,7 +287,7 @@ type Match struct {
 	FirstValue rows.Cell
 }
 
-// Matches returns the exchanges behind a finding. It looks at those that [Detector.Compare] samples for the period.
+// Matches returns the exchanges behind a finding. It searches only the sample that [Detector.Compare] reads.
 func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, error) {
 	if query.Limit < 1 {
 		return nil, table.Invalidf("invalid limit %d: must be positive", query.Limit)

@@ -13,47 +13,52 @@ import (
 )
 
 const (
-	// resolution is the number of quantiles in a summary. The share of a range is exact to 1/resolution.
+	// resolution is the number of quantiles that a distribution keeps. The share of rows in a range of numbers is
+	// accurate to about 1/resolution.
 	resolution = 256
-	// keptCategories is the number of most common strings in a summary. Any other fills under 2 % of the rows.
+	// keptCategories is how many of the most common strings a distribution keeps. Any other string fills under 2 % of the
+	// rows.
 	keptCategories = 50
-	// minExactShare is the share of the numbers from which one number is counted exactly. A rarer one cannot have grown
-	// by minChange.
+	// minExactShare is the share of a column's numbers above which a number is counted exactly. The share of a rarer
+	// number cannot have grown by minChange.
 	minExactShare = minChange
-	// maxUnknownShare is the share of the strings that may have otherCode before the vocabulary is no longer compared.
-	// More of them could hide a change.
+	// maxUnknownShare bounds the share of a column's strings that are stored as otherCode. From this share on, the
+	// vocabulary is not compared, because the unidentified strings could hide a change.
 	maxUnknownShare = minChange
 )
 
 // distribution is a sketch of one column in one period.
 type distribution struct {
 	rows, numbers, strings int
-	// points are ascending numbers, and atMost[i] counts the rows up to points[i]. Rare numbers are rounded up to the
-	// next point.
+	// points and atMost are the empirical distribution function: points ascend, and atMost[i] counts the rows whose
+	// number is at most points[i]. Rare numbers are rounded up to the next point.
 	points     []float64
 	atMost     []uint16
 	categories map[string]int
-	// allCategories is nil if there are no strings, or if the sample did not tell many of them apart.
+	// allCategories counts each distinct string. It is nil without strings, or if maxUnknownShare is reached.
 	allCategories []categoryCount
-	// turnover is the share of the strings that occur in only one part of the period.
+	// turnover is the share of the string values whose category occurs in only one part of the period. It is near 1 for
+	// IDs, and near 0 for a fixed set of categories. See periodParts.
 	turnover float64
 	// serial is true if the numbers are integers, and none repeats.
 	serial bool
 
 	batchSize float64
 	batched   bool
-	// These are the correlations between rows of one request, from 0 to 1: of being missing, and of the values.
+	// These are intraclass correlations between the rows of one request, from 0 to 1: of whether the value is missing,
+	// and of the value itself.
 	missingCorrelation, valueCorrelation float64
 }
 
-// setNumbers keeps about resolution points, and besides them the numbers whose counts must be exact.
+// setNumbers reduces the sorted numbers to about resolution points. It also keeps the minimum, the maximum, and the
+// points that make the counts of common numbers exact.
 func (d *distribution) setNumbers(sorted []float64) {
 	distinct := slices.Compact(slices.Clone(sorted))
 	isFraction := func(number float64) bool { return number != math.Trunc(number) }
 	d.numbers = len(sorted)
 	d.serial = len(distinct) == len(sorted) && !slices.ContainsFunc(distinct, isFraction)
 
-	// A rare class must keep its own point.
+	// With few distinct numbers, each may be a class label, so even a rare number keeps its own point.
 	areClasses := len(distinct) <= keptCategories
 	for i, number := range sorted {
 		next := i + 1
@@ -72,8 +77,8 @@ func (d *distribution) setNumbers(sorted []float64) {
 	}
 }
 
-// isCommon reports whether the number that starts at index i exceeds minExactShare. Nothing is rounded up to such a
-// number, so that its share is exact.
+// isCommon reports whether the share of the number that starts at index i exceeds minExactShare. No smaller number is
+// rounded up to a common number, so the common number's share stays exact.
 func isCommon(sorted []float64, i int) bool {
 	end := i + int(minExactShare*float64(len(sorted)))
 	return end < len(sorted) && sorted[end] == sorted[i]
@@ -81,7 +86,7 @@ func isCommon(sorted []float64, i int) bool {
 
 // codeCounts counts the strings of a sampleColumn.
 type codeCounts struct {
-	// byCode has the number of rows at the index of each category's code.
+	// byCode[code] is the number of rows with that category's code.
 	byCode []int
 	// known is the sum of byCode, and unknown the number of rows with otherCode.
 	known, unknown int
@@ -104,7 +109,7 @@ func (c *sampleColumn) countCodes() codeCounts {
 func (c *sampleColumn) commonCodes(counts codeCounts) []uint16 {
 	minCount := 1
 	if len(c.categories) > keptCategories {
-		minCount = 2 // Among many strings, one that occurs once is an ID or text.
+		minCount = 2 // Among many strings, a string that occurs once is an ID or free text.
 	}
 	var codes []uint16
 	for code, count := range counts.byCode {
@@ -116,7 +121,8 @@ func (c *sampleColumn) commonCodes(counts codeCounts) []uint16 {
 	return codes[:min(len(codes), keptCategories)]
 }
 
-// recurringCodes reports, at the index of each code, whether it occurs in several parts of the period.
+// recurringCodes reports, indexed by code, whether a category occurs in more than one part of the period. parts holds
+// the part of each row.
 func (c *sampleColumn) recurringCodes(parts []uint16) []bool {
 	recurs := make([]bool, len(c.categories)+1)
 	isSeen := make([]bool, len(recurs))
@@ -147,7 +153,7 @@ func (d *distribution) setCategories(column *sampleColumn, counts codeCounts, co
 	}
 }
 
-// setAllCategories sets allCategories and turnover, if the sample has told enough of the strings apart.
+// setAllCategories sets allCategories and turnover, unless the share of otherCode reaches maxUnknownShare.
 func (d *distribution) setAllCategories(column *sampleColumn, counts codeCounts, parts []uint16) {
 	total := float64(counts.known + counts.unknown)
 	if float64(counts.known) <= (1-maxUnknownShare)*total {
@@ -164,6 +170,7 @@ func (d *distribution) setAllCategories(column *sampleColumn, counts codeCounts,
 	}
 }
 
+// present returns the number of rows whose value is not missing.
 func (d *distribution) present() int {
 	return d.numbers + d.strings
 }

@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// maxSteps is the number of equal steps that a range is divided into, at most. Each end may add a bin.
+	// maxSteps is the maximum number of equal-width bins for numbers. Each end of the range may add an open-ended bin.
 	maxSteps = 14
 	// maxCategoryBins is the number of strings that get a bin of their own.
 	maxCategoryBins = 8
 )
 
-// histogram returns bins that hold every value of both sides exactly once.
+// histogram returns disjoint bins that cover all values of the current period and of the reference.
 func (c *comparison) histogram() []Bin {
 	all := append(pool{c.current}, c.reference...)
 	bins := c.numberBins(all)
 
-	// The current period chooses first, so that a new one shows although the reference has more rows.
+	// Pick the current period's categories first, so that the larger reference does not crowd out a new category.
 	categories := commonCategories(pool{c.current}, maxCategoryBins/2)
 	for _, category := range commonCategories(all, maxCategoryBins) {
 		if len(categories) < maxCategoryBins && !slices.Contains(categories, category) {
@@ -100,7 +100,8 @@ func fewNumbers(p pool, limit int) ([]float64, bool) {
 	return slices.Sorted(maps.Keys(numbers)), true
 }
 
-// roundEdges returns ascending multiples of a round step from low to high, and the digits that tell them apart.
+// roundEdges returns bin edges from low to high, and the number of significant digits that distinguishes them. The
+// edges are ascending multiples of a round step, such as 0.2 or 50.
 func roundEdges(low, high float64) (edges []float64, digits int) {
 	least := high/maxSteps - low/maxSteps
 	size := max(math.Abs(low), math.Abs(high))

@@ -12,8 +12,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
-// findLastingFault looks for a column that became missing, of another type or stuck on a day of the reference, and
-// compares it with the days before that. Against all days, the fault would look ordinary.
+// findLastingFault looks for a fault that began during the reference and persists: the column became missing, changed
+// its type or got stuck. It compares the current period with only the days before the onset, because the faulty days
+// would make the fault look ordinary.
 func (c *comparison) findLastingFault() (Finding, bool) {
 	for _, fault := range c.possibleFaults() {
 		healthy, faulty := fault.divide(c.current, c.reference)
@@ -24,11 +25,13 @@ func (c *comparison) findLastingFault() (Finding, bool) {
 		before.dropIncidents()
 		variation := fault.variation(before.reference)
 		if len(healthy) < MinDays {
-			// A few healthy days may be the exception. They count only if the fault is steady after its first day.
+			// A few healthy days may be the exception. Trust them as a baseline only if the faulty days, apart from the
+			// first, vary little.
 			level := measure{reason: fault.reason, conditions: []Condition{fault.condition}, classes: fault.classes}
 			variation = max(variation, fault.variation(faulty[1:]), level.variation(faulty[1:]))
 		}
-		// divide leaves only days that vary by less than half of the change, so variationFactor would be too lenient.
+		// The healthy days from divide vary by less than half of the change, so every change would pass variationFactor.
+		// Use the stricter incidentFactor.
 		found := change{fault.difference(c.current, before.reference, fault.condition), fault.condition}
 		if found.size <= max(before.threshold(fault.measure), incidentFactor*variation) {
 			continue
@@ -41,12 +44,14 @@ func (c *comparison) findLastingFault() (Finding, bool) {
 	return Finding{}, false
 }
 
-// findOutage looks for a fault in all rows, which is a finding however much the column ordinarily varies.
+// findOutage looks for a fault that affects every row of the current period. Such an outage is drift, however much the
+// column ordinarily varies.
 func (c *comparison) findOutage() (Finding, bool) {
 	for _, fault := range c.possibleFaults() {
 		days := fault.usableDays(c.reference)
 		healthy, isOrdinary := fault.daysWithoutOutage(days)
-		// Two days are no proof: a calendar feature in another time zone varies on the days on which it changes.
+		// Two healthy days are too few: a calendar feature in another time zone, such as a holiday flag, varies within the
+		// two days on which it changes, and is constant on all others.
 		if !fault.fills(c.current) || isOrdinary || len(days) < MinDays || len(healthy) <= 2 {
 			continue
 		}
@@ -68,7 +73,8 @@ func (c *comparison) driftedSince(earlierDays int, m measure, found change) Find
 	return finding
 }
 
-// fault is a condition whose growth means that something is broken, and the measure that judges it.
+// fault pairs a condition whose growing share means a broken column, such as IsMissing, with the measure that judges
+// the growth.
 type fault struct {
 	measure
 	condition Condition
@@ -83,7 +89,8 @@ func (c *comparison) possibleFaults() []fault {
 	for _, value := range commonValues(c.current) {
 		faults = append(faults, fault{stuckMeasure, value})
 		if c.current.count(value) == c.current.present() {
-			// All other values are gone, and they may have been rare.
+			// The value fills the column. The vanished values may have been rare, so also judge the value as a class, to
+			// which minChange does not apply.
 			only := []Condition{value}
 			faults = append(faults, fault{measure{reason: ReasonStuck, conditions: only, classes: only}, value})
 		}
@@ -95,14 +102,16 @@ func (f fault) usableDays(days pool) pool {
 	return slices.DeleteFunc(slices.Clone(days), func(d *distribution) bool { return f.base(d) < minDayRows })
 }
 
+// fills reports whether the fault's condition holds in all of a period's rows that the measure counts.
 func (f fault) fills(d *distribution) bool {
 	return f.share(pool{d}, f.condition) == 1
 }
 
-// daysWithoutOutage returns the days that the fault does not fill. The fault is ordinary if it has ended more than
-// once, may be weekly, or is a change from one constant to another.
+// daysWithoutOutage returns the days before the current outage that the fault does not fill. isOrdinary is true if the
+// outage is no evidence of a broken column: several earlier outages have ended, outages may recur weekly, a change of
+// type restores the oldest day's type, or the column went from one constant to another.
 func (f fault) daysWithoutOutage(days pool) (healthy pool, isOrdinary bool) {
-	// A stale cache has another value now and then.
+	// A day that is stuck at another value belongs to the outage too, because a stale cache refreshes now and then.
 	isConstant := func(d *distribution) bool { return f.reason == ReasonStuck && !d.varies() }
 	onset := len(days)
 	for onset > 0 && (f.fills(days[onset-1]) || isConstant(days[onset-1])) {
@@ -120,9 +129,9 @@ func (f fault) daysWithoutOutage(days pool) (healthy pool, isOrdinary bool) {
 	return healthy, isOrdinary
 }
 
-// divide returns the days before the fault began, and the later days that have it. A day has the fault if it is closer
-// to the current period than to the healthiest day. Both results are nil if the fault comes and goes, as a weekly
-// pattern does.
+// divide splits the days at the onset of the fault, into the healthy days before it and the faulty days from it on. A
+// day is faulty if its share of the fault's condition is closer to the current period's than to the healthiest day's.
+// Both results are nil without an onset, or if the fault comes and goes, as a weekly pattern does.
 func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	days = f.usableDays(days)
 	size := 0.0
@@ -138,13 +147,13 @@ func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	days = days[start:]
 	onset := slices.IndexFunc(days, hasFault)
 	faulty = slices.DeleteFunc(slices.Clone(days), lacksFault)
-	// If the history begins like today, a few different days were an incident, and no repair. For a change of type,
-	// any number of days were, because neither type is known to be the right one.
+	// If the oldest days resemble the current period, fewer than MinDays different days after them were an incident, not
+	// a repair. For a change of type, any number of days were an incident, because the right type is unknown.
 	isIncident := start > 0 && (onset < MinDays || f.reason == ReasonType)
 	if onset < 0 || isIncident {
 		return nil, nil
 	}
-	// A weekly pattern pauses in every week, and is never absent for a whole one.
+	// Rule out a weekly pattern, which pauses in every week, and never pauses for a whole week.
 	pauses := len(days) - onset - len(faulty)
 	isSteady := pauses < max(1, (len(days)-onset)/7)
 	hasReturned := len(days)-len(faulty) >= MinDays && !slices.ContainsFunc(days[len(days)-MinDays:], lacksFault)
@@ -152,17 +161,19 @@ func (f fault) divide(current *distribution, days pool) (healthy, faulty pool) {
 	if !isSteady && !hasReturned && !isGrossAndNew {
 		return nil, nil
 	}
-	// The fault may have begun late on the day before.
+	// Leave out the day before the onset, because the fault may have begun late on that day.
 	return days[:max(onset-1, 1)], faulty
 }
 
-// hasBecomeStuck is false for a column that mostly had one value before too, such as a month or a version.
+// hasBecomeStuck reports whether a value took over a column that used to vary. It is false for a column that was
+// constant within most days of the reference, such as a month or a version.
 func (c *comparison) hasBecomeStuck(grown change) bool {
 	constantDays := slices.DeleteFunc(slices.Clone(c.reference), (*distribution).varies)
 	hasVaried := 2*len(constantDays) <= len(c.reference)
 	return hasVaried && (c.isStuck(grown.condition) || grown.size > grossChange)
 }
 
+// varies reports whether the period contains at least two distinct values.
 func (d *distribution) varies() bool {
 	values := commonValues(d)
 	return d.present() > 0 && (len(values) == 0 || d.count(values[0]) < d.present())

@@ -38,7 +38,7 @@ func (p Period) History() []Period {
 	return days
 }
 
-// Restrict returns the filter with this period instead of its own.
+// Restrict returns the filter with its time range replaced by the period.
 func (p Period) Restrict(filter table.Filter) table.Filter {
 	filter.Since, filter.Until = p.Since, p.Until
 	return filter

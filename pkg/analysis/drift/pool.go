@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// pool is the union of several periods.
+// pool combines one column's distributions from several periods, such as the days of the reference.
 type pool []*distribution
 
 func (p pool) sum(count func(*distribution) int) int {
@@ -22,7 +22,7 @@ func (p pool) sum(count func(*distribution) int) int {
 	return sum
 }
 
-// usableDays returns the periods that are large enough to tell anything by themselves.
+// usableDays returns the periods with at least minDayRows rows.
 func (p pool) usableDays() pool {
 	return slices.DeleteFunc(slices.Clone(p), func(d *distribution) bool { return d.rows < minDayRows })
 }
@@ -40,7 +40,7 @@ func allRows(d *distribution) int {
 	return d.rows
 }
 
-// quantiles returns the quantiles of the finite numbers at 0, 1, ... 100 %, or nil if there are none.
+// quantiles returns the 101 percentiles of the finite numbers, from 0 to 100 %, or nil without finite numbers.
 func (p pool) quantiles() []float64 {
 	type point struct {
 		number float64

@@ -15,16 +15,17 @@ const (
 	Drifted Verdict = "drifted"
 	// Usual means that the values were compared, and that no change stands out.
 	Usual Verdict = "usual"
-	// TooFewRows means that even a gross change could have gone unnoticed. It is no claim that nothing drifted.
+	// TooFewRows means that sampling noise could hide even a large change. It does not rule out drift.
 	TooFewRows Verdict = "too_few_rows"
-	// Partial means that something was not compared, and that the rest is usual. The notes say what. It is no claim
-	// that nothing drifted either.
+	// Partial means that some columns or rows were not compared, and that the rest is usual. Report.Notes names what was
+	// skipped. It does not rule out drift.
 	Partial Verdict = "partial"
-	// NotCompared is the verdict on one output whose values tell nothing about the model. A Report never has it.
+	// NotCompared is the verdict on an output whose values say nothing about the model, such as IDs or a constant. It
+	// applies only to a Finding, never to a Report.
 	NotCompared Verdict = "not_compared"
 )
 
-// Reason says how a column drifted. It holds no payload.
+// Reason says how a column drifted. It contains nothing from a payload.
 type Reason string
 
 // The reasons for the verdict Drifted.
@@ -36,15 +37,15 @@ const (
 	ReasonShifted    Reason = "shifted"      // The distribution changed in another way.
 )
 
-// Report is the result of Compare. Its Findings hold payload: names and values. All its numbers are finite.
+// Report is the result of Compare. Its Findings contain names and values from payloads. All its numbers are finite.
 type Report struct {
-	// Verdict is Drifted if any finding is, otherwise TooFewRows if any finding is or a side is empty, otherwise Partial
-	// or Usual.
+	// Verdict is Drifted if any finding drifted. Otherwise it is TooFewRows if any finding is TooFewRows or either sample
+	// is empty, Partial if IsPartial is true, and else Usual.
 	Verdict Verdict `json:"verdict"`
 	// Rows and ReferenceRows are the sizes of the samples.
 	Rows          int `json:"rows"`
 	ReferenceRows int `json:"reference_rows"`
-	// ReferencePeriods is the number of reference summaries that have rows, such as days.
+	// ReferencePeriods counts the periods of the reference, such as days, that contain rows.
 	ReferencePeriods int `json:"reference_periods"`
 	// VariationKnown is false with fewer than MinDays days of history. An ordinary change may then count as drift.
 	VariationKnown bool `json:"variation_known"`
@@ -52,7 +53,7 @@ type Report struct {
 	IsPartial bool `json:"partial,omitempty"`
 	// Notes are whole sentences about the limits of this comparison, to be shown with it. They may name columns.
 	Notes []string `json:"notes,omitempty"`
-	// Findings has the features and then the outputs, each in the order of their first appearance.
+	// Findings lists the features and then the outputs, each in the order of their first appearance.
 	Findings []Finding `json:"findings"`
 }
 
@@ -61,7 +62,8 @@ func (r *Report) Drifted() []Finding {
 	return slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Verdict != Drifted })
 }
 
-// skip records that something was not compared. Call it after the verdict is set.
+// skip adds a note on something that was not compared, and marks the report as partial. Call skip after the verdict is
+// set.
 func (r *Report) skip(note string) {
 	r.Notes = append(r.Notes, note)
 	r.IsPartial = true
@@ -80,12 +82,12 @@ type Finding struct {
 	Sentence string `json:"sentence"`
 	// Condition selects the rows behind the sentence. It is set if the verdict is Drifted.
 	Condition *Condition `json:"condition,omitempty"`
-	// Histogram has up to 26 bins: ranges of numbers in ascending order, then categories, then missing values.
+	// Histogram holds up to 26 bins: ranges of numbers in ascending order, then categories, then missing values.
 	Histogram []Bin `json:"histogram"`
 
 	// isContentIgnored reports that the values look like text, IDs or a counter, and so could not have drifted.
 	isContentIgnored bool
-	// isConstant reports that the period and the reference together have at most one value.
+	// isConstant reports that the current period and the reference together contain at most one distinct value.
 	isConstant bool
 }
 
@@ -95,7 +97,8 @@ type Bin struct {
 	Label string `json:"label"`
 	// Condition selects the values in the bin.
 	Condition Condition `json:"condition"`
-	// Current and Usual are shares of all rows, from 0 to 1. Each adds up to 1 over the bins, if there are rows.
+	// Current and Usual are the bin's shares of all rows in the current period and in the reference, from 0 to 1. Each
+	// adds up to 1 over the bins, if there are rows.
 	Current float64 `json:"current"`
 	Usual   float64 `json:"usual"`
 }
@@ -116,7 +119,7 @@ const (
 // Condition is a predicate on the values of one column. It survives a round trip through JSON.
 type Condition struct {
 	Operator Operator `json:"operator"`
-	// Min and Max are finite. Nil means unbounded, which includes the infinity.
+	// Min and Max are finite. Nil means unbounded, so that an infinite value is within that bound.
 	Min        *float64 `json:"min,omitempty"`
 	Max        *float64 `json:"max,omitempty"`
 	Categories []string `json:"categories,omitempty"`

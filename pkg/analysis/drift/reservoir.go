@@ -16,36 +16,40 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// reservoir keeps the MaxRows rows with the lowest hashes, so the order in which they arrive does not matter. The zero
-// value is empty.
+// reservoir is a bottom-k sample: it keeps the MaxRows rows with the lowest hashes, whatever their order of arrival.
+// The zero value is empty.
 type reservoir struct {
 	rows rowHeap
-	// featureNames and outputNames are the column names of the last exchange. The next one probably has the same.
+	// featureNames and outputNames are the column names of the last exchange. The next exchange reuses these slices if
+	// its names are equal.
 	featureNames, outputNames []string
-	// knownNames has the one copy of each name, up to maxKnownNames.
+	// knownNames interns up to maxKnownNames column names.
 	knownNames map[string]string
-	// omittedFeatures could not be read in some exchange. They count as missing in its rows.
+	// omittedFeatures lists the features that could not be read in some exchange. They count as missing in that
+	// exchange's rows.
 	omittedFeatures []string
-	// hasCSV is true if a body was CSV, in which a number cannot be told from a string of digits.
+	// hasCSV is true if a body was CSV, in which a number cannot be distinguished from a string of digits.
 	hasCSV bool
 }
 
-// maxKnownNames bounds the names in a reservoir. A body of 1 KiB can spell 100 KiB of them, with a named list.
+// maxKnownNames bounds the names in a reservoir. A body of 1 KiB can expand to 100 KiB of names, because each element
+// of a list repeats the list's name.
 const maxKnownNames = 2 * maxFindings
 
-// periodParts is the number of parts that a period is divided into by time. With more, sessions would span parts,
-// and pass for categories. With fewer, rare categories would stay within one, and pass for IDs.
+// periodParts is the number of consecutive parts, with about equally many rows, that a period is divided into. Strings
+// that occur in only one part suggest IDs. With more parts, session IDs would span parts, and pass for categories. With
+// fewer, rare categories would stay within one part, and pass for IDs.
 const periodParts = 4
 
-// omittedName stands for the names beyond maxKnownNames. A Sample reports it as omitted, because it is too long.
+// omittedName replaces the names beyond maxKnownNames. It exceeds maxNameBytes, so a Sample reports an omitted column.
 var omittedName = strings.Repeat(".", maxNameBytes+1)
 
 type sampledRow struct {
 	hash float64
-	// request identifies the exchange, and is empty if that has one row.
+	// request identifies the exchange. It is empty if the exchange contains only one row.
 	request string
 	time    table.Timestamp
-	// isOutputKnown is false if the table does not have the response. Otherwise outputs without names are missing.
+	// isOutputKnown is the result of the function isOutputKnown. If it is true, an absent output counts as missing.
 	isOutputKnown     bool
 	features, outputs namedCells
 }
@@ -55,16 +59,16 @@ type namedCells struct {
 	packedCells
 }
 
-// packedCells is a copy of some cells in a quarter of their size.
+// packedCells stores cells in about a quarter of the memory of a []rows.Cell.
 type packedCells struct {
-	// numbers has NaN for a cell that is not a number.
+	// numbers holds one element per cell, which is NaN if the cell is not a number.
 	numbers []float64
-	// categories ends with the last cell that has one.
+	// categories is indexed like numbers, but ends at the last cell that is a category.
 	categories []string
 }
 
 func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
-	// One column more than a Sample holds lets it report that some were omitted.
+	// Keep one column more than a Sample holds, so that the Sample reports the omission.
 	r.featureNames = r.shareNames(r.featureNames, batch.Features.Names, MaxColumns+1)
 	r.outputNames = r.shareNames(r.outputNames, batch.Outputs.Names, maxOutputs+1)
 	r.hasCSV = r.hasCSV || x.RequestBody().IsCSV() || x.ResponseBody().IsCSV()
@@ -78,7 +82,7 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 		request = x.Key().String()
 	}
 	for i := range batch.Count {
-		// Seed 0 chose the exchange.
+		// Start at seed 1, because the hash with seed 0 already selected the exchange for the sample.
 		hash := x.Key().Hash(uint64(i) + 1)
 		var row *sampledRow
 		switch {
@@ -97,9 +101,10 @@ func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 	}
 }
 
-// isOutputKnown is false if the outputs are absent only because the response was not logged, or was redacted.
+// isOutputKnown reports whether the table shows what the model returned, even if that was nothing. It is false if the
+// outputs are absent only because the response was not logged, was redacted, or only acknowledges a job.
 func isOutputKnown(x *table.Exchange, batch *rows.Batch) bool {
-	const statusAccepted = 202 // The response is the receipt for a job.
+	const statusAccepted = 202 // The response only acknowledges an asynchronous job.
 	if x.Status == statusAccepted && !x.HasFailed() {
 		return false
 	}
@@ -107,7 +112,7 @@ func isOutputKnown(x *table.Exchange, batch *rows.Batch) bool {
 	return isIntact || x.HasFailed() || batch.Outputs.Problem == rows.ProblemNone
 }
 
-// shareNames returns a copy of the first names, or the previous copy if that is equal.
+// shareNames returns a copy of the first limit names. It returns previous if that is equal, so that rows share a slice.
 func (r *reservoir) shareNames(previous, names []string, limit int) []string {
 	names = names[:min(len(names), limit)]
 	if slices.Equal(previous, names) {
@@ -135,7 +140,7 @@ func (r *reservoir) intern(name string) string {
 	return name
 }
 
-// pack replaces the cells with the first len(names) of the given ones.
+// pack replaces p's contents with the names and the first len(names) cells.
 func (p *namedCells) pack(names []string, cells []rows.Cell) {
 	p.names = names
 	p.packedCells = packedCells{numbers: slices.Grow(p.numbers[:0], len(names))}
@@ -144,7 +149,7 @@ func (p *namedCells) pack(names []string, cells []rows.Cell) {
 	}
 }
 
-// unpack appends the cells whose names are included. Nil includes all.
+// unpack appends the cells whose names are in included, or all cells if included is nil.
 func (p *namedCells) unpack(cells []Cell, isOutput bool, included map[string]bool) []Cell {
 	for i, name := range p.names {
 		if included == nil || included[name] {
@@ -183,7 +188,7 @@ func (r *reservoir) sorted() []*sampledRow {
 	return rows
 }
 
-// summarize returns the summaries of the included columns. Nil includes all.
+// summarize returns summaries of the columns in included, or of all columns if included is nil.
 func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summary) {
 	var featureSample, outputSample Sample
 	var cells []Cell
@@ -208,7 +213,7 @@ func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summ
 	return featureSample.Summarize(), outputSample.Summarize()
 }
 
-// countWithoutOutput returns the number of rows that are known to have got no value in any output.
+// countWithoutOutput counts the rows whose response is known, but contains no value for any output.
 func (r *reservoir) countWithoutOutput() int {
 	count := 0
 	for _, row := range r.rows {

@@ -12,18 +12,21 @@ import (
 )
 
 const (
-	// minChange is the smallest change of a share that counts as drift.
+	// minChange is the minimum effect size: a share must move by more than 5 percentage points to count as drift.
 	minChange = 0.05
 	// minRatio replaces minChange for a class whose share is below minChange: the share must double or halve.
 	minRatio = 2
-	// falseAlarmRate bounds how often sampling noise alone makes a measure drift in any column.
+	// falseAlarmRate is the significance level of each measure, across all columns: it bounds the probability that
+	// sampling noise alone makes the measure report drift in any column.
 	falseAlarmRate = 0.01
-	// variationFactor is how many times a change must exceed the largest change of a day in the history. If that day
-	// moved a share by 3 points, a period must move it by more than 6.
+	// variationFactor is the factor by which a change must exceed the largest daily change in the history. If one day
+	// moved a share by 3 percentage points, the current period must move it by more than 6.
 	variationFactor = 2
-	// incidentFactor is how many times a day must exceed the weekly variation to be left out of the history.
+	// incidentFactor is the factor by which a day's change must exceed the change that occurs once a week, for the day to
+	// be dropped from the history as an outlier.
 	incidentFactor = 3
-	// grossChange is the change of a share that must stand out from the noise for the verdict Usual.
+	// grossChange is the change of a share that the samples must be large enough to detect. If sampling noise exceeds
+	// grossChange, the verdict is TooFewRows instead of Usual.
 	grossChange = 0.3
 )
 
@@ -31,11 +34,11 @@ const (
 type comparison struct {
 	current   *distribution
 	reference pool
-	// columns is the number of columns that are judged, each of which is a chance for a false alarm.
+	// columns is the number of columns that are judged, for the Bonferroni correction of falseAlarmRate.
 	columns int
 	// quantiles are the reference's quantiles at 0, 1, ... 100 %.
 	quantiles []float64
-	// vocabulary is nil unless the column has categories.
+	// vocabulary is nil unless the column's strings can be compared as categories.
 	vocabulary *vocabulary
 }
 
@@ -49,30 +52,32 @@ func newComparison(current *distribution, reference pool, columns int) *comparis
 	}
 }
 
-// measure is one way in which a period can differ from others: the largest change in the share of some conditions.
+// measure is a test statistic for the difference between a period and other periods: the largest change in the share of
+// rows that satisfy any one of its conditions.
 type measure struct {
 	reason Reason
 	// conditions apply to every period.
 	conditions []Condition
-	// ownConditions, if set, replaces conditions: it derives them from a period's own values. Only an increase in
-	// their share counts.
+	// ownConditions, if set, replaces conditions with those that it derives from a period's own values. The test is then
+	// one-sided: only an increase of a share counts.
 	ownConditions func(*distribution) []Condition
-	// size, if set, replaces both. It compares a period with the rest of the reference, and explain gives the condition
-	// and the sentence for the current period.
+	// size, if set, replaces conditions and ownConditions. It returns the statistic for a period against the rest of the
+	// reference. explain then returns the condition and the sentence for the current period.
 	size    func(*distribution) float64
 	explain func() (Condition, string)
-	// classes is set if the only condition is a rare class. It has all classes of the column.
+	// classes is set if the measure tests one rare class. It lists all classes of the column.
 	classes []Condition
 }
 
-// The measures that tell of a broken column, and not of a change in the world.
+// These measures indicate a broken column, rather than a change in the population.
 var (
 	missingMeasure = measure{reason: ReasonMissing, conditions: []Condition{{Operator: IsMissing}}}
 	typeMeasure    = measure{reason: ReasonType, conditions: []Condition{{Operator: InRange}}}
 	stuckMeasure   = measure{reason: ReasonStuck, ownConditions: commonValues}
 )
 
-// base returns the number of rows that shares refer to. Missing values do not affect the other measures.
+// base returns the denominator of the measure's shares: all rows for ReasonMissing, and otherwise the rows with a
+// value, so that missing values affect only one measure.
 func (m measure) base(d *distribution) int {
 	if m.reason == ReasonMissing {
 		return d.rows
@@ -84,8 +89,9 @@ func (m measure) share(p pool, condition Condition) float64 {
 	return float64(p.count(condition)) / float64(max(1, p.sum(m.base)))
 }
 
-// difference returns how much more common a condition is in a period than in others. For a rare class, it uses the
-// arcsine transformation, which gives every share the noise that one of 50 % has.
+// difference returns a condition's share in a period minus its share in the other periods. For a rare class, both
+// shares first get the variance-stabilizing arcsine transformation, which gives every share the standard error of a
+// share of 50 %.
 func (m measure) difference(d *distribution, others pool, condition Condition) float64 {
 	share, usual := m.share(pool{d}, condition), m.share(others, condition)
 	if m.classes != nil {
@@ -94,7 +100,8 @@ func (m measure) difference(d *distribution, others pool, condition Condition) f
 	return share - usual
 }
 
-// change is a difference in the share of a condition. The condition is the one that became more common.
+// change is a difference in the share of a condition. Of a condition and its opposite, it names the one that became
+// more common.
 type change struct {
 	size      float64
 	condition Condition
@@ -151,7 +158,7 @@ func (c *comparison) judge() Finding {
 	return finding
 }
 
-// isConstant reports whether all values are the same, in the period and in the reference.
+// isConstant reports whether the current period and the reference together contain at most one distinct value.
 func (c *comparison) isConstant() bool {
 	all := append(pool{c.current}, c.reference...)
 	present := all.sum((*distribution).present)
@@ -159,7 +166,8 @@ func (c *comparison) isConstant() bool {
 	return present == 0 || slices.ContainsFunc(commonValues(c.current), isOnlyValue)
 }
 
-// threshold returns the smallest change that is both relevant and beyond sampling noise.
+// threshold returns the size that a change must exceed: the larger of minChange and the sampling noise. For a rare
+// class, only the noise applies.
 func (c *comparison) threshold(m measure) float64 {
 	if m.classes != nil {
 		return c.noise(m)
@@ -178,12 +186,12 @@ func (c *comparison) drifted(m measure, found change) Finding {
 	return finding
 }
 
-// measures returns the measures in the order in which they explain a change best.
+// measures returns the column's measures, the most specific first. The first that detects a change explains it.
 func (c *comparison) measures() []measure {
 	measures := []measure{missingMeasure, typeMeasure, stuckMeasure}
 	shift := measure{reason: ReasonShifted}
 	if c.quantiles != nil && !c.isSequence() {
-		// The extremes are left out, so that one outlier does not widen the range.
+		// Use the 1st and 99th percentiles, so that one outlier does not widen the range.
 		low, high := c.quantiles[1], c.quantiles[99]
 		outside := Condition{Operator: OutOfRange, Min: finite(low - (high - low)), Max: finite(high + (high - low))}
 		measures = append(measures, measure{
@@ -266,7 +274,7 @@ func (m measure) largestChange(d *distribution, others pool) change {
 	return largest
 }
 
-// opposite returns the condition that becomes more common when one of a measure's conditions becomes rarer.
+// opposite returns the complement of a measure's condition, whose share rises when the condition's share falls.
 func opposite(c Condition) Condition {
 	switch {
 	case c.Operator == IsMissing:
@@ -281,15 +289,16 @@ func opposite(c Condition) Condition {
 	return c
 }
 
-// variation returns the most that a day differs from the others.
+// variation returns the largest of the dailyChanges, or 0 without days.
 func (m measure) variation(days pool) float64 {
 	return slices.Max(append(m.dailyChanges(days), 0))
 }
 
-// dailyChanges returns how much each day differs from the others.
+// dailyChanges returns the measure's statistic for each day against all other days (leave-one-out). It is 0 for a day
+// on which the measure counts fewer than minDayRows rows.
 func (m measure) dailyChanges(days pool) []float64 {
 	if m.classes != nil {
-		// A rare class has too little history of its own, so all classes tell how much one can vary.
+		// A rare class occurs too seldom to estimate its own variation, so use the largest change of any class.
 		m.conditions = m.classes
 	}
 	changes := make([]float64, len(days))
@@ -303,8 +312,8 @@ func (m measure) dailyChanges(days pool) []float64 {
 	return changes
 }
 
-// dropIncidents removes days from the reference that stand far out. Otherwise one broken day would make the same fault
-// look ordinary for four weeks. What happens once a week is not an incident, so at most three days of 28 are removed.
+// dropIncidents removes outlier days from the reference. Otherwise one broken day would make the same fault look
+// ordinary for four weeks. A weekly event is not an incident, so at most three days of 28 are removed.
 func (c *comparison) dropIncidents() {
 	weeks := len(c.reference.usableDays()) / 7
 	if weeks < 2 {
@@ -330,21 +339,22 @@ func (c *comparison) dropIncidents() {
 	}
 }
 
-// noise returns the change that sampling alone rarely exceeds, by the inequalities of Dvoretzky-Kiefer-Wolfowitz and
-// of McDiarmid. It is infinite without rows.
+// noise returns the measure's critical value: the change that sampling alone exceeds with a probability of at most
+// falseAlarmRate, by the inequalities of Dvoretzky-Kiefer-Wolfowitz and of McDiarmid. It is infinite without rows.
 func (c *comparison) noise(m measure) float64 {
 	exponent := math.Log(2*float64(c.columns)/falseAlarmRate) / 2
 	if m.classes != nil {
-		// Each class is another chance. And near a count of 0, Chernoff's bound needs twice the exponent.
+		// The Bonferroni correction also counts each class. Near a count of 0, Chernoff's bound needs twice the exponent.
 		exponent = math.Log(2 * float64(c.columns*len(m.classes)) / falseAlarmRate)
 	}
 	return math.Sqrt(exponent) * c.standardError(m, c.current)
 }
 
-// standardError returns sqrt(1/n + 1/m) for the rows of a period and of the reference. Rows of a request count for
-// less the more alike they are (Kish's design effect).
+// standardError returns sqrt(1/n + 1/m), where n and m are the effective sample sizes of a period and of the reference:
+// the rows divided by Kish's design effect. For example, 100 identical rows of each request count as one.
 func (c *comparison) standardError(m measure, period *distribution) float64 {
-	// The reference is preferred, because a fault in some requests also makes their rows alike.
+	// Estimate the correlation from the reference if possible, because a fault in some requests inflates the correlation
+	// of the current period.
 	batched := slices.DeleteFunc(slices.Clone(c.reference), func(d *distribution) bool { return !d.batched })
 	if len(batched) == 0 {
 		batched = pool{c.current}
@@ -367,7 +377,7 @@ func (c *comparison) standardError(m measure, period *distribution) float64 {
 	return math.Sqrt(1/effectiveRows(period) + 1/referenceRows)
 }
 
-// isSequence reports whether the column is a counter or a Unix time, which grows by its nature.
+// isSequence reports whether the column is a counter or a Unix time, whose growth is not drift.
 func (c *comparison) isSequence() bool {
 	points := c.current.points
 	if c.quantiles == nil || len(points) < 2 {
@@ -382,6 +392,6 @@ func (c *comparison) isSequence() bool {
 		}
 	}
 	isSerial := c.current.serial && !slices.ContainsFunc(c.reference, func(d *distribution) bool { return !d.serial })
-	// A change of unit also moves all values, but it widens their range.
+	// A change of unit can also move all values above the reference's, but unlike counting, it widens their range.
 	return isSerial && low > usualHigh && high-low < 10*(usualHigh-usualLow)
 }

@@ -20,16 +20,17 @@ import (
 const (
 	// MaxRows is the number of rows that a Sample holds.
 	MaxRows = 10_000
-	// MaxColumns is the number of features that a Sample holds. It holds maxOutputs outputs besides.
+	// MaxColumns is the number of features that a Sample holds. Up to maxOutputs outputs come on top.
 	MaxColumns = 500
 
 	maxOutputs = 20
-	// Each column of a Sample tells ownCategories distinct strings apart, and all columns share room for more.
+	// Each column of a Sample can store ownCategories distinct strings. Further strings draw on sharedCategories, a
+	// budget for all columns together.
 	ownCategories    = 100
 	sharedCategories = 50_000
 	// maxCategoryBytes is the length to which a string is abridged.
 	maxCategoryBytes = 100
-	// maxNameBytes is the length of the longest name of a column.
+	// maxNameBytes bounds a column's name. A column with a longer name is omitted.
 	maxNameBytes = 256
 )
 
@@ -57,8 +58,8 @@ func Number(number float64) Value {
 	return Value{number: number, isNumber: true}
 }
 
-// Category returns a categorical value, such as "red" or "true". The empty string is missing. A long one is
-// abridged, and ends in a checksum that tells it from others.
+// Category returns a categorical value, such as "red" or "true". The empty string is missing. A string of more than 100
+// bytes is abridged, and ends in a checksum that distinguishes it from others with its prefix.
 func Category(category string) Value {
 	if len(category) > maxCategoryBytes {
 		checksum := fmt.Sprintf("… %08x", hashCategory(category))
@@ -67,7 +68,8 @@ func Category(category string) Value {
 	return Value{category: category}
 }
 
-// redactedCategory marks a value that redaction has removed. No real category equals it, because it is not UTF-8.
+// redactedCategory marks a value that redaction has removed. The marker is invalid UTF-8, so no real category equals
+// it.
 const redactedCategory = "\xff"
 
 func (v Value) isMissing() bool {
@@ -81,32 +83,34 @@ type Cell struct {
 }
 
 // Sample collects the rows of one period. The zero value is an empty sample. It takes 8 bytes per number and 2 per
-// category, so keep one at a time, and its Summary afterwards. It is not safe for concurrent use.
+// category, so hold one Sample at a time, and then keep only its Summary. A Sample is not safe for concurrent use.
 type Sample struct {
 	columns []*sampleColumn
 	byName  map[Column]*sampleColumn
 	outputs int
-	// shared is the used part of sharedCategories.
+	// shared counts the strings that draw on sharedCategories.
 	shared int
-	// omitted is true if a column did not fit.
+	// omitted is true if a column exceeded MaxColumns, maxOutputs or maxNameBytes.
 	omitted bool
-	// batches has the index of the request of each row.
+	// batches identifies each row's request, by the index of the request's first row.
 	batches  []uint16
 	requests map[string]uint16
-	// parts says for each row in which part of the period it lies. An ID, such as a session's, tends to stay in one part.
+	// parts holds the part of the period that each row falls in. An ID, such as a session's, tends to occur in only one
+	// part, whereas a category recurs.
 	parts []uint16
 }
 
-// sampleColumn has one element per row in each slice, up to the last row with a value of that type.
+// sampleColumn stores one column's values. numbers and codes are indexed by row, and each ends at the last row with a
+// value of its type.
 type sampleColumn struct {
 	Column
-	// numbers has NaN in rows without a number.
+	// numbers holds NaN for a row without a number.
 	numbers []float64
-	// codes has 0 in rows without a string, otherCode, or 1 + an index of categories.
+	// codes holds 1 + the index of the row's string in categories, 0 for a row without a string, or otherCode.
 	codes      []uint16
 	categories []string
 	codeOf     map[string]uint16
-	// redacted counts the redacted values, which the slices have as missing.
+	// redacted counts the redacted values, which numbers and codes store as missing.
 	redacted int
 }
 
@@ -132,14 +136,15 @@ func (s *Sample) Rows() int {
 	return len(s.batches)
 }
 
-// Add adds a row, or returns false if the sample has MaxRows rows already. The caller chooses the rows, evenly over the
-// period. Rows of one batch must have the same request, because they may not be independent. An empty request marks an
-// independent row. A column without a cell is missing in this row. Add keeps no reference to its arguments.
+// Add adds a row, or returns false if the sample already holds MaxRows rows. The caller must sample the rows evenly
+// over the period. request identifies the row's request: rows of one batch must share it, because they may be
+// correlated. An empty request marks an independent row. A column without a cell is missing in this row. Add keeps no
+// reference to its arguments.
 func (s *Sample) Add(request string, cells []Cell) bool {
 	if s.Rows() == MaxRows {
 		return false
 	}
-	// Without times, each request is a part.
+	// Add knows no times, so each request counts as its own part of the period.
 	s.addToPart(s.batch(request), request, cells)
 	return true
 }
@@ -170,7 +175,7 @@ func (s *Sample) batch(request string) uint16 {
 	return batch
 }
 
-// column finds or adds a column, which is probably at the given position. It returns nil if there is no room.
+// column finds or adds the named column, and tries position first. It returns nil if the column exceeds a limit.
 func (s *Sample) column(position int, name Column) *sampleColumn {
 	if position < len(s.columns) && s.columns[position].Column == name {
 		return s.columns[position]
@@ -200,7 +205,7 @@ func (s *Sample) column(position int, name Column) *sampleColumn {
 	return column
 }
 
-// set keeps the first value if a row names a column twice.
+// set stores a row's value in a column. If a row names the column twice, the first value wins.
 func (s *Sample) set(c *sampleColumn, row int, value Value) {
 	if value.isMissing() || len(c.numbers) > row || len(c.codes) > row {
 		return

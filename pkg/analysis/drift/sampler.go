@@ -15,14 +15,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// How many exchanges of a period are read. Rows of one batch tend to be alike, so many exchanges are better than few.
+// These constants bound the exchanges that are read from a period. Rows of one request tend to be correlated, so a
+// sample should span many exchanges.
 const (
-	// minExchanges are read first, and tell how large the requests are.
+	// minExchanges is the size of the pilot sample, which estimates the rows and bytes per exchange.
 	minExchanges = 20
-	// spreadExchanges are read even if fewer have MaxRows rows, unless they have more than maxDecodedRows.
+	// spreadExchanges is how many exchanges are read even if fewer would yield MaxRows rows. maxDecodedRows and
+	// maxDecodedBytes take precedence.
 	spreadExchanges = 200
 	maxDecodedRows  = 20 * MaxRows
-	// maxDecodedBytes limits requests that are large for their number of rows, such as images.
+	// maxDecodedBytes bounds the bytes read when requests are large for their number of rows, as images are.
 	maxDecodedBytes = 128 << 20
 )
 
@@ -34,9 +36,9 @@ type sampler struct {
 
 	problems   map[rows.Problem]int
 	unreadable table.UnreadableFiles
-	// omitted counts the exchanges by the columns that were omitted from them, as "NAME (PROBLEM)".
+	// omitted counts the exchanges in which a column could not be read. Its keys are "NAME (PROBLEM)".
 	omitted map[string]int
-	// withoutRows counts the exchanges that gave no rows, and responses those that have a response or have failed.
+	// withoutRows counts the exchanges that decoded to no rows, and responses those that got a response or failed.
 	withoutRows, responses int
 }
 
@@ -50,7 +52,7 @@ func (d *Detector) newSampler(service Service) *sampler {
 	}
 }
 
-// progress is what has been read of a period.
+// progress counts what has been read from a period so far.
 type progress struct {
 	exchanges, rows int
 	bytes           int64
@@ -70,14 +72,14 @@ func (p progress) wantedExchanges() float64 {
 	return max(min(wanted, MaxRows, maxDecodedRows/rowsEach, maxDecodedBytes/bytesEach), minExchanges)
 }
 
-// visit calls add for each readable exchange in the sample of a period. The rows are valid only during the call. It
-// returns how many exchanges the period has, and how many it read.
+// visit calls add for each readable exchange in the sample of a period. The batch is valid only during that call. visit
+// returns the number of exchanges in the period, and the number that it read.
 //
-// The table does not know how many rows an exchange has, so the sample grows in steps. Each covers the whole period.
+// The table does not record the rows per exchange, so the sample grows in steps. Each step samples the whole period.
 func (s *sampler) visit(
 	ctx context.Context, period Period, add func(*table.Exchange, *rows.Batch),
 ) (total, sampled int, err error) {
-	// A step that ends a little short is not worth another pass over the files.
+	// A sample that reaches this share of the wanted size is not worth another pass over the files.
 	const enough = 0.8
 
 	if err := period.validate(); err != nil {
@@ -98,7 +100,7 @@ func (s *sampler) visit(
 		}
 		query.Sample.From = query.Sample.To
 		query.Sample.To = min(query.Sample.From+missing/float64(count.Exchanges), 1)
-		// Whoever would get most exchanges expects all.
+		// If the sample would cover most exchanges, read them all: users expect a small period to be read in full.
 		if query.Sample.To > enough {
 			query.Sample.To = 1
 		}
@@ -139,7 +141,7 @@ func (s *sampler) readStep(
 }
 
 func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
-	// Without a response event there are no outputs to read. With logger.mode request, that is so for all exchanges.
+	// Unreadable outputs are no problem if no response was logged, which is always so with logger.mode request.
 	hasNoResponse := batch.Count > 0 && x.Failed == nil
 	if batch.Outputs.Problem != rows.ProblemNone && !hasNoResponse {
 		s.problems[batch.Outputs.Problem]++
@@ -158,7 +160,8 @@ func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
 	}
 }
 
-// summarizeBaseline holds the rows of one period at a time. It reads nothing unless there is something to compare.
+// summarizeBaseline summarizes each period of the baseline, with only one period's rows in memory at a time. It reads
+// nothing unless isNeeded is true.
 func (s *sampler) summarizeBaseline(
 	ctx context.Context, query Query, isNeeded bool,
 ) (features, outputs []*Summary, err error) {

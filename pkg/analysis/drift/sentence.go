@@ -13,7 +13,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 )
 
-// describe puts a change into words. It refines the reason of the measure that found it.
+// describe returns the reason and the sentence for a change. The reason is the measure's, except that ReasonStuck
+// becomes ReasonShifted if the value only became more common.
 func (c *comparison) describe(m measure, largest change) (Reason, string) {
 	reason, condition := m.reason, largest.condition
 	if m.classes != nil && reason == ReasonShifted {
@@ -46,7 +47,9 @@ func (c *comparison) describe(m measure, largest change) (Reason, string) {
 	}
 }
 
-// isStuck tells a value that took over from one that merely became more common, such as one side of a boolean.
+// isStuck reports whether a value took over the column, rather than only becoming more common, as one side of a boolean
+// may. The value must fill 95 % of the rows that are not missing, or else exceed 3 times its own usual share and reach
+// 1.5 times the usual share of each value that was common in the reference's last period.
 func (c *comparison) isStuck(value Condition) bool {
 	share := c.currentShare(value)
 	if share >= 0.95*c.currentShare(Condition{Operator: IsPresent}) {
@@ -69,7 +72,7 @@ func (c *comparison) describeShift(largest change) string {
 		return c.shares("other than "+formatValue(condition), condition)
 	}
 
-	// The median says little if it is the spread or a tail that changed.
+	// Quote the medians only if the shift shows at the median. A change of the spread or of a tail does not.
 	median := c.quantiles[50]
 	atMedian := measure{conditions: []Condition{{Operator: OutOfRange, Max: &median}}}
 	quantiles := pool{c.current}.quantiles()
@@ -117,7 +120,7 @@ func formatValue(c Condition) string {
 	}
 }
 
-// formatApart formats two numbers with two significant digits, or as many as it takes to show their difference.
+// formatApart formats two numbers with two significant digits, or with as many as distinguish them.
 func formatApart(a, b float64) [2]string {
 	digits := 2
 	for digits < 17 && a != b && math.Abs(a-b) < max(math.Abs(a), math.Abs(b))*math.Pow10(1-digits) {

@@ -22,12 +22,12 @@ const (
 	MaxServices = 200
 	// maxGroups bounds the groups of exchanges that are examined, because clients choose the names of models.
 	maxGroups = 25 * MaxServices
-	// probeExchanges is how many of its newest exchanges tell whether a service is predictive.
+	// probeExchanges is how many of a service's newest exchanges are read to decide whether the service is predictive.
 	probeExchanges = 20
 )
 
-// Service is one predictive model of one tenant: the exchanges that have the same features. A field is empty if the
-// exchanges have no such value.
+// Service is one predictive model of one tenant: a group of exchanges that are expected to share their features. A
+// field is empty if the exchanges lack that attribute.
 type Service struct {
 	Namespace string `json:"namespace,omitempty"`
 	// Team is set only with [Detector.TeamBy].
@@ -36,13 +36,13 @@ type Service struct {
 	Component string `json:"component,omitempty"`
 	Model     string `json:"model,omitempty"`
 
-	// Exchanges counts those that matched the filter of [Detector.Services].
+	// Exchanges counts the service's exchanges that matched the filter passed to [Detector.Services].
 	Exchanges int `json:"-"`
 	// Filter is that filter, narrowed to this service, and without its period.
 	Filter table.Filter `json:"-"`
 
 	teamBy string
-	// isOnlyModel is true if the exchanges that name no model belong to this one.
+	// isOnlyModel is true if Model is the service's only model, so that exchanges without a model name belong to it.
 	isOnlyModel bool
 	// featureNames is the newest value of the attribute featurenames.
 	featureNames string
@@ -70,15 +70,17 @@ func (s Service) String() string {
 	return name + " (" + strings.Join(details, ", ") + ")"
 }
 
-// includes is exact where Filter is not: a filter cannot ask for NULL, and only excludes the values that were seen.
+// includes reports whether an exchange belongs to the service. Filter alone can match too much: it cannot select an
+// empty field, so it excludes only the other values that Services saw.
 func (s Service) includes(x *table.Exchange) bool {
 	isOfTenant := x.Namespace == s.Namespace && (s.teamBy == "" || x.Metadata[s.teamBy] == s.Team)
 	isOfModel := x.Model == s.Model || x.Model == "" && s.isOnlyModel
 	return isOfTenant && x.Service == s.Name && x.Component == s.Component && isOfModel
 }
 
-// existenceFilter selects the exchanges that prove that a model exists, in the filter's period or its history. A client
-// that misspells a name must not create a model, and a model that has begun to answer 404 must not vanish.
+// existenceFilter selects the exchanges that prove that a model exists: those with a status other than 404, in the
+// filter's period or the HistoryDays before. Thus a client's misspelled name creates no model, and a model that has
+// begun to answer 404 stays listed.
 func existenceFilter(filter table.Filter) table.Filter {
 	if !filter.Since.IsZero() {
 		filter.Since = filter.Since.AddDate(0, 0, -HistoryDays)
@@ -92,7 +94,8 @@ func withComparison(filter table.Filter, field string, operator table.Operator, 
 	return filter
 }
 
-// lendNames names the features of an exchange from before the attribute was set. They would all seem to have vanished.
+// lendNames sets the service's newest featurenames attribute on an exchange that lacks the attribute. Otherwise, once
+// an owner names the features, all the earlier, unnamed features would seem to have vanished.
 func (s Service) lendNames(x *table.Exchange) {
 	if s.featureNames == "" || x.Metadata[table.FeatureNamesAttribute] != "" {
 		return
@@ -107,13 +110,13 @@ func (s Service) lendNames(x *table.Exchange) {
 type ServiceList struct {
 	// Services are in ascending order of namespace, team, name, component and model.
 	Services []Service
-	// IsTruncated is true if there may be more.
+	// IsTruncated is true if a limit ended the search, so that services may be missing from the list.
 	IsTruncated bool
 	Unreadable  table.UnreadableFiles
 }
 
-// Services returns the predictive models that have a matching exchange. It reads no body of an LLM or an agent at a
-// known path, and the newest few of any other service.
+// Services returns the predictive models with an exchange that matches the filter. To classify a service, it reads the
+// bodies of its newest few exchanges, unless the paths alone identify an LLM or an agent.
 func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceList, error) {
 	count, err := table.Count(ctx, d.Querier, filter)
 	if err != nil {
@@ -124,7 +127,7 @@ func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceL
 	f := &serviceFinder{querier: d.Querier}
 	err = f.find(ctx, all)
 	if err == nil && f.isTruncated {
-		// Equal shares can leave room unused, so they apply only if there is not enough for all.
+		// Equal quotas can leave part of the limit unused, so apply them only after a search without them was truncated.
 		f = &serviceFinder{querier: d.Querier, sharesRoom: true}
 		err = f.find(ctx, all)
 	}
@@ -139,7 +142,7 @@ func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceL
 	return &ServiceList{Services: f.services, IsTruncated: f.isTruncated, Unreadable: f.unreadable}, nil
 }
 
-// serviceField is a [table.Field] that tells services apart.
+// serviceField is a [table.Field] whose values distinguish services.
 type serviceField struct {
 	name string
 	set  func(*Service, string)
@@ -157,10 +160,10 @@ func serviceFields(teamBy string) []serviceField {
 	)
 }
 
-// serviceFinder is the progress of a call to Services.
+// serviceFinder holds the state of one search for services.
 type serviceFinder struct {
 	querier table.Querier
-	// sharesRoom keeps a tenant with many models from crowding out the others.
+	// sharesRoom divides the limits equally, so that a tenant with many models cannot crowd out the other tenants.
 	sharesRoom bool
 
 	groups      int
@@ -169,7 +172,7 @@ type serviceFinder struct {
 	unreadable  table.UnreadableFiles
 }
 
-// quota is the totals of groups and services at which the search of a group ends.
+// quota holds the values of serviceFinder.groups and len(serviceFinder.services) at which the search of a group stops.
 type quota struct {
 	groups, services int
 }
@@ -181,7 +184,8 @@ func (f *serviceFinder) find(ctx context.Context, all Service) error {
 	return f.split(ctx, all, serviceFields(all.teamBy), quota{groups: maxGroups, services: MaxServices})
 }
 
-// share returns the quota of the next of some parts. It suffices for one service, which takes a group per field.
+// share returns the quota for the next of the remaining parts: an equal share of what is left of total. Within total,
+// the share is at least enough to find one service, which costs one group per field.
 func (f *serviceFinder) share(total quota, parts, fields int) quota {
 	if !f.sharesRoom {
 		return total
@@ -199,7 +203,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		return nil
 	}
 	f.groups++
-	if len(fields) <= 1 { // Before and after the models are told apart.
+	if len(fields) <= 1 { // Check both before and after the split by model.
 		if isLLM, err := f.hasOnlyLLMPaths(ctx, group); err != nil || isLLM {
 			return err
 		}
@@ -247,7 +251,8 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 	return f.split(ctx, rest, fields[1:], limit)
 }
 
-// resolveModels drops the names of models that do not exist. If the group is one model, it names it and returns none.
+// resolveModels returns names without the models that do not exist, as existenceFilter defines it. If the exchanges
+// without a model name can belong to only one model, it sets group.Model to that model, and returns no names.
 func (f *serviceFinder) resolveModels(ctx context.Context, group *Service, names []table.Group) ([]table.Group, error) {
 	known, err := f.values(ctx, existenceFilter(group.Filter), "model")
 	if err != nil {
@@ -267,7 +272,8 @@ func (f *serviceFinder) resolveModels(ctx context.Context, group *Service, names
 		return names, nil
 	}
 
-	// KServe's logger sends no path, so only a response names the model. An error does not, or is not even sent.
+	// KServe's logger sends no path, so only a successful response names the model. Failed and unanswered requests thus
+	// belong to the only known model, unless a request also succeeded without naming that model.
 	model := known.Groups[0].Values[0]
 	others := withComparison(existenceFilter(group.Filter), "model", table.NotEqual, model)
 	outcomes, err := f.values(ctx, others, "failed")
@@ -297,10 +303,10 @@ func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (boo
 	return others <= 0, err
 }
 
-// probe adds the group to the services if one of its newest exchanges is predictive, even if that has no rows.
+// probe adds the group to the services if one of its newest exchanges uses a predictive protocol or decodes to rows.
 func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices int) error {
 	var reader rows.Reader
-	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
+	// Try one exchange first, which usually decides. The query engine reads as many at once as the limit allows.
 	for _, limit := range []int{1, probeExchanges} {
 		query := table.Query{Filter: existenceFilter(group.Filter), Projection: table.WithoutTexts, Limit: limit}
 		for x, err := range table.SkipUnreadable(f.querier.Select(ctx, query), &f.unreadable) {

@@ -14,17 +14,17 @@ import (
 // redacted values count as missing, which cannot cause a finding by itself.
 const maxRedactedShare = minChange
 
-// Summary is the distribution of each column of a Sample, in a few KiB per column and 8 bytes per distinct string.
-// It is immutable, and holds payload.
+// Summary is the distribution of each column of a Sample, in a few KiB per column and 8 bytes per distinct string. It
+// is immutable, and contains names and values from payloads.
 type Summary struct {
 	rows    int
 	omitted bool
-	// batchSize is the mean, over rows, of the number of rows that came in the same request.
+	// batchSize is the size-weighted mean of the rows per request. Requests of 1 and 3 rows give (1*1 + 3*3) / 4.
 	batchSize float64
-	// batched is true if there are several requests, and one of them has several rows.
+	// batched is true if the sample spans several requests, and at least one request contributes several rows.
 	batched bool
 	columns []Column
-	// byName has nil for a column that is redacted.
+	// byName maps a redacted column to nil.
 	byName map[Column]*distribution
 }
 
@@ -69,7 +69,7 @@ func (s *Sample) Summarize() *Summary {
 	return summary
 }
 
-// batchSizes returns the number of rows of each request. It can have zeros at its end.
+// batchSizes returns the number of rows of each request, at the index of its first row. Other elements are 0.
 func (s *Sample) batchSizes() []int {
 	sizes := make([]int, s.Rows())
 	for _, batch := range s.batches {
@@ -92,8 +92,8 @@ func (s *Summary) isRedacted(column Column) bool {
 	return exists && d == nil
 }
 
-// distribution returns nil if the column is redacted, or may have been omitted. Otherwise an absent column is missing
-// in all rows.
+// distribution returns a column's distribution, or nil if the column is redacted or may have been omitted. Any other
+// column that the summary lacks counts as missing in all rows.
 func (s *Summary) distribution(column Column) *distribution {
 	if d, ok := s.byName[column]; ok || s.omitted {
 		return d

@@ -18,10 +18,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxHistoricValues lets the owner of a model change an annotation once in the days of the history.
+// maxHistoricValues is how many distinct values an attribute may take in the history and still describe the model. Two
+// values allow the model's owner to change an annotation once.
 const maxHistoricValues = 2
 
-// personalAttributes describe a caller even if there is only one.
+// personalAttributes identify a caller, so events omit them even if their value is constant.
 var personalAttributes = []string{metadata.UserID, metadata.SessionID, metadata.ThreadID, metadata.ParentThreadID}
 
 // modelAttributes returns the identifying attributes of a model's latest exchange, and the metadata attributes that
@@ -34,7 +35,8 @@ func (m *Monitor) modelAttributes(
 		return nil, err
 	}
 
-	// The team is added first, so that it fits. It needs no test, because the rows were selected by it.
+	// Add the team first, so that it fits within the limits of a metadata.Set. The team is constant, because the
+	// service's exchanges were selected by team.
 	attributes := make(metadata.Set)
 	names := append([]string{m.options.TeamBy}, slices.Sorted(maps.Keys(latest.Metadata))...)
 	for _, name := range names {
@@ -75,8 +77,9 @@ func (m *Monitor) latestExchange(
 	return nil, errors.New("its requests have changed during the check")
 }
 
-// isConstant tells an annotation from a request header, which the table does not record: today's exchanges have the
-// value, or have changed to it cleanly, and the history has at most one other.
+// isConstant infers whether an attribute comes from an annotation rather than a request header, which the table does
+// not record. All of today's exchanges must carry the value, or must have switched to it once, and the history may
+// contain at most one other value.
 func (m *Monitor) isConstant(
 	ctx context.Context, service drift.Service, today drift.Period, name, value string,
 ) (bool, error) {
@@ -93,7 +96,7 @@ func (m *Monitor) isConstant(
 		if err != nil || x.Metadata[name] == "" {
 			return false, err
 		}
-		// The change is clean if everything up to the last exchange with the old value has that value.
+		// The value switched once if all of today's exchanges up to the last one with the old value carry the old value.
 		before := drift.Period{Since: today.Since, Until: x.Time.Time().Add(time.Microsecond)}
 		exceptions := withOtherValue(before.Restrict(service.Filter), field, x.Metadata[name])
 		count, err := table.Count(ctx, m.options.Querier, exceptions)
@@ -102,7 +105,7 @@ func (m *Monitor) isConstant(
 	return true, nil
 }
 
-// withOtherValue narrows a filter to the exchanges whose field has another value, or none.
+// withOtherValue narrows a filter to the exchanges in which the field differs from value, or is absent.
 func withOtherValue(filter table.Filter, field, value string) table.Filter {
 	differs := table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
 	filter.Comparisons = append(slices.Clone(filter.Comparisons), differs)

@@ -25,13 +25,13 @@ const EventType = "io.kubeflow.serving.inference.drift"
 // maxNameBytes bounds the names in EventData, which clients choose.
 const maxNameBytes = 256
 
-// EventData is the data of a drift event. It must never get a field that holds values of a feature, as the sentence,
-// the condition and the histogram of a finding do.
+// EventData is the data of a drift event. It must never contain a feature's values, so it omits the sentence, the
+// condition and the histogram of a finding.
 type EventData struct {
 	// Feature is the name of the feature, or of the output if Output is true. It is cut to 256 bytes.
 	Feature string `json:"feature"`
 	Output  bool   `json:"output"`
-	// Model tells the models of one service apart. It is cut to 256 bytes, and is empty if the exchanges name none.
+	// Model distinguishes the models of one service. It is cut to 256 bytes, and is empty if the exchanges name no model.
 	Model  string       `json:"model"`
 	Reason drift.Reason `json:"reason"`
 	// Day is the UTC day that was judged, such as 2026-12-26.
@@ -40,18 +40,18 @@ type EventData struct {
 	VariationKnown bool `json:"variationKnown"`
 }
 
-// eventID is the same in every round of a day, and on every table server.
+// eventID derives the ID from the service, the column and the day, so that every round and every table server agree.
 func eventID(result *drift.Result, column drift.Column) string {
 	service := result.Service
 	parts := []string{
 		service.Namespace, service.Team, service.Name, service.Component, service.Model,
 		column.Name, strconv.FormatBool(column.Output), result.Period.Since.Format(time.DateOnly),
 	}
-	// Quotes keep the parts apart, whatever they contain.
+	// Quoting makes the boundaries between the parts unambiguous, whatever the parts contain.
 	return fmt.Sprintf("%x-drift", table.NewDigest(fmt.Sprintf("%q", parts)))
 }
 
-// newEvent takes the result of modelAttributes.
+// newEvent returns the drift event for a finding. attributes is the result of modelAttributes.
 func newEvent(
 	result *drift.Result, finding drift.Finding, attributes map[string]string, now time.Time,
 ) (*cloudevents.Event, error) {

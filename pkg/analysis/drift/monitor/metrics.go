@@ -26,13 +26,13 @@ const (
 	resultFailed       = "failed"
 )
 
-// ServiceMetric describes a gauge that has a series only while there is a service to report on.
+// ServiceMetric describes a gauge that is exported only for the services of the last round.
 type ServiceMetric struct {
 	Name, Help string
 	Labels     []string
 }
 
-// Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
+// Prometheus sets the label namespace to the table server's namespace, so these metrics use model_namespace.
 var (
 	featuresMetric = ServiceMetric{
 		Name: "sidenote_table_drift_features",
@@ -48,7 +48,7 @@ var (
 		Labels: []string{"model_namespace", "service", "result"},
 	}
 
-	// ServiceMetrics is for the reference, which cannot gather them from an empty table.
+	// ServiceMetrics lists these gauges for the generator of the metrics reference, because an empty table exports none.
 	ServiceMetrics = []ServiceMetric{featuresMetric, modelsMetric}
 
 	featuresDesc = prometheus.NewDesc(featuresMetric.Name, featuresMetric.Help, featuresMetric.Labels, nil)
@@ -62,7 +62,7 @@ var (
 			"because of an error, an unreadable file, or their number. Otherwise 0.", nil, nil)
 )
 
-// round holds the results of one round of checks. It has at most drift.MaxServices services.
+// round holds the results of one round of checks. It covers at most drift.MaxServices services.
 type round struct {
 	startedAt time.Time
 	// isComplete is true if all models were listed.
@@ -71,14 +71,15 @@ type round struct {
 	verdicts   []Verdict
 }
 
-// serviceLabels has neither the team nor the model, which can come from a request.
+// serviceLabels omits the team and the model, because clients can choose them, and could create unlimited series.
 type serviceLabels struct{ namespace, service string }
 
 type serviceResults struct {
 	drifting int
-	// isInconclusive is true if a count of 0 would claim more than is known.
+	// isInconclusive is true if a check failed or its verdict was not Usual. A drifting count of 0 is then not exported,
+	// because it would claim that nothing drifted.
 	isInconclusive bool
-	// models counts by the label result.
+	// models counts the service's models by the value of the label result.
 	models map[string]int
 }
 
@@ -114,7 +115,7 @@ func classify(result *drift.Result, err error) string {
 	case result.Verdict == drift.TooFewRows:
 		return resultTooFewRows
 	case !result.VariationKnown:
-		// This comes before partial, because it holds back the alert.
+		// A short history takes precedence over partial, because the drift alert is suppressed for short_history.
 		return resultShortHistory
 	case result.IsPartial:
 		return resultPartial
@@ -123,7 +124,8 @@ func classify(result *drift.Result, err error) string {
 	}
 }
 
-// metrics is also the collector of the last round, so that a scrape never sees a part of one, or an older series.
+// metrics holds the monitor's metrics, and is the collector for the last round. A round is published atomically, so a
+// scrape never sees a partial round, or a series of an earlier round.
 type metrics struct {
 	lastRound atomic.Pointer[round]
 
@@ -171,7 +173,8 @@ func (m *metrics) Describe(descs chan<- *prometheus.Desc) {
 // Collect implements [prometheus.Collector].
 func (m *metrics) Collect(samples chan<- prometheus.Metric) {
 	gauge := func(desc *prometheus.Desc, value int64, labels ...string) {
-		// A file that another program wrote can have a name that is not UTF-8, which must not fail the scrape.
+		// A file that another program wrote can contain a service name that is not UTF-8. Skip that series rather than fail
+		// the scrape.
 		if sample, err := prometheus.NewConstMetric(desc, prometheus.GaugeValue, float64(value), labels...); err == nil {
 			samples <- sample
 		}

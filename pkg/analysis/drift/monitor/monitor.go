@@ -32,9 +32,9 @@ import (
 )
 
 const (
-	// queryTimeout bounds the listing of the models, and the check of each.
+	// queryTimeout bounds the listing of the models, and separately the check of each model.
 	queryTimeout = 5 * time.Minute
-	// After each model, Run pauses for pauseFactor times as long as it has worked, up to maxPause.
+	// After each model, Run pauses for pauseFactor times the duration of that model's check, up to maxPause.
 	pauseFactor = 3
 	maxPause    = time.Minute
 
@@ -49,15 +49,15 @@ var errPanic = errors.New("the check panicked, which is a bug")
 // Options configures a [Monitor]. Only Querier is required.
 type Options struct {
 	Querier table.Querier
-	// Budget admits each check, which has a share like a team.
+	// Budget bounds the memory of the checks. The monitor gets a share of the budget as if it were a team.
 	Budget *membudget.Budget
 	// TeamBy is the metadata attribute whose values are teams, or empty if each namespace is a team.
 	TeamBy string
-	// Erasures returns a number that changes whenever an erasure ends. Undelivered events are dropped then.
+	// Erasures returns a number that changes whenever an erasure ends. The monitor then drops its undelivered events.
 	Erasures func() uint64
-	// Interval is the time from the end of one round of checks to the next. If it is 0, Run makes none.
+	// Interval is the time from the end of one round of checks to the next. If Interval is 0, Run checks nothing.
 	Interval time.Duration
-	// Lag is how long it takes until Querier has all rows. Younger ones are left to a later round.
+	// Lag is the delay until a row is visible to Querier. Rows younger than Lag are left to a later round.
 	Lag time.Duration
 	// Sink receives the events. If it is nil, there are only metrics.
 	Sink sink.Sink
@@ -70,7 +70,7 @@ type Options struct {
 // Monitor compares each model's current UTC day with the days before it. It keeps nothing on disk: after a restart, it
 // sends the events of the day again, with the same IDs.
 //
-// Check and Deliver may run at the same time, but neither with itself.
+// Check may run concurrently with Deliver, but two calls of the same method must not overlap.
 type Monitor struct {
 	options  Options
 	detector *drift.Detector
@@ -128,8 +128,8 @@ func (m *Monitor) Run(ctx context.Context, startDelay time.Duration) {
 	}
 }
 
-// Check makes one round: it checks each model that has traffic today, replaces the metrics, and queues the events of
-// the features that have not drifted yet today. Failures are logged, and show in the metrics.
+// Check runs one round: it checks each model with traffic today, replaces the metrics, and queues an event for each
+// feature that drifts for the first time today. Failures are logged, and show in the metrics.
 func (m *Monitor) Check(ctx context.Context) {
 	m.checkAll(ctx, func(time.Duration) {})
 }
@@ -178,28 +178,29 @@ func (m *Monitor) checkAll(ctx context.Context, pause func(worked time.Duration)
 	}
 }
 
-// Verdict is the result of the check of one model. It has no names or values of features.
+// Verdict is the result of the check of one model. It contains no names or values of features.
 type Verdict struct {
 	Service drift.Service
 	Period  drift.Period
-	// Drifted counts the features and outputs that drift. 0 is no claim that all were compared.
+	// Drifted counts the features and outputs that drift. A count of 0 does not imply that all were compared.
 	Drifted int
 }
 
-// Verdicts returns the models of all teams in which the last round has found rows, and nothing before the first round.
-// The caller must not change the result.
+// Verdicts returns a Verdict for each model, of any team, for which the last round found rows. The result is empty
+// before the first round. The caller must not change it.
 func (m *Monitor) Verdicts() []Verdict {
 	return m.metrics.lastRound.Load().verdicts
 }
 
-// guard keeps a slow or a harmful model from stopping the others, or the table server.
+// guard runs work with a timeout and a memory budget, and recovers from a panic, so that one model cannot stop the
+// other checks or the table server.
 func (m *Monitor) guard(ctx context.Context, work func(context.Context) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	ctx, lease := m.options.Budget.Open(ctx, membudget.Read, "(drift monitor)")
 	defer lease.Close()
 	defer func() {
-		// The value of a panic could be payload.
+		// Do not log the panic's value, which could contain payload.
 		if recover() != nil {
 			m.options.Logger.Error("recovered from a panic", zap.Stack("stack"))
 			err = errPanic
@@ -208,7 +209,8 @@ func (m *Monitor) guard(ctx context.Context, work func(context.Context) error) (
 	return work(ctx)
 }
 
-// checkService returns both a result and an error if it has found drift, but cannot make the events.
+// checkService checks one model, and queues events for its new drift. It returns both a result and an error if it finds
+// drift, but cannot create the events.
 func (m *Monitor) checkService(ctx context.Context, service drift.Service, today drift.Period) (*drift.Result, error) {
 	erasures := m.options.Erasures()
 	result, err := m.detector.Compare(ctx, drift.Query{Service: service, Current: today})
@@ -250,7 +252,7 @@ func (m *Monitor) checkService(ctx context.Context, service drift.Service, today
 	return result, nil
 }
 
-// Deliver sends the events that are due. After a failure, it leaves the rest of that namespace to a later call.
+// Deliver sends the events that are due. After a failure, it leaves that namespace's other events to a later call.
 func (m *Monitor) Deliver(ctx context.Context) {
 	var namespaces []string
 	m.updateOutbox(func() { namespaces = m.outbox.namespaces() })
@@ -281,7 +283,8 @@ func (m *Monitor) deliverNext(ctx context.Context, namespace string) bool {
 	return err == nil
 }
 
-// updateOutbox calls update with the lock held. An event names a feature, so none may wait beyond an erasure.
+// updateOutbox calls update with the lock held. It first discards the pending events if an erasure has ended, because
+// an event contains a feature's name, which may come from an erased payload.
 func (m *Monitor) updateOutbox(update func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

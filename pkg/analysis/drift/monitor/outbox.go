@@ -26,8 +26,8 @@ const (
 	maxBackoff = 5 * time.Minute
 )
 
-// outbox decides which event to send next. Each namespace has its own queue and backoff, because it may have its own
-// Broker. An outbox does no I/O, and is not safe for concurrent use.
+// outbox decides which event to send next. Each namespace gets its own queue and backoff, because namespaces may use
+// different Brokers. An outbox does no I/O, and is not safe for concurrent use.
 type outbox struct {
 	queues  map[string]*queue
 	pending int
@@ -37,13 +37,13 @@ type outbox struct {
 
 type queue struct {
 	events []*cloudevents.Event
-	// known has the IDs of the day's events, whether they wait or were delivered.
+	// known holds the IDs of the day's events, both pending and delivered.
 	known     map[string]bool
 	failures  int
 	notBefore time.Time
 }
 
-// startDay forgets the IDs of any other day. Its events still wait.
+// startDay forgets the known IDs when the day changes. Pending events of earlier days stay queued.
 func (o *outbox) startDay(day time.Time) {
 	if day.Equal(o.day) {
 		return
@@ -60,7 +60,8 @@ func (o *outbox) isKnown(namespace, id string) bool {
 	return q != nil && q.known[id]
 }
 
-// add returns false if there is no room. The event then stays unknown, so the next check offers it again.
+// add queues an event, or returns false if a limit is reached. The event's ID then stays unknown, so the next check
+// offers the event again.
 func (o *outbox) add(namespace string, event *cloudevents.Event) bool {
 	q := o.queues[namespace]
 	if q == nil {
@@ -89,12 +90,12 @@ func (o *outbox) next(namespace string, now time.Time) *cloudevents.Event {
 	return q.events[0]
 }
 
-// finish records an attempt to send an event from next. One that failed goes to the end of its queue, so that an event
-// which the sink never accepts does not hold back the others.
+// finish records an attempt to send an event that next returned. A failed event moves to the end of its queue, so that
+// an event which the sink never accepts does not block the others.
 func (o *outbox) finish(namespace string, event *cloudevents.Event, isDelivered bool, now time.Time) {
 	q := o.queues[namespace]
 	if q == nil || len(q.events) == 0 || q.events[0] != event {
-		return // It was discarded meanwhile.
+		return // The event was discarded during the attempt.
 	}
 	q.events = slices.Delete(q.events, 0, 1)
 	if isDelivered {
@@ -107,7 +108,7 @@ func (o *outbox) finish(namespace string, event *cloudevents.Event, isDelivered 
 	q.notBefore = now.Add(retry.Backoff(minBackoff, maxBackoff, q.failures))
 }
 
-// discard drops the events that wait, and returns their number. They become unknown again.
+// discard drops all pending events, and returns their number. A later check can queue the same IDs again.
 func (o *outbox) discard() int {
 	for _, q := range o.queues {
 		for _, event := range q.events {
