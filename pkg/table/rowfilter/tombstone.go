@@ -19,10 +19,12 @@ import (
 // TombstoneLifetime is how long an erasure applies to late events. It is twice Kafka's default retention.
 const TombstoneLifetime = 14 * 24 * time.Hour
 
-// identityFields are the fields that name a user or a session. Each is spelled as by canonicalName.
-var identityFields = []string{
-	"user_id", "session_id", table.MetadataPrefix + "userid", table.MetadataPrefix + "sessionid",
-}
+// The fields that name a user or a session, spelled as by canonicalName. Each list begins with the table's column.
+var (
+	userFields     = []string{"user_id", table.MetadataPrefix + "userid"}
+	sessionFields  = []string{"session_id", table.MetadataPrefix + "sessionid"}
+	identityFields = slices.Concat(userFields, sessionFields)
+)
 
 // Tombstone recognizes the exchanges that an erasure by user or session would have deleted, had they arrived in time.
 // It has the names of the filter's fields, but only keyed hashes of their values.
@@ -47,27 +49,24 @@ func (m *Matcher) NeedsTombstone() bool {
 
 // HasIdentity reports whether a filter selects a user or a session.
 func (m *Matcher) HasIdentity() bool {
-	return m.identityName() != ""
+	return m.firstName(identityFields) != ""
 }
 
 // IdentityColumn returns the column user_id if the filter selects a user, or else session_id if it selects a session.
 // It returns nil for any other filter.
-func (m *Matcher) IdentityColumn() (column *table.Column) {
-	for name := range m.filter.Where {
-		switch canonicalName(table.ParseField(name)) {
-		case "user_id", table.MetadataPrefix + "userid":
-			return table.MustColumn("user_id")
-		case "session_id", table.MetadataPrefix + "sessionid":
-			column = table.MustColumn("session_id")
+func (m *Matcher) IdentityColumn() *table.Column {
+	for _, fields := range [][]string{userFields, sessionFields} {
+		if m.firstName(fields) != "" {
+			return table.MustColumn(fields[0])
 		}
 	}
-	return column
+	return nil
 }
 
-// identityName returns the first name in the filter that is one of identityFields, or the empty string.
-func (m *Matcher) identityName() string {
+// firstName returns the first name in the filter that is a spelling of one of the fields, or the empty string.
+func (m *Matcher) firstName(fields []string) string {
 	for _, name := range slices.Sorted(maps.Keys(m.filter.Where)) {
-		if slices.Contains(identityFields, canonicalName(table.ParseField(name))) {
+		if slices.Contains(fields, canonicalName(table.ParseField(name))) {
 			return name
 		}
 	}
@@ -76,7 +75,7 @@ func (m *Matcher) identityName() string {
 
 // NewTombstone returns the tombstone for an erasure at a time. NeedsTombstone must be true.
 func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
-	identity := m.identityName()
+	identity := m.firstName(identityFields)
 	t := Tombstone{
 		Identity:   keyedHash(key, canonicalName(table.ParseField(identity)), m.filter.Only(identity)),
 		Conditions: make(map[string][]byte),
