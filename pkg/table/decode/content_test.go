@@ -51,25 +51,40 @@ func TestConditionsOnContent(t *testing.T) {
 		x.Method, x.RequestType, x.ResponseType = "POST", "application/json", "application/json"
 		x.Metadata = map[string]string{"tool": "hammer"}
 		decode.Bodies(x)
-		for search, want := range map[string]bool{
+		checkSearches(t, x, map[string]bool{
 			"input:refund": true, `output:"not sure"`: true, "input!:policy": true, "input!:refund": false,
 			"input:policy": false, "input:earlier": false, "input:result": false, "input:offered": false,
 			"input:sure": false, "output:refund": false, "input:refund input:kettle": false,
 			"tool=pay_out": true, "tool=book": true, "tool=none tool=book": true, "tool=(any)": true, "tool!=pay": true,
 			"tool=pay": false, "tool=offered": false, "tool=resent": false, "tool=quoted": false,
 			"tool!=book": false, "tool!=(any)": false, "tool=hammer": false, "metadata.tool=hammer": true,
-		} {
-			filter, err := table.ParseFilter(url.Values{"search": {search}}, time.Time{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			matcher, err := rowfilter.Compile(filter)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := matcher.Matches(x); got != want {
-				t.Errorf("%s: %s: got %t, want %t", x.Path, search, got, want)
-			}
+		})
+	}
+}
+
+func TestRefusalOfTheServerIsNoAnswer(t *testing.T) {
+	x := &table.Exchange{
+		Method: "POST", Path: "/v1/chat/completions", Status: 429, ResponseType: "application/json",
+		RequestType: "application/json", Request: `{"messages":[{"role":"user","content":"Sorry to ask"}]}`,
+		Response: `{"error":{"message":"Sorry, too many requests"}}`,
+	}
+	decode.Bodies(x)
+	checkSearches(t, x, map[string]bool{"output:sorry": false, "output!:sorry": true, "input:sorry": true, "many": true})
+}
+
+func checkSearches(t *testing.T, x *table.Exchange, searches map[string]bool) {
+	t.Helper()
+	for search, want := range searches {
+		filter, err := table.ParseFilter(url.Values{"search": {search}}, time.Time{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		matcher, err := rowfilter.Compile(filter)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := matcher.Matches(x); got != want {
+			t.Errorf("%s: %s: got %t, want %t", x.Path, search, got, want)
 		}
 	}
 }

@@ -45,6 +45,11 @@ func textCondition(c table.Comparison) (condition, error) {
 		predicate: func(v table.Value) bool { return terms.OccursIn(v.Text) },
 		isNegated: c.Operator == table.NotContains,
 	}
+	if c.Field == outputColumn.Name {
+		// The output of such a response is the server's error. A stream that fails later still has an answer.
+		hasErrorStatus := table.Comparison{Field: "status", Operator: table.GreaterOrEqual, Value: "400"}
+		compiled.unless = new(clauseCondition([]table.Comparison{hasErrorStatus}))
+	}
 	if !compiled.isNegated {
 		compiled.lookup = &table.Lookup{Terms: terms}
 	}

@@ -33,6 +33,8 @@ type condition struct {
 	predicate func(table.Value) bool
 	// newPredicate is set instead of predicate if each scan needs a predicate of its own.
 	newPredicate func(*table.Column) func(table.Value) bool
+	// unless optionally selects rows in which no value counts.
+	unless *condition
 	// isNegated makes the condition hold for all other rows instead.
 	isNegated bool
 	// lookup is set if an index can rule out rows first.
@@ -174,6 +176,14 @@ func (c condition) apply(ctx context.Context, set table.RowSet, rows table.Selec
 	}
 
 	all := rows
+	if c.unless != nil && len(rows) > 0 {
+		excluded, err := c.unless.apply(ctx, set, rows)
+		if err != nil {
+			return nil, err
+		}
+		rows = rows.Without(excluded)
+	}
+
 	var matched table.Selection
 	for i, column := range c.columns {
 		if len(rows) == 0 {

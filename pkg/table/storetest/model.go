@@ -133,6 +133,8 @@ func (r *row) satisfies(field string, operator table.Operator, operand string) b
 		return !r.satisfies(field, table.Equal, operand)
 	case operator == table.NotContains:
 		return !r.satisfies(field, table.Contains, operand)
+	case operator == table.Contains && field == "output" && r.Status >= 400:
+		return false
 	case operator == table.Contains:
 		text, _ := value.(string)
 		return haveAll([]string{fold(text)}, wordPatterns(table.Filter{Text: operand}))
