@@ -88,7 +88,7 @@ func (o *usageOptions) runComparison(command *cobra.Command, querier table.Queri
 	if err := checkNames(command.Context(), querier, comparison.Report); err != nil {
 		return err
 	}
-	if err := comparisonWriters[o.output](command.OutOrStdout(), comparison); err != nil {
+	if err := comparisonWriters[o.output.String()](command.OutOrStdout(), comparison); err != nil {
 		return fmt.Errorf("print comparison: %w", err)
 	}
 	printWarnings(command.ErrOrStderr(), comparison.Report)

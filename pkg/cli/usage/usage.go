@@ -19,19 +19,18 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/pricesflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-var formats = []string{"text", "csv", "json"}
-
 type usageOptions struct {
 	filter  filterflag.Flags
 	from    tableclient.Flags
 	query   usage.Query
-	output  string
+	output  outputflag.Format
 	compare compareFlags
 }
 
@@ -74,17 +73,13 @@ Warnings on stderr say what the report lacks, or may count twice.`,
 		"time `zone` of days, months, --since and --until, such as UTC or Europe/Berlin. By default the local one")
 	pricesflag.AddTo(command, &options.query.Prices,
 		"YAML `file` with the prices of models. By default, the prices of the table server are used")
-	flags.StringVarP(&options.output, "output", "o", "text", "output `format`: text, csv or json")
+	options.output.AllowsCSV = true
+	options.output.AddTo(command, "the report is printed as one object")
 	options.compare.addTo(command)
-	// The only possible errors are a missing flag and a second completion.
-	_ = command.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	return command
 }
 
 func (o *usageOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
-	if !slices.Contains(formats, o.output) {
-		return fmt.Errorf("invalid --output %q: must be text, csv or json", o.output)
-	}
 	err := cmp.Or(o.compare.validate(), o.chooseZone())
 	if err != nil {
 		return err
@@ -117,9 +112,9 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 		return err
 	}
 	switch {
-	case o.output == "csv":
+	case o.output.IsCSV():
 		err = report.WriteCSV(stdout)
-	case o.output == "json":
+	case o.output.IsJSON():
 		err = report.WriteJSON(stdout)
 	case len(report.Rows) > 0:
 		err = writeText(stdout, report)
