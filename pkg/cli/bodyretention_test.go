@@ -27,7 +27,8 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		options.Now = func() time.Time { return time.Now().AddDate(0, 0, int(days.Load())) }
 	})
 	const chat = `{"model":"llama","user":"%s","messages":[{"role":"user","content":"secret"}]} ` +
-		`{"choices":[{"message":{"content":"secret"}}]} statuscode=200 genairesponsemodel=llama genaifinishreasons=stop `
+		`{"choices":[{"message":{"content":"secret","tool_calls":[{"function":{"name":"pay_out"}}]}}]} ` +
+		`statuscode=200 genairesponsemodel=llama genaifinishreasons=stop `
 	tt.AddPredictions(fmt.Sprintf(chat+"genaiinputtokens=101 genaicachedtokens=60 genaioutputtokens=7\n", "u1") +
 		fmt.Sprintf(chat+"team=risk sampledrate=3\n", "u2") +
 		`{"instances":[[1]]} {"predictions":[0]} team=risk statuscode=200 durationms=40`)
@@ -72,6 +73,7 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		{"show c1 -o json", `"fair"`},
 		{"find secret", "No request matches"},
 		{"find --where request_omitted=expired", "4 of 4 requests"},
+		{"find tool=pay_out", "2 of 2 requests"},
 		{"replay --to " + model, "request body not stored"},
 		{"export --format chats --output " + output + ".jsonl", "not stored"},
 		{"export --format rows --output " + output + ".parquet", "4 requests: no body stored"},
@@ -79,6 +81,8 @@ func TestCommandsAfterTheBodyRetention(t *testing.T) {
 		// The image is no longer an opaque body, which would make this fail.
 		{"erase --yes secret", "error: <nil>"},
 		{"erase --yes --where user_id=u1", "Erased 1 request"},
+		// Only called_tools still holds this name.
+		{"erase --yes pay_out", "Erased 1 request"},
 	} {
 		got := strings.Replace(execute(step.args), `Searched for the word "secret"`, "", 1)
 		if !strings.Contains(got, step.want) || strings.Contains(got, "secret") {
