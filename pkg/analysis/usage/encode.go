@@ -14,11 +14,20 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // NullLabel stands for NULL in text and on web pages.
 const NullLabel = "(none)"
+
+// ValueLabel returns the value of a field as text and web pages show it.
+func ValueLabel(value string) string {
+	if value == payload.ErrorTypeOther {
+		return "(other)"
+	}
+	return cmp.Or(value, NullLabel)
+}
 
 // measure is a column of the CSV, and a field of the JSON. Its value is a JSON number or boolean, or empty if unknown.
 type measure struct{ name, value string }

@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // A replay can run in the pod of a table server, and share its memory. Below the limit, it collects garbage rarely.
@@ -96,7 +97,7 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	case runErr != nil:
 		return runErr
 	default:
-		return noRequestsError(source, report)
+		return noRequestsError(source, config.filter, report)
 	}
 }
 
@@ -130,13 +131,14 @@ func printReport(out io.Writer, report *replay.Report, asJSON bool) error {
 }
 
 // noRequestsError explains why nothing was replayed. A replay of nothing must not pass in CI.
-func noRequestsError(source *tableclient.Table, report *replay.Report) error {
+func noRequestsError(source *tableclient.Table, filter table.Filter, report *replay.Report) error {
 	var reasons []string
 	for _, reason := range slices.Sorted(maps.Keys(report.Skipped)) {
 		reasons = append(reasons, fmt.Sprintf("%s × %s", format.Count(report.Skipped[reason]), reason))
 	}
 	if len(reasons) == 0 {
-		return fmt.Errorf("no replayable requests in %s: check the filters with sidenote find", source.Name)
+		return fmt.Errorf("no replayable requests in %s.%s Check the filters with sidenote find",
+			source.Name, filter.ExplainEmpty())
 	}
 	details := " (skipped: " + strings.Join(reasons, ", ") + ")"
 	if hint := report.PathHint(); hint != "" {

@@ -392,7 +392,7 @@ func TestReplayExplainsARefusal(t *testing.T) {
 func TestReplayOfNothingFails(t *testing.T) {
 	source := newReplayTable(t)
 	for filter, want := range map[string]string{
-		"--where service=other": "no replayable requests",
+		"--where service=other": "Searched for service=other.",
 		"--where servce=other":  `unknown column or attribute "servce"`,
 	} {
 		got := cli.Run(t, fmt.Sprintf("replay --from %s --to http://127.0.0.1:1 %s", source.URL, filter))

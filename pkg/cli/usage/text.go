@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package usage
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -51,7 +50,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 			labels = append(labels, report.FormatStart(row))
 		}
 		for _, value := range row.Values {
-			labels = append(labels, cmp.Or(strutil.Preview(value), usage.NullLabel))
+			labels = append(labels, usage.ValueLabel(strutil.Preview(value)))
 		}
 		printLine(labels, formatTotals(row.Totals, cost, costWidth, scores))
 	}

@@ -168,7 +168,7 @@ func TestWarnsThatLoggingWasOff(t *testing.T) {
 
 func TestFlags(t *testing.T) {
 	tt := clitest.NewTable(t)
-	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=risk", stream)
+	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=risk genaierrortype=_OTHER", stream)
 	for _, test := range []struct {
 		flags  string
 		status int
@@ -179,6 +179,7 @@ func TestFlags(t *testing.T) {
 		{"--by team -o json", 0, `"group":{"team":null},"input_tokens":null,`},
 		{"--where team!=(any) --by team -o csv", 0, "until\n,1,0,,"},
 		{"--where team=none --step day", 0, "No request matches"},
+		{"--by error_type", 0, "\n(other) "},
 		{"--by taem", 2, "use team"},
 		{"taem=risk", 2, "use team"},
 		{"--time-zone Europe/Berlin", 0, "Times are in Europe/Berlin."},

@@ -18,7 +18,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -88,10 +87,7 @@ func newGroupSeries(rank int, values []string) chartSeries {
 func formatGroup(values []string) string {
 	var names []string
 	for _, value := range values {
-		if value == payload.ErrorTypeOther {
-			value = "(other)"
-		}
-		names = append(names, cmp.Or(strutil.Truncate(value, maxNameBytes), usage.NullLabel))
+		names = append(names, strutil.Truncate(usage.ValueLabel(value), maxNameBytes))
 	}
 	return strings.Join(names, ", ")
 }

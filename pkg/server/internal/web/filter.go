@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -185,7 +186,7 @@ func (f urlFilter) toggle(field, value string) link {
 	if len(values) == 0 {
 		delete(f.parameters, field)
 	}
-	return newFilterLink(value, f.url(f.page), isCurrent)
+	return newFilterLink(usage.ValueLabel(value), f.url(f.page), isCurrent)
 }
 
 // attributeField returns the field that filters by a metadata attribute. For userid that is the column user_id.

@@ -80,7 +80,7 @@ func (s *Server) handleListDownload(w http.ResponseWriter, r *request) error {
 	}
 	summary, err := exporter.Write(ctx, chosen.Name, file, export.RowOptions{})
 	if err == nil {
-		err = checkDownload(summary, chosen)
+		err = checkDownload(summary, chosen, r.filter.Filter)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was downloaded: %w", err)
@@ -142,7 +142,7 @@ func limitBytes(rows iter.Seq2[*table.Exchange, error], file *os.File) iter.Seq2
 }
 
 // checkDownload refuses a file that is empty, or that lacks unreadable rows.
-func checkDownload(summary *export.Summary, chosen downloadFormat) error {
+func checkDownload(summary *export.Summary, chosen downloadFormat, filter table.Filter) error {
 	switch {
 	case len(summary.Unreadable) > 0:
 		return errors.New("the file would be incomplete: " + strings.Join(describeUnreadable(summary.Unreadable), "; "))
@@ -152,7 +152,7 @@ func checkDownload(summary *export.Summary, chosen downloadFormat) error {
 		reasons := strings.Join(slices.Sorted(maps.Keys(summary.Skipped)), "; ")
 		return table.Invalidf("no request fits the format %q (%s). Choose another format", chosen.Label, reasons)
 	default:
-		return table.Invalidf("no request matches")
+		return table.Invalidf("no request matches.%s", filter.ExplainEmpty())
 	}
 }
 

@@ -117,7 +117,7 @@ func TestFailedDownloadIsNoFile(t *testing.T) {
 	}
 	assertFails("/download/xml", http.StatusNotFound, "format")
 	assertFails("/download/rows", http.StatusBadRequest, "Choose another format")
-	assertFails("/download/evals?status=500", http.StatusBadRequest, "no request matches")
+	assertFails("/download/evals?status=500", http.StatusBadRequest, "no request matches. Searched for status=500.")
 	store.unreadable = []*table.UnreadableError{{File: "a.parquet", Reason: "damaged"}}
 	assertFails("/download/evals", http.StatusInternalServerError, "a.parquet")
 	assertFails("/download/csv", http.StatusInternalServerError, "a.parquet")
@@ -196,6 +196,8 @@ func TestDefaultDownloadIsTheListAsCSV(t *testing.T) {
 	})
 	c.get(pathOf(failed)).assertLacks("_OTHER")
 	c.get("/usage?_by=error_type").assertLacks(">_OTHER")
+	c.get("/values/error_type").assertContains(">(other)")
+	c.get("/usage/download.csv").assertContains("\uFEFFrequests,")
 }
 
 func TestCSVCellsAreSafeInASpreadsheet(t *testing.T) {

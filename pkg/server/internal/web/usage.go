@@ -103,6 +103,8 @@ func (s *Server) handleUsageCSV(w http.ResponseWriter, r *request) error {
 		name += "-rows-removed"
 	}
 	setAttachment(w, "text/csv; charset=utf-8", name+".csv")
+	// Without the mark, Excel does not read the file as UTF-8. WriteCSV reports a broken connection.
+	_, _ = w.Write([]byte("\uFEFF"))
 	if err := report.WriteCSV(w); err != nil {
 		s.logger.Warn("failed to send a usage report", zap.Error(err))
 	}
