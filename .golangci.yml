@@ -148,7 +148,8 @@ linters:
             - k8s.io/apimachinery/
             - k8s.io/client-go/rest$
             - k8s.io/client-go/tools/clientcmd$
-            - k8s.io/client-go/transport/websocket$
+            - k8s.io/client-go/tools/portforward$
+            - k8s.io/client-go/transport/spdy$
           deny:
             - {pkg: k8s.io/, desc: the CLI reads a cluster through package kube}
             - {pkg: knative.dev/, desc: the CLI decodes Knative's objects into its own structs}

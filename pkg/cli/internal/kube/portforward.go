@@ -7,7 +7,6 @@ package kube
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,21 +14,17 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"github.com/moby/spdystream"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/httpstream"
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/transport/websocket"
+	"k8s.io/client-go/tools/portforward"
+	"k8s.io/client-go/transport/spdy"
 )
 
 const (
-	forwardProtocol = "portforward.k8s.io"
-	spdyProtocol    = "SPDY/3.1"
-	// pingInterval keeps the load balancers in front of an API server from closing an idle connection.
-	pingInterval = 10 * time.Second
 	// reasonTimeout bounds the wait for the reason why the node ended a connection.
 	reasonTimeout = 2 * time.Second
 	maxErrorBytes = 4 << 10
@@ -47,203 +42,147 @@ func (c *Client) PodTransport(namespace, pod string, port int) *http.Transport {
 }
 
 // DialPod connects to a port on the loopback interface of a pod, as kubectl port-forward does, but opens no local port.
-// ctx bounds only the setup. If nothing listens on the port, the first Read fails. The connection has no deadlines:
-// close it to end a Read or a Write.
+// ctx bounds only the setup. If nothing listens on the port, the first Read fails.
 //
 // Each connection has its own tunnel, because the streams of a tunnel have no flow control and would block each other.
 func (c *Client) DialPod(ctx context.Context, namespace, pod string, port int) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	tunnel, err := c.openTunnel(ctx, namespace, pod)
-	if err != nil {
-		return nil, fmt.Errorf("forward a port of pod %s: %w", pod, err)
-	}
-	conn, err := newPodConn(ctx, tunnel, port)
-	if err != nil {
-		return nil, fmt.Errorf("forward a port of pod %s: %w", pod, err)
-	}
-	return conn, nil
-}
-
-// openTunnel returns a connection that carries SPDY. Like kubectl, it prefers a WebSocket, which more proxies pass.
-func (c *Client) openTunnel(ctx context.Context, namespace, pod string) (io.ReadWriteCloser, error) {
-	path, err := Pods.path(namespace, pod, "portforward")
-	if err != nil {
-		return nil, err
-	}
-	target := c.rest.Get().AbsPath(path).URL().String()
-
-	tunnel, err := c.upgradeToWebSocket(ctx, target)
-	if httpstream.IsUpgradeFailure(err) || httpstream.IsHTTPSProxyError(err) {
-		return c.upgradeToSPDY(ctx, target)
-	}
-	return tunnel, err
-}
-
-func (c *Client) upgradeToWebSocket(ctx context.Context, target string) (io.ReadWriteCloser, error) {
-	transport, holder, err := websocket.RoundTripperFor(c.config)
-	if err != nil {
-		return nil, err
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := websocket.Negotiate(transport, holder, request, spdyProtocol+"+"+forwardProtocol)
-	if err != nil {
-		return nil, err
-	}
-	return &messageStream{conn: conn}, nil
-}
-
-// upgradeToSPDY leaves the upgrade to net/http, because client-go's package for it links a reverse proxy and an HTML
-// parser.
-func (c *Client) upgradeToSPDY(ctx context.Context, target string) (io.ReadWriteCloser, error) {
-	config := rest.CopyConfig(c.config)
-	config.NextProtos = []string{"http/1.1"}
-	transport, err := rest.TransportFor(config)
-	if err != nil {
-		return nil, err
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target, nil)
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set(httpstream.HeaderConnection, httpstream.HeaderUpgrade)
-	request.Header.Set(httpstream.HeaderUpgrade, spdyProtocol)
-	request.Header.Set(httpstream.HeaderProtocolVersion, forwardProtocol)
-
-	response, err := transport.RoundTrip(request)
-	if err != nil {
-		return nil, err
-	}
-	if tunnel, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
-		return tunnel, nil
-	}
-	defer response.Body.Close()
-	return nil, upgradeError(response)
-}
-
-func upgradeError(response *http.Response) error {
-	body, _ := io.ReadAll(io.LimitReader(response.Body, maxErrorBytes)) // The status code is enough.
-	var status metav1.Status
-	if json.Unmarshal(body, &status) == nil && status.Kind == "Status" {
-		return &apierrors.StatusError{ErrStatus: status}
-	}
-	return fmt.Errorf("upgrade the connection: %s: %s", response.Status, strings.TrimSpace(string(body)))
-}
-
-// podConn is a forwarded connection: a stream for the data, and one on which the node reports a failure.
-type podConn struct {
-	streamConn
-	data *spdystream.Stream
-	// reason is valid once hasReason is closed. It is io.EOF if the node reported no failure.
-	reason    error
-	hasReason chan struct{}
-}
-
-// newPodConn owns tunnel, even if it fails.
-func newPodConn(ctx context.Context, tunnel io.ReadWriteCloser, port int) (_ *podConn, err error) {
-	defer func() {
-		if err != nil {
-			tunnel.Close()
+	// client-go takes no context, so the setup runs in the background. Closing conn also ends a tunnel that opens late.
+	local, remote := net.Pipe()
+	conn := &podConn{Conn: local}
+	opened := make(chan error, 1)
+	go func() {
+		dialer, err := c.newDialer(ctx, namespace, pod)
+		if err == nil {
+			err = conn.forward(dialer, port, remote)
 		}
+		opened <- err
 	}()
-	session, err := spdystream.NewConnection(streamConn{tunnel}, false)
-	if err != nil {
-		return nil, err
-	}
-	go session.Serve(func(stream *spdystream.Stream) { _ = stream.Refuse() })
 
-	failures, err := openStream(ctx, session, "error", port)
-	if err != nil {
-		return nil, err
-	}
-	conn := &podConn{streamConn: streamConn{tunnel}, hasReason: make(chan struct{})}
-	go conn.readReason(failures)
-	conn.data, err = openStream(ctx, session, "data", port)
-	if err != nil {
-		return nil, err
-	}
-	go keepAlive(session)
-	return conn, nil
-}
-
-func openStream(ctx context.Context, session *spdystream.Connection, kind string, port int) (*spdystream.Stream, error) {
-	headers := http.Header{}
-	headers.Set("streamType", kind)
-	headers.Set("port", strconv.Itoa(port))
-	headers.Set("requestID", "0")
-	stream, err := session.CreateStream(headers, nil, false)
-	if err != nil {
-		return nil, fmt.Errorf("open %s stream: %w", kind, err)
-	}
-
-	accepted := make(chan error, 1)
-	go func() { accepted <- stream.WaitTimeout(requestTimeout) }()
+	var err error
 	select {
-	case err = <-accepted:
+	case err = <-opened:
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open %s stream: %w", kind, err)
+		conn.Close()
+		return nil, fmt.Errorf("forward a port of pod %s: %w", pod, err)
+	}
+	return conn, nil
+}
+
+// newDialer prefers a WebSocket, which more proxies pass, as kubectl does. A WebSocket requires the right to get
+// pods/portforward. The fallback, plain SPDY, requires only the right to create it.
+func (c *Client) newDialer(ctx context.Context, namespace, pod string) (httpstream.Dialer, error) {
+	path, err := Pods.path(namespace, pod, "portforward")
+	if err != nil {
+		return nil, err
+	}
+	target := c.rest.Get().AbsPath(path).URL()
+	config := rest.CopyConfig(c.config)
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return contextTransport{ctx: ctx, next: next} })
+
+	primary, err := portforward.NewSPDYOverWebsocketDialer(target, config)
+	if err != nil {
+		return nil, err
+	}
+	transport, upgrader, err := spdy.RoundTripperFor(config)
+	if err != nil {
+		return nil, err
+	}
+	secondary := spdy.NewDialer(upgrader, &http.Client{Transport: transport}, http.MethodPost, target)
+	return portforward.NewFallbackDialer(primary, secondary, func(err error) bool {
+		return httpstream.IsUpgradeFailure(err) || httpstream.IsHTTPSProxyError(err)
+	}), nil
+}
+
+// contextTransport adds a context to the requests of client-go's dialers, so that an abandoned handshake ends.
+type contextTransport struct {
+	ctx  context.Context
+	next http.RoundTripper
+}
+
+func (t contextTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	return t.next.RoundTrip(request.WithContext(t.ctx))
+}
+
+// podConn is the caller's end of a pipe to a pod. Unlike closing a tunnel, closing a pipe never waits for the network.
+type podConn struct {
+	net.Conn
+	// reason is the failure that the node has reported, if any. It is set before the other end is closed.
+	reason atomic.Pointer[string]
+}
+
+// forward opens a tunnel to a port, and copies between it and remote until the caller's end of the pipe is closed.
+func (c *podConn) forward(dialer httpstream.Dialer, port int, remote net.Conn) error {
+	tunnel, _, err := dialer.Dial(portforward.PortForwardProtocolV1Name)
+	if err != nil {
+		return err
+	}
+	failures, err := openStream(tunnel, corev1.StreamTypeError, port)
+	if err != nil {
+		return err
+	}
+	data, err := openStream(tunnel, corev1.StreamTypeData, port)
+	if err != nil {
+		return err
+	}
+
+	// A failed read or copy needs no report of its own: it ends the pipe, and so fails the caller's next Read.
+	messages := make(chan string, 1)
+	go func() {
+		message, _ := io.ReadAll(io.LimitReader(failures, maxErrorBytes))
+		messages <- strings.TrimSpace(string(message))
+	}()
+	go func() {
+		defer tunnel.Close()
+		_, _ = io.Copy(data, remote)
+	}()
+	go func() {
+		defer remote.Close()
+		_, _ = io.Copy(remote, data)
+		select {
+		case message := <-messages:
+			if message != "" {
+				c.reason.Store(&message)
+			}
+		case <-time.After(reasonTimeout):
+		}
+	}()
+	return nil
+}
+
+// openStream closes the tunnel if it fails.
+func openStream(tunnel httpstream.Connection, streamType string, port int) (httpstream.Stream, error) {
+	headers := http.Header{}
+	headers.Set(corev1.StreamType, streamType)
+	headers.Set(corev1.PortHeader, strconv.Itoa(port))
+	headers.Set(corev1.PortForwardRequestIDHeader, "0")
+	stream, err := tunnel.CreateStream(headers)
+	if err != nil {
+		tunnel.Close()
+		return nil, fmt.Errorf("open %s stream: %w", streamType, err)
 	}
 	return stream, nil
 }
 
-func keepAlive(session *spdystream.Connection) {
-	for {
-		select {
-		case <-session.CloseChan():
-			return
-		case <-time.After(pingInterval):
-			_, _ = session.Ping() // A broken tunnel also fails the next Read.
-		}
-	}
-}
-
-func (c *podConn) readReason(failures io.Reader) {
-	defer close(c.hasReason)
-	c.reason = io.EOF
-	// A stream's only error is its end.
-	if message, _ := io.ReadAll(io.LimitReader(failures, maxErrorBytes)); len(message) > 0 {
-		c.reason = errors.New(strings.TrimSpace(string(message)))
-	}
-}
-
 func (c *podConn) Read(p []byte) (int, error) {
-	n, err := c.data.Read(p)
-	if err == nil {
-		return n, nil
-	}
-	select {
-	case <-c.hasReason:
-		return n, c.reason
-	case <-time.After(reasonTimeout):
-		return n, err
-	}
+	n, err := c.Conn.Read(p)
+	return n, c.explain(err)
 }
 
 func (c *podConn) Write(p []byte) (int, error) {
-	return c.data.Write(p)
+	n, err := c.Conn.Write(p)
+	return n, c.explain(err)
 }
 
-func (c *podConn) Close() error {
-	err := c.streamConn.Close()
-	// This frees the session, which may be waiting for Read to take a frame. The node cannot be told any more.
-	_ = c.data.Reset()
+// explain replaces an error of the pipe by the node's reason.
+func (c *podConn) explain(err error) error {
+	if reason := c.reason.Load(); err != nil && reason != nil {
+		return errors.New(*reason)
+	}
 	return err
 }
-
-// streamConn makes a net.Conn of a stream that has neither addresses nor deadlines.
-type streamConn struct {
-	io.ReadWriteCloser
-}
-
-func (streamConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-func (streamConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
-func (streamConn) SetDeadline(time.Time) error      { return errors.ErrUnsupported }
-func (streamConn) SetReadDeadline(time.Time) error  { return errors.ErrUnsupported }
-func (streamConn) SetWriteDeadline(time.Time) error { return errors.ErrUnsupported }

@@ -7,6 +7,8 @@ package kube
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,14 +19,16 @@ import (
 
 	"github.com/gorilla/websocket"
 	"github.com/moby/spdystream"
+	"go.uber.org/goleak"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/client-go/tools/portforward"
 )
 
 // serveForward acts as the node. Port 9080 echoes, and nothing listens on the others.
-func serveForward(tunnel io.ReadWriteCloser) {
+func serveForward(tunnel net.Conn) {
 	defer tunnel.Close()
-	session, err := spdystream.NewConnection(streamConn{tunnel}, true)
+	session, err := spdystream.NewConnection(tunnel, true)
 	if err != nil {
 		return
 	}
@@ -57,7 +61,7 @@ func forwardHandler(protocol string) http.HandlerFunc {
 		case protocol == "websocket":
 			upgrader := websocket.Upgrader{Subprotocols: []string{"SPDY/3.1+portforward.k8s.io"}}
 			if conn, err := upgrader.Upgrade(w, r, nil); err == nil {
-				serveForward(&messageStream{conn: conn})
+				serveForward(portforward.NewTunnelingConnection("server", conn))
 			}
 		default:
 			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
@@ -96,6 +100,10 @@ func startProxy(t *testing.T) (string, *atomic.Int32) {
 func TestDialPodThroughProxy(t *testing.T) {
 	for protocol, wantTunnels := range map[string]int32{"websocket": 1, "SPDY/3.1": 2} {
 		t.Run(protocol, func(t *testing.T) {
+			running := goleak.IgnoreCurrent()
+			// If both sides close a connection, spdystream offers the second error to a caller for one second.
+			closing := goleak.IgnoreTopFunction("github.com/moby/spdystream.(*Connection).shutdown")
+			t.Cleanup(func() { goleak.VerifyNone(t, running, closing) })
 			proxyURL, tunnels := startProxy(t)
 			client := newTestClient(t, proxyURL, forwardHandler(protocol))
 			conn, err := client.DialPod(t.Context(), "a", "b", 9080)
@@ -114,9 +122,9 @@ func TestDialPodThroughProxy(t *testing.T) {
 				t.Errorf("got %d connections through the proxy, want %d", got, wantTunnels)
 			}
 
-			conn.Close()
+			go conn.Close()
 			if _, err := conn.Read(received); err == nil {
-				t.Error("a read after Close succeeded")
+				t.Error("a read that Close ended succeeded")
 			}
 		})
 	}
@@ -133,9 +141,22 @@ func TestDialPodReportsTheReason(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	// Read waits for the reason only briefly.
-	<-conn.(*podConn).hasReason
 	if _, err := io.ReadAll(conn); err == nil || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("without a listener: got the error %v, want the node's message", err)
+	}
+	if _, err := conn.Write([]byte("late")); err == nil || !strings.Contains(err.Error(), "connection refused") {
+		t.Errorf("a write without a listener: got the error %v, want the node's message", err)
+	}
+}
+
+func TestDialPodEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	client := newTestClient(t, "", func(http.ResponseWriter, *http.Request) {
+		cancel()
+		<-t.Context().Done()
+	})
+	if _, err := client.DialPod(ctx, "a", "b", 9080); !errors.Is(err, context.Canceled) {
+		t.Errorf("got the error %v, want that of the context", err)
 	}
 }
