@@ -440,8 +440,9 @@ func failUnmatched(s *Snapshot, m *Model, matches []*triggerMatch, results []Res
 	case 1:
 		failure := failMismatch(s, m, mismatches[0])
 		failure.Message = "no Trigger matches: " + failure.Message
-		results[slices.Index(matches, mismatches[0])] = failure
-		return results
+		subject := s.qualify(mismatches[0].Namespace, mismatches[0].Name)
+		results = slices.DeleteFunc(results, func(result Result) bool { return result.Subject == subject })
+		return append(results, failure)
 	default:
 		return append(results, failuref("no Trigger matches").
 			withRemedy("Change one of the filters below, or the attributes that the model gets from %s.", m.Logger))
