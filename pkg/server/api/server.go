@@ -213,22 +213,22 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parame
 	}
 
 	// The JSON of all groups at once would take several times the memory of the result.
-	groups := result.Groups
-	result.Groups = []table.Group{}
-	envelope, err := json.Marshal(result)
+	otherFields, err := json.Marshal(struct {
+		table.Aggregation
+		Groups []table.Group `json:"groups,omitempty"` // Hides the field of Aggregation.
+	}{Aggregation: result})
 	if err != nil {
 		return fmt.Errorf("encode the response: %w", err)
 	}
-	split := bytes.IndexByte(envelope, ']') // The groups are the first field.
-	writeBody(w, http.StatusOK, jsonMediaType, envelope[:split])
+	writeBody(w, http.StatusOK, jsonMediaType, []byte(`{"groups":[`))
 	separator := ""
-	for _, group := range groups {
+	for _, group := range result.Groups {
 		if _, err := fmt.Fprintf(w, "%s%s", separator, encodeGroup(group)); err != nil {
 			return nil // The client has left.
 		}
 		separator = ","
 	}
-	_, _ = fmt.Fprintf(w, "%s\n", envelope[split:])
+	_, _ = fmt.Fprintf(w, "],%s\n", bytes.TrimPrefix(otherFields, []byte("{")))
 	return nil
 }
 
