@@ -26,7 +26,7 @@ import (
 )
 
 func (s *Server) registerListRoutes() {
-	s.handle("GET /{$}", s.handleList)
+	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
 	s.handle("GET /total", s.handleTotal)
 	s.handle("GET /download/{format}", s.handleListDownload)
 }

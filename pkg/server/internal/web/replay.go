@@ -19,11 +19,12 @@ import (
 )
 
 func (s *Server) registerReplayRoutes() {
-	s.handle("GET /replays", s.handleReplays)
-	s.handle("GET /replay/{name}", s.handleReplay)
-	s.handle("GET /replay/{name}/{key}", s.handleReplayResult)
-	s.handle("GET /replay/{name}/download.html", s.handleReplayHTML)
-	s.handle("GET /replay/{name}/download.json", s.handleReplayJSON)
+	// The results of a replay are not in the table, and have a field of their own.
+	s.handleRoute("GET /replays", route{handler: s.handleReplays, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}", route{handler: s.handleReplay, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}/{key}", route{handler: s.handleReplayResult, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}/download.html", route{handler: s.handleReplayHTML, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}/download.json", route{handler: s.handleReplayJSON, hasOwnFields: true})
 }
 
 const (

@@ -201,8 +201,22 @@ func userTimeZone(r *http.Request) *time.Location {
 	return zone
 }
 
-// handle registers a handler, which must return an error only if it has written nothing.
+// route says how the requests for a pattern are served.
+type route struct {
+	// handler must return an error only if it has written nothing.
+	handler func(http.ResponseWriter, *request) error
+	// hasOwnFields means that the filter applies to something other than the table, and may name fields that it lacks.
+	hasOwnFields bool
+	// renderInvalid optionally replaces the error page for table.ErrInvalid.
+	renderInvalid func(http.ResponseWriter, *request, error)
+}
+
+// handle registers a route that needs only a handler.
 func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *request) error) {
+	s.handleRoute(pattern, route{handler: handler})
+}
+
+func (s *Server) handleRoute(pattern string, route route) {
 	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		querier, team, err := s.authorize(r)
 		if err != nil {
@@ -223,16 +237,15 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 		var filterErr error
 		page.filter, filterErr = parseURLFilter(r.URL.Query(), page.now)
 		page.filter.page = findTab(r.URL.Path).path
-		// The results of a replay are not in the table, and have a field of their own.
-		if err = cmp.Or(err, filterErr); err == nil && !strings.HasPrefix(r.URL.Path, "/replay") {
+		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
 			err = table.CheckFields(r.Context(), querier, page.filter.Filter)
 		}
 		if err == nil && !page.redirectToPortableRange(w) {
-			err = handler(w, page)
+			err = route.handler(w, page)
 		}
 		switch {
-		case errors.Is(err, table.ErrInvalid) && r.URL.Path == "/":
-			s.renderFilterError(w, page, err)
+		case errors.Is(err, table.ErrInvalid) && route.renderInvalid != nil:
+			route.renderInvalid(w, page, err)
 		case err != nil:
 			s.renderError(w, page, err)
 		}
