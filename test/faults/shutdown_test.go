@@ -18,7 +18,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
@@ -62,8 +61,8 @@ func testGracefulShutdown(t *testing.T, rng *rand.Rand, withBinary option, mode 
 	h.waitForMoreExchanges(rng.IntN(20))
 	stopLoad()
 
-	// Outlast the quiet period after which an agent without open requests would exit.
-	time.Sleep(2 * time.Second)
+	// An agent without open requests would have exited after this.
+	outlastIdleAgent(t, withBinary)
 	webSocket.verifyEcho()
 	close(finishStream)
 	stream.Wait()
@@ -80,6 +79,15 @@ func testGracefulShutdown(t *testing.T, rng *rand.Rand, withBinary option, mode 
 	if obs.stats.Pending != 0 {
 		t.Errorf("got %d pending events after shutdown, want 0: %+v", obs.stats.Pending, obs.stats)
 	}
+}
+
+// outlastIdleAgent starts and terminates another agent, and waits for its exit. The quiet period of that agent has then
+// passed, however long it is.
+func outlastIdleAgent(t *testing.T, opts ...option) {
+	t.Helper()
+	idle := newHarness(t, opts...)
+	idle.Terminate()
+	idle.waitForCleanExit()
 }
 
 // TestShutdownWaits has the shutdowns that take half a minute or more. They run in goroutines for the same reason as
@@ -166,8 +174,8 @@ func testShutdownWithoutPreStopHook(t *testing.T) {
 	h.clients.baseURL = h.URL
 
 	h.Terminate()
-	// Outlast the quiet period of an agent that no queue-proxy forwards to.
-	time.Sleep(8 * time.Second)
+	// An agent outside Knative, to which no queue-proxy forwards, would have exited after this.
+	outlastIdleAgent(t, withArgs("--listen="), withCommandPrefix("env", "-u", "K_REVISION"))
 	h.clients.send(smallUnary())
 	h.Model.Close()
 	h.waitForCleanExit()
