@@ -16,6 +16,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // guideURL is the page that has a section for each step.
@@ -85,14 +86,14 @@ func notLoggedf(format string, args ...any) Result {
 	return newResult(notLogged, format, args...)
 }
 
-// fromController splits a controller's message, which has the form "cause: remedy".
+// fromController splits a controller's message into the cause and the remedy, if it names one.
 func fromController(status Status, message string) Result {
-	for _, verb := range []string{"add", "change", "create", "enable", "raise", "remove", "restore", "set", "use"} {
-		if cause, remedy, found := strings.Cut(message, ": "+verb+" "); found {
-			return newResult(status, "%s", cause).withRemedy("%s", sentence(verb+" "+remedy))
-		}
+	cause, remedy, _ := strings.Cut(message, loggerspec.RemedySeparator)
+	result := newResult(status, "%s", cause)
+	if remedy != "" {
+		result.Remedy = sentence(remedy)
 	}
-	return newResult(status, "%s", message)
+	return result
 }
 
 // sentence capitalizes a message and ends it with a period.

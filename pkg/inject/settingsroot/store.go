@@ -42,7 +42,7 @@ const (
 
 var (
 	errUnreadable = errors.New("the Secret " + SecretName + " cannot be read: see the controller's log")
-	errMissing    = errors.New("the Secret " + SecretName + " is missing or invalid: " +
+	errMissing    = errors.New("the Secret " + SecretName + " is missing or invalid; to fix: " +
 		"restore it from a backup, or delete it and apply Sidenote's manifests again")
 )
 

@@ -135,16 +135,17 @@ func FindMismatch(name string, injected *ContainerOptions, desired *Agent) *v1be
 		return mismatch("RootLost", "keep their last settings, because "+desired.RootErr.Error())
 	case injected.SettingsRoot == "" && desired.SettingsRoot != "":
 		return mismatch("RootChanged",
-			"accept no settings, because they were injected without a root key: create a new Revision")
+			"accept no settings, because they were injected without a root key; to fix: create a new Revision")
 	case injected.SettingsRoot != desired.SettingsRoot:
 		return mismatch("RootChanged", "keep their last settings, because they do not trust the key in the Secret "+
-			settingsroot.SecretName+": restore the previous Secret, or create a new Revision")
+			settingsroot.SecretName+"; to fix: restore the previous Secret, or create a new Revision")
 	case firstInvalid >= 0:
 		return mismatch("LoggerInvalid", "accept no invalid settings: "+desired.Problems[firstInvalid].String())
 	case lacksToken(injected.Audience, &desired.Settings.Sink):
-		return mismatch("TokenMissing", "lack the OIDC token that the sink requires: create a new Revision")
+		return mismatch("TokenMissing", "lack the OIDC token that the sink requires; to fix: create a new Revision")
 	case lacksToken(injected.DeadLetterAudience, desired.Settings.Delivery.DeadLetterSink):
-		return mismatch("TokenMissing", "lack the OIDC token that the dead letter sink requires: create a new Revision")
+		return mismatch("TokenMissing",
+			"lack the OIDC token that the dead letter sink requires; to fix: create a new Revision")
 	default:
 		return nil
 	}
@@ -169,7 +170,7 @@ func ReportProblems(name string, template *Template, desired *Agent, problems v1
 	}
 
 	for _, probe := range DisabledProbes(template) {
-		message := fmt.Sprintf("%s has a probe that is disabled while the agent is injected (%s): "+
+		message := fmt.Sprintf("%s has a probe that is disabled while the agent is injected (%s); to fix: "+
 			"set multi-container-probing: enabled in Knative Serving's ConfigMap config-features", name, probe)
 		problems.Add(v1beta1.LoggerValid, "Ignored", message)
 	}

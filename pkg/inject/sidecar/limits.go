@@ -148,7 +148,7 @@ func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template)
 		for name, hardLimit := range quota.Spec.Hard {
 			if name == corev1.ResourceLimitsCPU && !agentHasCPULimit {
 				check.violations = append(check.violations,
-					constraint+" requires limits.cpu on every container: set it in the logger's resources")
+					constraint+" requires limits.cpu on every container; to fix: set it in the logger's resources")
 			}
 
 			available := hardLimit.DeepCopy()
@@ -188,7 +188,8 @@ func (c *capacityCheck) requireFit(
 	}
 	if fits(c.withoutAgent) && !fits(c.withAgent) {
 		c.violations = append(c.violations, fmt.Sprintf(
-			"injecting the agent would exceed %s (%s): raise it, or lower the logger's resources", constraint, name))
+			"injecting the agent would exceed %s (%s); to fix: raise it, or lower the logger's resources",
+			constraint, name))
 	}
 }
 

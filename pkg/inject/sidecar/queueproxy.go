@@ -78,7 +78,7 @@ func DescribePlacement(template *Template, desired *Agent) (string, error) {
 	inQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
 	switch {
 	case inQueueProxy && !desired.QueueProxyAvailable:
-		return "", fmt.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy: "+
+		return "", fmt.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy; to fix: "+
 			"set queue-sidecar-image: %s in its ConfigMap config-deployment, "+
 			"and queueproxy.mount-podinfo: allowed in config-features", desired.ClusterDefaults.QueueProxyImage)
 	case inQueueProxy:

@@ -80,7 +80,7 @@ func ValidateInjected(ctx context.Context, template *Template) error {
 func CheckPortConflict(containers []corev1.Container) error {
 	_, port := ServingContainer(containers)
 	if port.ContainerPort == v1beta1.AgentPort || port.ContainerPort == v1beta1.AgentAdminPort {
-		return fmt.Errorf("the model listens on port %d, which is reserved for the agent: use a different port",
+		return fmt.Errorf("the model listens on port %d, which is reserved for the agent; to fix: use a different port",
 			port.ContainerPort)
 	}
 	return nil
@@ -101,8 +101,9 @@ func checkAnnotationSize(template *Template) error {
 func checkKServeAgentConflict(userTemplate *Template) error {
 	for _, key := range kserveAgentAnnotations {
 		if _, found := userTemplate.Annotations[key]; found {
-			return fmt.Errorf("KServe injects its own agent, which uses the same port (annotation %s): remove logger, "+
-				"batcher and multi-model serving (a model without storage) from the KServe InferenceService", key)
+			return fmt.Errorf("KServe injects its own agent, which uses the same port (annotation %s); to fix: "+
+				"remove logger, batcher and multi-model serving (a model without storage) "+
+				"from the KServe InferenceService", key)
 		}
 	}
 	return nil
@@ -121,7 +122,7 @@ func checkDisabledProbes(template *Template) error {
 	if len(probes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("with the agent injected, Knative Serving rejects the %s: "+
+	return fmt.Errorf("with the agent injected, Knative Serving rejects the %s; to fix: "+
 		"set multi-container-probing: enabled in its ConfigMap config-features, "+
 		`or annotate the template with %s: "true" to run without these probes`,
 		strings.Join(probes, " and the "), bindings.WithoutProbesAnnotationKey)

@@ -27,8 +27,8 @@ const (
 // unsupportedKServeFlags maps the flags of the KServe agent features that Sidenote lacks to their warnings.
 var unsupportedKServeFlags = map[string]string{
 	"enable-batcher": "batching is not supported: requests are forwarded individually",
-	"enable-puller":  "model pulling is not supported: use KServe's own agent for this model",
-	"log-store-path": "logging to a bucket is not supported: use the URL of a Broker or another CloudEvents sink",
+	"enable-puller":  "model pulling is not supported; to fix: use KServe's own agent for this model",
+	"log-store-path": "logging to a bucket is not supported; to fix: use the URL of a Broker or another CloudEvents sink",
 }
 
 // knownKServeFlags are the flags that need no warning.
@@ -111,7 +111,8 @@ func (p *kserveParser) reportUnsupportedFlags() {
 		if warning, isUnsupported := unsupportedKServeFlags[flag]; isUnsupported {
 			p.report(flag, errors.New(warning))
 		} else if !slices.Contains(knownKServeFlags, flag) {
-			p.report(flag, fmt.Errorf("the unknown flag --%s is ignored: use KServe's own agent if you need it", flag))
+			p.report(flag,
+				fmt.Errorf("the unknown flag --%s is ignored; to fix: use KServe's own agent if you need it", flag))
 		}
 	}
 }
@@ -222,7 +223,7 @@ func (p *kserveParser) reportLoggerProblem(problem Problem) {
 	message := problem.String()
 	if problem.Reason == AttributeMissing {
 		// The usual remedy might refer to logger.metadata, which KServe's logger does not have.
-		message = configMapNameReplacer.Replace(problem.Message) + ": update the list in the model's logger"
+		message = configMapNameReplacer.Replace(problem.Message) + "; to fix: update the list in the model's logger"
 	}
 	p.report(kserveFlagByField[fieldName], errors.New(message))
 }

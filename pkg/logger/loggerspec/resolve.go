@@ -55,12 +55,16 @@ type Problem struct {
 	Blocking bool
 }
 
+// RemedySeparator separates the cause from the remedy in a problem, and in the messages of the controllers' conditions.
+// sidenote check shows what follows it as the fix, and shows a message without it whole.
+const RemedySeparator = "; to fix: "
+
 // String returns the message, followed by the remedy if there is one.
 func (p Problem) String() string {
 	if p.Remedy == "" {
 		return p.Message
 	}
-	return p.Message + ": " + p.Remedy
+	return p.Message + RemedySeparator + p.Remedy
 }
 
 // Reason classifies a Problem by its effect on the agents.

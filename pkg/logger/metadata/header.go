@@ -58,10 +58,10 @@ func BuiltInHeaders(attribute string) []string {
 // an HTTP token of at most 256 bytes, or the header carries credentials.
 func ValidateHeader(name string) error {
 	if len(name) > maxHeaderNameBytes || !isToken(name) {
-		return fmt.Errorf("invalid header name %q: use letters, digits and hyphens, as in X-Tenant", name)
+		return fmt.Errorf("invalid header name %q; to fix: use letters, digits and hyphens, as in X-Tenant", name)
 	}
 	if credentialHeaders[strings.ToLower(name)] {
-		return fmt.Errorf("header %q carries credentials and must not be logged: use another header", name)
+		return fmt.Errorf("header %q carries credentials and must not be logged; to fix: use another header", name)
 	}
 	return nil
 }

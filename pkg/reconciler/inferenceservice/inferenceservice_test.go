@@ -86,9 +86,9 @@ func TestReconcile(t *testing.T) {
 		invalidPath = "paths: pattern 1: " +
 			"must start with / or * and must not contain ?, # or %, for example /v1/models/*:predict"
 		invalidValue = `an attribute is omitted from events: owner: attribute "owner": value contains the control ` +
-			"character U+000A: must be one line of printable characters: " +
+			"character U+000A: must be one line of printable characters; to fix: " +
 			"change the value, or remove the entry from the logger"
-		portConflict = "the model listens on port 9081, which is reserved for the agent: use a different port; " +
+		portConflict = "the model listens on port 9081, which is reserved for the agent; to fix: use a different port; " +
 			"no events are sent until this is fixed"
 		// The percent sign checks that the message is not used as a format string.
 		denial = "admission webhook denied the request: 100% invalid"
@@ -393,7 +393,7 @@ func TestReconcileSinks(t *testing.T) {
 			"SinkIsSelf", "the cluster's default sink (Broker models/default) "+v1beta1.SinkLoopMessage, defaultBroker),
 		// A lookup would list every ConfigMap in the cluster and reveal which ones exist.
 		refused("kind is not addressable", "sink: {ref: {apiVersion: v1, kind: ConfigMap, namespace: a, name: b}}", "",
-			"SinkNotAddressable", "the sink (ConfigMap a/b) is invalid: kind ConfigMap in v1 is not addressable: "+
+			"SinkNotAddressable", "the sink (ConfigMap a/b) is invalid: kind ConfigMap in v1 is not addressable; to fix: "+
 				"use a Broker, a Knative Service, a Kubernetes Service or another Addressable"),
 
 		warned("query in the URL", `url: "http://sink/?key=hunter2"`, "",

@@ -82,10 +82,10 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Log
 func (r *Reconciler) describeSelectionProblem(b *v1alpha1.LoggerBinding, services []*servingv1.Service) string {
 	namespace, err := r.BindingResolver.Namespaces.Get(b.Namespace)
 	if err == nil && !selection.IsOptedIn(namespace) {
-		return "the namespace has not opted in to bindings: add the label " + bindings.IncludeLabelKey + "=true"
+		return "the namespace has not opted in to bindings; to fix: add the label " + bindings.IncludeLabelKey + "=true"
 	}
 	if b.Spec.Subject.Name != "" && len(services) == 0 {
-		return fmt.Sprintf("Knative Service %q does not exist or cannot be bound: "+
+		return fmt.Sprintf("Knative Service %q does not exist or cannot be bound; to fix: "+
 			"create it or change spec.subject.name", b.Spec.Subject.Name)
 	}
 	return ""

@@ -90,12 +90,12 @@ var factory = MakeFactory(func(ctx context.Context, listers Listers) controller.
 
 func TestReconcile(t *testing.T) {
 	const (
-		noBroker = "the cluster's default sink (Broker models/default) could not be resolved: " +
+		noBroker = "the cluster's default sink (Broker models/default) could not be resolved; to fix: " +
 			"create it or specify a different sink " +
 			`(failed to get object models/default: brokers.eventing.knative.dev "default" not found)`
 		noAnnotation = "iris: an attribute is omitted from events: team: not found on the object"
-		noOptIn      = "the namespace has not opted in to bindings: add the label bindings.sidenote.dev/include=true"
-		noSubject    = `Knative Service "iris" does not exist or cannot be bound: create it or change spec.subject.name`
+		noOptIn      = "the namespace has not opted in to bindings; to fix: add the label bindings.sidenote.dev/include=true"
+		noSubject    = `Knative Service "iris" does not exist or cannot be bound; to fix: create it or change spec.subject.name`
 		queryURL     = `url: "http://sink/?key=hunter2"`
 		deadLoop     = "iris: the dead letter sink " + v1beta1.SinkLoopMessage
 	)
@@ -306,7 +306,7 @@ func TestReconcileBlockedSubject(t *testing.T) {
 	table := TableTest{
 		waiting("template has a fixed Revision name",
 			`spec.template.metadata.name is "iris-v1", and Knative Serving rejects a template change that keeps the `+
-				"same name: change or remove the name",
+				"same name; to fix: change or remove the name",
 			iris(WithServicePatch("spec: {template: {metadata: {name: iris-v1}}}"))),
 		waiting("traffic is pinned to a Revision",
 			"spec.traffic routes no traffic to the latest Revision: "+onNextChange,
@@ -317,20 +317,20 @@ func TestReconcileBlockedSubject(t *testing.T) {
 			Patched(boundIris, "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")),
 
 		notBound("KServe's logger is enabled",
-			"KServe injects its own agent, which uses the same port (annotation internal.serving.kserve.io/logger): "+
+			"KServe injects its own agent, which uses the same port (annotation internal.serving.kserve.io/logger); to fix: "+
 				"remove logger, batcher and multi-model serving (a model without storage) "+
 				"from the KServe InferenceService",
 			b, iris(WithServicePatch(
 				`spec: {template: {metadata: {annotations: {internal.serving.kserve.io/logger: "true"}}}}`))),
 		notBound("port conflicts with the agent",
-			"the model listens on port 9081, which is reserved for the agent: use a different port",
+			"the model listens on port 9081, which is reserved for the agent; to fix: use a different port",
 			b, iris(WithServicePatch(
 				"spec: {template: {spec: {containers: [{image: m, ports: [{containerPort: 9081}]}]}}}"))),
 		notBound("older binding takes precedence",
-			`the older LoggerBinding "older" takes precedence: change spec.subject in one of the two bindings`,
+			`the older LoggerBinding "older" takes precedence; to fix: change spec.subject in one of the two bindings`,
 			b, iris(), NewLoggerBinding("older", "metadata: {creationTimestamp: 2020-01-01T00:00:00Z}")),
 		notBound("quota is too small",
-			"injecting the agent would exceed ResourceQuota small (requests.memory): "+
+			"injecting the agent would exceed ResourceQuota small (requests.memory); to fix: "+
 				"raise it, or lower the logger's resources",
 			b, iris(), memoryQuota("1Mi")),
 		notBound("subject is its own sink", "the sink "+v1beta1.SinkLoopMessage, looping, iris()),

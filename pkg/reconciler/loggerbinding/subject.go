@@ -181,7 +181,7 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 
 	if revisionName := service.Spec.Template.Name; revisionName != "" {
 		return waiting(fmt.Sprintf("spec.template.metadata.name is %q, and Knative Serving rejects a template change "+
-			"that keeps the same name: change or remove the name", revisionName))
+			"that keeps the same name; to fix: change or remove the name", revisionName))
 	}
 	if err := sidecar.CheckInjectable(ctx, userTemplate, s.desiredAgent); err != nil {
 		return notBound(err.Error())
@@ -223,11 +223,11 @@ func precedenceMessage(winner metav1.ObjectMeta, b bindingView) string {
 	winnerIsNamespaced := winner.Namespace != ""
 	switch {
 	case winnerIsNamespaced:
-		return fmt.Sprintf("the older LoggerBinding %q takes precedence: "+
+		return fmt.Sprintf("the older LoggerBinding %q takes precedence; to fix: "+
 			"change spec.subject in one of the two bindings", winner.Name)
 	case b.isClusterScoped():
 		return fmt.Sprintf("the older ClusterLoggerBinding %q takes precedence, but payload: None in either binding "+
-			"applies: change the selectors in one of the two bindings", winner.Name)
+			"applies; to fix: change the selectors in one of the two bindings", winner.Name)
 	default:
 		return fmt.Sprintf("the ClusterLoggerBinding %q takes precedence: "+
 			"to receive its events, add a Trigger to its Broker", winner.Name)

@@ -41,7 +41,7 @@ const ReasonSinkNotAllowed = "SinkNotAllowed"
 
 // SinkLoopMessage completes a condition message about a sink that points to the logged service itself. The caller
 // prepends a description of the sink, such as "the sink ".
-const SinkLoopMessage = "is this service itself, which would cause an infinite loop: use another sink"
+const SinkLoopMessage = "is this service itself, which would cause an infinite loop; to fix: use another sink"
 
 // Limits on a condition message. An object can have any number of problems, of any length.
 const (

@@ -109,8 +109,8 @@ func ValidateAddressable(ref *duckv1.KReference) error {
 	isCoreGroup := groupVersion.Group == ""
 	isV1Service := groupVersion.Version == "v1" && ref.Kind == "Service"
 	if isCoreGroup && !isV1Service {
-		return fmt.Errorf("kind %s in %s is not addressable: use a Broker, a Knative Service, a Kubernetes Service "+
-			"or another Addressable", ref.Kind, ref.APIVersion)
+		return fmt.Errorf("kind %s in %s is not addressable; to fix: use a Broker, a Knative Service, "+
+			"a Kubernetes Service or another Addressable", ref.Kind, ref.APIVersion)
 	}
 	return nil
 }

@@ -134,7 +134,7 @@ func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) (addres
 	address, err := r.uriResolver.AddressableFromDestinationV1(ctx, sink.destination, r.parent)
 	if err != nil || address == nil {
 		r.addProblem(sink, v1beta1.ReasonNotResolved,
-			"could not be resolved: create it or specify a different sink (%v)", err)
+			"could not be resolved; to fix: create it or specify a different sink (%v)", err)
 		return sink.lastAddress, false
 	}
 	if r.isSinkLoop(address.URL) {
