@@ -133,6 +133,33 @@ func TestPanelMarksTenAnswersAcrossPages(t *testing.T) {
 	}
 }
 
+func TestPanelSavesANoteThatIsLeft(t *testing.T) {
+	tests := map[string]func(*browser){
+		"Previous":            func(b *browser) { b.run(chromedp.Click(chromedp.ID("panel-previous"))) },
+		"Escape and an arrow": func(b *browser) { b.pressKeys(kb.Escape, kb.ArrowUp) },
+		"Back":                func(b *browser) { evaluate[bool](b, `history.back(); true`) },
+	}
+	for name, leave := range tests {
+		t.Run(name, func(t *testing.T) {
+			_, b := openQuestions(t, 2, "/")
+			b.run(chromedp.Click(questionLink(2)))
+			b.waitForQuestion(2)
+			b.pressKeys(kb.ArrowDown)
+			b.waitForQuestion(1)
+			b.run(chromedp.Click(chromedp.CSS("#panel .thumbs .down")), chromedp.WaitVisible(chromedp.CSS("[name=note]")))
+			b.typeInto("[name=note]", "Too short")
+			leave(b)
+			b.waitForQuestion(2)
+
+			b.pressKeys(kb.ArrowDown)
+			b.waitForQuestion(1)
+			if got := evaluate[string](b, `document.querySelector("[name=note]").value`); got != "Too short" {
+				t.Errorf("got the note %q, want Too short", got)
+			}
+		})
+	}
+}
+
 func TestPanelGoesOnAfterItsRowHasLeftTheList(t *testing.T) {
 	server, b := openQuestions(t, 3, "/")
 	b.run(chromedp.Click(questionLink(3)))

@@ -202,6 +202,13 @@ function setUpSending(form) {
 function setUpThumbs() {
   const report = (element, text) => element.closest?.(".thumbs")?.querySelector("output").replaceChildren(text);
   document.addEventListener("input", ({ target }) => report(target, ""));
+  // Leaving the form saves its note, because the panel may be about to show the next request.
+  document.addEventListener("focusout", ({ target, relatedTarget }) => {
+    const form = target.closest(".thumbs");
+    const note = form?.elements.note;
+    const isEdited = note && note.value !== note.defaultValue;
+    if (isEdited && !form.contains(relatedTarget)) form.requestSubmit(note.nextElementSibling);
+  });
   document.addEventListener("htmx:before:request", ({ target }) => report(target, "Saving…"));
   document.addEventListener("htmx:error", ({ target }) => report(target, "Not saved: the server does not respond"));
   document.addEventListener("htmx:after:request", (event) => {

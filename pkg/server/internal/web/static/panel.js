@@ -170,7 +170,7 @@ function handleKey(event) {
   const isModified = event.ctrlKey || event.metaKey || event.shiftKey || event.altKey;
   if (panel.hidden || isModified || event.isComposing || document.querySelector("details[name=filter][open]")) return;
   if (target.closest("input, textarea")) {
-    // The first Escape only leaves a note, which may not be saved yet.
+    // The first Escape only leaves a note, and shows whether it was saved.
     if (key === "Escape") panel.focus({ preventScroll: true });
     return;
   }
