@@ -85,6 +85,13 @@ type chatView struct {
 	IsTruncated                      bool
 }
 
+// HasOtherTurns reports whether the request has messages besides the input and the instructions. The pictures are found
+// in the body as a whole, so they may then belong to another message.
+func (v *chatView) HasOtherTurns() bool {
+	isTurn := func(m message) bool { return m.Role == llm.RoleUser || m.Role == llm.RoleAssistant }
+	return slices.ContainsFunc(v.History, isTurn) || v.LastStep != nil || len(v.Results) > 0
+}
+
 type metadataEntry struct {
 	Field, Value, URL string
 	Marked            template.HTML

@@ -167,6 +167,7 @@ func TestEmbeddedImagesAreShown(t *testing.T) {
 	tests := map[string]struct {
 		path, request, response string
 		wantImages              int
+		wantCaption             bool
 		wantText                string
 	}{
 		"OpenAI chat":     {path: chatPath, request: withURL(dataURL), wantImages: 1},
@@ -186,6 +187,13 @@ func TestEmbeddedImagesAreShown(t *testing.T) {
 		},
 		"Ollama":   {path: "/api/chat", request: withImages(2), wantImages: 2},
 		"too many": {path: "/api/chat", request: withImages(200), wantImages: 12, wantText: "and 188 more"},
+		"in an earlier turn": {
+			path: "/api/chat",
+			request: `{"messages":[{"role":"user","content":"What is it?","images":["` + encoded + `"]},` +
+				`{"role":"assistant","content":"A cat."},{"role":"user","content":"Why?"}]}`,
+			wantImages:  1,
+			wantCaption: true,
+		},
 		"generated": {
 			path:       "/v1/images/generations",
 			response:   `{"data":[{"b64_json":"` + encoded + `"}]}`,
@@ -204,6 +212,7 @@ func TestEmbeddedImagesAreShown(t *testing.T) {
 
 			imageURLs := p.findAll(`<img src="([^"]+)"`)
 			assertEqual(t, "images", len(imageURLs), tc.wantImages)
+			assertEqual(t, "has a caption", strings.Contains(p.body, "Pictures from all messages"), tc.wantCaption)
 			for _, imageURL := range imageURLs {
 				image := c.get(imageURL)
 				assertEqual(t, "image", image.body, png)
