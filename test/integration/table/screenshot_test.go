@@ -40,8 +40,12 @@ func TestScreenshots(t *testing.T) {
 
 	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges tbody tr")]
 		.find(row => row.innerText.includes("kettle")).querySelector("`+rowLinkSelector+`").href`)
+	b.run(chromedp.EmulateViewport(1440, 1170))
+	b.openInPanel(chromedp.Click(`//a[starts-with(text(), "The kettle from order 1042")]`))
+	b.saveScreenshot("panel.png", 1440, 1170)
+
 	b.navigate(runURL + "&search=" + wrongAmount)
-	b.saveScreenshot("agent-run.png", 976, 1150)
+	b.saveScreenshot("agent-run.png", 976, 1225)
 
 	clickAndWaitForLoad(b, `//a[text()="Compare with another model"]`)
 	b.typeInto("input[name=model]", shopmodel.Careful)
@@ -52,18 +56,15 @@ func TestScreenshots(t *testing.T) {
 
 	demoURL := "http://" + dev.uiURL.Host
 	b.navigate(demoURL + "/models")
-	b.saveScreenshot("models.png", 1200, 500)
+	b.saveScreenshot("models.png", 1200, 480)
 	b.navigate(demoURL + "/usage")
-	b.saveScreenshot("usage.png", 1200, 780)
+	b.saveScreenshot("usage.png", 1200, 762)
 	b.navigate(demoURL + "/usage?service=finder")
 	clickAndWaitForLoad(b, `//a[normalize-space(.)="Compare Revisions"]`)
 	b.saveScreenshot("canary.png", 1200, 780)
-	b.navigate(demoURL + "/?score.helpful<0.5")
-	b.waitForCharts()
-	b.saveScreenshot("scores.png", 1200, 640)
 
 	b.navigate(startTeamUI(t, dev.binary, "support") + "/usage?since=30d")
-	b.saveScreenshot("team-ui.png", 1200, 640)
+	b.saveScreenshot("team-ui.png", 1200, 700)
 
 	classifier := newTestServer(t)
 	classifier.addEvents(churnEvents(time.Now())...)
