@@ -35,7 +35,8 @@ func TestCanaryGate(t *testing.T) {
 	deploy := func(version int, delay string) *testModel {
 		model := ns.applyKnativeService(knativeServiceOptions{
 			name:                "shop",
-			templateAnnotations: fmt.Sprintf(`version: v%d, autoscaling.knative.dev/max-scale: "1"`, version),
+			annotations:         fmt.Sprintf("version: v%d", version),
+			templateAnnotations: `autoscaling.knative.dev/max-scale: "1"`,
 			container:           fmt.Sprintf("env: [{name: MODEL_RESPONSE_DELAY, value: %s}]", delay),
 		})
 		ns.waitForReady(fmt.Sprintf("revision/shop-%05d", version))
