@@ -24,6 +24,10 @@ type Number interface {
 
 // Count writes all digits of a count, rounded to a whole number: 999, 1,000.
 func Count[N Number](count N) string {
+	// A float64 would lose the last digits of a large integer.
+	if isInteger := N(1)/2 == 0; isInteger {
+		return strutil.GroupThousands(fmt.Sprint(count))
+	}
 	return strutil.GroupThousands(strconv.FormatFloat(float64(count), 'f', 0, 64))
 }
 

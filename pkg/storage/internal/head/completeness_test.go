@@ -206,12 +206,12 @@ func TestCompleteness(t *testing.T) {
 				"c 5 0s final",
 			},
 			now:  time.Hour,
-			want: []string{"21: 18446744073709551615" + atStart + "; unknown after 12:00:00" + stopped},
+			want: []string{"21: 18,446,744,073,709,551,615" + atStart + "; unknown after 12:00:00" + stopped},
 		},
 		"a huge gap": {
 			events: []string{"a 1 0s", "a 4611686018427387904 0s final"},
 			now:    time.Hour,
-			want:   []string{"21: 4611686018427387902 missing; unknown after 12:00:00" + stopped},
+			want:   []string{"21: 4,611,686,018,427,387,902 missing; unknown after 12:00:00" + stopped},
 		},
 	}
 	for name, tc := range tests {
