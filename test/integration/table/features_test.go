@@ -48,7 +48,7 @@ func TestFeatures(t *testing.T) {
 	assertText(b, "#requests", "is missing Found in 40 of 40 requests.")
 	assertText(b, ".feature-requests mark", "missing")
 	b.navigateToLink(".feature-requests a")
-	assertText(b, "h1", "churn: [")
+	assertText(b, "h1", "Request to churn")
 
 	// The range, and the requests before it, are now within the normal traffic.
 	b.navigate(server.url + "/features?since=" + now.Add(-churnAge+20*time.Second).UTC().Format(time.RFC3339) +
