@@ -65,6 +65,11 @@ func (r *Report) MixesHops() bool {
 	return len(r.mix) > 0
 }
 
+// HopConditions returns the conditions with which the report would count each request once, or nil if it does.
+func (r *Report) HopConditions() []table.Comparison {
+	return r.mix
+}
+
 // MayLackUnflushed reports whether Trino has answered for a period that ends after CompleteUntil.
 func (r *Report) MayLackUnflushed() bool {
 	return r.Filter.Engine == table.EngineTrino && (r.Filter.Until.IsZero() || r.Filter.Until.After(r.CompleteUntil))

@@ -39,3 +39,22 @@ func TestPageShowsHops(t *testing.T) {
 	p.assertContains("Possible hops", pathOf(predictor), pathOf(retry))
 	p.assertLacks(">Hops<")
 }
+
+func TestUsageLinksToItsAdviceOnHops(t *testing.T) {
+	store := newStore()
+	for n, service := range []string{"gateway", "writer", "ranker", "retired"} {
+		x := newChat(n, "Q", "A")
+		x.Service, x.DurationMS = service, new(int64(9000-2000*n))
+		if service == "gateway" || service == "writer" {
+			x.RequestID = "q"
+		}
+		store.rows = append(store.rows, x)
+	}
+	c := newClient(t, store)
+
+	mixed := c.get("/usage?since=7d&_by=service&search=service!=retired")
+	mixed.assertContains("several hops")
+	once := c.get(mixed.find(`href="([^"]*)">Count each request once<`))
+	assertEqual(t, "services", once.findAll(`>(gateway|writer|ranker|retired)</a></td>`), []string{"ranker", "writer"})
+	once.assertLacks("several hops", "Count each request once")
+}

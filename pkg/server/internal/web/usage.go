@@ -124,6 +124,8 @@ type usageView struct {
 	Chart      usageChart
 	Warnings   []string
 	EngineNote string
+	// WithoutOuterHopsURL follows the advice of the warning about hops. It is empty without that warning.
+	WithoutOuterHopsURL string
 	// Headers has the groups, and then the cells of Rows and Total. OmittedRows counts the further rows.
 	Headers     []sortHeader
 	Rows        []usageRow
@@ -220,6 +222,13 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	view.Warnings, view.EngineNote = report.Warnings(), report.EngineNote()
 	if len(report.Rows) == 0 {
 		return nil
+	}
+	if report.MixesHops() {
+		parameters := r.filter.query()
+		for _, condition := range report.HopConditions() {
+			parameters.Add(condition.Parameter())
+		}
+		view.WithoutOuterHopsURL = usagePath + "?" + parameters.Encode()
 	}
 
 	measures := s.usageMeasures(report.Total)
