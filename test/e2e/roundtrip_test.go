@@ -46,7 +46,7 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 		filter := ""
 		if len(attributes) > 0 {
 			const format = "{any: [{exact: {%s}}, {prefix: {requestid: %s}}]}"
-			filter = fmt.Sprintf(format, yamlPairs("", attributes), warmUpPrefix)
+			filter = fmt.Sprintf(format, yamlPairs(attributes), warmUpPrefix)
 		}
 		filters = append(filters, filter)
 	}
@@ -57,9 +57,14 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 		headers = append(headers, fmt.Sprintf("{attribute: %s, header: %s}", attribute, header))
 	}
 	const predictor = "minReplicas: 1, logger: {metadataAnnotations: ['example.com/*'], metadata: [%s]}"
+	// Without this annotation, Knative's activator can abort a response that begins as soon as the request has ended.
+	annotations := map[string]string{"features.knative.dev/http-full-duplex": "Enabled"}
+	for name, value := range deployment.Annotations {
+		annotations["example.com/"+name] = value
+	}
 	model := ns.deployInferenceService(inferenceServiceOptions{
 		name:        "round-trip",
-		annotations: yamlPairs("example.com/", deployment.Annotations),
+		annotations: yamlPairs(annotations),
 		predictor:   fmt.Sprintf(predictor, strings.Join(headers, ", ")),
 	})
 	env := clusterEnvironment{model: model}
@@ -68,10 +73,10 @@ func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conform
 }
 
 // yamlPairs formats a map as comma-separated "key: value" pairs. YAML understands Go's escape sequences.
-func yamlPairs(keyPrefix string, values map[string]string) string {
+func yamlPairs(values map[string]string) string {
 	var pairs []string
 	for key, value := range values {
-		pairs = append(pairs, fmt.Sprintf("%s%s: %+q", keyPrefix, key, value))
+		pairs = append(pairs, fmt.Sprintf("%s: %+q", key, value))
 	}
 	return strings.Join(pairs, ", ")
 }
