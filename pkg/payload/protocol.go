@@ -49,8 +49,8 @@ type protocol interface {
 	decodeRequest(d Decoder, body Body, p *Payload)
 	decodeResponse(d Decoder, body Body, p *Payload)
 
-	// credentials returns the patterns of the fields that the API defines as secrets. Those of an MCP server have no
-	// fixed place: see findRemoteTools.
+	// credentials returns the patterns of the fields that the API defines as secrets. An MCP server's secrets can
+	// occur anywhere: see findRemoteTools.
 	credentials() []string
 	// structure returns the patterns of the fields that have no data of a user, and without which the rest is unusable,
 	// such as roles, token counts and the definitions of tools.

@@ -16,7 +16,7 @@ func redactCredentials(body string) string {
 	return string(payload.Replace([]byte(body), payload.Credentials([]byte(body)), `"***"`))
 }
 
-// The shapes are those of the SDKs openai 3.76.1, anthropic 2.25.0 and google-genai 3.12.0.
+// The shapes come from the SDKs openai 3.76.1, anthropic 2.25.0 and google-genai 3.12.0.
 func TestMCPServerIsFoundAnywhere(t *testing.T) {
 	definitions := map[string]string{
 		"OpenAI":       `"tools":[{"authorization":"KEY","headers":{"A":"KEY","B":"KEY"},"server_label":"s","type":"mcp"}]`,

@@ -20,8 +20,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// Detector finds drift in an inference table. It samples the table anew in each call, and caches nothing, so an erasure
-// takes effect at once. It is safe for concurrent use.
+// Detector finds drift in an inference table. Each call draws a new sample, and nothing is cached, so an erasure
+// takes effect at once. A Detector is safe for concurrent use.
 type Detector struct {
 	Querier table.Querier
 	// TeamBy is the metadata attribute whose values are teams, or empty if each namespace is a team.

@@ -157,6 +157,6 @@ func TestDialPodEndsWithItsContext(t *testing.T) {
 		<-t.Context().Done()
 	})
 	if _, err := client.DialPod(ctx, "a", "b", 9080); !errors.Is(err, context.Canceled) {
-		t.Errorf("got the error %v, want that of the context", err)
+		t.Errorf("got the error %v, want the context's error", err)
 	}
 }

@@ -89,7 +89,7 @@ func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period
 
 // driftLabel describes a model that has drifted.
 type driftLabel struct {
-	// Model is empty if the model needs no name beside that of its service.
+	// Model is empty if the service's name identifies the model.
 	Model, URL string
 	Columns    int
 	CheckedAt  time.Time
