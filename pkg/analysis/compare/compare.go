@@ -348,7 +348,7 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 	case c.unreadable > 0:
 		return false, fmt.Errorf("some files are unreadable (%d)", c.unreadable)
 	case len(c.Pairs) == 0:
-		return false, fmt.Errorf("no service has two such values of %s", c.Field)
+		return false, fmt.Errorf("no service has two such values of %s: check the names, the filter and the period", c.Field)
 	case c.isNamed && len(services) > 1:
 		return false, fmt.Errorf("the values match several services, so add one of these filters: %s",
 			strutil.JoinFirst(services, maxListedServices))
