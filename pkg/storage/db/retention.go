@@ -52,20 +52,10 @@ func (r *retentionEnforcer) deleteBefore(ctx context.Context, cutoff time.Time) 
 // flushExpired flushes the head, and drops the pending events that isDropped matches. It does nothing unless the head
 // holds expired data, or each retry of retention would produce a tiny block.
 func (r *retentionEnforcer) flushExpired(ctx context.Context, isExpired, isDropped *rowfilter.Matcher) error {
-	snapshot, err := r.head.Snapshot()
-	if err != nil {
-		return err
-	}
-	hasExpired := func(rows *head.RowSet) bool {
-		return rows.NumRows() > 0 && rows.TimeRange.Overlaps(isExpired.TimeRange())
-	}
-	isAffected := hasExpired(snapshot.Pending) || slices.ContainsFunc(snapshot.Segments, hasExpired)
-	snapshot.Release()
-	if !isAffected {
+	if !r.head.MayContain(isExpired.TimeRange()) {
 		return nil
 	}
-
-	_, err = r.flusher.eraseFromHead(ctx, isDropped.Matches)
+	_, err := r.flusher.eraseFromHead(ctx, isDropped.Matches)
 	return err
 }
 

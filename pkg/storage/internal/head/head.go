@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -200,6 +201,17 @@ func (h *Head) openSegment() *segment {
 		return nil
 	}
 	return h.segments[len(h.segments)-1]
+}
+
+// MayContain reports whether the log's files may contain a row or an event of a period. Unlike a [Snapshot], MayContain
+// also covers the rows of a flushed segment, whose file stays as long as its pending events need it. It does no I/O.
+func (h *Head) MayContain(period table.TimeRange) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	return slices.ContainsFunc(h.segments, func(s *segment) bool {
+		return s.eventTimes != nil && s.eventTimes.Overlaps(period)
+	})
 }
 
 // Stats describes the content of the head.
