@@ -172,7 +172,9 @@ func (c *collector) readField(at cursor, object *typedObject, name string, value
 		c.readValue(at.inCall(), value)
 	case object.isReadable(at, name):
 		c.readTextField(at, object, name, value)
-	case c.unknown != nil && at.isPiece && name != "data": // The field "data" is speech, in base64.
+	case name == "data", name == "type" && value.Type == gjson.String:
+		// Neither speech in base64 nor the name of a type is a piece of a text.
+	case c.unknown != nil && at.isPiece:
 		at.field = name
 		c.unknown.add(int(maphash.Comparable(c.unknown.seed, at.position)), value, maxDepth-at.depth)
 	}
