@@ -75,20 +75,20 @@ func findSilence(ctx context.Context, querier table.Querier, pair Pair) (*silenc
 	during, after := busy.Filter, busy.Filter
 	after.Since = quietLast.Add(time.Microsecond)
 	during.Since, during.Until = quietFirst, after.Since
-	busyDuring, err := countRequests(ctx, querier, during)
+	busyDuring, err := table.Count(ctx, querier, during)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("count the requests before a silence: %w", err)
 	}
-	busyAfter, err := countRequests(ctx, querier, after)
+	busyAfter, err := table.Count(ctx, querier, after)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("count the requests during a silence: %w", err)
 	}
-	share := float64(quiet.logged) / float64(quiet.logged+busyDuring)
+	share := float64(quiet.logged) / float64(quiet.logged+busyDuring.Exchanges)
 	// One request alone shows no share.
-	if quiet.logged < 2 || share*float64(busyAfter) < minMissedRequests {
+	if quiet.logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
 		return nil, nil
 	}
-	return &silence{quiet.Value, busy.Value, quietLast, busyAfter}, nil
+	return &silence{quiet.Value, busy.Value, quietLast, busyAfter.Exchanges}, nil
 }
 
 func findLastRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
@@ -106,16 +106,4 @@ func findRequest(ctx context.Context, querier table.Querier, query table.Query) 
 		return x.Time.Time(), nil
 	}
 	return time.Time{}, nil
-}
-
-func countRequests(ctx context.Context, querier table.Querier, filter table.Filter) (int, error) {
-	result, err := querier.Aggregate(ctx, table.AggregateQuery{Filter: filter})
-	if err != nil {
-		return 0, fmt.Errorf("count logged requests: %w", err)
-	}
-	count := 0
-	for _, group := range result.Groups {
-		count += group.Exchanges
-	}
-	return count, nil
 }
