@@ -200,6 +200,14 @@ func (f Filter) With(field, value string) Filter {
 	return f
 }
 
+// Without returns a copy of the filter in which a field must also differ from this value, or be NULL. With [AnyValue],
+// the field must be NULL.
+func (f Filter) Without(field, value string) Filter {
+	differs := Comparison{Field: field, Operator: NotEqual, Value: value}
+	f.Comparisons = append(slices.Clip(f.Comparisons), differs)
+	return f
+}
+
 // Only returns the value that a field has in Where, or "" if it has none or several.
 func (f Filter) Only(field string) string {
 	if values := f.Where[field]; len(values) == 1 {

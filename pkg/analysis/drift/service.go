@@ -85,13 +85,7 @@ func existenceFilter(filter table.Filter) table.Filter {
 	if !filter.Since.IsZero() {
 		filter.Since = filter.Since.AddDate(0, 0, -HistoryDays)
 	}
-	return withComparison(filter, "status", table.NotEqual, "404")
-}
-
-func withComparison(filter table.Filter, field string, operator table.Operator, value string) table.Filter {
-	comparison := table.Comparison{Field: field, Operator: operator, Value: value}
-	filter.Comparisons = append(slices.Clone(filter.Comparisons), comparison)
-	return filter
+	return filter.Without("status", "404")
 }
 
 // lendNames sets the service's newest featurenames attribute on an exchange that lacks the attribute. Otherwise, once
@@ -238,7 +232,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		}
 		rest.Exchanges -= count.Exchanges
 		if len(counts.Groups) <= MaxServices {
-			rest.Filter = withComparison(rest.Filter, field.name, table.NotEqual, count.Values[0])
+			rest.Filter = rest.Filter.Without(field.name, count.Values[0])
 		}
 	}
 	if rest.Exchanges <= 0 {
@@ -275,7 +269,7 @@ func (f *serviceFinder) resolveModels(ctx context.Context, group *Service, names
 	// KServe's logger sends no path, so only a successful response names the model. Failed and unanswered requests thus
 	// belong to the only known model, unless a request also succeeded without naming that model.
 	model := known.Groups[0].Values[0]
-	others := withComparison(existenceFilter(group.Filter), "model", table.NotEqual, model)
+	others := existenceFilter(group.Filter).Without("model", model)
 	outcomes, err := f.values(ctx, others, "failed")
 	hasSucceeded := func(outcome table.Group) bool { return outcome.Values[0] == "false" }
 	if slices.ContainsFunc(outcomes.Groups, hasSucceeded) {

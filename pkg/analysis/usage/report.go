@@ -308,8 +308,7 @@ func (r *Report) RowFilter(row Row) table.Filter {
 	filter := r.Filter.OnlyInferences()
 	for i, name := range r.By {
 		if row.Values[i] == "" {
-			isNull := table.Comparison{Field: name, Operator: table.NotEqual, Value: table.AnyValue}
-			filter.Comparisons = append(slices.Clip(filter.Comparisons), isNull)
+			filter = filter.Without(name, table.AnyValue)
 		} else {
 			filter = filter.With(name, row.Values[i])
 		}

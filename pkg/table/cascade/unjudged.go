@@ -69,7 +69,8 @@ func (t Table) findUnjudged(
 	j.team = table.Filter{}.Within(request.Filter, t.TeamBy)
 
 	var err error
-	if j.anonymous, err = j.countByOrigin(ctx, without(j.team, j.user.Name)); err != nil || len(j.anonymous) == 0 {
+	j.anonymous, err = j.countByOrigin(ctx, j.team.Without(j.user.Name, table.AnyValue))
+	if err != nil || len(j.anonymous) == 0 {
 		return nil, err
 	}
 	if j.all, err = j.countByOrigin(ctx, j.team); err != nil {
@@ -115,18 +116,20 @@ func (j *judge) isBehindUsers(origin hop.Origin) bool {
 // listSuspects returns the anonymous rows of a service and a period that may have lost their user.
 func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period table.TimeRange) ([]suspect, error) {
 	var suspects []suspect
-	filter := without(j.selectOrigin(origin), j.user.Name)
+	filter := j.selectOrigin(origin).Without(j.user.Name, table.AnyValue)
 	filter.Since, filter.Until = j.request.Filter.Since, j.request.Filter.Until
 	rows := j.anonymous[origin]
 	if j.hasUsers(origin) && rows.Sums[requestBytesSum].Count < int64(rows.Exchanges) {
-		suspects = append(suspects, suspect{filter: without(filter, "request_bytes"), reason: table.UnjudgedRequest})
+		lostRequests := filter.Without("request_bytes", table.AnyValue)
+		suspects = append(suspects, suspect{filter: lostRequests, reason: table.UnjudgedRequest})
 	}
 	if !j.isBehindUsers(origin) {
 		return suspects, nil
 	}
 	// A lost response can have carried the only ID that the row shares with its outer hop.
 	if rows.Sums[failedSum].Count < int64(rows.Exchanges) {
-		suspects = append(suspects, suspect{filter: without(filter, "failed"), reason: table.UnjudgedOuterHop})
+		lostResponses := filter.Without("failed", table.AnyValue)
+		suspects = append(suspects, suspect{filter: lostResponses, reason: table.UnjudgedOuterHop})
 	}
 
 	var losses []table.TimeRange
@@ -146,20 +149,13 @@ func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period tabl
 	return suspects, nil
 }
 
-// without narrows a filter to the rows in which a field is NULL.
-func without(filter table.Filter, field string) table.Filter {
-	isNull := table.Comparison{Field: field, Operator: table.NotEqual, Value: table.AnyValue}
-	filter.Comparisons = append(slices.Clip(filter.Comparisons), isNull)
-	return filter
-}
-
 func (j *judge) selectOrigin(origin hop.Origin) table.Filter {
 	filter := j.team
 	for _, condition := range [][2]string{
 		{"namespace", origin.Namespace}, {"service", origin.Service}, {"component", origin.Component},
 	} {
 		if field, value := condition[0], condition[1]; value == "" {
-			filter = without(filter, field)
+			filter = filter.Without(field, table.AnyValue)
 		} else {
 			filter = filter.With(field, value)
 		}

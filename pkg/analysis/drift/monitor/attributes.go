@@ -90,7 +90,7 @@ func (m *Monitor) isConstant(
 		return false, err
 	}
 
-	others := withOtherValue(today.Restrict(service.Filter), field, value)
+	others := today.Restrict(service.Filter).Without(field, value)
 	query := table.Query{Filter: others, Projection: table.ShortColumns, Limit: 1}
 	for x, err := range table.SkipUnreadable(m.options.Querier.Select(ctx, query), nil) {
 		if err != nil || x.Metadata[name] == "" {
@@ -98,16 +98,9 @@ func (m *Monitor) isConstant(
 		}
 		// The value switched once if all of today's exchanges up to the last one with the old value carry the old value.
 		before := drift.Period{Since: today.Since, Until: x.Time.Time().Add(time.Microsecond)}
-		exceptions := withOtherValue(before.Restrict(service.Filter), field, x.Metadata[name])
+		exceptions := before.Restrict(service.Filter).Without(field, x.Metadata[name])
 		count, err := table.Count(ctx, m.options.Querier, exceptions)
 		return err == nil && count.Exchanges == 0, err
 	}
 	return true, nil
-}
-
-// withOtherValue narrows a filter to the exchanges in which the field differs from value, or is absent.
-func withOtherValue(filter table.Filter, field, value string) table.Filter {
-	differs := table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
-	filter.Comparisons = append(slices.Clone(filter.Comparisons), differs)
-	return filter
 }
