@@ -258,7 +258,8 @@ func findOnDisk(t testing.TB, dir, text string) []string {
 	files := readFiles(t, dir, "")
 	var paths []string
 	for path, content := range readTree(t, dir) {
-		if bytes.Contains(content, []byte(text)) || strings.Contains(fmt.Sprint(describeAll(files[path])), text) {
+		rows := files[strings.TrimPrefix(path, objstore.RequestsName+"/")]
+		if bytes.Contains(content, []byte(text)) || strings.Contains(fmt.Sprint(describeAll(rows)), text) {
 			paths = append(paths, path)
 		}
 	}
