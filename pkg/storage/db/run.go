@@ -100,7 +100,12 @@ func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 		return err
 	}
 	defer db.exchanges.executor.Purge()
-	return errors.Join(store.table.cleanUp(ctx, today), store.table.receipts.forget(today.Add(-redeliveryWindow)))
+	return errors.Join(
+		store.table.cleanUp(ctx, today),
+		store.table.receipts.forget(today.Add(-redeliveryWindow)),
+		// An attached score stays in the file of the waiting scores until that file is rewritten.
+		store.waiting.Compact(),
+	)
 }
 
 func (db *DB) closeBlocks(context.Context) error {
