@@ -100,8 +100,7 @@ func (db *DB) assemble() error {
 	}
 	db.models = &modelRegistry{state: exchanges.state}
 	db.servers = &serverTracker{
-		options: options, table: exchanges, scores: db.scores, journal: db.journal, removals: db.removals,
-		lock: semaphore.NewWeighted(1),
+		options: options, table: exchanges, journal: db.journal, removals: db.removals, lock: semaphore.NewWeighted(1),
 	}
 	db.losses = &lossCounter{
 		options: options, table: exchanges, journal: db.journal, removals: db.removals, servers: db.servers,

@@ -66,6 +66,7 @@ import (
 //	heal
 //	write-file name=PATH
 //	    Write the input to a file.
+//	delete-file name=PATH
 //	compact [name=PART]
 //	    Merge blocks into one file without a day, as another engine would.
 //	back-up [name=], restore [name=]
@@ -171,6 +172,8 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 		path := filepath.Join(s.dir, scanString(t, d, "name"))
 		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		check(t, os.WriteFile(path, []byte(d.Input), 0o600))
+	case "delete-file":
+		check(t, os.Remove(filepath.Join(s.dir, scanString(t, d, "name"))))
 	case "compact":
 		compact(t, s.dir, scanString(t, d, "name"))
 	case "back-up":

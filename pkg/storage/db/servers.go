@@ -45,8 +45,6 @@ type serverStatus struct {
 	FlushedUntil time.Time `json:"flushed_until"`
 	// IsDrained means that the server has stopped, and has left no event on the volume.
 	IsDrained bool `json:"drained"`
-	// WaitingScores counts the scores that wait on the volume for their exchange. A drained server can leave some.
-	WaitingScores int `json:"waiting_scores,omitempty"`
 	// Outside lists the sorted day directories with blocks that are stored outside the catalog, where Trino cannot see
 	// them.
 	Outside []string `json:"outside,omitempty"`
@@ -57,7 +55,6 @@ type serverStatus struct {
 type serverTracker struct {
 	options  *Options
 	table    *plainTable
-	scores   *scoreKeeper
 	journal  *journal
 	removals *removalLog
 
@@ -177,9 +174,6 @@ func (s *serverTracker) publish(ctx context.Context, isLast bool) error {
 			FlushedUntil:  watermark,
 			IsDrained:     isLast && isEmpty,
 		}
-		if store := s.scores.current(); store != nil {
-			status.WaitingScores = len(store.waiting.All())
-		}
 		return s.table.lock.ifOwner(ctx, func() error { return s.write(ctx, status) })
 	})
 }
@@ -264,19 +258,21 @@ func (s *serverTracker) checkCatalog(ctx context.Context, period table.TimeRange
 	return oldest, nil
 }
 
-// describeRemoved names the removed servers that left events or scores on their volumes, which no erasure reaches.
+// describeRemoved names the removed servers, because no erasure reaches their volumes. Even the volume of a drained
+// server can hold payloads. The operator deletes a server's status to say that the volume is gone.
 func (s *serverTracker) describeRemoved(ctx context.Context) (remains []string, err error) {
 	statuses, err := s.readStatuses(ctx)
 	for shard, status := range statuses {
 		if shard < s.options.Servers {
 			continue
 		}
-		if !status.IsDrained {
-			remains = append(remains, fmt.Sprintf("the unflushed requests of the removed table server %d: "+
-				"drain it, or delete its volume and %s/%s", shard, objstore.JournalName, statusName(shard)))
-		} else if status.WaitingScores > 0 {
-			remains = append(remains, fmt.Sprintf("the waiting scores of the removed table server %d: "+
-				"delete its volume and %s/%s", shard, objstore.JournalName, statusName(shard)))
+		remedy := fmt.Sprintf("delete its volume and %s/%s", objstore.JournalName, statusName(shard))
+		if status.IsDrained {
+			remains = append(remains, fmt.Sprintf(
+				"the waiting scores and quarantined data of the removed table server %d, if any: %s", shard, remedy))
+		} else {
+			remains = append(remains, fmt.Sprintf(
+				"the unflushed requests of the removed table server %d: drain it, or %s", shard, remedy))
 		}
 	}
 	slices.Sort(remains)

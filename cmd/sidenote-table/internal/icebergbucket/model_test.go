@@ -58,6 +58,12 @@ func TestModel(t *testing.T) {
 			s.settle()
 			s.restart(1)
 			s.run(s.servers)
+			s.servers[0].erase("nobody", 0, 1)
+
+			t.Log("delete its volume and its status")
+			s.dirs[1] = t.TempDir()
+			must(t, s.openSharedBucket().Journal().Delete(t.Context(), "servers/1.json"))
+			s.run(s.servers)
 			s.settle()
 			s.servers[0].erase("nobody", 0, 0)
 
@@ -143,9 +149,14 @@ func (s *simulation) replaceVolume(shard int) {
 	s.checkCounts()
 }
 
-func (s *simulation) start(shard, servers int) server {
+func (s *simulation) openSharedBucket() objstore.Bucket {
 	shared, err := cloudbucket.Open(s.t.Context(), s.s3.URL()+"&prefix=shared")
 	must(s.t, err)
+	return shared
+}
+
+func (s *simulation) start(shard, servers int) server {
+	shared := s.openSharedBucket()
 	database, err := db.Open(db.Options{
 		Dir: s.dirs[shard], Syncer: fsync.None{}, Servers: servers, Shard: shard, FlushInterval: 10 * time.Second,
 		Bucket: s.connect(s.warehouse, shared), Location: objstore.Location{Bucket: "shared", Catalog: "catalog"},
