@@ -157,6 +157,10 @@ func TestReportSurvivesKills(t *testing.T) {
 			"--flush-interval=3s", "--trino="+lab.trinoURL(), "--trino-min-bytes=1"))
 	}
 	load := startLoad(t, servers)
+	// A period without exchanges stays below --trino-min-bytes, so Trino would never answer the first report.
+	agenttest.Eventually(t, "the first exchange", func() bool {
+		return len(load.totals(func(*table.Exchange) bool { return true })) > 0
+	})
 
 	// No report may fail while the servers flush and merge. The name of a merged file counts its 16 or more inputs.
 	isMerged := regexp.MustCompile(`\.m00[1-9]\d\.`).MatchString
