@@ -272,7 +272,7 @@ func (s *serverTracker) describeRemoved(ctx context.Context) (remains []string, 
 				"the waiting scores and quarantined data of the removed table server %d, if any: %s", shard, remedy))
 		} else {
 			remains = append(remains, fmt.Sprintf(
-				"the unflushed requests of the removed table server %d: drain it, or %s", shard, remedy))
+				"the unflushed requests of the removed table server %d: drain it to keep them, and then %s", shard, remedy))
 		}
 	}
 	slices.Sort(remains)
