@@ -64,6 +64,12 @@ var goBuilds = []goBuild{
 		ldflags:  "-s -w",
 	},
 	{
+		module:   "kube-network-policies",
+		estimate: "under 1 min the first time",
+		packages: []string{"."},
+		ldflags:  "-s -w",
+	},
+	{
 		module:          "traefik",
 		estimate:        "about 4 min the first time",
 		packages:        []string{"github.com/traefik/traefik/v3/cmd/traefik"},

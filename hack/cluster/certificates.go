@@ -60,6 +60,7 @@ func certSubjects(nodeName string) map[string]certSubject {
 		"scheduler":          {commonName: "system:kube-scheduler"},
 		"proxy":              {commonName: "system:kube-proxy"},
 		"coredns":            {commonName: "coredns"},
+		"network-policies":   {commonName: "network-policies"},
 		"traefik":            {commonName: "traefik"},
 		// Only the key is used. It signs service account tokens.
 		"service-account": {commonName: "service-account"},

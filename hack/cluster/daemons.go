@@ -115,6 +115,11 @@ func nodeDaemons(cfg clusterConfig) []daemon {
 		{name: "coredns", args: []string{
 			cfg.binary("coredns"), "-conf", cfg.ConfigPath("Corefile"),
 		}},
+		{name: "kube-network-policies", args: []string{
+			cfg.binary("kube-network-policies"),
+			"--kubeconfig=" + cfg.KubeconfigFile("network-policies"),
+			"--nfqueue-id=" + policyQueue,
+		}},
 		{
 			name: "traefik",
 			args: []string{cfg.binary("traefik"), "--configFile=" + cfg.ConfigPath("traefik.yaml")},

@@ -18,7 +18,9 @@ current-context: %[1]s
 // writeKubeconfigs writes a kubeconfig for each client of the API server. The daemons connect
 // directly within the node's network namespace, and the admin through the forwarded host port.
 func writeKubeconfigs(cfg clusterConfig) error {
-	clients := []string{"admin", "controller-manager", "scheduler", "kubelet", "proxy", "coredns", "traefik"}
+	clients := []string{
+		"admin", "controller-manager", "scheduler", "kubelet", "proxy", "coredns", "network-policies", "traefik",
+	}
 	for _, client := range clients {
 		serverURL := "https://" + loopbackAddress(apiServerPort)
 		if client == "admin" {

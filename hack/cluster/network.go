@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 )
 
 // Addresses in the node's network namespace, from the range reserved for benchmarking (RFC 2544).
@@ -27,6 +28,9 @@ const (
 	internalIngressPort = 8081
 )
 
+// policyQueue is the number of the netfilter queue whose packets kube-network-policies accepts or drops.
+const policyQueue = "100"
+
 func loopbackAddress(port int) string {
 	return fmt.Sprintf("127.0.0.1:%d", port)
 }
@@ -35,17 +39,30 @@ func loopbackAddress(port int) string {
 // without ports, because not every kernel supports dummy interfaces. The default route is required
 // for detecting the node's address.
 func setUpNetwork() error {
-	ipCommands := []command{
+	commands := []command{
 		{args: []string{"ip", "link", "set", "lo", "up"}},
 		{args: []string{"ip", "link", "add", nodeBridge, "type", "bridge"}},
 		{args: []string{"ip", "address", "add", nodeCIDR, "dev", nodeBridge}},
 		{args: []string{"ip", "link", "set", nodeBridge, "up"}},
 		{args: []string{"ip", "route", "add", "default", "dev", nodeBridge}},
+		enforcePolicies("FORWARD"),
+		// Policies do not apply between a pod and its node. But CoreDNS runs in pods on other clusters.
+		enforcePolicies("INPUT", "-p", "udp", "--dport", "53"),
 	}
-	for _, cmd := range ipCommands {
+	for _, cmd := range commands {
 		if err := cmd.run(context.Background()); err != nil {
 			return err
 		}
 	}
 	return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644)
+}
+
+// enforcePolicies returns the command that subjects the new connections in an iptables chain to NetworkPolicies. The
+// rule is in the mangle table, because an accepted packet skips the rest of its table, and kube-proxy uses the others.
+func enforcePolicies(chain string, matches ...string) command {
+	return command{args: slices.Concat(
+		[]string{"iptables", "-t", "mangle", "-A", chain},
+		matches,
+		[]string{"-m", "conntrack", "--ctstate", "NEW", "-j", "NFQUEUE", "--queue-num", policyQueue},
+	)}
 }
