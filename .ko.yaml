@@ -3,10 +3,8 @@
 
 defaultEnv:
 - CGO_ENABLED=0
-- GOFLAGS=-buildvcs=false
-defaultFlags:
-- -trimpath
-- -gcflags=all=-dwarf=false
+# These match the Makefile, so that ko shares its build cache. ko 0.18.1 ignores them in defaultFlags.
+- GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false
 defaultLdflags:
 - -s
 - -w
