@@ -21,7 +21,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // managedModel (knative.go) has what is common to the models of the control plane, and podModel (pods.go) what is
 // common to the others. The steps up to "models" are in installation.go. The steps from "sink" on are routeRules,
-// which know only the Model: sink.go, delivery.go, broker.go, trigger.go and table.go.
+// which know only the Model: sink.go, delivery.go, broker.go, trigger.go, table.go and arrival.go.
 //
 // # Rules
 //

@@ -83,6 +83,7 @@ func Collect(ctx context.Context, cluster Cluster, options Options, now time.Tim
 		}
 	}
 	c.reads.Wait()
+	c.awaitArrivals(s)
 
 	return s, ctx.Err()
 }

@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/datadriven"
@@ -49,7 +50,7 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	forbid RESOURCE...     deny reading resources, such as pods or pods/portforward
 //	role view|edit         give the user only this role in the namespace demo
 //	serve POD PORT PATH    answer with the input on the pods whose names start with POD; a /status without settings
-//	                       gets the usual ones
+//	                       gets the usual ones; the text after a line "later" is the answer from the fourth second of a check
 //	log POD                set the log of a pod
 //	locate                 print the namespaces of the tables of demo, and why there may be more
 //	check [NAME]           print the report; n=NAMESPACE, trigger=NAME, max-pods=N and json are the command's flags,
@@ -119,7 +120,10 @@ func runScriptedCheck(t *testing.T, cluster check.Cluster, d *datadriven.TestDat
 	if len(args) > 0 && args[0] != "json" {
 		options.Name = args[0]
 	}
-	snapshot, err := check.Collect(t.Context(), cluster, options, scriptTime)
+	var snapshot *check.Snapshot
+	var err error
+	// Collect may wait for an event that is in transit.
+	synctest.Test(t, func(t *testing.T) { snapshot, err = check.Collect(t.Context(), cluster, options, scriptTime) })
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -333,6 +337,11 @@ func (c *scriptedCluster) GetFromPod(_ context.Context, _, pod string, port int,
 	}
 	for end := len(pod); end > 0; end-- {
 		if response, isServed := c.responses[[3]string{pod[:end], strconv.Itoa(port), podPath}]; isServed {
+			response, later, changes := strings.Cut(response, "\nlater\n")
+			// The clock of synctest starts at a full minute.
+			if changes && time.Now().Second() >= 3 {
+				response = later
+			}
 			return []byte(response), nil
 		}
 	}

@@ -76,10 +76,17 @@ func hasLabels(actual, selector map[string]string) bool {
 
 func (t *tableServer) isReady() bool { return t.Status.ReadyReplicas > 0 }
 
+// metrics returns the table server's metrics, or nil if they were not read.
+func (t *tableServer) metrics() tableMetrics {
+	if read := t.objects.TableMetrics[t.Name]; read != nil && read.Err == nil {
+		return *read.Value
+	}
+	return nil
+}
+
 // hasAuthorizedAll reports whether the table server is known to have answered no event with 401 or 403.
 func (t *tableServer) hasAuthorizedAll() bool {
-	metrics := t.objects.TableMetrics[t.Name]
-	return metrics != nil && metrics.Err == nil && metrics.Value.total("events_unauthorized_total") == 0
+	return t.metrics() != nil && t.metrics().total("events_unauthorized_total") == 0
 }
 
 // receiverStatus is the status of a step that leaves the diagnosis to the table's step.
@@ -110,9 +117,9 @@ type tableMetrics map[string]float64
 func parseTableMetrics(exposition string) tableMetrics {
 	metrics := make(tableMetrics)
 	for line := range strings.Lines(exposition) {
-		sample, isOwn := strings.CutPrefix(strings.TrimSpace(line), "sidenote_table_")
+		sample := strings.TrimPrefix(strings.TrimSpace(line), "sidenote_table_")
 		series, text, _ := strings.Cut(sample, " ")
-		if value, err := strconv.ParseFloat(text, 64); isOwn && err == nil {
+		if value, err := strconv.ParseFloat(text, 64); err == nil {
 			metrics[series] = value
 		}
 	}
@@ -133,6 +140,11 @@ func (m tableMetrics) total(name string) uint64 {
 // lastEvent returns the time of the last event with a result. It is the Unix epoch if there was none.
 func (m tableMetrics) lastEvent(result string) time.Time {
 	return time.Unix(0, 0).Add(seconds(m[`last_event_timestamp_seconds{result="`+result+`"}`]))
+}
+
+// startTime returns when the table server's process started. Its counters and times cover nothing earlier.
+func (m tableMetrics) startTime() time.Time {
+	return time.Unix(0, 0).Add(seconds(m["process_start_time_seconds"]))
 }
 
 // askTable starts to read the metrics of a table server, unless it is down or has been asked.
@@ -177,6 +189,9 @@ func checkTables(s *Snapshot, m *Model) []Result {
 		for _, result := range checkTable(s, m, server) {
 			results = append(results, result.about(subject))
 		}
+	}
+	if !hasFailure(results) {
+		results = append(results, checkArrivals(s, m)...)
 	}
 	if len(results) > 0 {
 		return results
