@@ -63,13 +63,16 @@ routes:
 # minutes and then drops the event. A Trigger's delivery replaces the Broker's as a whole, so the
 # Broker's dead letter sink does not apply.
 delivery:
+  # The number of retries, by default 30. Each waits a second longer, so 400 last for 22 hours.
+  # Raise it only for a durable Broker (docs/install/production.md).
+  retry: null
   # Where events go when their retries run out, as a Knative Destination, such as
   # {ref: {apiVersion: v1, kind: Service, name: dead-letters}} or {uri: "http://dead-letters.ops"}.
   # The namespace of a ref defaults to the release namespace.
   deadLetterSink: {}
   # Leave the Trigger's delivery unset, so that the Broker's retries and dead letter sink apply. If
   # the Broker has neither, events can be lost whenever the table server is down. Mutually
-  # exclusive with deadLetterSink.
+  # exclusive with retry and deadLetterSink.
   inheritFromBroker: false
 
 # The content of a price file (docs/guides/usage.md), for the costs in the web UI and in "sidenote usage":

@@ -18,8 +18,8 @@ and renders one copy per table server.
 {{- $manifestFile := ternary "manifests/table-direct.yaml" "manifests/table.yaml" (empty .Values.broker) }}
 {{- $delivery := .Values.delivery | default dict }}
 {{- $deadLetterSink := deepCopy ($delivery.deadLetterSink | default dict) }}
-{{- if and $delivery.inheritFromBroker $deadLetterSink }}
-{{- fail "delivery.inheritFromBroker and delivery.deadLetterSink are mutually exclusive: remove one, because a Trigger's delivery replaces the Broker's as a whole" }}
+{{- if and $delivery.inheritFromBroker (or $deadLetterSink $delivery.retry) }}
+{{- fail "delivery.inheritFromBroker is mutually exclusive with delivery.retry and delivery.deadLetterSink: remove one, because a Trigger's delivery replaces the Broker's as a whole" }}
 {{- end }}
 {{- if and $deadLetterSink (not $deadLetterSink.ref) (not (regexMatch "^https?://[^/]" ($deadLetterSink.uri | default ""))) }}
 {{- fail "delivery.deadLetterSink has no address: set ref, or set uri to an absolute http or https URL" }}
@@ -129,6 +129,7 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- continue }}
 {{- else if eq $object.kind "Trigger" }}
 {{- $_ := set $object.spec "broker" $.Values.broker }}
+{{- with $delivery.retry }}{{ $_ := set $object.spec.delivery "retry" (int .) }}{{ end }}
 {{- with $deadLetterSink }}{{ $_ := set $object.spec.delivery "deadLetterSink" . }}{{ end }}
 {{- if $delivery.inheritFromBroker }}{{ $_ := unset $object.spec "delivery" }}{{ end }}
 {{- if $prefixFilters }}

@@ -101,6 +101,10 @@ func TestTableDeliveryValues(t *testing.T) {
 			delivery: "{}",
 			want:     "{" + retries + "}",
 		},
+		"a day of retries": {
+			delivery: "{retry: 400}",
+			want:     "{retry: 400, backoffPolicy: linear, backoffDelay: PT1S}",
+		},
 		"inherited": {
 			delivery: "{inheritFromBroker: true}",
 			want:     "null",
@@ -151,7 +155,9 @@ func TestTableChartRejectsInvalidDelivery(t *testing.T) {
 		"{deadLetterSink: {uri: dead-letters}}":                        "has no address",
 		"{deadLetterSink: {audience: ops}}":                            "has no address",
 		"{deadLetterSink: {ref: {apiVersion: v1, name: a}}}":           "'kind'",
-		"{retry: 3}": "'retry'",
+		"{inheritFromBroker: true, retry: 400}":                        "mutually exclusive",
+		"{retry: 0}":                                                   "retry",
+		"{retries: 3}":                                                 "'retries'",
 	}
 	for delivery, wantError := range wantErrorByDelivery {
 		_, err := renderChart(t, "sidenote-table", "team-a", "delivery: "+delivery)
