@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # By default, a logger sends events to the Broker named "default" in its namespace.
+# This Broker is in memory, and only for evaluation: see docs/install/production.md.
 apiVersion: eventing.knative.dev/v1
 kind: Broker
 metadata:
