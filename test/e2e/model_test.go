@@ -151,8 +151,13 @@ func (m *testModel) waitUntilServing() {
 // sendPrediction sends predictRequest with an X-Request-Id header. Any response other than 200 with predictResponse is
 // an error.
 func (m *testModel) sendPrediction(requestID string) error {
+	return m.sendBody(requestID, predictRequest)
+}
+
+// sendBody is like sendPrediction, for another body with the instances of predictRequest.
+func (m *testModel) sendBody(requestID, request string) error {
 	predictURL := m.url() + "/v1/models/m:predict"
-	reqBody := strings.NewReader(predictRequest)
+	reqBody := strings.NewReader(request)
 	req, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, predictURL, reqBody)
 	if err != nil {
 		return err

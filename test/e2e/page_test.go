@@ -44,6 +44,12 @@ type pageStep struct {
 // runPage follows an installation page with the manifests and the CLI of this checkout. See pageShell.follow.
 func runPage(t *testing.T, path string, replacements ...string) (namespace string) {
 	t.Helper()
+	return newCheckoutShell(t).follow(path, replacements...).name
+}
+
+// newCheckoutShell returns a shell with the manifests and the CLI of this checkout.
+func newCheckoutShell(t *testing.T) *pageShell {
+	t.Helper()
 	manifests, err := buildManifests()
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +62,7 @@ func runPage(t *testing.T, path string, replacements ...string) (namespace strin
 	if err := os.Symlink(cli, filepath.Join(shell.dir, "sidenote")); err != nil {
 		t.Fatal(err)
 	}
-	return shell.follow(path, replacements...).name
+	return shell
 }
 
 func readPage(t *testing.T, path string) string {
