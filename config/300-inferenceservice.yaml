@@ -6630,6 +6630,37 @@ spec:
                           - request
                           - response
                           type: string
+                        problems:
+                          description: Problems lists what is wrong with this component's
+                            logger.
+                          items:
+                            description: ProblemStatus is one cause of a false condition.
+                              A list holds up to 8 problems of each type, and then
+                              one with the reason TooManyProblems.
+                            properties:
+                              message:
+                                description: Message describes the cause for people.
+                                  It is truncated after 1,000 bytes.
+                                type: string
+                              reason:
+                                description: Reason identifies the cause for programs,
+                                  in CamelCase.
+                                type: string
+                              remedy:
+                                description: Remedy says what to do, if that is known.
+                                  It is truncated after 1,000 bytes.
+                                type: string
+                              type:
+                                description: Type is the condition that the problem
+                                  makes false.
+                                type: string
+                            required:
+                            - message
+                            - reason
+                            - type
+                            type: object
+                          type: array
+                          x-kubernetes-list-type: atomic
                         sink:
                           description: Sink is the resolved address of the sink, or
                             its last known address if it cannot currently be resolved.
@@ -6821,6 +6852,37 @@ spec:
                     - request
                     - response
                     type: string
+                  problems:
+                    description: Problems lists what is wrong with this component's
+                      logger.
+                    items:
+                      description: ProblemStatus is one cause of a false condition.
+                        A list holds up to 8 problems of each type, and then one with
+                        the reason TooManyProblems.
+                      properties:
+                        message:
+                          description: Message describes the cause for people. It
+                            is truncated after 1,000 bytes.
+                          type: string
+                        reason:
+                          description: Reason identifies the cause for programs, in
+                            CamelCase.
+                          type: string
+                        remedy:
+                          description: Remedy says what to do, if that is known. It
+                            is truncated after 1,000 bytes.
+                          type: string
+                        type:
+                          description: Type is the condition that the problem makes
+                            false.
+                          type: string
+                      required:
+                      - message
+                      - reason
+                      - type
+                      type: object
+                    type: array
+                    x-kubernetes-list-type: atomic
                   sink:
                     description: Sink is the resolved address of the sink, or its
                       last known address if it cannot currently be resolved. No events

@@ -649,6 +649,44 @@ spec:
                   controller last reconciled.
                 format: int64
                 type: integer
+              omittedProblemTypes:
+                description: OmittedProblemTypes lists the types of the problems of
+                  those Knative Services that do not fit into subjects. An outdated
+                  agent image does not count, because it needs no action.
+                items:
+                  description: ConditionType is a camel-cased condition type.
+                  type: string
+                type: array
+                x-kubernetes-list-type: atomic
+              problems:
+                description: Problems lists what is wrong with the binding as a whole,
+                  such as a sink that all subjects share.
+                items:
+                  description: ProblemStatus is one cause of a false condition. A
+                    list holds up to 8 problems of each type, and then one with the
+                    reason TooManyProblems.
+                  properties:
+                    message:
+                      description: Message describes the cause for people. It is truncated
+                        after 1,000 bytes.
+                      type: string
+                    reason:
+                      description: Reason identifies the cause for programs, in CamelCase.
+                      type: string
+                    remedy:
+                      description: Remedy says what to do, if that is known. It is
+                        truncated after 1,000 bytes.
+                      type: string
+                    type:
+                      description: Type is the condition that the problem makes false.
+                      type: string
+                  required:
+                  - message
+                  - reason
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               sink:
                 description: Sink is the resolved address of the sink, or its last
                   known address if it cannot currently be resolved. It is not set
@@ -673,9 +711,10 @@ spec:
                   Source duck type requires.
                 type: string
               subjects:
-                description: Subjects lists the state of up to 100 selected Knative
-                  Services, sorted by name. If more are selected, those in a state
-                  other than Bound are listed first.
+                description: Subjects lists the state of the selected Knative Services,
+                  sorted by name. It is limited to 100 entries and 256 KiB. If not
+                  all fit, those with problems are listed first, and then those in
+                  a state other than Bound.
                 items:
                   description: SubjectStatus is the state of one Knative Service that
                     a binding selects.
@@ -693,6 +732,37 @@ spec:
                       description: Namespace is the namespace of the Knative Service.
                         It is set only for a ClusterLoggerBinding.
                       type: string
+                    problems:
+                      description: Problems lists what is wrong with the logging of
+                        this Knative Service, in addition to status.problems.
+                      items:
+                        description: ProblemStatus is one cause of a false condition.
+                          A list holds up to 8 problems of each type, and then one
+                          with the reason TooManyProblems.
+                        properties:
+                          message:
+                            description: Message describes the cause for people. It
+                              is truncated after 1,000 bytes.
+                            type: string
+                          reason:
+                            description: Reason identifies the cause for programs,
+                              in CamelCase.
+                            type: string
+                          remedy:
+                            description: Remedy says what to do, if that is known.
+                              It is truncated after 1,000 bytes.
+                            type: string
+                          type:
+                            description: Type is the condition that the problem makes
+                              false.
+                            type: string
+                        required:
+                        - message
+                        - reason
+                        - type
+                        type: object
+                      type: array
+                      x-kubernetes-list-type: atomic
                     state:
                       description: State is one of Bound, RollingOut, Waiting and
                         NotBound.

@@ -17,7 +17,9 @@ import (
 
 func renderConditions(out *bytes.Buffer) error {
 	out.WriteString("# Status conditions\n\n" +
-		"The message of a condition that is not `True` gives the cause and the remedy.\n\n" +
+		"The message of a condition that is not `True` gives the cause and the remedy. " +
+		"Its wording may change, so programs should read the `problems` in the status of " +
+		"[a binding](loggerbinding.md) or [a logger](fields.md).\n\n" +
 		"An InferenceService's `Ready` depends only on `PredictorReady`, `TransformerReady` and `ExplainerReady`, " +
 		"because serving never depends on logging. " +
 		"A binding's `Ready` depends on `SinkResolved` and `SubjectsBound`.\n\n")

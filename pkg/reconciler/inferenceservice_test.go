@@ -689,6 +689,9 @@ func TestMultipleComponents(t *testing.T) {
 	)
 	c.assertCondition(isvcName, v1beta1.SinkResolved, "False/NotResolved", "transformer", "Broker models/missing")
 	c.assertCondition(isvcName, v1beta1.MetadataReady, "False/AttributeMissing", "team", "transformer", "version")
+	c.assertProblems(c.isvc().Status.Logger.Problems, "MetadataReady/AttributeMissing")
+	c.assertProblems(c.isvc().Status.Components[v1beta1.TransformerComponent].Logger.Problems,
+		"LoggerReady/NoSink", "MetadataReady/AttributeMissing", "SinkResolved/NotResolved")
 }
 
 // rollOutISVC updates the InferenceService and reports the outcome of the predictor's latest Revision with markResult,

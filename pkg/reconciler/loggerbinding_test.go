@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
@@ -127,6 +128,16 @@ func (c *fakeCluster) assertSubjects(name string, want ...string) {
 		got = append(got, subject.FullName()+" "+string(subject.State))
 	}
 	c.assertEqual(fmt.Sprintf("states in %+v", subjects), got, want)
+}
+
+// assertProblems checks a list of problems. Each entry of want has the form "<type>/<reason>".
+func (c *fakeCluster) assertProblems(problems []v1beta1.ProblemStatus, want ...string) {
+	c.t.Helper()
+	var got []string
+	for _, problem := range problems {
+		got = append(got, string(problem.Type)+"/"+problem.Reason)
+	}
+	c.assertEqual(fmt.Sprintf("problems in %+v", problems), got, want)
 }
 
 // assertConvergeUpdates converges and checks which Knative Services the controller updates on the way.
@@ -532,6 +543,33 @@ func TestClusterBindingAcrossNamespaces(t *testing.T) {
 	c.assertRevisionCount(2, "a", "b", "c")
 }
 
+func TestClusterBindingReportsProblemsPerSubject(t *testing.T) {
+	c := newClusterWithServices(t, "a")
+	c.put(NewNamespace("team-b")) // It has no Broker.
+	c.putNamespace("team-d")
+	c.createReadyService("b", "metadata: {namespace: team-b}", Annotations("team: null"))
+	c.createReadyService("c", "metadata: {namespace: team-b}")
+	c.createReadyService("d", "metadata: {namespace: team-d}")
+	c.put(NewClusterBinding("audit", "spec: {logger: {metadataAnnotations: [team]}}"))
+	c.converge()
+
+	c.assertSubjects("audit", "models/a Waiting", "team-b/b Waiting", "team-b/c Waiting", "team-d/d Waiting")
+	status := c.bindingStatus("audit")
+	c.assertProblems(status.Problems)
+	c.assertProblems(status.Subjects[0].Problems)
+	c.assertProblems(status.Subjects[1].Problems, "MetadataReady/AttributeMissing", "SinkResolved/NotResolved")
+	c.assertProblems(status.Subjects[2].Problems, "SinkResolved/NotResolved")
+	c.assertProblems(status.Subjects[3].Problems)
+	c.assertEqual("remedy", status.Subjects[2].Problems[0].Remedy, "create it or specify a different sink")
+	c.assertCondition("audit", v1beta1.MetadataReady, "False", "team-b/b: an attribute")
+	sinkMessage := status.GetCondition(v1beta1.SinkResolved).Message
+	c.assertEqual("reports of the missing Broker", strings.Count(sinkMessage, "could not be resolved"), 1)
+
+	c.putNamespace("team-b")
+	c.converge()
+	c.assertProblems(c.bindingStatus("audit").Subjects[2].Problems)
+}
+
 // The controller and the webhook must derive the same token audience for a per-namespace Broker. Otherwise the webhook
 // would reject the controller's update.
 func TestClusterBindingTokenAudienceIsConsistent(t *testing.T) {
@@ -560,6 +598,7 @@ func TestClusterBindingTakesPrecedence(t *testing.T) {
 	c.assertSubjects("newer", "models/a NotBound", "models/b NotBound")
 	c.assertSubjects(bindingName, "a NotBound", "b NotBound")
 	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "False", `ClusterLoggerBinding "audit"`)
+	c.assertProblems(c.bindingStatus(bindingName).Subjects[0].Problems, "SubjectsBound/ClusterBindingApplies")
 	// payload: None applies even from a ClusterLoggerBinding that does not take precedence.
 	settings := c.pollSettings("a")
 	c.assertEqual("mode", settings.Mode, agentconfig.ModeAll)

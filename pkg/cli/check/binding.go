@@ -7,7 +7,6 @@ package check
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -33,18 +32,20 @@ type Binding struct {
 	} `json:"spec"`
 	Status struct {
 		ObjectStatus
-		NotBound int             `json:"notBound"`
-		Subjects []SubjectStatus `json:"subjects"`
-		Sink     *Address        `json:"sink"`
+		Subjects            []SubjectStatus `json:"subjects"`
+		OmittedProblemTypes []string        `json:"omittedProblemTypes"`
+		Problems            []Problem       `json:"problems"`
+		Sink                *Address        `json:"sink"`
 	} `json:"status"`
 }
 
 // SubjectStatus is what the controller reports about one Knative Service of a binding.
 type SubjectStatus struct {
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	State     string `json:"state"`
-	Message   string `json:"message"`
+	Namespace string    `json:"namespace"`
+	Name      string    `json:"name"`
+	State     string    `json:"state"`
+	Message   string    `json:"message"`
+	Problems  []Problem `json:"problems"`
 }
 
 // String returns the kind and the name, as in the annotation that the binding leaves on a template.
@@ -163,7 +164,8 @@ func (m *boundModel) hiddenBinding(s *Snapshot) error {
 	if m.binding != nil && m.binding.Namespace != "" {
 		// A LoggerBinding reports whether another takes precedence, and is more recent than the template.
 		subject := m.subject(s)
-		hasClusterBinding = subject != nil && strings.HasPrefix(subject.Message, "the ClusterLoggerBinding ")
+		hasClusterBinding = subject != nil &&
+			slices.ContainsFunc(subject.Problems, func(p Problem) bool { return p.Reason == "ClusterBindingApplies" })
 	}
 
 	switch {
@@ -208,77 +210,19 @@ func (m *boundModel) subject(s *Snapshot) *SubjectStatus {
 
 func (m *boundModel) readBindingStatus(s *Snapshot) {
 	status := &m.binding.Status
-	switch subject := m.subject(s); {
-	case subject == nil:
-		// A truncated list starts with the subjects that are not bound.
-		m.isReported = status.NotBound < len(status.Subjects)
-	case subject.State == "NotBound":
-		m.agentProblem = subject.Message
-	default:
-		m.isReported = true
-		if subject.State != "Bound" {
-			m.agentDelay = subject.Message
-		}
+	subject := m.subject(s)
+	if subject == nil {
+		m.problems = status.Problems
+		m.truncated = status.OmittedProblemTypes
+		m.isReported = len(status.Subjects) > 0 && !slices.Contains(m.truncated, "SubjectsBound")
+		return
 	}
 
-	// All subjects of a binding share its conditions.
-	for _, condition := range status.Conditions {
-		isTruncated := omittedProblems.MatchString(condition.Message)
-		if condition.Type != "SinkResolved" {
-			condition.Message = m.ownProblems(&condition)
-		} else if m.binding.Namespace == "" && s.hasSinkPerNamespace(&m.binding.Spec.Logger) {
-			condition.Message = messagesWith(condition.Message, " "+s.Namespace+"/")
-		}
-		if !condition.IsFalse() || condition.Message != "" {
-			m.conditions.Conditions = append(m.conditions.Conditions, condition)
-		} else if isTruncated {
-			m.truncated = append(m.truncated, condition.Type)
-		}
+	m.problems = slices.Concat(status.Problems, subject.Problems)
+	m.isReported = true
+	if subject.State != "Bound" {
+		m.agentDelay = subject.Message
 	}
-	m.SinkResolved = m.conditions.Condition("SinkResolved")
-}
-
-var (
-	// subjectProblem matches the start of a message about one subject, and captures its name.
-	subjectProblem = regexp.MustCompile(`^(?:the agents of )?([a-z0-9-]+)(?:: | has | keep | accept | lack )`)
-	// omittedProblems matches the end of a condition that has no room for all messages.
-	omittedProblems = regexp.MustCompile(`; and \d+ more$`)
-)
-
-// ownProblems returns the messages of a condition that are not about other subjects. It removes the model's name, so
-// that the same problem of many models is merged.
-func (m *boundModel) ownProblems(condition *Condition) string {
-	var own []string
-	isOwn := true
-	for message := range strings.SplitSeq(omittedProblems.ReplaceAllString(condition.Message, ""), "; ") {
-		if match := subjectProblem.FindStringSubmatchIndex(message); match != nil {
-			isOwn = message[match[2]:match[3]] == m.Workload
-			message = strings.TrimPrefix(message[:match[2]]+"the template"+message[match[3]:], "the template: ")
-		}
-		if isOwn {
-			own = append(own, message)
-		}
-	}
-
-	isTruncated := omittedProblems.MatchString(condition.Message)
-	if isTruncated && len(own) > 0 && condition.Type != "MetadataReady" {
-		own = append(own, "other models may have this too")
-	}
-	if isTruncated && len(own) == 0 && condition.Type == "MetadataReady" {
-		_, problems := loggerspec.Resolve(m.binding.Spec.Logger, m.Metadata, loggerspec.DefaultPolicy())
-		for _, problem := range problems {
-			if problem.Reason == loggerspec.AttributeMissing {
-				own = append(own, "an attribute is omitted from events: "+problem.String())
-			}
-		}
-	}
-	return strings.Join(own, "; ")
-}
-
-// messagesWith splits a condition's message, and returns the parts that contain a substring.
-func messagesWith(joined, text string) string {
-	lacksText := func(message string) bool { return !strings.Contains(message, text) }
-	return strings.Join(slices.DeleteFunc(strings.Split(joined, "; "), lacksText), "; ")
 }
 
 func (m *boundModel) checkOptIn(s *Snapshot, _ *Model) []Result {
@@ -302,9 +246,8 @@ func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
 	if results := m.checkObserved(s, &m.binding.ObjectMeta, &m.binding.Status.ObjectStatus); results != nil {
 		return results
 	}
-	selected := m.binding.Status.Condition("SubjectsBound")
-	if selected.IsFalse() && selected.Reason == "NothingSelected" {
-		return []Result{fromController(Failure, selected.Message)}
+	if problem := findProblem(m.binding.Status.Problems, "SubjectsBound"); problem != nil {
+		return []Result{problem.result(Failure)}
 	}
 	return []Result{okf("%s", m.binding)}
 }

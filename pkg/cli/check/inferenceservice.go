@@ -37,8 +37,9 @@ type InferenceService struct {
 
 // LoggerStatus is what the controller reports about the logger of a component.
 type LoggerStatus struct {
-	Sink       *Address `json:"sink"`
-	Attributes []string `json:"attributes"`
+	Sink       *Address  `json:"sink"`
+	Attributes []string  `json:"attributes"`
+	Problems   []Problem `json:"problems"`
 }
 
 // findInferenceServices adds a model for each predictor, and for each other component that has a logger.
@@ -83,7 +84,11 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 		status = new(LoggerStatus)
 	}
 	model.controller = inferenceServiceController
-	m.readComponentStatus(isvc, component)
+	m.problems = status.Problems
+	m.isReported = true
+	m.readyCondition = findFunc(isvc.Status.Conditions, func(c *Condition) bool {
+		return strings.EqualFold(c.Type, component+"Ready")
+	})
 	m.setSettings(s, logger, status.Sink)
 	if len(m.routes) > 0 && m.routes[0].RevisionName == service.Status.LatestCreatedRevisionName {
 		// The controller knows which attributes the cluster's deny lists leave.
@@ -104,30 +109,4 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 		{step: StepSettings, run: m.checkSettings},
 	}
 	return model
-}
-
-func (m *managedModel) readComponentStatus(isvc *InferenceService, component string) {
-	m.isReported = true
-	for _, condition := range isvc.Status.Conditions {
-		// The loggers of all components share the conditions. A message names its component, except for the predictor.
-		first, _, _ := strings.Cut(condition.Message, " logger: ")
-		_, isAboutOther := isvc.Spec[first]
-		if m.Component != "" {
-			isAboutOther = !strings.Contains(condition.Message, component+" logger: ")
-		}
-
-		switch {
-		case strings.EqualFold(condition.Type, component+"Ready"):
-			m.readyCondition = &condition
-		case condition.IsTrue() || !isAboutOther:
-			m.conditions.Conditions = append(m.conditions.Conditions, condition)
-		case omittedProblems.MatchString(condition.Message):
-			m.truncated = append(m.truncated, condition.Type)
-		}
-	}
-
-	m.SinkResolved = m.conditions.Condition("SinkResolved")
-	if ready := m.conditions.Condition("LoggerReady"); ready.IsFalse() && ready.Reason != "NoSink" {
-		m.agentProblem = ready.Message
-	}
 }

@@ -327,9 +327,3 @@ func (s *Snapshot) findSinkRef(logger *loggerspec.Spec) *loggerspec.ObjectRefere
 	}
 	return sink.Ref
 }
-
-// hasSinkPerNamespace reports whether a logger's sink is a reference without a namespace.
-func (s *Snapshot) hasSinkPerNamespace(logger *loggerspec.Spec) bool {
-	ref := s.findSinkRef(logger)
-	return ref != nil && ref.Namespace == ""
-}

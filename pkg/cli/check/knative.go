@@ -85,16 +85,12 @@ type managedModel struct {
 	// pods run the Revisions in routes. It omits the pods that have ended or are terminating.
 	pods []*corev1.Pod
 
-	// agentProblem is the controller's reason why the agent cannot run.
-	agentProblem string
 	// agentDelay is the controller's reason why the agent does not run yet.
 	agentDelay string
 	// isReported is true if the controller would have reported a problem with the template.
 	isReported bool
 	// readyCondition is the InferenceService's condition for the component, such as PredictorReady, or nil.
 	readyCondition *Condition
-	// conditions are the controller's conditions that concern this model.
-	conditions ObjectStatus
 }
 
 // route is a Revision that gets traffic.
@@ -238,8 +234,11 @@ func lastChange(object *metav1.ObjectMeta) time.Time {
 
 // checkAgent decides whether every request passes an agent.
 func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
-	if m.agentProblem != "" {
-		return []Result{fromController(Failure, m.agentProblem)}
+	for _, problem := range m.problems {
+		// The step sink names the cause of NoSink.
+		if problem.Type == "SubjectsBound" || (problem.Type == "LoggerReady" && problem.Reason != "NoSink") {
+			return []Result{problem.result(Failure)}
+		}
 	}
 	if err := cmp.Or(s.KnativeServices.Err, s.Revisions.Err); err != nil {
 		return []Result{unread(err)}
@@ -353,27 +352,27 @@ func (m *managedModel) checkPods(s *Snapshot) []Result {
 // checkSettings reports the settings that the agent follows, and why they may differ from the logger.
 func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	results := []Result{m.checkFollowed(s)}
-	for _, conditionType := range []string{"LoggerValid", "MetadataReady", "AgentCurrent", "SinkShareable"} {
-		condition := m.conditions.Condition(conditionType)
+	for _, problem := range m.problems {
+		result := problem.result(Warning)
 		switch {
-		case slices.Contains(m.truncated, conditionType):
-			results = append(results, m.explainTruncated(conditionType))
-		case !condition.IsFalse():
-		case condition.Reason == "Behind" && !strings.Contains(condition.Message, "the agents of "):
-			// A condition takes its reason from its first problem, which may be another model's.
-			results = append(results, infof("%s", condition.Message))
-		case conditionType == "MetadataReady":
-			results = append(results, warningf("%s", condition.Message).
-				withRemedy("Correct the model's annotations, or the list in %s.", m.Logger))
-		default:
-			results = append(results, fromController(Warning, condition.Message))
+		case problem.Type == "SinkResolved" || problem.Type == "LoggerReady":
+			continue // The steps sink and agent report these.
+		case problem.Reason == "Behind":
+			result.Status = Info
+		case problem.Type == "MetadataReady" && problem.Remedy == "":
+			result = result.withRemedy("Correct the model's annotations, or the list in %s.", m.Logger)
 		}
+		results = append(results, result)
+	}
+	if slices.ContainsFunc(m.truncated, func(problemType string) bool { return problemType != "SinkResolved" }) {
+		results = append(results, m.explainTruncated())
 	}
 	return results
 }
 
-func (m *Model) explainTruncated(conditionType string) Result {
-	return skippedf("the condition %s of %s omits problems, which may concern this model", conditionType, m.Logger).
+func (m *Model) explainTruncated() Result {
+	return skippedf("the status of %s omits this model, and problems that may concern it: %s",
+		m.Logger, strings.Join(m.truncated, ", ")).
 		withRemedy("Fix those that it lists, and run the check again.")
 }
 
@@ -395,7 +394,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 		case settings.Invalid:
 			return warningf("the agent rejects its latest settings, and keeps its last ones").
 				withRemedy("Its log says why:\n%s", readLog)
-		case settings.Off && m.SinkResolved.IsFalse():
+		case settings.Off && findProblem(m.problems, "SinkResolved") != nil:
 			// The next step names the cause.
 			return infof("logging is off, because the controller refuses the sink")
 		case settings.Off:

@@ -447,8 +447,11 @@ func (m *kserveModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	}
 	for _, err := range m.argErrs {
 		// The user wrote the logger, not KServe's flags.
-		_, message, _ := strings.Cut(err.Error(), ": ")
-		results = append(results, fromController(Warning, message))
+		problem, isProblem := errors.AsType[loggerspec.Problem](err)
+		if !isProblem {
+			problem.Message = err.Error()
+		}
+		results = append(results, Problem{Message: problem.Message, Remedy: problem.Remedy}.result(Warning))
 	}
 	return results
 }

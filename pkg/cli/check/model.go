@@ -37,8 +37,6 @@ type Model struct {
 	Settings agentconfig.Settings
 	// SinkRef is the object that the logger names as its sink, with its namespace. It is nil for a URL, and if unknown.
 	SinkRef *loggerspec.ObjectReference
-	// SinkResolved is the controller's condition of that name. It is nil if no controller reports one.
-	SinkResolved *Condition
 	// Metadata has the annotations and labels that a logger could list. Only the control plane's models have it.
 	Metadata metadata.Object
 	// Logger names the object that lists the attributes, for remedies: "LoggerBinding payloads".
@@ -56,7 +54,9 @@ type Model struct {
 	formatRemedy string
 	// controller is the Deployment of the control plane that serves the model, if there is one.
 	controller string
-	// truncated are the types of the controller's conditions that omit problems, which may be this model's.
+	// problems are those that the controller reports for this model.
+	problems []Problem
+	// truncated are the types of the problems that a binding's status omits, which may be this model's.
 	truncated []string
 	// matches caches the result of Snapshot.matchTriggers.
 	matches []*triggerMatch

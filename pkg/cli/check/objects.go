@@ -27,6 +27,20 @@ func (c *Condition) IsTrue() bool { return c != nil && c.Status == "True" }
 // IsFalse reports whether the condition exists and is false.
 func (c *Condition) IsFalse() bool { return c != nil && c.Status == "False" }
 
+// Problem is one cause of a false condition, as Sidenote's controllers report it. Type and Reason decide what it means.
+// Message and Remedy are only displayed.
+type Problem struct {
+	Type    string `json:"type"`
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
+	Remedy  string `json:"remedy"`
+}
+
+// findProblem returns the first problem of a condition, or nil.
+func findProblem(problems []Problem, conditionType string) *Problem {
+	return findFunc(problems, func(p *Problem) bool { return p.Type == conditionType })
+}
+
 // ObjectStatus is the part of a status that follows Knative's conventions.
 type ObjectStatus struct {
 	ObservedGeneration int64       `json:"observedGeneration"`

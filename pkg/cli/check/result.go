@@ -16,7 +16,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // guideURL is the page that has a section for each step.
@@ -86,12 +85,11 @@ func notLoggedf(format string, args ...any) Result {
 	return newResult(notLogged, format, args...)
 }
 
-// fromController splits a controller's message into the cause and the remedy, if it names one.
-func fromController(status Status, message string) Result {
-	cause, remedy, _ := strings.Cut(message, loggerspec.RemedySeparator)
-	result := newResult(status, "%s", cause)
-	if remedy != "" {
-		result.Remedy = sentence(remedy)
+// result returns the problem as a line of a report.
+func (p Problem) result(status Status) Result {
+	result := newResult(status, "%s", p.Message)
+	if p.Remedy != "" {
+		result.Remedy = sentence(p.Remedy)
 	}
 	return result
 }

@@ -54,15 +54,15 @@ func checkSink(s *Snapshot, m *Model) []Result {
 		found = unknownSink
 	}
 
-	if found.Status != Failure && m.SinkResolved.IsFalse() {
-		result := fromController(Failure, m.SinkResolved.Message)
+	if problem := findProblem(m.problems, "SinkResolved"); problem != nil && found.Status != Failure {
+		result := problem.result(Failure)
 		result.Remedy = cmp.Or(result.Remedy, "Correct the sink in "+m.Logger+".")
 		return []Result{result}
 	}
 	// An agent that answers shows in the next step whether the sink works.
 	hasAnswered := slices.ContainsFunc(m.Agents, func(agent *Agent) bool { return agent.Status != nil })
 	if found.Status != Failure && slices.Contains(m.truncated, "SinkResolved") && !hasAnswered {
-		return []Result{found, m.explainTruncated("SinkResolved")}
+		return []Result{found, m.explainTruncated()}
 	}
 	return []Result{found}
 }

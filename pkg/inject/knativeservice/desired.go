@@ -34,7 +34,7 @@ func DesiredService(
 	// agent, or with the one that is already injected.
 	if err := checkServingAcceptsAgent(ctx, userTemplate, agent); err != nil {
 		if existing != nil && sidecar.HasAgent(&existing.Spec.Template) {
-			problems.Add(v1beta1.AgentCurrent, "Behind", err.Error())
+			problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonBehind, err.Error())
 		} else {
 			problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
 		}

@@ -157,21 +157,20 @@ func lacksToken(mountedAudience string, destination *agentconfig.Destination) bo
 }
 
 // ReportProblems adds a problem for the result of FindMismatch, for an outdated image, and for each probe of the model
-// that injection disabled. The given name identifies the template in the messages. The template must have an injection
-// record with an agent.
-func ReportProblems(name string, template *Template, desired *Agent, problems v1beta1.Problems) {
+// that injection disabled. The template must have an injection record with an agent.
+func ReportProblems(template *Template, desired *Agent, problems v1beta1.Problems) {
 	current := GetInjectionRecord(template).Agent
-	if mismatch := FindMismatch(name, current, desired); mismatch != nil {
+	if mismatch := FindMismatch("the template", current, desired); mismatch != nil {
 		problems.Add(v1beta1.AgentCurrent, mismatch.Reason, mismatch.Message)
 	}
 	if !current.InQueueProxy && current.Image != desired.Image {
-		problems.Add(v1beta1.AgentCurrent, "Behind",
-			name+" has an outdated agent image: it is updated with the next Revision")
+		problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonBehind,
+			"the template has an outdated agent image: it is updated with the next Revision")
 	}
 
 	for _, probe := range DisabledProbes(template) {
-		message := fmt.Sprintf("%s has a probe that is disabled while the agent is injected (%s); to fix: "+
-			"set multi-container-probing: enabled in Knative Serving's ConfigMap config-features", name, probe)
+		message := fmt.Sprintf("the template has a probe that is disabled while the agent is injected (%s); "+
+			"to fix: set multi-container-probing: enabled in Knative Serving's ConfigMap config-features", probe)
 		problems.Add(v1beta1.LoggerValid, "Ignored", message)
 	}
 }

@@ -48,7 +48,7 @@ func CheckRevertLoop(service *servingv1.Service, desired *Template, requester ty
 	if rolloutAttempts(service, desired, requester) < maxRolloutAttempts {
 		return nil
 	}
-	return fmt.Errorf("%s has reverted the template %d times: configure it to ignore the Knative Service %s, "+
+	return fmt.Errorf("%s has reverted the template %d times; to fix: configure it to ignore the Knative Service %s, "+
 		"then remove the annotation %s from the Service",
 		describeLastWriter(service), maxRolloutAttempts, service.Name, bindings.AttemptsAnnotationKey)
 }

@@ -93,7 +93,7 @@ func checkAnnotationSize(template *Template) error {
 	}
 	if size > maxAnnotationBytes {
 		return fmt.Errorf("the template is too large: with the injection record, its annotations total %d KiB, "+
-			"and the limit is %d KiB: move long values to a ConfigMap", size/1024, maxAnnotationBytes/1024)
+			"and the limit is %d KiB; to fix: move long values to a ConfigMap", size/1024, maxAnnotationBytes/1024)
 	}
 	return nil
 }
@@ -111,8 +111,8 @@ func checkKServeAgentConflict(userTemplate *Template) error {
 
 func checkNameConflict(userTemplate *Template) error {
 	if HasAgent(userTemplate) || slices.ContainsFunc(userTemplate.Spec.Volumes, isAgentVolume) {
-		return fmt.Errorf("a container or volume name is reserved for the agent: rename those that start with %s",
-			v1beta1.ReservedNamePrefix)
+		return fmt.Errorf("a container or volume name is reserved for the agent; to fix: "+
+			"rename those that start with %s", v1beta1.ReservedNamePrefix)
 	}
 	return nil
 }

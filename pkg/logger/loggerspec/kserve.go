@@ -7,7 +7,6 @@ package loggerspec
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,10 +24,10 @@ const (
 )
 
 // unsupportedKServeFlags maps the flags of the KServe agent features that Sidenote lacks to their warnings.
-var unsupportedKServeFlags = map[string]string{
-	"enable-batcher": "batching is not supported: requests are forwarded individually",
-	"enable-puller":  "model pulling is not supported; to fix: use KServe's own agent for this model",
-	"log-store-path": "logging to a bucket is not supported; to fix: use the URL of a Broker or another CloudEvents sink",
+var unsupportedKServeFlags = map[string]struct{ message, remedy string }{
+	"enable-batcher": {"batching is not supported: requests are forwarded individually", ""},
+	"enable-puller":  {"model pulling is not supported", "use KServe's own agent for this model"},
+	"log-store-path": {"logging to a bucket is not supported", "use the URL of a Broker or another CloudEvents sink"},
 }
 
 // knownKServeFlags are the flags that need no warning.
@@ -63,7 +62,8 @@ var configMapNameReplacer = strings.NewReplacer(
 //   - the flags that KServe 0.17 to 0.20 passes to the agent image named in its ConfigMap (see KServe's
 //     pkg/webhook/admission/pod/agent_injector.go). They are recognized by --component-port, which only KServe sets.
 //
-// It returns a configuration even if there are problems, so that the agent can still proxy requests.
+// It returns a configuration even if there are problems, so that the agent can still proxy requests. Each error
+// about a flag of KServe wraps a Problem.
 func ParseArguments(arguments []string) (config agentconfig.Config, problems []error) {
 	flags := splitFlags(arguments)
 	if _, isKServe := flags["component-port"]; !isKServe {
@@ -102,17 +102,16 @@ type kserveParser struct {
 	problems []error
 }
 
-func (p *kserveParser) report(flag string, err error) {
-	p.problems = append(p.problems, fmt.Errorf("KServe flag --%s: %w", flag, err))
+func (p *kserveParser) report(flag, message, remedy string) {
+	p.problems = append(p.problems, fmt.Errorf("KServe flag --%s: %w", flag, Problem{Message: message, Remedy: remedy}))
 }
 
 func (p *kserveParser) reportUnsupportedFlags() {
 	for _, flag := range slices.Sorted(maps.Keys(p.flags)) {
 		if warning, isUnsupported := unsupportedKServeFlags[flag]; isUnsupported {
-			p.report(flag, errors.New(warning))
+			p.report(flag, warning.message, warning.remedy)
 		} else if !slices.Contains(knownKServeFlags, flag) {
-			p.report(flag,
-				fmt.Errorf("the unknown flag --%s is ignored; to fix: use KServe's own agent if you need it", flag))
+			p.report(flag, "the unknown flag --"+flag+" is ignored", "use KServe's own agent if you need it")
 		}
 	}
 }
@@ -128,13 +127,13 @@ func (p *kserveParser) parseProxyConfig() agentconfig.Config {
 	config.CACertsFile = kserveCACertDir + cmp.Or(p.flags["logger-ca-cert-file"], kserveDefaultCACertFile)
 
 	if err := config.SetTarget("http://127.0.0.1:" + p.flags["component-port"]); err != nil {
-		p.report("component-port", err)
+		p.report("component-port", err.Error(), "")
 	}
 
 	if value, isSet := p.flags["port"]; isSet {
 		port, err := strconv.ParseUint(value, 10, 16)
 		if err != nil {
-			p.report("port", errors.New("invalid port: must be a number between 0 and 65535"))
+			p.report("port", "invalid port: must be a number between 0 and 65535", "")
 			port = agentconfig.DefaultPort
 		}
 		config.Port = int(port)
@@ -196,7 +195,7 @@ func (p *kserveParser) parseMode() agentconfig.Mode {
 	case "", agentconfig.ModeAll, agentconfig.ModeRequest, agentconfig.ModeResponse:
 		return mode
 	default:
-		p.report("log-mode", errors.New("invalid mode: must be all, request or response; using all"))
+		p.report("log-mode", "invalid mode: must be all, request or response; using all", "")
 		return agentconfig.ModeAll
 	}
 }
@@ -210,7 +209,7 @@ func (p *kserveParser) parseProfile(fragment string) agentconfig.Profile {
 	case agentconfig.ProfileSidenote:
 		return agentconfig.ProfileSidenote
 	default:
-		p.report("log-url", errors.New("invalid profile in the URL fragment: must be #sidenote or #kserve; using #kserve"))
+		p.report("log-url", "invalid profile in the URL fragment: must be #sidenote or #kserve; using #kserve", "")
 		return agentconfig.ProfileKServe
 	}
 }
@@ -220,12 +219,12 @@ func (p *kserveParser) reportLoggerProblem(problem Problem) {
 	loggerField := problem.Fields[len(problem.Fields)-1]
 	fieldName, _, _ := strings.Cut(loggerField, "[")
 
-	message := problem.String()
 	if problem.Reason == AttributeMissing {
 		// The usual remedy might refer to logger.metadata, which KServe's logger does not have.
-		message = configMapNameReplacer.Replace(problem.Message) + "; to fix: update the list in the model's logger"
+		problem.Message = configMapNameReplacer.Replace(problem.Message)
+		problem.Remedy = "update the list in the model's logger"
 	}
-	p.report(kserveFlagByField[fieldName], errors.New(message))
+	p.report(kserveFlagByField[fieldName], problem.Message, problem.Remedy)
 }
 
 // parseKServeAnnotations parses "key=value,key=value". KServe does not escape commas, so a part that does not start

@@ -56,7 +56,7 @@ type Problem struct {
 }
 
 // RemedySeparator separates the cause from the remedy in a problem, and in the messages of the controllers' conditions.
-// sidenote check shows what follows it as the fix, and shows a message without it whole.
+// The controllers report what follows it as the remedy in a status.
 const RemedySeparator = "; to fix: "
 
 // String returns the message, followed by the remedy if there is one.
@@ -66,6 +66,9 @@ func (p Problem) String() string {
 	}
 	return p.Message + RemedySeparator + p.Remedy
 }
+
+// Error returns the same text as String.
+func (p Problem) Error() string { return p.String() }
 
 // Reason classifies a Problem by its effect on the agents.
 type Reason string

@@ -188,7 +188,7 @@ func (r *componentReconciler) updateAgentStatus(service *servingv1.Service, desi
 	}
 	status.AgentImage = record.Agent.Image
 	status.AgentPlace = placement
-	sidecar.ReportProblems("the template", template, desiredAgent, r.problems)
+	sidecar.ReportProblems(template, desiredAgent, r.problems)
 }
 
 // withValidationErrors appends the InferenceService's current validation errors, if any, to the API error for its

@@ -63,7 +63,15 @@ func (r *Reconciler) ReconcileKind(ctx context.Context, isvc *v1beta1.InferenceS
 			problems:   make(v1beta1.Problems),
 		}
 		errs = append(errs, component.reconcile(ctx))
-		mergeProblems(problems, component.problems, componentType)
+		if logger := isvc.Status.GetLogger(componentType); logger != nil {
+			logger.Problems = component.problems.Statuses()
+		}
+
+		prefix := ""
+		if componentType != v1beta1.PredictorComponent {
+			prefix = string(componentType) + " logger: "
+		}
+		problems.Merge(prefix, component.problems)
 	}
 
 	// All loggers share one set of conditions.
@@ -78,19 +86,6 @@ func (r *Reconciler) ReconcileKind(ctx context.Context, isvc *v1beta1.InferenceS
 		return err
 	}
 	return settingsserver.RequeueIfUnresolved(problems)
-}
-
-// mergeProblems appends the logger problems of one component to dst. The messages name the component unless it is the
-// predictor.
-func mergeProblems(dst, src v1beta1.Problems, componentType v1beta1.ComponentType) {
-	for conditionType, problems := range src {
-		for _, problem := range problems {
-			if componentType != v1beta1.PredictorComponent {
-				problem.Message = fmt.Sprintf("%s logger: %s", componentType, problem.Message)
-			}
-			dst[conditionType] = append(dst[conditionType], problem)
-		}
-	}
 }
 
 // getService returns the Knative Service of a component, or nil if it does not exist. Acting on a stale object could

@@ -178,7 +178,7 @@ spec:
 		},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: readyISVC(withPatch(Annotations(`owner: "a\nb"`)), withLoggerStatus("attributes: [team]"),
-				withFalse(v1beta1.MetadataReady, "AttributeMissing", invalidValue)),
+				withProblem(v1beta1.MetadataReady, "AttributeMissing", invalidValue)),
 		}},
 		WantEvents: []string{WarningEvent("AttributeMissing", invalidValue)},
 	}, {
@@ -190,7 +190,7 @@ spec:
 		}},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: readyISVC(withAgentPort, withDeploying(v1beta1.PredictorComponent, 2),
-				withLoggerStatus("agentImage: null"), withFalse(v1beta1.LoggerReady, "NoAgent", portConflict)),
+				withLoggerStatus("agentImage: null"), withProblem(v1beta1.LoggerReady, "NoAgent", portConflict)),
 		}},
 		WantEvents: []string{updatedPredictor},
 	}, {
@@ -343,8 +343,8 @@ func TestReconcileSinks(t *testing.T) {
 			WantCreates: []runtime.Object{predictor(withDisabledAgent)},
 			WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 				Object: isvc(withLogger(logger), withLoggerReady, withDeploying(v1beta1.PredictorComponent, 1),
-					withLoggerStatus("sink: null"), withFalse(v1beta1.SinkResolved, reason, message),
-					withFalse(v1beta1.LoggerReady, "NoSink", noSink)),
+					withLoggerStatus("sink: null"), withProblem(v1beta1.LoggerReady, "NoSink", noSink),
+					withProblem(v1beta1.SinkResolved, reason, message)),
 			}},
 			WantEvents: []string{createdPredictor, WarningEvent(reason, message)},
 			CmpOpts:    []cmp.Option{cmp.AllowUnexported(url.Userinfo{})},
@@ -369,7 +369,8 @@ func TestReconcileSinks(t *testing.T) {
 	// The sink is used, and the warning does not quote its URL.
 	warned := func(name, logger, brokerAddress, loggerStatus, sink string) TableRow {
 		condition := QueryWarning(sink)
-		want := readyISVC(withLogger(logger), withLoggerStatus(loggerStatus))
+		want := readyISVC(withLogger(logger), withLoggerStatus(loggerStatus),
+			withProblem(condition.Type, condition.Reason, condition.Message))
 		conditionManager(want).SetCondition(condition)
 		return TableRow{
 			Name: name,
@@ -472,6 +473,14 @@ func withFalse(conditionType apis.ConditionType, reason, message string) isvcOpt
 	}
 }
 
+// withProblem reports a problem of the predictor's logger, as a condition and as data.
+func withProblem(conditionType apis.ConditionType, reason, message string) isvcOption {
+	return func(is *v1beta1.InferenceService) {
+		withFalse(conditionType, reason, message)(is)
+		is.Status.Logger.Problems = append(is.Status.Logger.Problems, NewProblem(conditionType, reason, message))
+	}
+}
+
 // componentService returns the Knative Service of a component, without containers.
 func componentService(component v1beta1.ComponentType) *servingv1.Service {
 	return FromYAML[servingv1.Service](fmt.Sprintf(`
@@ -560,9 +569,9 @@ const (
 
 func withInvalidLogger(problem string) Option[v1beta1.InferenceService] {
 	return func(isvc *v1beta1.InferenceService) {
-		withFalse(v1beta1.LoggerValid, "Ignored", keptSettings+problem)(isvc)
-		withFalse(v1beta1.AgentCurrent, "LoggerInvalid", refusedSettings+problem)(isvc)
-		withFalse(v1beta1.LoggerReady, "LoggerInvalid", refusedSettings+problem)(isvc)
+		withProblem(v1beta1.AgentCurrent, "LoggerInvalid", refusedSettings+problem)(isvc)
+		withProblem(v1beta1.LoggerReady, "LoggerInvalid", refusedSettings+problem)(isvc)
+		withProblem(v1beta1.LoggerValid, "Ignored", keptSettings+problem)(isvc)
 	}
 }
 

@@ -137,7 +137,11 @@ func (r *Reconciler) reconcile(
 	if err != nil {
 		return err
 	}
-	r.resolveSinks(ctx, b, subjects, problems)
+	sharedProblems := r.resolveSinks(ctx, b, subjects, problems)
+	if selectionProblem != "" {
+		sharedProblems.Add(v1alpha1.SubjectsBound, "NothingSelected", selectionProblem)
+	}
+	b.status.Problems = sharedProblems.Statuses()
 	plan := planRollout(ctx, b, subjects, time.Now(), problems)
 
 	b.status.MarkLogger(problems)
@@ -188,15 +192,18 @@ func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Se
 		if err != nil {
 			return nil, err
 		}
-		subjects = append(subjects, &subject{service: service, match: match, olderRevisions: olderRevisions})
+		subjects = append(subjects,
+			&subject{service: service, match: match, olderRevisions: olderRevisions, problems: make(v1beta1.Problems)})
 	}
 	return subjects, nil
 }
 
 // resolveSinks resolves the sinks of a binding, sets them on the subjects that it governs, and adds any failure to
 // problems. The status shows the addresses only if they are the same in every namespace. subjects must be sorted by
-// namespace.
-func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects []*subject, problems v1beta1.Problems) {
+// namespace. It returns the failures that all subjects share. A subject gets those of its own namespace.
+func (r *Reconciler) resolveSinks(
+	ctx context.Context, b bindingView, subjects []*subject, problems v1beta1.Problems,
+) v1beta1.Problems {
 	loggerConfig := config.FromContext(ctx).Logger
 
 	// The addresses in the status are the fallback for sinks that cannot be resolved now. Ignore the status of an older
@@ -206,19 +213,23 @@ func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects [
 		base.Sink = b.status.Sink
 		base.DeadLetterSink = b.status.DeadLetterSink
 	}
-	resolveInNamespace := func(namespace string) sidecar.LoggedService {
+	resolveInNamespace := func(namespace string) (sidecar.LoggedService, v1beta1.Problems) {
 		result := base
 		result.Namespace = namespace
 		// Sink loops are detected per Knative Service, in subject.evaluate.
 		isSinkLoop := func(*apis.URL) bool { return false }
-		r.SettingsBuilder.ResolveSinks(ctx, b.object, &result, isSinkLoop, loggerConfig, problems)
-		return result
+		sinkProblems := make(v1beta1.Problems)
+		r.SettingsBuilder.ResolveSinks(ctx, b.object, &result, isSinkLoop, loggerConfig, sinkProblems)
+		problems.Merge("", sinkProblems)
+		return result, sinkProblems
 	}
 
 	var sinks sidecar.LoggedService
+	var namespaceProblems v1beta1.Problems
+	sharedProblems := make(v1beta1.Problems)
 	hasPerNamespaceSinks := b.isClusterScoped() && base.HasSinkRefWithoutNamespace(loggerConfig)
 	if !hasPerNamespaceSinks {
-		sinks = resolveInNamespace(b.meta.Namespace)
+		sinks, sharedProblems = resolveInNamespace(b.meta.Namespace)
 	}
 	b.status.SetSink(sinks.Sink)
 	b.status.DeadLetterSink = sinks.DeadLetterSink
@@ -231,8 +242,9 @@ func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects [
 			continue
 		}
 		if hasPerNamespaceSinks && s.service.Namespace != sinks.Namespace {
-			sinks = resolveInNamespace(s.service.Namespace)
+			sinks, namespaceProblems = resolveInNamespace(s.service.Namespace)
 		}
+		s.sinkProblems = namespaceProblems
 		s.match.Sink = sinks.Sink
 		s.match.SinkRefused = sinks.SinkRefused
 		s.match.DeadLetterSink = sinks.DeadLetterSink
@@ -245,6 +257,7 @@ func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects [
 	for _, s := range subjects {
 		s.match.NeedsTokens = b.status.NeedsTokens
 	}
+	return sharedProblems
 }
 
 func requiresToken(sink *duckv1.Addressable) bool {

@@ -90,14 +90,14 @@ var factory = MakeFactory(func(ctx context.Context, listers Listers) controller.
 
 func TestReconcile(t *testing.T) {
 	const (
-		noBroker = "the cluster's default sink (Broker models/default) could not be resolved; to fix: " +
-			"create it or specify a different sink " +
-			`(failed to get object models/default: brokers.eventing.knative.dev "default" not found)`
-		noAnnotation = "iris: an attribute is omitted from events: team: not found on the object"
+		noBroker = "the cluster's default sink (Broker models/default) could not be resolved " +
+			`(failed to get object models/default: brokers.eventing.knative.dev "default" not found); to fix: ` +
+			"create it or specify a different sink"
+		noAnnotation = "an attribute is omitted from events: team: not found on the object"
 		noOptIn      = "the namespace has not opted in to bindings; to fix: add the label bindings.sidenote.dev/include=true"
 		noSubject    = `Knative Service "iris" does not exist or cannot be bound; to fix: create it or change spec.subject.name`
 		queryURL     = `url: "http://sink/?key=hunter2"`
-		deadLoop     = "iris: the dead letter sink " + v1beta1.SinkLoopMessage
+		deadLoop     = "the dead letter sink " + v1beta1.SinkLoopMessage
 	)
 	annotated := WithServicePatch(Annotations("team: ai-platform, owner: ml-ops, version: v2.1.0"))
 	listed := withLogger("metadataAnnotations: [team, owner]")
@@ -168,7 +168,7 @@ func TestReconcile(t *testing.T) {
 		Objects: []runtime.Object{namespace, broker, NewKnativeService("other"), loggerBinding(withNamedSubject)},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(withNamedSubject, observed,
-				withFalse(v1alpha1.SubjectsBound, "NothingSelected", noSubject)),
+				withProblem(v1alpha1.SubjectsBound, "NothingSelected", noSubject)),
 		}},
 		WantEvents: []string{WarningEvent("NothingSelected", noSubject)},
 	}, {
@@ -176,7 +176,7 @@ func TestReconcile(t *testing.T) {
 		Key:     key,
 		Objects: []runtime.Object{NewNamespace("models", "metadata: {labels: null}"), broker, iris(), loggerBinding()},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
-			Object: loggerBinding(observed, withFalse(v1alpha1.SubjectsBound, "NothingSelected", noOptIn)),
+			Object: loggerBinding(observed, withProblem(v1alpha1.SubjectsBound, "NothingSelected", noOptIn)),
 		}},
 		WantEvents: []string{WarningEvent("NothingSelected", noOptIn)},
 	}, {
@@ -187,7 +187,7 @@ func TestReconcile(t *testing.T) {
 		},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(observed, withPending(v1alpha1.SubjectWaiting, needsRollout),
-				withFalse(v1beta1.MetadataReady, "AttributeMissing", noAnnotation)),
+				withSubjectProblem(v1beta1.MetadataReady, "AttributeMissing", noAnnotation)),
 		}},
 	}, {
 		Name:    "missing Broker does not delay the rollout",
@@ -201,7 +201,7 @@ func TestReconcile(t *testing.T) {
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(rolloutNow, observed, withSink("null"),
 				withPending(v1alpha1.SubjectRollingOut, queued),
-				withFalse(v1beta1.SinkResolved, "NotResolved", noBroker)),
+				withProblem(v1beta1.SinkResolved, "NotResolved", noBroker)),
 		}},
 		WantEvents: []string{WarningEvent("NotResolved", noBroker), agentAdded},
 	}, {
@@ -251,15 +251,16 @@ status:
 		},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(observed, withSubject(v1alpha1.SubjectWaiting, notReady+": no such image"),
-				withFalse(v1beta1.AgentCurrent, "Behind",
-					"iris has an outdated agent image: it is updated with the next Revision")),
+				withSubjectProblem(v1beta1.AgentCurrent, "Behind",
+					"the template has an outdated agent image: it is updated with the next Revision")),
 		}},
 	}, {
 		Name:    "subject is its own dead letter sink",
 		Key:     key,
 		Objects: []runtime.Object{namespace, broker, boundIris, loggerBinding(withDeadLoop)},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
-			Object: loggerBinding(withDeadLoop, observed, bound, withFalse(v1beta1.LoggerValid, "SinkIsSelf", deadLoop),
+			Object: loggerBinding(withDeadLoop, observed, bound,
+				withSubjectProblem(v1beta1.LoggerValid, "SinkIsSelf", deadLoop),
 				withPatch("status: {deadLetterSink: {url: http://iris.models}}")),
 		}},
 	}, {
@@ -268,6 +269,7 @@ status:
 		Objects: []runtime.Object{namespace, broker, boundIris, loggerBinding(withLogger(queryURL))},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(withLogger(queryURL), observed, bound, withSink("{"+queryURL+"}"),
+				withProblem(v1beta1.SinkShareable, "QueryString", QueryWarning("the sink").Message),
 				withCondition(QueryWarning("the sink"))),
 		}},
 	}}
@@ -286,13 +288,15 @@ func TestReconcileBlockedSubject(t *testing.T) {
 			}},
 		}
 	}
-	notBound := func(name, message string, b *v1alpha1.LoggerBinding, objects ...runtime.Object) TableRow {
+	notBound := func(name, reason, message string, b *v1alpha1.LoggerBinding, objects ...runtime.Object) TableRow {
+		want := Apply(b.DeepCopy(), withSubject(v1alpha1.SubjectNotBound, message))
+		want.Status.Subjects[0].Problems = []v1beta1.ProblemStatus{NewProblem(v1alpha1.SubjectsBound, reason, message)}
 		return TableRow{
 			Name:    name,
 			Key:     key,
 			Objects: append(objects, namespace, broker, b),
 			WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
-				Object: Apply(b.DeepCopy(), withSubject(v1alpha1.SubjectNotBound, message)),
+				Object: want,
 			}},
 			WantEvents: []string{WarningEvent("NotBound", "1 of 1 Knative Services cannot be bound: iris: "+message)},
 		}
@@ -300,7 +304,8 @@ func TestReconcileBlockedSubject(t *testing.T) {
 	b := loggerBinding(rolloutNow, observed)
 	looping := loggerBinding(rolloutNow, withLogger("url: http://iris.models"), observed,
 		withSink("{url: http://iris.models}"))
-	boundLoop := notBound("bound subject is its own sink", "the sink "+v1beta1.SinkLoopMessage, looping, boundIris)
+	boundLoop := notBound("bound subject is its own sink", "SinkIsSelf",
+		"the sink "+v1beta1.SinkLoopMessage, looping, boundIris)
 	boundLoop.PostConditions = []func(*testing.T, *TableRow){wantLoggingDisabled}
 
 	table := TableTest{
@@ -316,24 +321,25 @@ func TestReconcileBlockedSubject(t *testing.T) {
 				"deploy that version of the model again, and give its traffic to the copy",
 			Patched(boundIris, "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")),
 
-		notBound("KServe's logger is enabled",
+		notBound("KServe's logger is enabled", "NoAgent",
 			"KServe injects its own agent, which uses the same port (annotation internal.serving.kserve.io/logger); to fix: "+
 				"remove logger, batcher and multi-model serving (a model without storage) "+
 				"from the KServe InferenceService",
 			b, iris(WithServicePatch(
 				`spec: {template: {metadata: {annotations: {internal.serving.kserve.io/logger: "true"}}}}`))),
-		notBound("port conflicts with the agent",
+		notBound("port conflicts with the agent", "NoAgent",
 			"the model listens on port 9081, which is reserved for the agent; to fix: use a different port",
 			b, iris(WithServicePatch(
 				"spec: {template: {spec: {containers: [{image: m, ports: [{containerPort: 9081}]}]}}}"))),
-		notBound("older binding takes precedence",
+		notBound("older binding takes precedence", "OlderBindingApplies",
 			`the older LoggerBinding "older" takes precedence; to fix: change spec.subject in one of the two bindings`,
 			b, iris(), NewLoggerBinding("older", "metadata: {creationTimestamp: 2020-01-01T00:00:00Z}")),
-		notBound("quota is too small",
+		notBound("quota is too small", "NoAgent",
 			"injecting the agent would exceed ResourceQuota small (requests.memory); to fix: "+
 				"raise it, or lower the logger's resources",
 			b, iris(), memoryQuota("1Mi")),
-		notBound("subject is its own sink", "the sink "+v1beta1.SinkLoopMessage, looping, iris()),
+		notBound("subject is its own sink", "SinkIsSelf",
+			"the sink "+v1beta1.SinkLoopMessage, looping, iris()),
 		boundLoop,
 	}
 	table.Test(t, factory)
@@ -563,8 +569,20 @@ func withCondition(condition apis.Condition) bindingOption {
 	return func(b *v1alpha1.LoggerBinding) { conditionManager(b).SetCondition(condition) }
 }
 
-func withFalse(conditionType apis.ConditionType, reason, message string) bindingOption {
-	return func(b *v1alpha1.LoggerBinding) { conditionManager(b).MarkFalse(conditionType, reason, "%s", message) }
+// withProblem reports a problem of the whole binding, as a condition and as data.
+func withProblem(conditionType apis.ConditionType, reason, message string) bindingOption {
+	return func(b *v1alpha1.LoggerBinding) {
+		conditionManager(b).MarkFalse(conditionType, reason, "%s", message)
+		b.Status.Problems = []v1beta1.ProblemStatus{NewProblem(conditionType, reason, message)}
+	}
+}
+
+// withSubjectProblem is withProblem for a problem of iris.
+func withSubjectProblem(conditionType apis.ConditionType, reason, message string) bindingOption {
+	return func(b *v1alpha1.LoggerBinding) {
+		conditionManager(b).MarkFalse(conditionType, reason, "iris: %s", message)
+		b.Status.Subjects[0].Problems = []v1beta1.ProblemStatus{NewProblem(conditionType, reason, message)}
+	}
 }
 
 // iris returns a Knative Service whose first Revision is ready.

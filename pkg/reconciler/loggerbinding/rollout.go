@@ -67,37 +67,44 @@ func planRollout(
 	ctx context.Context, b bindingView, subjects []*subject, now time.Time, problems v1beta1.Problems,
 ) *rolloutPlan {
 	plan := &rolloutPlan{rolloutNow: b.spec.Rollout == v1alpha1.RolloutNow}
-	mismatches := make([]string, len(subjects))
+	results := make([]evaluation, len(subjects))
 	for i, s := range subjects {
-		mismatches[i] = plan.addSubject(ctx, b, s, now, problems).mismatch
+		results[i] = plan.addSubject(ctx, b, s, now)
 	}
 	if plan.rolloutNow {
 		plan.markPendingRollingOut()
 	}
 
-	// An agent with a mismatch may send what the binding forbids, however far its replacement has come.
-	for i, mismatch := range mismatches {
-		if mismatch != "" {
-			status := &plan.statuses[i]
+	for i, s := range subjects {
+		status := &plan.statuses[i]
+		reason := results[i].reason
+		// An agent with a mismatch may send what the binding forbids, however far its replacement has come.
+		if mismatch := results[i].mismatch; mismatch != nil {
 			status.State = v1alpha1.SubjectNotBound
-			status.Message = strings.TrimSuffix(mismatch+"; "+status.Message, "; ")
+			status.Message = strings.TrimSuffix(mismatch.Message+"; "+status.Message, "; ")
+			reason = mismatch.Reason
 		}
+		if status.State == v1alpha1.SubjectNotBound {
+			s.problems.Add(v1alpha1.SubjectsBound, reason, status.Message)
+		}
+
+		problems.Merge(status.FullName()+": ", s.problems)
+		s.problems.Merge("", s.sinkProblems)
+		status.Problems = s.problems.Statuses()
 	}
 	return plan
 }
 
 // addSubject evaluates one subject, appends its status and assigns it to a stage of the rollout.
-func (p *rolloutPlan) addSubject(
-	ctx context.Context, b bindingView, s *subject, now time.Time, problems v1beta1.Problems,
-) evaluation {
+func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject, now time.Time) evaluation {
 	service := s.service
 	isNew := isNewService(service, now)
 
 	var result evaluation
 	if s.isGovernedBy(b) {
-		result = s.evaluate(ctx, isNew, problems)
+		result = s.evaluate(ctx, isNew)
 	} else {
-		result = notBound(precedenceMessage(s.match.Binding, b))
+		result = superseded(s.match.Binding, b)
 	}
 
 	status := v1alpha1.SubjectStatus{Name: service.Name, State: result.state, Message: result.message}

@@ -42,6 +42,10 @@ type subject struct {
 	olderRevisions []revisioncache.Revision
 	// desiredAgent is the agent to inject into the next template. It is set by evaluate.
 	desiredAgent *sidecar.Agent
+	// problems collects the problems of this Knative Service.
+	problems v1beta1.Problems
+	// sinkProblems are shared with the other subjects of the namespace, so the conditions report them only once.
+	sinkProblems v1beta1.Problems
 }
 
 // isGovernedBy reports whether b is the binding that takes precedence for the subject.
@@ -53,15 +57,17 @@ func (s *subject) isGovernedBy(b bindingView) bool {
 type evaluation struct {
 	state   v1alpha1.SubjectState
 	message string
+	// reason is the CamelCase cause of the state NotBound.
+	reason string
 	// canInject is true if the template needs the desired agent and the controller could inject it now.
 	canInject bool
 	// mismatch says why a deployed agent cannot apply the binding, if one cannot. state and message then describe the
 	// agent's replacement.
-	mismatch string
+	mismatch *v1beta1.Problem
 }
 
-func notBound(message string) evaluation {
-	return evaluation{state: v1alpha1.SubjectNotBound, message: message}
+func notBound(reason, message string) evaluation {
+	return evaluation{state: v1alpha1.SubjectNotBound, reason: reason, message: message}
 }
 
 func waiting(message string) evaluation {
@@ -69,23 +75,23 @@ func waiting(message string) evaluation {
 }
 
 // evaluate computes the subject's desired agent and compares it with the current template and the older Revisions. It
-// adds anything wrong with the logger to problems.
-func (s *subject) evaluate(ctx context.Context, isNew bool, problems v1beta1.Problems) evaluation {
+// adds anything wrong with the logger to s.problems.
+func (s *subject) evaluate(ctx context.Context, isNew bool) evaluation {
 	service := s.service
 	ctx = withServingContext(ctx, service)
 
 	s.desiredAgent = s.match.DesiredAgent(ctx, config.FromContext(ctx))
-	problems.AddLoggerProblems(service.Name+": ", s.desiredAgent.Problems)
+	s.problems.AddLoggerProblems(s.desiredAgent.Problems)
 
 	if s.match.IsOwnSink(service) {
-		return notBound("the sink " + v1beta1.SinkLoopMessage)
+		return notBound("SinkIsSelf", "the sink "+v1beta1.SinkLoopMessage)
 	}
 	if s.match.DeadLetterSink != nil && targetsService(s.match.DeadLetterSink.URL, service) {
-		problems.Add(v1beta1.LoggerValid, "SinkIsSelf", service.Name+": the dead letter sink "+v1beta1.SinkLoopMessage)
+		s.problems.Add(v1beta1.LoggerValid, "SinkIsSelf", "the dead letter sink "+v1beta1.SinkLoopMessage)
 	}
 
-	result := s.evaluateTemplate(ctx, isNew, problems)
-	isReplaceable := result.canInject && result.mismatch != ""
+	result := s.evaluateTemplate(ctx, isNew)
+	isReplaceable := result.canInject && result.mismatch != nil
 	if result.state == v1alpha1.SubjectNotBound || isReplaceable {
 		return result
 	}
@@ -99,7 +105,7 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 		if mismatch == nil {
 			continue
 		}
-		result.mismatch = mismatch.Message
+		result.mismatch = mismatch
 		switch {
 		case ptr.BoolValue(revision.LatestRevision):
 			// The traffic follows the template, so the template's message applies.
@@ -114,13 +120,13 @@ func (s *subject) withOlderMismatch(result evaluation) evaluation {
 }
 
 // evaluateTemplate compares the agent in the current template with the desired agent.
-func (s *subject) evaluateTemplate(ctx context.Context, isNew bool, problems v1beta1.Problems) evaluation {
+func (s *subject) evaluateTemplate(ctx context.Context, isNew bool) evaluation {
 	template := &s.service.Spec.Template
 	record := sidecar.GetInjectionRecord(template)
 	if record == nil || record.Agent == nil {
 		return s.evaluateInjection(ctx, sidecar.ExtractUserTemplate(ctx, nil, template), isNew)
 	}
-	sidecar.ReportProblems(s.service.Name, template, s.desiredAgent, problems)
+	sidecar.ReportProblems(template, s.desiredAgent, s.problems)
 
 	// The cached spec of an injected template is trimmed, so take the user's template from the record.
 	if mismatch := sidecar.FindMismatch("the template", record.Agent, s.desiredAgent); mismatch != nil {
@@ -138,11 +144,11 @@ func (s *subject) evaluateMismatch(
 ) evaluation {
 	wouldReplacementHelp := sidecar.FindMismatch("", &s.desiredAgent.ContainerOptions, s.desiredAgent) == nil
 	if !wouldReplacementHelp {
-		return notBound(mismatch.Message)
+		return notBound(mismatch.Reason, mismatch.Message)
 	}
 	// Only rollout: Now pays for a Revision here, even if the Knative Service is new.
 	result := s.evaluateInjection(ctx, userTemplate, false)
-	result.mismatch = mismatch.Message
+	result.mismatch = mismatch
 	return result
 }
 
@@ -153,7 +159,7 @@ func (s *subject) evaluateServing() evaluation {
 
 	placement, err := sidecar.DescribePlacement(&service.Spec.Template, s.desiredAgent)
 	if err != nil {
-		return notBound(err.Error())
+		return notBound("NoAgent", err.Error())
 	}
 
 	if !hasLatestRevisionBeenReady(service) {
@@ -184,11 +190,11 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 			"that keeps the same name; to fix: change or remove the name", revisionName))
 	}
 	if err := sidecar.CheckInjectable(ctx, userTemplate, s.desiredAgent); err != nil {
-		return notBound(err.Error())
+		return notBound("NoAgent", err.Error())
 	}
 	injectedTemplate := sidecar.Inject(userTemplate, s.desiredAgent)
 	if err := sidecar.CheckRevertLoop(service, injectedTemplate, s.match.Binding.UID); err != nil {
-		return notBound(err.Error())
+		return notBound("NoAgent", err.Error())
 	}
 
 	action := "the agent will be injected"
@@ -217,20 +223,20 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	return evaluation{state: v1alpha1.SubjectWaiting, message: message, canInject: true}
 }
 
-// precedenceMessage explains that the given winner takes precedence over binding b for a Knative Service that both
-// select.
-func precedenceMessage(winner metav1.ObjectMeta, b bindingView) string {
+// superseded explains that the given winner takes precedence over binding b for a Knative Service that both select.
+func superseded(winner metav1.ObjectMeta, b bindingView) evaluation {
 	winnerIsNamespaced := winner.Namespace != ""
 	switch {
 	case winnerIsNamespaced:
-		return fmt.Sprintf("the older LoggerBinding %q takes precedence; to fix: "+
-			"change spec.subject in one of the two bindings", winner.Name)
+		return notBound("OlderBindingApplies", fmt.Sprintf("the older LoggerBinding %q takes precedence; to fix: "+
+			"change spec.subject in one of the two bindings", winner.Name))
 	case b.isClusterScoped():
-		return fmt.Sprintf("the older ClusterLoggerBinding %q takes precedence, but payload: None in either binding "+
-			"applies; to fix: change the selectors in one of the two bindings", winner.Name)
+		return notBound("OlderBindingApplies", fmt.Sprintf("the older ClusterLoggerBinding %q takes precedence, "+
+			"but payload: None in either binding applies; to fix: change the selectors in one of the two bindings",
+			winner.Name))
 	default:
-		return fmt.Sprintf("the ClusterLoggerBinding %q takes precedence: "+
-			"to receive its events, add a Trigger to its Broker", winner.Name)
+		return notBound("ClusterBindingApplies", fmt.Sprintf("the ClusterLoggerBinding %q takes precedence; to fix: "+
+			"add a Trigger to its Broker to receive its events", winner.Name))
 	}
 }
 

@@ -7,8 +7,10 @@ package v1alpha1
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
@@ -28,10 +30,10 @@ const (
 // maxStatusEntries is the maximum length of status.subjects and status.newRevisions.
 const maxStatusEntries = 100
 
-var conditionSet = apis.NewLivingConditionSet(v1beta1.SinkResolved, SubjectsBound)
+// maxSubjectsBytes limits status.subjects as JSON. By default, etcd rejects an object of more than 1.5 MiB.
+const maxSubjectsBytes = 256 << 10
 
-// statesByUrgency lists the subject states, starting with the one that most needs the user's attention.
-var statesByUrgency = []SubjectState{SubjectNotBound, SubjectRollingOut, SubjectWaiting, SubjectBound}
+var conditionSet = apis.NewLivingConditionSet(v1beta1.SinkResolved, SubjectsBound)
 
 // IsReady reports whether the controller has observed the latest spec and the Ready condition is true.
 func (b *LoggerBinding) IsReady() bool {
@@ -78,7 +80,7 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 	s.Bound = int32(len(messagesByState[SubjectBound]))
 	s.Waiting = int32(len(waitingMessages) + len(rollingOutMessages))
 	s.NotBound = int32(len(notBoundMessages))
-	s.Subjects = truncateSubjects(subjects)
+	s.Subjects, s.OmittedProblemTypes = truncateSubjects(subjects)
 	s.NewRevisions = newRevisions[:min(len(newRevisions), maxStatusEntries)]
 
 	manager := conditionSet.Manage(s)
@@ -102,15 +104,52 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 	}
 }
 
-// truncateSubjects returns at most maxStatusEntries subjects, preferring those that need attention.
-func truncateSubjects(subjects []SubjectStatus) []SubjectStatus {
-	if len(subjects) <= maxStatusEntries {
-		return subjects
+// truncateSubjects returns the subjects that fit into a status, preferring those that need attention, and the types of
+// the other subjects' problems.
+func truncateSubjects(subjects []SubjectStatus) ([]SubjectStatus, []apis.ConditionType) {
+	if countFitting(subjects) == len(subjects) {
+		return subjects, nil
 	}
 
 	subjects = slices.Clone(subjects)
-	slices.SortStableFunc(subjects, func(a, b SubjectStatus) int {
-		return cmp.Compare(slices.Index(statesByUrgency, a.State), slices.Index(statesByUrgency, b.State))
-	})
-	return subjects[:maxStatusEntries]
+	slices.SortStableFunc(subjects, func(a, b SubjectStatus) int { return cmp.Compare(b.urgency(), a.urgency()) })
+	count := countFitting(subjects)
+
+	omittedTypes := sets.New[apis.ConditionType]()
+	for _, subject := range subjects[count:] {
+		for _, problem := range subject.Problems {
+			if needsAction(problem) {
+				omittedTypes.Insert(problem.Type)
+			}
+		}
+	}
+	return subjects[:count], sets.List(omittedTypes)
+}
+
+// countFitting returns how many of the first subjects fit into a status.
+func countFitting(subjects []SubjectStatus) int {
+	size := 0
+	for i, subject := range subjects {
+		encoded, _ := json.Marshal(subject) // API types always marshal.
+		size += len(encoded)
+		if i == maxStatusEntries || size > maxSubjectsBytes {
+			return i
+		}
+	}
+	return len(subjects)
+}
+
+// urgency is higher for a subject that needs more attention.
+func (s SubjectStatus) urgency() int {
+	states := []SubjectState{SubjectBound, SubjectWaiting, SubjectRollingOut, SubjectNotBound}
+	urgency := slices.Index(states, s.State)
+	if slices.ContainsFunc(s.Problems, needsAction) {
+		urgency += len(states)
+	}
+	return urgency
+}
+
+// needsAction is false for an outdated image, which every subject has after an upgrade.
+func needsAction(problem v1beta1.ProblemStatus) bool {
+	return problem.Reason != v1beta1.ReasonBehind
 }

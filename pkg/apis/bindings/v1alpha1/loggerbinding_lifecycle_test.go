@@ -6,7 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package v1alpha1
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -107,6 +109,55 @@ func TestMarkSubjectsTruncatesLists(t *testing.T) {
 	}
 	if got := len(status.GetCondition(SubjectsBound).Message); got > 4000 {
 		t.Errorf("got a message of %d bytes, want at most 4000", got)
+	}
+}
+
+func TestMarkSubjectsPrefersProblems(t *testing.T) {
+	omitted := []apis.ConditionType{v1beta1.MetadataReady, v1beta1.SinkResolved}
+	tests := map[string]struct {
+		// healthy of 300 subjects only have an outdated image.
+		healthy     int
+		message     string
+		wantOmitted []apis.ConditionType
+	}{
+		"all problems fit":  {healthy: 200, message: "short"},
+		"too many subjects": {healthy: 199, message: "short", wantOmitted: omitted},
+		"too many bytes":    {healthy: 200, message: strings.Repeat("<", 100_000), wantOmitted: omitted},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			problems := make(v1beta1.Problems)
+			problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonBehind, "outdated")
+			healthy := SubjectStatus{Name: "healthy", State: SubjectWaiting, Problems: problems.Statuses()}
+			for range 50 {
+				problems.Add(v1beta1.MetadataReady, "AttributeMissing", test.message)
+			}
+			problems.Add(v1beta1.SinkResolved, v1beta1.ReasonNotResolved, test.message)
+			broken := SubjectStatus{Name: "broken", State: SubjectBound, Problems: problems.Statuses()}
+			subjects := slices.Concat(slices.Repeat([]SubjectStatus{healthy}, test.healthy),
+				slices.Repeat([]SubjectStatus{broken}, 300-test.healthy))
+
+			var status LoggerBindingStatus
+			status.MarkSubjects(subjects, nil, "")
+
+			if len(status.Subjects) == 0 || status.Subjects[0].Name != "broken" {
+				t.Fatal("the subjects do not start with a broken one")
+			}
+			var reasons []string
+			for _, problem := range status.Subjects[0].Problems {
+				reasons = append(reasons, problem.Reason)
+			}
+			want := "Behind " + strings.Repeat("AttributeMissing ", 8) + "TooManyProblems NotResolved"
+			if got := strings.Join(reasons, " "); got != want {
+				t.Errorf("got reasons %q, want %q", got, want)
+			}
+			if !slices.Equal(status.OmittedProblemTypes, test.wantOmitted) {
+				t.Errorf("got omitted types %v, want %v", status.OmittedProblemTypes, test.wantOmitted)
+			}
+			if encoded, err := json.Marshal(status); err != nil || len(encoded) > 260<<10 {
+				t.Errorf("got %d bytes and error %v, want at most 260 KiB", len(encoded), err)
+			}
+		})
 	}
 }
 

@@ -173,11 +173,20 @@ type LoggerBindingStatus struct {
 	// +optional
 	// +listType=atomic
 	NewRevisions []string `json:"newRevisions,omitempty"`
-	// Subjects lists the state of up to 100 selected Knative Services, sorted by name. If more are selected, those in
-	// a state other than Bound are listed first.
+	// Subjects lists the state of the selected Knative Services, sorted by name. It is limited to 100 entries and 256
+	// KiB. If not all fit, those with problems are listed first, and then those in a state other than Bound.
 	// +optional
 	// +listType=atomic
 	Subjects []SubjectStatus `json:"subjects,omitempty"`
+	// OmittedProblemTypes lists the types of the problems of those Knative Services that do not fit into subjects. An
+	// outdated agent image does not count, because it needs no action.
+	// +optional
+	// +listType=atomic
+	OmittedProblemTypes []apis.ConditionType `json:"omittedProblemTypes,omitempty"`
+	// Problems lists what is wrong with the binding as a whole, such as a sink that all subjects share.
+	// +optional
+	// +listType=atomic
+	Problems []v1beta1.ProblemStatus `json:"problems,omitempty"`
 	// Sink is the resolved address of the sink, or its last known address if it cannot currently be resolved. It is not
 	// set if the sink is resolved per namespace.
 	// +optional
@@ -224,6 +233,10 @@ type SubjectStatus struct {
 	// Sidenote's queue-proxy, it describes where the agent runs.
 	// +optional
 	Message string `json:"message,omitempty"`
+	// Problems lists what is wrong with the logging of this Knative Service, in addition to status.problems.
+	// +optional
+	// +listType=atomic
+	Problems []v1beta1.ProblemStatus `json:"problems,omitempty"`
 }
 
 // GetGroupVersionKind implements kmeta.OwnerRefable.

@@ -7,6 +7,8 @@ package v1beta1
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -39,14 +41,18 @@ const ReasonNotResolved = "NotResolved"
 // ReasonSinkNotAllowed is the condition reason for a sink that the cluster's policy forbids.
 const ReasonSinkNotAllowed = "SinkNotAllowed"
 
+// ReasonBehind is the condition reason for an agent that works, but differs from a newly injected one.
+const ReasonBehind = "Behind"
+
 // SinkLoopMessage completes a condition message about a sink that points to the logged service itself. The caller
 // prepends a description of the sink, such as "the sink ".
 const SinkLoopMessage = "is this service itself, which would cause an infinite loop; to fix: use another sink"
 
-// Limits on a condition message. An object can have any number of problems, of any length.
+// Limits on a condition message and on a ProblemStatus. An object can have any number of problems, of any length.
 const (
 	maxJoinedMessages = 8
 	maxMessageBytes   = 400
+	maxProblemBytes   = 1000
 )
 
 // LoggerConditions returns the logger conditions that InferenceServices and bindings have in common.
@@ -65,7 +71,7 @@ type Problems map[apis.ConditionType][]Problem
 type Problem struct {
 	// Reason is the CamelCase reason of the condition.
 	Reason string
-	// Message describes the problem and its remedy, on one line.
+	// Message describes the problem on one line. A remedy follows loggerspec.RemedySeparator.
 	Message string
 }
 
@@ -75,18 +81,51 @@ func (p Problems) Add(conditionType apis.ConditionType, reason, message string) 
 	p[conditionType] = append(p[conditionType], Problem{Reason: reason, Message: message})
 }
 
-// AddLoggerProblems records the problems that LoggerSpec.Resolve returned, starting each message with prefix. It skips
-// sink problems, which are reported in more detail when the sink's address is resolved.
-func (p Problems) AddLoggerProblems(prefix string, problems []loggerspec.Problem) {
+// Merge adds the problems of one subject or component, starting each message with prefix.
+func (p Problems) Merge(prefix string, other Problems) {
+	for conditionType, problems := range other {
+		for _, problem := range problems {
+			p.Add(conditionType, problem.Reason, prefix+problem.Message)
+		}
+	}
+}
+
+// Statuses returns the problems for a status, sorted by type. Each type has its own limit, so that many missing
+// attributes cannot hide a missing sink.
+func (p Problems) Statuses() []ProblemStatus {
+	var statuses []ProblemStatus
+	for _, conditionType := range slices.Sorted(maps.Keys(p)) {
+		problems := p[conditionType]
+		if omitted := len(problems) - maxJoinedMessages; omitted > 0 {
+			message := fmt.Sprintf("the status omits %s of %s", strutil.Count(omitted, "more problem"), conditionType)
+			summary := Problem{Reason: "TooManyProblems", Message: message}
+			problems = append(slices.Clone(problems[:maxJoinedMessages]), summary)
+		}
+		for _, problem := range problems {
+			cause, remedy, _ := strings.Cut(problem.Message, loggerspec.RemedySeparator)
+			statuses = append(statuses, ProblemStatus{
+				Type:    conditionType,
+				Reason:  problem.Reason,
+				Message: strutil.Truncate(cause, maxProblemBytes),
+				Remedy:  strutil.Truncate(remedy, maxProblemBytes),
+			})
+		}
+	}
+	return statuses
+}
+
+// AddLoggerProblems records the problems that LoggerSpec.Resolve returned. It skips sink problems, which are reported
+// in more detail when the sink's address is resolved.
+func (p Problems) AddLoggerProblems(problems []loggerspec.Problem) {
 	for _, problem := range problems {
 		message := problem.String()
 		switch problem.Reason {
 		case loggerspec.AttributeMissing:
-			p.Add(MetadataReady, string(problem.Reason), prefix+"an attribute is omitted from events: "+message)
+			p.Add(MetadataReady, string(problem.Reason), "an attribute is omitted from events: "+message)
 		case loggerspec.Invalid:
-			p.Add(LoggerValid, string(loggerspec.Ignored), prefix+"agents keep their last settings: "+message)
+			p.Add(LoggerValid, string(loggerspec.Ignored), "agents keep their last settings: "+message)
 		case loggerspec.Ignored:
-			p.Add(LoggerValid, string(problem.Reason), prefix+message)
+			p.Add(LoggerValid, string(problem.Reason), message)
 		}
 	}
 }

@@ -84,4 +84,22 @@ type LoggerStatus struct {
 	// if Knative Serving uses Sidenote's queue-proxy. Otherwise, the agent always runs in its own container.
 	// +optional
 	AgentPlace string `json:"agentPlace,omitempty"`
+	// Problems lists what is wrong with this component's logger.
+	// +optional
+	// +listType=atomic
+	Problems []ProblemStatus `json:"problems,omitempty"`
+}
+
+// ProblemStatus is one cause of a false condition. A list holds up to 8 problems of each type, and then one with the
+// reason TooManyProblems.
+type ProblemStatus struct {
+	// Type is the condition that the problem makes false.
+	Type apis.ConditionType `json:"type"`
+	// Reason identifies the cause for programs, in CamelCase.
+	Reason string `json:"reason"`
+	// Message describes the cause for people. It is truncated after 1,000 bytes.
+	Message string `json:"message"`
+	// Remedy says what to do, if that is known. It is truncated after 1,000 bytes.
+	// +optional
+	Remedy string `json:"remedy,omitempty"`
 }

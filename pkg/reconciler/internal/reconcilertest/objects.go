@@ -8,6 +8,7 @@ package reconcilertest
 
 import (
 	"fmt"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"knative.dev/pkg/apis"
@@ -69,7 +70,13 @@ func QueryWarning(sink string) apis.Condition {
 		Status:   corev1.ConditionFalse,
 		Severity: apis.ConditionSeverityWarning,
 		Reason:   "QueryString",
-		Message: sink + " has a query string in its URL, which any pod can read from the controller: " +
+		Message: sink + " has a query string in its URL, which any pod can read from the controller; to fix: " +
 			"if it holds a secret, revoke that and authenticate with OIDC instead",
 	}
+}
+
+// NewProblem returns the entry of a status for a problem that a condition reports with this message.
+func NewProblem(conditionType apis.ConditionType, reason, message string) v1beta1.ProblemStatus {
+	cause, remedy, _ := strings.Cut(message, "; to fix: ")
+	return v1beta1.ProblemStatus{Type: conditionType, Reason: reason, Message: cause, Remedy: remedy}
 }

@@ -43,7 +43,7 @@ func (b *Builder) Build(
 	ctx context.Context, loggedService sidecar.LoggedService, clusterConfig *config.Config, problems v1beta1.Problems,
 ) (*agentconfig.Settings, error) {
 	settings, loggerProblems := loggedService.Settings(clusterConfig)
-	problems.AddLoggerProblems("", loggerProblems)
+	problems.AddLoggerProblems(loggerProblems)
 	if settings == nil {
 		mustOmitBodies := clusterConfig.Logger.Payload == agentconfig.PayloadNone ||
 			loggedService.Logger.Payload == agentconfig.PayloadNone

@@ -120,7 +120,7 @@ func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) (address *d
 	// The other place for a secret, the user info, makes an address invalid.
 	if address != nil && address.URL != nil && address.URL.RawQuery != "" {
 		r.problems.Add(v1beta1.SinkShareable, "QueryString", sink.description()+
-			" has a query string in its URL, which any pod can read from the controller: "+
+			" has a query string in its URL, which any pod can read from the controller; to fix: "+
 			"if it holds a secret, revoke that and authenticate with OIDC instead")
 	}
 	return address, isRefused
@@ -134,7 +134,7 @@ func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) (addres
 	address, err := r.uriResolver.AddressableFromDestinationV1(ctx, sink.destination, r.parent)
 	if err != nil || address == nil {
 		r.addProblem(sink, v1beta1.ReasonNotResolved,
-			"could not be resolved; to fix: create it or specify a different sink (%v)", err)
+			"could not be resolved (%v); to fix: create it or specify a different sink", err)
 		return sink.lastAddress, false
 	}
 	if r.isSinkLoop(address.URL) {
@@ -156,7 +156,7 @@ func (r *sinkResolver) checkDestination(sink sinkTarget) bool {
 	violation := r.loggerConfig.CheckSink(sink.destination, r.namespace)
 	if violation != nil && !sink.isClusterDefault {
 		r.addProblem(sink, v1beta1.ReasonSinkNotAllowed,
-			"is not allowed and receives no events: %s; %s", violation.Message, violation.Remedy)
+			"is not allowed and receives no events: %s; to fix: %s", violation.Message, violation.Remedy)
 		return false
 	}
 
@@ -181,7 +181,7 @@ func (r *sinkResolver) permittedAudience(sink sinkTarget, audience *string) *str
 	if *audience != "" {
 		r.addProblem(sink, "AudienceRefused",
 			"requests a token for audience %q, which is not its own: events are sent without a token, "+
-				"and a sink that requires one responds with 401; "+
+				"and a sink that requires one responds with 401; to fix: "+
 				"correct the audience or add it to allowed-audiences in ConfigMap %s",
 			*audience, config.LoggerConfigName)
 	}
