@@ -324,6 +324,74 @@ func TestDynamicSettingsFromConfigMapVolume(t *testing.T) {
 	waitForSettings("the defaults apply again", predictPath, "")
 }
 
+// Each sidecar first follows valid dynamic settings, then those of the case, and then valid ones again.
+func TestUnknownFields(t *testing.T) {
+	const unknown = "\nlogger: {payload: None}"
+	version := func(number string) string { return "metadata: {version: " + number + "}" }
+	tests := []struct {
+		name                   string
+		hasController          bool
+		arguments, dynamic     string
+		wantVersion            string
+		wantBody, wantLastBody bool
+	}{
+		{name: "file", dynamic: version("2") + unknown, wantVersion: "2", wantLastBody: true},
+		{name: "file without a known field", dynamic: unknown, wantVersion: "1", wantLastBody: true},
+		{name: "invalid file", dynamic: "mode: both" + unknown, wantVersion: "1", wantLastBody: true},
+		{name: "arguments beside a valid file", arguments: unknown, dynamic: version("2"), wantVersion: "2"},
+		{
+			name: "controller", hasController: true, dynamic: version("2") + unknown,
+			wantVersion: "2", wantBody: true, wantLastBody: true,
+		},
+		{
+			name: "controller's arguments", hasController: true, arguments: unknown, dynamic: version("2"),
+			wantVersion: "2", wantBody: true, wantLastBody: true,
+		},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			mountDir := t.TempDir()
+			publish := func(settingsYAML string) { updateConfigMapVolume(t, mountDir, settingsYAML) }
+			args := []string{"--settings-url=file://" + mountDir + "/settings"}
+			if test.hasController {
+				server := newFakeSettingsServer(t)
+				publish = server.setSettings
+				args = []string{server.urlFlag(testService), rootFlag}
+			}
+			publish(version("1"))
+			h := newHarness(t, agenttest.WithArgs(args...), agenttest.WithSettings(test.arguments))
+			sendsBody := func(wantVersion string) (hasBody bool) {
+				agenttest.Eventually(t, "version "+wantVersion+" applies", func() bool {
+					previousCount := len(h.Sink.Events())
+					h.Post("/", `{"instances":[]}`)
+					e := waitForNextExchange(h.Sink, previousCount)[0]
+					hasBody = len(e.Data()) > 0
+					return e.Attribute("version") == wantVersion
+				})
+				return hasBody
+			}
+			sendsBody("1")
+
+			publish(test.dynamic)
+			const message = `unknown field \"logger\"`
+			agenttest.Eventually(t, "the field is logged and counted", func() bool {
+				return strings.Contains(h.Logs.String(), message) && h.Status().SettingsErrors == 1
+			})
+			if got := sendsBody(test.wantVersion); got != test.wantBody {
+				t.Errorf("got a body: %t, want %t", got, test.wantBody)
+			}
+			if status := h.AdminBody("/status"); strings.Contains(status, message) == test.hasController {
+				t.Errorf("got the status %s, want the field in it only if a person wrote it", status)
+			}
+
+			publish(version("3"))
+			if got := sendsBody("3"); got != test.wantLastBody {
+				t.Errorf("with valid dynamic settings, got a body: %t, want %t", got, test.wantLastBody)
+			}
+		})
+	}
+}
+
 // A new pod has no last settings to keep, and the ones that it cannot read may have turned off payloads.
 func TestStartWithInvalidFileOmitsPayloads(t *testing.T) {
 	for name, settingsYAML := range map[string]string{"empty": "", "invalid": "payload: None\nmode: both"} {

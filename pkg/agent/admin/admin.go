@@ -104,6 +104,8 @@ type SettingsStatus struct {
 	// Metadata and Headers are the sorted names of the attributes with fixed values, and of those from request headers.
 	Metadata []string `json:"metadata,omitempty"`
 	Headers  []string `json:"headers,omitempty"`
+	// UnknownFields describes the unknown fields of hand-written settings. Bodies are omitted while there are any.
+	UnknownFields []string `json:"unknownFields,omitempty"`
 
 	// Polling is true if the agent polls for dynamic settings.
 	Polling bool `json:"polling"`

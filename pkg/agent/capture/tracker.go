@@ -39,6 +39,7 @@ func (t *settingsTracker) recordApplied(now time.Time, settings agentconfig.Sett
 	t.status.Mode = cmp.Or(settings.Mode, agentconfig.ModeAll)
 	t.status.Payload = settings.Payload
 	t.status.Profile = cmp.Or(settings.Profile, agentconfig.ProfileSidenote)
+	t.status.UnknownFields = settings.UnknownFields
 	// An attribute without a value is not sent.
 	isEmpty := func(name string) bool { return settings.Metadata[name] == "" }
 	t.status.Metadata = slices.DeleteFunc(slices.Sorted(maps.Keys(settings.Metadata)), isEmpty)

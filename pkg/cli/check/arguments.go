@@ -152,3 +152,8 @@ func (k metadataKey) lookup(object *metav1.ObjectMeta) string {
 func (a *arguments) hides(flags ...string) bool {
 	return slices.ContainsFunc(flags, func(flag string) bool { return slices.Contains(a.hidden, flag) })
 }
+
+// singleLine returns the message of joined errors on one line.
+func singleLine(err error) string {
+	return strings.ReplaceAll(err.Error(), "\n", "; ")
+}

@@ -100,6 +100,8 @@ type llmModel struct {
 	spec *corev1.PodSpec
 	// settingsErr says why the agent rejects the namespace's ConfigMap.
 	settingsErr error
+	// argErrs say why the agent rejects some of its arguments.
+	argErrs []error
 }
 
 func newLLMModel(s *Snapshot, name string, service *LLMService) *llmModel {
@@ -152,14 +154,16 @@ func (m *llmModel) setSettings(s *Snapshot) {
 	if !m.hasAgent() {
 		return
 	}
-	// The agent reports invalid arguments itself.
-	m.config, _ = agentconfig.Parse(findContainer(m.spec, sidecarContainer).Args)
+	container := findContainer(m.spec, sidecarContainer)
+	m.config, _ = agentconfig.Parse(container.Args)
+	// An argument such as --sink=$(SINK) is valid only once it is expanded.
+	_, m.argErrs = agentconfig.Parse(expandArguments(s.Namespace, new(metav1.ObjectMeta), container).values)
 	store, _ := agentconfig.NewSettingsStore(m.config, "", m.Name) // Only the control plane's URLs can be wrong.
 
 	if configMap := m.configMap(s).Value; configMap != nil {
 		if value, hasKey := configMap.Data[llmSettingsKey]; !hasKey {
 			m.settingsErr = errors.New("it has no key " + llmSettingsKey)
-		} else if _, err := store.Update([]byte(value)); err != nil {
+		} else if isApplied, err := store.Update([]byte(value)); !isApplied {
 			m.settingsErr = fmt.Errorf("%s: %w", llmSettingsKey, cmp.Or(errors.Unwrap(err), err))
 			store.OmitPayloads()
 		} else {
@@ -342,8 +346,21 @@ func (m *llmModel) checkProxy(*Snapshot) []Result {
 	}
 }
 
-// checkSettings reports the settings that the agent follows, and why they may differ from the ConfigMap.
+// checkSettings reports the mistakes in the agent's settings, and then the settings in effect.
 func (m *llmModel) checkSettings(s *Snapshot, _ *Model) []Result {
+	var results []Result
+	for _, err := range m.argErrs {
+		results = append(results, warningf("%s", singleLine(err)).
+			withRemedy("Correct the agent's arguments in LLMInferenceServiceConfig %s.", llmConfigName))
+	}
+	if m.settingsErr == nil { // That error names the unknown fields too.
+		results = append(results, m.checkUnknownFields()...)
+	}
+	return append(results, m.checkConfigMap(s)...)
+}
+
+// checkConfigMap reports the settings that the agent follows, and why they may differ from the ConfigMap.
+func (m *llmModel) checkConfigMap(s *Snapshot) []Result {
 	configMap := m.configMap(s)
 	if configMap.Err != nil {
 		// The ConfigMap may name another sink, so the later steps cannot be decided.
@@ -386,7 +403,7 @@ func (m *llmModel) checkFallback(s *Snapshot, reported []admin.SettingsStatus) [
 		"kubectl -n %s create configmap %s --from-literal=%s='sink: {url: URL}'",
 		s.Namespace, llmConfigName, llmSettingsKey)
 	if m.settingsErr != nil {
-		problem = fmt.Sprintf("ConfigMap %s is invalid (%v)", llmConfigName, m.settingsErr)
+		problem = fmt.Sprintf("ConfigMap %s is invalid (%v)", llmConfigName, singleLine(m.settingsErr))
 		remedy = "Correct it:\n" + editLLMSettings(s)
 	}
 

@@ -139,7 +139,7 @@ func (m *plainModel) checkArguments(s *Snapshot, _ *Model) []Result {
 		problems = append(problems, fmt.Sprintf("$(%s) is not in the container's env", name))
 	}
 	for _, err := range m.argErrs {
-		problems = append(problems, strings.ReplaceAll(err.Error(), "\n", "; "))
+		problems = append(problems, singleLine(err))
 	}
 
 	mayHaveSink := m.config.SettingsURL != "" || m.args.hides("sink", "settings", "settings-url")
@@ -228,7 +228,7 @@ func (m *plainModel) needsModel(probe *corev1.Probe) bool {
 
 // checkSettings reports the settings that the agent follows, and the attributes that have no value.
 func (m *plainModel) checkSettings(s *Snapshot, _ *Model) []Result {
-	results := []Result{m.checkFollowed(s)}
+	results := append(m.checkUnknownFields(), m.checkFollowed(s))
 	for _, missing := range m.args.missing {
 		result := warningf("the pod has no %s %s, which the agent's arguments refer to", missing.kind, missing.key)
 		switch {

@@ -265,3 +265,21 @@ func explainNoPods(s *Snapshot, owner *workload, resource, scaledToZero string) 
 	return failuref("%s", message).
 		withRemedy("See why:\nkubectl -n %s describe %s %s", s.Namespace, resource, workloadName)
 }
+
+// checkUnknownFields reports the unknown fields that the visible arguments do not explain, such as those of a file.
+func (m *podModel) checkUnknownFields() []Result {
+	fields := slices.Clone(m.Settings.UnknownFields)
+	for _, reported := range m.reportedSettings() {
+		fields = append(fields, reported.UnknownFields...)
+	}
+	slices.Sort(fields)
+
+	var results []Result
+	for _, field := range slices.Compact(fields) {
+		if !slices.Contains(m.config.Settings.UnknownFields, field) {
+			results = append(results, warningf("the agent's settings have the %s", field).
+				withRemedy("Correct it in the ConfigMap, file or variable. Until then, bodies are omitted."))
+		}
+	}
+	return results
+}

@@ -13,6 +13,8 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"slices"
+	"strings"
 
 	"go.uber.org/zap/zapcore"
 )
@@ -110,6 +112,23 @@ func (c *Config) ListensOnLoopback() bool {
 	return c.Listen == "localhost" || net.ParseIP(c.Listen).IsLoopback()
 }
 
+// HasController reports whether a controller writes the arguments and the dynamic settings. Otherwise a person does.
+func (c *Config) HasController() bool {
+	return c.SettingsURL != "" && !strings.HasPrefix(c.SettingsURL, "file:")
+}
+
+// reportUnknownFields returns an error that names the unknown fields of settings and their effect, or nil.
+func (c *Config) reportUnknownFields(settings Settings) error {
+	if len(settings.UnknownFields) == 0 {
+		return nil
+	}
+	effect := "bodies are omitted until that is corrected"
+	if c.HasController() {
+		effect = "the controller may be newer than this agent"
+	}
+	return errors.New(strings.Join(settings.UnknownFields, "; ") + "; " + effect)
+}
+
 // SetTarget validates the URL of the model server and sets Target to its scheme and host.
 func (c *Config) SetTarget(rawURL string) error {
 	target, err := url.Parse(rawURL)
@@ -140,16 +159,26 @@ func isValidTarget(target *url.URL) bool {
 //
 //   - Sink, Service, InferenceService, Namespace and Component, if dynamic does not set them;
 //   - Metadata, if dynamic is for another Revision, or if it is for all Revisions and has no metadata.
+//
+// An unknown field in hand-written arguments or dynamic settings turns off payloads, which the field may have been
+// meant to do. A controller may be newer than its agents, so the result omits the unknown fields of a controller.
 func (c Config) SettingsFor(revision string, dynamic *Settings) Settings {
 	settings := c.Settings
 	if dynamic != nil {
 		settings = *dynamic
+		settings.UnknownFields = slices.Concat(c.Settings.UnknownFields, dynamic.UnknownFields)
 		if !dynamic.hasMetadataFor(revision) {
 			settings.Metadata = c.Settings.Metadata
 		}
 		if settings.Sink.URL == "" {
 			settings.Sink = c.Settings.Sink
 		}
+	}
+
+	if c.HasController() {
+		settings.UnknownFields = nil
+	} else if len(settings.UnknownFields) > 0 {
+		settings.Payload = PayloadNone
 	}
 
 	settings.ProbePath = c.ProbePath

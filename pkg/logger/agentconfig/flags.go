@@ -157,7 +157,17 @@ func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
 	if flags.settingsYAML != "" {
 		settings, err := ParseSettings([]byte(flags.settingsYAML))
 		if err != nil {
-			settings = Settings{Payload: PayloadNone}
+			// The events still name their model, so that its team can find them.
+			settings = Settings{
+				Service:          settings.Service,
+				InferenceService: settings.InferenceService,
+				Namespace:        settings.Namespace,
+				Component:        settings.Component,
+				Payload:          PayloadNone,
+				UnknownFields:    settings.UnknownFields,
+			}
+		}
+		if err := errors.Join(err, c.reportUnknownFields(settings)); err != nil {
 			errs = append(errs, fmt.Errorf("invalid --settings: %w", err))
 		}
 		c.Settings = settings

@@ -79,6 +79,9 @@ type Settings struct {
 	Profile Profile `yaml:"profile,omitempty"`
 	// Delivery configures retries and the dead letter sink.
 	Delivery Delivery `yaml:"delivery,omitempty"`
+
+	// UnknownFields describes the first fields that ParseSettings did not know, each with its name and the right form.
+	UnknownFields []string `yaml:"-"`
 }
 
 // Stdout is the special Destination URL that prints each event to standard output as one line of JSON.
@@ -175,17 +178,6 @@ const (
 	BackoffLinear      BackoffPolicy = "linear"
 	BackoffExponential BackoffPolicy = "exponential"
 )
-
-// ParseSettings decodes and validates settings in YAML. Unknown fields are ignored, so that an agent can read the
-// settings of a newer control plane. Errors do not include values from the input.
-func ParseSettings(settingsYAML []byte) (Settings, error) {
-	var settings Settings
-	if err := yaml.Unmarshal(settingsYAML, &settings); err != nil {
-		// Do not wrap err, which may quote the input.
-		return Settings{}, errors.New("must be valid YAML that matches the schema in pkg/logger/agentconfig/settings.go")
-	}
-	return settings, settings.Validate()
-}
 
 // Marshal encodes the settings as YAML.
 func (s Settings) Marshal() []byte {

@@ -6,7 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig_test
 
 import (
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
@@ -48,6 +51,51 @@ func TestParseSettings(t *testing.T) {
 			}
 			if got := settings.Metadata["version"]; got != test.wantVersion {
 				t.Errorf("got metadata.version %q, want %q", got, test.wantVersion)
+			}
+		})
+	}
+}
+
+func TestQuotedPercentage(t *testing.T) {
+	settings, err := agentconfig.ParseSettings([]byte(`sampling: {percent: "0.5"}`))
+	if err != nil || settings.Sampling.Percent != 0.5 {
+		t.Errorf("got %v percent and the error %v, want 0.5", settings.Sampling.Percent, err)
+	}
+}
+
+func TestMistakesAreNamed(t *testing.T) {
+	tests := []struct{ yaml, want string }{
+		{"logger: {payload: secret}", `"logger" (write its fields at the top level`},
+		{"payloadOptoutHeader: secret", `"payloadOptoutHeader" (write payloadOptOutHeader)`},
+		{"url: http://secret", `"url" (write sink: {url: URL})`},
+		{"metadataAnnotations: [secret]", `"metadataAnnotations" (write the values`},
+		{"paylod:", `"paylod" (see https://`},
+		{"'-': secret", `unknown field "-"`},
+		{"<<: {Mode: secret}", `"Mode" (write mode)`},
+		{"sampling: {rate: secret}", `"sampling.rate" (write a map with any of by, percent)`},
+		{"delivery: {deadLetterSink: {URL: secret}}", `"delivery.deadLetterSink.URL" (write url)`},
+		{"sink: {url:http://user:secret@host}", `unknown field "sink.url:"`},
+		{"mode: secret\nPayload: None", `"Payload" (write payload)`},
+		{"metadata: [{attribute: a, value: secret}]", "metadata: must be a map of attributes, as in metadata: {"},
+		{"sink: http://secret", "sink: must be a map with any of"},
+		{"paths: /secret", "paths: must be a list"},
+		{"payload: [secret]", "payload: must be a string"},
+		{"off: secret", "off: must be true or false"},
+		{"delivery: {retry: secret}", "delivery.retry: must be an integer"},
+		{"delivery: {backoffDelay: PT1S}", "delivery.backoffDelay: must be a duration, such as 200ms"},
+		{"sampling: {percent: secret}", "sampling.percent: must be a number"},
+		{"sampling: {percent: 'NaN'}", "sampling.percent: must be a number"},
+		{"sampling: {percent: 0}", "sampling.percent: must be a number greater than 0"},
+	}
+	for _, test := range tests {
+		t.Run(test.yaml, func(t *testing.T) {
+			config, errs := agentconfig.Parse([]string{"--settings=service: chat\n" + test.yaml})
+			message := fmt.Sprint(errors.Join(errs...))
+			if !strings.Contains(message, test.want) || strings.Contains(message, "secret") {
+				t.Errorf("got the error %s, want one with %s and without the value", message, test.want)
+			}
+			if got := config.SettingsFor("", nil); got.Service != "chat" || got.Payload != agentconfig.PayloadNone {
+				t.Errorf("got the service %q and the payload %q, want chat and None", got.Service, got.Payload)
 			}
 		})
 	}

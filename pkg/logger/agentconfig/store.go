@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -37,8 +36,7 @@ type SettingsStore struct {
 // the sink of the original. NewSettingsStore detects this from config.SettingsURL. It then returns an error together
 // with a usable store that has logging turned off.
 func NewSettingsStore(config Config, revision, service string) (*SettingsStore, error) {
-	usesSettingsServer := config.SettingsURL != "" && !strings.HasPrefix(config.SettingsURL, "file:")
-	if usesSettingsServer && strings.HasSuffix(config.SettingsURL, "/") {
+	if config.HasController() && strings.HasSuffix(config.SettingsURL, "/") {
 		// The Knative Service uses generateName, so its name was not known when the agent was injected.
 		name := service[strings.LastIndex(service, "/")+1:]
 		config.SettingsURL += name
@@ -51,7 +49,7 @@ func NewSettingsStore(config Config, revision, service string) (*SettingsStore, 
 		config:   config,
 		current:  config.SettingsFor(revision, nil),
 	}
-	if usesSettingsServer && !isSettingsURLForService(config.SettingsURL, service) {
+	if config.HasController() && !isSettingsURLForService(config.SettingsURL, service) {
 		store.current.Off = true
 		store.config.SettingsURL = ""
 		return store, fmt.Errorf("logging is disabled because --settings-url does not belong to Knative Service %q: "+
@@ -75,9 +73,10 @@ func (s *SettingsStore) Current() Settings { return s.current }
 // OmitPayloads turns off payloads until the next valid dynamic settings.
 func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
 
-// Update applies polled dynamic settings and reports whether they differ from the previous call's input. Empty or
-// invalid settings leave the current ones in effect, and "{}" selects the defaults. Repeating the previous input is a
-// no-op, so each error is returned once.
+// Update reports whether it has applied polled dynamic settings. Empty or invalid settings leave the current ones in
+// effect, and "{}" selects the defaults. Unknown fields are an error even if the other fields are applied, and turn off
+// payloads as in Config.SettingsFor even if none is. Repeating the previous input is a no-op, so each error is returned
+// once.
 func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	if s.hasUpdated && bytes.Equal(settingsYAML, s.lastYAML) {
 		return false, nil
@@ -86,17 +85,26 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 	s.lastYAML = settingsYAML
 
 	dynamic, err := parseDynamicSettings(settingsYAML)
-	if err != nil {
-		return false, fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
+	isValid := err == nil
+	if err = errors.Join(s.config.reportUnknownFields(dynamic), err); err != nil {
+		err = fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
 	}
-	s.current = s.config.SettingsFor(s.revision, &dynamic)
+	next := s.config.SettingsFor(s.revision, &dynamic)
+	if !isValid {
+		s.current.UnknownFields = next.UnknownFields
+		if len(next.UnknownFields) > 0 {
+			s.OmitPayloads()
+		}
+		return false, err
+	}
+	s.current = next
 
 	isForThisRevision := dynamic.Revision != "" && dynamic.Revision == s.revision
 	if isForThisRevision && !dynamic.Off {
 		// Keep this metadata as the fallback, because later settings may be for a newer Revision.
 		s.config.Settings.Metadata = s.current.Metadata
 	}
-	return true, nil
+	return true, err
 }
 
 // parseDynamicSettings is like ParseSettings, but rejects a document that would select the defaults by accident: one
@@ -104,27 +112,20 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 func parseDynamicSettings(settingsYAML []byte) (Settings, error) {
 	settings, err := ParseSettings(settingsYAML)
 	if err != nil {
-		return Settings{}, err
+		return settings, err
 	}
 
 	var fields map[string]any
 	if err := yaml.Unmarshal(settingsYAML, &fields); err != nil || fields == nil {
-		return Settings{}, errors.New("must not be empty: to restore the defaults, use {}")
+		return settings, errors.New("must not be empty: to restore the defaults, use {}")
 	}
 	for name, value := range fields {
-		if value != nil && isSettingsField(name) {
+		if _, isKnown := fieldIndexes(reflect.TypeFor[Settings]())[name]; isKnown && value != nil {
 			return settings, nil
 		}
 	}
 	if len(fields) > 0 {
-		return Settings{}, errors.New("must set a known field, such as payload: to restore the defaults, use {}")
+		return settings, errors.New("must set a known field, such as payload: to restore the defaults, use {}")
 	}
 	return settings, nil
-}
-
-// isSettingsField reports whether name is the YAML name of a field of Settings.
-func isSettingsField(name string) bool {
-	return slices.ContainsFunc(reflect.VisibleFields(reflect.TypeFor[Settings]()), func(field reflect.StructField) bool {
-		return strings.HasPrefix(field.Tag.Get("yaml"), name+",")
-	})
 }

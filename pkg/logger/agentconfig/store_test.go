@@ -65,7 +65,10 @@ func TestSettingsStoreUpdate(t *testing.T) {
 			{yaml: "---\nnull", want: result{failed: true, modelVersion: "1", sink: updatedSink}},
 			{yaml: `{"status":"ok"}`, want: result{failed: true, modelVersion: "1", sink: updatedSink}},
 			{yaml: "payload:", want: result{failed: true, modelVersion: "1", sink: updatedSink}},
-			{yaml: "payload: All\nfuture: 1", want: result{changed: true, modelVersion: "1", sink: initialSink}},
+			{
+				yaml: "payload: All\nfuture: 1",
+				want: result{changed: true, failed: true, modelVersion: "1", sink: initialSink},
+			},
 		},
 		"unchanged settings": {{
 			yaml: "payload: None",

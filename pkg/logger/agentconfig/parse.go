@@ -1,0 +1,146 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	referenceURL = "https://github.com/sidenote-dev/sidenote/blob/main/docs/reference/settings.md"
+	// maxUnknownFields is how many unknown fields of one document are named.
+	maxUnknownFields = 8
+)
+
+// printableKey matches the part of a key that an error may show. Without a space after the colon, as in
+// {url:http://user:secret@host}, YAML takes the value for a part of the key.
+var printableKey = regexp.MustCompile(`^[\w.-]{0,40}:?`)
+
+// ParseSettings decodes and validates settings in YAML. An unknown field is not an error, but is listed in
+// Settings.UnknownFields. An error names the field and its form, and includes no value that could be a secret. The
+// settings that accompany an error hold the fields that could be decoded.
+func ParseSettings(settingsYAML []byte) (Settings, error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal(settingsYAML, &document); err != nil {
+		// The errors of package yaml are never wrapped, because they may quote the input.
+		return Settings{}, errors.New("must be valid YAML, such as {payload: None}")
+	}
+	var settings Settings
+	if err := settings.decode(&document, reflect.ValueOf(&settings).Elem(), nil); err != nil {
+		return settings, err
+	}
+	return settings, settings.Validate()
+}
+
+// decode stores node in target, which is the field of s at path.
+func (s *Settings) decode(node *yaml.Node, target reflect.Value, path []string) error {
+	if node.ShortTag() == "!!null" {
+		return nil
+	}
+	if target.Kind() == reflect.Pointer {
+		target.Set(reflect.New(target.Type().Elem()))
+		target = target.Elem()
+	}
+
+	var children map[string]yaml.Node
+	var isValid bool
+	switch target.Kind() {
+	case reflect.Struct:
+		isValid = node.Decode(&children) == nil
+	case reflect.Float64:
+		// The CRDs quote a percentage. An explicit 0 would be taken for the default, which is 100.
+		var text string
+		_ = node.Decode(&text) // On an error, text stays empty, which is not a number.
+		number, err := strconv.ParseFloat(text, 64)
+		isValid = err == nil && number > 0
+		target.SetFloat(number)
+	default:
+		isValid = node.Decode(target.Addr().Interface()) == nil
+	}
+	if !isValid && len(path) == 0 {
+		return errors.New("must be a map without repeated fields, such as {payload: None}")
+	}
+	if !isValid {
+		return fmt.Errorf("%s: must be %s", strings.Join(path, "."), describeForm(target.Type()))
+	}
+
+	var errs []error
+	for _, key := range slices.Sorted(maps.Keys(children)) {
+		fieldPath := slices.Concat(path, []string{printableKey.FindString(key)})
+		if index, isKnown := fieldIndexes(target.Type())[key]; isKnown {
+			errs = append(errs, s.decode(new(children[key]), target.Field(index), fieldPath))
+		} else if len(s.UnknownFields) < maxUnknownFields {
+			s.UnknownFields = append(s.UnknownFields,
+				fmt.Sprintf("unknown field %q (%s)", strings.Join(fieldPath, "."), suggestField(key, target.Type())))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// fieldIndexes maps the YAML names of a struct's fields to their indexes.
+func fieldIndexes(structType reflect.Type) map[string]int {
+	indexes := make(map[string]int)
+	for i := range structType.NumField() {
+		if name, _, _ := strings.Cut(structType.Field(i).Tag.Get("yaml"), ","); name != "-" {
+			indexes[name] = i
+		}
+	}
+	return indexes
+}
+
+func describeForm(fieldType reflect.Type) string {
+	if fieldType == reflect.TypeFor[time.Duration]() {
+		return "a duration, such as 200ms or 1m30s"
+	}
+	switch fieldType.Kind() {
+	case reflect.Struct:
+		return "a map with any of " + strings.Join(slices.Sorted(maps.Keys(fieldIndexes(fieldType))), ", ")
+	case reflect.Map:
+		return "a map of attributes, as in metadata: {team: risk} or headers: {userid: X-User}"
+	case reflect.Slice:
+		return "a list of strings"
+	case reflect.String:
+		return "a string"
+	case reflect.Bool:
+		return "true or false"
+	case reflect.Float64:
+		return "a number greater than 0"
+	default:
+		return "an integer"
+	}
+}
+
+// suggestField says what to write instead of a key that the struct parent lacks.
+func suggestField(key string, parent reflect.Type) string {
+	for name := range fieldIndexes(parent) {
+		if strings.EqualFold(name, key) {
+			return "write " + name
+		}
+	}
+	switch {
+	case parent != reflect.TypeFor[Settings]():
+		return "write " + describeForm(parent)
+	// The next cases are the fields of the CRDs that have no setting of the same name.
+	case key == "logger":
+		return "write its fields at the top level, as in {payload: None}"
+	case key == "url":
+		return "write sink: {url: URL}"
+	case key == "metadataAnnotations":
+		return "write the values, as in metadata: {team: risk}"
+	default:
+		return "see " + referenceURL
+	}
+}
