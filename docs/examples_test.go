@@ -7,7 +7,9 @@ package docs
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,13 +24,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 var (
 	// yamlBlock captures the indentation and the body of a fenced YAML block.
 	yamlBlock = regexp.MustCompile("(?ms)^( *)```yaml\n(.*?)^ *```$")
-	// settingRow captures a "key: value" example from the first cell of a table row.
-	settingRow = regexp.MustCompile("(?m)^\\| `([a-zA-Z]+: .+?)` \\|")
+	// settingRow captures the example in the first cell of a table row, and the second cell.
+	settingRow = regexp.MustCompile("(?m)^\\| `(.+?)` \\|(.*?)\\|")
 )
 
 // inferenceServicePrefix wraps an example that shows only a logger.
@@ -155,32 +158,53 @@ func validateChartValues(t *testing.T, example string) error {
 	return nil
 }
 
-// The agent ignores unknown settings, so a typo in the documentation would have no visible effect.
-func TestDocumentedSettingsAreKnown(t *testing.T) {
-	page := readFile(t, "docs/install/llminferenceservice.md")
-	_, configMapSettings, _ := strings.Cut(page, "settings: |\n")
-	configMapSettings, _, _ = strings.Cut(configMapSettings, "```")
-
-	examples := []string{strings.ReplaceAll("\n"+configMapSettings, "\n    ", "\n")}
-	for _, row := range settingRow.FindAllStringSubmatch(page, -1) {
-		examples = append(examples, row[1])
+func TestConfigMapExampleHasValidSettings(t *testing.T) {
+	_, example, _ := strings.Cut(readFile(t, "docs/install/llminferenceservice.md"), "settings: |\n")
+	example, _, _ = strings.Cut(example, "```")
+	if len(parseSettingsExample(t, example)) == 0 {
+		t.Error("the page has no example of settings")
 	}
-	if len(examples) < 5 {
-		t.Fatalf("got %d examples, want at least 5", len(examples))
-	}
+}
 
-	for _, example := range examples {
-		settings, err := agentconfig.ParseSettings([]byte(example))
-		if err != nil {
-			t.Errorf("%s: %v", example, err)
-			continue
+func TestSettingsReferenceHasEveryField(t *testing.T) {
+	// Only a controller has a use for these.
+	settings := []string{"revision", "sinkRefused", "deniedHeaders"}
+	var loggerFields []string
+	for _, row := range settingRow.FindAllStringSubmatch(readFile(t, "docs/reference/settings.md"), -1) {
+		for name := range parseSettingsExample(t, row[1]) {
+			settings = append(settings, name)
 		}
-		parsed := parseYAMLMap(t, settings.Marshal())
-		for key := range parseYAMLMap(t, []byte(example)) {
-			if parsed[key] == nil {
-				t.Errorf("%s: the agent ignores %q", example, key)
-			}
+		for _, name := range regexp.MustCompile(" `(\\w+)").FindAllStringSubmatch(row[2], -1) {
+			loggerFields = append(loggerFields, name[1])
 		}
+	}
+	checkFieldNames(t, settings, reflect.TypeFor[agentconfig.Settings](), "yaml")
+	checkFieldNames(t, loggerFields, reflect.TypeFor[loggerspec.Spec](), "json")
+}
+
+// parseSettingsExample returns the fields that an example sets in the sidecar.
+func parseSettingsExample(t *testing.T, example string) map[string]any {
+	t.Helper()
+	config, errs := agentconfig.Parse([]string{"--settings=" + example})
+	if len(errs) > 0 {
+		t.Errorf("%s: %v", example, errs)
+	}
+	return parseYAMLMap(t, config.Settings.Marshal())
+}
+
+// checkFieldNames compares documented names with those in the tags of a struct.
+func checkFieldNames(t *testing.T, got []string, structType reflect.Type, tag string) {
+	t.Helper()
+	var want []string
+	for _, field := range reflect.VisibleFields(structType) {
+		if name, _, _ := strings.Cut(field.Tag.Get(tag), ","); name != "" && name != "-" {
+			want = append(want, name)
+		}
+	}
+	slices.Sort(want)
+	slices.Sort(got)
+	if got = slices.Compact(got); !slices.Equal(got, want) {
+		t.Errorf("the page has the fields %q of %s, want %q", got, structType, want)
 	}
 }
 
