@@ -94,6 +94,16 @@ spec:
           The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Agents keep their last settings.
           Restore the Secret, or create a new Revision of each service whose condition AgentCurrent is false.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsfrozen
+    - alert: SidenoteSettingsUnreachable
+      # Two polls may fail while a controller restarts. The range bridges the gaps of a model that scales to zero.
+      # With it, the alert needs 5 minutes of failures.
+      expr: max by (namespace, service) (max_over_time(sidenote_settings_failed_polls[5m])) > 2
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: A sidecar of {{ $labels.namespace }}/{{ $labels.service }} cannot get its settings.
+        description: It keeps its last settings, and may send bodies that have been turned off since.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsunreachable
     - alert: SidenoteSettingsWithheld
       # The range has two samples even if a scrape is missed. With it, the alert needs 10 minutes of withholding.
       expr: sum by (namespace, component) (increase(sidenote_settings_withheld_total[5m])) > 0

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -390,6 +391,39 @@ func TestUnknownFields(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFailedPollsMetric(t *testing.T) {
+	waitFor := func(h *agenttest.Harness, path, pattern string) {
+		t.Helper()
+		agenttest.Eventually(t, path+" has "+pattern, func() bool {
+			return regexp.MustCompile(pattern).MatchString(h.AdminBody(path))
+		})
+	}
+	const (
+		failing = `\nsidenote_settings_failed_polls [1-9]`
+		healthy = `\nsidenote_settings_failed_polls 0`
+	)
+
+	server := newFakeSettingsServer(t)
+	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	waitFor(h, "/metrics", failing)
+	server.setSettings("{}")
+	waitFor(h, "/metrics", healthy)
+	server.Close()
+	waitFor(h, "/metrics", failing)
+
+	// A file is optional until it has existed.
+	mountDir := t.TempDir()
+	h = newHarness(t, agenttest.WithArgs("--settings-url=file://"+mountDir+"/settings"))
+	waitFor(h, "/status", `"consecutiveErrors":[1-9]`)
+	waitFor(h, "/metrics", healthy)
+	updateConfigMapVolume(t, mountDir, "{}")
+	waitFor(h, "/status", `"source":"dynamic"`)
+	if err := os.Remove(filepath.Join(mountDir, "settings")); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(h, "/metrics", failing)
 }
 
 // A new pod has no last settings to keep, and the ones that it cannot read may have turned off payloads.

@@ -109,10 +109,22 @@ type SettingsStatus struct {
 
 	// Polling is true if the agent polls for dynamic settings.
 	Polling bool `json:"polling"`
+	// PollsFile is true if the agent polls a file, and not a controller.
+	PollsFile bool `json:"pollsFile,omitempty"`
 	// Polls holds the last successful and the last failed poll.
 	Polls egress.History `json:"polls,omitzero"`
 	// Invalid is true while the agent ignores the latest dynamic settings because they are invalid.
 	Invalid bool `json:"invalid,omitempty"`
+}
+
+// failedPolls counts the polls that have failed in a row. A file that has never existed does not count, because the
+// ConfigMap of an LLMInferenceService is optional.
+func (s SettingsStatus) failedPolls() uint64 {
+	hasNeverExisted := s.Polls.LastSuccess.IsZero() && s.Polls.LastError.Status == http.StatusNotFound
+	if s.PollsFile && hasNeverExisted {
+		return 0
+	}
+	return s.Polls.ConsecutiveErrors
 }
 
 // Serve serves /healthz, /readyz, /metrics, /status and /prestop on listener until ctx is done. getStatus and preStop

@@ -158,6 +158,12 @@ var Metrics = []Metric{
 		Read: func(s Status) map[string]float64 { return singleSample(s.SettingsErrors) },
 	},
 	{
+		Name: "sidenote_settings_failed_polls",
+		Type: TypeGauge,
+		Help: "Number of polls for settings that have failed in a row. It is 0 for a file that has never existed.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Settings.failedPolls()) },
+	},
+	{
 		Name: "sidenote_admin_connections_dropped_total",
 		Type: TypeCounter,
 		Help: "Total number of connections that the admin port closed because too many were open.",

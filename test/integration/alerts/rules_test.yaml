@@ -371,3 +371,27 @@ tests:
   - expr: count by (server) (ALERTS{alertname="SidenoteTableDown", alertstate="firing"})
     eval_time: 25m
     exp_samples: []
+
+- name: sidecars cannot get their settings
+  interval: 1m
+  input_series:
+  - series: sidenote_settings_failed_polls{service="blocked", pod="a"}
+    values: 4+4x20 0x20
+  - series: sidenote_settings_failed_polls{service="blocked", pod="b"}
+    values: 0x40
+  - series: sidenote_settings_failed_polls{service="scales-to-zero", pod="c"}
+    values: 4 8 stale _ _ 4 8 stale _ _ 4 8 stale
+  - series: sidenote_settings_failed_polls{service="short-outage", pod="d"}
+    values: 6 12 18 0x40
+  - series: sidenote_settings_failed_polls{service="busy-controller", pod="e"}
+    values: 2x40
+  promql_expr_test:
+  - expr: count by (service) (ALERTS{alertname="SidenoteSettingsUnreachable", alertstate="firing"})
+    eval_time: 6m
+    exp_samples: []
+  - expr: count by (service) (ALERTS{alertname="SidenoteSettingsUnreachable", alertstate="firing"})
+    eval_time: 11m
+    exp_samples: [{labels: '{service="blocked"}', value: 1}, {labels: '{service="scales-to-zero"}', value: 1}]
+  - expr: count by (service) (ALERTS{alertname="SidenoteSettingsUnreachable", alertstate="firing"})
+    eval_time: 27m
+    exp_samples: []
