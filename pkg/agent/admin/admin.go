@@ -101,6 +101,8 @@ type SettingsStatus struct {
 	Mode    agentconfig.Mode    `json:"mode"`
 	Payload agentconfig.Payload `json:"payload"`
 	Profile agentconfig.Profile `json:"profile"`
+	// AllowsOptOut is true if the settings name a payloadOptOutHeader.
+	AllowsOptOut bool `json:"allowsOptOut,omitempty"`
 	// Metadata and Headers are the sorted names of the attributes with fixed values, and of those from request headers.
 	Metadata []string `json:"metadata,omitempty"`
 	Headers  []string `json:"headers,omitempty"`

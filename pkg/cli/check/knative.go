@@ -182,6 +182,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		return
 	}
 
+	m.eventSpec = logger.EventSpec
 	if ref := s.findSinkRef(logger); ref != nil {
 		m.SinkRef = new(*ref)
 		m.SinkRef.Namespace = cmp.Or(ref.Namespace, s.Namespace)
@@ -378,8 +379,15 @@ func (m *Model) explainTruncated() Result {
 
 // checkFollowed asks the agents, and falls back on the logger.
 func (m *Model) checkFollowed(s *Snapshot) Result {
-	result := infof("should log %s", m.describeExpected())
+	// No other pod's warning may hide this failure.
+	for _, agent := range m.Agents {
+		isFailing := agent.Status != nil && agent.Status.Settings.Polls.IsFailing()
+		if isFailing && m.findIgnoredBan(s, agent.Status.Settings) != "" {
+			return m.explainFailedPoll(s, agent.Status.Settings, agent.logCommand())
+		}
+	}
 
+	result := infof("should log %s", m.describeExpected())
 	for _, agent := range m.Agents {
 		if agent.Status == nil {
 			continue
@@ -408,6 +416,27 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 	return result
 }
 
+// findIgnoredBan names a setting that forbids bodies which an agent sends, such as "payload: None in LoggerBinding
+// payloads". It returns an empty string if there is none.
+func (m *Model) findIgnoredBan(s *Snapshot, settings admin.SettingsStatus) string {
+	mode := cmp.Or(m.eventSpec.Mode, agentconfig.ModeAll)
+	bansBodies := func(c corev1.ConfigMap) bool { return c.Data["payload"] == string(agentconfig.PayloadNone) }
+	switch {
+	case m.controller == "" || settings.Off || settings.Payload == agentconfig.PayloadNone:
+		return ""
+	case m.eventSpec.Payload == agentconfig.PayloadNone:
+		return "payload: None in " + m.Logger
+	case slices.ContainsFunc(s.LoggerConfigs.Items, bansBodies):
+		return "payload: None in ConfigMap config-logger"
+	case mode != agentconfig.ModeAll && mode != settings.Mode:
+		return fmt.Sprintf("mode: %s in %s", mode, m.Logger)
+	case m.eventSpec.PayloadOptOutHeader != "" && !settings.AllowsOptOut:
+		return "payloadOptOutHeader in " + m.Logger
+	default:
+		return ""
+	}
+}
+
 // cannotPoll reports whether the failed polls of an agent matter.
 func (m *Model) cannotPoll(settings admin.SettingsStatus) bool {
 	mayPass := m.controller != "" && !isCutOff(settings.Polls)
@@ -429,6 +458,8 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 	result := warningf("the agent cannot get its settings (%s), and keeps its last ones", reason)
 	if settings.Off {
 		result = failuref("the agent cannot get its settings (%s), and logs nothing", reason)
+	} else if ban := m.findIgnoredBan(s, settings); ban != "" {
+		result = failuref("the agent cannot get its settings (%s), and still sends bodies despite %s", reason, ban)
 	}
 	if m.controller == "" {
 		return result.withRemedy("Check the agent's --settings-url. Its log has the error:\n%s", readLog)

@@ -46,6 +46,8 @@ type Model struct {
 	// Snapshot.Pods could not be read.
 	Agents []*Agent
 
+	// eventSpec is what the logger asks for. It is empty if the model has no readable logger.
+	eventSpec loggerspec.EventSpec
 	// deploysAgent is true if a Revision or a pod that gets traffic contains an agent, even if no logger asks for one.
 	deploysAgent bool
 	// rules are the steps that depend on the model's kind: opt-in, logger, agent and settings.
