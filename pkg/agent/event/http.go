@@ -61,6 +61,19 @@ func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[strin
 	return binding.EncodingStructured, unsafeValues
 }
 
+// CanSwitchToStructured reports whether e has data that is sent in binary mode, and a format that allows either mode.
+func CanSwitchToStructured(e *Event) bool {
+	encoding, _ := chooseEncoding(e)
+	return encoding == binding.EncodingBinary && len(e.Data()) > 0 && !hasKServeProfile(e)
+}
+
+type structuredModeKey struct{}
+
+// WithStructuredMode returns a context that makes EncodeHTTP use structured mode. See CanSwitchToStructured.
+func WithStructuredMode(ctx context.Context) context.Context {
+	return context.WithValue(ctx, structuredModeKey{}, true)
+}
+
 func isPrintableASCII(c byte) bool {
 	return c >= ' ' && c <= '~'
 }
@@ -89,7 +102,7 @@ func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessag
 	}
 
 	var err error
-	if encoding == binding.EncodingBinary {
+	if encoding == binding.EncodingBinary && ctx.Value(structuredModeKey{}) == nil {
 		err = message.setBinary(ctx, e)
 	} else {
 		err = message.setStructured(ctx, e)

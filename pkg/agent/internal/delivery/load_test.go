@@ -28,10 +28,11 @@ import (
 //	init [retry=2] [delay=1s] [dead-letter-sink] [kserve] [reports] [memory=32768] [max-connections=64]
 //	    Create the scheduler. With kserve, events have that profile. With reports, one is added every minute.
 //	sink [latency=10ms] [status=202] [max-size=1024] [too-large=503] [fail-percent=50] [fail-every=2] [flap=1s]
-//	     [jitter] [workers=20] [max-requests=20] [report-status=202]
+//	     [jitter] [workers=20] [max-requests=20] [report-status=202] [nan-size=2]
 //	    Replace the sink's behavior. With flap, it is down and up in turns for that long. With jitter, the latency is
 //	    exponentially distributed. Requests wait for one of the workers. Beyond max-requests, they get too-many=429.
 //	    With report-status, reports get that status whatever happens to the other events.
+//	    Events of nan-size get 500 in binary mode.
 //	dead-letter-sink ...
 //	    The same for the dead letter sink.
 //	run duration=60s [rate=10 sizes=(2048,1)] [restored]
@@ -79,6 +80,7 @@ type simulatedDestination struct {
 	failEvery      int
 	flap           time.Duration
 	reportStatus   int
+	nanKiB         int
 
 	hasJitter     bool
 	maxRequests   int
@@ -110,6 +112,7 @@ func scanDestination(t *testing.T, d *datadriven.TestData) *simulatedDestination
 	d.MaybeScanArgs(t, "fail-every", &destination.failEvery)
 	d.MaybeScanArgs(t, "flap", &destination.flap)
 	d.MaybeScanArgs(t, "report-status", &destination.reportStatus)
+	d.MaybeScanArgs(t, "nan-size", &destination.nanKiB)
 	if d.HasArg("status") {
 		destination.status = scanStatus(t, d)
 	}
@@ -157,7 +160,7 @@ func (d *simulatedDestination) serve(elapsed time.Duration, rng *rand.Rand) time
 
 type simulatedResponse struct {
 	entry  *entry
-	status int
+	result sendResult
 }
 
 // loadSimulation stands in for the Recorder, the Sender, the clock and the destinations.
@@ -294,14 +297,24 @@ func (s *loadSimulation) startAttempts() {
 		if e.isReport && destination.reportStatus != 0 {
 			status = destination.reportStatus
 		}
+		hasNaN := destination.nanKiB > 0 && e.dataBytes() == destination.nanKiB*kibibyte
+		if hasNaN && status == http.StatusAccepted {
+			status = http.StatusInternalServerError
+		}
+		result := sendResult{status: status}
+		if e.fallback.follows(result) {
+			structuredStatus, structuredLatency := destination.respond(s.elapsed, e.dataBytes(), s.rng)
+			result = withFallback(result, sendResult{status: structuredStatus})
+			latency += structuredLatency
+		}
 		arrival := s.elapsed + latency.Round(loadStep)
-		s.responses[arrival] = append(s.responses[arrival], simulatedResponse{entry: e, status: status})
+		s.responses[arrival] = append(s.responses[arrival], simulatedResponse{entry: e, result: result})
 	}
 }
 
 func (s *loadSimulation) finishAttempt(response simulatedResponse) {
 	e := response.entry
-	if response.status == http.StatusAccepted {
+	if response.result.status == http.StatusAccepted {
 		destination := "sink"
 		if s.scheduler.isDeadLetter(e) {
 			destination = "dead letter sink"
@@ -314,8 +327,11 @@ func (s *loadSimulation) finishAttempt(response simulatedResponse) {
 			content = "report"
 		}
 		s.outcomes[destination+" got "+content]++
+		if response.result.usedFallback {
+			s.outcomes["delivered in structured mode"]++
+		}
 	}
-	s.scheduler.finishAttempt(s.now(), e, sendResult{status: response.status})
+	s.scheduler.finishAttempt(s.now(), e, response.result)
 }
 
 func (s *loadSimulation) summarize(before Stats) string {

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
-	"net/http"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
@@ -25,19 +24,18 @@ const (
 // to an event that is too large and during an outage. So a 5xx status for an event that is larger than any delivered
 // one does not count against the destination, and cannot open its circuit breaker.
 func (q *queue) mayBeOversized(e *entry, result sendResult) bool {
-	isServerError := result.status >= http.StatusInternalServerError && result.retryAfter == 0
 	isLargestSoFar := e.dataBytes() >= minLargeBytes && e.dataBytes() > q.breaker.maxDeliveredBytes
-	return isServerError && isLargestSoFar && !q.breaker.isTripped()
+	return result.isServerError() && isLargestSoFar && !q.breaker.isTripped()
 }
 
 // scheduleSizeRetry requeues an event that may be oversized, without using up one of its retries. It returns false
-// instead once the event counts as too large: it keeps failing, although another event has overtaken it.
+// instead once the event counts as too large: it keeps failing, also in structured mode, although another event has
+// overtaken it.
 func (q *queue) scheduleSizeRetry(now time.Time, e *entry) bool {
 	e.sizeFailures++
 
-	isOvertaken := !q.breaker.lastDeliveredAttemptAt.Before(e.enqueuedAt)
-	isDestinationUp := isOvertaken && q.breaker.consecutiveFailures == 0
-	if e.sizeFailures >= maxSizeFailures && isDestinationUp {
+	isDestinationUp := e.isOvertaken() && q.breaker.consecutiveFailures == 0
+	if e.sizeFailures >= maxSizeFailures && isDestinationUp && !e.awaitsFallback() {
 		e.sizeFailures = 0
 		return false
 	}

@@ -31,6 +31,8 @@ type sendResult struct {
 	// reason is why there was no response, if the status is statusNoResponse.
 	reason   egress.Reason
 	panicked bool
+	// usedFallback is true if the attempt included a second request, in structured mode.
+	usedFallback bool
 }
 
 // outcome classifies a sendResult.
@@ -57,6 +59,11 @@ func (r *sendResult) outcome() outcome {
 	default:
 		return outcomePermanentFailure
 	}
+}
+
+// isServerError reports whether the status is a 5xx that the event may have caused. Retry-After rules that out.
+func (r *sendResult) isServerError() bool {
+	return r.status >= http.StatusInternalServerError && r.retryAfter == 0
 }
 
 // isOverload reports whether fewer concurrent attempts might have avoided the result.

@@ -7,7 +7,9 @@ package delivery_test
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -156,7 +158,9 @@ func TestStatsInvariant(t *testing.T) {
 	}
 	receivedSequences := make(map[string]bool)
 	for _, e := range append(sink.acceptedEvents(), deadLetterSink.acceptedEvents()...) {
-		receivedSequences[e.header.Get("Ce-Agentsequence")] = true
+		var structured struct{ AgentSequence string }
+		_ = json.Unmarshal([]byte(e.body), &structured) // In binary mode, the body is not JSON.
+		receivedSequences[cmp.Or(e.header.Get("Ce-Agentsequence"), structured.AgentSequence)] = true
 	}
 	if gaps := stats.Numbered - uint64(len(receivedSequences)); gaps != totalLost(stats) {
 		t.Errorf("got %d gaps in the sequence, want one per lost event: %+v", gaps, stats)

@@ -1,0 +1,49 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import "github.com/sidenote-dev/sidenote/pkg/agent/event"
+
+// serverErrorsBeforeFallback is the number of 5xx responses to one event after which structured mode is tried.
+const serverErrorsBeforeFallback = 3
+
+// structuredFallback is the state of an event's one request in structured mode to one destination.
+//
+// Knative's NATS Broker stores each event as a JSON document. In binary mode, it answers 500 to data that it cannot
+// embed, such as JSON with NaN, or that escaping makes too large. It accepts the same data as data_base64.
+//
+// The request is part of the attempt that has just failed, as a redirect is. So the request needs no memory, retry or
+// concurrency of its own, and never waits in a queue for the end of an outage.
+type structuredFallback struct {
+	// serverErrors counts the 5xx responses in binary mode.
+	serverErrors int
+	// isAllowed is true if the attempt in flight may fall back. It is decided when the attempt starts, because a late
+	// 5xx response from an outage says nothing about the event.
+	isAllowed bool
+	isUsed    bool
+}
+
+// follows reports whether the request in structured mode must follow this result of the attempt in flight.
+func (f *structuredFallback) follows(binary sendResult) bool {
+	return f.isAllowed && binary.isServerError()
+}
+
+// withFallback returns the result of an attempt that has fallen back. A refusal is ignored, whatever its status: the
+// destination may read only binary mode (400, 415), or base64 may have made the event too large (413).
+func withFallback(binary, structured sendResult) sendResult {
+	result := binary
+	if structured.outcome() == outcomeDelivered {
+		result = structured
+	}
+	result.usedFallback = true
+	return result
+}
+
+// awaitsFallback reports whether one more 5xx response makes e fall back to structured mode.
+func (e *entry) awaitsFallback() bool {
+	keepsFailingAlone := e.fallback.serverErrors >= serverErrorsBeforeFallback-1 && e.isOvertaken()
+	return keepsFailingAlone && !e.fallback.isUsed && event.CanSwitchToStructured(e.outgoingEvent())
+}
