@@ -32,6 +32,7 @@ const (
 
 // T is the subset of testing.T that steps use. The feature.T of knative.dev/reconciler-test also implements it.
 type T interface {
+	Logf(format string, args ...any)
 	Errorf(format string, args ...any)
 	Fatalf(format string, args ...any)
 }
@@ -78,7 +79,10 @@ func (f *Fixture) Call(exchange Exchange) Events {
 func (f *Fixture) callAndAwait(exchange Exchange, eventCount int) Events {
 	requestID := uuid.NewString()
 	f.sendRequest(exchange, requestID)
+	return f.awaitEvents(requestID, eventCount)
+}
 
+func (f *Fixture) awaitEvents(requestID string, eventCount int) Events {
 	events := make(Events)
 	f.Await(f.T, "the events of the exchange", func() error {
 		for _, event := range f.Received() {

@@ -33,7 +33,7 @@ func TestStepsCoverContract(t *testing.T) {
 	for _, step := range Steps {
 		got = append(got, step.Row)
 	}
-	want := contractRows(readContract(t))
+	want := append(contractRows(readContract(t)), contentModesSection)
 
 	slices.Sort(got)
 	slices.Sort(want)

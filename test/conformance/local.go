@@ -104,7 +104,10 @@ func (l Local) RunSteps(t *testing.T) {
 			t.Run(step.Row, func(t *testing.T) {
 				t.Parallel()
 				env := sharedEnv
-				if step.Settings != nil {
+				switch {
+				case step.BinaryMode:
+					env = l.startAgent(t, nil, matchAll, step.Settings...)
+				case step.Settings != nil:
 					env = l.startAgent(t, Metadata, matchAll, step.Settings...)
 				}
 				step.Check(&Fixture{T: t, Environment: env})

@@ -6,10 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package conformance
 
 import (
+	"encoding/json"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/google/uuid"
 )
 
 // Step verifies one table row of the event contract.
@@ -19,6 +22,8 @@ type Step struct {
 	// Settings are YAML lines for the agent's --settings flag. A step with Settings needs a dedicated agent;
 	// all other steps can share one.
 	Settings []string
+	// BinaryMode requires an agent without Metadata, whose non-ASCII value puts every event in structured mode.
+	BinaryMode bool
 	// Check sends requests and verifies their events.
 	Check func(*Fixture)
 }
@@ -70,7 +75,12 @@ var Steps = []Step{
 	{Row: "agenthops", Check: checkAgentHops},
 	{Row: "agentchain", Check: checkAgentChain},
 	{Row: "agentinstance, agentsequence", Check: checkInstanceAndSequence},
+
+	{Row: contentModesSection, BinaryMode: true, Check: checkContentModes},
 }
+
+// contentModesSection names the only step that verifies a section of the contract instead of a row.
+const contentModesSection = "Content modes"
 
 // annotationsRow is the row about custom attributes. It is the only row whose first cell has no backticks.
 const annotationsRow = "your annotations"
@@ -108,6 +118,43 @@ func checkRequestEvent(f *Fixture) {
 	// A Broker that parsed this JSON and wrote it again would change it.
 	const fragileJSON = " {\"a\": 1.10, \"a\": [1e400, 0.12345678901234567890]}\n"
 	f.ExpectAll(f.Call(echoExchange("/x", fragileJSON)), map[string]string{"data": fragileJSON})
+}
+
+// checkContentModes sends the bodies that a Broker refuses or changes if it stores each event as a JSON document.
+func checkContentModes(f *Fixture) {
+	bodies := []struct{ contentType, data string }{
+		{"application/json", `{"instances": [[41.5, NaN, -Infinity]]}`},
+		{"application/json", "{\"line\": 1}\n{\"line\": 2}\n"},
+		{"application/json", "plain text"},
+		{"application/json", `{"prompt": "<b> & </b>", "a": 1.10, "a": 0.12345678901234567890}`},
+		// These 256 KiB of int64 token IDs take 1.5 MiB as a JSON string.
+		{"application/octet-stream", strings.Repeat("\x01\x02\x00\x00\x00\x00\x00\x00", 32<<10)},
+	}
+	for _, body := range bodies {
+		exchange := echoExchange("/x", body.data)
+		exchange.Header.Set("Content-Type", body.contentType)
+		requestID := uuid.NewString()
+		f.sendRequest(exchange, requestID)
+		// The agent tries structured mode only if the sink accepts other events.
+		f.Call(Exchange{})
+
+		for _, event := range f.awaitEvents(requestID, 2) {
+			if got := string(event.Data()); isReformattedJSON(got, body.data) {
+				f.Logf("WARNING: this Broker rewrites JSON. The values are intact, but the %s %s arrived as %s",
+					event.Kind(), body.data, got)
+				continue
+			}
+			f.Expect(event, map[string]string{"data": body.data, "omitted": ""})
+		}
+	}
+}
+
+// isReformattedJSON reports whether got differs from sent, but only in white space and in the escaping of <, > and &.
+func isReformattedJSON(got, sent string) bool {
+	compactGot, gotErr := json.Marshal(json.RawMessage(got))
+	compactSent, sentErr := json.Marshal(json.RawMessage(sent))
+	areValid := gotErr == nil && sentErr == nil
+	return areValid && got != sent && string(compactGot) == string(compactSent)
 }
 
 func checkResponseEvent(f *Fixture) {
@@ -350,10 +397,11 @@ func checkClientRequestID(f *Fixture) {
 }
 
 // checkTraceContext covers requestid implicitly, because Call finds the events by that attribute.
+// It does not require traceparent, which a Broker may drop or replace.
 func checkTraceContext(f *Fixture) {
 	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	events := f.Call(Exchange{Header: http.Header{"Traceparent": {traceparent}}})
-	f.ExpectAll(events, map[string]string{"traceparent": traceparent, "clienttraceparent": traceparent})
+	f.ExpectAll(events, map[string]string{"clienttraceparent": traceparent})
 }
 
 func checkDerivedFrom(f *Fixture) {

@@ -50,7 +50,9 @@ spec:
 		annotations:         strings.Join(annotations, ", "),
 		templateAnnotations: minScaleOne,
 	})
+	plainModel := ns.applyKnativeService(knativeServiceOptions{name: "plain", templateAnnotations: minScaleOne})
 	model.waitUntilServing()
+	plainModel.waitUntilServing()
 	env := clusterEnvironment{model: model}
 	env.waitForTriggers(1)
 
@@ -59,7 +61,11 @@ spec:
 			continue
 		}
 		t.Run(step.Row, func(t *testing.T) {
-			step.Check(&conformance.Fixture{T: t, Environment: env})
+			fixture := &conformance.Fixture{T: t, Environment: env}
+			if step.BinaryMode {
+				fixture.Environment = clusterEnvironment{model: plainModel}
+			}
+			step.Check(fixture)
 		})
 	}
 }
