@@ -189,7 +189,7 @@ data:
         {"id": 13, "title": "Models, as the table servers count them", "type": "row", "collapsed": false, "gridPos": {"x": 0, "y": 57, "w": 24, "h": 1}, "panels": []},
         {
           "id": 14, "title": "Requests", "type": "timeseries", "gridPos": {"x": 0, "y": 58, "w": 12, "h": 8},
-          "description": "Estimated if requests are sampled. The model _OTHER stands for names that never succeeded, or exceed a limit.",
+          "description": "Estimated if requests are sampled or shed. The model _OTHER stands for names that never succeeded, or exceed a limit.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
             {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}} {{model}}", "expr": "sum by (model_namespace, service, component, model) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\"}[$__rate_interval]))"}

@@ -35,7 +35,8 @@ func (r *Report) Warnings() []string {
 			"of all teams. The weights of logged requests already count them, unless those requests were erased.",
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests), strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():
-		warn("Totals are estimates: sampling logged %s of about %s requests.",
+		// A weight does not tell its cause, and completeness counts shed events only after its watermark.
+		warn("Totals are estimates: %s of about %s requests were logged, because of sampling or shedding.",
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests))
 	}
 	if count := r.Total.WithoutResponse; count > 0 {
