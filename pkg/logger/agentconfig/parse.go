@@ -6,8 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package agentconfig
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"reflect"
 	"regexp"
@@ -34,7 +36,8 @@ var printableKey = regexp.MustCompile(`^[\w.-]{0,40}:?`)
 // settings that accompany an error hold the fields that could be decoded.
 func ParseSettings(settingsYAML []byte) (Settings, error) {
 	var document yaml.Node
-	if err := yaml.Unmarshal(settingsYAML, &document); err != nil {
+	decoder := yaml.NewDecoder(bytes.NewReader(settingsYAML))
+	if err := decoder.Decode(&document); err != nil && !errors.Is(err, io.EOF) {
 		// The errors of package yaml are never wrapped, because they may quote the input.
 		return Settings{}, errors.New("must be valid YAML, such as {payload: None}")
 	}
@@ -42,7 +45,18 @@ func ParseSettings(settingsYAML []byte) (Settings, error) {
 	if err := settings.decode(&document, reflect.ValueOf(&settings).Elem(), nil); err != nil {
 		return settings, err
 	}
-	return settings, settings.Validate()
+
+	// The first document ends at its closing brace, as in "{service: chat}, payload: None".
+	for {
+		var rest any
+		err := decoder.Decode(&rest)
+		if errors.Is(err, io.EOF) {
+			return settings, settings.Validate()
+		}
+		if err != nil || rest != nil {
+			return settings, errors.New("must be one map with all fields, such as {service: chat, payload: None}")
+		}
+	}
 }
 
 // decode stores node in target, which is the field of s at path.

@@ -138,3 +138,19 @@ func TestPathFilter(t *testing.T) {
 		})
 	}
 }
+
+func TestTextAfterSettingsIsAnError(t *testing.T) {
+	for settingsYAML, wantErr := range map[string]bool{
+		"{service: chat}, payload: None":    true,
+		"{service: chat}\npayload: None":    true,
+		"  service: chat\npayload: None":    true,
+		"service: chat\n---\npayload: None": true,
+		"---\nservice: chat\n---\n# end":    false,
+	} {
+		config, errs := agentconfig.Parse([]string{"--settings=" + settingsYAML})
+		omitsBodies := config.SettingsFor("", nil).Payload == agentconfig.PayloadNone
+		if hasErr := len(errs) > 0; hasErr != wantErr || omitsBodies != wantErr {
+			t.Errorf("%q: got the errors %v, and omits bodies: %t; want both: %t", settingsYAML, errs, omitsBodies, wantErr)
+		}
+	}
+}
