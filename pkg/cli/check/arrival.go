@@ -67,10 +67,7 @@ func checkArrivals(s *Snapshot, m *Model) []Result {
 		namespace := table.servers[0].Namespace
 		name := s.qualify(namespace, table.servers[0].Name)
 		if _, isAbsent := table.findAbsentEvent(m); isAbsent {
-			result := failuref("%s has accepted events that have not arrived at %s", s.describe(s.sinkDestination(m)), name)
-			results = append(results, result.about(name).withRemedy(
-				"Admit the namespace from which the Broker delivers to the table's port %s, or read the Broker's log. "+
-					"Then send a request, and check again.\nkubectl -n %s describe networkpolicies", tablePortName, namespace))
+			results = append(results, table.explainAbsence(s.describe(s.sinkDestination(m)), name).about(name))
 		}
 		if missing := table.countMissingEvents(m); missing > 0 {
 			result := warningf("%s lacks %s of today and yesterday", name, strutil.Count(missing, "event"))
@@ -80,6 +77,23 @@ func checkArrivals(s *Snapshot, m *Model) []Result {
 		}
 	}
 	return results
+}
+
+// explainAbsence blames the way from the Broker to the table, unless a server has refused the last event that it got.
+func (t receivingTable) explainAbsence(broker, name string) Result {
+	for _, server := range t.servers {
+		metrics := server.metrics()
+		accepted := metrics.lastEvent("accepted")
+		if metrics.lastEvent("unauthorized").After(accepted) || metrics.lastEvent("rejected").After(accepted) {
+			return failuref("%s has accepted events that %s has refused", broker, name).withRemedy(
+				"The log says why. Correct that, send a request, and check again.\nkubectl -n %s logs deploy/%s",
+				server.Namespace, server.Name)
+		}
+	}
+	return failuref("%s has accepted events that have not arrived at %s", broker, name).withRemedy(
+		"Admit the namespace from which the Broker delivers to the table's port %s, or read the Broker's log. "+
+			"Then send a request, and check again.\nkubectl -n %s describe networkpolicies",
+		tablePortName, t.servers[0].Namespace)
 }
 
 // findAbsentEvent reports whether the Broker has accepted an event of the model that the table should have received,
