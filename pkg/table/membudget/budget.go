@@ -22,6 +22,8 @@ SPDX-License-Identifier: Apache-2.0
 //     hold up only large ones.
 //   - If all requests that hold memory would wait for each other, one is refused, but never the oldest. Pages go first.
 //   - A client that is slow to read or to send is disconnected once another request has waited for its memory.
+//
+// Caches use what the requests leave free: see [Cache].
 package membudget
 
 import (
@@ -37,6 +39,9 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+// DefaultBytes is the budget of a table server with the default memory limit.
+const DefaultBytes = 400 << 20
 
 const (
 	// maxWait is how long a request waits for memory before it is refused. Once its response has begun, it is too
@@ -96,13 +101,24 @@ type Budget struct {
 	waiters []*Lease
 	// overdrafts has the lease of each account that may exceed its share.
 	overdrafts map[account]*Lease
+	caches     []*Cache
 }
 
 // New returns a budget, and registers its metrics unless registerer is nil.
 func New(sizeBytes int64, registerer prometheus.Registerer) *Budget {
 	b := &Budget{sizeBytes: sizeBytes, holders: make(map[*Lease]bool), overdrafts: make(map[account]*Lease)}
-	b.metrics = newMetrics(registerer, sizeBytes)
+	b.metrics = newMetrics(registerer, sizeBytes, b.cachedBytes)
 	return b
+}
+
+func (b *Budget) cachedBytes() float64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var bytes int64
+	for _, cache := range b.caches {
+		bytes += cache.SizeBytes()
+	}
+	return float64(bytes)
 }
 
 // freeBytes returns what leases of a kind could get in addition to some usage.
@@ -292,9 +308,20 @@ func (b *Budget) findDeadlock() *Lease {
 	return victim
 }
 
+// cacheLimit returns the memory for all caches together.
+func (b *Budget) cacheLimit() int64 {
+	return min(b.sizeBytes/2, b.sizeBytes-b.used.total)
+}
+
 func (b *Budget) charge(l *Lease, bytes int64) {
+	previousLimit := b.cacheLimit()
 	l.held.Add(bytes)
 	b.used.add(l.account, bytes)
+	if limit := b.cacheLimit(); limit != previousLimit {
+		for _, cache := range b.caches {
+			cache.resize(limit)
+		}
+	}
 	b.metrics.reserved.WithLabelValues(string(l.account.kind)).Add(float64(bytes))
 }
 

@@ -16,12 +16,16 @@ type metrics struct {
 	evictions         prometheus.Counter
 }
 
-func newMetrics(registerer prometheus.Registerer, sizeBytes int64) *metrics {
+func newMetrics(registerer prometheus.Registerer, sizeBytes int64, cachedBytes func() float64) *metrics {
 	factory := promauto.With(registerer)
 	factory.NewGauge(prometheus.GaugeOpts{
 		Name: "sidenote_table_memory_budget_bytes",
-		Help: "Memory that events, pages and queries share: half of GOMEMLIMIT.",
+		Help: "Memory that events, pages, queries and caches share: half of GOMEMLIMIT.",
 	}).Set(float64(sizeBytes))
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "sidenote_table_memory_cached_bytes",
+		Help: "Part of the memory budget that caches hold until a request needs it.",
+	}, cachedBytes)
 
 	m := &metrics{
 		reserved: factory.NewGaugeVec(prometheus.GaugeOpts{
