@@ -68,7 +68,9 @@ type DatabaseOptions struct {
 	// OnCommit must be called once for each new row, after it is durable. Calls may be concurrent.
 	OnCommit func(*table.Exchange)
 	// OnErase must be called whenever an erasure ends, also after a failure. No query may return its rows afterwards.
-	OnErase    func()
+	OnErase func()
+	// Budget provides the memory for the caches of the database.
+	Budget     *membudget.Budget
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer
 }
@@ -176,6 +178,7 @@ func Open(options Options, openDatabase func(DatabaseOptions) (Database, error))
 		FinalizeRow: pipeline.FinalizeRow,
 		OnCommit:    s.publishRow,
 		OnErase:     s.dropDerivedData,
+		Budget:      s.budget,
 		Logger:      options.Logger,
 		Registerer:  s.Metrics,
 	})
@@ -212,7 +215,7 @@ func Open(options Options, openDatabase func(DatabaseOptions) (Database, error))
 	return s, nil
 }
 
-// budgetBytes returns half of the runtime's memory limit. The other half is for caches, for flushes and the other
+// budgetBytes returns half of the runtime's memory limit. The other half is for the head, for flushes and the other
 // background work, and for garbage.
 func budgetBytes() int64 {
 	limit := debug.SetMemoryLimit(-1)

@@ -215,6 +215,7 @@ func TestStepsOfAnErasureAreInternal(t *testing.T) {
 	const unknownOption = `unknown parameter \"_x\"`
 	tests := []struct{ method, path, want string }{
 		{http.MethodPost, "/exchanges/erase?_x=1", unknownOption},
+		{http.MethodPost, "/caches/purge?_x=1", unknownOption},
 		{http.MethodPost, "/halves/drop?_x=1", unknownOption},
 		{http.MethodGet, "/scores/search?_x=1", unknownOption},
 		{http.MethodPost, "/scores/erase?_x=1", unknownOption},

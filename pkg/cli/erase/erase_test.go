@@ -257,6 +257,35 @@ func TestEraseReachesAllServers(t *testing.T) {
 	}
 }
 
+// The second server flushes its matches before it erases them. The first server has finished by then, and reads them.
+func TestEraseLeavesNoFileInAnotherServersCache(t *testing.T) {
+	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
+	var buckets [2]*objstoretest.FaultyBucket
+	var servers [2]*clitest.Table
+	for shard := range servers {
+		buckets[shard] = objstoretest.NewFaultyBucket(clitest.SharedBucket{Bucket: catalog})
+		servers[shard] = clitest.NewTableWith(t, func(options *db.Options) {
+			options.Bucket, options.Servers, options.Shard = buckets[shard], 2, shard
+		})
+	}
+	servers[1].AddChat(1, "What arrived?", "A secret.")
+	openMeanwhile := make(chan int, 1)
+	buckets[1].Before(func(op objstoretest.Op, _ string) error {
+		if op == objstoretest.OpDelete && len(openMeanwhile) == 0 {
+			clitest.CheckResult(t, cli.Run(t, "find secret --from "+servers[0].URL), 0, "1 of 1 request")
+			openMeanwhile <- buckets[0].OpenReaders()
+		}
+		return nil
+	})
+
+	got := cli.Run(t, fmt.Sprintf("erase --yes secret --from %s --from %s", servers[0].URL, servers[1].URL))
+	clitest.CheckResult(t, got, 0, "Erased 1 ")
+	close(openMeanwhile)
+	if during, after := <-openMeanwhile, buckets[0].OpenReaders(); during != 1 || after != 0 {
+		t.Errorf("got %d open files during the erasure and %d after it, want 1 and 0", during, after)
+	}
+}
+
 func TestEraseNamesTheServerThatFails(t *testing.T) {
 	broken := clitest.NewTableWith(t, func(options *db.Options) {
 		bucket := objstoretest.NewFaultyBucket(options.Bucket)

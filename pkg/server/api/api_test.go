@@ -95,6 +95,10 @@ func (f *fakeStore) EraseRows(_ context.Context, rows []*table.Exchange, reason 
 	return table.Erasure{Exchanges: 1}, f.record(rows, reason)
 }
 
+func (f *fakeStore) PurgeCaches(context.Context) error {
+	return f.record()
+}
+
 func (f *fakeStore) HoldScores(context.Context) (func(), error) {
 	return func() {}, f.err
 }
@@ -256,6 +260,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"FindScores": func(ctx context.Context, s fullStore) (any, error) { return collect(s.FindScores(ctx, sampleFilter)) },
 	"EraseScores": func(ctx context.Context, s fullStore) (any, error) {
 		return s.EraseScores(ctx, sampleFilter, []*table.Exchange{sampleExchange})
+	},
+	"PurgeCaches": func(ctx context.Context, s fullStore) (any, error) {
+		return nil, s.PurgeCaches(ctx)
 	},
 	"DropOtherEvents": func(ctx context.Context, s fullStore) (any, error) {
 		return nil, s.DropOtherEvents(ctx, []*table.Exchange{sampleExchange})

@@ -152,6 +152,7 @@ func (s *Server) internalRoutes() []route {
 	return []route{
 		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},
 		{http.MethodPost, "/exchanges/erase", []string{reasonParameter}, s.eraseRows},
+		{http.MethodPost, "/caches/purge", nil, s.purgeCaches},
 		{http.MethodPost, "/halves/drop", nil, s.dropOtherEvents},
 		{http.MethodGet, "/scores/search", nil, s.admit(s.findScores)},
 		{http.MethodPost, "/scores/erase", nil, s.eraseScores},

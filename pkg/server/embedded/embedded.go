@@ -35,7 +35,7 @@ const ownerCheckTimeout = 5 * time.Second
 type Options struct {
 	// Options configures the server. Open takes its TeamBy, DriftLag and Now from DB.
 	server.Options
-	// DB configures the storage. Open sets its hooks, its logger and its registerer.
+	// DB configures the storage. Open sets its hooks, its budget, its logger and its registerer.
 	DB db.Options
 }
 
@@ -113,6 +113,7 @@ func openDatabase(options Options, given server.DatabaseOptions) (database, erro
 	}
 	unreadable := new(sync.Map)
 	storage.OnUnreadable = func(file string) { unreadable.Store(file, storage.Now()) }
+	storage.Budget = given.Budget
 	storage.Logger = given.Logger
 	storage.Registerer = given.Registerer
 	opened, err := db.Open(storage)

@@ -220,6 +220,17 @@ func clampTime(micros int64) table.Timestamp {
 	return min(max(table.Timestamp(micros), 0), table.MaxTimestamp)
 }
 
+// FooterBytes estimates the memory that the open block takes.
+func (b *Block) FooterBytes() int64 {
+	const bytesPerColumnChunk = 1536
+
+	bytes := len(b.tail)
+	for _, group := range b.rowGroups {
+		bytes += len(group.chunks) * bytesPerColumnChunk
+	}
+	return int64(bytes)
+}
+
 // Acquire registers a reader, which must call [Block.Release] when it is done. It returns false if the file has already
 // been closed, in which case the caller has to open it again.
 func (b *Block) Acquire() bool {

@@ -7,15 +7,18 @@ package block
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -88,8 +91,8 @@ func (b indexedRows) Candidates(
 ) (table.Selection, error) {
 	var kept table.Selection
 	err := b.withSource(ctx, func(src *source) error {
-		reader := &indexReader{src: src}
-		for _, g := range reader.readGranules() {
+		reader := &indexReader{ctx: ctx, file: src}
+		for _, g := range reader.readGranules(b.tail) {
 			first, _ := slices.BinarySearch(rows, int(g.FirstRow))
 			end, _ := slices.BinarySearch(rows, int(g.EndRow))
 			if first < end && reader.rulesOut(g, lookup) {
@@ -110,11 +113,62 @@ func (b indexedRows) Candidates(
 
 // indexRulesOut reports whether the index shows that no row of the file matches a lookup. It needs no footer.
 func indexRulesOut(src *source, lookup table.Lookup) bool {
-	reader := &indexReader{src: src}
-	granules := reader.readGranules()
+	reader := &indexReader{ctx: src.ctx, file: src}
+	return reader.rulesOutAll(reader.readGranules(src.block.tail), lookup)
+}
+
+// Index is a copy of a file's index, which rules the file out without a read. It contains the words of the rows, so drop
+// it after an erasure. The zero value rules out nothing. It is safe for concurrent use.
+type Index struct {
+	granules []granule
+	lists    []byte
+}
+
+// ReadIndex copies the index of an object. It returns the zero Index if that is invalid, or larger than 2 MiB.
+func ReadIndex(ctx context.Context, bucket objstore.Bucket, object objstore.Object) (Index, error) {
+	const maxBytes = 2 << 20
+
+	file, err := bucket.Open(ctx, object)
+	if err != nil {
+		return Index{}, bucketError(bucket.Path(object), err)
+	}
+	defer file.Close()
+
+	var index Index
+	b := &Block{path: bucket.Path(object), reader: file, size: file.Size()}
+	src := &source{ctx: ctx, block: b}
+	err = src.decode(func() error {
+		if err := b.readTail(src); err != nil {
+			return err
+		}
+		reader := &indexReader{ctx: ctx, file: src}
+		granules := reader.readGranules(b.tail)
+		listBytes := reader.locator.Granules.Offset
+		if len(granules) == 0 || listBytes > maxBytes {
+			return cmp.Or(src.readErr, ctx.Err())
+		}
+		index = Index{granules: granules, lists: make([]byte, listBytes)}
+		_, err := src.ReadAt(index.lists, reader.locator.Offset)
+		return err
+	})
+	return index, err
+}
+
+// SizeBytes estimates the memory that the index takes.
+func (i Index) SizeBytes() int64 {
+	return int64(len(i.lists) + binary.Size(i.granules))
+}
+
+// RulesOut reports whether no row of the file matches all lookups.
+func (i Index) RulesOut(ctx context.Context, lookups []table.Lookup) bool {
+	reader := &indexReader{ctx: ctx, file: bytes.NewReader(i.lists)}
+	return slices.ContainsFunc(lookups, func(lookup table.Lookup) bool { return reader.rulesOutAll(i.granules, lookup) })
+}
+
+func (r *indexReader) rulesOutAll(granules []granule, lookup table.Lookup) bool {
 	var ruledOutRows uint32
 	for _, g := range granules {
-		if g.FirstRow == ruledOutRows && reader.rulesOut(g, lookup) {
+		if g.FirstRow == ruledOutRows && r.rulesOut(g, lookup) {
 			ruledOutRows = g.EndRow
 		}
 	}
@@ -123,8 +177,9 @@ func indexRulesOut(src *source, lookup table.Lookup) bool {
 
 // indexReader reads a block's search index for one lookup of words or IDs.
 type indexReader struct {
-	src    *source
-	offset int64
+	ctx     context.Context
+	file    io.ReaderAt
+	locator locator
 	// hasFailed is set once a part of the index cannot be read. From then on, the index rules out no rows.
 	hasFailed bool
 	// These buffers are reused for each part of the index that is read.
@@ -132,15 +187,12 @@ type indexReader struct {
 }
 
 // readGranules returns the entries of the search index, or none unless the index is intact and of this version.
-func (r *indexReader) readGranules() []granule {
-	tail := r.src.block.tail
+func (r *indexReader) readGranules(tail []byte) []granule {
 	start := len(tail) - trailerBytes - 1 - locatorBytes // One byte ends the footer.
-	var at locator
-	if _, err := binary.Decode(tail[max(start, 0):], binary.LittleEndian, &at); err != nil {
+	if _, err := binary.Decode(tail[max(start, 0):], binary.LittleEndian, &r.locator); err != nil {
 		return nil
 	}
-	r.offset = at.Offset
-	if at.Version != indexVersion || !r.readSpan(at.Granules) {
+	if r.locator.Version != indexVersion || !r.readSpan(r.locator.Granules) {
 		return nil
 	}
 	granules := make([]granule, len(r.raw)/binary.Size(granule{}))
@@ -196,10 +248,10 @@ func (r *indexReader) readList(at span, buffer []byte) []byte {
 
 // readSpan reads a byte range of the search index into r.raw, and reports whether it is intact.
 func (r *indexReader) readSpan(at span) bool {
-	r.hasFailed = r.hasFailed || at.Length > maxSpanBytes || r.src.ctx.Err() != nil
+	r.hasFailed = r.hasFailed || at.Length > maxSpanBytes || r.ctx.Err() != nil
 	if !r.hasFailed {
 		r.raw = slices.Grow(r.raw[:0], int(at.Length))[:at.Length]
-		_, err := r.src.ReadAt(r.raw, r.offset+int64(at.Offset))
+		_, err := r.file.ReadAt(r.raw, r.locator.Offset+int64(at.Offset))
 		r.hasFailed = err != nil || crc32.ChecksumIEEE(r.raw) != at.Checksum
 	}
 	return !r.hasFailed

@@ -247,11 +247,11 @@ func TestFileWithoutAUsableIndexIsScanned(t *testing.T) {
 func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
 	rows := numberedRows(3)
 	b, _ := openBytes(t, writeRows(t, rows))
-	reader := &indexReader{src: &source{ctx: t.Context(), block: b}}
-	if len(reader.readGranules()) == 0 || int64(len(b.tail)) != b.size {
+	reader := &indexReader{ctx: t.Context(), file: &source{ctx: t.Context(), block: b}}
+	if len(reader.readGranules(b.tail)) == 0 || int64(len(b.tail)) != b.size {
 		t.Fatal("want a file that is in memory, and has an index")
 	}
-	index := b.tail[reader.offset:openParquet(t, b.tail).Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
+	index := b.tail[reader.locator.Offset:openParquet(t, b.tail).Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
 
 	id := rows[1].CorrelationID
 	lookups := []table.Lookup{textLookup(t, "ticket1x"), textLookup(t, id), table.NewIDLookup(id)}

@@ -232,7 +232,7 @@ func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([
 
 // open opens a merge input. It bypasses the cache, which may hold an older version.
 func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
-	opened, err := block.Open(ctx, c.files.bucket, f.object)
+	opened, err := c.files.openFresh(ctx, f)
 	if err == nil && opened.HasUnknownColumns() {
 		_ = opened.Close() // The file was only read, so an error loses nothing.
 		return nil, &table.UnreadableError{File: c.files.bucket.Path(f.object), Reason: "a merge would drop some columns"}

@@ -29,6 +29,7 @@ type DB struct {
 	table.Querier
 
 	options   Options
+	caches    *caches
 	exchanges *plainTable
 	scores    *scoreKeeper
 
@@ -59,13 +60,15 @@ func Open(options Options) (*DB, error) {
 	}
 	options.applyDefaults()
 	db := &DB{options: options, journal: &journal{Journal: options.Bucket.Journal()}}
+	db.caches = newCaches(&options, blocksShare)
 	db.removals = newRemovalLog(db.journal)
+	db.removals.onForeignRemoval = db.purgeCaches
 	db.tombstones = newTombstoneStore(&db.options, db.journal)
-	db.scores = newScoreKeeper(&db.options, db.journal, db.AcquireOwnership)
+	db.scores = newScoreKeeper(&db.options, db.caches, db.journal, db.AcquireOwnership)
 
 	config := tableConfig{
 		options:          options,
-		files:            newFileStore(options.Bucket, maxOpenBlocks),
+		files:            newFileStore(options.Bucket, db.caches),
 		acquireOwnership: db.AcquireOwnership,
 		isErased:         db.tombstones.matches,
 		importErasures: func(ctx context.Context) error {
@@ -164,8 +167,7 @@ func (db *DB) Close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	defer db.exchanges.files.cache.close()
-	defer db.scores.files.cache.close()
+	defer db.caches.close()
 
 	// Attach the newest scores before the last flush, so that a reader of the files finds them.
 	closeScores := func(store *scoreStore) error {
@@ -265,8 +267,6 @@ func (db *DB) erase(
 	defer release()
 	var linked table.Erasure
 	if !request.SkipsCascade {
-		// Refresh the listing: another server may just have flushed a row that this erasure must remove.
-		invalidate(db.options.Bucket)
 		servers := []cascade.Server{rowEraser{DB: db, recordDays: recordDays}}
 		linked, err = cascade.Table{Querier: db, Servers: servers, TeamBy: db.options.TeamBy}.Erase(ctx, request)
 		if err != nil {
@@ -321,9 +321,23 @@ func (db *DB) eraseMatches(ctx context.Context, target eraseTarget) (result tabl
 func (db *DB) rewriteExchanges(ctx context.Context, erase func() error) error {
 	return db.exchanges.flusher.catchUpAndRewrite(ctx, func() error {
 		defer db.options.OnErase()
-		defer db.exchanges.executor.Purge()
+		defer db.caches.purge()
 		return erase()
 	})
+}
+
+// PurgeCaches implements [table.RowEraser].
+func (db *DB) PurgeCaches(context.Context) error {
+	db.purgeCaches()
+	db.options.OnErase()
+	return nil
+}
+
+// purgeCaches drops all copies of files, because another server has removed rows from them.
+func (db *DB) purgeCaches() {
+	db.exchanges.files.invalidate()
+	db.scores.files.invalidate()
+	db.caches.purge()
 }
 
 // ServerInfo implements [table.Store].

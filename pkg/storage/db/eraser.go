@@ -29,7 +29,9 @@ const (
 	// maxEraseAttempts bounds how often an erasure lists the bucket again because another process has changed a file.
 	maxEraseAttempts = 5
 	// maxParallelFiles is how many files an erasure searches at once, to hide the latency of a bucket.
-	maxParallelFiles = 32
+	maxParallelFiles = 96
+	// maxOpenChunkBytes keeps the chunks that those files are reading within the cache. That limits large files to 24.
+	maxOpenChunkBytes = 24 << 20
 
 	// Concurrent searches of files share maxSearchBytes of memory. Each reserves searchBytesPerRow for its row numbers. A
 	// text search adds textSearchBytes for one page of bodies, compressed and decompressed.
@@ -237,10 +239,16 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 
 	findings := make([]finding, len(files))
 	memory := semaphore.NewWeighted(maxSearchBytes)
+	chunks := semaphore.NewWeighted(maxOpenChunkBytes)
 	group, searchCtx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelFiles)
 	for i := 0; i < len(files) && searchCtx.Err() == nil; i++ {
 		group.Go(func() error {
+			chunkBytes := min(files[i].object.Size, objstore.ChunkBytes)
+			if err := chunks.Acquire(searchCtx, chunkBytes); err != nil {
+				return err
+			}
+			defer chunks.Release(chunkBytes)
 			findings[i] = e.searchFile(searchCtx, files[i], memory)
 			if err := findings[i].err; err != nil && !concernsOneFile(err) {
 				return err
@@ -255,9 +263,9 @@ func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, er
 	return findings, cmp.Or(group.Wait(), ctx.Err())
 }
 
-// searchFile bypasses the block cache, which may be stale, and the search index, which may be forged.
+// searchFile bypasses the caches, which may be stale, and the search index, which may be forged.
 func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
-	opened, err := block.Open(ctx, e.files.bucket, f.object)
+	opened, err := e.files.openFresh(ctx, f)
 	if err != nil {
 		return finding{err: err}
 	}
@@ -344,7 +352,7 @@ func (e *eraseJob) inspectHead(ctx context.Context) (opaqueBodies int, err error
 
 // apply rewrites the file without the rows, or deletes it if none is left. Call versionPurger.schedule for it first.
 func (r removal) apply(ctx context.Context, files *fileStore) error {
-	opened, err := block.Open(ctx, files.bucket, r.file.object)
+	opened, err := files.openFresh(ctx, r.file)
 	if err != nil {
 		return err
 	}

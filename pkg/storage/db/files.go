@@ -24,7 +24,7 @@ import (
 
 const (
 	// maxParallelListings is how many directories are listed at once, to hide the latency of a bucket.
-	maxParallelListings = 16
+	maxParallelListings = 32
 	// maxListAttempts bounds how often a listing starts over because a listed merged block has been replaced.
 	maxListAttempts = 20
 )
@@ -51,15 +51,29 @@ func (l fileList) find(name string) (file, bool) {
 	return l[index], true
 }
 
-// fileStore is the bucket with a cache of open blocks. All changes go through it, which keeps the cache valid. It is
-// safe for concurrent use.
+// fileStore is the bucket with its caches. All changes go through it, which keeps the caches valid. It is safe for
+// concurrent use.
 type fileStore struct {
 	bucket objstore.Bucket
-	cache  *blockCache
+	caches *caches
+	// cached is for queries.
+	cached cachedBucket
 }
 
-func newFileStore(bucket objstore.Bucket, maxBlocks int) *fileStore {
-	return &fileStore{bucket: bucket, cache: newBlockCache(bucket, maxBlocks, maxFilterBytes)}
+func newFileStore(bucket objstore.Bucket, caches *caches) *fileStore {
+	shared := objstore.Chunked{Bucket: bucket, Cache: caches.chunks, IsShared: true}
+	return &fileStore{bucket: bucket, caches: caches, cached: cachedBucket{Chunked: shared, caches: caches}}
+}
+
+// openFresh opens a file without using anything that was read before. The caller must close the block.
+func (s *fileStore) openFresh(ctx context.Context, f file) (*block.Block, error) {
+	return block.Open(ctx, objstore.Chunked{Bucket: s.bucket, Cache: s.caches.chunks}, f.object)
+}
+
+// invalidate makes the next listing show what other processes have changed, also for a query.
+func (s *fileStore) invalidate() {
+	invalidate(s.bucket)
+	s.caches.listings.Invalidate()
 }
 
 // listing is the files of some days.
@@ -74,6 +88,11 @@ type listing struct {
 func (s *fileStore) listBlocks(ctx context.Context, period table.TimeRange) (fileList, error) {
 	listed, err := s.list(ctx, period)
 	return listed.blocks, err
+}
+
+// listForQuery is like listBlocks, but can miss what other processes have changed in the last minute.
+func (s *fileStore) listForQuery(ctx context.Context, period table.TimeRange) (fileList, error) {
+	return s.listBlocks(s.caches.listings.Attach(ctx), period)
 }
 
 // list is like listBlocks, and also returns the superseded files.
@@ -161,7 +180,7 @@ func (s *fileStore) days(ctx context.Context) ([]table.TimeRange, error) {
 }
 
 func (s *fileStore) readSegments(ctx context.Context, f file) ([]uuid.UUID, error) {
-	opened, err := s.cache.acquire(ctx, f.object)
+	opened, err := s.cached.acquire(ctx, f.object)
 	if err != nil {
 		return nil, err
 	}
@@ -194,22 +213,28 @@ func (s *fileStore) findMerged(
 	}), nil
 }
 
+// add stores the blocks of a flush.
+func (s *fileStore) add(ctx context.Context, uploads []objstore.Upload) error {
+	defer s.caches.listings.Invalidate()
+	return objstore.Add(ctx, s.bucket, uploads)
+}
+
 // swap replaces the inputs of a merge with the merged block.
 func (s *fileStore) swap(ctx context.Context, inputs []file, merged block.Name, write func(io.Writer) error) error {
 	var old []objstore.Object
 	for _, input := range inputs {
-		defer s.cache.evict(input.object)
+		defer s.caches.evict(input.object)
 		old = append(old, input.object)
 	}
 	return objstore.Swap(ctx, s.bucket, old, merged.String(), write)
 }
 
 func (s *fileStore) replace(ctx context.Context, f file, write func(io.Writer) error) error {
-	defer s.cache.evict(f.object)
+	defer s.caches.evict(f.object)
 	return s.bucket.Replace(ctx, f.object, write)
 }
 
 func (s *fileStore) delete(ctx context.Context, f file) error {
-	defer s.cache.evict(f.object)
+	defer s.caches.evict(f.object)
 	return s.bucket.Delete(ctx, f.object)
 }

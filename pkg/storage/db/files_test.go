@@ -18,9 +18,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // flushEach writes one block for each exchange from 1 to count. Each is a conversation of its own.
@@ -101,7 +101,9 @@ func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
 	checkOpen("after a query", 3)
 	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
 	check(t, err)
-	checkOpen("after an erasure", 1)
+	checkOpen("after an erasure", 0)
+	selectAll(t, db)
+	checkOpen("after another query", 2)
 	compact(t, dir, "")
 	check(t, db.closeBlocks(t.Context()))
 	checkOpen("after a compaction", 0)
@@ -113,7 +115,7 @@ func TestErasurePurgesCachedResults(t *testing.T) {
 	db := openTable(t, Options{Dir: dir, Bucket: bucket})
 	flushEach(t, db, 1)
 	// No block stays open, so a query opens one unless its result is cached, under a key that contains the phrase.
-	db.exchanges.files.cache.close()
+	db.caches.close()
 	search := table.Filter{Text: "Erika"}
 	isCached := func() bool {
 		before := bucket.Calls(objstoretest.OpOpen)
@@ -181,35 +183,23 @@ func TestStaleBlockIsOpenedAgain(t *testing.T) {
 	}
 }
 
-func TestCachesAreBounded(t *testing.T) {
-	const maxBlocks, maxBytes = 2, 300
+func TestOpenBlocksGiveWayToARequest(t *testing.T) {
+	const budgetBytes, files = 16 << 20, 20
 	dir := t.TempDir()
 	bucket := faultyDirectory(dir)
-	flushEach(t, openTable(t, Options{Dir: dir}), 5)
-	objects, err := bucket.List(t.Context(), block.DayPrefix)
-	if err != nil || len(objects) != 5 {
-		t.Fatalf("got %v, %v, want 5 blocks", objects, err)
-	}
+	budget := membudget.New(budgetBytes, nil)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket, Budget: budget})
+	flushEach(t, db, files)
+	selectAll(t, db)
+	idle := bucket.OpenReaders()
 
-	cache := newBlockCache(bucket, maxBlocks, maxBytes)
-	defer cache.close()
-	inUse, err := cache.acquire(t.Context(), objects[0])
-	check(t, err)
-	for _, object := range objects {
-		opened, err := cache.acquire(t.Context(), object)
-		check(t, err)
-		opened.Release()
-		_, err = cache.conversationFilter(t.Context(), object)
-		check(t, err)
+	ctx, lease := budget.Open(t.Context(), membudget.Ingest, "")
+	defer lease.Close()
+	check(t, membudget.Reserve(ctx, budgetBytes))
+	if busy := bucket.OpenReaders(); idle == files || busy >= idle {
+		t.Errorf("got %d of %d files open, and %d beside a large request, want fewer each time", idle, files, busy)
 	}
-
-	_, err = inUse.Read(t.Context(), table.AllRows(inUse), table.AllColumns)
-	check(t, err)
-	inUse.Release()
-	if got := bucket.OpenReaders(); got != maxBlocks {
-		t.Errorf("got %d open files, want %d", got, maxBlocks)
-	}
-	if got := cache.filters.Len(); got == 0 || got == len(objects) || cache.filterBytes > maxBytes {
-		t.Errorf("got %d filters of %d bytes, want some, within %d bytes", got, cache.filterBytes, maxBytes)
+	if rows := selectAll(t, db); len(rows) != files {
+		t.Errorf("got %d rows from blocks that the cache has dropped, want %d", len(rows), files)
 	}
 }

@@ -35,6 +35,7 @@ const (
 type flusher struct {
 	options  *Options
 	head     *head.Head
+	files    *fileStore
 	lock     *bucketLock
 	viewer   *viewer
 	days     *uncompactedDays
@@ -295,7 +296,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		written = make(map[block.Name]bool)
 		f.attempts[rows.ID] = written
 	}
-	err = objstore.Add(ctx, f.options.Bucket, uploads)
+	err = f.files.add(ctx, uploads)
 	if joined, isJoined := err.(interface{ Unwrap() []error }); isJoined {
 		return summarize(joined.Unwrap())
 	}

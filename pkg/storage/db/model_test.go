@@ -358,7 +358,7 @@ func (s *simulation) retentionOperation() operation {
 func (s *simulation) bodyRetentionOperation() operation {
 	cutoff := noon.Add(-12 * time.Hour)
 	call := func() error {
-		defer s.db.exchanges.executor.Purge()
+		defer s.db.caches.purge()
 		return s.db.exchanges.retention.expireBodiesBefore(s.t.Context(), cutoff)
 	}
 	want := s.model

@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Defaults of [Options].
@@ -38,6 +39,8 @@ type Options struct {
 	Location objstore.Location
 	// Syncer defaults to fsync.Disk.
 	Syncer fsync.Syncer
+	// Budget provides the memory for the caches, and must have no others. It may be nil.
+	Budget *membudget.Budget
 
 	// TeamBy is the metadata attribute whose values are teams, each of which gets its own blocks. If it is empty, each
 	// namespace is a team.

@@ -48,7 +48,7 @@ type plainTable struct {
 type tableConfig struct {
 	// options must already have their defaults filled in by applyDefaults.
 	options Options
-	// files is options.Bucket with a cache of open blocks. The caller closes the cache.
+	// files is options.Bucket with its caches, which the caller closes.
 	files *fileStore
 	// acquireOwnership is called before each change of the bucket.
 	acquireOwnership func(context.Context) error
@@ -119,12 +119,13 @@ func (t *plainTable) assemble(config *tableConfig, segmentClosed <-chan struct{}
 		acquireOwnership: config.acquireOwnership,
 	}
 	t.executor = query.NewExecutor(&source{files: files, takeView: t.takeView, teamBy: options.TeamBy})
+	t.executor.Cache = files.caches.summaries
 	t.executor.OnUnreadable = options.OnUnreadable
 
 	days := &uncompactedDays{state: t.state, logger: options.Logger, flushedAt: make(map[string]time.Time)}
 	t.purger = &versionPurger{head: h, files: files, state: t.state, logger: options.Logger}
 	t.flusher = &flusher{
-		options: options, head: h, lock: t.lock, viewer: t.viewer, days: days, receipts: t.receipts,
+		options: options, head: h, files: files, lock: t.lock, viewer: t.viewer, days: days, receipts: t.receipts,
 		segmentClosed:  segmentClosed,
 		hasResumedRows: h.Stats().UnflushedRows > 0,
 		importErasures: config.importErasures,
@@ -190,13 +191,13 @@ func (t *plainTable) cleanUp(ctx context.Context, today time.Time) error {
 		var retentionErr error
 		if days := t.options.RetentionDays; days > 0 {
 			retentionErr = t.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
-			t.executor.Purge()
+			t.files.caches.purge()
 		}
 		return errors.Join(retentionErr, t.purger.purgeAll(ctx), t.receipts.expire(ctx, today))
 	})
 	if days := t.options.BodyRetentionDays; days > 0 {
 		err = errors.Join(err, t.retention.expireBodiesBefore(ctx, today.AddDate(0, 0, -days)))
-		t.executor.Purge()
+		t.files.caches.purge()
 	}
 	return err
 }

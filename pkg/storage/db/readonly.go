@@ -47,8 +47,9 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 	options := Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}}
 	options.applyDefaults()
 
-	r := &Reader{files: newFileStore(options.Bucket, maxReadOnlyBlocks)}
-	r.scores = &Reader{files: newFileStore(options.Bucket.Scores(), maxReadOnlyBlocks)}
+	caches := newCaches(&options, readOnlyBlocksShare)
+	r := &Reader{files: newFileStore(options.Bucket, caches)}
+	r.scores = &Reader{files: newFileStore(options.Bucket.Scores(), caches)}
 	saved := new(stateFile)
 	if dir != "" {
 		var err error
@@ -99,8 +100,7 @@ func (r *Reader) Removals(ctx context.Context) (table.Removals, error) {
 
 // Close closes the files. It can be called repeatedly, and never fails.
 func (r *Reader) Close() error {
-	r.files.cache.close()
-	r.scores.files.cache.close()
+	r.files.caches.close()
 	return nil
 }
 

@@ -238,6 +238,8 @@ func (l *receiptLog) importObject(ctx context.Context, name string) error {
 
 func (l *receiptLog) importRecord(name string, record flushRecord) error {
 	receipts := slices.Concat(append(slices.Collect(maps.Values(record.Blocks)), record.WithoutRows)...)
+	// Queries must see the blocks of the flush before the head drops its copies of their rows.
+	l.files.invalidate()
 	dropped, err := l.head.Import(name, receipts)
 	if dropped > 0 {
 		l.options.Logger.Info("dropped exchanges that were flushed before, as after a crash or a restore",

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -46,6 +45,8 @@ type removalLog struct {
 	journal *journal
 	// process is a random ID in the names of the objects that this process writes.
 	process string
+	// onForeignRemoval is called when read finds that another process has begun or finished a removal.
+	onForeignRemoval func()
 
 	// mu guards the remaining fields and the entries, and is held during I/O.
 	mu sync.Mutex
@@ -66,6 +67,8 @@ func newRemovalLog(journal *journal) *removalLog {
 		unsaved:  make(map[string]bool),
 		versions: make(map[string]string),
 		days:     make(table.Removals),
+
+		onForeignRemoval: func() {},
 	}
 }
 
@@ -124,6 +127,9 @@ func (l *removalLog) read(ctx context.Context) (table.Removals, error) {
 			l.days[entry.Cause] = sortedUnion(l.days[entry.Cause], entry.Days)
 		}
 		l.versions[object.Name] = object.Version
+		if _, isOwn := l.entries[object.Name]; !isOwn {
+			l.onForeignRemoval()
+		}
 	}
 	return l.knownLocked(), nil
 }
@@ -172,7 +178,7 @@ func (record dayRecorder) recordRemovals(ctx context.Context, files *fileStore, 
 			times = append(times, table.NewTimestamp(day))
 			continue
 		}
-		opened, err := block.Open(ctx, files.bucket, r.file.object)
+		opened, err := files.openFresh(ctx, r.file)
 		if err == nil {
 			err = opened.Scan(ctx, table.TimeColumn, r.rows, func(_ int, value table.Value) {
 				times = append(times, table.Timestamp(value.Int))

@@ -15,7 +15,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
@@ -108,7 +107,7 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 func (r *retentionEnforcer) selectExpired(
 	ctx context.Context, f file, isExpired *rowfilter.Matcher,
 ) (table.Selection, error) {
-	opened, err := block.Open(ctx, r.files.bucket, f.object)
+	opened, err := r.files.openFresh(ctx, f)
 	if err != nil {
 		return nil, err
 	}

@@ -146,7 +146,7 @@ func (r *router) findTables(
 	if err != nil {
 		return nil, 0, err
 	}
-	blocks, err := files.listBlocks(ctx, matcher.TimeRange())
+	blocks, err := files.listForQuery(ctx, matcher.TimeRange())
 	if err != nil {
 		return nil, 0, fmt.Errorf("find the tables of the query: %w", err)
 	}

@@ -99,7 +99,6 @@ func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 	if store == nil {
 		return err
 	}
-	defer db.exchanges.executor.Purge()
 	return errors.Join(
 		store.table.cleanUp(ctx, today),
 		store.table.receipts.forget(today.Add(-redeliveryWindow)),
@@ -108,9 +107,9 @@ func (db *DB) cleanUpScores(ctx context.Context, today time.Time) error {
 	)
 }
 
+// closeBlocks closes the open blocks, so that no file stays open for long after another process has deleted it.
 func (db *DB) closeBlocks(context.Context) error {
-	db.exchanges.files.cache.closeBlocks()
-	db.scores.files.cache.closeBlocks()
+	db.caches.blocks.Purge()
 	return nil
 }
 

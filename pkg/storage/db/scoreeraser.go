@@ -20,6 +20,8 @@ import (
 
 // HoldScores implements [table.ScoreEraser].
 func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
+	// Each erasure begins here. Its queries must find the rows that another server has just flushed.
+	defer db.exchanges.files.invalidate()
 	return db.attacher.exclude(ctx)
 }
 
@@ -112,8 +114,7 @@ func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*t
 
 	var erased table.Erasure
 	err = store.table.flusher.catchUpAndRewrite(ctx, func() (err error) {
-		defer db.exchanges.executor.Purge()
-		defer store.table.executor.Purge()
+		defer db.caches.purge()
 		erased, err = store.table.eraser.erase(ctx, eraseTarget{matcher: matcher.Files(), selectRows: matcher.Select})
 		return err
 	})

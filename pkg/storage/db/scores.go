@@ -56,12 +56,14 @@ type scoreStore struct {
 	waiting *waiting.Set
 }
 
-func newScoreKeeper(options *Options, journal *journal, acquireOwnership func(context.Context) error) *scoreKeeper {
+func newScoreKeeper(
+	options *Options, caches *caches, journal *journal, acquireOwnership func(context.Context) error,
+) *scoreKeeper {
 	k := &scoreKeeper{
 		options:          options,
 		journal:          journal,
 		acquireOwnership: acquireOwnership,
-		files:            newFileStore(options.Bucket.Scores(), maxReadOnlyBlocks),
+		files:            newFileStore(options.Bucket.Scores(), caches),
 		opened:           make(chan struct{}),
 	}
 	k.source = &source{files: k.files, takeView: k.takeView, teamBy: options.TeamBy}
@@ -72,7 +74,7 @@ func (k *scoreKeeper) takeView(ctx context.Context, period table.TimeRange) (*vi
 	if store := k.current(); store != nil {
 		return store.table.takeView(ctx, period)
 	}
-	blocks, err := k.files.listBlocks(ctx, period)
+	blocks, err := k.files.listForQuery(ctx, period)
 	return &view{blocks: blocks}, err
 }
 

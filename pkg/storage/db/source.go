@@ -10,10 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
@@ -27,7 +29,7 @@ type source struct {
 }
 
 func (s *source) Days(ctx context.Context) ([]table.TimeRange, error) {
-	return s.files.days(ctx)
+	return s.files.days(s.files.caches.listings.Attach(ctx))
 }
 
 func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (query.Snapshot, error) {
@@ -98,7 +100,7 @@ func (s *source) blockPartition(
 	f file, listed fileList, conversationIDs []string, lookups []table.Lookup,
 ) query.Partition {
 	namespace, teamBy, team := f.name.Tenant()
-	return query.Partition{
+	partition := query.Partition{
 		Name:     f.object.Name,
 		Tenant:   query.Tenant{Namespace: namespace, TeamBy: teamBy, Team: team},
 		Times:    f.name.TimeRange(),
@@ -115,6 +117,45 @@ func (s *source) blockPartition(
 			return s.mayContain(ctx, f, ids)
 		},
 	}
+	if s.files.cached.IsRemote(f.object) {
+		return s.remotePartition(partition, f, lookups)
+	}
+	return partition
+}
+
+// remotePartition lets a query download a block ahead of time, and not at all if a copy of its index rules the block out.
+func (s *source) remotePartition(partition query.Partition, f file, lookups []table.Lookup) query.Partition {
+	var askIndex sync.Once
+	var isRuledOut bool
+	mayMatch := func(ctx context.Context) bool {
+		askIndex.Do(func() { isRuledOut = s.files.cached.rulesOut(ctx, f.object, lookups) })
+		return !isRuledOut
+	}
+
+	remote := partition
+	remote.Open = func(ctx context.Context) (table.RowSet, func(), error) {
+		if !mayMatch(ctx) {
+			return table.Rows{}, func() {}, nil
+		}
+		return partition.Open(ctx)
+	}
+	remote.Download = &query.Download{
+		Bytes: min(f.object.Size, objstore.ChunkBytes),
+		Run: func(ctx context.Context, conversationIDs []string) {
+			if conversationIDs != nil {
+				if mayContain, _ := s.mayContain(ctx, f, conversationIDs); !mayContain {
+					return
+				}
+			}
+			if !mayMatch(ctx) {
+				return
+			}
+			if reader, err := s.files.cached.Open(ctx, f.object); err == nil {
+				_ = reader.Close() // The chunk stays in the cache.
+			}
+		},
+	}
+	return remote
 }
 
 // isolate ignores the read errors of another team's file, so that they do not show in this team's query. The file is
@@ -144,7 +185,7 @@ func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partit
 }
 
 func (s *source) mayContain(ctx context.Context, f file, conversationIDs []string) (bool, error) {
-	filter, err := s.files.cache.conversationFilter(ctx, f.object)
+	filter, err := s.files.cached.conversationFilter(ctx, f.object)
 	if errors.Is(err, table.ErrNotFound) {
 		return true, nil // openBlock looks for the file's replacement.
 	}
@@ -175,7 +216,7 @@ func (s *source) openBlock(
 		_, wasListed := listed.find(other.object.Name)
 		isMerged := other.name.Kind() == block.KindMerged && other.name.Partition() == f.name.Partition()
 		isReplacement := !wasListed && (isMerged || other.name.Kind() == block.KindCompacted)
-		return isReplacement && !s.files.rulesOut(ctx, other, lookups)
+		return isReplacement && !s.files.cached.rulesOut(ctx, other.object, lookups)
 	}
 	if slices.ContainsFunc(blocks, mayHaveRows) {
 		return nil, nil, query.ErrMoved
@@ -183,18 +224,9 @@ func (s *source) openBlock(
 	return table.Rows{}, nil, nil
 }
 
-// rulesOut reports whether the index of a file shows that no row matches. After a failure it returns false.
-func (s *fileStore) rulesOut(ctx context.Context, f file, lookups []table.Lookup) bool {
-	opened, err := block.Open(ctx, s.bucket, f.object, lookups...)
-	if err == nil {
-		_ = opened.Close() // Nothing was written.
-	}
-	return errors.Is(err, block.ErrRuledOut)
-}
-
 // openRows opens a file for a query. The rows rely on the file's search index, so an erasure must not use them.
 func (s *fileStore) openRows(ctx context.Context, f file, lookups []table.Lookup) (table.RowSet, func(), error) {
-	opened, err := s.cache.acquire(ctx, f.object, lookups...)
+	opened, err := s.cached.acquire(ctx, f.object, lookups...)
 	if errors.Is(err, block.ErrRuledOut) {
 		return table.Rows{}, func() {}, nil
 	}

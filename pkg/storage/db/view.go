@@ -81,7 +81,7 @@ func (w *viewer) takeView(ctx context.Context, period table.TimeRange) (*view, e
 	if err != nil {
 		return nil, err
 	}
-	v.blocks, err = w.files.listBlocks(ctx, period)
+	v.blocks, err = w.files.listForQuery(ctx, period)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()

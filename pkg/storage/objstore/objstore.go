@@ -40,7 +40,8 @@ const MaxQueryDuration = 5 * time.Minute
 type Bucket interface {
 	// List returns the objects whose names begin with prefix and end in [Extension], sorted by name. It reflects all
 	// changes made through this Bucket. The changes of other processes may show only after a call of [Invalidator], or
-	// after they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
+	// after they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict. If ctx comes from
+	// [ListingCache.Attach], the result can be as old as that cache allows.
 	//
 	// The error matches [ErrMisplaced] if a listing would miss files, also for ListDirectories.
 	//
@@ -142,6 +143,13 @@ type Catalog interface {
 	PurgeVersionsAfter(ctx context.Context, name string, grace time.Duration) error
 }
 
+// Remote is a [Bucket] for which each read is a request, so its callers read in large chunks, and cache them.
+type Remote interface {
+	// Download fills buffer with a range of a listed object whose Size is set. It sends one request. The range must be
+	// within the object. The errors are as for [Bucket.Open].
+	Download(ctx context.Context, object Object, offset int64, buffer []byte) error
+}
+
 // Invalidator is a [Bucket] that caches its listing.
 type Invalidator interface {
 	// Invalidate makes the next List show what other processes have changed.
@@ -155,7 +163,7 @@ type Object struct {
 	Name string
 	// Version is opaque, and changes whenever the object is replaced.
 	Version string
-	// Size is the length in bytes of a block in a table of a [Catalog], and otherwise 0.
+	// Size is the length in bytes of an object that [Remote.Download] can read, and otherwise 0.
 	Size int64
 }
 

@@ -77,7 +77,7 @@ func (a aggregation[T]) run(
 		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) {
 			// Allow half of the free memory, because the result of this window of days exists twice while it is merged into
 			// the total.
-			return a.mergePlan(ctx, e, p, (e.MaxAggregationBytes-totalBytes)/2)
+			return a.mergePlan(ctx, p, (e.MaxAggregationBytes-totalBytes)/2)
 		})
 		if errors.Is(err, errLargeResult) {
 			return total, nil, errLargeResult // The partition that the error names is not at fault.
@@ -95,7 +95,7 @@ func (a aggregation[T]) run(
 }
 
 // mergePlan returns the result for the days of one plan, or errLargeResult if that exceeds maxBytes.
-func (a aggregation[T]) mergePlan(ctx context.Context, e *Executor, p *plan, maxBytes int) (T, error) {
+func (a aggregation[T]) mergePlan(ctx context.Context, p *plan, maxBytes int) (T, error) {
 	filterKeys := map[*rowfilter.Matcher]string{
 		p.matcher:        filterKey(p.matcher),
 		p.untimedMatcher: filterKey(p.untimedMatcher),
@@ -104,22 +104,32 @@ func (a aggregation[T]) mergePlan(ctx context.Context, e *Executor, p *plan, max
 	defer sum.memory.Release()
 	unmerged := semaphore.NewWeighted(maxUnmergedBytes)
 
+	newKey := func(partition *Partition) cacheKey {
+		return cacheKey{partition: partition.CacheKey, aggregation: a.name, filter: filterKeys[p.matcherFor(partition)]}
+	}
+	var uncached []Partition
+	for _, partition := range p.partitions {
+		if cached, exists := p.cache.Get(newKey(&partition)); !exists {
+			uncached = append(uncached, partition)
+		} else if err := sum.add(ctx, cached.(T)); err != nil {
+			return sum.total, err
+		}
+	}
+
 	// Each partition's result is merged at once, because the order does not matter and results can be large.
 	mergePartition := func(ctx context.Context, partition *Partition) error {
-		matcher := p.matcherFor(partition)
-		key := cacheKey{partition: partition.CacheKey, aggregation: a.name, filter: filterKeys[matcher]}
-		if cached, exists := e.cache.get(key); exists {
-			return sum.add(ctx, cached.(T))
-		}
-		return a.withResult(ctx, partition, matcher, unmerged, func(result T) error {
+		return a.withResult(ctx, partition, p.matcherFor(partition), unmerged, func(result T) error {
 			if partition.CacheKey != "" && p.isCacheable() {
-				e.cache.add(p.purged, key, result, result.SizeBytes())
+				p.cacheResult(newKey(partition), result, result.SizeBytes())
 			}
 			return sum.add(ctx, result)
 		})
 	}
-	err := inParallel(ctx, len(p.partitions), p.parallelism(), func(ctx context.Context, i int) error {
-		partition := &p.partitions[i]
+	err := inParallel(ctx, len(uncached), p.parallelism(), func(ctx context.Context, i int) error {
+		if err := p.prefetcher.advance(uncached[i:]); err != nil {
+			return err
+		}
+		partition := &uncached[i]
 		return p.handleFailure(partition, retryReplaced(func() error { return mergePartition(ctx, partition) }))
 	})
 	return sum.total, err

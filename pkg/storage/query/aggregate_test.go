@@ -102,9 +102,9 @@ func TestRepeatedChartReadsOnlyWhatChanged(t *testing.T) {
 	expectOpens("an hour later", 1)
 	s.files[0].erase("0")
 	expectOpens("after a file was replaced", 2)
-	executor.Purge()
+	executor.Cache.Purge()
 	s.fail = func(*file, string) error {
-		executor.Purge()
+		executor.Cache.Purge()
 		return nil
 	}
 	expectOpens("after a purge", 10)

@@ -220,7 +220,7 @@ func (l *conversationLister) findListed(ctx context.Context, candidates []*table
 		return nil, nil
 	}
 	later := table.TimeRange{Min: l.query.Before.Time, Max: math.MaxInt64}
-	ids, err := collect(ctx, l.planner, []table.TimeRange{later}, lookup.findListed)
+	ids, err := collect(ctx, l.planner, []table.TimeRange{later}, lookup.ids, lookup.findListed)
 	wasListed := make(map[string]bool)
 	for _, id := range ids {
 		wasListed[id] = true
@@ -246,7 +246,7 @@ func (l *conversationLister) newPage(ctx context.Context) (table.ConversationPag
 	totals := make([]turnTotals, len(l.latest))
 	if lookup := newTurnLookup(l.query, l.latest); len(lookup.ids) > 0 {
 		period.Max = l.latest[0].Time
-		partials, err := collect(ctx, l.planner, []table.TimeRange{period}, lookup.sumPartition)
+		partials, err := collect(ctx, l.planner, []table.TimeRange{period}, lookup.ids, lookup.sumPartition)
 		if err != nil {
 			return table.ConversationPage{}, err
 		}

@@ -19,6 +19,8 @@ SPDX-License-Identifier: Apache-2.0
 // Aggregations (aggregate.go) compute a partial result for each partition and merge them. The partial
 // results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
 //
+// Either way, a plan reads few partitions at once, and downloads many ahead of them (prefetch.go).
+//
 // Scores are rows of a second source. A query that needs them pairs each partition with those that can have its scores
 // (scores.go), and reads it with one more column (scoredrows.go), which it builds in batches (scorebatch.go).
 //
@@ -29,6 +31,7 @@ package query
 
 import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 // Executor implements [table.Querier]. It is safe for concurrent use.
@@ -39,23 +42,21 @@ type Executor struct {
 	// before the first query. Beyond it, the error matches [table.ErrInvalid].
 	MaxAggregationBytes int
 	// Scores has the rows of [scoring.Row]. Only queries that name a score or ask for scores read it. Set it before
-	// the first query, and call Purge after an erasure in it too. If it is nil, nothing is joined.
+	// the first query, and purge Cache after an erasure in it too. If it is nil, nothing is joined.
 	Scores Source
+	// Cache holds partial results. To share a cache or a budget, replace it before the first query.
+	//
+	// The results include search phrases, user IDs and other values of rows, so purge the cache after an erasure. A running
+	// Select then releases its files, even if its caller has stalled, and continues from a new snapshot.
+	Cache *membudget.Cache
 
 	source Source
-	cache  *resultCache
 }
 
 var _ table.Querier = (*Executor)(nil)
 
-// NewExecutor returns an executor that reads source. It caches about 16 MiB of partial results at most.
+// NewExecutor returns an executor that reads source, with a cache of 16 MiB.
 func NewExecutor(source Source) *Executor {
-	return &Executor{MaxAggregationBytes: maxAggregationBytes, source: source, cache: newResultCache(maxCacheBytes)}
-}
-
-// Purge empties the cache, which holds search phrases, user IDs and other values of rows. Call it after an erasure.
-// Queries that are already running add nothing to the cache afterwards. A running Select releases its files, even if
-// its caller has stalled, and continues from a new snapshot.
-func (e *Executor) Purge() {
-	e.cache.purge()
+	cache := membudget.New(32<<20, nil).NewCache(1)
+	return &Executor{MaxAggregationBytes: maxAggregationBytes, Cache: cache, source: source}
 }

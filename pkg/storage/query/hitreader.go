@@ -44,7 +44,7 @@ func (r *hitReader) read(ctx context.Context, matches []*table.Exchange) ([]tabl
 		}
 		return r.readRows(ctx, set, rows)
 	}
-	hits, err := collect(ctx, r.planner, times, readPartition)
+	hits, err := collect(ctx, r.planner, times, nil, readPartition)
 	if err != nil {
 		return nil, err
 	}

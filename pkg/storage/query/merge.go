@@ -58,8 +58,10 @@ type merger struct {
 	unopened []Partition
 	// openCount is how many partitions are opened next. It grows, so that a short query opens few.
 	openCount int
-	cursors   cursorHeap
-	queue     []reference
+	// opened counts the partitions that have left unopened.
+	opened  int
+	cursors cursorHeap
+	queue   []reference
 }
 
 func newMerger(p *plan, order direction, after *table.Key) *merger {
@@ -151,8 +153,14 @@ func (m *merger) mustOpen() bool {
 }
 
 func (m *merger) openNext(ctx context.Context) error {
+	// A query that has gone through many partitions probably needs many more.
+	const prefetchFactor = 8
+	if err := m.plan.prefetcher.advance(m.unopened[:min(prefetchFactor*m.opened, len(m.unopened))]); err != nil {
+		return err
+	}
 	partitions := m.unopened[:min(m.openCount, len(m.unopened))]
 	m.unopened = m.unopened[len(partitions):]
+	m.opened += len(partitions)
 	m.openCount = min(2*m.openCount, m.plan.parallelism())
 
 	return mapPartitions(ctx, m.plan, partitions, m.openCursor, func(c *cursor) {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -41,8 +42,10 @@ type plan struct {
 	partitions []Partition
 	releases   []func()
 	// scores joins the exchanges with their scores. It is nil unless the query needs scores.
-	scores *scoreJoin
-	// purged is canceled by the first [Executor.Purge] after the snapshot was begun.
+	scores     *scoreJoin
+	prefetcher *prefetcher
+	cache      *membudget.Cache
+	// purged is canceled by the first purge of the cache after the snapshot was begun.
 	purged     context.Context
 	unreadable *unreadableFiles
 }
@@ -51,6 +54,7 @@ func (p *plan) close() {
 	for _, release := range p.releases {
 		release()
 	}
+	p.prefetcher.close()
 }
 
 // takeSnapshot returns the current partitions of a source. Closing the plan releases them.
@@ -137,7 +141,11 @@ func mapPartitions[T any](
 	compute func(context.Context, *Partition) (T, error), merge func(T),
 ) error {
 	// Process a few partitions at a time, to bound the number of results that wait to be merged.
-	for chunk := range slices.Chunk(partitions, maxParallelScans) {
+	for start := 0; start < len(partitions); start += maxParallelScans {
+		if err := p.prefetcher.advance(partitions[start:]); err != nil {
+			return err
+		}
+		chunk := partitions[start:min(start+maxParallelScans, len(partitions))]
 		results := make([]*T, len(chunk))
 		err := inParallel(ctx, len(chunk), p.parallelism(), func(ctx context.Context, i int) error {
 			err := retryReplaced(func() error {

@@ -124,7 +124,9 @@ func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, e
 	result := &plan{
 		matcher:        matcher,
 		untimedMatcher: p.untimedMatcher,
-		purged:         p.executor.cache.nextPurge(),
+		prefetcher:     newPrefetcher(ctx, filter.Where[table.ConversationIDColumn.Name]),
+		cache:          p.executor.Cache,
+		purged:         p.executor.Cache.NextPurge(),
 		unreadable:     &p.unreadable,
 	}
 	if err := p.listPartitions(ctx, result); err != nil {
@@ -144,7 +146,7 @@ func (p *planner) listPartitions(ctx context.Context, result *plan) error {
 		if err != nil || requiresScore && len(scores) == 0 {
 			return err
 		}
-		result.scores = newScoreJoin(p.executor.cache, result, scores, p.fillsScores)
+		result.scores = newScoreJoin(result, scores, p.fillsScores)
 	}
 
 	partitions, err := result.takeSnapshot(ctx, p.executor.source, filter.WithoutScores())
@@ -176,9 +178,9 @@ func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, 
 
 // collect calls find for each partition that overlaps one of the periods, and returns all results in any order. A
 // partition that spans several of the planner's runs of days is passed once for each run, so find must apply the plan's
-// matcher.
+// matcher. conversationIDs is nil unless find looks only for the turns of these conversations.
 func collect[T any](
-	ctx context.Context, p *planner, periods []table.TimeRange,
+	ctx context.Context, p *planner, periods []table.TimeRange, conversationIDs []string,
 	find func(context.Context, *plan, *Partition) ([]T, error),
 ) ([]T, error) {
 	span := periods[0]
@@ -198,6 +200,7 @@ func collect[T any](
 			partitions := slices.DeleteFunc(plan.partitions, func(partition Partition) bool {
 				return !slices.ContainsFunc(periods, partition.Times.Overlaps)
 			})
+			plan.prefetcher.conversationIDs = conversationIDs
 			compute := func(ctx context.Context, partition *Partition) ([]T, error) { return find(ctx, plan, partition) }
 			err = mapPartitions(ctx, plan, partitions, compute, func(found []T) { results = append(results, found...) })
 			return results, err

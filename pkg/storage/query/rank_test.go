@@ -81,7 +81,7 @@ func TestSortContinuesAfterAnErasure(t *testing.T) {
 			if returned++; returned == 10 {
 				s.files[1].erase("100", "120")
 				if isPurged {
-					executor.Purge()
+					executor.Cache.Purge()
 				}
 			}
 		}))

@@ -103,7 +103,7 @@ func (t *turnIndex) load(ctx context.Context, p *planner, batch matchBatch) erro
 	}
 	slices.Sort(finder.ids)
 
-	allTurns, err := collect(ctx, p, days, finder.findTurns)
+	allTurns, err := collect(ctx, p, days, finder.ids, finder.findTurns)
 	if err != nil {
 		return err
 	}

@@ -125,7 +125,7 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 	}
 	key := cacheKey{partition: r.cacheKey, aggregation: "column of scores"}
 	// Compare the row counts: if the partition was replaced since the snapshot, its rows have been renumbered.
-	if cached, exists := r.join.cache.get(key); exists && cached.(*scoreColumn).numRows == r.NumRows() {
+	if cached, exists := r.join.plan.cache.Get(key); exists && cached.(*scoreColumn).numRows == r.NumRows() {
 		r.column = cached.(*scoreColumn)
 		return nil
 	}
@@ -146,7 +146,7 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 		}
 	}
 	if r.cacheKey != "" && r.join.plan.isCacheable() {
-		r.join.cache.add(r.join.plan.purged, key, column, column.sizeBytes)
+		r.join.plan.cacheResult(key, column, column.sizeBytes)
 	}
 	r.column = column
 	return nil

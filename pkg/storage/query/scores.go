@@ -25,8 +25,7 @@ const severalDays = table.Timestamp(math.MinInt64)
 // scoreJoin is the snapshot of the scores for one plan. A score row has the time of its exchange, so the join finds the
 // scores of some exchanges by their times, and then compares the rest of the key.
 type scoreJoin struct {
-	cache *resultCache
-	plan  *plan
+	plan *plan
 	// fillsScores sets Exchange.Scores in the rows that are read.
 	fillsScores bool
 
@@ -46,8 +45,8 @@ type scorePartition struct {
 	headIndex []timedRow
 }
 
-func newScoreJoin(cache *resultCache, p *plan, scores []Partition, fillsScores bool) *scoreJoin {
-	j := &scoreJoin{cache: cache, plan: p, fillsScores: fillsScores, byDay: make(map[table.Timestamp][]*scorePartition)}
+func newScoreJoin(p *plan, scores []Partition, fillsScores bool) *scoreJoin {
+	j := &scoreJoin{plan: p, fillsScores: fillsScores, byDay: make(map[table.Timestamp][]*scorePartition)}
 	for i := range scores {
 		s := &scorePartition{Partition: &scores[i]}
 		j.all = append(j.all, s)
@@ -150,7 +149,7 @@ func (j *scoreJoin) index(ctx context.Context, s *scorePartition) ([]timedRow, e
 		return s.headIndex, nil
 	}
 	key := cacheKey{partition: s.CacheKey, aggregation: "times of scores"}
-	if cached, exists := j.cache.get(key); exists {
+	if cached, exists := j.plan.cache.Get(key); exists {
 		return cached.([]timedRow), nil
 	}
 
@@ -166,7 +165,7 @@ func (j *scoreJoin) index(ctx context.Context, s *scorePartition) ([]timedRow, e
 	case s.CacheKey == "":
 		s.headIndex = index
 	default:
-		j.cache.add(j.plan.purged, key, index, len(index)*int(unsafe.Sizeof(timedRow{})))
+		j.plan.cacheResult(key, index, len(index)*int(unsafe.Sizeof(timedRow{})))
 	}
 	return index, nil
 }

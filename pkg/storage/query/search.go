@@ -165,7 +165,7 @@ func (s *searcher) yieldFirstHits(ctx context.Context, matches []*table.Exchange
 	ctx, memory := membudget.WithScope(ctx, math.MaxInt64)
 	defer memory.Release()
 
-	purged := s.planner.executor.cache.nextPurge()
+	purged := s.planner.executor.Cache.NextPurge()
 	count := s.clampToLimit(countBatchRows(matches))
 	hits, err := s.reader.read(ctx, matches[:count])
 	if err != nil {

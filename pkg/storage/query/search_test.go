@@ -112,7 +112,7 @@ func TestSearchYieldsNothingThatWasErasedMeanwhile(t *testing.T) {
 		}
 		hits++
 		rows = nil
-		executor.Purge()
+		executor.Cache.Purge()
 	}
 	if hits != 1 {
 		t.Errorf("got %d hits, want only the one from before the erasure", hits)

@@ -149,7 +149,7 @@ func TestPurgeRestartsASelectThatCanStillReadErasedRows(t *testing.T) {
 		if len(erased) > 0 {
 			s.files[0].erase(erased[0])
 			erased = erased[1:]
-			executor.Purge()
+			executor.Cache.Purge()
 		}
 	}))
 	expectEqual(t, "rows", got, "a c e")
@@ -157,7 +157,7 @@ func TestPurgeRestartsASelectThatCanStillReadErasedRows(t *testing.T) {
 
 func TestPurgeDoesNotResumeBetweenEqualKeys(t *testing.T) {
 	_, executor := newStorage(t, table.Rows{row("same", 0), row("same", 0)})
-	if _, err := selectIDs(t.Context(), executor, table.Query{}, executor.Purge); !errors.Is(err, table.ErrConflict) {
+	if _, err := selectIDs(t.Context(), executor, table.Query{}, executor.Cache.Purge); !errors.Is(err, table.ErrConflict) {
 		t.Errorf("got %v, want a conflict", err)
 	}
 }
@@ -166,7 +166,7 @@ func TestPurgeReleasesTheFilesOfAStalledSelect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, executor := newStorage(t, consecutiveFiles(2, 2)...)
 		got := must(selectIDs(t.Context(), executor, table.Query{}, func() {
-			executor.Purge()
+			executor.Cache.Purge()
 			synctest.Wait()
 			expectEqual(t, "open snapshots and files", s.held, 0)
 		}))
@@ -178,7 +178,7 @@ func TestResumedSelectDoesNotFollowNewRows(t *testing.T) {
 	s, executor := newStorage(t, table.Rows{row("a", 1), row("b", 2)})
 	got := must(selectIDs(t.Context(), executor, table.Query{OldestFirst: true, Limit: 10}, func() {
 		s.add(row("new", 2+len(s.files)))
-		executor.Purge()
+		executor.Cache.Purge()
 	}))
 	expectEqual(t, "rows", got, "a b")
 }

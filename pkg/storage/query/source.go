@@ -75,4 +75,15 @@ type Partition struct {
 	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
 	// than reading the column. Nil stands for a function that returns true.
 	MayContainConversations func(ctx context.Context, ids []string) (bool, error)
+	// Download is nil unless the partition is remote.
+	Download *Download
+}
+
+// Download fetches a remote partition into a cache before the executor opens it.
+type Download struct {
+	// Bytes is the memory that Run takes.
+	Bytes int64
+	// Run fetches what Open reads first. Unless conversationIDs is nil, it skips a partition that cannot contain one of them.
+	// It ignores errors, which Open then reports.
+	Run func(ctx context.Context, conversationIDs []string)
 }

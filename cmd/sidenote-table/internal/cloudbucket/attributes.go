@@ -15,6 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"gocloud.dev/blob"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
 // attributes identify one version of an object.
@@ -45,11 +47,18 @@ func (a attributes) version() string {
 	return fmt.Sprintf("%x-%x-%x", a.modTime.UnixNano(), a.size, a.md5)
 }
 
-// parseVersion is the inverse of version, for S3 only.
-func parseVersion(version string) (parsed attributes, isKnown bool) {
-	etag, size, _ := strings.Cut(version, "/")
-	number, err := strconv.ParseInt(size, 10, 64)
-	return attributes{size: number, etag: etag}, err == nil
+func (a attributes) object(name string) objstore.Object {
+	return objstore.Object{Name: name, Version: a.version(), Size: a.size}
+}
+
+// parseVersion is the inverse of attributes.object, except that it omits md5.
+func parseVersion(object objstore.Object) attributes {
+	if etag, _, isS3 := strings.Cut(object.Version, "/"); isS3 {
+		return attributes{size: object.Size, etag: etag}
+	}
+	var nanos int64
+	_, _ = fmt.Sscanf(object.Version, "%x-", &nanos) // An invalid version describes no response.
+	return attributes{size: object.Size, modTime: time.Unix(0, nanos)}
 }
 
 // describes reports whether a response has bytes of this version. Without an ETag, it cannot tell two versions apart

@@ -7,8 +7,8 @@ SPDX-License-Identifier: Apache-2.0
 // services, through gocloud.dev/blob.
 //
 // Create uses the service's conditional write. Replace and Delete compare versions in this process. The servers of a
-// catalog share a bucket, so on S3, Replace is a conditional write too. Reads are range requests for chunks of 1 MiB,
-// which are cached.
+// catalog share a bucket, so on S3, Replace is a conditional write too. Each read is a range request, so callers
+// read through objstore.Chunked.
 package cloudbucket
 
 import (
@@ -45,7 +45,6 @@ type Bucket struct {
 	// name and prefix come from the bucket's URL. The client adds the prefix to every key by itself.
 	name   string
 	prefix string
-	cache  *Cache
 
 	// parent is the directory of the table, which stores the owner and the journal. Only the parent has scores set.
 	parent *Bucket
@@ -59,6 +58,7 @@ type Bucket struct {
 
 var (
 	_ objstore.Bucket    = (*Bucket)(nil)
+	_ objstore.Remote    = (*Bucket)(nil)
 	_ objstore.Versioned = (*Bucket)(nil)
 )
 
@@ -69,15 +69,15 @@ func Open(ctx context.Context, address string) (objstore.Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid bucket URL: %w", errors.Unwrap(err))
 	}
-	parent, err := openPrefix(ctx, *location, objstore.KeyPrefix(location), NewCache())
+	parent, err := openPrefix(ctx, *location, objstore.KeyPrefix(location))
 	if err != nil {
 		return nil, err
 	}
-	requests, err := openPrefix(ctx, *location, parent.prefix+objstore.RequestsName+"/", parent.cache)
+	requests, err := openPrefix(ctx, *location, parent.prefix+objstore.RequestsName+"/")
 	if err != nil {
 		return nil, err
 	}
-	if parent.scores, err = openPrefix(ctx, *location, parent.prefix+objstore.ScoresName+"/", parent.cache); err != nil {
+	if parent.scores, err = openPrefix(ctx, *location, parent.prefix+objstore.ScoresName+"/"); err != nil {
 		return nil, err
 	}
 	requests.parent = parent
@@ -85,7 +85,7 @@ func Open(ctx context.Context, address string) (objstore.Bucket, error) {
 	return requests, nil
 }
 
-func openPrefix(ctx context.Context, location url.URL, prefix string, cache *Cache) (*Bucket, error) {
+func openPrefix(ctx context.Context, location url.URL, prefix string) (*Bucket, error) {
 	parameters := location.Query()
 	parameters.Del("prefix")
 	if prefix != "" {
@@ -98,7 +98,7 @@ func openPrefix(ctx context.Context, location url.URL, prefix string, cache *Cac
 	if err != nil {
 		return nil, err
 	}
-	return New(client, &location, cache), nil
+	return New(client, &location), nil
 }
 
 // Scores implements objstore.Bucket.
@@ -116,7 +116,7 @@ func (b *Bucket) checkNoneHidden(ctx context.Context) error {
 	if b.parent == nil || b.parent.isNoneHidden.Load() {
 		return nil
 	}
-	if err := objstore.CheckNoneHidden(ctx, b.parent.List); err != nil {
+	if err := objstore.CheckNoneHidden(ctx, b.parent.listObjects); err != nil {
 		return err
 	}
 	b.parent.isNoneHidden.Store(true)
@@ -125,8 +125,8 @@ func (b *Bucket) checkNoneHidden(ctx context.Context) error {
 
 // New returns the Bucket for a client that was opened for location. Unlike [Open], it provides only the objects,
 // and no scores, journal or owner.
-func New(client *blob.Bucket, location *url.URL, cache *Cache) *Bucket {
-	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache}
+func New(client *blob.Bucket, location *url.URL) *Bucket {
+	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix")}
 	b.client.Store(client)
 	return b
 }
@@ -138,13 +138,18 @@ func (b *Bucket) SetClient(client *blob.Bucket) {
 
 // List implements objstore.Bucket.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	list := func() ([]objstore.Object, error) { return b.listObjects(ctx, prefix) }
+	return objstore.ListCached(ctx, "objects "+b.prefix+prefix, list)
+}
+
+func (b *Bucket) listObjects(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	if err := b.checkNoneHidden(ctx); err != nil {
 		return nil, err
 	}
 	var objects []objstore.Object
 	err := b.list(ctx, &blob.ListOptions{Prefix: prefix}, func(entry *blob.ListObject) {
 		if strings.HasSuffix(entry.Key, objstore.Extension) {
-			objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
+			objects = append(objects, listedAttributes(entry).object(entry.Key))
 		}
 	})
 	if err != nil {
@@ -155,6 +160,11 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 
 // ListDirectories implements objstore.Bucket.
 func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
+	list := func() ([]string, error) { return b.listDirectories(ctx, prefix) }
+	return objstore.ListCached(ctx, "directories "+b.prefix+prefix, list)
+}
+
+func (b *Bucket) listDirectories(ctx context.Context, prefix string) ([]string, error) {
 	if err := b.checkNoneHidden(ctx); err != nil {
 		return nil, err
 	}
@@ -195,16 +205,6 @@ func (b *Bucket) listPage(
 
 // Open implements objstore.Bucket.
 func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
-	// The request for the content of a small object also checks its version.
-	if listed, isKnown := parseVersion(object.Version); isKnown && 0 < listed.size && listed.size <= chunkBytes {
-		if small := (&reader{bucket: b, name: object.Name, attributes: listed}); !b.cache.chunks.Contains(small.key(0)) {
-			if _, err := small.chunk(ctx, 0); err != nil {
-				return nil, err
-			}
-			return small, nil
-		}
-	}
-
 	current, err := b.stat(ctx, object.Name)
 	if err != nil {
 		return nil, err
@@ -212,7 +212,7 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	if current.version() != object.Version {
 		return nil, replacedError(object.Name)
 	}
-	return &reader{bucket: b, name: object.Name, attributes: current}, nil
+	return reader{bucket: b, object: current.object(object.Name)}, nil
 }
 
 // OpenCurrent is like Open for whichever version a name has now.
@@ -221,10 +221,10 @@ func (b *Bucket) OpenCurrent(ctx context.Context, name string) (objstore.Reader,
 	if err != nil {
 		return nil, err
 	}
-	return &reader{bucket: b, name: name, attributes: current}, nil
+	return reader{bucket: b, object: current.object(name)}, nil
 }
 
-// ReadAll downloads a small object with one request, and does not cache it.
+// ReadAll downloads a small object with one request.
 func (b *Bucket) ReadAll(ctx context.Context, name string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
@@ -263,7 +263,7 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	}
 	options := &blob.WriterOptions{ContentType: parquetContentType, BeforeWrite: func(as func(any) bool) error {
 		var input *transfermanager.UploadObjectInput
-		if listed, hasETag := parseVersion(object.Version); hasETag && as(&input) {
+		if listed := parseVersion(object); listed.etag != "" && as(&input) {
 			input.IfMatch = &listed.etag
 		}
 		return nil

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
 const name = "day=2026-12-21/a.parquet"
@@ -92,38 +93,39 @@ func TestListHasAllPages(t *testing.T) {
 
 func TestReadsAreChunkedAndCached(t *testing.T) {
 	server := s3test.Start(t)
-	bucket := openBucket(t, server.URL())
+	bucket := objstore.Chunked{Bucket: openBucket(t, server.URL()), Cache: membudget.New(1<<30, nil).NewCache(1)}
 	content := randomBytes(5 << 19)
 	object := create(t, bucket, name, content)
 
-	// Each Open takes one request, and the first read one for each of the three chunks.
-	for _, want := range []int64{4, 1} {
+	for _, step := range []struct {
+		isShared     bool
+		wantRequests int64
+	}{{false, 3}, {true, 3}, {true, 0}, {false, 3}} {
+		bucket.IsShared = step.isShared
 		before := server.Requests.Load()
 		if !bytes.Equal(objstoretest.MustRead(t, bucket, object), content) {
 			t.Error("got other content than was written")
 		}
-		if got := server.Requests.Load() - before; got != want {
-			t.Errorf("got %d requests, want %d", got, want)
+		if got := server.Requests.Load() - before; got != step.wantRequests {
+			t.Errorf("%+v: got %d requests", step, got)
 		}
+	}
+	if got := bucket.Cache.SizeBytes(); got > 3<<20 {
+		t.Errorf("got %d cached bytes, want only the shared chunks", got)
 	}
 }
 
-func TestSmallObjectTakesOneRequest(t *testing.T) {
-	server := s3test.Start(t)
-	bucket := openBucket(t, server.URL())
-	object := create(t, bucket, name, []byte("old"))
-	for _, cache := range []string{"cold", "warm"} {
-		before := server.Requests.Load()
-		content := objstoretest.MustRead(t, bucket, object)
-		if requests := server.Requests.Load() - before; string(content) != "old" || requests != 1 {
-			t.Errorf("%s cache: got %q with %d requests, want one", cache, content, requests)
+func TestDownloadChecksTheVersion(t *testing.T) {
+	for _, url := range []string{s3test.Start(t).URL(), "mem://"} {
+		bucket := openBucket(t, url)
+		object := create(t, bucket, name, []byte("old"))
+		content := make([]byte, 2)
+		if err := bucket.(objstore.Remote).Download(t.Context(), object, 1, content); string(content) != "ld" || err != nil {
+			t.Errorf("%s: got %q, %v, want ld", url, content, err)
 		}
-	}
-
-	must(t, bucket.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("new"))))
-	for cache, bucket := range map[string]objstore.Bucket{"cold": openBucket(t, server.URL()), "warm": bucket} {
-		if _, err := bucket.Open(t.Context(), object); !errors.Is(err, table.ErrNotFound) {
-			t.Errorf("%s cache: got error %v for a replaced version, want ErrNotFound", cache, err)
+		must(t, bucket.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("new"))))
+		if err := bucket.(objstore.Remote).Download(t.Context(), object, 1, content); !errors.Is(err, table.ErrNotFound) {
+			t.Errorf("%s: got error %v for a replaced version, want ErrNotFound", url, err)
 		}
 	}
 }

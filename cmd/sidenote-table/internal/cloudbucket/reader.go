@@ -7,103 +7,59 @@ package cloudbucket
 
 import (
 	"context"
-	"fmt"
 	"io"
 
-	lru "github.com/hashicorp/golang-lru/v2"
+	"gocloud.dev/gcerrors"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-const (
-	// chunkBytes is large because each read is a request. The columns that a filter needs mostly share one chunk.
-	chunkBytes      = 1 << 20
-	maxCachedChunks = 128
-)
-
-// Cache holds up to 128 MiB of recently read chunks. Several buckets can share it.
-type Cache struct {
-	chunks *lru.Cache[chunkKey, []byte]
-}
-
-type chunkKey struct {
-	bucket  string
-	key     string
-	version string
-	offset  int64
-}
-
-// NewCache returns an empty cache.
-func NewCache() *Cache {
-	chunks, _ := lru.New[chunkKey, []byte](maxCachedChunks) // It fails only if the size is not positive.
-	return &Cache{chunks: chunks}
-}
-
-// reader reads one version of an object. It holds no connection.
+// reader reads one version of an object, with one request for each read. It holds no connection.
 type reader struct {
-	bucket     *Bucket
-	name       string
-	attributes attributes
+	bucket *Bucket
+	object objstore.Object
 }
 
-func (r *reader) Size() int64 { return r.attributes.size }
+func (r reader) Size() int64 { return r.object.Size }
 
-func (r *reader) Close() error { return nil }
+func (r reader) Close() error { return nil }
 
-func (r *reader) ReadAt(p []byte, offset int64) (int, error) {
-	if offset < 0 {
-		return 0, fmt.Errorf("read %s: negative offset %d", r.name, offset)
+func (r reader) ReadAt(buffer []byte, offset int64) (int, error) {
+	if offset >= r.Size() {
+		return 0, io.EOF
 	}
-	n := 0
-	for n < len(p) {
-		position := offset + int64(n)
-		if position >= r.Size() {
-			return n, io.EOF
-		}
-		chunk, err := r.chunk(context.Background(), position-position%chunkBytes)
-		if err != nil {
-			return n, err
-		}
-		n += copy(p[n:], chunk[position%chunkBytes:])
+	available := buffer[:min(int64(len(buffer)), r.Size()-offset)]
+	if err := r.bucket.Download(context.Background(), r.object, offset, available); err != nil {
+		return 0, err
 	}
-	return n, nil
+	if len(available) < len(buffer) {
+		return len(available), io.EOF
+	}
+	return len(buffer), nil
 }
 
-func (r *reader) key(offset int64) chunkKey {
-	return chunkKey{bucket: r.bucket.name, key: r.bucket.prefix + r.name, version: r.attributes.version(), offset: offset}
-}
-
-func (r *reader) chunk(ctx context.Context, offset int64) ([]byte, error) {
-	key := r.key(offset)
-	if chunk, isCached := r.bucket.cache.chunks.Get(key); isCached {
-		return chunk, nil
-	}
-	chunk, err := r.download(ctx, offset)
-	if err != nil {
-		return nil, err
-	}
-	r.bucket.cache.chunks.Add(key, chunk)
-	return chunk, nil
-}
-
-func (r *reader) download(ctx context.Context, offset int64) ([]byte, error) {
+// Download implements objstore.Remote. The object's Version may be empty if its name is never used twice.
+func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset int64, buffer []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	length := min(chunkBytes, r.Size()-offset)
-	response, err := r.bucket.client.Load().NewRangeReader(ctx, r.name, offset, length, nil)
+	isVersioned := object.Version != ""
+	response, err := b.client.Load().NewRangeReader(ctx, object.Name, offset, int64(len(buffer)), nil)
+	if gcerrors.Code(err) == gcerrors.NotFound {
+		return readError(err)
+	}
 	if err != nil {
 		// A range beyond the end of a shorter replacement is refused, with an error that differs between services.
-		if current, err := r.bucket.stat(ctx, r.name); err == nil && current.version() != r.attributes.version() {
-			return nil, replacedError(r.name)
+		if current, err := b.stat(ctx, object.Name); err == nil && current.size != object.Size {
+			return replacedError(object.Name)
 		}
-		return nil, readError(err)
+		return unavailable(err)
 	}
 	defer response.Close()
-	if !r.attributes.describes(response) {
-		return nil, replacedError(r.name)
+	if response.Size() != object.Size || isVersioned && !parseVersion(object).describes(response) {
+		return replacedError(object.Name)
 	}
-
-	chunk := make([]byte, length)
-	if _, err := io.ReadFull(response, chunk); err != nil {
-		return nil, unavailable(err)
+	if _, err := io.ReadFull(response, buffer); err != nil {
+		return unavailable(err)
 	}
-	return chunk, nil
+	return nil
 }

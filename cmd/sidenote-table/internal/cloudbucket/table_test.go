@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A request takes about 30 ms, so a query may make only three for each file: for its size, its footer, and the columns
+// A request takes about 30 ms, so a query may make only two for each file: for its footer, and for the columns
 // of the filter. Two more list the days and their files, and a server's first query makes three for the journal.
 func TestQueryMakesFewRequests(t *testing.T) {
 	const files = 5
@@ -42,7 +42,7 @@ func TestQueryMakesFewRequests(t *testing.T) {
 	before := server.Requests.Load()
 	wantCount(t, database, table.Filter{Where: map[string][]string{"team": {"risk"}}}, files)
 	// Only the first query has a request that looks for misplaced files.
-	if requests := server.Requests.Load() - before; requests > 3*files+6 {
+	if requests := server.Requests.Load() - before; requests > 2*files+6 {
 		t.Errorf("got %d requests for %d files", requests, files)
 	}
 }

@@ -34,6 +34,7 @@ import (
 	icebergio "github.com/apache/iceberg-go/io"
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -79,6 +80,7 @@ var (
 	_ objstore.Bucket      = (*Bucket)(nil)
 	_ objstore.Catalog     = (*Bucket)(nil)
 	_ objstore.Committer   = (*Bucket)(nil)
+	_ objstore.Remote      = (*Bucket)(nil)
 	_ objstore.Versioned   = (*Bucket)(nil)
 	_ objstore.Diverter    = (*Bucket)(nil)
 	_ objstore.Invalidator = (*Bucket)(nil)
@@ -230,26 +232,49 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 		return b.fallback.Open(ctx, object)
 	}
 
-	team := b.tables.cached(name.CatalogTable())
-	file, err := team.find(ctx, name)
-	if err != nil || file.version() != object.Version {
-		if team, file, err = b.findCurrent(ctx, name); err != nil {
-			return nil, err
-		}
-	}
-	if file.version() != object.Version {
-		return nil, replacedError(name)
-	}
-
-	content, err := team.storage.OpenCurrent(ctx, objectKey(file.location))
-	if errors.Is(err, table.ErrNotFound) {
-		reason := fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name)
-		return nil, b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: file.location, Reason: reason})
-	}
+	var content objstore.Reader
+	err := b.readDataFile(ctx, name, object.Version, func(storage *cloudbucket.Bucket, key string) (err error) {
+		content, err = storage.OpenCurrent(ctx, key)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
 	return reader{Reader: content, tables: b.tables}, nil
+}
+
+// Download implements objstore.Remote. It trusts the size in the manifest.
+func (b *Bucket) Download(ctx context.Context, object objstore.Object, offset int64, buffer []byte) error {
+	if fallback, isRemote := b.fallback.(objstore.Remote); isRemote && !isInCatalog(object.Version) {
+		return fallback.Download(ctx, object, offset, buffer)
+	}
+	name, _ := parseBlockName(object.Name) // A table lists only blocks.
+	return b.readDataFile(ctx, name, object.Version, func(storage *cloudbucket.Bucket, key string) error {
+		return storage.Download(ctx, objstore.Object{Name: key, Size: object.Size}, offset, buffer)
+	})
+}
+
+// readDataFile calls read with the place of one version of a block. Its errors are as for objstore.Bucket.Open.
+func (b *Bucket) readDataFile(
+	ctx context.Context, name block.Name, version string, read func(storage *cloudbucket.Bucket, key string) error,
+) error {
+	team := b.tables.cached(name.CatalogTable())
+	file, err := team.find(ctx, name)
+	if err != nil || file.version() != version {
+		if team, file, err = b.findCurrent(ctx, name); err != nil {
+			return err
+		}
+	}
+	if file.version() != version {
+		return replacedError(name)
+	}
+
+	err = read(team.storage, objectKey(file.location))
+	if errors.Is(err, table.ErrNotFound) {
+		reason := fmt.Sprintf("Iceberg table %s lists this file, but it is missing or has changed: restore it", team.name)
+		return b.unlessReplaced(ctx, name, version, &table.UnreadableError{File: file.location, Reason: reason})
+	}
+	return err
 }
 
 // findCurrent asks the catalog for the data file of a name. The table is nil if it does not exist.

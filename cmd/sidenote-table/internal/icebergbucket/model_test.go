@@ -24,6 +24,7 @@ var modelSeeds = flag.Int("model-seeds", 2, "number of random histories that Tes
 
 // TestModel goes from one server to two and back. Meanwhile one agent's events reach any server, are lost, are delivered
 // again and are erased, and volumes are replaced. A ledger of the events judges the files and the count of missing events.
+// Each step also queries all servers, so the next one meets full caches.
 func TestModel(t *testing.T) {
 	for seed := range *modelSeeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -32,6 +33,7 @@ func TestModel(t *testing.T) {
 				t:         t,
 				random:    rand.New(rand.NewPCG(uint64(seed), 0)),
 				now:       noon,
+				shown:     make(map[*db.DB]map[string]int),
 				dirs:      [2]string{t.TempDir(), t.TempDir()},
 			}
 			s.restart(1)
@@ -124,6 +126,8 @@ type simulation struct {
 	ledger  []*ledgerEvent
 	// erasures also names the two users who send now: an erased user never returns.
 	erasures int
+	// shown holds the bodies that each running server has returned.
+	shown map[*db.DB]map[string]int
 }
 
 // restart stops all servers, and starts a number of them on their old volumes.
@@ -176,7 +180,8 @@ func (s *simulation) run(receivers []server) {
 	for range steps {
 		s.now = s.now.Add(time.Duration(s.random.IntN(4)) * time.Minute)
 		s.checkCounts()
-		switch choice := s.random.IntN(12); {
+		s.checkQueries(true)
+		switch choice := s.random.IntN(14); {
 		case choice < 7:
 			request, response := s.newExchange()
 			for _, event := range []*ledgerEvent{request, response} {
@@ -190,6 +195,12 @@ func (s *simulation) run(receivers []server) {
 			s.checkFiles()
 		case choice < 10:
 			s.erase()
+		case choice < 12:
+			s.t.Log("flush and compact")
+			compacting := choose()
+			compacting.flush()
+			must(s.t, compacting.Compact(s.t.Context()))
+			s.checkFiles()
 		default:
 			s.t.Log("deliver all again")
 			receiver := choose()
@@ -199,7 +210,38 @@ func (s *simulation) run(receivers []server) {
 				}
 			}
 		}
+		s.checkQueries(false)
 	}
+}
+
+// checkQueries compares each server's rows with the ledger, and with the rows that the server has returned before. Until
+// it has read the journal, a server may lack what another has flushed.
+func (s *simulation) checkQueries(hasReadJournal bool) {
+	for shard, server := range s.servers {
+		copies := s.countBodies(server)
+		for _, event := range s.ledger {
+			isDue := s.shown[server.DB][event.body()] > 0 || event.isFlushed && hasReadJournal
+			switch got := copies[event.body()]; {
+			case got > 1:
+				s.t.Fatalf("server %d shows %s %d times", shard, event.body(), got)
+			case got == 1 && event.isErased:
+				s.t.Fatalf("server %d shows %s after its erasure", shard, event.body())
+			case got == 0 && isDue && !event.isErased:
+				s.t.Fatalf("server %d does not show %s", shard, event.body())
+			}
+		}
+		s.shown[server.DB] = copies
+	}
+}
+
+func (s *simulation) countBodies(querier table.Querier) map[string]int {
+	copies := make(map[string]int)
+	for x, err := range querier.Select(s.t.Context(), table.Query{}) {
+		must(s.t, err)
+		copies[x.Request]++
+		copies[x.Response]++
+	}
+	return copies
 }
 
 func (s *simulation) newExchange() (request, response *ledgerEvent) {

@@ -62,7 +62,6 @@ func (t *teamTable) snapshotID() int64 {
 type tableCache struct {
 	catalog   Catalog
 	namespace []string
-	chunks    *cloudbucket.Cache
 	now       func() time.Time
 	refreshes singleflight.Group
 
@@ -89,7 +88,6 @@ func newTableCache(client Catalog, namespace []string, now func() time.Time) *ta
 	return &tableCache{
 		catalog:   client,
 		namespace: namespace,
-		chunks:    cloudbucket.NewCache(),
 		now:       now,
 		entries:   map[string]cacheEntry{},
 	}
@@ -376,7 +374,7 @@ func (c *tableCache) connect(ctx context.Context, team *teamTable) error {
 
 	team.connectedAt = c.now()
 	if team.storage == nil {
-		team.storage = cloudbucket.New(cloud.Bucket, location, c.chunks)
+		team.storage = cloudbucket.New(cloud.Bucket, location)
 	} else {
 		team.storage.SetClient(cloud.Bucket)
 	}

@@ -1,0 +1,163 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+// These are the caches' shares of the memory for caches, which is 200 MiB by default. Each has its own share, so that the
+// chunks of a scan do not push out the much smaller indexes, which save as many requests.
+const (
+	listingsShare  = 0.08
+	chunksShare    = 0.30
+	blocksShare    = 0.15
+	summariesShare = 0.47
+	// readOnlyBlocksShare replaces blocksShare in a CLI command, which seldom rereads a block.
+	readOnlyBlocksShare = 0.04
+)
+
+// caches holds what a table has read from its bucket, for exchanges and scores alike. Except for the listings, each key
+// includes the version of a file, so no entry ever becomes wrong. It is safe for concurrent use.
+type caches struct {
+	listings *objstore.ListingCache
+	// chunks holds the bytes of remote files.
+	chunks *membudget.Cache
+	// blocks holds open files with their decoded footers.
+	blocks *membudget.Cache
+	// summaries holds what lets a query skip a file: its index, its conversation filter, and partial results.
+	summaries *membudget.Cache
+
+	isClosed atomic.Bool
+}
+
+// These are keys of caches.summaries.
+type (
+	indexKey              objstore.Object
+	conversationFilterKey objstore.Object
+)
+
+func newCaches(options *Options, blocksShare float64) *caches {
+	budget := options.Budget
+	return &caches{
+		listings:  objstore.NewListingCache(budget.NewCache(listingsShare), options.Now),
+		chunks:    budget.NewCache(chunksShare),
+		blocks:    budget.NewCache(blocksShare),
+		summaries: budget.NewCache(summariesShare),
+	}
+}
+
+// purge empties all caches, as after an erasure. Each cache is filled from those before it, so in this order a running
+// query cannot copy old data into a cache that is already empty.
+func (c *caches) purge() {
+	c.listings.Invalidate()
+	c.chunks.Purge()
+	c.blocks.Purge()
+	c.summaries.Purge()
+}
+
+// evict forgets an object that was replaced or deleted. Running queries keep its block open until they end.
+func (c *caches) evict(object objstore.Object) {
+	c.listings.Invalidate()
+	c.blocks.Remove(object)
+	c.summaries.Remove(indexKey(object))
+	c.summaries.Remove(conversationFilterKey(object))
+}
+
+// close closes the open blocks, and keeps no further ones.
+func (c *caches) close() {
+	c.isClosed.Store(true)
+	c.blocks.Purge()
+}
+
+// cachedBucket reads the files of one bucket through the caches. It can return a version of a file that no longer exists.
+type cachedBucket struct {
+	objstore.Chunked
+	caches *caches
+}
+
+// acquire returns an open block. The caller must call its Release method. Unless the block is cached, the lookups
+// can cause [block.ErrRuledOut].
+func (b cachedBucket) acquire(ctx context.Context, object objstore.Object, lookups ...table.Lookup) (*block.Block, error) {
+	blocks := b.caches.blocks
+	if cached, exists := blocks.Get(object); exists && cached.(*block.Block).Acquire() {
+		return cached.(*block.Block), nil
+	}
+
+	purged := blocks.NextPurge()
+	opened, err := block.Open(ctx, b, object, lookups...)
+	if err != nil {
+		return nil, err
+	}
+	opened.Acquire()
+	if b.caches.isClosed.Load() {
+		_ = opened.Close() // The file closes when the caller releases the block.
+	} else {
+		blocks.Add(purged, object, opened, opened.FooterBytes())
+	}
+	return opened, nil
+}
+
+// conversationFilter returns a block's bloom filter. It does not cache the block, which would evict a busier one.
+func (b cachedBucket) conversationFilter(ctx context.Context, object objstore.Object) (*block.ConversationFilter, error) {
+	read := func() (*block.ConversationFilter, int64, error) {
+		opened, err := block.Open(ctx, b, object)
+		if err != nil {
+			return nil, 0, err
+		}
+		defer opened.Close()
+		filter, err := opened.ConversationFilter(ctx)
+		if err != nil {
+			return nil, 0, err
+		}
+		return filter, filter.SizeBytes(), nil
+	}
+	return membudget.Load(ctx, b.caches.summaries, conversationFilterKey(object), read)
+}
+
+// rulesOut reports whether a copy of a file's index shows that no row matches. After a failure it returns false.
+func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, lookups []table.Lookup) bool {
+	if len(lookups) == 0 {
+		return false
+	}
+	index, err := membudget.Load(ctx, b.caches.summaries, indexKey(object), func() (block.Index, int64, error) {
+		index, err := block.ReadIndex(ctx, b, object)
+		return index, index.SizeBytes(), err
+	})
+	return err == nil && index.RulesOut(ctx, lookups)
+}
+
+// Open implements [objstore.Bucket]. It evicts an object once a read shows that another process has replaced or deleted
+// the object. The query then retries, and must get neither the same listing nor the same block.
+func (b cachedBucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
+	evictIfGone := func(err error) {
+		if errors.Is(err, table.ErrNotFound) {
+			b.caches.evict(object)
+		}
+	}
+	reader, err := b.Chunked.Open(ctx, object)
+	evictIfGone(err)
+	return observedReader{Reader: reader, observe: evictIfGone}, err
+}
+
+// observedReader passes the error of each read to observe.
+type observedReader struct {
+	objstore.Reader
+	observe func(error)
+}
+
+func (r observedReader) ReadAt(buffer []byte, offset int64) (int, error) {
+	n, err := r.Reader.ReadAt(buffer, offset)
+	r.observe(err)
+	return n, err
+}

@@ -1,0 +1,103 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package objstore
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+)
+
+// ChunkBytes is how much of a remote object one request reads. The columns that a filter needs mostly share one chunk.
+const ChunkBytes = 1 << 20
+
+// Chunked is a [Bucket] whose readers download remote objects in chunks, and keep those in a cache.
+type Chunked struct {
+	Bucket
+	Cache *membudget.Cache
+	// IsShared lets all readers of an object use the same chunks. Open can then succeed for a version that no longer exists,
+	// which only a query may accept. Otherwise each reader downloads its own chunks, and drops them when it is closed.
+	IsShared bool
+}
+
+// IsRemote reports whether an object is read in chunks.
+func (c Chunked) IsRemote(object Object) bool {
+	_, isRemote := c.Bucket.(Remote)
+	return isRemote && object.Size > 0
+}
+
+// Open implements [Bucket]. It fetches the last chunk of a remote object.
+func (c Chunked) Open(ctx context.Context, object Object) (Reader, error) {
+	if !c.IsRemote(object) {
+		return c.Bucket.Open(ctx, object)
+	}
+	r := &chunkReader{remote: c.Bucket.(Remote), cache: c.Cache, object: object}
+	if !c.IsShared {
+		r.owner = r
+	}
+	if _, err := r.chunk(ctx, object.Size); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// chunkReader counts chunks from the end of its object, so that one request gets a file's footer and index.
+type chunkReader struct {
+	remote Remote
+	cache  *membudget.Cache
+	object Object
+	// owner is the reader itself if no other may use its chunks.
+	owner *chunkReader
+}
+
+type chunkKey struct {
+	object Object
+	owner  *chunkReader
+	end    int64
+}
+
+func (r *chunkReader) Size() int64 { return r.object.Size }
+
+func (r *chunkReader) Close() error {
+	for end := r.Size(); end > 0 && r.owner != nil; end -= ChunkBytes {
+		r.cache.Remove(chunkKey{r.object, r.owner, end})
+	}
+	return nil
+}
+
+func (r *chunkReader) ReadAt(buffer []byte, offset int64) (int, error) {
+	if offset < 0 {
+		return 0, fmt.Errorf("read %s: negative offset %d", r.object.Name, offset)
+	}
+	n := 0
+	for n < len(buffer) {
+		position := offset + int64(n)
+		if position >= r.Size() {
+			return n, io.EOF
+		}
+		laterChunks := (r.Size() - 1 - position) / ChunkBytes
+		end := r.Size() - laterChunks*ChunkBytes
+		// The bucket sets a deadline.
+		chunk, err := r.chunk(context.Background(), end)
+		if err != nil {
+			return n, err
+		}
+		start := end - int64(len(chunk))
+		n += copy(buffer[n:], chunk[position-start:])
+	}
+	return n, nil
+}
+
+// chunk returns the chunk that ends before an offset.
+func (r *chunkReader) chunk(ctx context.Context, end int64) ([]byte, error) {
+	return membudget.Load(ctx, r.cache, chunkKey{r.object, r.owner, end}, func() ([]byte, int64, error) {
+		length := min(end, ChunkBytes)
+		chunk := make([]byte, length)
+		return chunk, length, r.remote.Download(ctx, r.object, end-length, chunk)
+	})
+}
