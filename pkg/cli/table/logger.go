@@ -18,7 +18,8 @@ import (
 // newLogger returns a logger that writes lines for people to a terminal, and otherwise JSON to the process's stderr.
 func newLogger(console io.Writer, isInteractive bool) (*zap.Logger, error) {
 	if !isInteractive {
-		return zap.NewProduction()
+		// An error, such as an outage of the storage, is no bug that a stack trace would help to find.
+		return zap.NewProduction(zap.AddStacktrace(zap.DPanicLevel))
 	}
 	config := zap.NewDevelopmentEncoderConfig()
 	config.EncodeTime = zapcore.TimeEncoderOfLayout(time.TimeOnly)

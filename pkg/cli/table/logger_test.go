@@ -25,3 +25,13 @@ func TestLogsOnATerminalAreReadableAndEscaped(t *testing.T) {
 		t.Errorf("got %q after the time, want %q", got, want)
 	}
 }
+
+func TestErrorsAreLoggedWithoutAStackTrace(t *testing.T) {
+	logger, err := newLogger(nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if stack := logger.Check(zap.ErrorLevel, "failed to flush").Stack; stack != "" {
+		t.Errorf("got the stack trace %s", stack)
+	}
+}

@@ -119,8 +119,11 @@ func repeat(
 ) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
+	// Some tasks run every second, and fail for as long as the storage is down.
+	var loggedAt time.Time
 	for ctx.Err() == nil {
-		if err := task(ctx); err != nil && ctx.Err() == nil {
+		if err := task(ctx); err != nil && ctx.Err() == nil && time.Since(loggedAt) >= time.Minute {
+			loggedAt = time.Now()
 			logger.Error(failure+"; will retry", zap.Error(err))
 		}
 		select {
