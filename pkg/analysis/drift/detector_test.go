@@ -229,6 +229,29 @@ func TestDetectorSamplesSortedReference(t *testing.T) {
 	}
 }
 
+func TestServicesReadsNoBodiesOfChats(t *testing.T) {
+	for _, path := range []string{"/v1/chat/completions", "/ask", ""} {
+		for predictions := range 2 {
+			chats := dayOfTraffic(0, 5, 1, calmRow)
+			for _, x := range chats {
+				x.Service, x.Path, x.RequestModel, x.FinishReason = "chat", path, "llama", "stop"
+				x.Request, x.Response = `{"messages":[{"role":"user","content":"Hi"}]}`, ""
+			}
+			chats[0].Failed, chats[0].FinishReason = new(true), ""
+			failing := dayOfTraffic(1, predictions, 1, calmRow)
+			for _, x := range failing {
+				x.Path, x.Failed = "", new(true)
+			}
+
+			detector, counter := newDetector(slices.Concat(chats, failing))
+			list, err := detector.Services(t.Context(), table.Filter{})
+			if err != nil || len(list.Services) != predictions || counter.bodies != predictions {
+				t.Errorf("path %q: got %+v, %v from %d bodies, want %d of each", path, list, err, counter.bodies, predictions)
+			}
+		}
+	}
+}
+
 func TestServices(t *testing.T) {
 	var rows table.Rows
 	for _, change := range []func(*table.Exchange){

@@ -110,7 +110,7 @@ type ServiceList struct {
 }
 
 // Services returns the predictive models with an exchange that matches the filter. To classify a service, it reads the
-// bodies of its newest few exchanges, unless the paths alone identify an LLM or an agent.
+// bodies of its newest few exchanges, unless the short columns identify an LLM or an agent.
 func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceList, error) {
 	count, err := table.Count(ctx, d.Querier, filter)
 	if err != nil {
@@ -197,8 +197,9 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		return nil
 	}
 	f.groups++
-	if len(fields) <= 1 { // Check both before and after the split by model.
-		if isLLM, err := f.hasOnlyLLMPaths(ctx, group); err != nil || isLLM {
+	// Check the whole table, which can save all other queries, and both before and after the split by model.
+	if isWholeTable := f.groups == 1; isWholeTable || len(fields) <= 1 {
+		if isLLM, err := f.hasOnlyLLMCalls(ctx, group); err != nil || isLLM {
 			return err
 		}
 	}
@@ -285,16 +286,27 @@ func (f *serviceFinder) values(ctx context.Context, filter table.Filter, field s
 	return counts, err
 }
 
-func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (bool, error) {
-	paths, err := f.values(ctx, group.Filter, "path")
-	others := group.Exchanges
-	for _, path := range paths.Groups {
-		decoder := payload.ForPath(path.Values[0])
-		if decoder.Family() == payload.FamilyLLM && !decoder.Predicts() || decoder.Family() == payload.FamilyAgent {
-			others -= path.Exchanges
+// hasOnlyLLMCalls recognizes a call by its path, or else by its finish reason, because KServe's logger sends no path.
+// A call without one, such as a failure, counts if another call of the same endpoint and named model has one.
+func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (bool, error) {
+	fields := []string{"path", "namespace", "service", "component", "request_model", "finish_reason"}
+	result, err := f.querier.Aggregate(ctx, table.AggregateQuery{Filter: group.Filter, GroupBy: fields})
+	f.unreadable.Add(result.Unreadable...)
+	if err != nil || len(result.Others) > 0 {
+		return false, err
+	}
+	generates := make(map[[5]string]bool)
+	// In descending order, an endpoint's groups without a finish reason come last.
+	for _, calls := range slices.Backward(result.Groups) {
+		endpoint, namesModel, hasFinished := [5]string(calls.Values), calls.Values[4] != "", calls.Values[5] != ""
+		generates[endpoint] = generates[endpoint] || hasFinished
+		decoder := payload.ForPath(endpoint[0])
+		isLLM := decoder.Family() == payload.FamilyLLM || hasFinished || namesModel && generates[endpoint]
+		if decoder.Predicts() || !isLLM && decoder.Family() != payload.FamilyAgent {
+			return false, nil
 		}
 	}
-	return others <= 0, err
+	return true, nil
 }
 
 // probe adds the group to the services if one of its newest exchanges uses a predictive protocol or decodes to rows.
