@@ -385,11 +385,11 @@ func (p Pair) missingEvidence() error {
 	case p.silence != nil:
 		return fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", p.silence)
 	case p.Baseline.logged == 0:
-		return fmt.Errorf("the baseline %q has never logged a request: check its name. "+
+		return fmt.Errorf("the baseline %q has never logged a request, or none for over a day: check its name. "+
 			"If it runs without the sidecar, skip the gate for this rollout", p.Baseline.Value)
 	case p.Candidate.logged == 0:
-		return fmt.Errorf("%q has logged no request yet: check its name, and that it is ready and gets traffic",
-			p.Candidate.Value)
+		return fmt.Errorf("%q has logged no request yet, or none for over a day: "+
+			"check its name, and that it is ready and gets traffic", p.Candidate.Value)
 	default:
 		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
 			p.Candidate.Value, p.Baseline.Value)

@@ -320,6 +320,8 @@ func TestGateNeedsBothSides(t *testing.T) {
 		"the canary has died before the period": {
 			[]table.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02T11:58:59Z`,
 		},
+		"the canary has died a day before":  {[]table.Rows{old, steady("shop-2", 1, -86400, -86399)}, "no request since"},
+		"the canary has died even earlier":  {[]table.Rows{old, steady("shop-2", 1, -86401, -86400)}, "no request yet"},
 		"half of 39 requests is too little": {[]table.Rows{old, steady("shop-2", 861, 0, 861)}, pass},
 		"half of 40 requests is enough":     {[]table.Rows{old, steady("shop-2", 860, 0, 860)}, "no request since"},
 		"a small canary pauses":             {[]table.Rows{old, steady("shop-2", 200, 0, 820)}, pass},

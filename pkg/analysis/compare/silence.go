@@ -19,6 +19,8 @@ const (
 	minMissedRequests = 20
 	// minSilence allows for events on their way. A busy model gets 20 requests in the time that one delivery takes.
 	minSilence = 10 * time.Second
+	// silenceLookback is how long before the period a side's last request is searched for.
+	silenceLookback = 24 * time.Hour
 )
 
 // silence describes a side that has stopped logging while the other side went on. A sidecar cannot log the requests
@@ -60,7 +62,9 @@ func findSilence(ctx context.Context, querier table.Querier, pair Pair) (*silenc
 	// A side that has logged nothing in the period may have fallen silent before it.
 	if quietLast.IsZero() {
 		earlier := quiet.Filter
-		earlier.Since = time.Time{}
+		if !earlier.Since.IsZero() {
+			earlier.Since = earlier.Since.Add(-silenceLookback)
+		}
 		if quietLast, err = findLastRequest(ctx, querier, earlier); err != nil || quietLast.IsZero() {
 			return nil, err
 		}
