@@ -269,7 +269,7 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	end := compareEndView{FormURL: r.filter.url(comparePath)}
 	if name, err := s.runReplay(r.Context(), job); err != nil {
 		s.logError(err)
-		end.Error = err.Error()
+		end.Error = describeError(err)
 	} else {
 		end.ReplayURL = r.filter.withoutConditions().url(replayPath(name))
 	}

@@ -61,7 +61,7 @@ func (s *Server) handleConversationJSON(w http.ResponseWriter, r *request) error
 	problems := describeUnreadable(c.unreadable)
 	if err != nil {
 		s.logError(err)
-		problems = append(problems, err.Error())
+		problems = append(problems, describeError(err))
 	}
 	write(`], "complete": `, len(problems) == 0)
 	write(`, "errors": `, problems)

@@ -44,7 +44,8 @@ func (s *Server) renderError(w http.ResponseWriter, r *request, err error) {
 		w.Header().Set("Retry-After", admission.RetryAfter)
 		err = table.ErrBusy // It does not matter which file was being read.
 	}
-	s.renderPage(w, r, status, "Error", "error.html", errorView{Title: http.StatusText(status), Message: err.Error()})
+	view := errorView{Title: http.StatusText(status), Message: describeError(err)}
+	s.renderPage(w, r, status, "Error", "error.html", view)
 }
 
 // renderFilterError puts the whole filter into a search box, so that the user can correct it.
@@ -62,10 +63,17 @@ func (s *Server) renderFilterError(w http.ResponseWriter, r *request, err error)
 
 // fragmentError returns the message that a part of the list page shows in place of its content.
 func (s *Server) fragmentError(err error) string {
-	if errors.Is(err, context.DeadlineExceeded) {
-		return "The query timed out. Choose a shorter time range."
+	if !errors.Is(err, context.DeadlineExceeded) {
+		s.logError(err)
 	}
-	s.logError(err)
+	return describeError(err)
+}
+
+// describeError returns the message of an error, or the remedy for a timeout.
+func describeError(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "The query timed out. Choose a shorter time range, or filter by namespace."
+	}
 	return err.Error()
 }
 

@@ -15,6 +15,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+func TestTimeoutsSayWhatToNarrow(t *testing.T) {
+	store := newStore()
+	store.err = context.DeadlineExceeded
+	for _, target := range []string{
+		"/", "/charts", "/values/model", "/models", "/models/losses", "/features", "/conversation/c", "/exchange/1-abc",
+		"/usage", "/usage/values/model", "/usage/download.csv", "/total", "/download/csv",
+	} {
+		p := newClient(t, store).do(http.MethodGet, target, nil)
+		p.assertContains("timed out", "shorter")
+		p.assertLacks("deadline exceeded")
+	}
+}
+
 func TestErrorsHaveAStatusAndAMessage(t *testing.T) {
 	tests := []struct {
 		target       string

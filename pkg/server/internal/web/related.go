@@ -190,7 +190,7 @@ func (s *Server) readContext(r *request, x *table.Exchange, matchesResult bool) 
 
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		view.Error = "Looking up the related requests took too long."
+		view.Error = "Looking up the related requests took too long. Search for an ID in a short time range."
 	case err != nil:
 		s.logError(err)
 		view.Error = "The related requests cannot be read: " + err.Error()
