@@ -47,6 +47,10 @@ type Report struct {
 	// Rows is in ascending order of time, and then of the values. It has at most [table.MaxGroups] elements.
 	Rows  []Row
 	Total Totals
+	// Timeline has the same requests in steps, as unsorted Rows without scores: see [NewReportWithTimeline].
+	// With it, Revisions groups the requests by [RevisionFields]. A group's Start is its first step.
+	Timeline  *Report
+	Revisions []table.Group
 	// Completeness sums up the UTC days that the period touches. Of the other conditions of the filter, only those for
 	// one namespace or service apply. It is nil if it is unknown.
 	Completeness *table.Completeness
@@ -69,13 +73,17 @@ type Report struct {
 	omittedScores map[string]bool
 
 	zone *time.Location
+	// rowIndexes locates the elements of Rows until they are sorted.
+	rowIndexes map[rowKey]int
 	// steps has the start of each step, and the end of the last.
 	steps []table.Timestamp
 	// unpricedModels has the models of the requests that Total.WithoutPrice counts.
 	unpricedModels map[string]bool
 	// origins counts the requests of each service and component.
 	origins map[hop.Origin]int64
-	mix     hop.Mix
+	// lastRequests has the Row.Last of each origin.
+	lastRequests map[hop.Origin]table.Timestamp
+	mix          hop.Mix
 }
 
 // Row is the usage of the requests that have the same values and step.
@@ -84,7 +92,7 @@ type Row struct {
 	Values []string
 	// Start is the beginning of the step in the query's time zone, or zero without steps.
 	Start time.Time
-	// Last is the second of the latest request, or zero without steps.
+	// Last is the second of the latest request, or zero without steps and a timeline.
 	Last table.Timestamp
 	Totals
 }
@@ -94,6 +102,28 @@ type Row struct {
 //
 // The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
 func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {
+	r, err := newEmptyReport(query)
+	if err != nil {
+		return nil, err
+	}
+	return r.compute(ctx, querier)
+}
+
+// NewReportWithTimeline is like [NewReport], and computes [Report.Timeline] in the same pass over the table. timeline
+// is the query with a step, and may begin as late as the first request. The report has no timeline if that ends
+// earlier, or if one aggregation cannot hold its fields or groups.
+func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, timeline Query) (*Report, error) {
+	r, err := newEmptyReport(query)
+	if err == nil && timeline.Filter.Until.Equal(query.Filter.Until) {
+		r.Timeline, err = newEmptyReport(timeline)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.compute(ctx, querier)
+}
+
+func newEmptyReport(query Query) (*Report, error) {
 	if len(query.aggregation(query.Filter).GroupBy) > table.MaxGroupFields {
 		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",
 			table.MaxGroupFields-len(detailFields), strings.Join(detailFields, ", "))
@@ -107,15 +137,20 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 		omittedScores:  map[string]bool{},
 		unpricedModels: map[string]bool{},
 		origins:        map[hop.Origin]int64{},
+		lastRequests:   map[hop.Origin]table.Timestamp{},
+		rowIndexes:     map[rowKey]int{},
 	}
 	var err error
 	if r.zone, err = time.LoadLocation(query.TimeZone); err != nil {
 		return nil, fmt.Errorf("load time zone: %w", err)
 	}
-	if r.steps, err = query.Steps(); err != nil {
-		return nil, err
-	}
-	if r.Filter.Engine, err = table.ChooseEngine(ctx, querier, query.Filter); err != nil {
+	r.steps, err = query.Steps()
+	return r, err
+}
+
+func (r *Report) compute(ctx context.Context, querier table.Querier) (*Report, error) {
+	var err error
+	if r.Filter.Engine, err = table.ChooseEngine(ctx, querier, r.Filter); err != nil {
 		return nil, err
 	}
 	if r.scores, err = table.ScoreNames(ctx, querier, r.Filter); err != nil {
@@ -128,17 +163,23 @@ func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report
 		r.scores = r.scores[:maxScores]
 	}
 
-	rowIndexes := map[rowKey]int{}
-	for _, period := range query.Prices.splitPeriod(r.Filter) {
-		if err := r.addPeriod(ctx, querier, period, rowIndexes); err != nil {
+	periods := r.Prices.splitPeriod(r.Filter)
+	if r.Timeline != nil && r.Timeline.Filter.Since.After(r.Filter.Since) {
+		// The time before the first request can have unreadable files.
+		before, after := r.Filter, r.Filter
+		before.Until, after.Since = r.Timeline.Filter.Since, r.Timeline.Filter.Since
+		periods = slices.Concat(r.Prices.splitPeriod(before), r.Prices.splitPeriod(after))
+	}
+	for _, period := range periods {
+		if err := r.addPeriod(ctx, querier, period); err != nil {
 			return nil, err
 		}
 	}
 	slices.SortFunc(r.Rows, func(a, b Row) int {
 		return cmp.Or(a.Start.Compare(b.Start), slices.Compare(a.Values, b.Values))
 	})
-	if !query.IgnoresHops {
-		if r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins); err != nil {
+	if !r.IgnoresHops {
+		if r.mix, err = hop.FindMix(ctx, querier, r.sampleFilter(), r.origins, r.lastRequests); err != nil {
 			return nil, err
 		}
 	}
@@ -226,18 +267,24 @@ type rowKey struct {
 	start  table.Timestamp
 }
 
+func newRowKey(values []string, start table.Timestamp, hasSteps bool) rowKey {
+	if !hasSteps {
+		start = 0
+	}
+	// Values are valid UTF-8, which never has this byte.
+	return rowKey{values: strings.Join(values, "\xff"), start: start}
+}
+
 var errTooManyRows = table.Invalidf("the report has more than %d groups: "+
 	"group by fewer fields, choose a longer step, or add a filter", table.MaxGroups)
 
 // addPeriod adds a period in which no price changes. If it has too many groups, it adds each half on its own.
-func (r *Report) addPeriod(
-	ctx context.Context, querier table.Querier, period table.Filter, indexes map[rowKey]int,
-) error {
+func (r *Report) addPeriod(ctx context.Context, querier table.Querier, period table.Filter) error {
 	query := r.aggregation(period)
 	for _, name := range r.scores {
 		query.Sums = append(query.Sums, table.ScorePrefix+name)
 	}
-	result, err := querier.Aggregate(ctx, query)
+	result, err := r.aggregate(ctx, querier, query)
 	if err != nil {
 		return err
 	}
@@ -251,10 +298,10 @@ func (r *Report) addPeriod(
 		first, second := period, period
 		first.Until = steps[len(steps)/2].Time()
 		second.Since = first.Until
-		if err := r.addPeriod(ctx, querier, first, indexes); err != nil {
+		if err := r.addPeriod(ctx, querier, first); err != nil {
 			return err
 		}
-		return r.addPeriod(ctx, querier, second, indexes)
+		return r.addPeriod(ctx, querier, second)
 	}
 
 	r.Unreadable.Add(result.Unreadable...)
@@ -262,11 +309,14 @@ func (r *Report) addPeriod(
 		// The first aggregation has seen the least.
 		r.CompleteUntil = cmp.Or(r.CompleteUntil, result.CompleteUntil.Time())
 	}
-	for _, group := range result.Groups {
+	return r.addGroups(query, result.Groups)
+}
+
+func (r *Report) addGroups(query table.AggregateQuery, groups []table.Group) error {
+	for _, group := range groups {
 		values := group.Values[:len(r.By)]
-		// Values are valid UTF-8, which never has this byte.
-		key := rowKey{values: strings.Join(values, "\xff"), start: group.Start}
-		if _, exists := indexes[key]; !exists {
+		key := newRowKey(values, group.Start, r.Step != "")
+		if _, exists := r.rowIndexes[key]; !exists {
 			if len(r.Rows) == table.MaxGroups {
 				return errTooManyRows
 			}
@@ -274,11 +324,11 @@ func (r *Report) addPeriod(
 			if r.Step != "" {
 				row.Start = group.Start.Time().In(r.zone)
 			}
-			indexes[key] = len(r.Rows)
+			r.rowIndexes[key] = len(r.Rows)
 			r.Rows = append(r.Rows, row)
 		}
 		totals := r.priceGroup(query, group)
-		row := &r.Rows[indexes[key]]
+		row := &r.Rows[r.rowIndexes[key]]
 		row.Add(totals)
 		row.Last = max(row.Last, group.Last)
 		r.Total.Add(totals)
@@ -291,7 +341,9 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed"), r.scores)
 	price, hasPrice := r.Prices.lookup(value("service"), value("model"), value("request_model"), query.Filter.Since)
-	r.origins[hop.Origin{Service: value("service"), Component: value("component")}] += totals.Requests
+	origin := hop.Origin{Service: value("service"), Component: value("component")}
+	r.origins[origin] += totals.Requests
+	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)
 	if hasPrice {
 		totals.Cost = price.cost(totals)
 		return totals

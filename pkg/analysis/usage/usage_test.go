@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -314,6 +315,38 @@ func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
 		}
 		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,1,0,1,false,,,\n") {
 			t.Errorf("%q: got %s", value, &got)
+		}
+	}
+}
+
+func TestReportReadsEachFileOnce(t *testing.T) {
+	var opens [30]atomic.Int32
+	var files []query.Partition
+	for day := range opens {
+		var rows table.Rows
+		for i := range 50 {
+			id := fmt.Sprint(day, "-", i)
+			at := table.NewTimestamp(start.AddDate(0, 0, day))
+			rows = append(rows, &table.Exchange{Time: at, CorrelationID: id, RequestID: id, Service: "chat"})
+		}
+		file := querytest.NewPartition(fmt.Sprint(day), rows)
+		file.Open = func(context.Context) (table.RowSet, func(), error) {
+			opens[day].Add(1)
+			return rows, nil, nil
+		}
+		files = append(files, file)
+	}
+	executor := query.NewExecutor(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+		return query.Snapshot{Partitions: files}, nil
+	}))
+	executor.Scores = querytest.RowsSource()
+	if _, err := usage.NewReport(t.Context(), executor, usage.Query{By: []string{"model"}}); err != nil {
+		t.Fatal(err)
+	}
+	// The last days are also searched for hops.
+	for day := range len(opens) - 3 {
+		if got := opens[day].Load(); got != 1 {
+			t.Errorf("opened the file of day %d %d times, want once", day, got)
 		}
 	}
 }

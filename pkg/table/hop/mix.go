@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -40,24 +41,44 @@ func CountOrigins(ctx context.Context, querier table.Querier, filter table.Filte
 }
 
 // FindMix looks in a sample of a selection for a request that is in it more than once. counts is what [CountOrigins]
-// returns. Unreadable files are skipped.
-func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, counts map[Origin]int64) (Mix, error) {
+// returns. If lastRequests has the [table.Group.Last] of an origin, only the 24 hours up to then are sampled.
+// Unreadable files are skipped.
+func FindMix(
+	ctx context.Context, querier table.Querier, filter table.Filter,
+	counts map[Origin]int64, lastRequests map[Origin]table.Timestamp,
+) (Mix, error) {
+	const day = 24 * time.Hour
+
 	origins := slices.SortedFunc(maps.Keys(counts), func(a, b Origin) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a.Name(), b.Name()))
 	})
-	var sample []*table.Exchange
+	// A search for hops reads the time between its rows, so origins that end on different days are searched apart.
+	samples := make(map[int64][]*table.Exchange)
 	for _, origin := range origins[:min(len(origins), sampledOrigins)] {
 		query := table.Query{SkipPending: true, Projection: table.ShortColumns, Limit: sampledRowsPerOrigin}
 		query.Filter = filter.With("service", origin.Service).With("component", origin.Component)
+		last := lastRequests[origin].Time()
+		if lastRequests[origin] != 0 && last.After(filter.Since) {
+			query.Filter.Since = slices.MaxFunc([]time.Time{filter.Since, last.Add(-day)}, time.Time.Compare)
+			query.Filter.Until = slices.MinFunc([]time.Time{filter.Until, last.Add(time.Second)}, time.Time.Compare)
+		}
+		lastDay := last.Truncate(day).Unix()
 		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 			if err != nil {
 				return nil, fmt.Errorf("read a sample of the selection: %w", err)
 			}
-			sample = append(sample, x)
+			samples[lastDay] = append(samples[lastDay], x)
 		}
 	}
 
-	chains, err := FindAmong(ctx, querier, filter, sample, nil)
+	var chains []Chain
+	for _, lastDay := range slices.Sorted(maps.Keys(samples)) {
+		found, err := FindAmong(ctx, querier, filter, samples[lastDay], nil)
+		if err != nil {
+			return nil, err
+		}
+		chains = append(chains, found...)
+	}
 	slices.SortStableFunc(chains, func(a, b Chain) int { return cmp.Compare(len(b.Hops), len(a.Hops)) })
 	var mix Mix
 	for _, chain := range chains {
@@ -67,7 +88,7 @@ func FindMix(ctx context.Context, querier table.Querier, filter table.Filter, co
 			hops = slices.DeleteFunc(hops[1:], mix.leavesOut)
 		}
 	}
-	return mix, err
+	return mix, nil
 }
 
 // Warning returns sentences with the filter to add. The mix must not be empty.

@@ -20,7 +20,7 @@ func WarnOfMixedHops(ctx context.Context, stderr io.Writer, querier table.Querie
 	if err != nil {
 		return err
 	}
-	mix, err := hop.FindMix(ctx, querier, filter, counts)
+	mix, err := hop.FindMix(ctx, querier, filter, counts, nil)
 	if len(mix) > 0 {
 		fmt.Fprintln(stderr, "Warning:", mix.Warning())
 	}

@@ -48,6 +48,9 @@ func TestUsageLinksToItsAdviceOnHops(t *testing.T) {
 		if service == "gateway" || service == "writer" {
 			x.RequestID = "q"
 		}
+		if service != "ranker" {
+			x.Time = table.NewTimestamp(x.Time.Time().AddDate(0, 0, -4)) // The last day alone has no hops.
+		}
 		store.rows = append(store.rows, x)
 	}
 	c := newClient(t, store)

@@ -160,7 +160,7 @@ type comparisonSummary struct {
 }
 
 func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
-	attributes, err := r.querier.MetadataKeys(r.Context(), r.filter.Filter)
+	attributes, err := listRecentAttributes(r)
 	if err != nil {
 		return err
 	}
@@ -186,6 +186,33 @@ func (s *Server) handleUsage(w http.ResponseWriter, r *request) error {
 	}
 	s.renderPage(w, r, status, "Usage", "usage.html", view)
 	return nil
+}
+
+// listRecentAttributes returns the attributes of the matching requests on the period's last UTC day with traffic, and
+// on the day before. If no request of those days matches, it returns the attributes of all their requests.
+func listRecentAttributes(r *request) ([]string, error) {
+	ctx, filter := r.Context(), r.filter.Filter
+	if filter.Engine == table.EngineTrino {
+		return r.querier.MetadataKeys(ctx, filter)
+	}
+	period := table.Filter{Since: filter.Since, Until: filter.Until}
+	latest := table.Query{Filter: period, Projection: table.ShortColumns, Limit: 1}
+	for x, err := range table.SkipUnreadable(r.querier.Select(ctx, latest), nil) {
+		if err != nil {
+			return nil, err
+		}
+		// Results are cached for whole files, and no file spans midnight.
+		if since := x.Time.Time().Truncate(day).Add(-day); since.After(period.Since) {
+			filter.Since, period.Since = since, since
+		}
+	}
+	if attributes, err := r.querier.MetadataKeys(ctx, filter); err != nil || len(attributes) > 0 {
+		return attributes, err
+	}
+	if matches, err := table.Count(ctx, r.querier, filter); err != nil || matches.Exchanges > 0 {
+		return nil, err
+	}
+	return r.querier.MetadataKeys(ctx, period)
 }
 
 func newGroupings(filter urlFilter, by []string, teamField string, attributes []string) []link {
@@ -215,7 +242,11 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	if len(query.By) == 0 {
 		return table.Invalidf("missing field in %s: name a column or an attribute, such as model", byParameter)
 	}
-	report, err := usage.NewReport(r.Context(), r.querier, query)
+	axis, err := newTimeAxis(r.Context(), r, query.Filter)
+	if err != nil {
+		return err
+	}
+	report, err := usage.NewReportWithTimeline(r.Context(), r.querier, query, axis.divide(query))
 	if err != nil {
 		return err
 	}
@@ -243,7 +274,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		return cmp.Or(bySize, cmp.Compare(b.Requests, a.Requests))
 	})
 	s.addUsageTable(view, report, r.filter)
-	if view.Chart, err = queryUsageChart(r, report, measure); err != nil {
+	if view.Chart, err = queryUsageChart(r, axis, report, measure); err != nil {
 		return err
 	}
 

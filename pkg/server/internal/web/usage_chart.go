@@ -44,11 +44,7 @@ type revisionMark struct {
 }
 
 // queryUsageChart charts the first rows of a report, which has no steps.
-func queryUsageChart(r *request, report *usage.Report, measure usage.Measure) (usageChart, error) {
-	axis, err := newTimeAxis(r.Context(), r, report.Filter)
-	if err != nil {
-		return usageChart{}, err
-	}
+func queryUsageChart(r *request, axis *timeAxis, report *usage.Report, measure usage.Measure) (usageChart, error) {
 	view := usageChart{chart: chart{Kind: asLines, Unit: measure.Unit, Axis: axis}}
 	view.Name, view.GroupBy = measure.Label+" by "+strings.Join(report.By, " and "), strings.Join(report.By, ",")
 	if _, isKnown := measure.Value(report.Total); isKnown && len(axis.Bounds) > 0 {
@@ -57,7 +53,7 @@ func queryUsageChart(r *request, report *usage.Report, measure usage.Measure) (u
 		}
 		view.Table = newChartTable(r.filter, view.chart)
 	}
-	err = view.markRevisions(r)
+	err := view.markRevisions(r, report)
 	return view, err
 }
 
@@ -67,14 +63,17 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 	query := report.Query
 	query.IgnoresHops = true
 	// If there are too many groups for one query, each with a color gets one of its own.
-	hasManyGroups := len(report.Rows)*len(c.Axis.Bounds) > maxChartCells
+	hasManyGroups := report.Timeline == nil && len(report.Rows)*len(c.Axis.Bounds) > maxChartCells
 	queryOfAll := query
 	if hasManyGroups {
 		queryOfAll.By = nil
 	}
-	all, err := c.Axis.report(r.Context(), r.querier, queryOfAll)
-	if err != nil {
-		return err
+	all := report.Timeline
+	var err error
+	if all == nil {
+		if all, err = c.Axis.report(r.Context(), r.querier, queryOfAll); err != nil {
+			return err
+		}
 	}
 
 	for rank, row := range report.Rows[:min(len(report.Rows), maxUsageGroups)] {
@@ -96,38 +95,64 @@ func (c *usageChart) querySeries(r *request, report *usage.Report, measure usage
 	return nil
 }
 
-// markRevisions marks the Revisions of the matching requests that had no request at all in the days before the period.
-func (c *usageChart) markRevisions(r *request) error {
-	fields := []string{"namespace", "service", "revision"}
+// listNewRevisions returns the Revisions of a report that had no request at all in the days before the period.
+func (c *usageChart) listNewRevisions(r *request, report *usage.Report) (revisions []table.Group, err error) {
 	list := func(filter table.Filter) ([]table.Group, error) {
-		query := table.AggregateQuery{Filter: filter, GroupBy: fields, Limit: table.MaxGroups}
+		query := table.AggregateQuery{Filter: filter, GroupBy: usage.RevisionFields, Limit: table.MaxGroups}
 		result, err := r.querier.Aggregate(r.Context(), query)
-		return slices.DeleteFunc(result.Groups, func(group table.Group) bool { return group.Values[2] == "" }), err
+		return result.Groups, err
 	}
-	revisions, err := list(r.filter.Filter)
-	if err != nil || len(revisions) == 0 {
-		return err
+	revisions = slices.Clone(report.Revisions)
+	if report.Timeline == nil {
+		revisions, err = list(report.Filter.OnlyInferences())
 	}
-	since := c.Axis.Since.AddDate(0, 0, -newRevisionDays)
-	earlier, err := list(table.Filter{Since: since, Until: c.Axis.Since, Engine: table.EngineAuto})
+	revisions = slices.DeleteFunc(revisions, func(group table.Group) bool { return group.Values[2] == "" })
+
+	// One day usually shows that all Revisions are old, which saves reading a month.
+	midnight := c.Axis.Since.Truncate(day)
+	for _, period := range []table.Filter{
+		{Since: midnight.Add(-day), Until: midnight, Engine: report.Filter.Engine},
+		{Since: c.Axis.Since.AddDate(0, 0, -newRevisionDays), Until: c.Axis.Since, Engine: table.EngineAuto},
+	} {
+		if err != nil || len(revisions) == 0 {
+			break
+		}
+		var earlier []table.Group
+		earlier, err = list(period)
+		revisions = slices.DeleteFunc(revisions, func(revision table.Group) bool {
+			_, isOld := slices.BinarySearchFunc(earlier, revision, func(a, b table.Group) int {
+				return slices.Compare(a.Values, b.Values)
+			})
+			return isOld
+		})
+	}
+	return revisions, err
+}
+
+// markRevisions marks the first request of each new Revision, whether or not that request matches the filter.
+func (c *usageChart) markRevisions(r *request, report *usage.Report) error {
+	revisions, err := c.listNewRevisions(r, report)
 	if err != nil {
 		return err
 	}
-	revisions = slices.DeleteFunc(revisions, func(revision table.Group) bool {
-		_, isOld := slices.BinarySearchFunc(earlier, revision, func(a, b table.Group) int {
-			return slices.Compare(a.Values, b.Values)
-		})
-		return isOld
-	})
 	if len(revisions) > maxRevisionMarks {
 		c.UnmarkedRevisions = len(revisions)
 		return nil
 	}
 
+	// Conditions on RevisionFields select whole Revisions. Any other can hide the first step of a Revision.
+	conditions := report.Filter.Values()
+	for _, name := range append([]string{table.SinceParameter, table.UntilParameter}, usage.RevisionFields...) {
+		conditions.Del(name)
+	}
+	knowsFirstSteps := len(conditions) == 0 && report.Filter.Engine != table.EngineTrino
 	for _, revision := range revisions {
 		filter := table.Filter{Since: c.Axis.Since, Until: c.Axis.Until, Engine: table.EngineAuto}
+		if start := revision.Start.Time(); knowsFirstSteps && start.After(filter.Since) {
+			filter.Since = start
+		}
 		for i, value := range revision.Values {
-			filter = filter.With(fields[i], value)
+			filter = filter.With(usage.RevisionFields[i], value)
 		}
 		first, err := usage.FindFirstRequest(r.Context(), r.querier, filter)
 		if err != nil {

@@ -6,15 +6,21 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
 const (
@@ -112,7 +118,73 @@ func TestUsageDaysFollowTheBrowser(t *testing.T) {
 	}
 }
 
-// The two periods take the two ways to query the chart.
+func TestUsageReadsEachFileOnce(t *testing.T) {
+	const days, day = 30, 24 * time.Hour
+	// The service "retired" ends 20 days ago, and the Revision "new" begins 10 days ago.
+	var opens [days]atomic.Int32
+	var files []query.Partition
+	store := newStore()
+	for age := range days {
+		x := store.addUsage("risk", time.Duration(age)*day+time.Hour)
+		x.RequestID = x.CorrelationID
+		if age >= 20 {
+			x.Service = "retired"
+		} else if age <= 10 {
+			x.Revision = "new"
+		}
+		file := querytest.NewPartition(x.CorrelationID, table.Rows{x})
+		file.CacheKey = file.Name
+		file.Open = func(context.Context) (table.RowSet, func(), error) {
+			opens[age].Add(1)
+			return table.Rows{x}, nil, nil
+		}
+		files = append(files, file)
+	}
+	newSource := func(files ...query.Partition) querytest.SourceFunc {
+		return func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
+			return query.Snapshot{Partitions: files}, nil
+		}
+	}
+
+	for _, target := range []string{"30d", "all", "30d&_by=team,model&namespace=default"} {
+		store.Executor = query.NewExecutor(newSource(files...))
+		store.Scores = newSource()
+		for visit, want := range []int32{1, 0} {
+			clock := func() time.Time { return now.Add(time.Duration(visit) * time.Minute) }
+			options := web.Options{Store: store, Replays: store.replays, Prices: newPrices(t), Now: clock}
+			p := client{t: t, handler: web.New(options)}.get("/usage?since=" + target)
+			p.assertContains("Cost <b>7.50 EUR</b>", `new</a> <time class="minute" datetime="2026-12-11T11:10:30.000Z"`)
+			for age := range opens {
+				// Attributes, hops and first requests are looked up where a service or a Revision begins or ends.
+				isLookedUp := slices.Contains([]int{0, 1, 2, 9, 10, 20, 21, 28, 29}, age)
+				if got := opens[age].Swap(0); got != want && !isLookedUp {
+					t.Errorf("%s, visit %d: opened the file of %d days ago %d times, want %d", target, visit, age, got, want)
+				}
+			}
+		}
+	}
+}
+
+// A server that reports more cached tokens than input tokens makes the costs of the days add up to another amount.
+func TestUsageCostsTheSameAsItsDownload(t *testing.T) {
+	store := newStore()
+	store.addUsage("risk", time.Hour).CachedTokens = new(int64(20))
+	store.addUsage("risk", 72*time.Hour)
+	c := newPricedClient(t, store)
+	c.get("/usage?since=7d").assertContains("Cost <b>0.50 EUR</b>")
+	c.get("/usage/download.csv?since=7d").assertContains(",0.5,")
+}
+
+func TestUsageOfAQuietTeam(t *testing.T) {
+	store := newStore()
+	store.addUsage("sales", 10*24*time.Hour).Revision = "new"
+	store.addUsage("risk", 9*24*time.Hour).Revision = "new"
+	store.addUsage("sales", 5*24*time.Hour)
+	p := newClient(t, store).get("/usage?team=risk&since=30d")
+	p.assertContains("Tokens by team", `new</a> <time class="minute" datetime="2026-12-11T12:10:30.000Z"`)
+}
+
+// With too many fields for a timeline, the two periods take the two other ways to query the chart.
 func TestUsageOfManyGroupsIsBounded(t *testing.T) {
 	store := newStore()
 	for n := range 1000 {
@@ -120,8 +192,9 @@ func TestUsageOfManyGroupsIsBounded(t *testing.T) {
 	}
 	store.addUsage("t999", time.Hour)
 
-	for _, since := range []string{"7d", "90d"} {
+	for _, since := range []string{"90d", "7d&_by=team,method", "90d&_by=team,method"} {
 		p := newClient(t, store).get("/usage?since=" + since)
+		p.body = strings.ReplaceAll(p.body, ", POST", "")
 		assertEqual(t, "rows", len(p.findAll(usageRowPattern)), 100)
 		legend := p.findAll(legendPattern)
 		assertEqual(t, "legend", legend, []string{"t999", "t000", "t001", "t002", "t003", "t004", "994 others"})

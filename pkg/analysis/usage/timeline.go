@@ -1,0 +1,69 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package usage
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// RevisionFields identify a Revision.
+var RevisionFields = []string{"namespace", "service", "revision"}
+
+// aggregate answers the query for a part of the period. If the report has a timeline, it runs one finer aggregation,
+// and derives both the answer and that part of the timeline from it.
+func (r *Report) aggregate(
+	ctx context.Context, querier table.Querier, query table.AggregateQuery,
+) (table.Aggregation, error) {
+	if r.Timeline == nil || !query.Filter.Until.After(r.Timeline.Filter.Since) {
+		return querier.Aggregate(ctx, query)
+	}
+	fine := r.Timeline.aggregation(query.Filter)
+	fine.Filter, fine.Sums = query.Filter, query.Sums
+	for _, name := range RevisionFields {
+		if !slices.Contains(fine.GroupBy, name) {
+			fine.GroupBy = append(fine.GroupBy, name)
+		}
+	}
+	result, err := querier.Aggregate(ctx, fine)
+	if err == nil {
+		err = r.Timeline.addGroups(query, rollUp(result.Groups, fine.GroupBy, query.GroupBy, true))
+	}
+	if isTooFine := errors.Is(err, table.ErrInvalid) || len(result.Others) > 0; isTooFine {
+		r.Timeline, r.Revisions = nil, nil
+		return querier.Aggregate(ctx, query)
+	}
+	revisions := slices.Concat(r.Revisions, rollUp(result.Groups, fine.GroupBy, RevisionFields, false))
+	r.Revisions = rollUp(revisions, RevisionFields, RevisionFields, false)
+	// Merge before pricing, because the cost of inconsistent token counts depends on how they are grouped.
+	result.Groups = rollUp(result.Groups, fine.GroupBy, query.GroupBy, false)
+	return result, err
+}
+
+// rollUp merges the groups that agree in the kept fields, and in their step if keepsSteps is true. A merged group has
+// the earliest Start.
+func rollUp(groups []table.Group, fields, kept []string, keepsSteps bool) []table.Group {
+	var merged []table.Group
+	indexes := map[rowKey]int{}
+	for _, group := range groups {
+		values := make([]string, len(kept))
+		for i, name := range kept {
+			values[i] = group.Values[slices.Index(fields, name)]
+		}
+		key := newRowKey(values, group.Start, keepsSteps)
+		if _, exists := indexes[key]; !exists {
+			indexes[key] = len(merged)
+			merged = append(merged, table.Group{Values: values, Start: group.Start})
+		}
+		sum := &merged[indexes[key]]
+		sum.Add(group)
+		sum.Start = min(sum.Start, group.Start)
+	}
+	return merged
+}
