@@ -9,6 +9,7 @@ package s3test
 import (
 	"io"
 	"iter"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -46,6 +47,8 @@ type Server struct {
 	OnRequest atomic.Pointer[func()]
 	// Requests counts all requests.
 	Requests atomic.Int64
+	// Connections counts the accepted connections.
+	Connections atomic.Int64
 	// AccessKey, if set, is the only access key ID that the server accepts.
 	AccessKey atomic.Pointer[string]
 
@@ -67,7 +70,7 @@ func Start(t testing.TB) *Server {
 		t.Fatal(err)
 	}
 	handler := gofakes3.New(s.Backend).Server()
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.Requests.Add(1)
 		if onRequest := s.OnRequest.Load(); onRequest != nil {
 			(*onRequest)()
@@ -89,6 +92,12 @@ func Start(t testing.TB) *Server {
 			handler.ServeHTTP(w, r)
 		}
 	}))
+	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			s.Connections.Add(1)
+		}
+	}
+	server.Start()
 	t.Cleanup(server.Close)
 	s.Endpoint = server.URL
 	return s
@@ -97,6 +106,21 @@ func Start(t testing.TB) *Server {
 // URL returns the bucket's URL for gocloud.dev/blob.
 func (s *Server) URL() string {
 	return "s3://" + BucketName + "?region=" + Region + "&use_path_style=true&endpoint=" + s.Endpoint
+}
+
+// AwaitParallel holds the next count requests until all of them have arrived, or the test has ended.
+func (s *Server) AwaitParallel(count int64) {
+	var arrived atomic.Int64
+	allArrived := make(chan struct{})
+	s.OnRequest.Store(new(func() {
+		if arrived.Add(1) == count {
+			close(allArrived)
+		}
+		select {
+		case <-allArrived:
+		case <-s.t.Context().Done():
+		}
+	}))
 }
 
 // EnableVersioning makes the bucket keep noncurrent versions.

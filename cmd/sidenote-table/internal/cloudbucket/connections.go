@@ -1,0 +1,29 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cloudbucket
+
+import (
+	"net/http"
+
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"gocloud.dev/blob"
+)
+
+// maxIdleConnections covers the parallel requests of queries and a flush. By default, the SDKs keep 2 to 10.
+const maxIdleConnections = 128
+
+// These settings are global, and must precede the first client.
+func init() {
+	blob.DefaultURLMux().SetOptions(&blob.URLOpenerOptions{
+		ConfigureHTTPTransport: func(_ string, transport *http.Transport) {
+			transport.MaxIdleConns = maxIdleConnections
+			transport.MaxIdleConnsPerHost = maxIdleConnections
+		},
+	})
+	// iceberg-go 0.7.0 builds its own clients. For S3 they keep 256 connections, but these if AWS_CA_BUNDLE is set.
+	awshttp.DefaultHTTPTransportMaxIdleConns = maxIdleConnections
+	awshttp.DefaultHTTPTransportMaxIdleConnsPerHost = maxIdleConnections
+}
