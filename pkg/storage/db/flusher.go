@@ -285,6 +285,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 				_, err := w.Write(content.Bytes())
 				return err
 			},
+			Content:  content.Bytes(),
 			OnStored: func() { written[plan.Name] = true },
 		})
 	}

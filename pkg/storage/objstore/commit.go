@@ -10,6 +10,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -21,19 +25,46 @@ func Add(ctx context.Context, bucket Bucket, uploads []Upload) error {
 		return committer.Commit(ctx, Change{Added: uploads})
 	}
 
-	var errs []error
-	for _, upload := range uploads {
-		err := bucket.Create(ctx, upload.Name, upload.Write)
-		if err != nil && !errors.Is(err, table.ErrConflict) {
-			errs = append(errs, fmt.Errorf("write %s: %w", upload.Name, err))
-		} else if upload.OnStored != nil {
+	limit := 1
+	if uploader, isParallel := bucket.(ParallelUploader); isParallel {
+		limit = uploader.MaxParallelUploads()
+	}
+	var storedMu sync.Mutex
+	errs := RunUploads(ctx, limit, uploads, Upload.IsLarge, func(upload Upload) error {
+		if err := bucket.Create(ctx, upload.Name, upload.Write); err != nil && !errors.Is(err, table.ErrConflict) {
+			return fmt.Errorf("write %s: %w", upload.Name, err)
+		}
+		if upload.OnStored != nil {
+			storedMu.Lock()
+			defer storedMu.Unlock()
 			upload.OnStored()
 		}
-		if ctx.Err() != nil {
-			return errors.Join(append(errs, ctx.Err())...)
-		}
+		return nil
+	})
+	return errors.Join(append(errs, ctx.Err())...)
+}
+
+// RunUploads calls store for up to limit items at once, of which at most one is large. It returns the errors in the
+// order of the items. An item that has not begun when ctx ends fails with the error of ctx.
+func RunUploads[T any](ctx context.Context, limit int, items []T, isLarge func(T) bool, store func(T) error) []error {
+	errs := make([]error, len(items))
+	largeSlot := make(chan struct{}, 1)
+	var group errgroup.Group
+	group.SetLimit(limit)
+	for i, item := range items {
+		group.Go(func() error {
+			if isLarge(item) {
+				largeSlot <- struct{}{}
+				defer func() { <-largeSlot }()
+			}
+			if errs[i] = ctx.Err(); errs[i] == nil {
+				errs[i] = store(item)
+			}
+			return nil
+		})
 	}
-	return errors.Join(errs...)
+	_ = group.Wait() // The errors are in errs.
+	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 }
 
 // Swap replaces one or more objects with a new one. The error matches table.ErrConflict if the name is taken, or if one

@@ -110,9 +110,26 @@ type Change struct {
 type Upload struct {
 	Name  string
 	Write func(io.Writer) error
+	// Content holds the bytes that Write writes, if those are in memory already.
+	Content []byte
 	// OnStored, unless nil, is called once the object is durable. Calls are not concurrent. After a failure of the
 	// change, it tells which uploads a retry must skip.
 	OnStored func()
+}
+
+// MaxSmallUploadBytes is the size up to which an upload to a cloud takes memory in proportion to its size. For a larger
+// upload, an SDK allocates buffers of up to 64 MiB.
+const MaxSmallUploadBytes = 1 << 20
+
+// IsLarge reports whether the upload may exceed [MaxSmallUploadBytes].
+func (u Upload) IsLarge() bool {
+	return u.Content == nil || len(u.Content) > MaxSmallUploadBytes
+}
+
+// ParallelUploader is a [Bucket] whose Create mostly waits for a network. [Add] writes to other buckets in order.
+type ParallelUploader interface {
+	// MaxParallelUploads returns how many calls of Create [Add] makes at once, at least 1.
+	MaxParallelUploads() int
 }
 
 // Versioned is a [Bucket] that can hold rows which List does not show: in noncurrent versions, old snapshots and

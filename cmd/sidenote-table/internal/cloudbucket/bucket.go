@@ -36,6 +36,7 @@ const (
 	// WriteTimeout bounds an upload, and a purge.
 	WriteTimeout = 10 * time.Minute
 
+	maxParallelUploads = 16
 	parquetContentType = "application/vnd.apache.parquet"
 )
 
@@ -250,6 +251,11 @@ func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
 }
 
+// MaxParallelUploads implements objstore.ParallelUploader.
+func (*Bucket) MaxParallelUploads() int {
+	return maxParallelUploads
+}
+
 // Put is like Create for a name that is known to be unique. It needs neither conditional writes nor the permission to
 // list the whole bucket.
 func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) error) error {
@@ -357,17 +363,19 @@ func (b *Bucket) upload(
 ) error {
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-	writer, err := b.client.Load().NewWriter(ctx, name, options)
-	if err != nil {
-		return writeError(err)
-	}
-	if err := write(uploadWriter{writer}); err != nil {
+	w := &uploadWriter{open: func() (*blob.Writer, error) { return b.client.Load().NewWriter(ctx, name, options) }}
+	if err := write(w); err != nil {
 		// Closing a writer whose context is done aborts the upload.
 		cancel()
-		writer.Close()
+		if w.stream != nil {
+			w.stream.Close()
+		}
 		return err
 	}
-	return writeError(writer.Close())
+	if w.stream == nil {
+		return writeError(b.client.Load().WriteAll(ctx, name, w.buffered, options))
+	}
+	return writeError(w.stream.Close())
 }
 
 // checkVersion returns table.ErrNotFound or table.ErrConflict unless object is the current version.
@@ -389,11 +397,27 @@ func (b *Bucket) stat(ctx context.Context, name string) (attributes, error) {
 	return statAttributes(response), nil
 }
 
-// uploadWriter classifies the errors of an upload that fails before all content is written.
-type uploadWriter struct{ writer *blob.Writer }
+// uploadWriter buffers a small object, and streams a large one. Google's SDK allocates 16 MiB for each stream.
+type uploadWriter struct {
+	open     func() (*blob.Writer, error)
+	buffered []byte
+	stream   *blob.Writer
+}
 
-func (w uploadWriter) Write(p []byte) (int, error) {
-	n, err := w.writer.Write(p)
+func (w *uploadWriter) Write(p []byte) (n int, err error) {
+	if w.stream == nil {
+		if len(w.buffered)+len(p) <= objstore.MaxSmallUploadBytes {
+			w.buffered = append(w.buffered, p...)
+			return len(p), nil
+		}
+		if w.stream, err = w.open(); err != nil {
+			return 0, writeError(err)
+		}
+		if _, err := w.stream.Write(w.buffered); err != nil {
+			return 0, writeError(err)
+		}
+	}
+	n, err = w.stream.Write(p)
 	return n, writeError(err)
 }
 

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package icebergbucket
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -152,7 +153,7 @@ func (b *Bucket) uploadFile(ctx context.Context, team *teamTable, u *upload) (ic
 	if err := team.storage.Put(ctx, objectKey(location), u.Write); err != nil {
 		return nil, err
 	}
-	entry, err := team.describeFile(ctx, location, nameDays(u.name))
+	entry, err := team.describeFile(ctx, location, u)
 	if err != nil {
 		b.discard(ctx, team, location)
 		// A caller would take table.ErrNotFound for the fate of one of its own objects.
@@ -161,13 +162,18 @@ func (b *Bucket) uploadFile(ctx context.Context, team *teamTable, u *upload) (ic
 	return entry, nil
 }
 
-func (t *teamTable) describeFile(ctx context.Context, location string, days dayRange) (iceberg.DataFile, error) {
-	content, err := t.storage.OpenCurrent(ctx, objectKey(location))
-	if err != nil {
-		return nil, err
+// describeFile downloads the footer of an upload only if the content is not in memory.
+func (t *teamTable) describeFile(ctx context.Context, location string, u *upload) (iceberg.DataFile, error) {
+	content := io.NewSectionReader(bytes.NewReader(u.Content), 0, int64(len(u.Content)))
+	if u.Content == nil {
+		stored, err := t.storage.OpenCurrent(ctx, objectKey(location))
+		if err != nil {
+			return nil, err
+		}
+		defer stored.Close()
+		content = io.NewSectionReader(stored, 0, stored.Size())
 	}
-	defer content.Close()
-	reader, err := file.NewParquetReader(io.NewSectionReader(content, 0, content.Size()))
+	reader, err := file.NewParquetReader(content)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +186,7 @@ func (t *teamTable) describeFile(ctx context.Context, location string, days dayR
 		FilePath:   location,
 		FileSize:   content.Size(),
 	}
-	if days != allDays {
+	if days := nameDays(u.name); days != allDays {
 		args.PartitionValues = map[int]any{args.Spec.Field(0).FieldID: days.first}
 	}
 	return icebergtable.DataFileFromMetadata(args)

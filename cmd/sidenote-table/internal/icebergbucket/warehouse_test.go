@@ -57,6 +57,8 @@ type warehouse struct {
 	// aroundCommit, if set, runs in place of the next commit. afterLoad, if set, runs after the next LoadTable.
 	aroundCommit func(commit func() error) error
 	afterLoad    func() error
+	// unreachableTable, if set, is a table whose commits time out.
+	unreachableTable []string
 	// accessKey, if set, is vended with each table.
 	accessKey string
 	listErr   error
@@ -109,6 +111,9 @@ func (w *warehouse) CommitTable(
 	requirements []icebergtable.Requirement, updates []icebergtable.Update,
 ) (metadata icebergtable.Metadata, location string, err error) {
 	w.commits.Add(1)
+	if slices.Equal(id, w.unreachableTable) {
+		return nil, "", errTimeout
+	}
 	if w.forgetsStatistics {
 		for file := range w.load(id).Metadata().Statistics() {
 			updates = append(slices.Clip(updates), icebergtable.NewRemoveStatisticsUpdate(file.SnapshotID))

@@ -59,14 +59,14 @@ func (b *Bucket) flush(ctx context.Context, uploads []*upload) error {
 	for _, u := range uploads {
 		byTable[u.name.CatalogTable()] = append(byTable[u.name.CatalogTable()], u)
 	}
-	var errs []error
-	for _, tableName := range slices.Sorted(maps.Keys(byTable)) {
-		err := b.flushTable(ctx, tableName, byTable[tableName])
-		if _, isCallersFault := table.AsUnreadable(err); isCallersFault || err != nil && ctx.Err() != nil {
+	tableNames := slices.Sorted(maps.Keys(byTable))
+	hasLargeUpload := func(tableName string) bool { return slices.ContainsFunc(byTable[tableName], (*upload).IsLarge) }
+	errs := objstore.RunUploads(ctx, maxConcurrentRequests, tableNames, hasLargeUpload, func(tableName string) error {
+		return b.flushTable(ctx, tableName, byTable[tableName])
+	})
+	for _, err := range errs {
+		if _, isCallersFault := table.AsUnreadable(err); isCallersFault || errors.Is(err, ctx.Err()) {
 			return err
-		}
-		if err != nil {
-			errs = append(errs, err)
 		}
 	}
 	if len(errs) > 1 {

@@ -47,8 +47,9 @@ func TestFlushCommitsOncePerTable(t *testing.T) {
 	add(strings.Replace(blockName(2), "risk", "sales", 1), "sold")
 	add(strings.Replace(blockName(3), "-21", "-22", 1), "three")
 
-	w.aroundCommit = func(func() error) error { return errTimeout }
+	w.unreachableTable = riskTable
 	wantError(t, bucket.Commit(t.Context(), change), table.ErrUnavailable)
+	w.unreachableTable = nil
 	if want := []string{"taken", "sold"}; !slices.Equal(stored, want) {
 		t.Errorf("got stored uploads %q, want %q", stored, want)
 	}
@@ -61,6 +62,24 @@ func TestFlushCommitsOncePerTable(t *testing.T) {
 	w.wantRequests("risk", "one three two")
 	w.wantRequests("sales", "one sold")
 	w.wantSummary(icebergtable.OpAppend, "3", "3")
+}
+
+func TestFlushWritesTablesInParallel(t *testing.T) {
+	w := newWarehouse(t)
+	s := w.startServer(t.TempDir(), 1)
+	teams := []string{"risk", "sales", "support"}
+	for _, team := range teams {
+		s.add(team, "for-"+team)
+	}
+	w.s3.AwaitParallel(int64(len(teams)))
+	s.flush()
+	// Each table uploads a block, a manifest and a manifest list, and reads that list.
+	if got, want := w.s3.Requests.Load(), int64(4*len(teams)); got != want {
+		t.Errorf("got %d requests, want %d", got, want)
+	}
+	for _, team := range teams {
+		w.wantRequests(team, "for-"+team)
+	}
 }
 
 // wantSummary checks the current snapshot of the table "risk".
