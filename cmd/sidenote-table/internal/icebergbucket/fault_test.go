@@ -69,7 +69,7 @@ func TestFaultStaysWithinItsTable(t *testing.T) {
 		{name: "corrupt manifest list", part: "/risk/metadata/snap-", content: "garbage", wantFile: "Iceberg table risk"},
 		{name: "missing metadata", part: "/risk/metadata/", wantFile: "Iceberg table risk"},
 		{name: "missing data file", part: "/risk/data/", wantFile: "/risk/data/00000-0-compacted.parquet"},
-		{name: "corrupt data file", part: "/risk/data/", content: "garbage", wantFile: "/risk."},
+		{name: "corrupt data file", part: "/risk/data/", content: "garbage", wantFile: "/risk/data/00000-0-compacted.parquet"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
