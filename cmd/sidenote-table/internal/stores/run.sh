@@ -3,14 +3,15 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Runs a command beside MinIO, Garage and Iceberg's REST fixture, and installs those unless they are there. Needs Linux,
-# Java, Maven and micromamba. The data and the logs stay in DIRECTORY/run until the next run.
+# Java, Maven and micromamba. The data and the logs stay in DIRECTORY/run until the next run. If STORES_KEEP names
+# a directory, they go there instead, and MinIO and the fixture resume with their data.
 #
 # Usage: run.sh DIRECTORY COMMAND...
 
 set -o errexit -o nounset -o pipefail
 
 readonly dir=${1:?Usage: run.sh DIRECTORY COMMAND...}
-readonly run=$dir/run
+readonly run=${STORES_KEEP:-$dir/run}
 export PATH=$dir/conda/bin:$PATH
 
 # The fixture listens on all addresses, so it gets a network namespace. The PID namespace ends every server at the end.
@@ -26,7 +27,8 @@ if (($$ != 1)); then
 fi
 shift
 ip link set lo up
-rm -rf "$run"
+[[ -n ${STORES_KEEP:-} ]] || rm -rf "$run"
+rm -rf "$run/garage"
 mkdir -p "$run"
 
 # Garage demands this form of a key, and MinIO takes any.
