@@ -22,6 +22,8 @@ The sidecar:
 The inference table:
   table    The table server's disk, CPU, memory and queries, against commit 6378fccb, and against ClickHouse and
            DuckDB, which it installs with pip. Needs 4 GB.
+  bucket   Wall time, CPU, requests and memory on MinIO at 30 ms a request, against commit 09cd32fb, and against Polars
+           and ClickHouse, which it installs with pip. Needs what make stores needs. FLAGS=-help lists its options.
   usage    The CPU time of a month's usage report, against DuckDB's, which it installs with pip.
   trino    A month's usage report on Trino, against the embedded engine. Needs what make trino needs, and 16 GB.
   phoenix  The time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
@@ -55,6 +57,12 @@ table)
   PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench
   go -C cmd/sidenote-table test -run='^$' -bench='Erase$' -benchtime=1x ./internal/cloudbucket
   go -C cmd/sidenote-table test -run='^$' -bench='Commit$' -benchtime=20x ./internal/icebergbucket
+  ;;
+bucket)
+  python3 -m venv bin/duckdb
+  bin/duckdb/bin/pip install --quiet polars==2.1.0 chdb==4.5.1 chdb-core==26.11.1
+  read -ra flags <<<"${FLAGS:-}"
+  PATH="$PWD/bin/duckdb/bin:$PATH" go run ./test/performance/tablebench bucket "${flags[@]}"
   ;;
 usage)
   python3 -m venv bin/duckdb

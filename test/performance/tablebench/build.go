@@ -27,14 +27,16 @@ const baselineCommit = "6378fccb"
 
 const generator = "./test/performance/tablebench/generate"
 
-// extractBaseline puts the baseline's tree into the directory $1, with the current generator.
-const extractBaseline = `mkdir -p "$1" && git archive ` + baselineCommit + ` | tar -x -C "$1" && ` +
+// extractBaseline puts the tree of the commit $2 into the directory $1, with the current generator.
+const extractBaseline = `mkdir -p "$1" && git archive "$2" | tar -x -C "$1" && ` +
 	`cp ` + generator + `/*.go "$1"/` + generator
 
 // build is the programs sidenote, agent and generate of one tree.
 type build struct {
 	name   string
 	binDir string
+	// serverPath is the program that runs the table server: sidenote, or sidenote-table for a bucket.
+	serverPath string
 }
 
 // compile builds the programs below dir.
@@ -42,16 +44,32 @@ func (b *build) compile(ctx context.Context, dir string) (err error) {
 	if b.binDir, err = filepath.Abs(filepath.Join(dir, "bin", b.name)); err != nil {
 		return err
 	}
+	b.serverPath = b.program("sidenote")
 	source := "."
 	if b.name == baseline {
 		source = filepath.Join(dir, "source")
 		defer os.RemoveAll(source)
-		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source); err != nil {
+		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source, baselineCommit); err != nil {
 			return err
 		}
 	}
 	_, _, err = execute(ctx, "env", "CGO_ENABLED=0", "go", "-C", source, "build", "-trimpath", "-buildvcs=false",
 		"-o", b.binDir+"/", "./cmd/sidenote", "./cmd/agent", generator)
+	return err
+}
+
+// compileTableServer builds only sidenote-table, below the absolute path dir.
+func (b *build) compileTableServer(ctx context.Context, dir string) error {
+	b.serverPath = filepath.Join(dir, "bin", b.name, "sidenote-table")
+	source := "."
+	if b.name == baseline {
+		source = filepath.Join(dir, "source")
+		defer os.RemoveAll(source)
+		if _, _, err := execute(ctx, "sh", "-c", extractBaseline, "sh", source, bucketBaselineCommit); err != nil {
+			return err
+		}
+	}
+	_, _, err := execute(ctx, "go", "-C", filepath.Join(source, tableModule), "build", "-o", b.serverPath, ".")
 	return err
 }
 

@@ -11,6 +11,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // The speed of a machine drifts, so the builds take turns at each workload, and a figure is the median of the rounds.
 //
+// "tablebench bucket" measures the table in MinIO behind a delay instead. It has its own flags and its own baseline.
+//
 // Run it from the root of a clone that has the baseline commit. It requires Linux. The data should be on a real disk.
 package main
 
@@ -99,7 +101,13 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, opts); err != nil {
+	var err error
+	if flag.Arg(0) == "bucket" {
+		err = runBucketSuite(ctx, flag.Args()[1:])
+	} else {
+		err = run(ctx, opts)
+	}
+	if err != nil {
 		log.Fatal(err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
 const (
@@ -108,9 +109,9 @@ func (b *bench) findRows(ctx context.Context, s *server, want int, condition str
 }
 
 // personCondition selects a user who has personRows rows in the month.
-func (b *bench) personCondition() string {
+func personCondition(month traffic.Chats, corpus *traffic.Corpus) string {
 	rows := map[string]int{}
-	for x := range b.month().Exchanges(b.corpus) {
+	for x := range month.Exchanges(corpus) {
 		rows[x.UserID]++
 	}
 	maps.DeleteFunc(rows, func(_ string, count int) bool { return count != personRows })
@@ -123,11 +124,12 @@ func (b *bench) measureSearch(ctx context.Context) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	person := personCondition(b.month(), b.corpus)
 	result := figures{searchFiles: float64(len(parquetFiles(dir)))}
 	for name, search := range map[string]struct {
 		condition string
 		rows      int
-	}{searchWord: {absentWord, 0}, searchID: {"id=absent", 0}, searchUser: {b.personCondition(), personRows}} {
+	}{searchWord: {absentWord, 0}, searchID: {"id=absent", 0}, searchUser: {person, personRows}} {
 		used, err := b.measureQuery(ctx, dir, func(s *server) error {
 			return b.findRows(ctx, s, search.rows, search.condition)
 		})
@@ -163,7 +165,7 @@ func (b *bench) measureErase(ctx context.Context) (figures, error) {
 	days := int(month.End().Sub(month.Start) / day)
 	until := "--until=" + month.Start.Add(month.End().Sub(month.Start)/10).Format(time.RFC3339)
 
-	person, err := b.erase(ctx, days, personRows, b.personCondition())
+	person, err := b.erase(ctx, days, personRows, personCondition(month, b.corpus))
 	if err != nil {
 		return nil, err
 	}

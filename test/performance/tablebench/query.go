@@ -220,7 +220,7 @@ func linkYear(ctx context.Context, source, dir string) error {
 	for i := range 365 {
 		last := len(days) - 1
 		link := dayDir(requestsDir(dir), firstDay.AddDate(0, 0, last-i))
-		if _, _, err := execute(ctx, "cp", "-Rl", days[last-i%len(days)], link); err != nil {
+		if err := linkTree(ctx, days[last-i%len(days)], link); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,8 @@ import (
 
 const (
 	pollInterval = 20 * time.Millisecond
+	// quietTime is how long a server must rest to count as idle.
+	quietTime = 3 * time.Second
 	// maxWait bounds every request and every wait for a server.
 	maxWait = 15 * time.Minute
 )
@@ -56,7 +58,7 @@ func (b *build) withServer(ctx context.Context, dir string, use func(*server) er
 		"table", "--dir", dir, "--listen", addresses[0], "--ui-address", addresses[1], "--ui-token=false",
 		"--team-by", traffic.TeamBy, "--drift-interval=0",
 	}
-	cmd := exec.CommandContext(ctx, b.program("sidenote"), append(args, flags...)...)
+	cmd := exec.CommandContext(ctx, b.serverPath, append(args, flags...)...)
 	var logs bytes.Buffer
 	cmd.Stderr = &logs
 	if err := cmd.Start(); err != nil {
@@ -110,7 +112,7 @@ func (s *server) waitUntilReady(ctx context.Context) error {
 
 // waitUntilIdle waits for the end of background work, such as a compaction.
 func (s *server) waitUntilIdle(ctx context.Context) error {
-	const quietTime, maxIdleCPU = 3 * time.Second, 5 * time.Millisecond
+	const maxIdleCPU = 5 * time.Millisecond
 	return poll(ctx, func() bool {
 		before := s.cpuTime()
 		time.Sleep(quietTime)
