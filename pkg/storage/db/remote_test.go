@@ -182,6 +182,8 @@ func TestStaleListingChangesNoAnswer(t *testing.T) {
 	checkRows("with the inputs of a merge in the cache", reader, 4)
 	reader.caches.chunks.Purge()
 	reader.caches.blocks.Purge()
+	reader.caches.summaries.Purge()
+	checkCount(t, "with only their names in the cache", reader, table.Filter{}, 4)
 	checkRows("with only their names in the cache", reader, 4)
 	if files, err := writer.exchanges.files.listBlocks(t.Context(), allTimes); len(files) != 1 || err != nil {
 		t.Errorf("got %d files, %v, want the merged one", len(files), err)
@@ -194,4 +196,21 @@ func TestStaleListingChangesNoAnswer(t *testing.T) {
 		t.Errorf("got %d cached bytes after the journal has shown an erasure, want none", got)
 	}
 	checkRows("after an erasure", reader, 2)
+}
+
+func TestOnlyQueriesUseCachedListings(t *testing.T) {
+	dir := t.TempDir()
+	writer := openTable(t, Options{Dir: t.TempDir(), Bucket: newRemoteDirectory(dir), Now: atNoon, Servers: 2})
+	reader := openTable(t, Options{Dir: t.TempDir(), Bucket: newRemoteDirectory(dir), Now: atNoon, Servers: 2, Shard: 1})
+	checkCount(t, "at first", reader, table.Filter{}, 0)
+	flushEach(t, writer, 1)
+	checkCount(t, "with a stale listing", reader, table.Filter{}, 0)
+
+	if files, err := reader.exchanges.files.listBlocks(t.Context(), allTimes); len(files) != 1 || err != nil {
+		t.Errorf("got %d files, %v, want the new one", len(files), err)
+	}
+	release, err := reader.HoldScores(t.Context())
+	check(t, err)
+	defer release()
+	checkCount(t, "once an erasure has begun", reader, table.Filter{}, 1)
 }

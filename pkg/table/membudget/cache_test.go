@@ -37,7 +37,8 @@ func TestCacheHitsDuringLongScans(t *testing.T) {
 			pause                 time.Duration
 			first, last, wantHits int
 		}{
-			{name: "fill the cache", first: 1, last: 100},
+			{name: "fill half of the cache", first: 1, last: 50},
+			{name: "fill the rest, much later", pause: time.Hour, first: 51, last: 100},
 			{name: "again", pause: time.Hour, first: 1, last: 100, wantHits: 100},
 			{name: "ten times the cache", first: 1, last: 1000, wantHits: 100},
 			{name: "again", first: 1, last: 1000, wantHits: 50},
