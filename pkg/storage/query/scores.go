@@ -71,12 +71,30 @@ func (j *scoreJoin) addScores(ctx context.Context, requiresScore bool) error {
 		if err != nil {
 			return err
 		}
+		if len(sources) > 0 && requiresScore {
+			// Other queries read the scores of only their few matches. After compaction, there is mostly one source.
+			partition.Download = joinDownloads(partition.Download, sources[0].Download)
+		}
 		if len(sources) > 0 || !requiresScore {
 			joined = append(joined, j.join(partition, sources))
 		}
 	}
 	j.plan.partitions = joined
 	return nil
+}
+
+// joinDownloads adds the download of some scores to that of their exchanges. Either may be nil.
+func joinDownloads(exchanges, scores *Download) *Download {
+	if exchanges == nil || scores == nil {
+		return exchanges
+	}
+	run := func(ctx context.Context, conversationIDs []string) {
+		exchanges.Run(ctx, conversationIDs)
+		if conversationIDs == nil {
+			scores.Run(ctx, nil)
+		}
+	}
+	return &Download{Bytes: exchanges.Bytes + scores.Bytes, Run: run}
 }
 
 // findSources returns the partitions that can have scores for a partition of exchanges.
