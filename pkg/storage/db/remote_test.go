@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -213,4 +214,10 @@ func TestOnlyQueriesUseCachedListings(t *testing.T) {
 	check(t, err)
 	defer release()
 	checkCount(t, "once an erasure has begun", reader, table.Filter{}, 1)
+}
+
+func TestFileOfAnotherTeamIsDownloadedAhead(t *testing.T) {
+	if isolate(query.Partition{Download: new(query.Download)}, nil).Download == nil {
+		t.Error("got no download, want that of the file")
+	}
 }

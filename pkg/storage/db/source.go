@@ -181,7 +181,7 @@ func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partit
 		return rows, release, nil
 	}
 	// Omit the cache key, or another team's query could get the empty result.
-	return query.Partition{Name: partition.Name, Times: partition.Times, Open: open}
+	return query.Partition{Name: partition.Name, Times: partition.Times, Open: open, Download: partition.Download}
 }
 
 func (s *source) mayContain(ctx context.Context, f file, conversationIDs []string) (bool, error) {
