@@ -16,23 +16,22 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-// These are the caches' shares of the memory for caches, which is 200 MiB by default. Each has its own share, so that the
+// These are the caches' shares of the memory for caches, which is 300 MiB by default. Each has its own share, so that the
 // chunks of a scan do not push out the much smaller indexes, which save as many requests.
 const (
-	listingsShare  = 0.08
-	chunksShare    = 0.30
-	blocksShare    = 0.15
-	summariesShare = 0.47
-	// readOnlyBlocksShare replaces blocksShare in a CLI command, which seldom rereads a block.
-	readOnlyBlocksShare = 0.04
+	listingsShare  = 0.06
+	tailsShare     = 0.08
+	chunksShare    = 0.43
+	blocksShare    = 0.06
+	summariesShare = 0.37
 )
 
 // caches holds what a table has read from its bucket, for exchanges and scores alike. Except for the listings, each key
 // includes the version of a file, so no entry ever becomes wrong. It is safe for concurrent use.
 type caches struct {
 	listings *objstore.ListingCache
-	// chunks holds the bytes of remote files.
-	chunks *membudget.Cache
+	// tails and chunks hold the bytes of remote files: see [objstore.Chunked].
+	tails, chunks *membudget.Cache
 	// blocks holds open files with their decoded footers.
 	blocks *membudget.Cache
 	// summaries holds what lets a query skip a file: its index, its conversation filter, and partial results.
@@ -47,10 +46,11 @@ type (
 	conversationFilterKey objstore.Object
 )
 
-func newCaches(options *Options, blocksShare float64) *caches {
+func newCaches(options *Options) *caches {
 	budget := options.Budget
 	return &caches{
 		listings:  objstore.NewListingCache(budget.NewCache(listingsShare), options.Now),
+		tails:     budget.NewCache(tailsShare),
 		chunks:    budget.NewCache(chunksShare),
 		blocks:    budget.NewCache(blocksShare),
 		summaries: budget.NewCache(summariesShare),
@@ -61,6 +61,7 @@ func newCaches(options *Options, blocksShare float64) *caches {
 // query cannot copy old data into a cache that is already empty.
 func (c *caches) purge() {
 	c.listings.Invalidate()
+	c.tails.Purge()
 	c.chunks.Purge()
 	c.blocks.Purge()
 	c.summaries.Purge()

@@ -60,7 +60,7 @@ func Open(options Options) (*DB, error) {
 	}
 	options.applyDefaults()
 	db := &DB{options: options, journal: &journal{Journal: options.Bucket.Journal()}}
-	db.caches = newCaches(&options, blocksShare)
+	db.caches = newCaches(&options)
 	db.removals = newRemovalLog(db.journal)
 	db.removals.onForeignRemoval = db.purgeCaches
 	db.tombstones = newTombstoneStore(&db.options, db.journal)

@@ -30,8 +30,8 @@ const (
 	maxEraseAttempts = 5
 	// maxParallelFiles is how many files an erasure searches at once, to hide the latency of a bucket.
 	maxParallelFiles = 96
-	// maxOpenChunkBytes keeps the chunks that those files are reading within the cache. That limits large files to 24.
-	maxOpenChunkBytes = 24 << 20
+	// maxOpenChunkBytes keeps the chunks that those files are reading within the cache. That limits large files to 32.
+	maxOpenChunkBytes = 32 << 20
 
 	// Concurrent searches of files share maxSearchBytes of memory. Each reserves searchBytesPerRow for its row numbers. A
 	// text search adds textSearchBytes for one page of bodies, compressed and decompressed.

@@ -61,13 +61,13 @@ type fileStore struct {
 }
 
 func newFileStore(bucket objstore.Bucket, caches *caches) *fileStore {
-	shared := objstore.Chunked{Bucket: bucket, Cache: caches.chunks, IsShared: true}
+	shared := objstore.Chunked{Bucket: bucket, Chunks: caches.chunks, Tails: caches.tails}
 	return &fileStore{bucket: bucket, caches: caches, cached: cachedBucket{Chunked: shared, caches: caches}}
 }
 
 // openFresh opens a file without using anything that was read before. The caller must close the block.
 func (s *fileStore) openFresh(ctx context.Context, f file) (*block.Block, error) {
-	return block.Open(ctx, objstore.Chunked{Bucket: s.bucket, Cache: s.caches.chunks}, f.object)
+	return block.Open(ctx, objstore.Chunked{Bucket: s.bucket, Chunks: s.caches.chunks}, f.object)
 }
 
 // invalidate makes the next listing show what other processes have changed, also for a query.

@@ -47,7 +47,7 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 	options := Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}}
 	options.applyDefaults()
 
-	caches := newCaches(&options, readOnlyBlocksShare)
+	caches := newCaches(&options)
 	r := &Reader{files: newFileStore(options.Bucket, caches)}
 	r.scores = &Reader{files: newFileStore(options.Bucket.Scores(), caches)}
 	saved := new(stateFile)

@@ -79,7 +79,7 @@ func TestIndexIsDownloadedOnce(t *testing.T) {
 
 	for _, id := range []string{"first", "second"} {
 		checkCount(t, id, db, table.Filter{IDs: []string{id}}, 0)
-		db.caches.chunks.Purge()
+		db.caches.tails.Purge()
 		db.caches.blocks.Purge()
 	}
 	if downloads, listings := bucket.downloads.Load(), bucket.listings.Load(); downloads != files || listings != 1 {
@@ -145,7 +145,7 @@ func TestDownloadDuringAnErasureIsNotCached(t *testing.T) {
 	_, err := table.Count(t.Context(), db, oddUser)
 	check(t, err)
 
-	if got := db.caches.chunks.SizeBytes() + db.caches.blocks.SizeBytes() + db.caches.summaries.SizeBytes(); got != 0 {
+	if got := db.caches.tails.SizeBytes() + db.caches.blocks.SizeBytes() + db.caches.summaries.SizeBytes(); got != 0 {
 		t.Errorf("got %d cached bytes, want none", got)
 	}
 	checkCount(t, "after the erasure", db, table.Filter{}, 0)
@@ -181,7 +181,7 @@ func TestStaleListingChangesNoAnswer(t *testing.T) {
 
 	check(t, writer.Compact(t.Context()))
 	checkRows("with the inputs of a merge in the cache", reader, 4)
-	reader.caches.chunks.Purge()
+	reader.caches.tails.Purge()
 	reader.caches.blocks.Purge()
 	reader.caches.summaries.Purge()
 	checkCount(t, "with only their names in the cache", reader, table.Filter{}, 4)
@@ -193,7 +193,7 @@ func TestStaleListingChangesNoAnswer(t *testing.T) {
 	_, err := writer.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
 	check(t, err)
 	check(t, reader.importJournal(t.Context()))
-	if got := reader.caches.chunks.SizeBytes(); got != 0 {
+	if got := reader.caches.tails.SizeBytes(); got != 0 {
 		t.Errorf("got %d cached bytes after the journal has shown an erasure, want none", got)
 	}
 	checkRows("after an erasure", reader, 2)

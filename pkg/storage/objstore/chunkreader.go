@@ -19,10 +19,12 @@ const ChunkBytes = 1 << 20
 // Chunked is a [Bucket] whose readers download remote objects in chunks, and keep those in a cache.
 type Chunked struct {
 	Bucket
-	Cache *membudget.Cache
-	// IsShared lets all readers of an object use the same chunks. Open can then succeed for a version that no longer exists,
-	// which only a query may accept. Otherwise each reader downloads its own chunks, and drops them when it is closed.
-	IsShared bool
+	Chunks *membudget.Cache
+	// Tails holds the chunk that Open fetches. A scan needs little else, and only briefly, so it fills only this small cache.
+	//
+	// With Tails, all readers of an object use the same chunks, and Open can succeed for a version that no longer exists,
+	// which only a query may accept. If Tails is nil, each reader downloads its own chunks, and drops them at Close.
+	Tails *membudget.Cache
 }
 
 // IsRemote reports whether an object is read in chunks.
@@ -36,11 +38,12 @@ func (c Chunked) Open(ctx context.Context, object Object) (Reader, error) {
 	if !c.IsRemote(object) {
 		return c.Bucket.Open(ctx, object)
 	}
-	r := &chunkReader{remote: c.Bucket.(Remote), cache: c.Cache, object: object}
-	if !c.IsShared {
+	r := &chunkReader{bucket: c, object: object}
+	if c.Tails == nil {
 		r.owner = r
+		r.bucket.Tails = c.Chunks
 	}
-	if _, err := r.chunk(ctx, object.Size); err != nil {
+	if _, err := r.chunk(ctx, object.Size, r.bucket.Tails); err != nil {
 		return nil, err
 	}
 	return r, nil
@@ -48,8 +51,7 @@ func (c Chunked) Open(ctx context.Context, object Object) (Reader, error) {
 
 // chunkReader counts chunks from the end of its object, so that one request gets a file's footer and index.
 type chunkReader struct {
-	remote Remote
-	cache  *membudget.Cache
+	bucket Chunked
 	object Object
 	// owner is the reader itself if no other may use its chunks.
 	owner *chunkReader
@@ -65,7 +67,7 @@ func (r *chunkReader) Size() int64 { return r.object.Size }
 
 func (r *chunkReader) Close() error {
 	for end := r.Size(); end > 0 && r.owner != nil; end -= ChunkBytes {
-		r.cache.Remove(chunkKey{r.object, r.owner, end})
+		r.bucket.Chunks.Remove(chunkKey{r.object, r.owner, end})
 	}
 	return nil
 }
@@ -83,7 +85,7 @@ func (r *chunkReader) ReadAt(buffer []byte, offset int64) (int, error) {
 		laterChunks := (r.Size() - 1 - position) / ChunkBytes
 		end := r.Size() - laterChunks*ChunkBytes
 		// The bucket sets a deadline.
-		chunk, err := r.chunk(context.Background(), end)
+		chunk, err := r.chunk(context.Background(), end, r.bucket.Chunks)
 		if err != nil {
 			return n, err
 		}
@@ -93,11 +95,17 @@ func (r *chunkReader) ReadAt(buffer []byte, offset int64) (int, error) {
 	return n, nil
 }
 
-// chunk returns the chunk that ends before an offset.
-func (r *chunkReader) chunk(ctx context.Context, end int64) ([]byte, error) {
-	return membudget.Load(ctx, r.cache, chunkKey{r.object, r.owner, end}, func() ([]byte, int64, error) {
+// chunk returns the chunk that ends before an offset. If no cache holds the chunk, it is downloaded into target.
+func (r *chunkReader) chunk(ctx context.Context, end int64, target *membudget.Cache) ([]byte, error) {
+	var key any = chunkKey{r.object, r.owner, end}
+	for _, cache := range []*membudget.Cache{r.bucket.Tails, r.bucket.Chunks} {
+		if chunk, isCached := cache.Get(key); isCached {
+			return chunk.([]byte), nil
+		}
+	}
+	return membudget.Load(ctx, target, key, func() ([]byte, int64, error) {
 		length := min(end, ChunkBytes)
 		chunk := make([]byte, length)
-		return chunk, length, r.remote.Download(ctx, r.object, end-length, chunk)
+		return chunk, length, r.bucket.Bucket.(Remote).Download(ctx, r.object, end-length, chunk)
 	})
 }

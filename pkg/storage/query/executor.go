@@ -55,7 +55,7 @@ type Executor struct {
 
 var _ table.Querier = (*Executor)(nil)
 
-// NewExecutor returns an executor that reads source, with a cache of 16 MiB.
+// NewExecutor returns an executor that reads source, with a cache of 24 MiB.
 func NewExecutor(source Source) *Executor {
 	cache := membudget.New(32<<20, nil).NewCache(1)
 	return &Executor{MaxAggregationBytes: maxAggregationBytes, Cache: cache, source: source}

@@ -15,7 +15,7 @@ import (
 // A query downloads up to maxPrefetches partitions and maxPrefetchBytes ahead of the few partitions that it reads.
 const (
 	maxPrefetches    = 96
-	maxPrefetchBytes = 16 << 20
+	maxPrefetchBytes = 8 << 20
 )
 
 // prefetcher hides the latency of a bucket from one plan. It is safe for concurrent use.

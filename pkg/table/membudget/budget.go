@@ -310,7 +310,7 @@ func (b *Budget) findDeadlock() *Lease {
 
 // cacheLimit returns the memory for all caches together.
 func (b *Budget) cacheLimit() int64 {
-	return min(b.sizeBytes/2, b.sizeBytes-b.used.total)
+	return min(b.sizeBytes/4*3, b.sizeBytes-b.used.total)
 }
 
 func (b *Budget) charge(l *Lease, bytes int64) {

@@ -74,8 +74,8 @@ func discard(value any) {
 	}
 }
 
-// NewCache returns a cache with a share of the memory for caches, which is the free part of the budget, up to half of
-// the budget. The shares of a budget's caches must not add up to more than 1. A nil Budget counts as [DefaultBytes].
+// NewCache returns a cache with a share of the memory for caches. That memory is the free part of the budget, up to three
+// quarters. The shares of a budget's caches must not add up to more than 1. A nil Budget counts as [DefaultBytes].
 func (b *Budget) NewCache(share float64) *Cache {
 	if b == nil {
 		b = New(DefaultBytes, nil)

@@ -31,7 +31,7 @@ func scan(t *testing.T, cache *membudget.Cache, first, last int) (hits int) {
 
 func TestCacheHitsDuringLongScans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cache := membudget.New(200<<20, nil).NewCache(1)
+		cache := membudget.New(400<<20, nil).NewCache(1.0 / 3)
 		for _, step := range []struct {
 			name                  string
 			pause                 time.Duration
@@ -74,8 +74,8 @@ func TestCachesGiveWay(t *testing.T) {
 		t.Errorf("beside the request: got %d bytes at once and %d MiB later, want the 30 MiB that are free", got, fill())
 	}
 	lease.Close()
-	if got := fill(); got != 100 {
-		t.Errorf("after the request: got %d MiB, want 100", got)
+	if got := fill(); got != 150 {
+		t.Errorf("after the request: got %d MiB, want 150", got)
 	}
 }
 

@@ -93,15 +93,17 @@ func TestListHasAllPages(t *testing.T) {
 
 func TestReadsAreChunkedAndCached(t *testing.T) {
 	server := s3test.Start(t)
-	bucket := objstore.Chunked{Bucket: openBucket(t, server.URL()), Cache: membudget.New(1<<30, nil).NewCache(1)}
+	budget := membudget.New(1<<30, nil)
+	tails := budget.NewCache(0.5)
+	bucket := objstore.Chunked{Bucket: openBucket(t, server.URL()), Chunks: budget.NewCache(0.5)}
 	content := randomBytes(5 << 19)
 	object := create(t, bucket, name, content)
 
 	for _, step := range []struct {
-		isShared     bool
+		tails        *membudget.Cache
 		wantRequests int64
-	}{{false, 3}, {true, 3}, {true, 0}, {false, 3}} {
-		bucket.IsShared = step.isShared
+	}{{nil, 3}, {tails, 3}, {tails, 0}, {nil, 3}} {
+		bucket.Tails = step.tails
 		before := server.Requests.Load()
 		if !bytes.Equal(objstoretest.MustRead(t, bucket, object), content) {
 			t.Error("got other content than was written")
@@ -110,8 +112,8 @@ func TestReadsAreChunkedAndCached(t *testing.T) {
 			t.Errorf("%+v: got %d requests", step, got)
 		}
 	}
-	if got := bucket.Cache.SizeBytes(); got > 3<<20 {
-		t.Errorf("got %d cached bytes, want only the shared chunks", got)
+	if got := bucket.Chunks.SizeBytes(); got > 2<<20 {
+		t.Errorf("got %d cached bytes, want only the shared chunks, without the tail", got)
 	}
 }
 
