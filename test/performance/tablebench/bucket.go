@@ -36,7 +36,7 @@ const (
 	minioAddress, slowMinioAddress     = "127.0.0.1:9000", "127.0.0.1:9100"
 	catalogAddress, slowCatalogAddress = "127.0.0.1:8181", "127.0.0.1:8281"
 
-	quickTasks = "search,lookup,usage,erase,catalog,directory,flush"
+	quickTasks = "search,lookup,usage,moving,erase,catalog,directory,flush"
 	slowTasks  = "memory,live,score,idle,drift,year,peers"
 )
 

@@ -37,6 +37,9 @@ var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 	"usage": func(t *bucketTurn, ctx context.Context) error {
 		return t.serve(ctx, t.monthInBucket, t.usagePage("first Usage"), t.usagePage("Usage again"))
 	},
+	"moving": func(t *bucketTurn, ctx context.Context) error {
+		return t.serve(ctx, t.monthInBucket, movingUsagePage("first Usage"), movingUsagePage("Usage again"))
+	},
 	"catalog": func(t *bucketTurn, ctx context.Context) error {
 		return t.serve(ctx, t.monthInCatalog, t.firstSearch(), t.secondSearch())
 	},
@@ -119,6 +122,14 @@ func (t *bucketTurn) usagePage(name string) step {
 			return "", fmt.Errorf("the page lacks its chart or its total, and ends in %q", text[max(len(text)-300, 0):])
 		}
 		return text, nil
+	}}
+}
+
+// movingUsagePage asks for a period whose start moves through the files of a day, so its answers cannot be compared.
+func movingUsagePage(name string) step {
+	return step{name, func(ctx context.Context, s *server) (string, error) {
+		_, err := get(ctx, s.uiURL+"/usage?since=29d")
+		return "", err
 	}}
 }
 
