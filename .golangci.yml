@@ -46,29 +46,35 @@ linters:
           list-mode: lax
           files: ["**/pkg/{internal,logger,network,payload}/**", "!$test", "!**/pkg/**/*test/*.go"]
           allow:
+            - &cloudevent github.com/sidenote-dev/sidenote/pkg/cloudevent
             - &internal github.com/sidenote-dev/sidenote/pkg/internal
             - &logger github.com/sidenote-dev/sidenote/pkg/logger
             - &network github.com/sidenote-dev/sidenote/pkg/network
             - &payload github.com/sidenote-dev/sidenote/pkg/payload
           deny: &other-folders
             - {pkg: github.com/sidenote-dev/sidenote/, desc: imports point one way}
+        # Subscribers import the event contract, so it brings no dependency.
+        cloudevent:
+          list-mode: strict
+          files: ["**/pkg/cloudevent/**", "!$test"]
+          allow: [$gostd]
         agent:
           list-mode: lax
           files: ["**/pkg/agent/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/agent,
             github.com/sidenote-dev/sidenote/pkg/apis/bindings$]
           deny: *other-folders
         apis:
           list-mode: lax
           files: ["**/pkg/apis/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/apis]
           deny: *other-folders
         inject:
           list-mode: lax
           files: ["**/pkg/inject/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject]
@@ -76,7 +82,7 @@ linters:
         webhook:
           list-mode: lax
           files: ["**/pkg/webhook/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject]
@@ -84,7 +90,7 @@ linters:
         reconciler:
           list-mode: lax
           files: ["**/pkg/reconciler/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/apis,
             github.com/sidenote-dev/sidenote/pkg/client,
             github.com/sidenote-dev/sidenote/pkg/inject,
@@ -93,27 +99,27 @@ linters:
         table:
           list-mode: lax
           files: ["**/pkg/table/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/table]
           deny: *other-folders
         storage:
           list-mode: lax
           files: ["**/pkg/storage/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/storage,
             github.com/sidenote-dev/sidenote/pkg/table]
           deny: *other-folders
         analysis:
           list-mode: lax
           files: ["**/pkg/analysis/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/analysis,
             github.com/sidenote-dev/sidenote/pkg/table]
           deny: *other-folders
         server:
           list-mode: lax
           files: ["**/pkg/server/**", "!$test", "!**/pkg/**/*test/*.go"]
-          allow: [*internal, *logger, *network, *payload,
+          allow: [*cloudevent, *internal, *logger, *network, *payload,
             github.com/sidenote-dev/sidenote/pkg/analysis,
             github.com/sidenote-dev/sidenote/pkg/server,
             github.com/sidenote-dev/sidenote/pkg/storage,

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -125,18 +126,18 @@ func (m Metadata) Attributes() iter.Seq2[string, string] {
 			name, value string
 			applies     bool
 		}{
-			{"genaioperation", string(m.Operation), isLLM},
-			{"genairequestmodel", m.RequestModel, isLLM || m.Protocol == ProtocolGeneric},
-			{"genairesponsemodel", m.ResponseModel, isLLM},
-			{"genaifinishreasons", strings.Join(m.FinishReasons, ","), true},
-			{"genaiinputtokens", formatCount(m.Usage.InputTokens), isLLM},
-			{"genaicachedtokens", formatCount(m.Usage.CachedTokens), isLLM},
-			{"genaicachewritetokens", formatCount(m.Usage.CacheWriteTokens), isLLM},
-			{"genaioutputtokens", formatCount(m.Usage.OutputTokens), isLLM},
-			{"genaireasoningtokens", formatCount(m.Usage.ReasoningTokens), isLLM},
-			{"genaierrortype", m.ErrorType, isLLM},
-			{"mcpmethod", m.MCPMethod, true},
-			{"genaitool", m.ToolName, true},
+			{cloudevent.GenAIOperation, string(m.Operation), isLLM},
+			{cloudevent.GenAIRequestModel, m.RequestModel, isLLM || m.Protocol == ProtocolGeneric},
+			{cloudevent.GenAIResponseModel, m.ResponseModel, isLLM},
+			{cloudevent.GenAIFinishReasons, strings.Join(m.FinishReasons, ","), true},
+			{cloudevent.GenAIInputTokens, formatCount(m.Usage.InputTokens), isLLM},
+			{cloudevent.GenAICachedTokens, formatCount(m.Usage.CachedTokens), isLLM},
+			{cloudevent.GenAICacheWriteTokens, formatCount(m.Usage.CacheWriteTokens), isLLM},
+			{cloudevent.GenAIOutputTokens, formatCount(m.Usage.OutputTokens), isLLM},
+			{cloudevent.GenAIReasoningTokens, formatCount(m.Usage.ReasoningTokens), isLLM},
+			{cloudevent.GenAIErrorType, m.ErrorType, isLLM},
+			{cloudevent.MCPMethod, m.MCPMethod, true},
+			{cloudevent.GenAITool, m.ToolName, true},
 		}
 		for _, attribute := range attributes {
 			if attribute.applies && attribute.value != "" && !yield(attribute.name, attribute.value) {

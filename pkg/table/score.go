@@ -17,11 +17,13 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 )
 
 const (
 	// ScoreEventType is the type of the CloudEvent whose data is a [Score].
-	ScoreEventType = "io.kubeflow.serving.inference.score"
+	ScoreEventType = cloudevent.TypeScore
 	// ScorePrefix begins the name of the [Field] for a score, as in score.helpful.
 	ScorePrefix = "score."
 	// ScoreScale is the unit of a score in a [Sum]: a value of 0.5 adds 500,000.

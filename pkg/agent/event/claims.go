@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -16,10 +17,10 @@ import (
 // KeepClaims returns withoutData, which is the result of OmitData for original, with the user and the session that the
 // body of a request names. original may come from the spool.
 func (b *Builder) KeepClaims(original, withoutData *Event) *Event {
-	if original.Type() != typePrefix+kindRequest {
+	if original.Type() != cloudevent.TypeRequest {
 		return withoutData
 	}
-	method, _ := extensions(original)["httpmethod"].(string)
+	method, _ := extensions(original)[cloudevent.HTTPMethod].(string)
 	body := payload.Body{ContentType: original.DataContentType(), Data: original.Data()}
 	decoder := payload.Detect(payload.Request{Method: method, Path: original.Subject(), Body: body})
 	return b.withClaims(withoutData, decoder.RequestClaims(body))
@@ -33,7 +34,7 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	var attributes []Attribute
 	var omitted []string
 	for name, value := range Attributes(e) {
-		if name == metadata.OmittedAttributes {
+		if name == cloudevent.OmittedAttributes {
 			omitted = strings.Split(value, ",")
 		} else {
 			attributes = append(attributes, Attribute{Name: name, Value: value})
@@ -41,7 +42,7 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	}
 
 	fields := url.Values{}
-	for name, claim := range map[string]payload.Claim{metadata.UserID: claims.User, metadata.SessionID: claims.Session} {
+	for name, claim := range map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session} {
 		_, isSet := extensions(e)[name]
 		_, isDenied := b.deniedValues.Match(claim.Value)
 		switch {
@@ -54,7 +55,7 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 			fields.Set(name, claim.Field)
 		}
 	}
-	attributes = appendAttribute(attributes, metadata.BodyAttributes, fields.Encode())
+	attributes = appendAttribute(attributes, cloudevent.BodyAttributes, fields.Encode())
 	return New(b.limitAttributes(attributes, omitted, ""), "", nil)
 }
 

@@ -24,6 +24,7 @@ import (
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
@@ -41,11 +42,11 @@ var forceStructured = map[string]string{"team": "東京"}
 // newEvent returns a valid event with additional or overridden attributes.
 func newEvent(overrides map[string]string, contentType, data string) *event.Event {
 	values := map[string]string{
-		"id":                "1-request",
-		"source":            "churn",
-		"type":              "x.request",
-		"time":              "2026-11-22T20:01:02.241108798Z",
-		event.HopsAttribute: "2",
+		"id":                 "1-request",
+		"source":             "churn",
+		"type":               "x.request",
+		"time":               "2026-11-22T20:01:02.241108798Z",
+		cloudevent.AgentHops: "2",
 	}
 	maps.Copy(values, overrides)
 

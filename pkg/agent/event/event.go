@@ -13,6 +13,8 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 )
 
 // Event is the CloudEvents SDK's event. All extension values are strings, including numbers.
@@ -28,16 +30,11 @@ type Attribute struct {
 }
 
 const (
-	// HopsAttribute is the extension that counts the chain of events that caused an exchange. It breaks event loops.
-	HopsAttribute = "agenthops"
-	// HopsHeader is the HTTP header for HopsAttribute. It is sent in both content modes.
+	// HopsHeader is the HTTP header for cloudevent.AgentHops. It is sent in both content modes.
 	HopsHeader = "Ce-Agenthops"
-	// ChainAttribute is the extension that lists a token for each agent in that chain. It detects event loops.
-	ChainAttribute = "agentchain"
-	// ChainHeader is the HTTP header for ChainAttribute. It is sent in both content modes.
+	// ChainHeader is the HTTP header for cloudevent.AgentChain. It is sent in both content modes.
 	ChainHeader = "Ce-Agentchain"
 
-	sequenceAttribute = "agentsequence"
 	// sequencePadding pads sequence numbers to 12 digits.
 	sequencePadding = "000000000000"
 )
@@ -55,16 +52,16 @@ func New(attributes []Attribute, dataContentType string, data []byte) *Event {
 
 	for _, attribute := range attributes {
 		switch attribute.Name {
-		case "id":
+		case cloudevent.ID:
 			eventContext.ID = attribute.Value
-		case "source":
+		case cloudevent.Source:
 			// url.URL prints an opaque reference unchanged.
 			eventContext.Source = types.URIRef{URL: url.URL{Opaque: attribute.Value}}
-		case "type":
+		case cloudevent.Type:
 			eventContext.Type = attribute.Value
-		case "subject":
+		case cloudevent.Subject:
 			eventContext.Subject = optionalString(attribute.Value)
-		case "time":
+		case cloudevent.Time:
 			if timestamp, err := types.ParseTimestamp(attribute.Value); err == nil {
 				eventContext.Time = timestamp
 			}
@@ -104,11 +101,11 @@ func Attributes(e *Event) iter.Seq2[string, string] {
 			timestamp = types.FormatTime(e.Time())
 		}
 		contextAttributes := [...]Attribute{
-			{Name: "id", Value: e.ID()},
-			{Name: "source", Value: e.Source()},
-			{Name: "type", Value: e.Type()},
-			{Name: "subject", Value: e.Subject()},
-			{Name: "time", Value: timestamp},
+			{Name: cloudevent.ID, Value: e.ID()},
+			{Name: cloudevent.Source, Value: e.Source()},
+			{Name: cloudevent.Type, Value: e.Type()},
+			{Name: cloudevent.Subject, Value: e.Subject()},
+			{Name: cloudevent.Time, Value: timestamp},
 		}
 		for _, attribute := range contextAttributes {
 			if attribute.Value != "" && !yield(attribute.Name, attribute.Value) {
@@ -130,7 +127,7 @@ func Attributes(e *Event) iter.Seq2[string, string] {
 func SetSequence(e *Event, sequence uint64) {
 	digits := strconv.FormatUint(sequence, 10)
 	padding := sequencePadding[min(len(digits), len(sequencePadding)):]
-	e.SetExtension(sequenceAttribute, padding+digits)
+	e.SetExtension(cloudevent.AgentSequence, padding+digits)
 }
 
 // ShallowClone returns an event whose attributes can be modified independently of e's. Unlike the SDK's
@@ -146,9 +143,9 @@ func OmitData(e *Event, reason string) (withoutData *Event, ok bool) {
 		return nil, false
 	}
 
-	attributes := []Attribute{{Name: "omitted", Value: reason}}
+	attributes := []Attribute{{Name: cloudevent.Omitted, Value: reason}}
 	for name, value := range Attributes(e) {
-		if name != "omitted" && name != "partial" && name != "inferenceheaderlen" && name != mergedAttribute {
+		if name != cloudevent.Omitted && name != cloudevent.Partial && name != cloudevent.InferenceHeaderLen && name != cloudevent.Merged {
 			attributes = append(attributes, Attribute{Name: name, Value: value})
 		}
 	}

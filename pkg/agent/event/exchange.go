@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -50,7 +51,7 @@ type Exchange struct {
 	HasNoRequest bool
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
-	// Chain is the value of ChainAttribute. It is empty if Hops is 0.
+	// Chain is the value of cloudevent.AgentChain. It is empty if Hops is 0.
 	Chain string
 
 	decoder         payload.Decoder
@@ -129,7 +130,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		encoded, isPartial := b.formatKServeMetadata(request)
 		exchange.kserveMetadata = encoded
 		if isPartial {
-			exchange.omittedHeaderAttributes = append(exchange.omittedHeaderAttributes, "metadata")
+			exchange.omittedHeaderAttributes = append(exchange.omittedHeaderAttributes, cloudevent.KServeMetadata)
 		}
 	}
 	return exchange
@@ -181,18 +182,18 @@ func (x *Exchange) MayDecode(body *Body, head []byte) bool {
 // size limit.
 func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []Attribute, omitted []string) {
 	if requestID := request.Header.Get("X-Request-Id"); metadata.IsValidClientID(requestID) {
-		attributes = appendAttribute(attributes, "requestid", requestID)
+		attributes = appendAttribute(attributes, cloudevent.RequestID, requestID)
 	}
 	// Envoy replaces X-Request-Id at the edge, and passes this header on.
 	if requestID := request.Header.Get("X-Client-Request-Id"); metadata.IsValidClientID(requestID) {
-		attributes = appendAttribute(attributes, "clientrequestid", requestID)
+		attributes = appendAttribute(attributes, cloudevent.ClientRequestID, requestID)
 	}
 	if origin := request.Header.Get(metadata.DerivedFromHeader); metadata.IsValidEventID(origin) {
-		attributes = appendAttribute(attributes, metadata.DerivedFrom, origin)
+		attributes = appendAttribute(attributes, cloudevent.DerivedFrom, origin)
 	}
 	if traceParent := request.Header.Get("Traceparent"); metadata.IsValidTraceParent(traceParent) {
-		attributes = appendAttribute(attributes, "traceparent", traceParent)
-		attributes = appendAttribute(attributes, metadata.ClientTraceParent, traceParent)
+		attributes = appendAttribute(attributes, cloudevent.TraceParent, traceParent)
+		attributes = appendAttribute(attributes, cloudevent.ClientTraceParent, traceParent)
 	}
 
 	// The session comes last, so that it cannot displace the owner's attributes.

@@ -18,6 +18,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/binding/spec"
 	"github.com/cloudevents/sdk-go/v2/types"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
@@ -98,7 +99,7 @@ func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessag
 	encoding, unsafeValues := chooseEncoding(e)
 	if len(unsafeValues) > 0 {
 		e = ShallowClone(e)
-		e.SetExtension(metadata.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
+		e.SetExtension(cloudevent.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
 	}
 
 	var err error
@@ -132,10 +133,10 @@ func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
 	m.addHeader("Content-Type", structuredContentType)
 
 	// If the receiver is another model, its agent has to detect a loop without parsing the body.
-	if hops, ok := extensions(e)[HopsAttribute].(string); ok {
+	if hops, ok := extensions(e)[cloudevent.AgentHops].(string); ok {
 		m.addHeader(HopsHeader, hops)
 	}
-	if chain, ok := extensions(e)[ChainAttribute].(string); ok {
+	if chain, ok := extensions(e)[cloudevent.AgentChain].(string); ok {
 		m.addHeader(ChainHeader, chain)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
@@ -18,8 +19,6 @@ import (
 // The kserve profile produces events that existing subscribers of KServe's logger can read unchanged. They have
 // KServe's event types and extensions, share one ID per exchange, and are always sent in binary mode.
 const (
-	kserveTypePrefix = "org.kubeflow.serving.inference."
-
 	// maxKServeExtensions is the most extensions that appendKServeAttributes adds.
 	maxKServeExtensions = 3
 )
@@ -30,7 +29,7 @@ func (b *Builder) usesKServeProfile() bool {
 
 // hasKServeProfile reports whether e was built with the kserve profile.
 func hasKServeProfile(e *Event) bool {
-	return strings.HasPrefix(e.Type(), kserveTypePrefix)
+	return strings.HasPrefix(e.Type(), cloudevent.KServeTypePrefix)
 }
 
 // kserveDropReason returns why there is no event for a body that is omitted. Subscribers of KServe's logger expect
@@ -54,9 +53,9 @@ func (b *Builder) keepGRPCFrames(c *content, body *Body) {
 
 // appendKServeAttributes appends the extensions that only KServe's logger has.
 func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Exchange, timestamp string) []Attribute {
-	attributes = appendAttribute(attributes, "recordedtime", timestamp)
-	attributes = appendAttribute(attributes, "metadata", exchange.kserveMetadata)
-	return appendAttribute(attributes, "annotations", b.kserveAnnotations)
+	attributes = appendAttribute(attributes, cloudevent.RecordedTime, timestamp)
+	attributes = appendAttribute(attributes, cloudevent.KServeMetadata, exchange.kserveMetadata)
+	return appendAttribute(attributes, cloudevent.KServeAnnotations, b.kserveAnnotations)
 }
 
 // kserveHeaders returns the sorted, canonical names of the headers for the metadata extension.

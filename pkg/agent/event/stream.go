@@ -15,13 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-const (
-	// mergedAttribute says why an event has the merged form of a stream instead of its frames.
-	mergedAttribute = "merged"
-
-	// streamChunkBytes is how much is decoded between two checks of the memory limit.
-	streamChunkBytes = 16 << 10
-)
+// streamChunkBytes is how much is decoded between two checks of the memory limit.
+const streamChunkBytes = 16 << 10
 
 // NewStream returns a decoder for a response that is still arriving. It merges the frames if the event could carry
 // the merged form.

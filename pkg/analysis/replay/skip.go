@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -53,7 +54,7 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 		return "path with dot segments"
 	case requestMethod(x) != http.MethodPost:
 		return "not a POST request"
-	case x.Metadata["mcpmethod"] != "":
+	case x.Metadata[cloudevent.MCPMethod] != "":
 		// The agent also recognizes MCP by its headers, which are not recorded.
 		return string(payload.ReplayAgentCall)
 	}

@@ -11,6 +11,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -33,7 +34,7 @@ func ModelAttributes(x *table.Exchange) map[string]string {
 	}
 	// A plain Knative Service has no InferenceService, and the table names it by its source.
 	if x.Service != x.Source || x.Component != "" {
-		identity["inferenceservicename"] = x.Service
+		identity[cloudevent.InferenceServiceName] = x.Service
 	}
 	return identity
 }
@@ -67,7 +68,7 @@ func NewEvent(attributes map[string]string, data []byte) *cloudevents.Event {
 		}
 	}
 	if len(unsafeValues) > 0 {
-		event.SetExtension(metadata.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
+		event.SetExtension(cloudevent.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
 	}
 	return &event
 }

@@ -20,7 +20,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
@@ -86,7 +86,7 @@ func (s *HTTP) Send(ctx context.Context, event *cloudevents.Event) error {
 		return fmt.Errorf("create the request: %w", egress.WithoutURL(err))
 	}
 
-	if _, hasUnsafeValues := event.Extensions()[metadata.EncodedAttributes]; hasUnsafeValues {
+	if _, hasUnsafeValues := event.Extensions()[cloudevent.EncodedAttributes]; hasUnsafeValues {
 		ctx = binding.WithForceStructured(ctx)
 	}
 	if err := cehttp.WriteRequest(ctx, binding.ToMessage(event), request); err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -138,7 +139,7 @@ func (t receivingTable) getsAllExchanges() bool {
 		return false
 	}
 
-	const shardKey = "agentinstance"
+	const shardKey = cloudevent.AgentInstance
 	for _, set := range t.triggers[0].sets {
 		events := triggerfilter.Events{
 			Fixed:   maps.Clone(set.Fixed),

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -40,13 +41,13 @@ func (p *eventPrinter) printDrift(event *cloudevents.Event) {
 	if reason != "" && !data.VariationKnown {
 		reason += " (too few days of history to know the ordinary variation)"
 	}
-	service := cmp.Or(extension(event, "inferenceservicename"), event.Source())
+	service := cmp.Or(extension(event, cloudevent.InferenceServiceName), event.Source())
 
 	var summary strings.Builder
 	writeRow(&summary, label, strutil.Preview(data.Feature))
 	writeRow(&summary, "reason", reason)
 	writeRow(&summary, "metadata", formatMetadata(event))
-	if m := p.topology.findModel(extension(event, "namespace"), event.Source()); m != nil {
+	if m := p.topology.findModel(extension(event, cloudevent.Namespace), event.Source()); m != nil {
 		writeRow(&summary, "triggers", strings.Join(p.topology.matchingTriggers(m, event), ", "))
 	}
 	p.printSummary(terminal.Red, event.Time().Local().Format(time.TimeOnly)+"  drift in "+service, summary.String())

@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
@@ -77,7 +78,7 @@ type deliveryLog struct {
 
 func (l *deliveryLog) record(triggerName string, event *cloudevents.Event) {
 	// The agent's final report arrives during the shutdown, and is not part of the prediction.
-	if eventKind(event) == kindReport {
+	if eventKind(event) == cloudevent.KindReport {
 		return
 	}
 

@@ -22,6 +22,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
@@ -34,17 +35,6 @@ import (
 // maxIncompleteExchanges limits the exchanges that wait for their second event. When the limit is exceeded, the oldest
 // exchange is printed without its second event.
 const maxIncompleteExchanges = 1000
-
-// The last segment of Sidenote's event types. See eventKind.
-const (
-	kindRequest  = "request"
-	kindResponse = "response"
-	kindFailure  = "failure"
-	kindReport   = "report"
-	kindDrift    = "drift"
-	kindExchange = "exchange"
-	kindScore    = "score"
-)
 
 // eventPrinter prints the events that arrive at the Brokers: either each event as a line of JSON, or a summary of each
 // exchange once both of its events have arrived, in either order. It is safe for concurrent use.
@@ -101,9 +91,9 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 	}
 	switch {
 	case p.options.Once:
-	case eventKind(event) == kindDrift:
+	case eventKind(event) == cloudevent.KindDrift:
 		p.printDrift(event)
-	case eventKind(event) == kindScore:
+	case eventKind(event) == cloudevent.KindScore:
 		p.printScore(event)
 	default:
 		p.joinLocked(event)
@@ -133,16 +123,16 @@ func marshalReadable(event *cloudevents.Event) ([]byte, error) {
 
 // joinLocked adds an event to its exchange, and prints the exchange if it is now complete.
 func (p *eventPrinter) joinLocked(event *cloudevents.Event) {
-	correlationID := extension(event, "correlationid")
+	correlationID := extension(event, cloudevent.CorrelationID)
 	x := p.incomplete[correlationID]
-	x.model = p.topology.findModel(extension(event, "namespace"), event.Source())
+	x.model = p.topology.findModel(extension(event, cloudevent.Namespace), event.Source())
 	if correlationID == "" || x.model == nil {
 		return
 	}
 	switch eventKind(event) {
-	case kindRequest:
+	case cloudevent.KindRequest:
 		x.request = event
-	case kindResponse, kindFailure:
+	case cloudevent.KindResponse, cloudevent.KindFailure:
 		x.response = event
 	default:
 		return // A report, an exchange event, or a subscriber's reply.
@@ -150,11 +140,11 @@ func (p *eventPrinter) joinLocked(event *cloudevents.Event) {
 	p.incomplete[correlationID] = x
 
 	switch {
-	case x.isComplete() || extension(event, metadata.Unpaired) == "true":
+	case x.isComplete() || extension(event, cloudevent.Unpaired) == "true":
 		p.printAndRemoveLocked(correlationID)
 	case len(p.incomplete) > maxIncompleteExchanges:
 		oldest := slices.MinFunc(slices.Collect(maps.Values(p.incomplete)), compareByTime)
-		p.printAndRemoveLocked(extension(oldest.lastEvent(), "correlationid"))
+		p.printAndRemoveLocked(extension(oldest.lastEvent(), cloudevent.CorrelationID))
 	}
 }
 
@@ -201,14 +191,14 @@ func (p *eventPrinter) printExchange(x exchange) {
 		addRow("model", formatTokenUsage(x.response))
 	}
 	// A response event repeats the reason of its request.
-	unsplitReason := extension(x.lastEvent(), metadata.Unsplit)
+	unsplitReason := extension(x.lastEvent(), cloudevent.Unsplit)
 	addRow("warning", table.ExplainUnsplit(unsplitReason))
 	addRow("metadata", formatMetadata(x.lastEvent()))
 	addRow("triggers", strings.Join(p.topology.matchingTriggers(x.model, x.lastEvent()), ", "))
 
 	style := terminal.Bold
 	switch {
-	case eventKind(x.lastEvent()) == kindFailure:
+	case eventKind(x.lastEvent()) == cloudevent.KindFailure:
 		style = terminal.Red
 	case unsplitReason != "":
 		style = terminal.Yellow
@@ -249,12 +239,12 @@ func writeRow(summary *strings.Builder, label, value string) {
 func (p *eventPrinter) formatHeading(x exchange) string {
 	event := x.lastEvent()
 	heading := event.Time().Local().Format(time.TimeOnly) + "  " + event.Subject()
-	if status := extension(event, "statuscode"); status != "" {
+	if status := extension(event, cloudevent.StatusCode); status != "" {
 		// A stream can be interrupted, or can contain an error, after a successful status.
-		if strings.HasPrefix(status, "2") && eventKind(event) == kindFailure {
+		if strings.HasPrefix(status, "2") && eventKind(event) == cloudevent.KindFailure {
 			status += " (failed)"
 		}
-		milliseconds, _ := strconv.Atoi(extension(event, "durationms")) // An event with a status has one.
+		milliseconds, _ := strconv.Atoi(extension(event, cloudevent.DurationMS)) // An event with a status has one.
 		heading += "  " + status + " in " + format.Milliseconds(milliseconds)
 	}
 	if len(p.topology.models) > 1 {
@@ -269,7 +259,7 @@ func (p *eventPrinter) formatBody(
 	event *cloudevents.Event, decode func(payload.Body) payload.Payload, readableText func(payload.Payload) string,
 ) string {
 	var note string
-	if reason := extension(event, "omitted"); reason != "" {
+	if reason := extension(event, cloudevent.Omitted); reason != "" {
 		note = "(omitted: " + reason + ")"
 	}
 	body := event.Data()
@@ -297,25 +287,25 @@ func (p *eventPrinter) formatBody(
 
 // eventBody returns the body in an event without copying it.
 func eventBody(event *cloudevents.Event) payload.Body {
-	jsonBytes, _ := strconv.ParseInt(extension(event, "inferenceheaderlen"), 10, 64) // It is 0 if absent.
+	jsonBytes, _ := strconv.ParseInt(extension(event, cloudevent.InferenceHeaderLen), 10, 64) // It is 0 if absent.
 	return payload.Body{ContentType: event.DataContentType(), JSONBytes: jsonBytes, Data: event.Data()}
 }
 
 // formatTokenUsage returns the model name and token counts of an LLM response, and "" for any other response.
 func formatTokenUsage(response *cloudevents.Event) string {
-	modelName := extension(response, "genairesponsemodel")
+	modelName := extension(response, cloudevent.GenAIResponseModel)
 	if modelName == "" {
 		return ""
 	}
-	inputTokens := cmp.Or(extension(response, "genaiinputtokens"), "?")
-	outputTokens := cmp.Or(extension(response, "genaioutputtokens"), "?")
+	inputTokens := cmp.Or(extension(response, cloudevent.GenAIInputTokens), "?")
+	outputTokens := cmp.Or(extension(response, cloudevent.GenAIOutputTokens), "?")
 	return fmt.Sprintf("%s, %s tokens in, %s out", modelName, inputTokens, outputTokens)
 }
 
 // formatMetadata returns the user-defined attributes of an event as NAME=VALUE pairs, sorted by name.
 func formatMetadata(event *cloudevents.Event) string {
 	// The kserve profile percent-encodes the attributes themselves.
-	decoded := metadata.DecodeAttributes(extension(event, metadata.EncodedAttributes))
+	decoded := metadata.DecodeAttributes(extension(event, cloudevent.EncodedAttributes))
 
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(event.Extensions())) {
@@ -341,11 +331,8 @@ func compactJSON(body []byte) string {
 	return compacted.String()
 }
 
-// eventKind returns the last segment of one of the agent's event types, which start with "io." or, in the KServe
-// profile, with "org.". It returns "" for any other type.
 func eventKind(event *cloudevents.Event) string {
-	_, kind, _ := strings.Cut(event.Type(), ".kubeflow.serving.inference.")
-	return kind
+	return cloudevent.Kind(event.Type())
 }
 
 // extension returns an extension attribute as a string, or "" if the event does not have it.

@@ -24,6 +24,7 @@ import (
 
 	agentevent "github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
@@ -87,7 +88,7 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 			BrokerPath: m.brokerPath,
 			// On a cluster, only the agent sends to this sink.
 			Filter: func(event *cloudevents.Event) bool {
-				return !slices.Contains([]string{kindDrift, kindExchange, kindScore}, eventKind(event))
+				return !slices.Contains([]string{cloudevent.KindDrift, cloudevent.KindExchange, cloudevent.KindScore}, eventKind(event))
 			},
 			Deliver: subscriber.deliver,
 		})

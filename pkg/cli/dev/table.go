@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/demo"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
@@ -41,7 +42,7 @@ type brokerSink struct{ *pipeline }
 
 // Send implements [sink.Sink].
 func (s brokerSink) Send(ctx context.Context, event *cloudevents.Event) error {
-	m := s.topology.findModel(extension(event, "namespace"), event.Source())
+	m := s.topology.findModel(extension(event, cloudevent.Namespace), event.Source())
 	if m == nil {
 		// The table of --save has it from an earlier run, so it has no Broker.
 		return s.printer.add(event)

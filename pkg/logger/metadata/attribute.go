@@ -157,7 +157,7 @@ func (s Set) sizeHint(newValue string) string {
 }
 
 // Size returns the number of bytes that an attribute adds to an event: its name and value, and its pair in
-// EncodedAttributes if it has one. Empty attributes are not sent.
+// cloudevent.EncodedAttributes if it has one. Empty attributes are not sent.
 func Size(name, value string) int {
 	switch {
 	case value == "":

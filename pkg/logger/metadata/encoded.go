@@ -10,11 +10,9 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-)
 
-// EncodedAttributes is the name of the extension that repeats, in ASCII, the values that are not safe in a header.
-// Knative's Kafka Broker delivers every attribute as a Latin-1 header, so subscribers need this copy.
-const EncodedAttributes = "encodedattributes"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+)
 
 // IsHeaderSafe reports whether value passes through every Broker unchanged as an HTTP header: it is printable ASCII,
 // and neither starts nor ends with a space, which HTTP strips.
@@ -31,7 +29,7 @@ func isPrintableASCII(c byte) bool {
 	return c >= ' ' && c <= '~'
 }
 
-// EncodeAttributes returns the value of EncodedAttributes: name=value pairs, sorted by name and joined by "&", with
+// EncodeAttributes returns the value of encodedattributes: name=value pairs, sorted by name and joined by "&", with
 // percent-encoded values. Invalid UTF-8 becomes U+FFFD, as it does in the CloudEvents JSON format.
 func EncodeAttributes(values map[string]string) string {
 	pairs := make([]string, 0, len(values))
@@ -41,16 +39,9 @@ func EncodeAttributes(values map[string]string) string {
 	return strings.Join(pairs, "&")
 }
 
-// descriptiveNames are the reserved attributes that describe a call and may hold any text. No other reserved attribute
-// is read from EncodedAttributes, so it cannot change an event's identity, origin or position in a sequence.
-var descriptiveNames = toSet(
-	"subject", "mcpmethod",
-	"genaierrortype", "genaifinishreasons", "genairequestmodel", "genairesponsemodel", "genaitool",
-)
-
-// DecodeAttributes parses an untrusted value of EncodedAttributes, and returns the values by name. It returns nothing
+// DecodeAttributes parses an untrusted value of encodedattributes, and returns the values by name. It returns nothing
 // if encoded exceeds MaxHeaderBytes. It skips pairs that are malformed or that the agent would not send: those whose
-// name is neither metadata nor descriptive, and those whose value is invalid or is safe in a header.
+// name is neither metadata nor free text, and those whose value is invalid or is safe in a header.
 func DecodeAttributes(encoded string) map[string]string {
 	if encoded == "" || len(encoded) > MaxHeaderBytes {
 		return nil
@@ -61,7 +52,9 @@ func DecodeAttributes(encoded string) map[string]string {
 	values := make(map[string]string, len(query))
 	for name := range query {
 		value := query.Get(name)
-		isAllowedName := descriptiveNames[name] || ValidateName(name) == nil
+		// No pair may change an event's identity, origin or position in a sequence.
+		properties, _ := cloudevent.Lookup(name)
+		isAllowedName := properties.IsText || ValidateName(name) == nil
 		if isAllowedName && ValidateValue(value) == nil && !IsHeaderSafe(value) {
 			values[name] = value
 		}

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 )
 
 const (
@@ -18,12 +20,9 @@ const (
 	maxClientIDBytes = 128
 )
 
-// A replay or a judge sends the correlation ID of the original exchange in DerivedFromHeader. The agent logs a value
-// that passes [IsValidEventID] as the attribute DerivedFrom.
-const (
-	DerivedFromHeader = "X-Sidenote-Derived-From"
-	DerivedFrom       = "derivedfrom"
-)
+// DerivedFromHeader is where a replay or a judge sends the correlation ID of the original exchange. The agent logs a
+// value that passes [IsValidEventID] as the attribute derivedfrom.
+const DerivedFromHeader = "X-Sidenote-Derived-From"
 
 var (
 	clientIDPattern    = regexp.MustCompile(`^[0-9A-Za-z._:/-]+$`)
@@ -37,11 +36,11 @@ var credentialHeaders = toSet("authorization", "proxy-authorization", "cookie", 
 // order of precedence. It returns nil for any other attribute.
 func BuiltInHeaders(attribute string) []string {
 	switch attribute {
-	case "requestid":
+	case cloudevent.RequestID:
 		return []string{"X-Request-Id"}
-	case "clientrequestid":
+	case cloudevent.ClientRequestID:
 		return []string{"X-Client-Request-Id"}
-	case "traceparent":
+	case cloudevent.TraceParent:
 		return []string{"Traceparent"}
 	}
 

@@ -5,20 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 package metadata
 
-// UserID is the name of the metadata attribute that identifies the end user.
-const UserID = "userid"
-
-// These attributes say to which conversation an exchange belongs. They are ordinary metadata, which the agent sets
-// from [SessionHeaders] unless the owner defines them.
-const (
-	// SessionID is the name of the attribute that identifies a session.
-	SessionID = "sessionid"
-	// ThreadID is the name of the attribute that identifies one history within a session, such as a sub-agent's.
-	ThreadID = "threadid"
-	// ParentThreadID is the name of the attribute with the ThreadID of a sub-agent's caller, or with its SessionID if
-	// the sub-agent has a session of its own.
-	ParentThreadID = "parentthreadid"
-)
+import "github.com/sidenote-dev/sidenote/pkg/cloudevent"
 
 // SessionHeader is a request header in which a coding agent sends the value of an attribute.
 type SessionHeader struct {
@@ -32,13 +19,13 @@ type SessionHeader struct {
 // are as of version 2.1.358.
 func SessionHeaders() []SessionHeader {
 	return []SessionHeader{
-		{"X-Claude-Code-Session-Id", SessionID},
-		{"Session-Id", SessionID},   // Codex
-		{"X-Session-Id", SessionID}, // opencode
-		{"X-Claude-Code-Agent-Id", ThreadID},
-		{"Thread-Id", ThreadID}, // Codex
-		{"X-Claude-Code-Parent-Agent-Id", ParentThreadID},
-		{"X-Codex-Parent-Thread-Id", ParentThreadID},
-		{"X-Parent-Session-Id", ParentThreadID}, // opencode
+		{"X-Claude-Code-Session-Id", cloudevent.SessionID},
+		{"Session-Id", cloudevent.SessionID},   // Codex
+		{"X-Session-Id", cloudevent.SessionID}, // opencode
+		{"X-Claude-Code-Agent-Id", cloudevent.ThreadID},
+		{"Thread-Id", cloudevent.ThreadID}, // Codex
+		{"X-Claude-Code-Parent-Agent-Id", cloudevent.ParentThreadID},
+		{"X-Codex-Parent-Thread-Id", cloudevent.ParentThreadID},
+		{"X-Parent-Session-Id", cloudevent.ParentThreadID}, // opencode
 	}
 }

@@ -16,12 +16,13 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // Type is the type of the event whose data is a [table.Exchange].
-const Type = "io.kubeflow.serving.inference.exchange"
+const Type = cloudevent.TypeExchange
 
 const (
 	// maxDataBytes is the agent's default for a body. It fits Kafka's limit of 1 MiB, also in base64.
@@ -100,14 +101,14 @@ func (r *row) newEvent(teamBy string) (*cloudevents.Event, error) {
 		_ = attributes.Add(name, r.Metadata[name])
 	}
 	maps.Copy(attributes, sink.ModelAttributes(&r.Exchange))
-	attributes["correlationid"] = r.CorrelationID
+	attributes[cloudevent.CorrelationID] = r.CorrelationID
 	// The chart's Triggers shard by it, so a reply that keeps it reaches the server that has the row.
-	attributes["agentinstance"] = r.Agent
+	attributes[cloudevent.AgentInstance] = r.Agent
 	if r.Status != 0 {
-		attributes["statuscode"] = strconv.FormatInt(r.Status, 10)
+		attributes[cloudevent.StatusCode] = strconv.FormatInt(r.Status, 10)
 	}
 	if r.hasOmissions {
-		attributes["omitted"] = omittedSize
+		attributes[cloudevent.Omitted] = omittedSize
 	}
 
 	event := sink.NewEvent(attributes, data)

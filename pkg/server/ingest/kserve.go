@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -35,7 +36,7 @@ func isFromKServeLogger(x *table.Exchange) bool {
 // agent, it reads the bodies before redaction.
 func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipeline) {
 	x := &event.Exchange
-	headers := parseLoggedHeaders(attributes.text("metadata"))
+	headers := parseLoggedHeaders(attributes.text(cloudevent.KServeMetadata))
 	maps.DeleteFunc(headers, pipeline.Redactor.IsSensitiveHeader)
 	setHeaderColumns(x, headers, pipeline.teamBy)
 
@@ -86,10 +87,10 @@ func setHeaderColumns(x *table.Exchange, headers map[string]string, teamBy strin
 	for _, header := range metadata.SessionHeaders() {
 		value := headers[header.Name]
 		delete(headers, header.Name)
-		if header.Attribute != metadata.ParentThreadID {
+		if header.Attribute != cloudevent.ParentThreadID {
 			x.SessionID = cmp.Or(x.SessionID, value)
 		}
-		if value != "" && header.Attribute != metadata.SessionID && header.Attribute != teamBy {
+		if value != "" && header.Attribute != cloudevent.SessionID && header.Attribute != teamBy {
 			x.Metadata[header.Attribute] = cmp.Or(x.Metadata[header.Attribute], value)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -84,7 +84,7 @@ func TestRoutesCarryOnlyTheirNamespaces(t *testing.T) {
 
 func TestEncodedAttributesDoNotChangeTheNamespace(t *testing.T) {
 	f := newFixture(t, PipelineOptions{}, withRoutes(t))
-	f.post(ownRoute, table.KindRequest, "namespace", "team-a", metadata.EncodedAttributes, "namespace=team-b")
+	f.post(ownRoute, table.KindRequest, "namespace", "team-a", cloudevent.EncodedAttributes, "namespace=team-b")
 	if got := f.takeEvent().Exchange.Namespace; got != "team-a" {
 		t.Errorf("namespace = %q, want team-a", got)
 	}

@@ -16,6 +16,7 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
@@ -70,9 +71,9 @@ func unescapeAttributes(escaped attributes) attributes {
 // its event select. Unlike an exchange, a score need not name one of the sender's several namespaces.
 func scoreScope(sender grant, attributes attributes, teamBy string) (table.ScoreRequest, error) {
 	where := map[string]string{
-		"namespace": attributes.text("namespace"),
-		"service":   attributes.text("inferenceservicename"),
-		"component": attributes.text("component"),
+		"namespace": attributes.text(cloudevent.Namespace),
+		"service":   attributes.text(cloudevent.InferenceServiceName),
+		"component": attributes.text(cloudevent.Component),
 	}
 	if teamBy != "" {
 		where[table.MetadataField(teamBy)] = attributes.metadata()[teamBy]

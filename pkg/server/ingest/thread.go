@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"strconv"
 
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -19,8 +19,8 @@ import (
 // session. Any other thread was called within its session: by the main thread, unless it names another.
 func (c *conversations) assignThread(x *table.Exchange) table.Digest {
 	session := x.SessionID
-	thread := cmp.Or(x.Metadata[metadata.ThreadID], session)
-	parentThread := cmp.Or(x.Metadata[metadata.ParentThreadID], session)
+	thread := cmp.Or(x.Metadata[cloudevent.ThreadID], session)
+	parentThread := cmp.Or(x.Metadata[cloudevent.ParentThreadID], session)
 	parentSession := session
 	if thread == session {
 		parentSession = parentThread

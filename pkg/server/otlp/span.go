@@ -18,8 +18,8 @@ import (
 	resourcepb "go.opentelemetry.io/proto/slim/otlp/resource/v1"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -30,8 +30,8 @@ const (
 	spanIDBytes  = 8
 
 	// The agent describes an MCP request in these attributes, which the table keeps as metadata.
-	mcpMethodKey   = "mcpmethod"
-	toolNameKey    = "genaitool"
+	mcpMethodKey   = cloudevent.MCPMethod
+	toolNameKey    = cloudevent.GenAITool
 	toolCallMethod = "tools/call"
 )
 
@@ -67,7 +67,7 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 	row.Response, row.ResponseBinary = "", nil
 	row.Input, row.Output = "", ""
 	// A user that no attribute names comes from the body, where it is often an email address.
-	if row.UserID != x.Metadata[metadata.UserID] {
+	if row.UserID != x.Metadata[cloudevent.UserID] {
 		row.UserID = ""
 	}
 	r.settings.Content = payload.SettingsContent{}

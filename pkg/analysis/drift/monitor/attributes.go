@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -23,7 +24,7 @@ import (
 const maxHistoricValues = 2
 
 // personalAttributes identify a caller, so events omit them even if their value is constant.
-var personalAttributes = []string{metadata.UserID, metadata.SessionID, metadata.ThreadID, metadata.ParentThreadID}
+var personalAttributes = []string{cloudevent.UserID, cloudevent.SessionID, cloudevent.ThreadID, cloudevent.ParentThreadID}
 
 // modelAttributes returns the identifying attributes of a model's latest exchange, and the metadata attributes that
 // describe the model and not a single request.

@@ -15,12 +15,13 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/sink"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // EventType is the type of the event that says that a feature has started to drift.
-const EventType = "io.kubeflow.serving.inference.drift"
+const EventType = cloudevent.TypeDrift
 
 // maxNameBytes bounds the names in EventData, which clients choose.
 const maxNameBytes = 256

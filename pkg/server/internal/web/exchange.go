@@ -15,8 +15,8 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
@@ -203,7 +203,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.Formats = append(view.Formats, link{Label: format.label, URL: formatURL, IsCurrent: format == current})
 	}
 	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
-		if attribute == metadata.UserID || attribute == metadata.SessionID {
+		if attribute == cloudevent.UserID || attribute == cloudevent.SessionID {
 			continue // These are the Owners.
 		}
 		entry := metadataEntry{Field: attributeField(attribute), Value: x.Metadata[attribute]}

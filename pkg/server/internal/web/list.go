@@ -17,9 +17,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
@@ -436,7 +436,7 @@ func newRowTags(filter urlFilter, x *table.Exchange) []link {
 			prefix = name + "\u00a0"
 		}
 		label := prefix + value
-		if id := []rune(value); attribute == metadata.SessionID && len(id) > 2*sessionTagRunes {
+		if id := []rune(value); attribute == cloudevent.SessionID && len(id) > 2*sessionTagRunes {
 			label = prefix + "…" + string(id[len(id)-sessionTagRunes:])
 		}
 		tags = append(tags, filter.link(label, field, value))

@@ -15,6 +15,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
@@ -45,7 +46,7 @@ type relatedView struct {
 
 func newRelatedView(x *table.Exchange, filter urlFilter) relatedView {
 	label := cmp.Or(x.Model, x.Service, x.Path)
-	if method := x.Metadata["mcpmethod"]; method != "" {
+	if method := x.Metadata[cloudevent.MCPMethod]; method != "" {
 		label = "MCP " + method
 	}
 	x = withExcerpts(x)

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -147,7 +147,7 @@ func isLLMExchange(x *table.Exchange) bool {
 func listedAttributes(values map[string]string) []string {
 	attributes := slices.Sorted(maps.Keys(values))
 	return slices.DeleteFunc(attributes, func(attribute string) bool {
-		isThread := attribute == metadata.ThreadID || attribute == metadata.ParentThreadID
+		isThread := attribute == cloudevent.ThreadID || attribute == cloudevent.ParentThreadID
 		return isThread || attribute == table.FeatureNamesAttribute || len(attribute) > maxNameBytes
 	})
 }

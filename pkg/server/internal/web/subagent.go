@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -60,7 +60,7 @@ func findCaller(turns []*turnView, subAgent *table.Exchange) *turnView {
 	// A shorter ID could be in a result by chance.
 	const minIDBytes = 7
 
-	id := cmp.Or(subAgent.Metadata[metadata.ThreadID], subAgent.SessionID)
+	id := cmp.Or(subAgent.Metadata[cloudevent.ThreadID], subAgent.SessionID)
 	hasID := func(part partView) bool {
 		return part.Call != nil && part.Call.Result != nil && strings.Contains(string(part.Call.Result.HTML), id)
 	}

@@ -20,6 +20,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -40,8 +41,6 @@ const (
 	gatewayTime = 40 * time.Millisecond
 
 	toolTime = 400 * time.Millisecond
-
-	eventTypePrefix = "io.kubeflow.serving.inference."
 )
 
 var errOverloaded = errors.New("the model is overloaded")
@@ -154,9 +153,9 @@ func (r *recorder) post(ctx context.Context, service Service, path string, body 
 	}
 
 	request := r.addEvent("request", path, body)
-	request.SetExtension("httpmethod", http.MethodPost)
+	request.SetExtension(cloudevent.HTTPMethod, http.MethodPost)
 	if service != fraud {
-		request.SetExtension("genairequestmodel", service.model)
+		request.SetExtension(cloudevent.GenAIRequestModel, service.model)
 	}
 	if r.random.Float64() < failureRate {
 		r.addOutcome("failure", path, []byte(overloadedBody), http.StatusServiceUnavailable, wordTime)
@@ -187,10 +186,10 @@ func (r *recorder) post(ctx context.Context, service Service, path string, body 
 	outputTokens := completion.Usage["completion_tokens"]
 	latency := time.Duration(slowdown * float64(shopmodel.PromptWords+outputTokens) * float64(wordTime))
 	response := r.addOutcome("response", path, answer, served.status, latency)
-	response.SetExtension("genairesponsemodel", service.model)
-	response.SetExtension("genaiinputtokens", strconv.Itoa(completion.Usage["prompt_tokens"]))
-	response.SetExtension("genaioutputtokens", strconv.Itoa(outputTokens))
-	response.SetExtension("genaifinishreasons", completion.Choices[0].FinishReason)
+	response.SetExtension(cloudevent.GenAIResponseModel, service.model)
+	response.SetExtension(cloudevent.GenAIInputTokens, strconv.Itoa(completion.Usage["prompt_tokens"]))
+	response.SetExtension(cloudevent.GenAIOutputTokens, strconv.Itoa(outputTokens))
+	response.SetExtension(cloudevent.GenAIFinishReasons, completion.Choices[0].FinishReason)
 	r.clock = r.clock.Add(toolTime)
 	return answer, nil
 }
@@ -207,9 +206,9 @@ func (r *recorder) addGatewayHop() {
 	request, response := r.Events[len(r.Events)-2], r.Events[len(r.Events)-1]
 	r.beginExchange(gateway)
 	r.clock = request.Time().Add(-gatewayTime)
-	r.addEvent("request", request.Subject(), request.Data()).SetExtension("httpmethod", http.MethodPost)
+	r.addEvent("request", request.Subject(), request.Data()).SetExtension(cloudevent.HTTPMethod, http.MethodPost)
 	outer := r.addOutcome("response", request.Subject(), response.Data(), http.StatusOK, response.Time().Sub(r.clock))
-	for _, name := range []string{"genairesponsemodel", "genaiinputtokens", "genaioutputtokens"} {
+	for _, name := range []string{cloudevent.GenAIResponseModel, cloudevent.GenAIInputTokens, cloudevent.GenAIOutputTokens} {
 		outer.SetExtension(name, response.Extensions()[name])
 	}
 }
@@ -217,28 +216,28 @@ func (r *recorder) addGatewayHop() {
 func (r *recorder) addOutcome(kind, path string, body []byte, status int, latency time.Duration) *cloudevents.Event {
 	r.clock = r.clock.Add(latency)
 	event := r.addEvent(kind, path, body)
-	event.SetExtension("statuscode", strconv.Itoa(status))
-	event.SetExtension("durationms", strconv.FormatInt(latency.Milliseconds(), 10))
+	event.SetExtension(cloudevent.StatusCode, strconv.Itoa(status))
+	event.SetExtension(cloudevent.DurationMS, strconv.FormatInt(latency.Milliseconds(), 10))
 	return event
 }
 
 func (r *recorder) addEvent(kind, path string, body []byte) *cloudevents.Event {
 	event := new(cloudevents.New())
 	event.SetID(r.correlationID + "-" + kind)
-	event.SetType(eventTypePrefix + kind)
+	event.SetType(cloudevent.TypePrefix + kind)
 	event.SetSource(r.service.Name)
 	event.SetSubject(path)
 	event.SetTime(r.clock)
 	event.SetDataContentType(cloudevents.ApplicationJSON)
 	event.DataEncoded = body
-	event.SetExtension("correlationid", r.correlationID)
-	event.SetExtension("namespace", Namespace)
-	event.SetExtension("inferenceservicename", r.service.Name)
-	event.SetExtension("component", Component)
-	event.SetExtension("revision", r.revision)
-	event.SetExtension("agentinstance", r.revision)
+	event.SetExtension(cloudevent.CorrelationID, r.correlationID)
+	event.SetExtension(cloudevent.Namespace, Namespace)
+	event.SetExtension(cloudevent.InferenceServiceName, r.service.Name)
+	event.SetExtension(cloudevent.Component, Component)
+	event.SetExtension(cloudevent.Revision, r.revision)
+	event.SetExtension(cloudevent.AgentInstance, r.revision)
 	if r.service != fraud {
-		event.SetExtension("genaioperation", "chat")
+		event.SetExtension(cloudevent.GenAIOperation, "chat")
 	}
 	for name, value := range r.service.Metadata() {
 		event.SetExtension(name, value)
@@ -266,17 +265,17 @@ func (r *recorder) numberEvents() {
 	slices.SortStableFunc(r.Events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
 	bySidecar := make(map[any][]*cloudevents.Event)
 	for _, event := range r.Events {
-		sidecar := event.Extensions()["agentinstance"]
+		sidecar := event.Extensions()[cloudevent.AgentInstance]
 		bySidecar[sidecar] = append(bySidecar[sidecar], event)
 	}
 	for _, events := range bySidecar {
 		report := new(events[0].Clone())
-		report.SetType(eventTypePrefix + "report")
+		report.SetType(cloudevent.TypePrefix + "report")
 		report.SetTime(r.end)
 		report.DataEncoded = []byte(`{"final":true}`)
 		r.Events = append(r.Events, report)
 		for i, event := range append(events, report) {
-			event.SetExtension("agentsequence", strconv.Itoa(i+1))
+			event.SetExtension(cloudevent.AgentSequence, strconv.Itoa(i+1))
 		}
 	}
 }
