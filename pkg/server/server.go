@@ -62,7 +62,7 @@ type Database interface {
 
 // DatabaseOptions is what a Server gives to its [Database].
 type DatabaseOptions struct {
-	// FinalizeRow must be called for each row before it is written: after a join, an expiry or a backfill. It completes
+	// FinalizeRow must be called for each row before it is written: after a join or an expiry. It completes
 	// the row's redaction.
 	FinalizeRow func(*table.Exchange)
 	// OnCommit must be called once for each new row, after it is durable. Calls may be concurrent.

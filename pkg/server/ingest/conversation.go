@@ -192,7 +192,7 @@ func (t *chatTurn) complete(link link, answer answer) {
 func (c *conversations) identify(t *chatTurn) table.Digest {
 	ownID := c.ownID(t.Exchange)
 	defaultID := combine(t.scope, t.digest)
-	// A row keeps its ID after a backfill, unless it stood alone for lack of that body.
+	// A row keeps the ID that evidence has given to one of its events.
 	if id, isKnown := parseID(t.ConversationID); isKnown && id != ownID && id != defaultID {
 		return id
 	}

@@ -43,7 +43,7 @@ func NewPipeline(options PipelineOptions) (*Pipeline, error) {
 }
 
 // FinalizeRow completes a row whose events came from a Handler: it omits a failure that may repeat a redacted
-// value, and sets InferenceStatus and ConversationID. Call it after a join or an expiry, and again after a backfill.
+// value, and sets InferenceStatus and ConversationID. Call it after a join or an expiry.
 // Until then, an event has a ConversationID only if one can be derived from that event alone.
 func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	if hasUnrecognizedAnswer(x) {

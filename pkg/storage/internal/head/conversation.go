@@ -43,7 +43,7 @@ func (h *Head) replaceConversationID(at location, id string) error {
 	}
 	stored.exchange.ConversationID = id
 	replacement := record{
-		kind:     recordBackfill,
+		kind:     recordReplacement,
 		key:      stored.key,
 		storedAt: table.NewTimestamp(h.options.Now()),
 		replaces: at.offset,
