@@ -36,7 +36,15 @@ func (d Decoder) RequestClaims(body Body) Claims {
 	if body.IsForm() {
 		return Claims{User: newClaim("user", formLabel(body.Data, "user"))}
 	}
+	if d.isImageRequest() {
+		return openAIStyle{}.readClaims(parseView(body.Data))
+	}
 	return d.protocol.readClaims(parseView(body.Data))
+}
+
+// isImageRequest recognises OpenAI's Images API. Its model is optional, so the shape of a request does not tell.
+func (d Decoder) isImageRequest() bool {
+	return hasAnySuffix(d.path, "/images/generations", "/images/edits")
 }
 
 // userFields collects the top-level fields that can name the end user of an LLM.

@@ -239,7 +239,7 @@ func (d Decoder) Merge(body Body) ([]byte, error) {
 func (d Decoder) DecodeRequest(body Body) Payload {
 	p := Payload{Metadata: d.RequestMetadata(body)}
 	d.protocol.decodeRequest(d, body, &p)
-	if body.IsForm() {
+	if body.IsForm() || d.isImageRequest() {
 		p.User = d.RequestClaims(body).User.Value
 	}
 	if len(p.Messages) == 0 && p.Text == "" && !p.IsWarmUp {

@@ -12,24 +12,42 @@ import (
 )
 
 // ReportsError reports whether a JSON object is an error, if its protocol defines no errors with status 200. That takes
-// a field "error" that is not empty, either alone or beside a "status" of failed or error, as Cog sends it. Any other
-// such field may be a prediction, and so may a number alone: the error of an estimate.
+// a field "error" that is not empty, beside a "status" of failed or error, as Cog sends it. Unless the error is a
+// number, such as the error of an estimate, it also counts beside "success": false, or if all other fields are null or
+// empty. Beside a real result, it may be a prediction.
 func ReportsError(object gjson.Result) bool {
+	return reportsError(object, false)
+}
+
+// reportsError is ReportsError for an object that may be abridged, in which an empty list may have been a long one.
+func reportsError(object gjson.Result, isAbridged bool) bool {
 	if !mayReportError(object.Raw) {
 		return false
 	}
-	var details, status gjson.Result
-	isAlone := true
+	var details, status, success gjson.Result
+	hasResult := false
 	for name, value := range fields(object) {
 		switch name {
 		case "error":
 			details = value
+			continue
 		case "status":
 			status = value
+		case "success":
+			success = value
 		}
-		isAlone = isAlone && name == "error"
+		isBlank := isEmpty(value)
+		if value.Type == gjson.JSON {
+			isBlank = !isAbridged && isEmptyContainer(value)
+		}
+		hasResult = hasResult || !isBlank
 	}
-	return isErrorValue(details) && (isFailedStatus(status.Raw) || isAlone && details.Type != gjson.Number)
+	isUnsuccessful := success.Type == gjson.False || !hasResult
+	return isErrorValue(details) && (isFailedStatus(status.Raw) || isUnsuccessful && details.Type != gjson.Number)
+}
+
+func isEmptyContainer(value gjson.Result) bool {
+	return strings.Trim(value.Raw, "{}[] \t\r\n") == ""
 }
 
 // MayReportError rules out most responses for ReportsError, without parsing them. data may be the beginning of a JSON
@@ -67,7 +85,7 @@ func isFailedStatus(text string) bool {
 func isErrorValue(value gjson.Result) bool {
 	switch value.Type {
 	case gjson.JSON:
-		return strings.Trim(value.Raw, "{}[] \t\r\n") != ""
+		return !isEmptyContainer(value)
 	case gjson.Number:
 		return value.Num != 0
 	default:

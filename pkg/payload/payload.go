@@ -65,7 +65,7 @@ const (
 const (
 	// ErrorTypeOther is OpenTelemetry's error.type for an error without a type or code.
 	ErrorTypeOther = "_OTHER"
-	// ErrorTypeIncomplete is the failure of an Incomplete response that reports no error.
+	// ErrorTypeIncomplete is the failure of a response that is Incomplete or lacks a choice, and reports no error.
 	ErrorTypeIncomplete = "incomplete"
 	// ErrorTypeTool is an MCP result with isError.
 	ErrorTypeTool = "tool_error"
@@ -97,6 +97,8 @@ type Metadata struct {
 	// ErrorType is the type or code of an error in the body. The HTTP status may still be 200.
 	ErrorType  string
 	Completion Completion
+	// LacksChoice reports that a chat completion has no choice, as when a gateway answers with its own error.
+	LacksChoice bool
 	// IsStream reports whether the response consists of frames.
 	IsStream bool
 	// BackgroundID identifies a response that was generated in the background. Every poll repeats its usage.
@@ -106,7 +108,7 @@ type Metadata struct {
 // Failure returns the error type of a response that failed according to its body, or "". Call it when the server has
 // ended the body: a stream that is still running, or that the client left, is Incomplete too.
 func (m Metadata) Failure() string {
-	if m.ErrorType == "" && m.Completion == Incomplete {
+	if m.ErrorType == "" && (m.Completion == Incomplete || m.LacksChoice) {
 		return ErrorTypeIncomplete
 	}
 	return m.ErrorType

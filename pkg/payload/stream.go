@@ -9,6 +9,7 @@ import (
 	"errors"
 	"math"
 	"net/http"
+	"strings"
 
 	"github.com/tidwall/gjson"
 )
@@ -60,7 +61,9 @@ type Stream struct {
 	frameCount int
 	// hasForeignFrame reports whether a frame was not JSON, although it was not truncated.
 	hasForeignFrame bool
-	isClosed        bool
+	// mayHideChoice reports whether a frame with choices could not be read in full.
+	mayHideChoice bool
+	isClosed      bool
 }
 
 // NewStream returns a Stream for the response. It is cheap for any protocol, and for a body that is not a stream.
@@ -164,6 +167,7 @@ func (s *Stream) Metadata() Metadata {
 	}
 
 	metadata.ResponseModel = s.summary.model
+	metadata.LacksChoice = s.lacksChoice()
 	metadata.BackgroundID = s.summary.backgroundID
 	metadata.FinishReasons = s.summary.listFinishReasons(metadata.Completion)
 	// A client that fetches a stored response has already received its usage, unless it ran in the background.
@@ -172,6 +176,14 @@ func (s *Stream) Metadata() Metadata {
 		metadata.Usage = s.summary.usage
 	}
 	return metadata
+}
+
+// lacksChoice reports whether a call of OpenAI's chat API has had no choice so far. A GET lists stored completions.
+func (s *Stream) lacksChoice() bool {
+	d := s.decoder
+	isPost := d.method == http.MethodPost || d.method == ""
+	isChat := isPost && s.protocol.name() == ProtocolOpenAIChat && strings.HasSuffix(d.path, "/chat/completions")
+	return isChat && len(s.summary.finishReasons) == 0 && !s.mayHideChoice
 }
 
 // hasDefinedEnd reports whether the protocol says how a response ends.
@@ -245,6 +257,7 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 	}
 	if state == frameAbridged {
 		s.merger.fail(ErrTooLarge)
+		s.mayHideChoice = true
 	}
 	if s.merger.mergeByTemplate(data) {
 		s.frameCount++
@@ -252,6 +265,7 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 		return
 	}
 	if data == "" || data[0] != '{' || !isValidJSON(data) {
+		s.mayHideChoice = s.mayHideChoice || strings.Contains(data, `"choices"`) // Python writes NaN.
 		s.hasForeignFrame = s.hasForeignFrame || state != frameUnterminated
 		s.merger.fail(ErrNotMergeable)
 		return
@@ -262,7 +276,7 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 		s.recognize(frame)
 	}
 	// An element of an array is the result for one input of a batch.
-	if !s.hasDefinedEnd() && !s.splitter.isArray && ReportsError(frame) {
+	if !s.hasDefinedEnd() && !s.splitter.isArray && reportsError(frame, state == frameAbridged) {
 		s.summary.observeError(frame.Get("error"))
 	}
 	if !s.splitter.hasEvents && s.readsOnlyEvents() {

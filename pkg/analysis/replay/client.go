@@ -166,7 +166,10 @@ func setResponse(x *table.Exchange, response *response, start time.Time) *Failur
 	metadata := x.Decoder().ResponseMetadata(x.ResponseBody())
 	x.Model = cmp.Or(metadata.ResponseModel, x.Model)
 	x.FinishReason = strings.Join(metadata.FinishReasons, ",")
-	x.ErrorType = metadata.Failure()
+	x.ErrorType = metadata.ErrorType
+	if response.status == http.StatusOK {
+		x.ErrorType = metadata.Failure()
+	}
 	x.InputTokens = reportedCount(metadata.Usage.InputTokens)
 	x.CachedTokens = reportedCount(metadata.Usage.CachedTokens)
 	x.CacheWriteTokens = reportedCount(metadata.Usage.CacheWriteTokens)
