@@ -71,12 +71,12 @@ type Exchange struct {
 	// the same namespace, team and user, but may have no rows. NULL if the exchange names no caller.
 	ParentConversationID string `json:"parent_conversation_id,omitempty" column:"63,label"`
 
-	// Model is the LLM named in the response, or the one named in the request if the response names none. For a
-	// predictive model it is the name in the path or the gRPC request, or else the model_name of the response. NULL if
-	// there is none.
+	// Model is the model that the client asked for, in the body or the path. If the request names none, it is the name
+	// in the response. NULL if there is none.
 	Model string `json:"model,omitempty" column:"19,label"`
-	// RequestModel is the model named in an LLM request or a form. NULL if the request names none.
-	RequestModel string `json:"request_model,omitempty" column:"20,label"`
+	// ResponseModel is the model named in an LLM's response, which differs from the column model behind an alias. NULL
+	// if the response names none, as most failures do.
+	ResponseModel string `json:"response_model,omitempty" column:"69,label"`
 	// InputTokens is the number of prompt tokens, including cached tokens. NULL if the response does not report it.
 	InputTokens *int64 `json:"input_tokens,omitempty" column:"21,scalar"`
 	// CachedTokens is the number of prompt tokens that were read from a cache. NULL if the response reports none.

@@ -21,8 +21,9 @@ import (
 )
 
 const (
-	revisionField     = "revision"
-	maxListedServices = 5
+	revisionField      = "revision"
+	responseModelField = "response_model"
+	maxListedServices  = 5
 )
 
 // serviceFields identify a service. Two values must agree in them to be versions of the same thing.
@@ -344,7 +345,11 @@ func (c *Comparison) Notes() []string {
 // cannot tell.
 func (c *Comparison) Gate() (isWorse bool, err error) {
 	services := c.services()
+	isOnResponseModel := func(condition table.Comparison) bool { return condition.Field == responseModelField }
 	switch {
+	case slices.Contains(c.Report.By, responseModelField),
+		slices.ContainsFunc(c.Report.Filter.Conditions(), isOnResponseModel):
+		return false, fmt.Errorf("failures have no %s, so they would be left out: use model instead", responseModelField)
 	case c.unreadable > 0:
 		return false, fmt.Errorf("some files are unreadable (%d)", c.unreadable)
 	case len(c.Pairs) == 0:

@@ -289,7 +289,7 @@ func (f *serviceFinder) values(ctx context.Context, filter table.Filter, field s
 // hasOnlyLLMCalls recognizes a call by its path, or else by its finish reason, because KServe's logger sends no path.
 // A call without one, such as a failure, counts if another call of the same endpoint and named model has one.
 func (f *serviceFinder) hasOnlyLLMCalls(ctx context.Context, group Service) (bool, error) {
-	fields := []string{"path", "namespace", "service", "component", "request_model", "finish_reason"}
+	fields := []string{"path", "namespace", "service", "component", "model", "finish_reason"}
 	result, err := f.querier.Aggregate(ctx, table.AggregateQuery{Filter: group.Filter, GroupBy: fields})
 	f.unreadable.Add(result.Unreadable...)
 	if err != nil || len(result.Others) > 0 {

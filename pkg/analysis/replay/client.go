@@ -139,7 +139,7 @@ func copyRequest(recorded *table.Exchange) *table.Exchange {
 		Method:           recorded.Method,
 		Path:             recorded.Path,
 		Query:            recorded.Query,
-		RequestModel:     recorded.RequestModel,
+		Model:            recorded.Model,
 		Input:            recorded.Input,
 		Request:          recorded.Request,
 		RequestBinary:    recorded.RequestBinary,
@@ -164,7 +164,8 @@ func setResponse(x *table.Exchange, response *response, start time.Time) *Failur
 	decode.Response(x)
 
 	metadata := x.Decoder().ResponseMetadata(x.ResponseBody())
-	x.Model = cmp.Or(metadata.ResponseModel, x.Model)
+	x.ResponseModel = metadata.ResponseModel
+	x.Model = cmp.Or(x.Model, x.ResponseModel)
 	x.FinishReason = strings.Join(metadata.FinishReasons, ",")
 	x.ErrorType = metadata.ErrorType
 	if response.status == http.StatusOK {

@@ -62,7 +62,7 @@ func IsSameModel(models []table.Model, x *table.Exchange, target *url.URL) bool 
 // RenamesModel reports whether an Endpoint.Model makes the request of an exchange ask for another model than it did. It
 // is false for a request that names no model, which is sent unchanged.
 func RenamesModel(x *table.Exchange, name string) bool {
-	if name == "" || name == x.RequestModel {
+	if name == "" || name == x.Model {
 		return false
 	}
 	body := x.RequestBody().Data

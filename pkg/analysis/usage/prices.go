@@ -179,7 +179,7 @@ func parsePrice(node *yaml.Node) (Price, error) {
 // Cost returns the cost of one exchange, without its sampling weight. It is invalid if the model has no price, or if
 // the exchange has nothing that the price applies to.
 func (p *Prices) Cost(x *table.Exchange) decimal.NullDecimal {
-	price, isFound := p.lookup(x.Service, x.Model, x.RequestModel, x.Time.Time())
+	price, isFound := p.lookup(x.Service, x.ResponseModel, x.Model, x.Time.Time())
 	if !isFound || x.InferenceStatus == table.InferenceAuxiliary {
 		return decimal.NullDecimal{}
 	}
@@ -205,12 +205,12 @@ func (p *Prices) Cost(x *table.Exchange) decimal.NullDecimal {
 // lookup returns the price of the model that answered, or else of the model that was asked for. So a price for gpt-4o
 // also covers its answers as gpt-4o-2024-08-06. A model's price for this service comes first, and the service's price
 // for any model comes last.
-func (p *Prices) lookup(service, model, requestModel string, at time.Time) (Price, bool) {
+func (p *Prices) lookup(service, responseModel, model string, at time.Time) (Price, bool) {
 	if p == nil {
 		return Price{}, false
 	}
 	var keys []priceKey
-	for _, key := range []priceKey{{service, model}, {service, requestModel}, {"", model}, {"", requestModel}} {
+	for _, key := range []priceKey{{service, responseModel}, {service, model}, {"", responseModel}, {"", model}} {
 		if key.model != "" {
 			keys = append(keys, key)
 		}

@@ -21,7 +21,7 @@ import (
 
 // detailFields are what a report groups by besides [Query.By]. So each group has one price, one logger, and either
 // only failures or none.
-var detailFields = []string{"service", "component", "model", "request_model", "failed"}
+var detailFields = []string{"service", "component", "model", "response_model", "failed"}
 
 // maxScores is how many sums an aggregation has left for scores.
 const maxScores = 11
@@ -29,7 +29,7 @@ const maxScores = 11
 // Query is the argument of [NewReport].
 type Query struct {
 	Filter table.Filter
-	// By has the names of columns or attributes: up to 3, besides service, component, model, request_model and failed.
+	// By has the names of columns or attributes: up to 3, besides service, component, model, response_model and failed.
 	By []string
 	// Step also groups by time, unless it is empty. The filter must then have Since and Until.
 	Step table.Step
@@ -340,7 +340,7 @@ func (r *Report) addGroups(query table.AggregateQuery, groups []table.Group) err
 func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
 	totals := newTotals(group, value("failed"), r.scores)
-	price, hasPrice := r.Prices.lookup(value("service"), value("model"), value("request_model"), query.Filter.Since)
+	price, hasPrice := r.Prices.lookup(value("service"), value("response_model"), value("model"), query.Filter.Since)
 	origin := hop.Origin{Service: value("service"), Component: value("component")}
 	r.origins[origin] += totals.Requests
 	r.lastRequests[origin] = max(r.lastRequests[origin], group.Last)

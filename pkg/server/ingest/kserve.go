@@ -43,8 +43,7 @@ func setKServeColumns(event *table.Event, attributes attributes, pipeline *Pipel
 	switch event.Kind {
 	case table.KindRequest:
 		if decoder := x.Decoder(); decoder.Family() == payload.FamilyLLM || x.RequestBody().IsForm() {
-			x.RequestModel = cmp.Or(x.RequestModel, decoder.RequestMetadata(x.RequestBody()).RequestModel)
-			x.Model = x.RequestModel
+			x.Model = cmp.Or(x.Model, decoder.RequestMetadata(x.RequestBody()).RequestModel)
 		}
 	case table.KindResponse:
 		// With logAllResponses, an error is a response event too: kserve/kserve#6036.
@@ -140,7 +139,7 @@ func endsInNumericCell(body string) bool {
 // error. Only its request tells how to read it. A redacted value must not be taken for a model or an error.
 func hasUnrecognizedAnswer(x *table.Exchange) bool {
 	isRecognized := x.InputTokens != nil || x.FinishReason != "" || x.ErrorType != ""
-	return isFromKServeLogger(x) && x.RequestModel != "" && !isRecognized && !x.Redacted
+	return isFromKServeLogger(x) && !isRecognized && !x.Redacted && x.NamesLLM()
 }
 
 // setResponseMetadata sets the model, the tokens and the failure that the response body reports.
@@ -158,7 +157,8 @@ func setResponseMetadata(x *table.Exchange) {
 	if !response.IsLLM() {
 		return
 	}
-	x.Model = cmp.Or(response.ResponseModel, x.Model)
+	x.ResponseModel = cmp.Or(response.ResponseModel, x.ResponseModel)
+	x.Model = cmp.Or(x.Model, x.ResponseModel)
 	setCount(&x.InputTokens, response.Usage.InputTokens)
 	setCount(&x.CachedTokens, response.Usage.CachedTokens)
 	setCount(&x.CacheWriteTokens, response.Usage.CacheWriteTokens)

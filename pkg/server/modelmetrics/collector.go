@@ -21,6 +21,9 @@ const (
 	// otherValue replaces a label value that is refused. It is OpenTelemetry's name for that.
 	otherValue    = "_OTHER"
 	maxValueBytes = 128
+	// maxAliases limits the other names under which one model of a team gets series. Some servers accept any name, and
+	// made-up names must leave room for real models.
+	maxAliases = 5
 	// idleTimeout is long because rate() misses what a new series has counted before its first scrape.
 	idleTimeout = 24 * time.Hour
 )
@@ -59,6 +62,8 @@ type Collector struct {
 	mu         sync.Mutex
 	totals     map[labelSet]*totals
 	scopeSizes map[scope]int
+	// aliasCounts counts the label sets by their totals.aliasOf.
+	aliasCounts map[table.Digest]int
 }
 
 // NewCollector returns a collector without series. For teamBy, see [table.Exchange.Team]. If now is nil, it is
@@ -67,7 +72,13 @@ func NewCollector(teamBy string, now func() time.Time) *Collector {
 	if now == nil {
 		now = time.Now
 	}
-	return &Collector{teamBy: teamBy, now: now, totals: make(map[labelSet]*totals), scopeSizes: make(map[scope]int)}
+	return &Collector{
+		teamBy:      teamBy,
+		now:         now,
+		totals:      make(map[labelSet]*totals),
+		scopeSizes:  make(map[scope]int),
+		aliasCounts: make(map[table.Digest]int),
+	}
 }
 
 // Observe counts a finished row. Every inference is counted, under the label value _OTHER if need be.
@@ -84,12 +95,28 @@ func (c *Collector) Observe(x *table.Exchange) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Until the server has answered for a model, its name is only some text from a request.
-	isUnconfirmed := x.Model != "" && classify(x) != resultSuccess && c.totals[labels] == nil
-	if isUnconfirmed {
-		labels[modelIndex] = otherValue
+	series := c.totals[labels]
+	if series == nil {
+		series = c.admit(labels, x)
 	}
-	c.findOrCreate(labels).add(x, c.now())
+	series.add(x, c.now())
+}
+
+// admit returns the totals for a row whose labels have none yet.
+func (c *Collector) admit(labels labelSet, x *table.Exchange) *totals {
+	// Until the server has answered for a model, its name is only some text from a request.
+	isUnconfirmed := x.Model != "" && classify(x) != resultSuccess
+	isAlias := x.ResponseModel != "" && x.ResponseModel != x.Model
+	served := table.NewDigest(x.Namespace, x.Service, x.Component, x.Team(c.teamBy), x.ResponseModel)
+	if isUnconfirmed || isAlias && c.aliasCounts[served] >= maxAliases {
+		return c.findOrCreate(labels.prefix(modelIndex))
+	}
+	series := c.findOrCreate(labels)
+	if isAlias && series == c.totals[labels] {
+		series.aliasOf = served
+		c.aliasCounts[served]++
+	}
+	return series
 }
 
 // findOrCreate returns the totals for the longest prefix of labels that exists or has room. For example, a team's 21st
@@ -153,9 +180,11 @@ func (c *Collector) expireAndCopy() map[labelSet]totals {
 	defer c.mu.Unlock()
 	cutoff := c.now().Add(-idleTimeout)
 	active := make(map[labelSet]totals, len(c.totals))
+	clear(c.aliasCounts)
 	for labels, totals := range c.totals {
 		if totals.updatedAt.After(cutoff) {
 			active[labels] = *totals
+			c.aliasCounts[totals.aliasOf]++
 		} else {
 			delete(c.totals, labels)
 			c.resizeScopes(labels, -1)

@@ -58,6 +58,8 @@ type totals struct {
 	tokens               [len(tokenTypes)]float64
 	hasTokens            [len(tokenTypes)]bool
 	duration, firstToken histogram
+	// aliasOf identifies the model that first answered for the label set, if that has another name.
+	aliasOf table.Digest
 }
 
 func (t *totals) add(x *table.Exchange, now time.Time) {

@@ -77,7 +77,7 @@ func newRecord(x *table.Exchange, includeContent bool) *record {
 // weight estimates the memory of a record in bytes. It is at least minRowBytes.
 func (r *record) weight() int {
 	// SizeBytes assumes that these are short, but a client can choose them.
-	labelBytes := len(r.Path) + len(r.Model) + len(r.RequestModel) + len(r.UserID) + len(r.SessionID) +
+	labelBytes := len(r.Path) + len(r.Model) + len(r.ResponseModel) + len(r.UserID) + len(r.SessionID) +
 		len(r.CorrelationID) + len(r.FinishReason) + len(r.ErrorType) + len(r.settings.PromptName) + len(r.ResponseID)
 	return max(int(r.SizeBytes())+labelBytes, minRowBytes)
 }
@@ -126,7 +126,7 @@ func spanName(r *record) string {
 	var name string
 	switch operation := r.decoder.Operation(); {
 	case operation != payload.OperationNone:
-		name = string(operation) + " " + r.RequestModel
+		name = string(operation) + " " + r.Model
 	case r.mcpMethod != "":
 		name = r.mcpMethod + " " + cmp.Or(r.toolName, r.settings.PromptName)
 	default:
@@ -164,12 +164,10 @@ func spanAttributes(r *record) attributes {
 	} else if r.mcpMethod != "" {
 		a.addMCP(r)
 	}
-	a.addString("gen_ai.request.model", x.RequestModel)
-	hasSucceeded := x.Failed != nil && !*x.Failed
-	isPredictive := x.RequestModel == "" && decoder.Family() == payload.FamilyPredictive
-	if hasSucceeded && !isPredictive {
-		a.addString("gen_ai.response.model", x.Model)
+	if decoder.Family() != payload.FamilyPredictive {
+		a.addString("gen_ai.request.model", x.Model)
 	}
+	a.addString("gen_ai.response.model", x.ResponseModel)
 	a.addInt("gen_ai.usage.input_tokens", x.InputTokens)
 	a.addInt("gen_ai.usage.cache_read.input_tokens", x.CachedTokens)
 	a.addInt("gen_ai.usage.cache_write.input_tokens", x.CacheWriteTokens)

@@ -103,9 +103,8 @@ func Reconcile(x *table.Exchange) {
 	}
 
 	Bodies(x)
-	if isLLM && x.RequestModel == "" {
-		x.RequestModel = joint.RequestMetadata(request).RequestModel
-		x.Model = cmp.Or(x.Model, x.RequestModel)
+	if isLLM && x.Model == x.ResponseModel {
+		x.Model = cmp.Or(joint.RequestMetadata(request).RequestModel, x.Model)
 	}
 	if joint.Operation() != payload.OperationChat {
 		x.ConversationID = ""

@@ -36,17 +36,18 @@ func InferenceStatus(x *table.Exchange) string {
 		return "" // It names its model as a generation does, but need not count tokens.
 	}
 	operation := byPath.Operation()
+	namesLLM := x.NamesLLM()
 	switch {
 	case operation != payload.OperationNone:
 	case x.Model != "" && x.FinishReason != "": // A predictive model has only a model, and MCP only a finish reason.
 		operation = payload.OperationTextCompletion
-	case x.RequestModel != "" || x.FinishReason != "":
+	case namesLLM || x.FinishReason != "":
 		operation = x.Decoder().Operation()
 	}
 	hasFinalCounts := hasOutputTokens && x.FinishReason != "" && x.ErrorType != payload.ErrorTypeIncomplete
 	// Another method fetches or deletes a stored response.
 	isPost := x.Method == "POST" || x.Method == ""
-	isGeneration := x.RequestModel != "" || operation != payload.OperationNone && isPost
+	isGeneration := (namesLLM || operation != payload.OperationNone) && isPost
 	switch {
 	case !isGeneration:
 		return ""

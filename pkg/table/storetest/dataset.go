@@ -219,7 +219,7 @@ func (g *generator) answerChat(x *table.Exchange) {
 		return
 	}
 	x.Model = fmt.Sprint("m", g.random.IntN(7))
-	x.RequestModel = []string{"", "", "m"}[g.exchanges%3]
+	x.ResponseModel = []string{"", "", "m"}[g.exchanges%3]
 	x.FinishReason = []string{"", "stop"}[g.exchanges%2]
 	x.CalledTools = []string{"", "look", "look_up", "book,look", "", "book,look_up,pay", ""}[g.exchanges%7]
 	x.InferenceStatus = []string{
@@ -307,7 +307,7 @@ func requestEvent(x table.Exchange) table.Event {
 	x.Status, x.GRPCStatus, x.Failed, x.DurationMS = 0, nil, nil, nil
 	x.Model, x.FinishReason, x.InputTokens, x.OutputTokens = "", "", nil, nil
 	x.Output, x.Reasoning, x.Response, x.CalledTools = "", "", "", ""
-	x.InferenceStatus, x.ResponseID, x.ResponseSequence = "", "", 0
+	x.InferenceStatus, x.ResponseModel, x.ResponseID, x.ResponseSequence = "", "", "", 0
 	return newEvent(table.KindRequest, x, x.RequestSequence)
 }
 

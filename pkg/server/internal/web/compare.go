@@ -71,7 +71,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 	}
 	if len(latest.models) > 1 {
 		for _, model := range slices.Sorted(maps.Keys(latest.models)) {
-			formURL := r.filter.url(comparePath, "request_model", model)
+			formURL := r.filter.url(comparePath, "model", model)
 			view.Models = append(view.Models, link{Label: model, URL: formURL})
 		}
 	}
@@ -145,8 +145,8 @@ func selectLatest(r *request) (latestExchanges, error) {
 		latest.filter.Since = x.Time.Time()
 		latest.keys[x.Key()] = true
 		latest.count++
-		if x.RequestModel != "" {
-			latest.models[x.RequestModel] = true
+		if x.NamesLLM() {
+			latest.models[x.Model] = true
 		}
 		switch replay.SkipReason(x) {
 		case "":

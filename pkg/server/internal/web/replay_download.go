@@ -7,6 +7,7 @@ package web
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -104,7 +105,7 @@ func newResultJSON(pair resultPair) resultJSON {
 			return nil
 		}
 		return &responseJSON{
-			Model: x.Model, Status: x.Status, DurationMS: x.DurationMS,
+			Model: cmp.Or(x.ResponseModel, x.Model), Status: x.Status, DurationMS: x.DurationMS,
 			InputTokens: x.InputTokens, OutputTokens: x.OutputTokens, Output: x.Output,
 		}
 	}

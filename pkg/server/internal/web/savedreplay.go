@@ -68,8 +68,8 @@ func (s *savedReplay) nameModels(ctx context.Context) error {
 			return err
 		}
 		sample = cmp.Or(sample, x)
-		isMixed = isMixed || x.Service != sample.Service || x.RequestModel != sample.RequestModel
-		if sample.Model == "" && !isMixed {
+		isMixed = isMixed || x.Service != sample.Service || x.Model != sample.Model
+		if sample.ResponseModel == "" && !isMixed {
 			sample = x // A failed result names no model.
 		}
 	}
@@ -85,9 +85,9 @@ func (s *savedReplay) nameModels(ctx context.Context) error {
 	recorded = cmp.Or(recorded, sample)
 	switch {
 	case setup.Model != "":
-		s.From, s.To = cmp.Or(recorded.RequestModel, recorded.Model, recorded.Service), setup.Model
-	case recorded.Model != "" && sample.Model != "" && recorded.Model != sample.Model:
-		s.From, s.To = recorded.Model, sample.Model
+		s.From, s.To = cmp.Or(recorded.Model, recorded.Service), setup.Model
+	case recorded.ResponseModel != "" && sample.ResponseModel != "" && recorded.ResponseModel != sample.ResponseModel:
+		s.From, s.To = recorded.ResponseModel, sample.ResponseModel
 	default:
 		s.From, s.To = recorded.Service, serviceName(sample.Source)
 	}

@@ -56,7 +56,7 @@ func (s *Server) newTargetForm(r *request, x *table.Exchange) (targetForm, error
 	if err != nil {
 		return targetForm{}, fmt.Errorf("list models: %w", err)
 	}
-	form := targetForm{URL: modelURL(models, x), RecordedModel: x.RequestModel}
+	form := targetForm{URL: modelURL(models, x), RecordedModel: x.Model}
 	if form.base, err = egress.ParseBaseURL(form.URL); err != nil {
 		return targetForm{}, fmt.Errorf("parse the URL of model %s: %w", x.Source, err)
 	}
@@ -89,7 +89,8 @@ func (s *Server) recentModels(r *request) []string {
 
 	ctx, cancel := context.WithTimeout(r.Context(), suggestionTimeout)
 	defer cancel()
-	counts, _ := table.CountBy(ctx, r.querier, table.Filter{Since: s.now().Add(-day)}, "request_model")
+	llmCalls := table.Filter{Since: s.now().Add(-day)}.With("response_model", table.AnyValue)
+	counts, _ := table.CountBy(ctx, r.querier, llmCalls, "model")
 	var names []string
 	for _, count := range counts.Groups[:min(len(counts.Groups), maxModels)] {
 		names = append(names, count.Values[0])
