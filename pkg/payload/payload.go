@@ -88,6 +88,8 @@ type Metadata struct {
 	Operation Operation
 	// RequestModel is the model that the body or the path asks for. ResponseModel is the one that answered.
 	RequestModel, ResponseModel string
+	// ResponseID is the ID of an LLM's response. In a Payload, it is set for other protocols too.
+	ResponseID string
 	// MCPMethod is the method of an MCP request, and ToolName the tool of a tools/call.
 	MCPMethod, ToolName string
 
@@ -169,8 +171,8 @@ type Identity struct {
 type Payload struct {
 	Metadata
 	Identity
-	// ResponseID is the ID of a response. PreviousResponseID is the response that a request continues.
-	ResponseID, PreviousResponseID string
+	// PreviousResponseID is the response that a request continues.
+	PreviousResponseID string
 	// ItemIDs are the IDs of the first 16 items of a response, by which a later request can refer to them.
 	ItemIDs []string
 	// ServerConversationID names the history that the server keeps, and that a request continues.

@@ -104,6 +104,8 @@ func (gemini) readSettings(d Decoder, request gjson.Result, s *Settings) {
 func (gemini) observe(frame gjson.Result, s *summary) {
 	for name, value := range fields(frame) {
 		switch name {
+		case "responseId":
+			setLabel(&s.responseID, value)
 		case "modelVersion":
 			setLabel(&s.model, value)
 		case "usageMetadata":

@@ -103,6 +103,7 @@ func observeResponseObject(response gjson.Result, s *summary) {
 		switch name {
 		case "id":
 			id = value
+			setLabel(&s.responseID, value)
 		case "status":
 			status = value.Str
 		case "incomplete_details":

@@ -166,6 +166,7 @@ func (s *Stream) Metadata() Metadata {
 		return metadata
 	}
 
+	metadata.ResponseID = s.summary.responseID
 	metadata.ResponseModel = s.summary.model
 	metadata.LacksChoice = s.lacksChoice()
 	metadata.BackgroundID = s.summary.backgroundID

@@ -27,7 +27,7 @@ const (
 
 // summary accumulates the metadata of the frames of a response.
 type summary struct {
-	model, errorType, backgroundID string
+	model, responseID, errorType, backgroundID string
 	// hasLLMFrame is set if a frame of another API had the shape of an LLM API.
 	hasLLMFrame bool
 	// finishReasons is indexed by choice. The entry of an unfinished choice is empty.
@@ -159,6 +159,10 @@ func (s *summary) observeCommon(name string, value gjson.Result) {
 	switch name {
 	case "model":
 		setLabel(&s.model, value)
+	case "id":
+		if s.responseID == "" {
+			s.responseID = label(value)
+		}
 	case "usage":
 		s.observeUsage(value)
 	case "error":

@@ -123,8 +123,8 @@ type Exchange struct {
 	RequestBinary []byte `json:"request_binary,omitempty" column:"33,body"`
 	// RequestType is the content type of the request body. NULL if the request event has no body.
 	RequestType string `json:"request_type,omitempty" column:"34,label"`
-	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. NULL if the body or
-	// its media was omitted, and without a request event.
+	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. An omitted body
+	// keeps its size, which may be the compressed one. NULL without a request event, and if the size is unknown.
 	RequestBytes *int64 `json:"request_bytes,omitempty" column:"35,scalar"`
 	// RequestOmitted is why the request body is not stored: size, memory, encoding, policy, incomplete, redaction or
 	// expired. It is media if the body is stored without its media. NULL if nothing was omitted.
@@ -141,8 +141,8 @@ type Exchange struct {
 	// ResponseType is the content type of the response body, or application/octet-stream for a partial body. NULL if
 	// the response event has no body.
 	ResponseType string `json:"response_type,omitempty" column:"40,label"`
-	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. NULL if the body
-	// or its media was omitted, and without a response event.
+	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. An omitted
+	// or truncated body keeps its size as it was sent. NULL without a response event, and if the size is unknown.
 	ResponseBytes *int64 `json:"response_bytes,omitempty" column:"41,scalar"`
 	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket),
 	// redaction or expired. It is media if the body is stored without its media. NULL if nothing was omitted.

@@ -51,6 +51,8 @@ type Body struct {
 	ScannedClaims *payload.Claims
 	// Size is the number of bytes that passed through the agent.
 	Size int64
+	// UnseenBytes is the known size of the body beyond Size, such as the rest of a request that the model refused.
+	UnseenBytes int64
 	// MediaBytes is by how much Data has shrunk because notes have replaced its media.
 	MediaBytes int64
 	// Complete is true if the body ended normally, and false if it was interrupted.

@@ -15,13 +15,15 @@ import (
 )
 
 // KeepClaims returns withoutData, which is the result of OmitData for original, with the user and the session that the
-// body of a request names. original may come from the spool.
+// body of a request names, or with the ID of an LLM's response. original may come from the spool.
 func (b *Builder) KeepClaims(original, withoutData *Event) *Event {
+	body := payload.Body{ContentType: original.DataContentType(), Data: original.Data()}
 	if original.Type() != cloudevent.TypeRequest {
-		return withoutData
+		decoded := payload.ForPath(original.Subject()).ResponseMetadata(body)
+		attributes, omitted := splitAttributes(withoutData)
+		return New(b.limitAttributes(appendResponseID(attributes, &decoded), omitted, ""), "", nil)
 	}
 	method, _ := extensions(original)[cloudevent.HTTPMethod].(string)
-	body := payload.Body{ContentType: original.DataContentType(), Data: original.Data()}
 	decoder := payload.Detect(payload.Request{Method: method, Path: original.Subject(), Body: body})
 	return b.withClaims(withoutData, decoder.RequestClaims(body))
 }
@@ -31,16 +33,7 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	if claims == (payload.Claims{}) {
 		return e
 	}
-	var attributes []Attribute
-	var omitted []string
-	for name, value := range Attributes(e) {
-		if name == cloudevent.OmittedAttributes {
-			omitted = strings.Split(value, ",")
-		} else {
-			attributes = append(attributes, Attribute{Name: name, Value: value})
-		}
-	}
-
+	attributes, omitted := splitAttributes(e)
 	fields := url.Values{}
 	for name, claim := range map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session} {
 		_, isSet := extensions(e)[name]
@@ -64,4 +57,16 @@ func (b *Builder) isConfigured(name string) bool {
 	_, isMetadata := b.settings.Metadata[name]
 	_, isHeader := b.settings.Headers[name]
 	return isMetadata || isHeader
+}
+
+// splitAttributes returns the arguments of limitAttributes for an event that has been built.
+func splitAttributes(e *Event) (attributes []Attribute, omitted []string) {
+	for name, value := range Attributes(e) {
+		if name == cloudevent.OmittedAttributes {
+			omitted = strings.Split(value, ",")
+		} else {
+			attributes = append(attributes, Attribute{Name: name, Value: value})
+		}
+	}
+	return attributes, omitted
 }

@@ -22,6 +22,8 @@ type content struct {
 	// unsplitReason is Body.Unsplit.
 	unsplitReason string
 
+	// bodyBytes is the size of the whole body: decompressed if all of it could be decoded, and otherwise as it was sent.
+	bodyBytes int64
 	// omittedReason is one of the Omitted* reasons, or empty.
 	omittedReason string
 	// partialData is the available part of an omitted body.
@@ -83,6 +85,10 @@ func (c *content) classify(body *Body, decodeErr error) {
 	c.inferenceHeaderLength = body.InferenceHeaderLength
 	c.unsplitReason = body.Unsplit
 	c.lacksMedia = body.MediaBytes > 0 || body.Omitted == OmittedMedia
+	c.bodyBytes = body.Size + body.UnseenBytes
+	if body.IsCapturedInFull() && decodeErr == nil {
+		c.bodyBytes += int64(len(c.data) - len(body.Data))
+	}
 
 	// For an LLM response, valid JSON is not enough: it may be the first line of a stream.
 	isLLMResponse := c.decoded.Operation != payload.OperationNone

@@ -144,8 +144,13 @@ func OmitData(e *Event, reason string) (withoutData *Event, ok bool) {
 	}
 
 	attributes := []Attribute{{Name: cloudevent.Omitted, Value: reason}}
+	if _, hasSize := extensions(e)[cloudevent.BodyBytes]; !hasSize {
+		attributes = appendNonZero(attributes, cloudevent.BodyBytes, len(e.Data()))
+	}
 	for name, value := range Attributes(e) {
-		if name != cloudevent.Omitted && name != cloudevent.Partial && name != cloudevent.InferenceHeaderLen && name != cloudevent.Merged {
+		switch name {
+		case cloudevent.Omitted, cloudevent.Partial, cloudevent.InferenceHeaderLen, cloudevent.Merged:
+		default:
 			attributes = append(attributes, Attribute{Name: name, Value: value})
 		}
 	}

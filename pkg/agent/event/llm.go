@@ -9,6 +9,7 @@ import (
 	"hash/maphash"
 	"sync/atomic"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -21,6 +22,14 @@ func appendPayloadAttributes(attributes []Attribute, decoded payload.Metadata) [
 		}
 	}
 	return attributes
+}
+
+// appendResponseID appends the ID of an LLM's response. Other protocols echo text from the request as their ID.
+func appendResponseID(attributes []Attribute, decoded *payload.Metadata) []Attribute {
+	if decoded.Operation == payload.OperationNone || metadata.ValidateValue(decoded.ResponseID) != nil {
+		return attributes
+	}
+	return appendAttribute(attributes, cloudevent.GenAIResponseID, decoded.ResponseID)
 }
 
 var responseIDSeed = maphash.MakeSeed()

@@ -91,7 +91,7 @@ func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 		result.Replayed.Outcome = OutcomeFailedBefore
 	case result.Failure != nil:
 		result.Replayed.Outcome = OutcomeFailed
-	case recorded.HasFailed() || recorded.ResponseBytes == nil:
+	case recorded.HasFailed() || recorded.ResponseBytes == nil || recorded.ResponseOmitted != "":
 		result.Replayed.Outcome = OutcomeNew
 	default:
 		r.evaluate(ctx, &result)

@@ -44,7 +44,7 @@ func SkipReason(x *table.Exchange, allowedPaths ...string) string {
 		return "request was redacted"
 	case x.RequestOmitted == table.OmittedMedia:
 		return "media of the request not stored"
-	case x.RequestBytes == nil:
+	case !x.HasWholeRequest():
 		return "request body not stored"
 	case x.Path == "":
 		return "no path (logged by KServe's logger)"

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"math"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
@@ -87,6 +88,13 @@ func (r *messageReader) readMessage(content io.Reader, skip func() error) error 
 		r.messageBytes = 0
 	}()
 
+	// The content of an uncompressed gRPC message knows its size. Any other is measured as it is read.
+	sized, isSized := content.(*io.LimitedReader)
+	if !isSized {
+		sized = &io.LimitedReader{R: content, N: math.MaxInt64}
+	}
+	content, size := sized, sized.N
+
 	m, err := r.buffer(content)
 	if err == nil && m.Omission == TooLarge && r.isJSON {
 		m, err = r.cutMedia(m.Data, content)
@@ -94,6 +102,10 @@ func (r *messageReader) readMessage(content io.Reader, skip func() error) error 
 	if err == nil && (m.Omission == TooLarge || m.Omission == NoMemory) && r.isJSON {
 		m.Data, err = r.abridge(m.Data, content)
 	}
+	if !isSized {
+		size -= sized.N
+	}
+	m.MissingBytes = size - int64(len(m.Data))
 	if err == nil {
 		err = skip()
 	}

@@ -60,6 +60,8 @@ type Message struct {
 	// metadata alone: it is abridged JSON, or the start of a protobuf message.
 	Data     []byte
 	Omission Omission
+	// MissingBytes is by how much Data is known to be shorter than the message.
+	MissingBytes int64
 	// Status is the HTTP status with which the server rejects a request, or 0. Data is then the whole body, as JSON.
 	Status int
 }

@@ -123,6 +123,10 @@ func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period tabl
 		lostRequests := filter.Without("request_bytes", table.AnyValue)
 		suspects = append(suspects, suspect{filter: lostRequests, reason: table.UnjudgedRequest})
 	}
+	if j.hasUsers(origin) {
+		omittedRequests := filter.With("request_omitted", table.AnyValue).With("request_bytes", table.AnyValue)
+		suspects = append(suspects, suspect{filter: omittedRequests, reason: table.UnjudgedRequest})
+	}
 	if !j.isBehindUsers(origin) {
 		return suspects, nil
 	}

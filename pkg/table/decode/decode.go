@@ -47,7 +47,7 @@ func Response(x *table.Exchange) payload.Payload {
 	x.Output = response.Output()
 	x.Reasoning = response.Reasoning()
 	x.CalledTools = joinCalledTools(response.Messages)
-	x.ResponseID = response.ResponseID
+	x.ResponseID = cmp.Or(response.ResponseID, x.ResponseID)
 	fillIdentity(x, response.Identity)
 	addSearchText(x, body, response.SearchText, x.Output)
 	if response.IsStream {

@@ -291,7 +291,7 @@ func (c *connection) StartExchange(request *multiplex.Message) multiplex.Exchang
 		c.countUnsplit(event.UnsplitPairing)
 		s.exchange.skipRequest()
 	} else {
-		s.exchange.onRequestMessage(request.Data, omittedReasons[request.Omission])
+		s.exchange.onRequestMessage(request)
 	}
 	return s
 }

@@ -196,6 +196,7 @@ func (x *exchange) finishRequestLocked() {
 	x.detectProtocolLocked(x.requestBody.Data)
 	defer x.requestScanner.stop()
 	x.requestBody.stopCutting()
+	x.requestBody.UnseenBytes += max(x.requestBody.contentLength-x.requestBody.Size, 0)
 
 	switch {
 	case x.skipIfEmpty && x.requestBody.Size == 0:

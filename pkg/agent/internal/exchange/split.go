@@ -47,7 +47,7 @@ func (s *splitExchange) Respond(part multiplex.Message) {
 		s.startResponse(http.StatusOK, s.connection.contentType)
 	}
 	if part.Omission != multiplex.NotOmitted {
-		s.exchange.omitResponse(omittedReasons[part.Omission])
+		s.exchange.omitResponse(omittedReasons[part.Omission], part.MissingBytes)
 	}
 	if isBatchFull := s.exchange.onResponseRead(part.Data, nil); isBatchFull {
 		s.exchange.onResponseForwarded()
@@ -99,13 +99,14 @@ type ignoredExchange struct{}
 func (ignoredExchange) Respond(multiplex.Message) {}
 func (ignoredExchange) End(multiplex.Outcome)     {}
 
-// onRequestMessage records a request that is one message. omittedReason says what data lacks, if anything.
-func (x *exchange) onRequestMessage(data []byte, omittedReason string) {
+// onRequestMessage records a request that is one message.
+func (x *exchange) onRequestMessage(request *multiplex.Message) {
 	x.mu.Lock()
-	x.requestBody.Omitted = omittedReason
-	x.requestBody.contentLength = int64(len(data))
+	x.requestBody.Omitted = omittedReasons[request.Omission]
+	x.requestBody.UnseenBytes = request.MissingBytes
+	x.requestBody.contentLength = int64(len(request.Data))
 	x.mu.Unlock()
-	x.onRequestRead(data, io.EOF)
+	x.onRequestRead(request.Data, io.EOF)
 }
 
 // skipRequest makes the exchange one that consists of responses whose request is not known.
@@ -126,11 +127,12 @@ func (x *exchange) setUnsplit(reason string) {
 
 // omitResponse gives up the merged form of the response, and its frames unless they lack only media. What follows is
 // still decoded for its metadata.
-func (x *exchange) omitResponse(reason string) {
+func (x *exchange) omitResponse(reason string, missingBytes int64) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
 
 	body, decoder := &x.responseBody, &x.responseDecoder
+	body.UnseenBytes += missingBytes
 	keepsFrames := reason == event.OmittedMedia
 	if !decoder.hasStarted && body.maxBytes > 0 && (keepsFrames || x.info.Decoder().HasMetadata()) {
 		x.startDecodingLocked()
