@@ -20,7 +20,7 @@ const (
 	MaxGroups = 50_000
 
 	// MaxGroupFields bounds [AggregateQuery.GroupBy].
-	MaxGroupFields = 8
+	MaxGroupFields = 9
 	// MissingTokens can be summed like a column. It is 1 for a generation that the model did not reject, and that has no
 	// final token counts. Otherwise it is NULL:
 	//
@@ -33,7 +33,7 @@ const (
 // all exchanges.
 type AggregateQuery struct {
 	Filter Filter
-	// GroupBy has the names of up to 8 [Field]s, other than id.
+	// GroupBy has the names of up to 9 [Field]s, other than id.
 	GroupBy []string
 	// Step also groups by time, unless it is empty. The filter must then have Since and Until, at most 10,000 steps
 	// apart. The first and the last step can extend beyond them, but count only the exchanges between them.

@@ -97,7 +97,7 @@ var SearchedColumns = func() []*Column {
 			isGenerated := column == ConversationIDColumn || column == ParentConversationIDColumn
 			// A search for "expired" must not find, nor an erasure delete, every row whose bodies have expired.
 			isReason := column.Name == "request_omitted" || column.Name == "response_omitted" ||
-				column == InferenceStatusColumn
+				column.Name == "cancelled" || column == InferenceStatusColumn
 			if hasStrings && !isGenerated && !isReason && column.Class == class {
 				columns = append(columns, column)
 			}

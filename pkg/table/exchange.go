@@ -32,8 +32,11 @@ type Exchange struct {
 	// GRPCStatus is the gRPC status code, where 0 means OK. NULL if the response has none, as for plain HTTP.
 	GRPCStatus *int64 `json:"grpc_status,omitempty" column:"5,label"`
 	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
-	// body with status 200. NULL without a response or failure event.
+	// body with status 200. It is also true if the client cancelled. NULL without a response or failure event.
 	Failed *bool `json:"failed,omitempty" column:"6,scalar"`
+	// Cancelled is before_output or during_output if the client abandoned the request. Failure rates leave out such
+	// rows. NULL otherwise.
+	Cancelled string `json:"cancelled,omitempty" column:"70,label"`
 	// Method is the HTTP method of the request. NULL without a request event, and for KServe's logger.
 	Method string `json:"method,omitempty" column:"7,label"`
 	// Path is the URL path of the request, without the query. NULL for KServe's logger.
@@ -230,6 +233,11 @@ func (x *Exchange) Key() Key {
 // HasFailed reports whether the client got no usable response.
 func (x *Exchange) HasFailed() bool {
 	return x.Failed != nil && *x.Failed
+}
+
+// IsCancelled reports whether the client abandoned the request. HasFailed is then true, but the model is not to blame.
+func (x *Exchange) IsCancelled() bool {
+	return x.Cancelled != ""
 }
 
 // grpcStatusNames is indexed by the codes of https://grpc.io/docs/guides/status-codes.

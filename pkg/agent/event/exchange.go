@@ -88,6 +88,10 @@ type Response struct {
 	FirstByteAt time.Time
 	// FirstTokenAt is when the first generated output arrived, or zero if that is unknown.
 	FirstTokenAt time.Time
+	// AwaitsToken is true if the body was still being watched for its first token when it ended.
+	AwaitsToken bool
+	// HasClientLeft is true if the client abandoned the request before the exchange had finished.
+	HasClientLeft bool
 	// EndedAt is when the exchange finished.
 	EndedAt time.Time
 }
@@ -308,6 +312,20 @@ func (r *Response) HasSuccessStatus(exchange *Exchange) bool {
 	isDecoded := r.IsEventStream() || r.Stream != nil || exchange.MayDecode(&r.Body, r.Data)
 	mayHideError := r.IsCompressed() && r.Size <= maxCompressedErrorBytes
 	return r.Complete && !r.hasErrorStatus() && !isDecoded && !mayHideError && !payload.MayReportError(r.Data)
+}
+
+// cancellation returns the attribute cancelled for a failure. It is empty if the server has ended the exchange, or had
+// reported an error by the time that the client left.
+func (r *Response) cancellation(decoded *payload.Metadata) string {
+	hasError := r.Status >= http.StatusMultipleChoices || r.GRPCStatus != "" || decoded.ErrorType != ""
+	switch {
+	case !r.HasClientLeft || hasError:
+		return ""
+	case r.FirstByteAt.IsZero(), r.AwaitsToken && decoded.IsLLM() && decoded.IsStream:
+		return cloudevent.BeforeOutput
+	default:
+		return cloudevent.DuringOutput
+	}
 }
 
 // hasErrorStatus reports whether the HTTP or gRPC status is an error or is missing.

@@ -161,11 +161,11 @@ func withServiceFields(by []string) []string {
 
 // readScopes counts the requests again, without weights: a row that stands for 100 requests is the evidence of one.
 func (c *Comparison) readScopes(ctx context.Context, querier table.Querier) ([]*scope, error) {
-	results, err := c.countBy(ctx, querier, "failed", "duration_ms", "first_token_ms")
+	results, err := c.countBy(ctx, querier, []string{"cancelled", "failed"}, "duration_ms", "first_token_ms")
 	if err != nil {
 		return nil, err
 	}
-	answers, err := c.countBy(ctx, querier, table.InferenceStatusColumn.Name)
+	answers, err := c.countBy(ctx, querier, []string{table.InferenceStatusColumn.Name})
 	if err != nil {
 		return nil, err
 	}
@@ -197,13 +197,13 @@ func (c *Comparison) readScopes(ctx context.Context, querier table.Querier) ([]*
 	return scopes, nil
 }
 
-// countBy divides each row of the report by one more field, and by sampled_rate.
+// countBy divides each row of the report by more fields, and by sampled_rate.
 func (c *Comparison) countBy(
-	ctx context.Context, querier table.Querier, field string, histograms ...string,
+	ctx context.Context, querier table.Querier, fields []string, histograms ...string,
 ) ([]table.Group, error) {
 	result, err := querier.Aggregate(ctx, table.AggregateQuery{
 		Filter:     c.Report.Filter.OnlyInferences(),
-		GroupBy:    slices.Concat(c.Report.By, []string{field, "sampled_rate"}),
+		GroupBy:    slices.Concat(c.Report.By, fields, []string{"sampled_rate"}),
 		Histograms: histograms,
 		Limit:      table.MaxGroups,
 	})

@@ -15,8 +15,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The significance levels add up to 4.1 %, which leaves room below the promise of at most 5 % false alarms.
-const failureAlpha, latencyAlpha, tailAlpha, firstTokenAlpha, cutOffAlpha = 0.02, 0.01, 0.003, 0.004, 0.004
+// The significance levels add up to 4.5 %, which leaves room below the promise of at most 5 % false alarms.
+const (
+	failureAlpha, latencyAlpha, tailAlpha, firstTokenAlpha, cutOffAlpha = 0.02, 0.01, 0.003, 0.004, 0.004
+	cancelledAlpha                                                      = 0.004
+)
 
 // Verdict says how a candidate does against its baseline.
 type Verdict string
@@ -93,21 +96,24 @@ type sample struct {
 	// logged counts the rows, without their weights.
 	logged int
 	// A request that is in flight, that hangs, or whose response was lost is unanswered.
-	failed, succeeded, unanswered count
-	durations, firstTokens        durations
+	failed, succeeded, cancelled, unanswered count
+	durations, firstTokens                   durations
 	// answers divides the successful generations into those that are cut off or empty, and the others.
 	answers share
 }
 
-// addResults adds an unweighted group whose last values are failed and sampled_rate, with histograms of duration_ms
-// and first_token_ms.
+// addResults adds an unweighted group whose last values are cancelled, failed and sampled_rate, with histograms of
+// duration_ms and first_token_ms.
 func (s *sample) addResults(group table.Group) {
 	s.logged += group.Exchanges
 	failed, weight := splitGroup(group)
-	switch requests := weigh(int64(group.Exchanges), weight); failed {
-	case "true":
+	isCancelled := group.Values[len(group.Values)-3] != ""
+	switch requests := weigh(int64(group.Exchanges), weight); {
+	case isCancelled:
+		s.cancelled = s.cancelled.plus(requests)
+	case failed == "true":
 		s.failed = s.failed.plus(requests)
-	case "false":
+	case failed == "false":
 		s.succeeded = s.succeeded.plus(requests)
 		s.durations.add(group.Histograms[0], weight)
 		s.firstTokens.add(group.Histograms[1], weight)
@@ -149,7 +155,11 @@ func (d *durations) add(logged table.Histogram, weight int64) {
 }
 
 func (s *sample) requests() float64 {
-	return s.failed.weight + s.succeeded.weight + s.unanswered.weight
+	return s.failed.weight + s.succeeded.weight + s.cancelled.weight + s.unanswered.weight
+}
+
+func (s *sample) cancellations() share {
+	return share{bad: s.cancelled, good: s.failed.plus(s.succeeded)}
 }
 
 // measures has the figures of a pair in the order in which they are shown. A judge gets the number of pairs in the
@@ -170,6 +180,15 @@ var measures = []struct {
 		name: "failure_rate", label: "Failure rate", unit: Ratio,
 		value: func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
 		judge: judgeFailures,
+	}, {
+		name: "cancelled_share", label: "Cancelled", unit: Ratio,
+		value: func(s *sample) *float64 { return divide(s.cancelled.weight, s.requests()-s.unanswered.weight) },
+		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+			if baseline.cancelled.weight+candidate.cancelled.weight == 0 {
+				return ""
+			}
+			return judgeShares(baseline.cancellations(), candidate.cancellations(), cancelledAlpha/pairs, failureTolerance)
+		},
 	}, {
 		name: "cut_off_rate", label: "Cut-off or empty answers", unit: Ratio,
 		value: func(s *sample) *float64 {

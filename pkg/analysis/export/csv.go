@@ -86,7 +86,7 @@ func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
 
 	columns := slices.Concat(
 		[]csvColumn{{"time", func(x *table.Exchange) string { return x.Time.Time().Format("2006-01-02T15:04:05.000Z") }}},
-		storedColumns("status", "failed"),
+		storedColumns("status", "failed", "cancelled"),
 		[]csvColumn{{"error_type", (*table.Exchange).NamedError}},
 		storedColumns("namespace", "service", "component", "model", "input", "output", "duration_ms"),
 		storedColumns("input_tokens", "output_tokens"),

@@ -48,7 +48,8 @@ func (t Totals) measures(scores []string) []measure {
 	}
 	measures := []measure{
 		{"requests", number(t.Requests, true)},
-		{"failures", number(t.Failures, t.Answered() > 0)},
+		{"failures", number(t.Failures, t.Ended() > 0)},
+		{"cancelled", number(t.Cancelled, t.Ended() > 0)},
 		{"input_tokens", sum(t.InputTokens)},
 		{"cached_tokens", sum(t.CachedTokens)},
 		{"cache_write_tokens", sum(t.CacheWriteTokens)},

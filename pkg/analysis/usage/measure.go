@@ -49,7 +49,7 @@ var (
 	})
 	Failures = Measure{
 		Label:  "Failures",
-		Value:  func(t Totals) (float64, bool) { return float64(t.Failures), t.Answered() > 0 },
+		Value:  func(t Totals) (float64, bool) { return float64(t.Failures), t.Ended() > 0 },
 		Format: format.Count[float64],
 		Unit:   "count",
 		IsSum:  true,
@@ -61,6 +61,15 @@ var (
 		Label: "Failure rate",
 		Value: func(t Totals) (float64, bool) {
 			return float64(t.Failures) / float64(max(t.Answered(), 1)), t.Answered() > 0
+		},
+		Format: format.Percent,
+		Unit:   "share",
+	}
+	CancelledShare = Measure{
+		Name:  "cancelled_share",
+		Label: "Cancelled",
+		Value: func(t Totals) (float64, bool) {
+			return float64(t.Cancelled) / float64(max(t.Ended(), 1)), t.Ended() > 0
 		},
 		Format: format.Percent,
 		Unit:   "share",
@@ -144,7 +153,7 @@ func newLatency(
 }
 
 func lacksTokens(t Totals) bool  { return t.WithoutTokens > 0 }
-func hasNotFailed(t Totals) bool { return t.Requests > t.Failures }
+func hasNotFailed(t Totals) bool { return t.chargeable() > 0 }
 func isOptional(Totals) bool     { return false }
 
 func durations(t Totals) table.Histogram   { return t.Duration }

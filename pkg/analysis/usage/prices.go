@@ -243,7 +243,7 @@ func (p *Prices) splitPeriod(filter table.Filter) []table.Filter {
 
 func (p Price) cost(t Totals) decimal.NullDecimal {
 	var cost decimal.NullDecimal
-	if charged := t.Requests - t.Failures; p.Request.Valid && charged > 0 {
+	if charged := t.chargeable(); p.Request.Valid && charged > 0 {
 		cost = decimal.NewNullDecimal(p.Request.Decimal.Mul(decimal.NewFromInt(charged)))
 	}
 	if !p.Input.Valid || !t.hasTokens() {

@@ -19,9 +19,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
-// detailFields are what a report groups by besides [Query.By]. So each group has one price, one logger, and either
-// only failures or none.
-var detailFields = []string{"service", "component", "model", "response_model", "failed"}
+// detailFields are what a report groups by besides [Query.By]. So each group has one price, one logger, and one
+// outcome.
+var detailFields = []string{"service", "component", "model", "response_model", "failed", "cancelled"}
 
 // maxScores is how many sums an aggregation has left for scores.
 const maxScores = 11
@@ -29,7 +29,8 @@ const maxScores = 11
 // Query is the argument of [NewReport].
 type Query struct {
 	Filter table.Filter
-	// By has the names of columns or attributes: up to 3, besides service, component, model, response_model and failed.
+	// By has the names of columns or attributes: up to 3, besides service, component, model, response_model, failed
+	// and cancelled.
 	By []string
 	// Step also groups by time, unless it is empty. The filter must then have Since and Until.
 	Step table.Step
@@ -339,7 +340,7 @@ func (r *Report) addGroups(query table.AggregateQuery, groups []table.Group) err
 // priceGroup returns the totals of a group with their cost, and records what the warnings need to know about it.
 func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Totals {
 	value := func(field string) string { return group.Values[slices.Index(query.GroupBy, field)] }
-	totals := newTotals(group, value("failed"), r.scores)
+	totals := newTotals(group, value("failed"), value("cancelled"), r.scores)
 	price, hasPrice := r.Prices.lookup(value("service"), value("response_model"), value("model"), query.Filter.Since)
 	origin := hop.Origin{Service: value("service"), Component: value("component")}
 	r.origins[origin] += totals.Requests
@@ -348,7 +349,7 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 		totals.Cost = price.cost(totals)
 		return totals
 	}
-	totals.WithoutPrice = max(totals.Requests-totals.Failures, totals.InputTokens.Count, totals.OutputTokens.Count)
+	totals.WithoutPrice = max(totals.chargeable(), totals.InputTokens.Count, totals.OutputTokens.Count)
 	if totals.WithoutPrice > 0 {
 		r.unpricedModels[value("model")] = true
 	}

@@ -51,27 +51,39 @@ type Component struct {
 // failures, it returns the requests since that outage began. Otherwise it returns all requests, without a Start, and
 // the component is failing if their failure rate reaches [MaxFailureRate].
 func (c Component) Failing() (outage Row, isFailing bool) {
+	return c.findOutage(func(t Totals) (int64, int64) { return t.Failures, t.Answered() })
+}
+
+// Abandoned is Failing for the requests that were cancelled before any output, as they are if a model hangs.
+func (c Component) Abandoned() (outage Row, isAbandoned bool) {
+	return c.findOutage(func(t Totals) (int64, int64) { return t.CancelledBeforeOutput, t.Ended() })
+}
+
+func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Row, isFound bool) {
 	for _, step := range slices.Backward(c.Steps) {
-		if step.Answered() == 0 {
+		bad, all := count(step.Totals)
+		if all == 0 {
 			continue
 		}
-		if step.Failures <= step.Answered()/2 {
+		if bad <= all/2 {
 			break
 		}
 		outage.Add(step.Totals)
 		outage.Start = step.Start
 	}
-	if outage.Failures > 0 {
+	if outage.Requests > 0 {
 		return outage, true
 	}
-	return Row{Totals: c.Totals}, c.Failures > 0 && float64(c.Failures)/float64(c.Answered()) >= MaxFailureRate
+	bad, all := count(c.Totals)
+	return Row{Totals: c.Totals}, bad > 0 && float64(bad)/float64(all) >= MaxFailureRate
 }
 
-// IsFailing reports whether a component is failing.
+// IsFailing reports whether a component is failing or abandoned.
 func (s *Service) IsFailing() bool {
 	return slices.ContainsFunc(s.Components, func(c Component) bool {
 		_, isFailing := c.Failing()
-		return isFailing
+		_, isAbandoned := c.Abandoned()
+		return isFailing || isAbandoned
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/shopspring/decimal"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -20,6 +21,9 @@ type Totals struct {
 	// Logged is the number of rows in the inference table, and LoggedFailures how many of them have failed.
 	Logged, LoggedFailures int
 	Requests, Failures     int64
+	// Cancelled counts the requests that their clients abandoned, which are neither Failures nor successes. It includes
+	// CancelledBeforeOutput.
+	Cancelled, CancelledBeforeOutput int64
 	// A sum is unknown if its Count is 0. InputTokens includes CachedTokens and CacheWriteTokens.
 	InputTokens, CachedTokens, CacheWriteTokens, OutputTokens table.Sum
 	// WithoutResponse counts the requests whose response is pending, lost or not logged. Whether they failed is unknown,
@@ -45,9 +49,9 @@ var (
 	histograms = []string{"duration_ms", "first_token_ms"}
 )
 
-// newTotals converts a group whose requests agree in the column failed. It does not price them. The group's last
-// sums are for the scores with the given names.
-func newTotals(group table.Group, failed string, scores []string) Totals {
+// newTotals converts a group whose requests agree in the columns failed and cancelled. It does not price them.
+// The group's last sums are for the scores with the given names.
+func newTotals(group table.Group, failed, cancelled string, scores []string) Totals {
 	t := Totals{Logged: group.Exchanges, Requests: group.Weight, WithoutTokens: group.Sums[4].Total}
 	// Some servers report 0 for tokens that they have not counted.
 	if group.Sums[0].Total > 0 || group.Sums[3].Total > 0 {
@@ -57,11 +61,15 @@ func newTotals(group table.Group, failed string, scores []string) Totals {
 	for i, name := range scores {
 		t.addScore(name, group.Sums[len(sums)+i])
 	}
-	switch failed {
-	case "true":
+	switch {
+	case cancelled == cloudevent.BeforeOutput:
+		t.Cancelled, t.CancelledBeforeOutput = group.Weight, group.Weight
+	case cancelled != "":
+		t.Cancelled = group.Weight
+	case failed == "true":
 		t.Failures = group.Weight
 		t.LoggedFailures = group.Exchanges
-	case "":
+	case failed == "":
 		t.WithoutResponse = group.Weight
 		t.unanswered = t.WithoutTokens
 	default:
@@ -75,9 +83,19 @@ func (t Totals) IsEstimate() bool {
 	return t.Requests != int64(t.Logged)
 }
 
-// Answered returns the number of requests that are known to have failed or succeeded. If it is 0, Failures is unknown.
-func (t Totals) Answered() int64 {
+// Ended returns the number of requests whose outcome is known. If it is 0, Failures and Cancelled are unknown.
+func (t Totals) Ended() int64 {
 	return t.Requests - t.WithoutResponse
+}
+
+// Answered returns the number of requests that are known to have failed or succeeded.
+func (t Totals) Answered() int64 {
+	return t.Ended() - t.Cancelled
+}
+
+// chargeable returns the number of requests that have succeeded, or may have.
+func (t Totals) chargeable() int64 {
+	return t.Requests - t.Failures - t.Cancelled
 }
 
 // MeanScore returns the mean over the requests that have a numeric score with a name. Without any, it is unknown.
@@ -115,6 +133,8 @@ func (t *Totals) Add(other Totals) {
 	t.LoggedFailures += other.LoggedFailures
 	add(&t.Requests, other.Requests)
 	add(&t.Failures, other.Failures)
+	add(&t.Cancelled, other.Cancelled)
+	add(&t.CancelledBeforeOutput, other.CancelledBeforeOutput)
 	add(&t.WithoutResponse, other.WithoutResponse)
 	add(&t.WithoutTokens, other.WithoutTokens)
 	add(&t.unanswered, other.unanswered)

@@ -239,7 +239,11 @@ func writeRow(summary *strings.Builder, label, value string) {
 func (p *eventPrinter) formatHeading(x exchange) string {
 	event := x.lastEvent()
 	heading := event.Time().Local().Format(time.TimeOnly) + "  " + event.Subject()
-	if status := extension(event, cloudevent.StatusCode); status != "" {
+	status := extension(event, cloudevent.StatusCode)
+	if extension(event, cloudevent.Cancelled) != "" {
+		status = "cancelled"
+	}
+	if status != "" {
 		// A stream can be interrupted, or can contain an error, after a successful status.
 		if strings.HasPrefix(status, "2") && eventKind(event) == cloudevent.KindFailure {
 			status += " (failed)"

@@ -34,7 +34,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 	}
 	scores := report.Total.ScoreNames()
 	headings := []string{
-		"REQUESTS", "FAILED", "INPUT", "CACHED", "OUTPUT", "P50", "P95",
+		"REQUESTS", "FAILED", "CANCELLED", "INPUT", "CACHED", "OUTPUT", "P50", "P95",
 		strings.TrimSpace("COST " + report.Currency()), "NO TOKENS", "NO PRICE",
 	}
 	for _, name := range scores {
@@ -76,7 +76,7 @@ func writeText(out io.Writer, report *usage.Report) error {
 
 func formatTotals(t usage.Totals, cost usage.Measure, costWidth int, scores []string) []string {
 	columns := []usage.Measure{
-		usage.Requests, usage.Failures, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
+		usage.Requests, usage.Failures, usage.CancelledShare, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
 		usage.MedianLatency, usage.TailLatency, cost, usage.WithoutTokens, usage.WithoutPrice,
 	}
 	for _, name := range scores {

@@ -39,6 +39,8 @@ type messageReader struct {
 	input   []byte
 	// hasEnded is true once the coroutine has been told that no more input follows.
 	hasEnded bool
+	// hasCloseFrame is true once the sender has closed a WebSocket.
+	hasCloseFrame bool
 	// isAbandoned says that the rest of the current message was sent, but not seen.
 	isAbandoned bool
 	err         error

@@ -129,6 +129,9 @@ type Splitter struct {
 	readers  [2]*messageReader
 	// isRecognized is true once the path or the first message has shown the protocol.
 	isRecognized bool
+	// closedBy is who has sent the first Close frame of a WebSocket, if isClosing.
+	closedBy  Direction
+	isClosing bool
 }
 
 func newSplitter(observer Observer, reservation Reservation) (*Splitter, error) {
@@ -143,10 +146,18 @@ func newSplitter(observer Observer, reservation Reservation) (*Splitter, error) 
 // passed, so that a request precedes its response. After an error, only Abandon may be called.
 func (s *Splitter) Write(direction Direction, chunk []byte) error {
 	err := s.readers[direction].write(chunk)
+	if s.readers[direction].hasCloseFrame && !s.isClosing {
+		s.closedBy, s.isClosing = direction, true
+	}
 	if err != nil && !s.isRecognized {
 		return ErrUnknownProtocol
 	}
 	return err
+}
+
+// FirstClose returns who has begun the closing handshake of a WebSocket, if anyone has.
+func (s *Splitter) FirstClose() (direction Direction, isClosing bool) {
+	return s.closedBy, s.isClosing
 }
 
 // Close ends the open exchanges, because the connection has ended. It releases the memory. It returns

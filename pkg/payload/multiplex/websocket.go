@@ -100,6 +100,9 @@ func (r *webSocketReader) readFrames() error {
 		return fmt.Errorf("read frame header: %w", err)
 	case header.Rsv != 0:
 		return ws.ErrProtocolNonZeroRsv
+	case header.OpCode == ws.OpClose:
+		r.messages.hasCloseFrame = true
+		return r.frames.Discard()
 	case header.OpCode.IsControl():
 		return r.frames.Discard()
 	case !r.state.IsCompressed():

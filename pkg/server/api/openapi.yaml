@@ -127,7 +127,7 @@ paths:
           schema: {type: boolean, default: false}
         - name: _group_by
           in: query
-          description: Up to 8 columns or attributes, named as in a filter and separated by commas. Not `id`.
+          description: Up to 9 columns or attributes, named as in a filter and separated by commas. Not `id`.
           schema: {type: string}
         - name: _step
           in: query
@@ -684,7 +684,7 @@ components:
           description: The shortened input of the first exchange, if that is earlier than the last.
         start: {type: string, format: date-time}
         turns: {type: integer}
-        failures: {type: integer}
+        failures: {type: integer, description: Without the turns that the client cancelled.}
         input_tokens: {type: integer}
         output_tokens: {type: integer}
         turns_with_tokens:

@@ -15,7 +15,8 @@ import (
 
 var (
 	requestsDesc = prometheus.NewDesc("sidenote_table_model_requests_total",
-		"Total number of inference requests to a model, by result: success, failure, or unknown without a response event.",
+		"Total number of inference requests to a model, by result: success, failure, cancelled by the client, "+
+			"or unknown without a response event.",
 		append(labelNames[:], "result"), nil)
 	tokensDesc = prometheus.NewDesc("sidenote_table_model_tokens_total",
 		"Total number of tokens that a model reported, by type: input, cached, cache_write or output. "+
@@ -32,18 +33,23 @@ type result int
 const (
 	resultSuccess result = iota
 	resultFailure
+	resultCancelled
 	resultUnknown
 )
 
 var (
-	resultNames = [...]string{resultSuccess: "success", resultFailure: "failure", resultUnknown: "unknown"}
-	tokenTypes  = [...]string{"input", "cached", "cache_write", "output"}
+	resultNames = [...]string{
+		resultSuccess: "success", resultFailure: "failure", resultCancelled: "cancelled", resultUnknown: "unknown",
+	}
+	tokenTypes = [...]string{"input", "cached", "cache_write", "output"}
 )
 
 func classify(x *table.Exchange) result {
 	switch {
 	case x.Failed == nil:
 		return resultUnknown
+	case x.IsCancelled():
+		return resultCancelled
 	case *x.Failed:
 		return resultFailure
 	default:

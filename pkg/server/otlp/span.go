@@ -103,7 +103,7 @@ func newSpan(r *record) *tracepb.ResourceSpans {
 	if x.DurationMS != nil {
 		span.EndTimeUnixNano += uint64(time.Duration(*x.DurationMS) * time.Millisecond)
 	}
-	if x.HasFailed() {
+	if errorType(x) != "" {
 		span.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR}
 	}
 	if r.hasContent {
@@ -168,6 +168,7 @@ func spanAttributes(r *record) attributes {
 		a.addString("gen_ai.request.model", x.Model)
 	}
 	a.addString("gen_ai.response.model", x.ResponseModel)
+	a.addString("sidenote."+cloudevent.Cancelled, x.Cancelled)
 	a.addInt("gen_ai.usage.input_tokens", x.InputTokens)
 	a.addInt("gen_ai.usage.cache_read.input_tokens", x.CachedTokens)
 	a.addInt("gen_ai.usage.cache_write.input_tokens", x.CacheWriteTokens)
@@ -239,10 +240,10 @@ func (a *attributes) addMCP(r *record) {
 	}
 }
 
-// errorType is empty unless the exchange failed.
+// errorType is empty unless the exchange failed. A cancellation must not raise the error rate of a backend.
 func errorType(x *table.Exchange) string {
 	switch {
-	case !x.HasFailed():
+	case !x.HasFailed(), x.IsCancelled():
 		return ""
 	case x.ErrorType != "":
 		return x.ErrorType

@@ -22,6 +22,7 @@ const maxCandidates = 4096
 var (
 	inputColumn        = table.MustColumn("input")
 	failedColumn       = table.MustColumn("failed")
+	cancelledColumn    = table.MustColumn("cancelled")
 	inputTokensColumn  = table.MustColumn("input_tokens")
 	outputTokensColumn = table.MustColumn("output_tokens")
 	modelColumn        = table.MustColumn("model")
@@ -286,7 +287,9 @@ func singleTurn(x *table.Exchange) turnTotals {
 }
 
 // turnColumns are the columns from which the totals of a conversation are computed.
-var turnColumns = []*table.Column{table.TimeColumn, failedColumn, inputTokensColumn, outputTokensColumn, modelColumn}
+var turnColumns = []*table.Column{
+	table.TimeColumn, failedColumn, cancelledColumn, inputTokensColumn, outputTokensColumn, modelColumn,
+}
 
 func (t *turnTotals) addValue(column *table.Column, value table.Value) {
 	switch column {
@@ -294,6 +297,8 @@ func (t *turnTotals) addValue(column *table.Column, value table.Value) {
 		t.Start = min(t.Start, max(table.Timestamp(value.Int), 0))
 	case failedColumn:
 		t.Failures += int(value.Int)
+	case cancelledColumn:
+		t.Failures-- // The column failed has counted this turn.
 	case inputTokensColumn:
 		t.TurnsWithTokens++
 		t.InputTokens = addTokens(t.InputTokens, value.Int)

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -215,6 +216,9 @@ func (g *generator) answerChat(x *table.Exchange) {
 	x.Status = pick[int64](g.random, 200, 200, 200, 200, 400, 429, 499, 500, 503)
 	x.Failed = new(x.Status != 200)
 	x.DurationMS = new(pick[int64](g.random, 0, 9, 10, 250, 250, 4000))
+	if x.Status == 499 {
+		x.Cancelled = cloudevent.BeforeOutput
+	}
 	if *x.Failed {
 		return
 	}
@@ -304,7 +308,7 @@ func (g *generator) deliver(x table.Exchange, newMessages string) {
 }
 
 func requestEvent(x table.Exchange) table.Event {
-	x.Status, x.GRPCStatus, x.Failed, x.DurationMS = 0, nil, nil, nil
+	x.Status, x.GRPCStatus, x.Failed, x.Cancelled, x.DurationMS = 0, nil, nil, "", nil
 	x.Model, x.FinishReason, x.InputTokens, x.OutputTokens = "", "", nil, nil
 	x.Output, x.Reasoning, x.Response, x.CalledTools = "", "", "", ""
 	x.InferenceStatus, x.ResponseModel, x.ResponseID, x.ResponseSequence = "", "", "", 0

@@ -362,7 +362,7 @@ func (m model) summarize(withScores bool) table.Conversation {
 		if r.InputTokens != nil {
 			c.TurnsWithTokens++
 		}
-		if r.value("failed") == true {
+		if r.value("failed") == true && r.Cancelled == "" {
 			c.Failures++
 		}
 		if r.Model != "" && !slices.Contains(c.Models, r.Model) {

@@ -37,6 +37,8 @@ type connection struct {
 	contentType string
 	// response is what the server has sent for the connection, or nil before that.
 	response atomic.Pointer[responseHead]
+	// hasClientLeft is true once the client has closed its side.
+	hasClientLeft atomic.Bool
 	// done is closed when the connection is no longer watched.
 	done chan struct{}
 
@@ -66,6 +68,8 @@ type connectionEnd struct {
 	// trailer has the status of a gRPC call that the server has ended, and is nil otherwise.
 	trailer http.Header
 	endedAt time.Time
+	// isByClient is true if the client has ended the connection before the server did.
+	isByClient bool
 }
 
 // newSplitterFunc returns the Splitter for the protocol of a connection.
@@ -123,11 +127,19 @@ func (c *connection) onData(direction multiplex.Direction, data []byte) {
 
 // onEnd records the end of the connection. Only the first call has an effect.
 func (c *connection) onEnd(ending multiplex.Ending, trailer http.Header) {
-	c.queue.close(connectionEnd{ending: ending, trailer: trailer, endedAt: c.recorder.now()})
+	c.queue.close(connectionEnd{
+		ending: ending, trailer: trailer, endedAt: c.recorder.now(), isByClient: c.hasClientLeft.Load(),
+	})
 }
 
-// cancel records the end of a WebSocket, or an end of a gRPC call that the server has not caused.
+// cancel records that the client has ended the connection.
 func (c *connection) cancel() {
+	c.hasClientLeft.Store(true)
+	c.stop()
+}
+
+// stop records an end without a status: the server has closed a WebSocket, or the agent shuts down.
+func (c *connection) stop() {
 	c.onEnd(multiplex.Canceled, nil)
 }
 
@@ -179,6 +191,10 @@ func (c *connection) split(splitter *multiplex.Splitter) error {
 		}
 
 		c.end = *end
+		// The side that sends the first Close frame is often the last to close its socket.
+		if direction, isClosed := splitter.FirstClose(); isClosed {
+			c.end.isByClient = direction == multiplex.FromClient
+		}
 		c.current = chunk{passedAt: end.endedAt, config: c.recorder.config.Load()}
 		err := splitter.Close(end.ending)
 		if end.ending == multiplex.Broken && !c.hasExchanges {
@@ -263,6 +279,7 @@ func (c *connection) interrupt(x *exchange, isAnswered bool) {
 	if c.end.trailer != nil {
 		x.onResponseRead(nil, io.EOF)
 	}
+	x.hasClientLeft.Store(c.end.isByClient)
 	x.finish(c.end.trailer)
 }
 

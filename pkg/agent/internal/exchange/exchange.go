@@ -8,6 +8,7 @@ package exchange
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,8 @@ type exchange struct {
 	cancelUpstream context.CancelFunc
 	// mayHaveFrames is true if releaseFramesLocked may free memory. It is written under mu, but read without it.
 	mayHaveFrames atomic.Bool
+	// hasClientLeft becomes event.Response.HasClientLeft.
+	hasClientLeft atomic.Bool
 
 	// mu guards the fields below.
 	mu           sync.Mutex
@@ -60,6 +63,8 @@ type exchange struct {
 	tokenWatcher      tokenWatcher
 	// response holds the status and timing of the response. Its Body field is unused.
 	response event.Response
+	// requestErr is the error with which the request body has broken off, or nil.
+	requestErr error
 	// requestDone and responseDone are true once the corresponding event has been queued, filtered or lost.
 	requestDone  bool
 	responseDone bool
@@ -68,11 +73,22 @@ type exchange struct {
 // onClientDisconnect cancels the request to the model server. If an LLM's output is already complete, the cancellation
 // is delayed by usageGracePeriod.
 func (x *exchange) onClientDisconnect() {
+	x.hasClientLeft.Store(true)
 	var delay time.Duration
 	if x.hasCompleteLLMOutput() {
 		delay = usageGracePeriod
 	}
 	time.AfterFunc(delay, x.abort)
+}
+
+// onTransportError attributes an error of the transport. When a client leaves during its upload, the transport can fail
+// with the error of the request body before onClientDisconnect is called.
+func (x *exchange) onTransportError(err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.clientCtx.Err() != nil || errors.Is(err, x.requestErr) {
+		x.hasClientLeft.Store(true)
+	}
 }
 
 // abort cancels the request to the model server and finishes the exchange. Closing the response body would also finish
@@ -113,6 +129,8 @@ func (x *exchange) onRequestRead(chunk []byte, readErr error) {
 	x.requestBody.updateComplete(readErr)
 	if x.requestBody.Complete {
 		x.finishRequestLocked()
+	} else {
+		x.requestErr = readErr
 	}
 }
 
@@ -231,6 +249,8 @@ func (x *exchange) finishRequestLocked() {
 // finishResponseLocked queues or filters the response or failure event.
 func (x *exchange) finishResponseLocked(trailer http.Header) {
 	x.response.EndedAt = x.now()
+	x.response.HasClientLeft = x.hasClientLeft.Load()
+	x.response.AwaitsToken = x.tokenWatcher.detector != nil
 	x.tokenWatcher.stop()
 	x.response.ReadGRPCStatus(trailer)
 	// The error message may repeat the input, so it becomes a part of the body, and obeys the same settings and limits.

@@ -145,7 +145,7 @@ func (r *Recorder) AbortAll() {
 	connections := maps.Clone(r.connections)
 	r.mu.Unlock()
 	for c := range connections {
-		c.cancel()
+		c.stop()
 		<-c.done
 	}
 

@@ -71,7 +71,7 @@ func (t *webSocketTap) Read(p []byte) (int, error) {
 	n, err := t.ReadWriteCloser.Read(p)
 	t.connection.onData(multiplex.FromServer, p[:n])
 	if err != nil {
-		t.connection.cancel() // The proxy passes on a half-close, and waits for the client to close too.
+		t.connection.stop() // The proxy passes on a half-close, and waits for the client to close too.
 	}
 	return n, err
 }
@@ -81,11 +81,16 @@ func (t *webSocketTap) Write(p []byte) (int, error) {
 	t.connection.onData(multiplex.FromClient, p)
 	// The quick turns of a conversation would overtake each other if their events were sent in one batch.
 	defer t.connection.queue.flush()
-	return t.ReadWriteCloser.Write(p)
+	n, err := t.ReadWriteCloser.Write(p)
+	if err != nil {
+		t.connection.stop()
+	}
+	return n, err
 }
 
 // CloseWrite is how httputil.ReverseProxy passes on a half-close.
 func (t *webSocketTap) CloseWrite() error {
+	t.connection.hasClientLeft.Store(true)
 	if conn, ok := t.ReadWriteCloser.(interface{ CloseWrite() error }); ok {
 		return conn.CloseWrite()
 	}

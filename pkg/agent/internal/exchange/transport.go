@@ -7,6 +7,7 @@ package exchange
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -65,6 +66,7 @@ func (t recordingTransport) record(request *http.Request, receivedAt time.Time) 
 
 	response, err := roundTrip(t.next, request.WithContext(upstreamCtx), x)
 	if err != nil {
+		x.onTransportError(err)
 		finish(nil)
 		return nil, err
 	}
@@ -105,6 +107,9 @@ func (r *responseBodyReader) Read(p []byte) (int, error) {
 	r.hasFullBatch = r.exchange.onResponseRead(p[:n], err)
 	if err != nil {
 		r.exhausted = true
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		r.exchange.onTransportError(err)
 	}
 	return n, err
 }

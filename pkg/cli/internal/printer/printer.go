@@ -51,7 +51,7 @@ func NewText(out io.Writer, sort table.Sort) func(table.Hit) error {
 func PrintWithHeading(out io.Writer, x *table.Exchange, text string) error {
 	style := terminal.Bold
 	switch {
-	case x.HasFailed():
+	case x.HasFailed() && !x.IsCancelled():
 		style = terminal.Red
 	case x.Unsplit != "":
 		style = terminal.Yellow
@@ -158,6 +158,8 @@ func formatOutcome(x *table.Exchange) string {
 	switch {
 	case x.Failed == nil:
 		outcome = "pending"
+	case x.IsCancelled():
+		outcome = "cancelled"
 	case *x.Failed && x.GRPCError() != "":
 		outcome = x.GRPCError()
 	case *x.Failed && x.Status/100 == 2:

@@ -104,7 +104,7 @@ func withoutTexts(x *table.Exchange) *table.Exchange {
 		return nil
 	}
 	return &table.Exchange{
-		Status: x.Status, Failed: x.Failed, ResponseOmitted: x.ResponseOmitted,
+		Status: x.Status, Failed: x.Failed, Cancelled: strings.Clone(x.Cancelled), ResponseOmitted: x.ResponseOmitted,
 		Model:      strings.Clone(cmp.Or(x.ResponseModel, x.Model)),
 		DurationMS: x.DurationMS, InputTokens: x.InputTokens, OutputTokens: x.OutputTokens,
 	}

@@ -261,7 +261,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	view.IsTruncated = formatter.isTruncated
 
 	switch {
-	case x.HasFailed() && x.Status/100 == 2:
+	case x.IsCancelled(), x.HasFailed() && x.Status/100 == 2:
 		view.Warning = newStatusBadge(x).Title
 	case x.HasFailed():
 		view.OutputTitle = "Error"

@@ -144,8 +144,11 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 			value = payload.RoundPrediction(match.FirstValue.Number)
 		}
 		view.Requests = append(view.Requests, featureRequest{
-			URL:          r.filter.withoutConditions().url(exchangePath(x.Key())),
-			Exchange:     &table.Exchange{Time: x.Time, Status: x.Status, GRPCStatus: x.GRPCStatus, Failed: x.Failed},
+			URL: r.filter.withoutConditions().url(exchangePath(x.Key())),
+			Exchange: &table.Exchange{
+				Time: x.Time, Status: x.Status, GRPCStatus: x.GRPCStatus, Failed: x.Failed,
+				Cancelled: strings.Clone(x.Cancelled),
+			},
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,
 			Value:        strutil.Truncate(value, maxValueBytes),

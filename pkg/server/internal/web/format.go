@@ -69,6 +69,8 @@ func newStatusBadge(x *table.Exchange) statusBadge {
 		return statusBadge{Class: "warning", Label: "unsplit", Title: "Messages were not logged one by one"}
 	case x.Failed == nil:
 		return statusBadge{Class: "pending", Label: "…", Title: "No response event has arrived"}
+	case x.IsCancelled():
+		return statusBadge{Class: "warning", Label: "cancelled", Title: "The client left before the response had ended"}
 	case x.HasFailed() && x.GRPCError() != "":
 		return statusBadge{Class: "error", Label: x.GRPCError(), Title: "Failed"}
 	case x.HasFailed() && x.Status == 0:

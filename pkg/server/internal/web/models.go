@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -54,15 +55,18 @@ type modelRow struct {
 }
 
 type modelLine struct {
-	Component                  string
-	Requests                   link
-	FailureRate, Latency, Cost string
+	Component                             string
+	Requests                              link
+	FailureRate, Cancelled, Latency, Cost string
 	// RequestBars and FailureBars are SVG paths.
 	RequestBars, FailureBars string
 	// FailingRate is empty unless the component is failing. FailingSince is zero if that is the rate of the whole range.
 	FailingRate  string
 	FailingSince time.Time
 	FailuresURL  string
+	// Abandoned is the share of requests that were cancelled before any output. It is zero below the threshold.
+	Abandoned      link
+	AbandonedSince time.Time
 }
 
 func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
@@ -153,6 +157,7 @@ func newModelRow(
 			Component:   component.Name,
 			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
 			FailureRate: usage.FailureRate.Describe(component.Totals),
+			Cancelled:   usage.CancelledShare.Describe(component.Totals),
 			Latency:     usage.TailLatency.Describe(component.Totals),
 			Cost:        cost.Describe(component.Totals),
 			FailuresURL: filter.url("/", "component", component.Name, "failed", "true"),
@@ -160,6 +165,16 @@ func newModelRow(
 		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)
 		if failing, isFailing := component.Failing(); isFailing {
 			line.FailingRate, line.FailingSince = usage.FailureRate.Describe(failing.Totals), failing.Start
+		}
+		if component.Cancelled > 0 {
+			line.FailuresURL = filter.url("/", "component", component.Name, "failed", "true", "cancelled!", table.AnyValue)
+		}
+		if abandoned, isAbandoned := component.Abandoned(); isAbandoned {
+			line.AbandonedSince = abandoned.Start
+			line.Abandoned = link{
+				Label: format.Percent(float64(abandoned.CancelledBeforeOutput) / float64(abandoned.Ended())),
+				URL:   filter.url("/", "component", component.Name, "cancelled", cloudevent.BeforeOutput),
+			}
 		}
 		row.Lines = append(row.Lines, line)
 	}

@@ -35,7 +35,7 @@ func newTimeline(turns []*turnView) []timelineSpan {
 		start := float64(x.Time.Time().Sub(turns[0].Exchange.Time.Time()).Microseconds()) / 1000
 		model := timelineSpan{Turn: turn.Number, Class: "model", X: start, Width: float64(*x.DurationMS)}
 		model.Title = fmt.Sprintf("Turn %d: model %s", turn.Number, formatDuration(x.DurationMS))
-		if x.HasFailed() {
+		if x.HasFailed() && !x.IsCancelled() {
 			model.Class = "failed"
 		}
 		spans = append(spans, model)

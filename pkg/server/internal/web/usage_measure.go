@@ -34,6 +34,9 @@ func (s *Server) usageMeasures(total usage.Totals) []usage.Measure {
 	if len(total.FirstToken) > 0 {
 		measures = append(measures, usage.FirstToken)
 	}
+	if total.Cancelled > 0 {
+		measures = append(measures, usage.CancelledShare)
+	}
 	return measures
 }
 
@@ -43,6 +46,9 @@ func (s *Server) usageColumns(report *usage.Report) []usage.Measure {
 	columns := []usage.Measure{
 		usage.Requests, usage.FailureRate, usage.InputTokens, usage.CachedTokens, usage.OutputTokens,
 		usage.MedianLatency, usage.FirstToken, s.costMeasure(report.Column()...),
+	}
+	if total.Cancelled > 0 {
+		columns = slices.Insert(columns, 2, usage.CancelledShare)
 	}
 	for _, name := range total.ScoreNames() {
 		mean, count := usage.Score(name)
