@@ -52,7 +52,8 @@ func (b *Builder) decodeRequest(exchange *Exchange, body *Body) content {
 	c.classify(body, err)
 
 	decoder, request := exchange.decoder, payload.Body{ContentType: contentType, Data: data}
-	if body.IsCompressed() && decoder.IsTentative() {
+	// Detection has seen neither a compressed body, nor all of a body that is not sampled.
+	if (body.IsCompressed() || !exchange.Sampled) && decoder.IsTentative() {
 		decoder = decoder.ForRequest(nil, request)
 	}
 	switch {

@@ -94,6 +94,8 @@ type Response struct {
 	HasClientLeft bool
 	// EndedAt is when the exchange finished.
 	EndedAt time.Time
+	// BeforeFailure, if set, is called before a failure that bypasses sampling is built. It may build the request event.
+	BeforeFailure func()
 }
 
 // NewExchange extracts what events need from the request line and the headers of a request.
@@ -127,7 +129,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		exchange.maxExtensions++ // urlquerypartial
 	}
 	if b.isAlwaysUnpaired() || b.settings.Sampling.Percent > 0 {
-		exchange.maxExtensions++ // unpaired
+		exchange.maxExtensions++ // unpaired or sampledrate
 	}
 	if b.usesKServeProfile() {
 		exchange.maxExtensions += maxKServeExtensions

@@ -330,5 +330,5 @@ func (c *connection) Retain(size int) bool {
 
 // IsMemoryShort implements multiplex.Observer. The other half of the memory is for bodies and for pending events.
 func (c *connection) IsMemoryShort() bool {
-	return c.recorder.limiter.Used() > c.recorder.limiter.Limit()/2
+	return c.recorder.limiter.Committed() > c.recorder.limiter.Limit()/2
 }

@@ -65,9 +65,11 @@ type exchange struct {
 	response event.Response
 	// requestErr is the error with which the request body has broken off, or nil.
 	requestErr error
-	// requestDone and responseDone are true once the corresponding event has been queued, filtered or lost.
+	// requestDone and responseDone are true once the corresponding event has been queued, held, filtered or lost.
 	requestDone  bool
 	responseDone bool
+	// isRequestHeld is true while the finished requestBody waits for the outcome of an exchange that is not sampled.
+	isRequestHeld bool
 }
 
 // onClientDisconnect cancels the request to the model server. If an LLM's output is already complete, the cancellation
@@ -139,7 +141,7 @@ func (x *exchange) needsRequest() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	isTooLarge := x.requestBody.Size > x.config.MaxPayloadBytes
-	return !x.requestDone && x.config.hasRequestEvent(x.info) && !isTooLarge
+	return !x.requestDone && x.config.mayHaveRequestEvent(x.info) && !isTooLarge
 }
 
 // onResponseHeaders records the status and headers of the response.
@@ -209,10 +211,10 @@ func (x *exchange) finish(trailer http.Header) {
 	}
 }
 
-// finishRequestLocked queues or filters the request event. It does not wait for the response.
+// finishRequestLocked queues, holds or filters the request event. It does not wait for the response.
 func (x *exchange) finishRequestLocked() {
 	x.detectProtocolLocked(x.requestBody.Data)
-	defer x.requestScanner.stop()
+	x.finishScanningLocked()
 	x.requestBody.stopCutting()
 	x.requestBody.UnseenBytes += max(x.requestBody.contentLength-x.requestBody.Size, 0)
 
@@ -225,25 +227,22 @@ func (x *exchange) finishRequestLocked() {
 		x.recorder.recordExchangeFiltered(event.FilteredPath)
 	case x.config.Mode == agentconfig.ModeResponse:
 		x.filterEvent(&x.requestBody, event.FilteredMode)
+	case x.config.holdsRequest(x.info):
+		x.isRequestHeld = true
 	case !x.info.Sampled:
 		x.filterEvent(&x.requestBody, event.FilteredSampling)
 	default:
-		body := x.requestBody.Body
-		if scanner := x.requestScanner.scanner; scanner != nil {
-			scanned, claims := scanner.Result()
-			body.ScannedClaims = &claims
-			body.ScannedMetadata = &scanned
-		}
-		// Drop the reference, because the exchange can outlive the event by a long time.
-		x.requestBody.Data = nil
-		x.recorder.enqueue(&eventJob{
-			info:        x.info,
-			builder:     x.config.builder,
-			body:        &body,
-			reservation: x.requestBody.reservation,
-		}, x.eventsReservation)
+		x.recorder.enqueue(x.takeRequestLocked(), x.eventsReservation)
 	}
 	x.requestDone = true
+}
+
+// takeRequestLocked moves the request body to a job.
+func (x *exchange) takeRequestLocked() *eventJob {
+	body := x.requestBody.Body
+	// Drop the reference, because the exchange can outlive the event by a long time.
+	x.requestBody.Data = nil
+	return &eventJob{info: x.info, builder: x.config.builder, body: &body, reservation: x.requestBody.reservation}
 }
 
 // finishResponseLocked queues or filters the response or failure event.
@@ -268,6 +267,7 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	case x.config.Mode == agentconfig.ModeRequest:
 		x.filterEvent(&x.responseBody, event.FilteredMode)
 	case !x.info.Sampled && response.HasSuccessStatus(x.info): // Sampling does not apply to failures.
+		x.recorder.dropHeldRequest(x.takeHeldRequestLocked())
 		x.filterEvent(&x.responseBody, event.FilteredSampling)
 	default:
 		// Drop the reference, because the timer in onClientDisconnect can keep the exchange alive longer than the
@@ -282,6 +282,7 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 			reservation:       x.responseBody.reservation,
 			response:          &response,
 			streamReservation: streamReservation,
+			heldRequest:       x.takeHeldRequestLocked(),
 		}, x.eventsReservation)
 	}
 	x.responseDone = true
@@ -304,6 +305,7 @@ func (x *exchange) recoverAndUnlock() {
 
 // loseLocked counts the outstanding events as lost.
 func (x *exchange) loseLocked(reason string) {
+	x.recorder.dropHeldRequest(x.takeHeldRequestLocked())
 	if !x.requestDone {
 		x.requestDone = true
 		x.requestBody.discard()

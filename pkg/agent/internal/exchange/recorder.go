@@ -84,6 +84,8 @@ type eventJob struct {
 	response *event.Response
 	// streamReservation accounts for response.Stream, and may be nil.
 	streamReservation *memory.Reservation
+	// heldRequest is sent only if response turns out to be a failure that bypasses sampling. It may be nil.
+	heldRequest *eventJob
 }
 
 // NewRecorder returns a Recorder that reserves memory from limiter and takes timestamps from now. Configure must be
@@ -91,7 +93,7 @@ type eventJob struct {
 func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *Recorder {
 	// Every job reserves at least event.MinOverhead bytes, so the memory limit also bounds the number of jobs.
 	queueSize := min(limiter.Limit()/event.MinOverhead+1, maxQueuedJobs)
-	return &Recorder{
+	r := &Recorder{
 		sender:        sender,
 		limiter:       limiter,
 		now:           now,
@@ -104,6 +106,8 @@ func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *
 
 		retainedLimiter: memory.NewLimiter(limiter.Limit() / 4 * 3),
 	}
+	limiter.OnShortage(r.reclaimHeldRequests)
+	return r
 }
 
 // Configure sets the settings, which must be valid, and the event builder for new exchanges. In-flight exchanges are
@@ -237,7 +241,7 @@ func (r *Recorder) startExchange(request *http.Request, config *configSnapshot, 
 		eventsReservation: eventsReservation,
 		requestBody: bodyBuffer{
 			Body:          event.NewBody(request.Header),
-			reservation:   r.limiter.Reserve(0),
+			reservation:   r.reserveForRequest(config, info),
 			maxBytes:      config.requestCaptureLimit(info),
 			contentLength: request.ContentLength,
 		},
@@ -267,6 +271,10 @@ func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
 	return c.Mode != agentconfig.ModeResponse && info.Sampled
 }
 
+func (c *configSnapshot) mayHaveRequestEvent(info *event.Exchange) bool {
+	return c.hasRequestEvent(info) || c.holdsRequest(info)
+}
+
 // eventsBytes returns the memory for the events of an exchange, without their bodies. The share of the response is
 // reserved in every mode, because it also bounds the number of open exchanges on a connection.
 func (c *configSnapshot) eventsBytes(info *event.Exchange) int64 {
@@ -285,7 +293,7 @@ func (c *configSnapshot) needsBodies(info *event.Exchange) bool {
 // requestCaptureLimit returns how many bytes of the request to capture.
 func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
 	switch {
-	case c.hasRequestEvent(info) && c.needsBodies(info):
+	case c.mayHaveRequestEvent(info) && c.needsBodies(info):
 		return c.MaxPayloadBytes
 	case info.Decoder().IsTentative():
 		// The protocol decides whether the response is a failure.
@@ -317,10 +325,7 @@ func (r *Recorder) recordExchangeFiltered(reason string) {
 // enqueue queues a job without blocking. The memory for the event, apart from its body, comes from eventsReservation as
 // far as possible. If the memory limit is reached or the queue is full, the event is lost.
 func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation) {
-	overhead := job.info.EventOverhead(job.body)
-	job.reservation.Take(eventsReservation, overhead)
-	job.reservation.MarkUndelivered()
-	if job.reservation.Resize(overhead + int64(cap(job.body.Data))) {
+	if job.reserve(eventsReservation) {
 		select {
 		case r.jobs <- job:
 			return
@@ -329,6 +334,7 @@ func (r *Recorder) enqueue(job *eventJob, eventsReservation *memory.Reservation)
 	}
 	job.reservation.Release()
 	job.streamReservation.Release()
+	r.dropHeldRequest(job.heldRequest)
 	r.sender.RecordLost(event.LostMemory)
 }
 
@@ -341,6 +347,11 @@ func (r *Recorder) process(job *eventJob) {
 			r.sender.RecordLost(event.LostPanic)
 		}
 	}()
+
+	if job.heldRequest != nil {
+		job.response.BeforeFailure = func() { r.sendHeldRequest(job) }
+		defer func() { r.dropHeldRequest(job.heldRequest) }()
+	}
 
 	// Decompressing or merging a body needs additional memory.
 	reservedBytes := job.reservation.Bytes()
@@ -415,6 +426,14 @@ func (r *Recorder) untrackConnection(c *connection) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.connections, c)
+}
+
+// reserve accounts for the job's event as undelivered, and reports whether it fits. eventsReservation may be nil.
+func (j *eventJob) reserve(eventsReservation *memory.Reservation) bool {
+	overhead := j.info.EventOverhead(j.body)
+	j.reservation.Take(eventsReservation, overhead)
+	j.reservation.MarkUndelivered()
+	return j.reservation.Resize(overhead + int64(cap(j.body.Data)))
 }
 
 // buildEvent builds the job's event. The results are as for event.Builder.Request.

@@ -45,28 +45,45 @@ func (w *grpcWatcher) observe(chunk []byte) int64 {
 func (x *exchange) recordRequestChunkLocked(chunk []byte) {
 	body, scan := &x.requestBody, &x.requestScanner
 	if !scan.hasStarted && body.maxBytes > 0 && !body.makeRoom(len(chunk)) {
-		scan.hasStarted = true
-		head := body.head(chunk)
-		x.detectProtocolLocked(head)
-		mayHaveMetadata := x.info.Decoder().MayDecode(head) || payload.Body{Data: head}.IsForm()
-		if x.config.hasRequestEvent(x.info) && !body.IsCompressed() && mayHaveMetadata {
-			scan.reservation = x.recorder.limiter.Reserve(0)
-			scan.scanner = x.info.Decoder().NewRequestScanner(body.ContentType)
-			scan.scanner.Write(body.Data)
-		}
+		x.startScanningLocked(body.head(chunk))
 	}
 	isTooLarge := max(body.contentLength, body.Size+int64(len(chunk))) > body.maxBytes
-	if isTooLarge && x.config.cutsMedia() && x.config.hasRequestEvent(x.info) {
+	if isTooLarge && x.config.cutsMedia() && x.config.mayHaveRequestEvent(x.info) {
 		body.startCutting(chunk)
 	}
 	body.write(chunk)
+	x.scanLocked(chunk)
+}
 
-	if scan.scanner != nil {
+// startScanningLocked scans what has been captured of a request that begins with head, if it may have metadata.
+func (x *exchange) startScanningLocked(head []byte) {
+	body, scan := &x.requestBody, &x.requestScanner
+	scan.hasStarted = true
+	x.detectProtocolLocked(head)
+	mayHaveMetadata := x.info.Decoder().MayDecode(head) || payload.Body{Data: head}.IsForm()
+	if x.config.mayHaveRequestEvent(x.info) && !body.IsCompressed() && mayHaveMetadata {
+		scan.reservation = x.recorder.reserveForRequest(x.config, x.info)
+		scan.scanner = x.info.Decoder().NewRequestScanner(body.ContentType)
+		scan.scanner.Write(body.Data)
+	}
+}
+
+func (x *exchange) scanLocked(chunk []byte) {
+	if scan := &x.requestScanner; scan.scanner != nil {
 		scan.scanner.Write(chunk)
 		if !scan.reservation.Resize(scan.scanner.MemoryBytes()) {
 			scan.stop()
 		}
 	}
+}
+
+// finishScanningLocked moves the scanner's result, if any, to the request body.
+func (x *exchange) finishScanningLocked() {
+	if scanner := x.requestScanner.scanner; scanner != nil {
+		scanned, claims := scanner.Result()
+		x.requestBody.ScannedMetadata, x.requestBody.ScannedClaims = &scanned, &claims
+	}
+	x.requestScanner.stop()
 }
 
 // detectProtocolLocked recognises the protocol by the start of the request body. Only the first call has an effect, so
@@ -76,5 +93,8 @@ func (x *exchange) detectProtocolLocked(data []byte) {
 		return
 	}
 	x.isProtocolFinal = true
+	if !x.info.Sampled {
+		data = data[:min(len(data), detectionBytes)] // The rest is read only after a failure.
+	}
 	x.info.DetectByBody(data)
 }

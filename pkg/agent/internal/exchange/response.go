@@ -264,7 +264,7 @@ func (x *exchange) finishDecompressingLocked() {
 // It waits for the lock of each such stream. The caller may hold the lock of one exchange, provided that it has called
 // releaseFramesLocked on it. No one starts to wait for that exchange afterwards, so the waits cannot form a cycle.
 func (r *Recorder) reclaimFrames(tryReserve func() bool) bool {
-	for _, x := range r.exchangesWithFrames() {
+	for _, x := range r.findInFlight(func(x *exchange) bool { return x.mayHaveFrames.Load() }) {
 		x.releaseFrames()
 		if tryReserve() {
 			return true
@@ -273,12 +273,12 @@ func (r *Recorder) reclaimFrames(tryReserve func() bool) bool {
 	return tryReserve()
 }
 
-func (r *Recorder) exchangesWithFrames() []*exchange {
+func (r *Recorder) findInFlight(matches func(*exchange) bool) []*exchange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var exchanges []*exchange
 	for x := range r.inFlight {
-		if x.mayHaveFrames.Load() {
+		if matches(x) {
 			exchanges = append(exchanges, x)
 		}
 	}

@@ -23,6 +23,10 @@ type Limiter struct {
 	used  atomic.Int64
 	// undelivered is the part of used that is marked with MarkUndelivered.
 	undelivered atomic.Int64
+	// spare is the part of used that comes from ReserveSpare.
+	spare atomic.Int64
+	// reclaim is nil until OnShortage is called.
+	reclaim atomic.Pointer[func(tryReserve func() bool) bool]
 }
 
 // NewLimiter returns a Limiter that allows up to limit bytes to be reserved.
@@ -35,6 +39,23 @@ func (l *Limiter) Used() int64 {
 	return l.used.Load()
 }
 
+// Committed is Used without the spare reservations, which give way to all others.
+func (l *Limiter) Committed() int64 {
+	return l.Used() - l.spare.Load()
+}
+
+// ReserveSpare returns an empty reservation for data that is probably not needed. It causes neither pressure nor a
+// backlog, and its headroom is half of the limit.
+func (l *Limiter) ReserveSpare() *Reservation {
+	return &Reservation{limiter: l, isSpare: true}
+}
+
+// OnShortage sets the function that releases spare reservations until tryReserve succeeds, and reports whether it did.
+// reclaim is called by whoever resizes another reservation, so it must not wait for that caller's locks.
+func (l *Limiter) OnShortage(reclaim func(tryReserve func() bool) bool) {
+	l.reclaim.Store(&reclaim)
+}
+
 // Limit returns the maximum number of bytes that can be reserved.
 func (l *Limiter) Limit() int64 {
 	return l.limit
@@ -42,13 +63,13 @@ func (l *Limiter) Limit() int64 {
 
 // IsUnderPressure reports whether more than three quarters of the limit are reserved.
 func (l *Limiter) IsUnderPressure() bool {
-	return l.Used() > l.limit/4*3
+	return l.Committed() > l.limit/4*3
 }
 
 // FreeWithHeadroom returns by how many bytes ResizeWithHeadroom could grow a reservation. It is negative while the
 // headroom is in use.
 func (l *Limiter) FreeWithHeadroom() int64 {
-	return l.limit - l.limit/headroomDivisor - l.Used()
+	return l.limit - l.limit/headroomDivisor - l.Committed()
 }
 
 // Backlog returns how much of their room the undelivered events fill. It is 1 or more when no further body fits.
@@ -76,6 +97,7 @@ type Reservation struct {
 	limiter       *Limiter
 	size          int64
 	isUndelivered bool
+	isSpare       bool
 }
 
 // Resize changes the reservation to size bytes and reports whether it succeeded. If that would exceed the limit, the
@@ -88,10 +110,22 @@ func (r *Reservation) Resize(size int64) bool {
 // without their bodies when memory is low.
 func (r *Reservation) ResizeWithHeadroom(size int64) bool {
 	headroom := r.limiter.limit / headroomDivisor
+	if r.isSpare {
+		headroom = r.limiter.limit / 2
+	}
 	return r.resize(size, r.limiter.limit-headroom)
 }
 
 func (r *Reservation) resize(size, limit int64) bool {
+	if r.tryResize(size, limit) {
+		return true
+	}
+	reclaim := r.limiter.reclaim.Load()
+	wouldFit := size-r.size <= limit-r.limiter.Committed()
+	return !r.isSpare && wouldFit && reclaim != nil && (*reclaim)(func() bool { return r.tryResize(size, limit) })
+}
+
+func (r *Reservation) tryResize(size, limit int64) bool {
 	delta := size - r.size
 	for {
 		used := r.limiter.used.Load()
@@ -100,11 +134,22 @@ func (r *Reservation) resize(size, limit int64) bool {
 		}
 		if r.limiter.used.CompareAndSwap(used, used+delta) {
 			r.size = size
+			if r.isSpare {
+				r.limiter.spare.Add(delta)
+			}
 			if r.isUndelivered {
 				r.limiter.undelivered.Add(delta)
 			}
 			return true
 		}
+	}
+}
+
+// Commit turns a spare reservation into an ordinary one. Call it before Split, Take or MarkUndelivered.
+func (r *Reservation) Commit() {
+	if r.isSpare {
+		r.isSpare = false
+		r.limiter.spare.Add(-r.size)
 	}
 }
 
