@@ -198,10 +198,11 @@ data:
         },
         {
           "id": 15, "title": "Failure rate", "type": "timeseries", "gridPos": {"x": 12, "y": 58, "w": 12, "h": 8},
-          "description": "Share of the requests with a known result that failed.",
+          "description": "Failures as a share of successes and failures. The requests that clients cancelled have their own line, as a share of all with a known result.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
-            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}}", "expr": "sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result=\"failure\"}[$__rate_interval])) / sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result!=\"unknown\"}[$__rate_interval]))"}
+            {"refId": "A", "legendFormat": "{{model_namespace}}/{{service}} {{component}}", "expr": "sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result=\"failure\"}[$__rate_interval])) / sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result=~\"success|failure\"}[$__rate_interval]))"},
+            {"refId": "B", "legendFormat": "{{model_namespace}}/{{service}} {{component}}: cancelled", "expr": "sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result=\"cancelled\"}[$__rate_interval])) / sum by (model_namespace, service, component) (rate(sidenote_table_model_requests_total{model_namespace=~\"$namespace\", service=~\"$model_service\", result!=\"unknown\"}[$__rate_interval]))"}
           ],
           "fieldConfig": {"defaults": {"unit": "percentunit", "min": 0}, "overrides": []}
         },

@@ -50,7 +50,8 @@ func renderMetrics(out *bytes.Buffer) error {
 	out.WriteString("\n## Table server\n\n" +
 		"The table server serves these at `:8080/metrics`, together with the standard metrics of a Go process. " +
 		"A label of `sidenote_table_model_*` becomes `_OTHER` if it exceeds 128 bytes, or names a model without a " +
-		"successful request. It also does if it would make over 20 combinations for a team within a service, " +
+		"successful request, or a sixth alias of one model. " +
+		"It also does if it would make over 20 combinations for a team within a service, " +
 		"500 for a service, 1000 for a namespace, or 2000 in all.\n\n")
 	families, err := gatherTableMetrics()
 	if err != nil {

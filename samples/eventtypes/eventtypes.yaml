@@ -76,8 +76,8 @@ spec:
   reference: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}
   description: >-
     A request that got no usable response. Attributes: inferenceservicename, namespace, component,
-    revision, agentinstance, agentsequence, subject, correlationid, durationms. Optional:
-    statuscode, genaierrortype, requestid, omitted, sampledrate, team.
+    revision, agentinstance, agentsequence, subject, correlationid, durationms, endedby. Optional:
+    cancelled, statuscode, genaierrortype, requestid, omitted, sampledrate, team.
   attributes:
   - {name: type, required: true, value: io.kubeflow.serving.inference.failure}
   - {name: specversion, required: true}
@@ -92,6 +92,8 @@ spec:
   - {name: subject, required: true}
   - {name: correlationid, required: true}
   - {name: durationms, required: true}
+  - {name: endedby, required: true}
+  - {name: cancelled, required: false}
   - {name: statuscode, required: false}
   - {name: genaierrortype, required: false}
   - {name: requestid, required: false}
