@@ -327,7 +327,7 @@ func TestGRPCDeadlineCancelsModelCall(t *testing.T) {
 		t.Fatalf("got error %v, want DeadlineExceeded", err)
 	}
 	<-h.model.canceled
-	h.Sink.WaitForKind("failure")
+	checkEndedBy(t, h.Sink, true)
 }
 
 // The model server has read a whole message and responds before the client closes its side of the stream. The request

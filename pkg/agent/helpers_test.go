@@ -193,3 +193,12 @@ func readTestdata(t *testing.T, name string) string {
 	}
 	return string(content)
 }
+
+// checkEndedBy waits for a failure, and checks who has ended it.
+func checkEndedBy(t *testing.T, sink *agenttest.Sink, isByClient bool) {
+	t.Helper()
+	want := map[bool]string{true: "client", false: "server"}[isByClient]
+	if got := sink.WaitForKind("failure").Attribute("endedby"); got != want {
+		t.Errorf("got endedby=%s, want %s", got, want)
+	}
+}

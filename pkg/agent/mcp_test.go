@@ -78,7 +78,7 @@ func TestMCPToolCalls(t *testing.T) {
 		name:     "tool error that is not sampled",
 		settings: "sampling: {percent: 0.0001}",
 		response: toolError,
-		want:     []string{"failure tool_error"},
+		want:     []string{"request tools/call delete", "failure tools/call delete tool_error"},
 	}, {
 		name:     "tool error larger than maxPayloadBytes",
 		settings: "maxPayloadBytes: 500",

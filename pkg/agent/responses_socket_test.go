@@ -209,18 +209,35 @@ func TestTurnHasItsTimeToFirstToken(t *testing.T) {
 func TestOpenTurnFailsWithItsConnection(t *testing.T) {
 	for name, end := range map[string]func(*websocket.Conn){
 		"the client leaves": func(conn *websocket.Conn) { conn.Close() },
-		"the model closes":  func(conn *websocket.Conn) { _ = conn.WriteMessage(websocket.CloseMessage, nil) },
+		"the client closes": func(conn *websocket.Conn) { _ = conn.WriteMessage(websocket.CloseMessage, nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHarness(t, agenttest.WithModel(responsesModel(createdEvent)))
 			conn := dialSocket(t, h, responsesPath, nil, false)
 			takeTurn(t, conn, createRequest("a"), []string{createdEvent})
 			end(conn)
+			checkEndedBy(t, h.Sink, true)
 			checkEvents(t, h.Sink.WaitForEvents(2),
 				"request application/json "+createRequest("a"),
 				"failure statuscode=200 partial=true application/octet-stream data: "+createdEvent+"\n\n")
 		})
 	}
+}
+
+func TestTurnThatTheModelClosesIsNotCancelled(t *testing.T) {
+	h := newHarness(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if conn, err := new(websocket.Upgrader).Upgrade(w, r, nil); err == nil {
+			defer conn.Close()
+			_, _, _ = conn.ReadMessage()
+			_ = conn.WriteMessage(websocket.CloseMessage, nil)
+			_, _ = io.Copy(io.Discard, conn.NetConn()) // The client is the first to close its socket.
+		}
+	})))
+	conn := dialSocket(t, h, responsesPath, nil, false)
+	takeTurn(t, conn, createRequest("a"), nil)
+	_, _, _ = conn.ReadMessage()
+	conn.Close()
+	checkEndedBy(t, h.Sink, false)
 }
 
 func TestSettingsReachAnOpenConnection(t *testing.T) {

@@ -8,10 +8,12 @@ package agent_test
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
@@ -81,7 +83,7 @@ func TestTurnsAreSampledByTheHandshake(t *testing.T) {
 	}{
 		{name: "sampled", key: sampledKey, events: responsesEvents(1), wantCount: 2 * turns, wantRate: "10"},
 		{name: "skipped", key: skippedKey, events: responsesEvents(1)},
-		{name: "failures bypass sampling", key: skippedKey, events: []string{rejection}, wantCount: turns, wantRate: "1"},
+		{name: "failures", key: skippedKey, events: []string{rejection}, wantCount: 2 * turns, wantRate: "1"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -101,6 +103,58 @@ func TestTurnsAreSampledByTheHandshake(t *testing.T) {
 			for _, e := range events {
 				checkAttributes(t, e, map[string]string{"sampledrate": test.wantRate})
 			}
+		})
+	}
+}
+
+func TestHeldRequestGivesWayToSampledOnes(t *testing.T) {
+	const sampledKey, unsampledKey = 21, 1
+	for sampled, wantOmitted := range map[int]string{0: "", 12: "memory"} {
+		t.Run(fmt.Sprint(sampled, " sampled requests"), func(t *testing.T) {
+			release := make(chan struct{})
+			model := func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				if r.Header.Get("X-Request-Id") == fmt.Sprintf("%032x", unsampledKey) {
+					release <- struct{}{}
+					<-release
+				}
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+			accept := make(chan struct{})
+			h := newHarness(t, agenttest.WithModel(http.HandlerFunc(model)),
+				agenttest.WithArgs("--buffer-bytes=4194304"),
+				agenttest.WithSettings("sampling: {percent: 10, by: requestid}", "maxPayloadBytes: 1000000"),
+				agenttest.WithSinkResponder(func(a agenttest.Attempt, w http.ResponseWriter, r *http.Request) {
+					<-accept
+					agenttest.Accept(a, w, r)
+				}))
+			send := func(key, size int) {
+				body := `{"prompt":"` + strings.Repeat(" ", size) + `","model":"chat","user":"ada"}`
+				header := http.Header{"X-Request-Id": {fmt.Sprintf("%032x", key)}}
+				h.Do(http.MethodPost, "/v1/completions", header, strings.NewReader(body))
+			}
+
+			var held sync.WaitGroup
+			held.Go(func() { send(unsampledKey, 990_000) })
+			<-release
+			for range sampled {
+				send(sampledKey, 240_000)
+			}
+			close(release)
+			held.Wait()
+			close(accept)
+
+			for _, e := range h.Sink.WaitForEvents(2*sampled + 2) {
+				want := ""
+				if e.Kind() == "request" && e.Attribute("sampledrate") == "1" {
+					want = wantOmitted
+				}
+				claims := e.Attribute("genairequestmodel") + " " + e.Attribute("userid")
+				if e.Attribute("omitted") != want || want != "" && claims != "chat ada" {
+					t.Errorf("got %s of %q, want omitted=%s", describeEvent(e), claims, want)
+				}
+			}
+			agenttest.Eventually(t, "all memory is free", func() bool { return h.Status().MemoryUsed == 0 })
 		})
 	}
 }

@@ -94,10 +94,11 @@ func TestShapeDecidesAttributes(t *testing.T) {
 				}
 				h.Do(http.MethodPost, "/invocations", header, strings.NewReader(x.request))
 				h.WaitIdle()
-				if isSampled && test.name != "only responses" {
+				isLogged := isSampled || strings.HasPrefix(x.wantResponse, "failure")
+				if isLogged && test.name != "only responses" {
 					want = append(want, x.wantRequest)
 				}
-				if isSampled || strings.HasPrefix(x.wantResponse, "failure") {
+				if isLogged {
 					want = append(want, x.wantResponse)
 				}
 			}

@@ -166,11 +166,13 @@ func TestStreamInferEnds(t *testing.T) {
 	tests := map[string]struct {
 		end func(s *inferStream)
 		// want has the starts of the descriptions of the two responses.
-		want [2]string
+		want       [2]string
+		isByClient bool
 	}{
 		"the client cancels": {
-			end:  func(s *inferStream) { s.cancel() },
-			want: [2]string{responseEvent(answered), "failure statuscode=200"},
+			end:        func(s *inferStream) { s.cancel() },
+			isByClient: true,
+			want:       [2]string{responseEvent(answered), "failure statuscode=200"},
 		},
 		"the client closes": {
 			end: func(s *inferStream) {
@@ -196,6 +198,9 @@ func TestStreamInferEnds(t *testing.T) {
 			s.infer(waiting)
 			s.infer(answered)
 			test.end(s)
+			if strings.HasPrefix(test.want[1], "failure") {
+				checkEndedBy(t, s.Sink, test.isByClient)
+			}
 			s.WaitIdle()
 
 			var got []string

@@ -18,6 +18,7 @@ func TestEventsAndRowsAgreeOnErrors(t *testing.T) {
 	logs := `"` + strings.Repeat("a: b ", 5000) + `"`
 	for want, responses := range map[bool][]string{
 		true: {
+			`{"success":false,"error":"no","id":"1"}`, `{"predictions":[ ],"label":"","id":null,"error":"no"}`,
 			`{"error":"no"}`, `{ "error" : {"code":7} }`, `{"error":["no"]}`,
 			`{"logs":` + logs + `,"status":"failed","error":` + text + `}`,
 			`{"error":"no","id":"1","status":"failed"}`, `{"status":"ERROR","error":500}`,
@@ -26,6 +27,7 @@ func TestEventsAndRowsAgreeOnErrors(t *testing.T) {
 			`{"logs":` + logs + `,"error":` + logs + `,"status":"failed"}`,
 		},
 		false: {
+			`{"success":false,"error":0.1}`, `{"label":0,"error":"no"}`, `{"label":false,"error":"no"}`,
 			`{"error":null}`, `{"error":""}`, `{"error":{ }}`, `{"error":[]}`, `{"error":false}`, `{"error":0.1}`,
 			`{"error":"spelling","word":"a"}`, `{"error":"no","status":"succeeded"}`, `{"status":"failed"}`,
 			`{"error":null,"status":"failed"}`, `{"result":{"error":"no"}}`, `[{"error":"no"}]`,
@@ -43,6 +45,24 @@ func TestEventsAndRowsAgreeOnErrors(t *testing.T) {
 				t.Errorf("%.60s: got problem %q, want a failure: %t", response, got, want)
 			}
 		}
+	}
+}
+
+func TestChatWithoutAChoiceIsIncomplete(t *testing.T) {
+	for response, want := range map[string]string{
+		"": "incomplete", "<html>": "incomplete", `{"code":401}`: "incomplete", `{"choices":[]}`: "incomplete",
+		`{"choices":[{"message":{}}]}`: "", `{"choices":[{"logprobs":NaN}]}`: "",
+	} {
+		if got := payload.ForPath("/v1/chat/completions").ResponseMetadata(textBody(response)).Failure(); got != want {
+			t.Errorf("%s: got failure %q, want %q", response, got, want)
+		}
+	}
+}
+
+func TestImageRequestWithoutAModelKeepsItsUser(t *testing.T) {
+	request := payload.ForPath("/v1/images/generations").DecodeRequest(textBody(`{"prompt":"A cat","user":"ada"}`))
+	if request.User != "ada" {
+		t.Errorf("got the user %q, want ada", request.User)
 	}
 }
 

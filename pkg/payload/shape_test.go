@@ -133,6 +133,9 @@ func TestShapes(t *testing.T) {
 			if decoder.Family() == payload.FamilyPredictive {
 				streamed.ResponseModel = answer.ResponseModel // Only the table reads it.
 			}
+			if streamed.Completion != payload.Complete {
+				streamed.ResponseID = answer.ResponseID // Only the table reads a truncated frame.
+			}
 			if fmt.Sprint(streamed) != fmt.Sprint(answer.Metadata) {
 				t.Errorf("got %+v without ForResponse, and %+v with it", streamed, answer.Metadata)
 			}

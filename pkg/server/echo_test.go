@@ -147,14 +147,30 @@ func TestEchoDoesNotDisplaceFinalReport(t *testing.T) {
 	}
 }
 
-// The row can be flushed, or sent on, before the request shows that it has a value to redact.
-func TestEchoedRequestDoesNotLetFailureKeepRedactedValue(t *testing.T) {
+// A row can be flushed, or sent on, although no request has shown whether it has a value to redact.
+func TestUnseenRequestDoesNotLetFailureKeepRedactedValue(t *testing.T) {
 	request := newAgentEvent("request", "1", "/predict", `{"pin":"1234"}`)
-	rows, _ := storeEvents(t, request.echo(), newAgentEvent("failure", "2", "/predict", "1234 is wrong"))
-	if len(rows) != 1 {
-		t.Fatalf("got %d rows, want 1", len(rows))
-	}
-	if rows[0].Response != "" || rows[0].ResponseOmitted != table.OmittedRedaction {
-		t.Errorf("got the response %q, omitted for %q, want it redacted", rows[0].Response, rows[0].ResponseOmitted)
+	newFailure := func() binaryEvent { return newAgentEvent("failure", "2", "/predict", "1234 is wrong") }
+	unpaired := newFailure()
+	unpaired.header.Set("Ce-Unpaired", "true") // It becomes a row at once, as it would after the join timeout.
+	omitted := request.echo()
+	omitted.header.Set("Ce-Omitted", "size")
+	omitted.header.Set("Ce-Bodybytes", "14")
+
+	for name, events := range map[string][]binaryEvent{
+		"echo":                     {request.echo(), unpaired},
+		"omitted body with a size": {omitted, newFailure(), request},
+		"echo of KServe's logger with a content type": {
+			newBinaryEvent(kserveType+"request", "c1", ""),
+			newBinaryEvent(kserveType+"response", "c1", "1234 is wrong", "statuscode", "400"),
+		},
+	} {
+		rows, _ := storeEvents(t, events...)
+		if len(rows) != 1 {
+			t.Fatalf("%s: got %d rows, want 1", name, len(rows))
+		}
+		if rows[0].Response != "" || rows[0].ResponseOmitted != table.OmittedRedaction {
+			t.Errorf("%s: got %q, omitted for %q, want it redacted", name, rows[0].Response, rows[0].ResponseOmitted)
+		}
 	}
 }

@@ -51,7 +51,10 @@ var Steps = []Step{
 	{Row: "encodedattributes", Check: checkEncodedAttributes},
 	{Row: "inferenceservicename, namespace, component, revision", Check: checkModelIdentity},
 	{Row: "statuscode, grpcstatus, durationms", Check: checkStatusAndDuration},
+	{Row: "endedby, cancelled", Check: checkEndedBy},
 	{Row: "omitted", Check: checkOmitted},
+	{Row: "bodybytes, emptybody", Check: checkBodyBytes},
+	{Row: "genairesponseid", Check: checkResponseID},
 	{Row: "omittedattributes", Check: checkOmittedAttributes},
 	{Row: "partial", Check: checkPartial},
 	{Row: "merged", Settings: []string{"streams: frames"}, Check: checkMerged},
@@ -274,6 +277,21 @@ func checkOmitted(f *Fixture) {
 		"omitted": "media",
 		"data":    `{"instances":[{"b64":"[bytes omitted by Sidenote: 600000]"}]}`,
 	})
+}
+
+func checkEndedBy(f *Fixture) {
+	f.Expect(f.Call(abortedExchange(10))["failure"], map[string]string{"endedby": "server", "cancelled": ""})
+}
+
+func checkBodyBytes(f *Fixture) {
+	oversized := echoExchange("/x", strings.Repeat(" ", 800_000))
+	f.ExpectAll(f.Call(oversized), map[string]string{"bodybytes": "800000", "emptybody": ""})
+	f.ExpectAll(f.Call(echoExchange("/x", "")), map[string]string{"bodybytes": "", "emptybody": "true"})
+}
+
+func checkResponseID(f *Fixture) {
+	oversized := echoExchange(chatPath, `{"id":"chatcmpl-1","padding":"`+strings.Repeat(" ", 800_000)+`",`+chatBody[1:])
+	f.Expect(f.Call(oversized)["response"], map[string]string{"omitted": "size", "genairesponseid": "chatcmpl-1"})
 }
 
 func checkUnsplit(f *Fixture) {

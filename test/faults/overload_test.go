@@ -84,11 +84,14 @@ func (r *overloadRun) overload() {
 func (r *overloadRun) finish() (weights, counts map[string]int, shedEvents int) {
 	close(r.turns)
 	r.WaitIdle()
+	// After this request, the request of an unsampled failure has the rate 1. It carries no shedevents.
+	r.send()
+	r.WaitIdle()
 	agenttest.Eventually(r.t, "a further request is logged", func() bool {
 		before := len(r.Sink.Events())
 		r.send()
 		r.WaitIdle()
-		isFirstKind := func(e agenttest.Event) bool { return e.Kind() == r.firstKind }
+		isFirstKind := func(e agenttest.Event) bool { return e.Kind() == r.firstKind && e.Attribute("sampledrate") != "1" }
 		return slices.ContainsFunc(r.Sink.Events()[before:], isFirstKind)
 	})
 	status := r.WaitIdle()
@@ -188,10 +191,10 @@ func TestOverloadWithSampling(t *testing.T) {
 		if weights["failure"] != requests {
 			t.Errorf("got the weights %v, want %d failures", weights, requests)
 		}
-		// Each failure and each sampled request has either arrived or left a gap.
-		got := counts["request"] + counts["failure"] + shedEvents
-		if want := requests + weights["request"]/samplingRate; got != want {
-			t.Errorf("got %d events and gaps, want %d", got, want)
+		// Each failure has either arrived with its request, or left a gap. A sampled one has left two.
+		shed := requests - counts["failure"]
+		if counts["request"] != counts["failure"] || shedEvents <= shed || shedEvents >= 2*shed {
+			t.Errorf("got the events %v and %d gaps for %d requests", counts, shedEvents, requests)
 		}
 	})
 }

@@ -35,7 +35,8 @@ func (b *Builder) withClaims(e *Event, claims payload.Claims) *Event {
 	}
 	attributes, omitted := splitAttributes(e)
 	fields := url.Values{}
-	for name, claim := range map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session} {
+	byName := map[string]payload.Claim{cloudevent.UserID: claims.User, cloudevent.SessionID: claims.Session}
+	for name, claim := range byName {
 		_, isSet := extensions(e)[name]
 		_, isDenied := b.deniedValues.Match(claim.Value)
 		switch {

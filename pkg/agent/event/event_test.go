@@ -169,6 +169,7 @@ func TestKServeProfileExtensions(t *testing.T) {
 	want := []string{
 		`Ce-Annotations: {"team":"\u6771\u4eac"}`,
 		`Ce-Correlationid: x`,
+		`Ce-Emptybody: true`,
 		`Ce-Encodedattributes: team=%E6%9D%B1%E4%BA%AC`,
 		`Ce-Id: x`,
 		`Ce-Metadata: {"X-User":["a b"]}`,

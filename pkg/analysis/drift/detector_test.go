@@ -234,7 +234,7 @@ func TestServicesReadsNoBodiesOfChats(t *testing.T) {
 		for predictions := range 2 {
 			chats := dayOfTraffic(0, 5, 1, calmRow)
 			for _, x := range chats {
-				x.Service, x.Path, x.RequestModel, x.FinishReason = "chat", path, "llama", "stop"
+				x.Service, x.Path, x.Model, x.FinishReason = "chat", path, "llama", "stop"
 				x.Request, x.Response = `{"messages":[{"role":"user","content":"Hi"}]}`, ""
 			}
 			chats[0].Failed, chats[0].FinishReason = new(true), ""

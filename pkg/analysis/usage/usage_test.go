@@ -90,7 +90,7 @@ func TestCost(t *testing.T) {
 		{"c", "", change, true, false, "unknown"},
 	} {
 		x := &table.Exchange{
-			Model: test.model, RequestModel: test.requestModel, Time: table.NewTimestamp(test.time), Failed: &test.hasFailed,
+			ResponseModel: test.model, Model: test.requestModel, Time: table.NewTimestamp(test.time), Failed: &test.hasFailed,
 		}
 		if test.hasTokens {
 			x.InputTokens, x.OutputTokens = new(int64(1000)), new(int64(10))
@@ -123,7 +123,7 @@ models:
 		{"t", "", "", "0"},
 	} {
 		x := &table.Exchange{
-			Service: test.service, Model: test.model, RequestModel: test.requestModel, Time: table.NewTimestamp(start),
+			Service: test.service, ResponseModel: test.model, Model: test.requestModel, Time: table.NewTimestamp(start),
 		}
 		if got := prices.Cost(x).Decimal.String(); got != test.want {
 			t.Errorf("%+v: got %s", test, got)
@@ -272,7 +272,7 @@ func TestDoubleCounting(t *testing.T) {
 }
 
 func TestRequestInFlightRaisesNoAdviceOnStreams(t *testing.T) {
-	rows := table.Rows{{Time: table.NewTimestamp(start), RequestModel: "a", InferenceStatus: table.InferenceUnanswered}}
+	rows := table.Rows{{Time: table.NewTimestamp(start), Model: "a", InferenceStatus: table.InferenceUnanswered}}
 	report, err := usage.NewReport(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), usage.Query{})
 	if err != nil {
 		t.Fatal(err)
@@ -285,7 +285,7 @@ func TestRequestInFlightRaisesNoAdviceOnStreams(t *testing.T) {
 
 func TestMissingCostHasAWarning(t *testing.T) {
 	for want, x := range map[string]*table.Exchange{
-		"Failures and tokens are unknown for 1 request":   {Model: "a", RequestModel: "a"},
+		"Failures and tokens are unknown for 1 request":   {Model: "a"},
 		"Tokens and their cost are unknown for 1 request": {Model: "a", InferenceStatus: "finished", Failed: new(false)},
 		"The cost omits 1 request without a price":        {Model: "c", Status: 200, Failed: new(false)},
 	} {
@@ -313,7 +313,7 @@ func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
 		if err := report.WriteCSV(&got); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,1,0,1,false,,,\n") {
+		if !strings.HasSuffix(got.String(), "\n"+want+",1,,,,,,,,,,,,1,0,1,false,,,\n") {
 			t.Errorf("%q: got %s", value, &got)
 		}
 	}

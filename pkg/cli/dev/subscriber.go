@@ -88,7 +88,8 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 			BrokerPath: m.brokerPath,
 			// On a cluster, only the agent sends to this sink.
 			Filter: func(event *cloudevents.Event) bool {
-				return !slices.Contains([]string{cloudevent.KindDrift, cloudevent.KindExchange, cloudevent.KindScore}, eventKind(event))
+				otherKinds := []string{cloudevent.KindDrift, cloudevent.KindExchange, cloudevent.KindScore}
+				return !slices.Contains(otherKinds, eventKind(event))
 			},
 			Deliver: subscriber.deliver,
 		})

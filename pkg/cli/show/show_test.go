@@ -66,6 +66,7 @@ func TestShowRefusesAnAmbiguousID(t *testing.T) {
 		event.SetTime(now)
 		event.SetSource("my-model")
 		event.SetType("io.kubeflow.serving.inference.request")
+		event.SetExtension("emptybody", "true")
 		event.SetExtension("requestid", "retried")
 		if err := source.Handler.Ingest(t.Context(), &event); err != nil {
 			t.Fatal(err)

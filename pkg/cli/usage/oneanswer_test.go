@@ -107,7 +107,7 @@ func TestOneQuestionHasOneAnswer(t *testing.T) {
 		`Requests `+requests+` .*?Cost `+cost+` Failure rate `+rate+` Median latency `+latency)
 	answers["Usage"] = answer{Requests: m[0], Cost: m[1], FailureRate: m[2], Median: m[3]}
 
-	m = findGroups(t, getText(t, ui.URL+"/models"), requests+` `+rate+` `+latency+` `+cost)
+	m = findGroups(t, getText(t, ui.URL+"/models"), requests+` `+rate+` 0 % `+latency+` `+cost)
 	answers["Models"] = answer{Requests: m[0], FailureRate: m[1], P95: m[2], Cost: m[3]}
 
 	var report struct {

@@ -33,6 +33,7 @@ func addResponses(tt *clitest.Table, at time.Time, lines ...string) {
 		event.SetSource("my-model")
 		event.SetTime(at)
 		event.SetType("io.kubeflow.serving.inference.response")
+		event.SetExtension("emptybody", "true")
 		for attribute := range strings.FieldsSeq("unpaired=true statuscode=200 durationms=40 " + line) {
 			name, value, _ := strings.Cut(attribute, "=")
 			if name == "type" {
@@ -107,7 +108,7 @@ func TestGuide(t *testing.T) {
 	addResponses(tt, time.Date(2025, 11, 30, 23, 30, 0, 0, time.UTC), chat+"team=second")
 	got = cli.Run(t, "usage --by team,model --since 2025-11-01 --until 2025-12-01 --time-zone Europe/Berlin -o csv "+
 		"--from "+tt.URL)
-	if !strings.HasSuffix(got.Stdout, "currency,since,until\nfirst,llama,1,0,90000,60000,,2000,40,40,,,,0,0,1,false,,"+
+	if !strings.HasSuffix(got.Stdout, "currency,since,until\nfirst,llama,1,0,0,90000,60000,,2000,40,40,,,,0,0,1,false,,"+
 		"2025-11-01T00:00:00+01:00,2025-12-01T00:00:00+01:00\n") {
 		t.Errorf("got %s", got)
 	}
@@ -177,7 +178,7 @@ func TestFlags(t *testing.T) {
 		{"--step month --time-zone Europe/Berlin", 0, "\n2025-12 "},
 		{"--by team -o json", 0, `"cost":null,`},
 		{"--by team -o json", 0, `"group":{"team":null},"input_tokens":null,`},
-		{"--where team!=(any) --by team -o csv", 0, "until\n,1,0,,"},
+		{"--where team!=(any) --by team -o csv", 0, "until\n,1,0,0,,"},
 		{"--where team=none --step day", 0, "No request matches"},
 		{"--by error_type", 0, "\n(other) "},
 		{"--by taem", 2, "use team"},

@@ -659,22 +659,6 @@ func TestPendingRequestHasItsIDOrNone(t *testing.T) {
 	}
 }
 
-func TestBackfilledBodyJoinsItsConversation(t *testing.T) {
-	f := newFixture(t, PipelineOptions{})
-	want := f.row(second.with("userid", "ada").events(1)...).ConversationID
-	for name, test := range map[string]struct{ stored, whole turn }{
-		"first request":  {turn{response: first.response}, first},
-		"first response": {turn{request: first.request, attributes: []string{"userid", "ada"}}, first},
-		"later request":  {turn{response: second.response}, second},
-	} {
-		row := f.row(test.stored.events(2)...)
-		row.Request, row.Response, row.UserID = test.whole.request, test.whole.response, "ada"
-		if f.pipeline.FinalizeRow(row); row.ConversationID != want {
-			t.Errorf("%s: ID = %q, want %q", name, row.ConversationID, want)
-		}
-	}
-}
-
 // FinalizeRow runs under the head's lock. Decoding a body would allocate for each of its messages or frames.
 func TestFinalizeRowDecodesNothing(t *testing.T) {
 	questions := slices.Repeat([]string{question}, 200)
@@ -789,8 +773,8 @@ func TestResponseDecidesRow(t *testing.T) {
 				}
 				x := newFixture(t, PipelineOptions{}).row(events...)
 				isConversation := x.ConversationID != ""
-				if x.Input != test.wantInput || x.RequestModel != test.wantModel || isConversation != test.isConversation {
-					t.Errorf("got input %q, model %q and conversation %q", x.Input, x.RequestModel, x.ConversationID)
+				if x.Input != test.wantInput || x.Model != test.wantModel || isConversation != test.isConversation {
+					t.Errorf("got input %q, model %q and conversation %q", x.Input, x.Model, x.ConversationID)
 				}
 			})
 		}

@@ -41,7 +41,7 @@ func TestAttributesBecomeColumns(t *testing.T) {
 		Method: "POST", Path: "/predict", Query: "alt=sse", QueryPartial: true,
 		Namespace: "models", Service: "fraud", Source: "fraud-predictor",
 		Component: "predictor", Revision: "fraud-00001",
-		UserID: "ada", Model: "answered", RequestModel: "asked", FinishReason: "stop", ErrorType: "overloaded",
+		UserID: "ada", ResponseModel: "answered", Model: "asked", FinishReason: "stop", ErrorType: "overloaded",
 		InputTokens: new(int64(1)), CachedTokens: new(int64(2)), CacheWriteTokens: new(int64(3)),
 		OutputTokens: new(int64(4)), ReasoningTokens: new(int64(5)),
 		Input: "[1]", Request: "[1]", RequestType: "application/json", RequestBytes: new(int64(3)),

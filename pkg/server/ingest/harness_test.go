@@ -125,7 +125,7 @@ func (f *fixture) row(events ...*cloudevents.Event) *table.Exchange {
 	return row
 }
 
-// join stands in for the head: the response's columns win, except for the time.
+// join stands in for the head: the response's columns win, except for the time and the model.
 func join(events ...*table.Event) *table.Exchange {
 	if len(events) == 1 {
 		return &events[0].Exchange
@@ -142,6 +142,9 @@ func join(events ...*table.Event) *table.Exchange {
 		}
 	}
 	row.Time = request.Time
+	if request.Model != "" {
+		row.Model = request.Model
+	}
 	row.SearchText = strings.Trim(request.SearchText+"\n"+response.SearchText, "\n")
 	return &row
 }
@@ -204,6 +207,8 @@ func newEvent(kind table.EventKind, n int, path, data string, attributes ...stri
 	if data != "" {
 		event.SetDataContentType("application/json")
 		event.DataEncoded = []byte(data)
+	} else {
+		event.SetExtension("emptybody", "true")
 	}
 	for pair := range slices.Chunk(attributes, 2) {
 		event.SetExtension(pair[0], pair[1])

@@ -31,11 +31,11 @@ func TestKServeLoggerBodies(t *testing.T) {
 		// want is the model, the input and output tokens, the finish reason, the failure and its type.
 		want string
 	}{
-		"chat":             {request: chat, response: answer, want: "m 7 3 stop false"},
-		"redacted":         {request: chat, response: answer, redact: []string{"usage"}, want: "m 7 3 stop false"},
-		"stream":           {request: chat, response: piece + end, want: "m 7 3 length false"},
-		"broken stream":    {request: chat, response: piece, want: "m - - true incomplete"},
-		"error in a frame": {request: chat, response: piece + "data: " + busy + "\n\n", want: "m - - true overloaded"},
+		"chat":             {request: chat, response: answer, want: "asked 7 3 stop false"},
+		"redacted":         {request: chat, response: answer, redact: []string{"usage"}, want: "asked 7 3 stop false"},
+		"stream":           {request: chat, response: piece + end, want: "asked 7 3 length false"},
+		"broken stream":    {request: chat, response: piece, want: "asked - - true incomplete"},
+		"error in a frame": {request: chat, response: piece + "data: " + busy + "\n\n", want: "asked - - true overloaded"},
 		"only an error":    {request: chat, response: "data: " + busy + "\n\n", want: "asked - - true overloaded"},
 		"error status":     {request: chat, response: busy, status: "503", want: "asked - - true overloaded"},
 		"embeddings": {
@@ -46,7 +46,7 @@ func TestKServeLoggerBodies(t *testing.T) {
 		"classifier": {
 			request:  `{"model":"asked","input":"Hi"}`,
 			response: `{"model":"m","data":[{"label":"a"}],"usage":{"prompt_tokens":7}}`,
-			want:     "m 7 - false",
+			want:     "asked 7 - false",
 		},
 		"MCP": {
 			request:  `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"add"}}`,

@@ -49,7 +49,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 		ignored: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_ignored_total",
 			Help: "Total number of events that were acknowledged and discarded: other types, such as drift events, " +
-				"and echoes of reports.",
+				"and echoes without data.",
 		}),
 		rejected: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_rejected_total",

@@ -207,3 +207,28 @@ func BenchmarkScrape(b *testing.B) {
 		handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	}
 }
+
+func TestMadeUpNamesDisplaceNoModel(t *testing.T) {
+	const prefix = "shop/chat/predictor/risk/"
+	collector := modelmetrics.NewCollector("team", nil)
+	observe := func(requested, served string) {
+		row := newRow(prefix + requested)
+		row.ResponseModel = served
+		collector.Observe(row)
+	}
+	observe("chat", "llama")
+	for i := range 100 {
+		observe(fmt.Sprint("made-up-", i), "llama")
+		scrapeRequests(t, collector)
+	}
+	observe("chat", "llama")
+	observe("llama", "llama")
+	observe("code", "qwen")
+
+	got := scrapeRequests(t, collector)
+	for model, want := range map[string]int{"chat": 2, "llama": 1, "code": 1, "_OTHER": 96} {
+		if got[prefix+model] != want {
+			t.Errorf("%s: got %d requests, want %d", model, got[prefix+model], want)
+		}
+	}
+}

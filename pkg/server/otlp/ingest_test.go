@@ -55,6 +55,7 @@ func TestEachSampledExchangeOfATableIsOneSpan(t *testing.T) {
 			event.SetSource("my-model")
 			event.SetTime(now)
 			event.SetType("io.kubeflow.serving.inference." + kind)
+			event.SetExtension("emptybody", "true")
 			event.SetExtension("correlationid", exchange.id)
 			event.SetExtension("traceparent", exchange.traceparent)
 			if err := handler.Ingest(t.Context(), &event); err != nil {

@@ -64,7 +64,7 @@ type Options struct {
 	// TrinoMinBytes is the total size of a query's files at which [table.EngineAuto] chooses Trino.
 	TrinoMinBytes int64
 
-	// FinalizeRow may modify a row before it is written: after a join, a join timeout, or the arrival of a late body.
+	// FinalizeRow may modify a row before it is written: after a join or a join timeout.
 	FinalizeRow func(*table.Exchange)
 	// OnCommit is called once for each new row after it is durable. Calls can be concurrent.
 	OnCommit func(*table.Exchange)

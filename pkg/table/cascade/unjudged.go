@@ -124,8 +124,19 @@ func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period tabl
 		suspects = append(suspects, suspect{filter: lostRequests, reason: table.UnjudgedRequest})
 	}
 	if j.hasUsers(origin) {
-		omittedRequests := filter.With("request_omitted", table.AnyValue).With("request_bytes", table.AnyValue)
-		suspects = append(suspects, suspect{filter: omittedRequests, reason: table.UnjudgedRequest})
+		// An omitted request may have kept its size.
+		sized := filter
+		sized.Engine = table.EngineEmbedded
+		hasSize := table.Comparison{Field: "request_bytes", Operator: table.GreaterOrEqual, Value: "0"}
+		sized.Comparisons = append(slices.Clip(filter.Comparisons), hasSize)
+		reasons, err := table.CountBy(ctx, j.Querier, sized, "request_omitted")
+		if err != nil {
+			return nil, err
+		}
+		for _, reason := range reasons.Groups {
+			omitted := filter.With("request_omitted", reason.Values[0])
+			suspects = append(suspects, suspect{filter: omitted, reason: table.UnjudgedRequest})
+		}
 	}
 	if !j.isBehindUsers(origin) {
 		return suspects, nil

@@ -106,7 +106,7 @@ func TestTextIsFoundInEveryStringColumnThatIsNotGenerated(t *testing.T) {
 	}
 	for name, x := range rows {
 		isGenerated := name == "conversation_id" || name == "parent_conversation_id" || name == "inference_status" ||
-			strings.HasSuffix(name, "_omitted")
+			name == "cancelled" || strings.HasSuffix(name, "_omitted")
 		if matches(t, table.Filter{Text: "ZÜRICH"}, x) == isGenerated || matches(t, table.Filter{Text: "Bern"}, x) {
 			t.Errorf("wrong result for %s", name)
 		}

@@ -230,8 +230,8 @@ func TestVLLMTranscriptions(t *testing.T) {
 		if *row.Failed || row.Output != wantOutput {
 			t.Errorf("%s: got response %s, want a success with output %q", requestID, row.Response, wantOutput)
 		}
-		if row.RequestModel != "my-llm" {
-			t.Errorf("%s: got request model %q, want my-llm", requestID, row.RequestModel)
+		if row.Model != "my-llm" {
+			t.Errorf("%s: got request model %q, want my-llm", requestID, row.Model)
 		}
 		if got := recordedUsage(row); got != wantUsage[requestID] {
 			t.Errorf("%s: got usage %+v, want %+v", requestID, got, wantUsage[requestID])

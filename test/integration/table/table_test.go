@@ -130,6 +130,9 @@ func newEvent(
 			event.SetExtension(name, value)
 		}
 	}
+	if body == "" {
+		event.SetExtension("emptybody", "true")
+	}
 	_ = event.SetData("application/json", []byte(body))
 	return &event
 }

@@ -17,7 +17,7 @@ import time
 
 from chdb import session
 
-LABELS = "namespace service source model request_model path method finish_reason agent request_type response_type"
+LABELS = "namespace service source model response_model path method finish_reason agent request_type response_type"
 BODIES = "lower(concat(request, ' ', response))"
 NEEDLE = r"'%invoice\\_1101.pdf%'"
 SIZE = "SELECT round(sum(bytes_on_disk) / 1e6) FROM system.parts WHERE active AND table = 'x'"

@@ -13,12 +13,13 @@ import time
 import duckdb
 
 SQL = """
-SELECT day::VARCHAR, team, model, requests, failures, input, cached, cache_write, output,
+SELECT day::VARCHAR, team, model, requests, failures, cancellations, input, cached, cache_write, output,
     duration[1], duration[2], first_token[1], first_token[2]
 FROM (
     SELECT time::TIMESTAMP::DATE AS day, metadata['team'] AS team, model,
         sum(weight) AS requests,
-        coalesce(sum(weight) FILTER (failed), 0) AS failures,
+        coalesce(sum(weight) FILTER (failed AND cancelled IS NULL), 0) AS failures,
+        coalesce(sum(weight) FILTER (cancelled IS NOT NULL), 0) AS cancellations,
         sum(weight * input_tokens) AS input,
         sum(weight * cached_tokens) AS cached,
         sum(weight * cache_write_tokens) AS cache_write,

@@ -24,7 +24,9 @@ import (
 const maxHistoricValues = 2
 
 // personalAttributes identify a caller, so events omit them even if their value is constant.
-var personalAttributes = []string{cloudevent.UserID, cloudevent.SessionID, cloudevent.ThreadID, cloudevent.ParentThreadID}
+var personalAttributes = []string{
+	cloudevent.UserID, cloudevent.SessionID, cloudevent.ThreadID, cloudevent.ParentThreadID,
+}
 
 // modelAttributes returns the identifying attributes of a model's latest exchange, and the metadata attributes that
 // describe the model and not a single request.

@@ -188,10 +188,10 @@ func TestDefaultDownloadIsTheListAsCSV(t *testing.T) {
 	c := newPricedClient(t, store)
 
 	assertEqual(t, "lines", strings.Split(c.get(c.get("/").find(defaultDownload)).body, "\n"), []string{
-		"\ufefftime,status,failed,error_type,namespace,service,component,model,input,output,duration_ms," +
+		"\ufefftime,status,failed,cancelled,error_type,namespace,service,component,model,input,output,duration_ms," +
 			"input_tokens,output_tokens,cost,currency,sampled_rate,user_id,session_id,correlation_id,score.tone,team",
-		"2026-12-21T11:10:30.000Z,200,false,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,ada,,id/0001,-0.5,",
-		"2026-12-21T10:10:30.000Z,200,true,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,,,id/0000,,risk",
+		"2026-12-21T11:10:30.000Z,200,false,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,ada,,id/0001,-0.5,",
+		"2026-12-21T10:10:30.000Z,200,true,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,,,id/0000,,risk",
 		"",
 	})
 	c.get(pathOf(failed)).assertLacks("_OTHER")

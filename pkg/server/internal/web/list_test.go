@@ -56,7 +56,7 @@ func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
 	const result = `{"previous_response_id":"1","input":[{"type":"function_call_output","output":"42"}]}`
 	question := newTurn(1, "c", "<system-reminder>No tasks.</system-reminder>Why?", "ok")
 	answer := newExchange(11, "/v1/responses", result, chatResponse("Because"))
-	answer.ConversationID, answer.RequestModel, answer.Model = "c", "llama", "llama-3"
+	answer.ConversationID, answer.Model, answer.ResponseModel = "c", "llama", "llama-3"
 	answer.FinishReason, answer.DurationMS = "length", new(int64(500))
 	embedding := newChat(12, "fish", "")
 	embedding.InputTokens = new(int64(3))
@@ -65,7 +65,7 @@ func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
 
 	list := newClient(t, newStore(question, answer, embedding, pending)).get("/")
 	assertEqual(t, "rows", list.rowInputs(), []string{"Hello?", "fish", "Why?"})
-	list.assertContains(`href="/?model=llama-3">llama-3<`, ">cut off</span> Because<", ">10.5 s<", ">3 in<",
+	list.assertContains(`href="/?model=llama">llama<`, ">cut off</span> Because<", ">10.5 s<", ">3 in<",
 		"<i>No response event has arrived</i>")
 	list.assertLacks("row-opening")
 }

@@ -74,24 +74,25 @@ func TestModelsHaveProblemsFirst(t *testing.T) {
 	const silent = " Silent No request in this time range | "
 
 	assertEqual(t, "rows", newClient(t, newModelsStore()).get("/models").modelRows(), []string{
-		"failing default Failing 5 % of requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 40 ms | unknown | 0",
+		"failing default Failing 5 % of requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 0 % | 40 ms | unknown | 0",
 		"just-broken default Failing 75 % of requests failed since 21 Dec 10:00 UTC | 21 Dec 12:09 UTC | " +
-			"100 | 3 % | 40 ms | unknown | 0",
-		"no-rows default Incomplete 76 events missing" + silent + "unknown | 0 | | | | 76",
-		"secret default" + silent + "30 Nov 12:10 UTC | 0 | | | | unknown",
-		"since-weeks default" + silent + "30 Nov 12:10 UTC | 0 | | | | unknown",
-		"since-yesterday default" + silent + "20 Dec 06:10 UTC | 0 | | | | 0",
-		"a-well default | 21 Dec 12:09 UTC | 22 | 4.5 % | 40 ms | unknown | 0",
-		"recovered default | 21 Dec 12:09 UTC | 100 | 2 % | 40 ms | unknown | 0",
-		"two-hops default | 21 Dec 11:10 UTC | predictor 1 transformer 1 | 0 % 0 % | 40 ms 40 ms | unknown unknown | 0",
+			"100 | 3 % | 0 % | 40 ms | unknown | 0",
+		"no-rows default Incomplete 76 events missing" + silent + "unknown | 0 | | | | | 76",
+		"secret default" + silent + "30 Nov 12:10 UTC | 0 | | | | | unknown",
+		"since-weeks default" + silent + "30 Nov 12:10 UTC | 0 | | | | | unknown",
+		"since-yesterday default" + silent + "20 Dec 06:10 UTC | 0 | | | | | 0",
+		"a-well default | 21 Dec 12:09 UTC | 22 | 4.5 % | 0 % | 40 ms | unknown | 0",
+		"recovered default | 21 Dec 12:09 UTC | 100 | 2 % | 0 % | 40 ms | unknown | 0",
+		"two-hops default | 21 Dec 11:10 UTC | predictor 1 transformer 1 | 0 % 0 % | 0 % 0 % | " +
+			"40 ms 40 ms | unknown unknown | 0",
 	})
 }
 
 func TestModelsOfATeam(t *testing.T) {
 	p := newTeamClient(t, newModelsStore(), web.TeamOptions{Proxy: testProxy, TeamBy: "team"}, "sales").get("/models")
 	assertEqual(t, "rows", p.modelRows(), []string{
-		"secret default Silent No request in this time range | 30 Nov 12:10 UTC | 0 | | |",
-		"a-well default | 21 Dec 12:09 UTC | 1 | 0 % | 40 ms | unknown",
+		"secret default Silent No request in this time range | 30 Nov 12:10 UTC | 0 | | | |",
+		"a-well default | 21 Dec 12:09 UTC | 1 | 0 % | 0 % | 40 ms | unknown",
 	})
 	p.assertLacks("Missing events", "/models/losses")
 }

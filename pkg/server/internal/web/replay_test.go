@@ -107,7 +107,7 @@ func compareShops(t *testing.T) (*memoryStore, page) {
 	for n, chat := range chats {
 		request := strings.Replace(chatRequest(chat.input), "{", `{"model":"shop-a",`, 1)
 		x := newExchange(n, chatPath, request, chatResponse(chat.before))
-		x.RequestModel = "shop-a"
+		x.Model = "shop-a"
 		store.rows = append(store.rows, x)
 		answers[strings.Replace(request, "shop-a", "shop-b", 1)] = chat.now
 	}
@@ -326,7 +326,7 @@ func TestCompareFormOffersEachRecordedModel(t *testing.T) {
 	var rows table.Rows
 	for n, model := range []string{"small", "small", "large"} {
 		x := newExchange(n, chatPath, `{"model":"`+model+`","messages":[]}`, chatResponse("A"))
-		x.RequestModel = model
+		x.Model = model
 		rows = append(rows, x)
 	}
 	c := newClient(t, newStore(rows...))
@@ -336,6 +336,6 @@ func TestCompareFormOffersEachRecordedModel(t *testing.T) {
 	mixed.assertLacks("Instead of")
 
 	single := c.get(mixed.find(`href="([^"]*)">small<`))
-	single.assertContains("Sends 2 recorded requests", "Instead of small", "--where request_model=small")
+	single.assertContains("Sends 2 recorded requests", "Instead of small", "--where model=small")
 	single.assertLacks("several models")
 }

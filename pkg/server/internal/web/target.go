@@ -89,8 +89,7 @@ func (s *Server) recentModels(r *request) []string {
 
 	ctx, cancel := context.WithTimeout(r.Context(), suggestionTimeout)
 	defer cancel()
-	llmCalls := table.Filter{Since: s.now().Add(-day)}.With("response_model", table.AnyValue)
-	counts, _ := table.CountBy(ctx, r.querier, llmCalls, "model")
+	counts, _ := table.CountBy(ctx, r.querier, table.Filter{Since: s.now().Add(-day)}, "model")
 	var names []string
 	for _, count := range counts.Groups[:min(len(counts.Groups), maxModels)] {
 		names = append(names, count.Values[0])

@@ -34,7 +34,7 @@ const (
 func (s *memoryStore) addUsage(team string, age time.Duration) *table.Exchange {
 	x := newTurn(len(s.rows), "", "input", "ok")
 	x.Time = table.NewTimestamp(now.Add(-age))
-	x.Model, x.RequestModel, x.DurationMS = "llama", "llama", new(int64(50))
+	x.Model, x.ResponseModel, x.DurationMS = "llama", "llama", new(int64(50))
 	if team != "" {
 		x.Metadata = map[string]string{"team": team}
 	}
@@ -73,7 +73,7 @@ func TestUsageRowsLeadToTheirRequests(t *testing.T) {
 	assertEqual(t, "requests of the rows", counts, []int{3, 2, 1})
 	named := c.get("/usage?_compare=risk,a%26b").findAll(`<th scope="col"><a [^>]*>([^<]*)`)
 	assertEqual(t, "baseline and candidate", named, []string{"risk", "a&b"})
-	c.get(p.find(`href="([^"]*)">Download CSV`)).assertContains("team,requests,", "\na&b,3,0,30,", ",0.75,")
+	c.get(p.find(`href="([^"]*)">Download CSV`)).assertContains("team,requests,", "\na&b,3,0,0,30,", ",0.75,")
 
 	// A menu leads back to the same view.
 	values := c.get(c.get("/usage?_by=model&_measure=cost").find(`hx-get="(/usage/values/team[^"]*)"`))
@@ -265,7 +265,7 @@ func TestConversationShowsItsCost(t *testing.T) {
 	for n := range 3 {
 		store.addUsage("risk", time.Duration(n+1)*time.Minute).ConversationID = "c"
 	}
-	store.rows[0].Model, store.rows[0].RequestModel = "other", "other"
+	store.rows[0].Model, store.rows[0].ResponseModel = "other", "other"
 
 	for _, target := range []string{"/conversation/c", "/conversation/c/download.html"} {
 		newPricedClient(t, store).get(target).assertContains("Cost: 0.50 EUR (unknown for 1 request)")

@@ -35,7 +35,7 @@ var workload = []string{
 	"request secret seq=6 user=ann", "flush",
 	"response c1 seq=7", "flush",
 	"response c2 seq=8", "response c3 seq=9", "response c4 seq=10", "flush",
-	"request c6 seq=11 omitted=size", "response c6 seq=12", "request c6 seq=11", "erase", "flush",
+	"request c6 seq=11", "response c6 seq=12", "request c6 seq=11", "erase", "flush",
 	"report conflict seq=1", "request c7", "flush",
 	"response c7", "response c5 seq=13", "flush",
 }

@@ -221,7 +221,7 @@ func decodedEvent(line string) *table.Event {
 	return event
 }
 
-func TestCopyWithBodyWinsInEveryOrder(t *testing.T) {
+func TestFirstCopyWinsInEveryOrder(t *testing.T) {
 	deliver := func(lines []string, restarts bool) []*table.Exchange {
 		options := head.Options{Dir: t.TempDir()}
 		h := openHead(t, options)
@@ -242,6 +242,10 @@ func TestCopyWithBodyWinsInEveryOrder(t *testing.T) {
 
 	copies := []string{request, request + " omitted=size", response, response + " omitted=size"}
 	for _, order := range permutations(copies) {
+		first := func(event string) string {
+			return order[slices.IndexFunc(order, func(line string) bool { return strings.HasPrefix(line, event) })]
+		}
+		want := deliver([]string{first(request), first(response)}, false)
 		for _, restarts := range []bool{false, true} {
 			if diff := cmp.Diff(want, deliver(order, restarts)); diff != "" {
 				t.Errorf("%q, restarts: %t (-want, +got): %s", order, restarts, diff)

@@ -91,7 +91,6 @@ func newEvent(line string, now time.Time) *table.Event {
 	x.CorrelationID = correlationID
 	x.UserID = options["user"]
 	x.Model = options["model"]
-	x.RequestModel = options["request_model"]
 	x.Unsplit = options["unsplit"]
 	if team := options["team"]; team != "" {
 		x.Metadata = map[string]string{"team": team}

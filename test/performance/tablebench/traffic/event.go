@@ -34,7 +34,7 @@ func NewEventRequest(ctx context.Context, url string, x *table.Exchange, kind ta
 	body, sentAt, sequence := x.Request, x.Time.Time(), x.RequestSequence
 	if kind == table.KindRequest {
 		attributes["httpmethod"] = x.Method
-		attributes["genairequestmodel"] = x.RequestModel
+		attributes["genairequestmodel"] = x.Model
 	} else {
 		body, sequence = x.Response, x.ResponseSequence
 		sentAt = sentAt.Add(time.Duration(*x.DurationMS) * time.Millisecond)

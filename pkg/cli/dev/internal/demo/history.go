@@ -208,7 +208,9 @@ func (r *recorder) addGatewayHop() {
 	r.clock = request.Time().Add(-gatewayTime)
 	r.addEvent("request", request.Subject(), request.Data()).SetExtension(cloudevent.HTTPMethod, http.MethodPost)
 	outer := r.addOutcome("response", request.Subject(), response.Data(), http.StatusOK, response.Time().Sub(r.clock))
-	for _, name := range []string{cloudevent.GenAIResponseModel, cloudevent.GenAIInputTokens, cloudevent.GenAIOutputTokens} {
+	for _, name := range []string{
+		cloudevent.GenAIResponseModel, cloudevent.GenAIInputTokens, cloudevent.GenAIOutputTokens,
+	} {
 		outer.SetExtension(name, response.Extensions()[name])
 	}
 }

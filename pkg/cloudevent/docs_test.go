@@ -1,0 +1,49 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cloudevent_test
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
+)
+
+func TestReferenceAgreesWithTheTable(t *testing.T) {
+	page, err := os.ReadFile("../../docs/reference/events.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Attributes\n")
+	section, _, _ = strings.Cut(section, "\n#")
+
+	const both = "request response failure"
+	expand := strings.NewReplacer("All", both+" report", "With data", both+" report",
+		"Both", both, "Either or both", both, "Without the whole body", both)
+	kinds := regexp.MustCompile("request|response|failure|report")
+	// Other sections describe the type, and KServe's format.
+	documented := []string{
+		cloudevent.Type, cloudevent.RecordedTime, cloudevent.KServeMetadata, cloudevent.KServeAnnotations,
+	}
+	for _, row := range regexp.MustCompile("(?m)^[|] `(.+?)` [|] (.+?) [|]").FindAllStringSubmatch(section, -1) {
+		got := kinds.FindAllString(expand.Replace(row[2]), -1)
+		for name := range strings.SplitSeq(row[1], "`, `") {
+			documented = append(documented, name)
+			// An owner's metadata is on both events, wherever the sidecar would set it.
+			if want, _ := cloudevent.Lookup(name); !slices.Equal(got, want.Kinds) && !want.IsMetadata {
+				t.Errorf("%s: the page has it on %v, and the table on %v", name, got, want.Kinds)
+			}
+		}
+	}
+	for name := range cloudevent.Attributes() {
+		if !slices.Contains(documented, name) {
+			t.Errorf("%s: the page has no row for it", name)
+		}
+	}
+}
