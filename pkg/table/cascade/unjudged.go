@@ -49,13 +49,20 @@ type judge struct {
 	// silent before the period can lack rows within the period.
 	team table.Filter
 	// all and anonymous count each service's rows, and those without a user.
-	all, anonymous map[hop.Origin]table.Group
+	all, anonymous map[hop.Origin]serviceRows
 	// outerServices lists the services in front of each service.
 	outerServices map[hop.Origin][]hop.Origin
 	// verdicts holds the verdicts of each server, once findLosses has needed them.
 	verdicts [][]table.Completeness
 	// checked counts the rows whose hops were looked up.
 	checked int
+}
+
+// serviceRows counts rows of one service.
+type serviceRows struct {
+	table.Group
+	// omissions has the values of request_omitted among the requests that have kept their size.
+	omissions []string
 }
 
 // findUnjudged must precede the deletions, which remove the evidence of sampling and of links between services.
@@ -124,17 +131,8 @@ func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period tabl
 		suspects = append(suspects, suspect{filter: lostRequests, reason: table.UnjudgedRequest})
 	}
 	if j.hasUsers(origin) {
-		// An omitted request may have kept its size.
-		sized := filter
-		sized.Engine = table.EngineEmbedded
-		hasSize := table.Comparison{Field: "request_bytes", Operator: table.GreaterOrEqual, Value: "0"}
-		sized.Comparisons = append(slices.Clip(filter.Comparisons), hasSize)
-		reasons, err := table.CountBy(ctx, j.Querier, sized, "request_omitted")
-		if err != nil {
-			return nil, err
-		}
-		for _, reason := range reasons.Groups {
-			omitted := filter.With("request_omitted", reason.Values[0])
+		for _, reason := range rows.omissions {
+			omitted := filter.With("request_omitted", reason)
 			suspects = append(suspects, suspect{filter: omitted, reason: table.UnjudgedRequest})
 		}
 	}
@@ -178,11 +176,11 @@ func (j *judge) selectOrigin(origin hop.Origin) table.Filter {
 	return filter
 }
 
-func (j *judge) countByOrigin(ctx context.Context, filter table.Filter) (map[hop.Origin]table.Group, error) {
+func (j *judge) countByOrigin(ctx context.Context, filter table.Filter) (map[hop.Origin]serviceRows, error) {
 	filter.Engine = table.EngineEmbedded
 	result, err := j.Querier.Aggregate(ctx, table.AggregateQuery{
-		Filter: filter, GroupBy: []string{"namespace", "service", "component"}, Sums: summedColumns,
-		Limit: table.MaxGroups,
+		Filter: filter, GroupBy: []string{"namespace", "service", "component", "request_omitted"},
+		Sums: summedColumns, Limit: table.MaxGroups,
 	})
 	if err != nil {
 		return nil, err
@@ -190,9 +188,15 @@ func (j *judge) countByOrigin(ctx context.Context, filter table.Filter) (map[hop
 	if len(result.Others) > 0 {
 		return nil, table.Invalidf("the table has more than %d services: erase in one namespace at a time", table.MaxGroups)
 	}
-	counts := make(map[hop.Origin]table.Group)
+	counts := make(map[hop.Origin]serviceRows)
 	for _, group := range result.Groups {
-		counts[hop.Origin{Namespace: group.Values[0], Service: group.Values[1], Component: group.Values[2]}] = group
+		origin := hop.Origin{Namespace: group.Values[0], Service: group.Values[1], Component: group.Values[2]}
+		rows := counts[origin]
+		rows.Add(group)
+		if reason := group.Values[3]; reason != "" && group.Sums[requestBytesSum].Count > 0 {
+			rows.omissions = append(rows.omissions, reason)
+		}
+		counts[origin] = rows
 	}
 	return counts, nil
 }
@@ -253,7 +257,7 @@ func (j *judge) findLosses(ctx context.Context, origin hop.Origin) (losses []tab
 func (j *judge) findSampledPeriods(
 	ctx context.Context, origin hop.Origin, days []table.Completeness,
 ) (periods []table.TimeRange, err error) {
-	if len(days) == 0 || !mayBeSampled(j.all[origin]) {
+	if len(days) == 0 || !mayBeSampled(j.all[origin].Group) {
 		return nil, nil
 	}
 	query := table.AggregateQuery{Filter: j.selectOrigin(origin), Step: table.Day, Sums: summedColumns}

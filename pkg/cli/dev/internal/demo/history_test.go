@@ -9,6 +9,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 )
 
 // A chart must show neither growth, nor a step where the live traffic begins.
@@ -22,7 +24,7 @@ func TestEachDayHasTheLiveRate(t *testing.T) {
 	}
 	requests := make(map[time.Duration]float64)
 	for _, event := range history.Events {
-		if event.Source() == finder.Name && event.Type() == eventTypePrefix+"request" {
+		if event.Source() == finder.Name && event.Type() == cloudevent.TypePrefix+"request" {
 			requests[now.Sub(event.Time()).Truncate(day)]++
 		}
 	}
