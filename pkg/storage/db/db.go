@@ -260,7 +260,12 @@ func (db *DB) recordErasure(
 func (db *DB) erase(
 	ctx context.Context, request table.EraseRequest, matcher *rowfilter.Matcher, recordDays dayRecorder,
 ) (table.Erasure, error) {
-	release, err := db.HoldScores(ctx)
+	holdScores := db.HoldScores
+	if request.SkipsCascade {
+		// No query follows, so the tables of other teams need no reload.
+		holdScores = db.attacher.exclude
+	}
+	release, err := holdScores(ctx)
 	if err != nil {
 		return table.Erasure{}, err
 	}

@@ -20,7 +20,7 @@ import (
 
 // HoldScores implements [table.ScoreEraser].
 func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
-	// Each erasure begins here. Its queries must find the rows that another server has just flushed.
+	// Each cascade begins here. Its queries must find the rows that another server has just flushed.
 	defer db.exchanges.files.invalidate()
 	return db.attacher.exclude(ctx)
 }
