@@ -106,6 +106,22 @@ func TestFailureOfARedactedRequestIsOmitted(t *testing.T) {
 	}
 }
 
+// vLLM builds the ID of a response from the field request_id of the request.
+func TestIDOfAnOmittedResponseIsRedacted(t *testing.T) {
+	const path = "/v1/chat/completions"
+	byValue := PipelineOptions{Redact: redact.Options{Values: []string{"email"}}}
+	for _, id := range []string{"chatcmpl-7", "chatcmpl-7:SECRET@mail.test"} {
+		whole := newFixture(t, byValue).row(newExchange(1, path, `{}`, `{"id":"`+id+`"}`)...)
+		omitted := newFixture(t, byValue).row(
+			newEvent(table.KindRequest, 1, path, "", "omitted", "policy"),
+			newEvent(table.KindResponse, 1, path, "", "omitted", "policy", "genairesponseid", id))
+		if omitted.ResponseID != whole.ResponseID {
+			t.Errorf("response_id = %q, want %q as with the body", omitted.ResponseID, whole.ResponseID)
+		}
+		checkNoSecret(t, omitted)
+	}
+}
+
 func TestBinaryTensorsKeepTheirLength(t *testing.T) {
 	const header = `{"inputs":[{"name":"a","datatype":"BYTES","parameters":{"binary_data_size":24}}]}`
 	const request = header + "\x14\x00\x00\x00" + `{"api_key":"sample"}`
