@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
@@ -83,6 +84,23 @@ func TestForcedShutdownCountsLostEvents(t *testing.T) {
 	if got := h.Logs.Tail(600); !strings.Contains(got, want) {
 		t.Errorf("got log tail %s, want it to contain %s", got, want)
 	}
+}
+
+func TestRequestThatTheAgentAbortsIsNotCancelled(t *testing.T) {
+	var instance *agent.Agent
+	launch := agenttest.InProcess(func(args []string, proxy, admin net.Listener, logs io.Writer) agenttest.Instance {
+		instance = newAgent(args, proxy, admin, logs).(*agent.Agent)
+		return instance
+	})
+	hang := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+	h := agenttest.NewHarness(t, launch, agenttest.WithModel(http.HandlerFunc(hang)))
+	status := getInBackground(t, h.URL+"/slow")
+	h.Sink.WaitForKind("request")
+
+	instance.StopServing()
+
+	<-status
+	checkAttributes(t, h.Sink.WaitForKind("failure"), map[string]string{"endedby": "server", "cancelled": ""})
 }
 
 // The agent serves only once the model server is up, so a probe of the agent reflects the model server's state.

@@ -248,7 +248,8 @@ func (x *exchange) takeRequestLocked() *eventJob {
 // finishResponseLocked queues or filters the response or failure event.
 func (x *exchange) finishResponseLocked(trailer http.Header) {
 	x.response.EndedAt = x.now()
-	x.response.HasClientLeft = x.hasClientLeft.Load()
+	isForcedStop := errors.Is(context.Cause(x.clientCtx), http.ErrServerClosed)
+	x.response.HasClientLeft = x.hasClientLeft.Load() && !isForcedStop
 	x.response.AwaitsToken = x.tokenWatcher.detector != nil
 	x.tokenWatcher.stop()
 	x.response.ReadGRPCStatus(trailer)

@@ -68,7 +68,7 @@ type Proxy struct {
 
 	// cancelRequests cancels the context of every request. This also closes WebSockets, which http.Server stops
 	// tracking once they are hijacked.
-	cancelRequests context.CancelFunc
+	cancelRequests context.CancelCauseFunc
 }
 
 // Config configures a Proxy.
@@ -89,7 +89,7 @@ type Config struct {
 
 // New returns a proxy that is ready to Serve.
 func New(config Config, logger *zap.Logger) *Proxy {
-	baseCtx, cancelRequests := context.WithCancel(context.Background())
+	baseCtx, cancelRequests := context.WithCancelCause(context.Background())
 	p := &Proxy{
 		target:         config.Target,
 		logger:         logger,
@@ -186,8 +186,9 @@ func (p *Proxy) DisableKeepAlives(ctx context.Context) {
 // Shutdown closes the listener and waits for in-flight requests to finish. If ctx is done first, it aborts them.
 func (p *Proxy) Shutdown(ctx context.Context) {
 	if err := p.server.Shutdown(ctx); err != nil {
+		// The cause comes first, because a closed connection looks like a client that has left.
+		p.cancelRequests(http.ErrServerClosed)
 		p.server.Close()
-		p.cancelRequests()
 	}
 }
 
