@@ -34,8 +34,8 @@ type Exchange struct {
 	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
 	// body with status 200. It is also true if the client cancelled. NULL without a response or failure event.
 	Failed *bool `json:"failed,omitempty" column:"6,scalar"`
-	// Cancelled is before_output or during_output if the client abandoned the request. Failure rates leave out such
-	// rows. NULL otherwise.
+	// Cancelled is when the client abandoned the request: before_output or during_output. Failure rates leave out
+	// such rows. NULL if the client stayed.
 	Cancelled string `json:"cancelled,omitempty" column:"70,label"`
 	// Method is the HTTP method of the request. NULL without a request event, and for KServe's logger.
 	Method string `json:"method,omitempty" column:"7,label"`
