@@ -164,6 +164,11 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/inject, desc: *no-control-plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: *no-control-plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: *no-control-plane}
+        no-erasure:
+          list-mode: lax
+          files: ["**/pkg/analysis/**", "**/pkg/storage/query/**", "!$test", "!**/pkg/**/*test/*.go"]
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/erasure, desc: this package only reads the table}
         no-io:
           list-mode: lax
           files: ["**/pkg/table/**", "**/pkg/storage/query/**", "**/transcript/**", "!$test", "!**/pkg/**/*test/*.go"]

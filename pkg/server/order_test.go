@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 func TestLinkedTurnsAreOneConversationInAnyOrder(t *testing.T) {
@@ -60,9 +61,9 @@ func TestErasedScoresStayErased(t *testing.T) {
 	}
 	for _, want := range []int{2, 0} {
 		deliver()
-		erasure, err := s.client.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "zoe@mail.test"}})
-		if err != nil || erasure.Scores != want {
-			t.Fatalf("erased %d scores with the error %v, want %d", erasure.Scores, err, want)
+		result, err := s.client.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "zoe@mail.test"}})
+		if err != nil || result.Scores != want {
+			t.Fatalf("erased %d scores with the error %v, want %d", result.Scores, err, want)
 		}
 	}
 }

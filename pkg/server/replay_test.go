@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 func (s *runningServer) getPage(path string) (status int, page string) {
@@ -38,7 +39,7 @@ func respondInTransit(w http.ResponseWriter, _ *http.Request) {
 }
 
 // Only the recorded response has these words, and no result of a replay.
-var eraseFirstTurn = table.EraseRequest{Filter: table.Filter{Text: "Which one?"}}
+var eraseFirstTurn = erasure.Request{Filter: table.Filter{Text: "Which one?"}}
 
 func TestErasureDropsReplays(t *testing.T) {
 	s := startServer(t, t.TempDir())
@@ -59,7 +60,7 @@ func TestErasureDropsReplays(t *testing.T) {
 		}
 	}
 
-	refused := table.EraseRequest{Filter: table.Filter{Search: "parcel"}}
+	refused := erasure.Request{Filter: table.Filter{Search: "parcel"}}
 	if _, err := s.client.Erase(t.Context(), refused); !errors.Is(err, table.ErrInvalid) {
 		t.Fatalf("got error %v, want %v", err, table.ErrInvalid)
 	}

@@ -327,10 +327,11 @@ func parseTimeRange(text string) (low, high int64, err error) {
 // CheckNegations is [CheckFields] for the conditions with [NotEqual] alone. A query must pass it before it runs,
 // because a misspelled name in such a condition would select every exchange.
 func CheckNegations(ctx context.Context, querier Querier, filter Filter) error {
-	negations := Filter{Comparisons: filter.negations(), Scope: filter.Scope, Until: filter.Until, Engine: filter.Engine}
+	negations := Filter{Comparisons: filter.Negations(), Scope: filter.Scope, Until: filter.Until, Engine: filter.Engine}
 	return CheckFields(ctx, querier, negations)
 }
 
-func (f Filter) negations() []Comparison {
+// Negations returns the conditions with [NotEqual].
+func (f Filter) Negations() []Comparison {
 	return slices.DeleteFunc(slices.Clone(f.Comparisons), func(c Comparison) bool { return c.Operator != NotEqual })
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -142,7 +143,7 @@ func TestErasureByComparison(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = table.EraseRequest{Filter: filter}.Validate()
+		err = erasure.Request{Filter: filter}.Validate()
 		if (err == nil) != want.IsValid || matcher.NeedsTombstone() != want.HasTombstone {
 			t.Errorf("%s: got %v and tombstone = %t, want %+v", query, err, matcher.NeedsTombstone(), want)
 		}

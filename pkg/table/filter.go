@@ -138,7 +138,7 @@ func (f Filter) Validate() error {
 			return err
 		}
 	}
-	if len(f.textConditions()) > search.MaxTerms {
+	if len(f.TextConditions()) > search.MaxTerms {
 		return Invalidf("too many conditions on input and output: use at most %d", search.MaxTerms)
 	}
 	if err := search.Validate(f.Search, f.Text); err != nil {
@@ -234,10 +234,11 @@ func (f Filter) HasWords() bool {
 
 // ReadsTexts reports whether the filter has words, or a condition such as input:refund. Trino answers neither.
 func (f Filter) ReadsTexts() bool {
-	return f.HasWords() || len(f.textConditions()) > 0
+	return f.HasWords() || len(f.TextConditions()) > 0
 }
 
-func (f Filter) textConditions() []Comparison {
+// TextConditions returns the conditions such as input:refund.
+func (f Filter) TextConditions() []Comparison {
 	return slices.DeleteFunc(slices.Clone(f.Comparisons), func(c Comparison) bool { return !c.Operator.SearchesText() })
 }
 

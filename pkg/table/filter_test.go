@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // filterNow is not in UTC, so that a date shows which time zone it was read in.
@@ -100,11 +101,11 @@ func TestWordsDoNotBecomeConditionsInAURL(t *testing.T) {
 
 func TestAnErasureStaysNarrow(t *testing.T) {
 	parse := func(search string) (table.Filter, error) {
-		filter, err := table.ParseErasureFilter(url.Values{table.SearchParameter: {search}}, filterNow)
+		filter, err := erasure.ParseFilter(url.Values{table.SearchParameter: {search}}, filterNow)
 		if err != nil {
 			return filter, err
 		}
-		return filter, table.EraseRequest{Filter: filter}.Validate()
+		return filter, erasure.Request{Filter: filter}.Validate()
 	}
 	for search, want := range map[string]table.Filter{
 		"user_id=42":                     {Where: map[string][]string{"user_id": {"42"}}},

@@ -7,7 +7,6 @@ package table
 
 import (
 	"context"
-	"iter"
 	"maps"
 	"math"
 	"regexp"
@@ -206,15 +205,3 @@ type Scorer interface {
 
 // MaxScoreTargetBytes bounds the sum of [Exchange.SizeBytes] of the targets that are passed at once, without the last.
 const MaxScoreTargetBytes = 16 << 20
-
-// ScoreEraser is the part that one server has in the erasure of scores.
-type ScoreEraser interface {
-	// FindScores returns a scoring.Row, without the explanation, for each version of a score in the filter's period that
-	// has the filter's text. The row of a waiting score has no time. The sequence ends at once with [ErrNotFound] if the
-	// server has never had a score.
-	FindScores(ctx context.Context, filter Filter) iter.Seq2[*Exchange, error]
-	// EraseScores permanently deletes the scores that a scoring.Matcher selects.
-	EraseScores(ctx context.Context, filter Filter, targets []*Exchange) (Erasure, error)
-	// HoldScores attaches no score until release is called. New scores wait.
-	HoldScores(ctx context.Context) (release func(), err error)
-}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 func TestSearchIsUnderstoodOrRefused(t *testing.T) {
@@ -60,9 +61,9 @@ func TestErasureRefusesConditionsOnContent(t *testing.T) {
 		"input:refund": false, "user_id=1 output!:a": false, "tool=pay": false, "Erika OR Max": false,
 		`"input:refund"`: true, "metadata.tool=pay": true, `"Portland OR 97201"`: true, "user:erika -x (y)": true,
 	} {
-		filter, err := table.ParseErasureFilter(url.Values{"search": {search}}, time.Time{})
+		filter, err := erasure.ParseFilter(url.Values{"search": {search}}, time.Time{})
 		if err == nil {
-			err = table.EraseRequest{Filter: filter}.Validate()
+			err = erasure.Request{Filter: filter}.Validate()
 		}
 		if (err == nil) != isAccepted {
 			t.Errorf("%s: got the error %v", search, err)

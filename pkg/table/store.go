@@ -32,18 +32,13 @@ type Querier interface {
 	MetadataKeys(ctx context.Context, filter Filter) ([]string, error)
 }
 
-// Store is a whole inference table, as its operator sees it.
+// Store is a whole inference table, as its operator sees it. erasure.Store adds the methods that delete.
 type Store interface {
 	Querier
 	Scorer
-	ScoreEraser
-	RowEraser
 	RemovalLister
 	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
 	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
-	// Erase permanently deletes the matching exchanges, and what goes with them on this server: see package cascade.
-	// The filter must have a condition. After an error or a crash, the same call finishes the work.
-	Erase(ctx context.Context, request EraseRequest) (Erasure, error)
 	// ServerInfo says which server this is, and how many an erasure has to reach.
 	ServerInfo(ctx context.Context) (ServerInfo, error)
 	// Models returns the models whose URLs the table knows. These are the ones that "sidenote dev" has run.
@@ -207,4 +202,15 @@ func (k Key) Filter() Filter {
 		Since: k.Time.Time(),
 		Until: (k.Time + 1).Time(),
 	}
+}
+
+// ServerInfo identifies a table server among those that share a catalog.
+type ServerInfo struct {
+	// ID is unique, and survives restarts.
+	ID string `json:"id"`
+	// Shard is the index of this server, from 0 to Servers - 1.
+	Shard   int `json:"shard"`
+	Servers int `json:"servers"`
+	// TeamBy is as in a [Scope].
+	TeamBy string `json:"team_by,omitempty"`
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 const (
@@ -94,7 +94,7 @@ func runTableServer(dir string) {
 		return s.DB.Flush(context.Background())
 	}))
 	mux.Handle("POST /stall/erase", s.stallHandler(func(r *http.Request) error {
-		_, err := s.DB.Erase(context.Background(), table.EraseRequest{Filter: userFilter(r.URL.Query().Get("userid"))})
+		_, err := s.DB.Erase(context.Background(), erasure.Request{Filter: userFilter(r.URL.Query().Get("userid"))})
 		return err
 	}))
 	panic(http.Serve(listener, mux))

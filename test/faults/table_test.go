@@ -22,6 +22,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 const oneYear = 365 * 24 * time.Hour
@@ -262,12 +263,12 @@ func userFilter(userID string) table.Filter {
 func eraseUser(h *tableHarness, userID string) {
 	h.t.Helper()
 	generation := h.generation.Load()
-	var erasure table.Erasure
+	var result erasure.Result
 	h.callAPI("Erase", func(ctx context.Context) (err error) {
-		erasure, err = h.api.Erase(ctx, table.EraseRequest{Filter: userFilter(userID)})
+		result, err = h.api.Erase(ctx, erasure.Request{Filter: userFilter(userID)})
 		return err
 	})
-	h.checkUnreadable("Erase", erasure.Unreadable)
+	h.checkUnreadable("Erase", result.Unreadable)
 
 	var erasedCount int
 	var erasedEvents []tableEvent
@@ -284,8 +285,8 @@ func eraseUser(h *tableHarness, userID string) {
 
 	// After a kill, the count covers only what the interrupted attempt had not yet erased.
 	interrupted := !h.ranWithoutKillSince(generation)
-	if !interrupted && erasure.Exchanges != erasedCount {
-		h.t.Errorf("Erase: got %d erased exchanges, want %d", erasure.Exchanges, erasedCount)
+	if !interrupted && result.Exchanges != erasedCount {
+		h.t.Errorf("Erase: got %d erased exchanges, want %d", result.Exchanges, erasedCount)
 	}
 
 	h.deliver(erasedEvents)

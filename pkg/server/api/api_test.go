@@ -26,6 +26,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -83,16 +84,16 @@ func (f *fakeStore) FindScores(ctx context.Context, filter table.Filter) iter.Se
 	return f.Select(ctx, table.Query{Filter: filter})
 }
 
-func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, x []*table.Exchange) (table.Erasure, error) {
-	return table.Erasure{Scores: 3}, f.record(filter, x)
+func (f *fakeStore) EraseScores(_ context.Context, filter table.Filter, x []*table.Exchange) (erasure.Result, error) {
+	return erasure.Result{Scores: 3}, f.record(filter, x)
 }
 
 func (f *fakeStore) DropOtherEvents(_ context.Context, halves []*table.Exchange) error {
 	return f.record(halves)
 }
 
-func (f *fakeStore) EraseRows(_ context.Context, rows []*table.Exchange, reason string) (table.Erasure, error) {
-	return table.Erasure{Exchanges: 1}, f.record(rows, reason)
+func (f *fakeStore) EraseRows(_ context.Context, rows []*table.Exchange, reason string) (erasure.Result, error) {
+	return erasure.Result{Exchanges: 1}, f.record(rows, reason)
 }
 
 func (f *fakeStore) PurgeCaches(context.Context) error {
@@ -155,9 +156,9 @@ func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]table.Co
 	}}, f.record(since)
 }
 
-func (f *fakeStore) Erase(_ context.Context, request table.EraseRequest) (table.Erasure, error) {
+func (f *fakeStore) Erase(_ context.Context, request erasure.Request) (erasure.Result, error) {
 	request.Progress = nil // Functions cannot be compared.
-	return table.Erasure{
+	return erasure.Result{
 		Exchanges: 1, Files: 2, Remains: []string{"locked"}, Unreadable: corruptFiles, OpaqueBodies: 3,
 		CoversLateEvents: true,
 	}, f.record(request)
@@ -206,7 +207,7 @@ func collect(stream iter.Seq2[*table.Exchange, error]) ([]any, error) {
 }
 
 type fullStore interface {
-	table.Store
+	erasure.Store
 	ReplaySaver
 }
 
@@ -245,7 +246,7 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"MetadataKeys": func(ctx context.Context, s fullStore) (any, error) { return s.MetadataKeys(ctx, sampleFilter) },
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
-		return s.Erase(ctx, table.EraseRequest{
+		return s.Erase(ctx, erasure.Request{
 			Filter: table.Filter{Where: sampleFilter.Where, Text: sampleFilter.Text, Since: noon},
 			Reason: " Ticket #7 & Zürich", AllServers: true, SkipsCascade: true,
 		})
@@ -407,7 +408,7 @@ func TestMalformedRequestsNeverReachTheStore(t *testing.T) {
 func TestClientNeverDropsAScope(t *testing.T) {
 	var store fakeStore
 	filter := table.Filter{Text: "a", Scope: &table.Scope{Teams: []string{"b"}}}
-	_, err := serveStore(t, &store).Erase(t.Context(), table.EraseRequest{Filter: filter})
+	_, err := serveStore(t, &store).Erase(t.Context(), erasure.Request{Filter: filter})
 	if !errors.Is(err, table.ErrInvalid) || len(store.arguments) > 0 {
 		t.Errorf("got error %v and arguments %v, want ErrInvalid and no call", err, store.arguments)
 	}
@@ -422,7 +423,7 @@ func TestClientExplainsForeignResponses(t *testing.T) {
 		"302 Found":                            newTestClient(t, http.RedirectHandler("/login", http.StatusFound), "my-token"),
 		"cannot connect to a table server at ": NewClient(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}),
 	} {
-		_, err := client.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "personal"}})
+		_, err := client.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "personal"}})
 		if err == nil || !strings.Contains(err.Error(), wantMessage) || strings.Contains(err.Error(), "personal") {
 			t.Errorf("got error %v, want %q without the filter", err, wantMessage)
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
 )
 
@@ -34,7 +35,7 @@ const maxResponseBytes = 320 << 20
 // ErrUnreachable means that no table server answered.
 var ErrUnreachable = errors.New("cannot connect to a table server")
 
-// Client is a [table.Store] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An erasure or
+// Client is a [erasure.Store] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An erasure or
 // a search can take hours, so the caller's context is the only deadline of a call.
 type Client struct {
 	// baseURL has no credentials, because errors quote it.
@@ -46,8 +47,8 @@ type Client struct {
 }
 
 var (
-	_ table.Store = (*Client)(nil)
-	_ ReplaySaver = (*Client)(nil)
+	_ erasure.Store = (*Client)(nil)
+	_ ReplaySaver   = (*Client)(nil)
 )
 
 // NewClient returns a client for the server whose web UI is at serverURL. The URL may have the token as a parameter, and

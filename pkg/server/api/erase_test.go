@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // slowEraser waits for one and a half intervals, and searches for two.
@@ -26,12 +27,12 @@ type slowEraser struct {
 	fakeStore
 }
 
-func (s *slowEraser) Erase(_ context.Context, request table.EraseRequest) (table.Erasure, error) {
+func (s *slowEraser) Erase(_ context.Context, request erasure.Request) (erasure.Result, error) {
 	time.Sleep(progressInterval * 3 / 2)
-	request.Progress(table.EraseProgress{Stage: table.StageSearching, Done: 1, Total: 9})
-	request.Progress(table.EraseProgress{Stage: table.StageSearching, Done: 2, Total: 9})
+	request.Progress(erasure.Progress{Stage: erasure.StageSearching, Done: 1, Total: 9})
+	request.Progress(erasure.Progress{Stage: erasure.StageSearching, Done: 2, Total: 9})
 	time.Sleep(2 * progressInterval)
-	return table.Erasure{Exchanges: 7}, s.err
+	return erasure.Result{Exchanges: 7}, s.err
 }
 
 // flushedOnly is a transport that delivers what a handler has flushed, up to a number of flushes.
@@ -55,8 +56,8 @@ func (f *flushedOnly) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestLongErasureSendsItsProgress(t *testing.T) {
-	searching := table.EraseProgress{Stage: table.StageSearching, Done: 2, Total: 9}
-	wantProgress := []table.EraseProgress{{Stage: table.StageWaiting}, searching, searching}
+	searching := erasure.Progress{Stage: erasure.StageSearching, Done: 2, Total: 9}
+	wantProgress := []erasure.Progress{{Stage: erasure.StageWaiting}, searching, searching}
 	for name, test := range map[string]struct {
 		storeErr      error
 		flushes       int
@@ -72,16 +73,16 @@ func TestLongErasureSendsItsProgress(t *testing.T) {
 				transport := &flushedOnly{handler: NewServer(store, store, zap.NewNop()), flushesLeft: test.flushes}
 				client := NewClient(&url.URL{Scheme: "http", Host: "table"}).WithTransport("table", transport)
 
-				var progress []table.EraseProgress
-				erasure, err := client.Erase(t.Context(), table.EraseRequest{
+				var progress []erasure.Progress
+				result, err := client.Erase(t.Context(), erasure.Request{
 					Filter:   table.Filter{Text: "name"},
-					Progress: func(next table.EraseProgress) { progress = append(progress, next) },
+					Progress: func(next erasure.Progress) { progress = append(progress, next) },
 				})
 				if diff := cmp.Diff(wantProgress, progress); diff != "" {
 					t.Errorf("progress (-want +got):\n%s", diff)
 				}
-				if erasure.Exchanges != test.wantExchanges || (err == nil) != (test.wantExchanges > 0) {
-					t.Errorf("got %+v, %v, want %d exchanges or else an error", erasure, err, test.wantExchanges)
+				if result.Exchanges != test.wantExchanges || (err == nil) != (test.wantExchanges > 0) {
+					t.Errorf("got %+v, %v, want %d exchanges or else an error", result, err, test.wantExchanges)
 				}
 				if test.storeErr != nil && !errors.Is(err, test.storeErr) {
 					t.Errorf("got %v, want %v", err, test.storeErr)

@@ -24,6 +24,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // openAPI is the part of openapi.yaml that says which operations exist.
@@ -89,7 +90,7 @@ func callPrices(ctx context.Context, client fullStore) (any, error) {
 }
 
 func callStableErase(ctx context.Context, client fullStore) (any, error) {
-	return client.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: "parcel"}})
+	return client.Erase(ctx, erasure.Request{Filter: table.Filter{Text: "parcel"}})
 }
 
 func TestResponsesMatchOpenAPI(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -49,7 +50,7 @@ type ReplaySaver interface {
 
 // Server is the HTTP handler of the API.
 type Server struct {
-	store   table.Store
+	store   erasure.Store
 	replays ReplaySaver
 	logger  *zap.Logger
 	mux     *http.ServeMux
@@ -73,7 +74,7 @@ type route struct {
 type handlerFunc func(http.ResponseWriter, *http.Request, parameters) error
 
 // NewServer returns a handler for all paths under [Prefix] and [InternalPrefix].
-func NewServer(store table.Store, replays ReplaySaver, logger *zap.Logger) *Server {
+func NewServer(store erasure.Store, replays ReplaySaver, logger *zap.Logger) *Server {
 	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
 	s.register(Prefix, s.routes())
 	s.register(InternalPrefix, s.internalRoutes())
@@ -147,7 +148,7 @@ func (s *Server) routes() []route {
 	}
 }
 
-// internalRoutes serve [table.RowEraser], [table.ScoreEraser], and an erasure whose caller has done the cascade.
+// internalRoutes serve [erasure.RowEraser], [erasure.ScoreEraser], and an erasure whose caller has done the cascade.
 func (s *Server) internalRoutes() []route {
 	return []route{
 		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},

@@ -18,6 +18,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // maxRecordBytes bounds one record of a stream. A row has two bodies of up to 32 MiB, and the texts derived from them.
@@ -40,8 +41,8 @@ type record struct {
 	Heartbeat bool  `json:"heartbeat,omitempty"`
 	Dropped   int64 `json:"dropped,omitempty"`
 	// Progress and Erasure occur only in the stream of an erasure.
-	Progress *table.EraseProgress `json:"progress,omitempty"`
-	Erasure  *table.Erasure       `json:"erasure,omitempty"`
+	Progress *erasure.Progress `json:"progress,omitempty"`
+	Erasure  *erasure.Result   `json:"erasure,omitempty"`
 }
 
 // newRecord converts one element of a query's result.

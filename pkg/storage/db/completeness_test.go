@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // observedBucket counts the reads of the journal, and can delay each read.
@@ -294,7 +295,7 @@ func TestEveryJournalObjectHasAVersion(t *testing.T) {
 		f.now = f.now.Add(oneDay)
 		f.flushAndTick()
 	}
-	_, err := f.servers[0].Erase(t.Context(), table.EraseRequest{
+	_, err := f.servers[0].Erase(t.Context(), erasure.Request{
 		Filter: table.Filter{Where: map[string][]string{"user_id": {"ada"}}},
 	})
 	check(t, err)

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 func faultyDirectory(dir string) *objstoretest.FaultyBucket {
@@ -222,9 +223,9 @@ func TestEraseDuringAppendsAndFlushes(t *testing.T) {
 
 	erased := 0
 	appendConcurrently(t, db, exchanges, userExchange, func(acked []string) {
-		erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+		result, err := db.Erase(t.Context(), erasure.Request{Filter: oddUser})
 		check(t, err)
-		erased += erasure.Exchanges
+		erased += result.Exchanges
 		for _, id := range acked {
 			filter := table.Filter{Where: map[string][]string{"user_id": {"odd"}, "correlation_id": {id}}}
 			if count, err := table.Count(t.Context(), db, filter); err != nil || count.Exchanges != 0 {
@@ -264,11 +265,11 @@ func TestJoinDuringErasureDoesNotEscape(t *testing.T) {
 			hasArrived = true
 			return db.Append(t.Context(), spec.event(table.KindResponse, noon))
 		})
-		erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+		result, err := db.Erase(t.Context(), erasure.Request{Filter: oddUser})
 		bucket.Before(nil)
 
-		if paths := findOnDisk(t, dir, "SECRET"); err != nil || erasure.Exchanges != 2 || len(paths) > 0 {
-			t.Fatalf("call %d: got %+v, %v, and the request in %q", n, erasure, err, paths)
+		if paths := findOnDisk(t, dir, "SECRET"); err != nil || result.Exchanges != 2 || len(paths) > 0 {
+			t.Fatalf("call %d: got %+v, %v, and the request in %q", n, result, err, paths)
 		}
 		if n == 1 && !hasArrived {
 			t.Fatal("the erasure did not call the bucket")
@@ -280,7 +281,7 @@ func TestBlockChangesAfterItWasListed(t *testing.T) {
 	const both, second = 2, 1
 	erase := func(filter table.Filter) func(*testing.T, *DB, string) {
 		return func(t *testing.T, db *DB, _ string) {
-			_, err := db.Erase(t.Context(), table.EraseRequest{Filter: filter})
+			_, err := db.Erase(t.Context(), erasure.Request{Filter: filter})
 			check(t, err)
 		}
 	}
@@ -318,8 +319,8 @@ func TestCompactionDuringErasure(t *testing.T) {
 			check(t, userExchange(2).appendTo(t.Context(), db))
 
 			bucket.Before(onCall(op, 1, func() { compact(t, dir, "") }))
-			if erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser}); err != nil || erasure.Exchanges != 1 {
-				t.Errorf("got %+v, %v, want one exchange", erasure, err)
+			if result, err := db.Erase(t.Context(), erasure.Request{Filter: oddUser}); err != nil || result.Exchanges != 1 {
+				t.Errorf("got %+v, %v, want one exchange", result, err)
 			}
 			checkRows(t, flushedRows(t, dir), "x000002: question / answer")
 		})
@@ -343,7 +344,7 @@ func TestRunningSelectReturnsNoErasedRow(t *testing.T) {
 			for x, err := range rows {
 				check(t, err)
 				got = append(got, x.CorrelationID)
-				_, err = db.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: "x000002"}})
+				_, err = db.Erase(ctx, erasure.Request{Filter: table.Filter{Text: "x000002"}})
 				check(t, err)
 			}
 			if diff := cmp.Diff([]string{"x000003", "x000001"}, got); diff != "" {

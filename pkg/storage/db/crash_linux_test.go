@@ -29,6 +29,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 const (
@@ -119,12 +120,12 @@ func runChild(task childTask) {
 
 // eraseAndExpire also applies retention, for which Run would wait an hour.
 func eraseAndExpire(ctx context.Context, db *DB, number int) error {
-	erasure, err := db.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: datedExchange(number).request}})
+	result, err := db.Erase(ctx, erasure.Request{Filter: table.Filter{Text: datedExchange(number).request}})
 	if err != nil {
 		return err
 	}
-	if len(erasure.Remains) > 0 || len(erasure.Unreadable) > 0 {
-		return fmt.Errorf("the erasure is incomplete: %+v", erasure)
+	if len(result.Remains) > 0 || len(result.Unreadable) > 0 {
+		return fmt.Errorf("the erasure is incomplete: %+v", result)
 	}
 	return db.cleanUp(ctx, time.Now().UTC().Truncate(24*time.Hour))
 }

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/cascade"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -48,7 +48,7 @@ type DB struct {
 }
 
 var (
-	_ table.Store    = (*DB)(nil)
+	_ erasure.Store  = (*DB)(nil)
 	_ table.Appender = (*DB)(nil)
 )
 
@@ -223,26 +223,26 @@ func (db *DB) Compact(ctx context.Context) error {
 	return errors.Join(db.exchanges.compactor.compactAll(ctx), db.scores.ifOpen(compactScores))
 }
 
-// Erase implements [table.Store]. The events of an erased exchange are still known as duplicates, so a redelivery does
-// not restore it. After an error, the result counts what is known to be erased, and the caller must repeat it.
-func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Erasure, error) {
+// Erase implements [erasure.Store]. The events of an erased exchange are still known as duplicates, so a redelivery
+// does not restore it. After an error, the result counts what is known to be erased, and the caller must repeat it.
+func (db *DB) Erase(ctx context.Context, request erasure.Request) (erasure.Result, error) {
 	if err := request.Validate(); err != nil {
-		return table.Erasure{}, err
+		return erasure.Result{}, err
 	}
 	matcher, err := rowfilter.Compile(request.Filter)
 	if err != nil {
-		return table.Erasure{}, err
+		return erasure.Result{}, err
 	}
 
-	return db.recordErasure(ctx, request, func(recordDays dayRecorder) (table.Erasure, error) {
+	return db.recordErasure(ctx, request, func(recordDays dayRecorder) (erasure.Result, error) {
 		return db.erase(ctx, request, matcher, recordDays)
 	})
 }
 
 // recordErasure runs an erasure, logs it, and records it in the journal's list of removals.
 func (db *DB) recordErasure(
-	ctx context.Context, request table.EraseRequest, erase func(dayRecorder) (table.Erasure, error),
-) (table.Erasure, error) {
+	ctx context.Context, request erasure.Request, erase func(dayRecorder) (erasure.Result, error),
+) (erasure.Result, error) {
 	entry := &removalEntry{Time: db.options.Now().UTC(), Cause: table.RemovedByErasure, Reason: request.Reason}
 	result, err := erase(func(ctx context.Context, days []string) error { return db.removals.addDays(ctx, entry, days) })
 	recordErr := db.removals.update(ctx, entry, func() {
@@ -258,8 +258,8 @@ func (db *DB) recordErasure(
 }
 
 func (db *DB) erase(
-	ctx context.Context, request table.EraseRequest, matcher *rowfilter.Matcher, recordDays dayRecorder,
-) (table.Erasure, error) {
+	ctx context.Context, request erasure.Request, matcher *rowfilter.Matcher, recordDays dayRecorder,
+) (erasure.Result, error) {
 	holdScores := db.HoldScores
 	if request.SkipsCascade {
 		// No query follows, so the tables of other teams need no reload.
@@ -267,13 +267,13 @@ func (db *DB) erase(
 	}
 	release, err := holdScores(ctx)
 	if err != nil {
-		return table.Erasure{}, err
+		return erasure.Result{}, err
 	}
 	defer release()
-	var linked table.Erasure
+	var linked erasure.Result
 	if !request.SkipsCascade {
-		servers := []cascade.Server{rowEraser{DB: db, recordDays: recordDays}}
-		linked, err = cascade.Table{Querier: db, Servers: servers, TeamBy: db.options.TeamBy}.Erase(ctx, request)
+		servers := []erasure.Server{rowEraser{DB: db, recordDays: recordDays}}
+		linked, err = erasure.Table{Querier: db, Servers: servers, TeamBy: db.options.TeamBy}.Erase(ctx, request)
 		if err != nil {
 			return linked, err
 		}
@@ -299,7 +299,7 @@ func (db *DB) erase(
 }
 
 // eraseMatches erases the matching rows, and the matching events that arrive later.
-func (db *DB) eraseMatches(ctx context.Context, target eraseTarget) (result table.Erasure, err error) {
+func (db *DB) eraseMatches(ctx context.Context, target eraseTarget) (result erasure.Result, err error) {
 	err = db.rewriteExchanges(ctx, func() error {
 		// If another server ran this erasure first, its tombstone drops rows from this head. They count too.
 		var dropped []table.Timestamp
@@ -315,7 +315,7 @@ func (db *DB) eraseMatches(ctx context.Context, target eraseTarget) (result tabl
 			return err
 		}
 		result, err = db.exchanges.eraser.erase(ctx, target)
-		result.Add(table.Erasure{Exchanges: len(dropped), Remains: remains})
+		result.Add(erasure.Result{Exchanges: len(dropped), Remains: remains})
 		result.CoversLateEvents = isCovered
 		return err
 	})
@@ -331,7 +331,7 @@ func (db *DB) rewriteExchanges(ctx context.Context, erase func() error) error {
 	})
 }
 
-// PurgeCaches implements [table.RowEraser].
+// PurgeCaches implements [erasure.RowEraser].
 func (db *DB) PurgeCaches(context.Context) error {
 	db.purgeCaches()
 	db.options.OnErase()

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -62,7 +63,7 @@ type eraseTarget struct {
 	directory string
 	// onlyBodies keeps the matching rows, and removes only their bodies.
 	onlyBodies bool
-	progress   func(table.EraseProgress)
+	progress   func(erasure.Progress)
 	// recordDays records in the journal which days will lose rows. It is called before any block changes.
 	recordDays dayRecorder
 }
@@ -70,7 +71,7 @@ type eraseTarget struct {
 // erase removes every matching event that was acknowledged before the call: from the head, then from the blocks, then
 // from old versions. Rows that arrive meanwhile may stay. The result counts what was removed, also after an error, and
 // a repetition finds all that is left. It needs the rewrite lock.
-func (e *eraser) erase(ctx context.Context, target eraseTarget) (table.Erasure, error) {
+func (e *eraser) erase(ctx context.Context, target eraseTarget) (erasure.Result, error) {
 	job := e.newJob(target)
 	for _, step := range []func(context.Context) error{job.erasePending, job.eraseFiles, job.purge} {
 		if err := step(ctx); err != nil {
@@ -85,7 +86,7 @@ func (e *eraser) newJob(target eraseTarget) *eraseJob {
 		target.selectRows = target.matcher.Select
 	}
 	if target.progress == nil {
-		target.progress = func(table.EraseProgress) {}
+		target.progress = func(erasure.Progress) {}
 	}
 	return &eraseJob{eraser: e, eraseTarget: target, teams: newTeamScope(target.matcher.Filter(), e.teamBy)}
 }
@@ -100,7 +101,7 @@ type eraseJob struct {
 	unmatched map[objstore.Object]int
 	// isStale is set if another process has changed a listed file. Its rows may have moved, so the search repeats.
 	isStale bool
-	result  table.Erasure
+	result  erasure.Result
 }
 
 // removal names a file, and the rows to remove from that file.
@@ -135,7 +136,7 @@ func (e *eraseJob) erasePending(ctx context.Context) (err error) {
 // purge deletes the old versions of the changed files. It adds the versions and snapshots that may still hold matching
 // rows to result.Remains.
 func (e *eraseJob) purge(ctx context.Context) (err error) {
-	e.progress(table.EraseProgress{Stage: table.StagePurging})
+	e.progress(erasure.Progress{Stage: erasure.StagePurging})
 	due := slices.DeleteFunc(slices.Clone(e.purger.scheduled()), func(text string) bool {
 		name, err := block.ParseName(text)
 		return err == nil && !name.MayMatch(e.matcher)
@@ -233,7 +234,7 @@ func (e *eraseJob) findRemovals(ctx context.Context) ([]removal, error) {
 
 // searchFiles searches several files at a time. An error that concerns only one file is returned in that file's result.
 func (e *eraseJob) searchFiles(ctx context.Context, files []file) ([]finding, error) {
-	progress := table.EraseProgress{Stage: table.StageSearching, Total: len(files)}
+	progress := erasure.Progress{Stage: erasure.StageSearching, Total: len(files)}
 	e.progress(progress)
 	var progressMu sync.Mutex
 
@@ -291,7 +292,7 @@ func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Wei
 }
 
 func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error {
-	e.progress(table.EraseProgress{Stage: table.StageRewriting, Total: len(removals)})
+	e.progress(erasure.Progress{Stage: erasure.StageRewriting, Total: len(removals)})
 	if err := e.purger.schedule(affectedFiles(removals)); err != nil {
 		return err
 	}
@@ -308,7 +309,7 @@ func (e *eraseJob) applyRemovals(ctx context.Context, removals []removal) error 
 		default:
 			return err
 		}
-		e.progress(table.EraseProgress{Stage: table.StageRewriting, Done: i + 1, Total: len(removals)})
+		e.progress(erasure.Progress{Stage: erasure.StageRewriting, Done: i + 1, Total: len(removals)})
 	}
 	return nil
 }

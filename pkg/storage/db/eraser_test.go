@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // flushUsers flushes the exchanges with these numbers as one segment.
@@ -37,11 +38,11 @@ func flushUsers(t *testing.T, db *DB, numbers ...int) {
 }
 
 // eraseOddUser skips the cascade, so that only the eraser lists and opens files.
-func eraseOddUser(t *testing.T, db *DB) table.Erasure {
+func eraseOddUser(t *testing.T, db *DB) erasure.Result {
 	t.Helper()
-	erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser, SkipsCascade: true})
+	result, err := db.Erase(t.Context(), erasure.Request{Filter: oddUser, SkipsCascade: true})
 	check(t, err)
-	return erasure
+	return result
 }
 
 // A flush that had to wait would be a deadlock, which the simulation reports.
@@ -140,9 +141,9 @@ func TestErasureSearchesInParallel(t *testing.T) {
 				var searched []int
 				ended := make(chan error)
 				go func() {
-					request := table.EraseRequest{Filter: test.filter, SkipsCascade: true}
-					request.Progress = func(p table.EraseProgress) {
-						if p.Stage == table.StageSearching && p.Total == files {
+					request := erasure.Request{Filter: test.filter, SkipsCascade: true}
+					request.Progress = func(p erasure.Progress) {
+						if p.Stage == erasure.StageSearching && p.Total == files {
 							searched = append(searched, p.Done)
 						}
 					}
@@ -220,8 +221,8 @@ func TestErasureSearchesOnlyChangedFilesAgain(t *testing.T) {
 		}
 		return nil
 	})
-	if erasure := eraseOddUser(t, db); erasure.Exchanges != 1 || cleanOpens.Load() != 1 {
-		t.Errorf("got %+v, and %d searches of the other file, want one exchange and one", erasure, cleanOpens.Load())
+	if result := eraseOddUser(t, db); result.Exchanges != 1 || cleanOpens.Load() != 1 {
+		t.Errorf("got %+v, and %d searches of the other file, want one exchange and one", result, cleanOpens.Load())
 	}
 }
 
@@ -245,8 +246,8 @@ func TestErasureLeavesFilesOfTheHeadAlone(t *testing.T) {
 		}
 		bucket.After(nil)
 	}))
-	if erasure := eraseOddUser(t, db); erasure.Exchanges != 1 {
-		t.Errorf("got %+v, want only the exchange from before the erasure", erasure)
+	if result := eraseOddUser(t, db); result.Exchanges != 1 {
+		t.Errorf("got %+v, want only the exchange from before the erasure", result)
 	}
 	checkRows(t, flushedRows(t, dir), "x000003: question / answer")
 

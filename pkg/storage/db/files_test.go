@@ -20,6 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -99,7 +100,7 @@ func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
 
 	selectAll(t, db)
 	checkOpen("after a query", 3)
-	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+	_, err := db.Erase(t.Context(), erasure.Request{Filter: oddUser})
 	check(t, err)
 	checkOpen("after an erasure", 0)
 	selectAll(t, db)
@@ -127,7 +128,7 @@ func TestErasurePurgesCachedResults(t *testing.T) {
 	if isCached() || !isCached() {
 		t.Fatal("the first query did not cache its result")
 	}
-	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: search})
+	_, err := db.Erase(t.Context(), erasure.Request{Filter: search})
 	check(t, err)
 	if isCached() {
 		t.Error("the phrase is still cached after the erasure")
@@ -141,7 +142,7 @@ func TestBlockThatIsErasedWhileItOpensIsNotCached(t *testing.T) {
 	flushEach(t, db, 1)
 
 	bucket.After(onCall(objstoretest.OpOpen, 1, func() {
-		_, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+		_, err := db.Erase(t.Context(), erasure.Request{Filter: oddUser})
 		check(t, err)
 	}))
 	selectAll(t, db)

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -84,13 +85,13 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 				t.Fatalf("got %d rows and the error %v, want a query to believe the index", len(found), err)
 			}
 
-			erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: filter})
+			result, err := db.Erase(t.Context(), erasure.Request{Filter: filter})
 			check(t, err)
-			if paths := findOnDisk(t, dir, "secret"); erasure.Exchanges != 1 || len(paths) > 0 {
-				t.Errorf("erased %d exchanges, and the text is in %v", erasure.Exchanges, paths)
+			if paths := findOnDisk(t, dir, "secret"); result.Exchanges != 1 || len(paths) > 0 {
+				t.Errorf("erased %d exchanges, and the text is in %v", result.Exchanges, paths)
 			}
-			if filter.HasWords() && erasure.OpaqueBodies != 1 {
-				t.Errorf("got %d opaque bodies, want the one that the index rules out", erasure.OpaqueBodies)
+			if filter.HasWords() && result.OpaqueBodies != 1 {
+				t.Errorf("got %d opaque bodies, want the one that the index rules out", result.OpaqueBodies)
 			}
 		})
 	}

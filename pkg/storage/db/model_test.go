@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 var modelSeeds = flag.Int("model-seeds", 6, "number of random histories that TestModel tries")
@@ -389,13 +390,13 @@ func (s *simulation) eraseOperation() operation {
 	var counts []int
 
 	call := func() error {
-		erasure, err := s.db.Erase(s.t.Context(), table.EraseRequest{Filter: filter})
-		counts = append(counts, erasure.Exchanges)
-		if err == nil && len(erasure.Remains) > 0 {
-			return fmt.Errorf("%w: %s remains", table.ErrUnavailable, erasure.Remains[0])
+		result, err := s.db.Erase(s.t.Context(), erasure.Request{Filter: filter})
+		counts = append(counts, result.Exchanges)
+		if err == nil && len(result.Remains) > 0 {
+			return fmt.Errorf("%w: %s remains", table.ErrUnavailable, result.Remains[0])
 		}
-		if len(erasure.Unreadable) > 0 {
-			return erasure.Unreadable[0]
+		if len(result.Unreadable) > 0 {
+			return result.Unreadable[0]
 		}
 		return err
 	}

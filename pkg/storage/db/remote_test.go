@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // remoteDirectory is a directory that behaves like a cloud bucket which several servers share.
@@ -124,7 +125,7 @@ func TestErasureTrustsNoCache(t *testing.T) {
 	flushEach(t, db, 3)
 	selectAll(t, db)
 	bucket.downloads.Store(0)
-	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "zebrafish"}})
+	_, err := db.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "zebrafish"}})
 	check(t, err)
 	if got := bucket.downloads.Load(); got != 3 {
 		t.Errorf("got %d downloads, want each of the 3 files again", got)
@@ -138,7 +139,7 @@ func TestDownloadDuringAnErasureIsNotCached(t *testing.T) {
 	bucket.afterDownload.Store(new(func() {
 		bucket.afterDownload.Store(nil)
 		// The queries of a cascade would wait for this very download.
-		if _, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser, SkipsCascade: true}); err != nil {
+		if _, err := db.Erase(t.Context(), erasure.Request{Filter: oddUser, SkipsCascade: true}); err != nil {
 			t.Error(err)
 		}
 	}))
@@ -190,7 +191,7 @@ func TestStaleListingChangesNoAnswer(t *testing.T) {
 		t.Errorf("got %d files, %v, want the merged one", len(files), err)
 	}
 
-	_, err := writer.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+	_, err := writer.Erase(t.Context(), erasure.Request{Filter: oddUser})
 	check(t, err)
 	check(t, reader.importJournal(t.Context()))
 	if got := reader.caches.tails.SizeBytes(); got != 0 {

@@ -9,23 +9,24 @@ import (
 	"context"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/split"
 )
 
-// DropOtherEvents implements [table.RowEraser].
+// DropOtherEvents implements [erasure.RowEraser].
 func (db *DB) DropOtherEvents(_ context.Context, halves []*table.Exchange) error {
 	return db.exchanges.head.AddTombstones(halves)
 }
 
-// EraseRows implements [table.RowEraser]. Each call is an entry in the list of removals.
-func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (table.Erasure, error) {
-	if err := table.ValidateReason(reason); err != nil {
-		return table.Erasure{}, err
+// EraseRows implements [erasure.RowEraser]. Each call is an entry in the list of removals.
+func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (erasure.Result, error) {
+	if err := erasure.ValidateReason(reason); err != nil {
+		return erasure.Result{}, err
 	}
 	// This is only one step of an erasure, so its entry must not say that the erasure is complete.
-	step := table.EraseRequest{Reason: reason, IsCascadeIncomplete: true}
-	return db.recordErasure(ctx, step, func(recordDays dayRecorder) (table.Erasure, error) {
+	step := erasure.Request{Reason: reason, IsCascadeIncomplete: true}
+	return db.recordErasure(ctx, step, func(recordDays dayRecorder) (erasure.Result, error) {
 		return rowEraser{DB: db, recordDays: recordDays}.EraseRows(ctx, rows, reason)
 	})
 }
@@ -36,15 +37,15 @@ type rowEraser struct {
 	recordDays dayRecorder
 }
 
-// EraseRows implements [table.RowEraser].
-func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ string) (result table.Erasure, err error) {
+// EraseRows implements [erasure.RowEraser].
+func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ string) (result erasure.Result, err error) {
 	if len(rows) == 0 {
-		return table.Erasure{}, nil
+		return erasure.Result{}, nil
 	}
 	set := split.NewSet(e.options.TeamBy, rows)
 	candidates, err := rowfilter.Compile(set.Filter())
 	if err != nil {
-		return table.Erasure{}, err
+		return erasure.Result{}, err
 	}
 	matcher := candidates.Narrow(set.Contains)
 	err = e.rewriteExchanges(ctx, func() error {

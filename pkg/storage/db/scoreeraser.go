@@ -15,17 +15,18 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/waiting"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// HoldScores implements [table.ScoreEraser].
+// HoldScores implements [erasure.ScoreEraser].
 func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
 	// Each cascade begins here. Its queries must find the rows that another server has just flushed.
 	defer db.exchanges.files.invalidate()
 	return db.attacher.exclude(ctx)
 }
 
-// FindScores implements [table.ScoreEraser].
+// FindScores implements [erasure.ScoreEraser].
 func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		matcher, err := scoring.NewMatcher(filter, nil, db.options.TeamBy)
@@ -97,29 +98,29 @@ func (db *DB) searchScores(
 	}
 }
 
-// EraseScores implements [table.ScoreEraser].
-func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (table.Erasure, error) {
+// EraseScores implements [erasure.ScoreEraser].
+func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (erasure.Result, error) {
 	matcher, err := scoring.NewMatcher(filter, targets, db.options.TeamBy)
 	if err != nil {
-		return table.Erasure{}, err
+		return erasure.Result{}, err
 	}
 	store, err := db.scores.openExisting(ctx)
 	if err != nil || store == nil {
-		return table.Erasure{}, err
+		return erasure.Result{}, err
 	}
 	waited, err := db.eraseWaiting(ctx, store, matcher)
 	if err != nil {
-		return table.Erasure{}, err
+		return erasure.Result{}, err
 	}
 
-	var erased table.Erasure
+	var erased erasure.Result
 	err = store.table.flusher.catchUpAndRewrite(ctx, func() (err error) {
 		defer db.caches.purge()
 		erased, err = store.table.eraser.erase(ctx, eraseTarget{matcher: matcher.Files(), selectRows: matcher.Select})
 		return err
 	})
 
-	result := table.Erasure{Scores: waited + erased.Exchanges}
+	result := erasure.Result{Scores: waited + erased.Exchanges}
 	for _, place := range erased.Remains {
 		result.Remains = append(result.Remains, "in "+objstore.ScoresName+"/: "+place)
 	}

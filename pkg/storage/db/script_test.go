@@ -32,6 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // TestScripts runs the scripts in testdata. Time is simulated, and starts on 2026-12-21 at 12:00 UTC. A row is printed
@@ -149,7 +150,7 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 	case "expire":
 		return s.db.ExpirePending()
 	case "erase":
-		return s.erase(ctx, table.EraseRequest{Filter: s.scanFilter(t, d)})
+		return s.erase(ctx, erasure.Request{Filter: s.scanFilter(t, d)})
 	case "advance":
 		s.advance(scanDuration(t, d, "duration"))
 	case "tick":
@@ -376,11 +377,11 @@ func (s *script) newExchange(t *testing.T, id string, attributes []string) excha
 	return spec
 }
 
-func (s *script) erase(ctx context.Context, request table.EraseRequest) error {
-	erasure, err := s.db.Erase(ctx, request)
-	s.println("exchanges:", erasure.Exchanges, "files:", erasure.Files)
-	s.printLines("remains: ", erasure.Remains)
-	for _, unreadable := range erasure.Unreadable {
+func (s *script) erase(ctx context.Context, request erasure.Request) error {
+	result, err := s.db.Erase(ctx, request)
+	s.println("exchanges:", result.Exchanges, "files:", result.Files)
+	s.printLines("remains: ", result.Remains)
+	for _, unreadable := range result.Unreadable {
 		s.println(unreadable)
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 func TestTombstonesAreBounded(t *testing.T) {
@@ -21,7 +22,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 		wantCover bool
 	}{{"ada", true}, {"bob", true}, {"ada", true}, {"eve", false}} {
 		filter := table.Filter{Where: map[string][]string{"user_id": {step.user}}}
-		got, err := db.Erase(t.Context(), table.EraseRequest{Filter: filter})
+		got, err := db.Erase(t.Context(), erasure.Request{Filter: filter})
 		if err != nil || got.CoversLateEvents != step.wantCover || (len(got.Remains) == 0) != step.wantCover {
 			t.Errorf("%s: got %+v, %v, want late events to be covered = %t, or else named", step.user, got, err, step.wantCover)
 		}
@@ -31,7 +32,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 func TestDroppedEventsAreNotCommitted(t *testing.T) {
 	var committed []*table.Exchange
 	db := openTable(t, Options{Now: atNoon, OnCommit: func(x *table.Exchange) { committed = append(committed, x) }})
-	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Where: map[string][]string{"user_id": {"ada"}}}})
+	_, err := db.Erase(t.Context(), erasure.Request{Filter: table.Filter{Where: map[string][]string{"user_id": {"ada"}}}})
 	check(t, err)
 
 	// Like a client of KServe's logger, both users have the same ID. Only the first exchange is dropped.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -58,8 +59,8 @@ func TestSearchMatchesWordsInAnyOrderAndQuotesAsPhrases(t *testing.T) {
 			t.Errorf("%q: got error %v, want ErrInvalid", words, err)
 		}
 	}
-	erasure := table.EraseRequest{Filter: table.Filter{Search: "dear erika", Text: "hello"}}
-	if err := erasure.Validate(); !errors.Is(err, table.ErrInvalid) {
+	result := erasure.Request{Filter: table.Filter{Search: "dear erika", Text: "hello"}}
+	if err := result.Validate(); !errors.Is(err, table.ErrInvalid) {
 		t.Errorf("erasure by words: got error %v, want ErrInvalid", err)
 	}
 }

@@ -88,7 +88,7 @@ func (m *Matcher) Select(
 		}
 		for i, row := range read {
 			score, _ := ParseRow(row)
-			isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && hasSameTenant(row, x) }
+			isOwner := func(x *table.Exchange) bool { return x.Key() == row.Key() && HasSameTenant(row, x) }
 			if m.isTargeted(score, isOwner) || m.HasText(score) && len(m.targets) == 0 {
 				matched = append(matched, batch[i])
 			}
@@ -114,7 +114,7 @@ func (m *Matcher) MatchesWaiting(score table.Score, namespaces []string, where m
 		return mayMatchFilter && m.HasText(score)
 	}
 	return m.isTargeted(score, func(x *table.Exchange) bool {
-		if isWaitingRow(x) {
+		if IsWaitingRow(x) {
 			return mayMatchFilter
 		}
 		return mayBelong(func(field string) []string { return rowfilter.MatchingValues(table.ParseField(field), x) })
@@ -129,8 +129,8 @@ func (m *Matcher) isTargeted(score table.Score, isOwner func(*table.Exchange) bo
 	})
 }
 
-// hasSameTenant goes by the team attribute that a score's row has, because the server's may have changed since.
-func hasSameTenant(row, x *table.Exchange) bool {
+// HasSameTenant goes by the team attribute that a score's row has, because the server's may have changed since.
+func HasSameTenant(row, x *table.Exchange) bool {
 	for name, value := range row.Metadata {
 		if isTeam := !SetAttribute(new(table.Score), name, value); isTeam && x.Metadata[name] != value {
 			return false

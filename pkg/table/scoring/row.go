@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package scoring holds the rules for the table of scores: how a [table.Score] is parsed ([Parse]) and stored ([Row]),
-// which of its versions counts ([Current]), and which scores an erasure deletes ([Matcher], [Erase]).
+// which of its versions counts ([Current]), and which scores an erasure deletes ([Matcher]).
 package scoring
 
 import (
@@ -100,4 +100,9 @@ func SetAttribute(s *table.Score, name, text string) bool {
 		return false
 	}
 	return true
+}
+
+// IsWaitingRow reports whether a row is that of a score which still waits for its exchange.
+func IsWaitingRow(row *table.Exchange) bool {
+	return row.Time == 0
 }

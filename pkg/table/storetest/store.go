@@ -12,15 +12,16 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
-func (s *suite) store() table.Store {
-	return s.querier.(table.Store)
+func (s *suite) store() erasure.Store {
+	return s.querier.(erasure.Store)
 }
 
 func (s *suite) checkServerInfo() error {
 	var infos []table.ServerInfo
-	for _, store := range []table.Store{s.store(), s.store(), s.backend.Open(s.t, nil).(table.Store)} {
+	for _, store := range []erasure.Store{s.store(), s.store(), s.backend.Open(s.t, nil).(erasure.Store)} {
 		info, err := store.ServerInfo(s.t.Context())
 		if err != nil {
 			return err
@@ -63,7 +64,7 @@ func (s *suite) compareVerdicts(since time.Time, want []table.Completeness) erro
 }
 
 // refusedErasures must delete nothing.
-var refusedErasures = []table.EraseRequest{
+var refusedErasures = []erasure.Request{
 	{},
 	{Filter: table.Filter{Search: "parcel"}},
 	{Filter: table.Filter{Comparisons: []table.Comparison{{Field: "status", Operator: table.NotEqual, Value: "200"}}}},
@@ -108,7 +109,7 @@ func (s *suite) tryErase(filter table.Filter) error {
 
 	// A repetition finds nothing.
 	for _, want := range []int{len(erased), 0} {
-		got, err := s.store().Erase(s.t.Context(), table.EraseRequest{Filter: filter, AllServers: true})
+		got, err := s.store().Erase(s.t.Context(), erasure.Request{Filter: filter, AllServers: true})
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // newEchoModel returns the URL of a model that responds with each request, and the bodies that it receives.
@@ -90,7 +91,7 @@ func TestCompareFromTheList(t *testing.T) {
 	}
 	b.waitVisible(`//h1[contains(., "2 of 2 changed")]`)
 
-	if _, err := server.table.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "Dr. Erika"}}); err != nil {
+	if _, err := server.table.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "Dr. Erika"}}); err != nil {
 		t.Fatal(err)
 	}
 	for _, suffix := range []string{"", "/download.html", "/download.json"} {

@@ -21,6 +21,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // notReplayableNotice matches the web UI's own text that replaces "Send again".
@@ -53,7 +54,7 @@ func TestDisplayedWordsAreSearchableAndErasable(t *testing.T) {
 	assertDisplayedWordsSearchable(t, server, db, rows[0], rows[1:])
 
 	for _, word := range []string{"München", "correspondence", "Erika", "weather"} {
-		if _, err := server.table.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: word}}); err != nil {
+		if _, err := server.table.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: word}}); err != nil {
 			t.Fatalf("erase %q: %v", word, err)
 		}
 		if count, err := table.Count(t.Context(), server.table, table.Filter{Text: word}); err != nil || count.Exchanges != 0 {

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // BenchmarkErase erases nothing from a day of 100 teams that is not compacted, in a bucket with 30 ms of latency, while
@@ -51,7 +52,7 @@ func BenchmarkErase(b *testing.B) {
 			for b.Loop() {
 				erasing, stop := context.WithCancelCause(b.Context())
 				go func() {
-					_, err := database.Erase(erasing, table.EraseRequest{Filter: filter})
+					_, err := database.Erase(erasing, erasure.Request{Filter: filter})
 					stop(err)
 				}()
 				for ; erasing.Err() == nil; flushes++ {

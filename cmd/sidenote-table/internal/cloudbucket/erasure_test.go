@@ -14,15 +14,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // wantRemains erases a text, and checks that Remains has one entry that contains want, or none if want is empty.
 func wantRemains(t *testing.T, database *db.DB, text, want string) {
 	t.Helper()
-	erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: text}})
+	result, err := database.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: text}})
 	must(t, err)
-	if len(erasure.Remains) != min(len(want), 1) || !strings.Contains(strings.Join(erasure.Remains, ""), want) {
-		t.Errorf("erase %q: got remains %q, want %q", text, erasure.Remains, want)
+	if len(result.Remains) != min(len(want), 1) || !strings.Contains(strings.Join(result.Remains, ""), want) {
+		t.Errorf("erase %q: got remains %q, want %q", text, result.Remains, want)
 	}
 }
 
@@ -68,11 +69,11 @@ func TestErasureOfScoresUnderObjectLock(t *testing.T) {
 
 	for _, isLocked := range []bool{true, true, false} {
 		server.Locked.Store(isLocked)
-		erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
+		result, err := database.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "one"}})
 		must(t, err)
-		isReported := strings.Contains(strings.Join(erasure.Remains, ""), "scores/")
+		isReported := strings.Contains(strings.Join(result.Remains, ""), "scores/")
 		if versions := server.CountVersions("scores/" + block.DayPrefix); isReported != isLocked || versions > 0 != isLocked {
-			t.Errorf("locked = %t: got %+v and %d versions", isLocked, erasure, versions)
+			t.Errorf("locked = %t: got %+v and %d versions", isLocked, result, versions)
 		}
 	}
 }

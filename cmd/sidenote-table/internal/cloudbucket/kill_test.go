@@ -35,6 +35,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 const (
@@ -179,14 +180,14 @@ func (k *killTest) runUntilKilled(child *tableProcess, requests int64) {
 	defer child.kill()
 
 	for !child.isKilled.Load() {
-		operation := []func(table.Store) error{k.query, k.erase}[rand.IntN(2)]
+		operation := []func(erasure.Store) error{k.query, k.erase}[rand.IntN(2)]
 		if err := operation(api.NewClient(child.url)); !k.server.Down.Load() && !child.isKilled.Load() {
 			must(k.t, err)
 		}
 	}
 }
 
-func (k *killTest) query(store table.Store) error {
+func (k *killTest) query(store erasure.Store) error {
 	kept := k.keptIDs()
 	counts := make(map[string]int)
 	for x, err := range store.Select(k.t.Context(), table.Query{}) {
@@ -200,17 +201,17 @@ func (k *killTest) query(store table.Store) error {
 }
 
 // erase erases the victim's next exchange, if there is one.
-func (k *killTest) erase(store table.Store) error {
+func (k *killTest) erase(store erasure.Store) error {
 	if k.erased == k.victim.acknowledged.Load()/2 {
 		return nil
 	}
 	filter := table.Filter{Where: map[string][]string{"correlation_id": {k.victim.id(k.erased)}}}
-	erasure, err := store.Erase(k.t.Context(), table.EraseRequest{Filter: filter})
+	result, err := store.Erase(k.t.Context(), erasure.Request{Filter: filter})
 	if err != nil {
 		return err
 	}
-	if len(erasure.Remains) > 0 || len(erasure.Unreadable) > 0 {
-		k.t.Errorf("got the incomplete erasure %+v", erasure)
+	if len(result.Remains) > 0 || len(result.Unreadable) > 0 {
+		k.t.Errorf("got the incomplete erasure %+v", result)
 	}
 	k.erased++
 	k.checkErased("the versions", k.countInVersions())

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // A request takes about 30 ms, so a query may make only two for each file: for its footer, and for the columns
@@ -74,7 +75,7 @@ func TestSecondTableIsRefused(t *testing.T) {
 	second := openTable(t, t.TempDir(), openBucket(t, server.URL()))
 	appendRow(t, second, "two")
 	errs := map[string]error{"AcquireOwnership": second.AcquireOwnership(t.Context()), "Flush": second.Flush(t.Context())}
-	_, errs["Erase"] = second.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
+	_, errs["Erase"] = second.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "one"}})
 	for method, err := range errs {
 		if !errors.Is(err, db.ErrOwned) {
 			t.Errorf("%s: got error %v, want ErrOwned", method, err)
@@ -96,18 +97,18 @@ func TestErasureUnderObjectLock(t *testing.T) {
 	addRows(t, database, "one", "two")
 
 	server.Locked.Store(true)
-	erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
+	result, err := database.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "one"}})
 	must(t, err)
-	namesLock := len(erasure.Remains) == 1 && strings.Contains(erasure.Remains[0], "locked until "+s3test.RetainUntil)
-	if versions := server.CountVersions(block.DayPrefix); erasure.Exchanges != 1 || !namesLock || versions != 2 {
-		t.Errorf("locked: got %+v and %d versions, want one exchange, the lock, and 2 versions", erasure, versions)
+	namesLock := len(result.Remains) == 1 && strings.Contains(result.Remains[0], "locked until "+s3test.RetainUntil)
+	if versions := server.CountVersions(block.DayPrefix); result.Exchanges != 1 || !namesLock || versions != 2 {
+		t.Errorf("locked: got %+v and %d versions, want one exchange, the lock, and 2 versions", result, versions)
 	}
 
 	server.Locked.Store(false)
-	erasure, err = database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
+	result, err = database.Erase(t.Context(), erasure.Request{Filter: table.Filter{Text: "one"}})
 	must(t, err)
-	if versions := server.CountVersions(block.DayPrefix); len(erasure.Remains) > 0 || versions != 1 {
-		t.Errorf("unlocked: got %+v and %d versions, want no remains and 1 version", erasure, versions)
+	if versions := server.CountVersions(block.DayPrefix); len(result.Remains) > 0 || versions != 1 {
+		t.Errorf("unlocked: got %+v and %d versions, want no remains and 1 version", result, versions)
 	}
 	wantCount(t, database, table.Filter{}, 1)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 var modelSeeds = flag.Int("model-seeds", 2, "number of random histories that TestModel tries")
@@ -270,7 +271,7 @@ func (s *simulation) erase() {
 	s.t.Log("erase", user)
 	s.erasures++
 	s.now = s.now.Add(time.Second)
-	request := table.EraseRequest{Filter: table.Filter{Where: map[string][]string{"user_id": {user}}}, AllServers: true}
+	request := erasure.Request{Filter: table.Filter{Where: map[string][]string{"user_id": {user}}}, AllServers: true}
 	for _, server := range s.servers {
 		_, err := server.Erase(s.t.Context(), request)
 		must(s.t, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // server is a table server with one Iceberg table for each value of the attribute "team".
@@ -84,8 +85,8 @@ func (s server) cleanUp() error {
 	return s.Tick(s.t.Context(), 0)
 }
 
-func (s server) tryErase(text string) (table.Erasure, error) {
-	return s.Erase(s.t.Context(), table.EraseRequest{Filter: table.Filter{Text: text}})
+func (s server) tryErase(text string) (erasure.Result, error) {
+	return s.Erase(s.t.Context(), erasure.Request{Filter: table.Filter{Text: text}})
 }
 
 func (s server) erase(text string, wantExchanges, wantRemains int) {

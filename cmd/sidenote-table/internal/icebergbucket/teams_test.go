@@ -14,7 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/cascade"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/union"
 )
 
@@ -51,9 +51,9 @@ func (s server) addChat(team, user string) {
 }
 
 // eraseInAll makes the calls of "sidenote erase" for several servers.
-func eraseInAll(t *testing.T, filter table.Filter, teamBy string, servers ...server) table.Erasure {
+func eraseInAll(t *testing.T, filter table.Filter, teamBy string, servers ...server) erasure.Result {
 	t.Helper()
-	whole := cascade.Table{TeamBy: teamBy}
+	whole := erasure.Table{TeamBy: teamBy}
 	var queriers []table.Querier
 	for _, s := range servers {
 		queriers, whole.Servers = append(queriers, s), append(whole.Servers, s)
@@ -61,13 +61,13 @@ func eraseInAll(t *testing.T, filter table.Filter, teamBy string, servers ...ser
 	whole.Querier = union.New(queriers...)
 	_, err := whole.Preview(t.Context(), filter)
 	must(t, err)
-	request := table.EraseRequest{Filter: filter, AllServers: true, SkipsCascade: true}
+	request := erasure.Request{Filter: filter, AllServers: true, SkipsCascade: true}
 	result, err := whole.Erase(t.Context(), request)
 	must(t, err)
 	for _, s := range servers {
-		erasure, err := s.Erase(t.Context(), request)
+		erased, err := s.Erase(t.Context(), request)
 		must(t, err)
-		result.Add(erasure)
+		result.Add(erased)
 	}
 	return result
 }
@@ -135,7 +135,7 @@ func TestLeftoversFailOnlyTheErasuresOfTheirTeam(t *testing.T) {
 				s = w.startWithTeams(dir, teamBy, 1)
 
 				erase := func(team string, filter table.Filter) (erased, problems int) {
-					got, err := s.Erase(t.Context(), table.EraseRequest{Filter: filter.With(field, team)})
+					got, err := s.Erase(t.Context(), erasure.Request{Filter: filter.With(field, team)})
 					must(t, err)
 					return got.Exchanges + got.Scores, len(got.Remains) + len(got.Unreadable) + len(got.Kept)
 				}
@@ -168,7 +168,7 @@ func TestErasureInOneTeamReachesTablesFromBeforeTeamBy(t *testing.T) {
 	must(t, writer.Close())
 	w.compact()
 
-	request := table.EraseRequest{Filter: table.Filter{}.With("team", "sales")}
+	request := erasure.Request{Filter: table.Filter{}.With("team", "sales")}
 	got, err := w.startWithTeams(t.TempDir(), "team", 1).Erase(t.Context(), request)
 	if found := w.findSecret(); got.Exchanges != 1 || len(got.Remains)+len(found) > 0 || err != nil {
 		t.Errorf("got %+v, %v and the text in %v, want one request and no copy", got, err, found)

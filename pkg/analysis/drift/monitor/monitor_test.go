@@ -32,6 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/test/lib/drifttest"
 )
 
@@ -379,7 +380,7 @@ func TestErasureDropsUndeliveredEvents(t *testing.T) {
 	f.store(model("b", "churn", true))
 	f.Check(t.Context())
 
-	request := table.EraseRequest{Filter: table.Filter{Where: map[string][]string{"namespace": {"a"}}}}
+	request := erasure.Request{Filter: table.Filter{Where: map[string][]string{"namespace": {"a"}}}}
 	if _, err := f.table.DB.Erase(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // Flags select exchanges. All commands share them.
@@ -81,7 +82,7 @@ func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 	return f.parse(table.ParseFilter, terms)
 }
 
-// ParseErasure is ParseSearch with [table.ParseErasureFilter].
+// ParseErasure is ParseSearch with [erasure.ParseFilter].
 func (f *Flags) ParseErasure(args []string) (table.Filter, error) {
 	for _, arg := range args {
 		// An empty variable in a script must not widen an erasure.
@@ -94,7 +95,7 @@ func (f *Flags) ParseErasure(args []string) (table.Filter, error) {
 				"give each condition with --where, and put a text that contains one in double quotes, as in '\"a=b c\"'", arg)
 		}
 	}
-	return f.parse(table.ParseErasureFilter, args)
+	return f.parse(erasure.ParseFilter, args)
 }
 
 func (f *Flags) parse(parse func(url.Values, time.Time) (table.Filter, error), args []string) (table.Filter, error) {

@@ -30,6 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 )
 
@@ -45,8 +46,8 @@ type memoryStore struct {
 	*query.Executor
 	// These are nil: test/integration/table gives thumbs to the real table, and the web UI must not erase.
 	table.Scorer
-	table.ScoreEraser
-	table.RowEraser
+	erasure.ScoreEraser
+	erasure.RowEraser
 	rows       table.Rows
 	unreadable []*table.UnreadableError
 	// err fails every query.
@@ -78,7 +79,7 @@ func (s *memoryStore) Completeness(_ context.Context, since time.Time) ([]table.
 	return slices.DeleteFunc(slices.Clone(s.verdicts), isEarlier), s.err
 }
 
-func (s *memoryStore) Erase(context.Context, table.EraseRequest) (table.Erasure, error) {
+func (s *memoryStore) Erase(context.Context, erasure.Request) (erasure.Result, error) {
 	panic("the web UI must not erase")
 }
 

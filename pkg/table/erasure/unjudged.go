@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package cascade
+package erasure
 
 import (
 	"context"
@@ -42,7 +42,7 @@ var farFuture = table.NewTimestamp(time.Date(3000, 1, 1, 0, 0, 0, 0, time.UTC))
 // lost. In this file, "user" stands for the user or the session, whichever the erasure names.
 type judge struct {
 	Table
-	request table.EraseRequest
+	request Request
 	// user is the column that names the user.
 	user *table.Column
 	// team has the erasure's conditions on the namespace and the team. It lacks the period, because a gateway that went
@@ -67,8 +67,8 @@ type serviceRows struct {
 
 // findUnjudged must precede the deletions, which remove the evidence of sampling and of links between services.
 func (t Table) findUnjudged(
-	ctx context.Context, request table.EraseRequest, matcher *rowfilter.Matcher,
-) ([]table.UnjudgedRows, error) {
+	ctx context.Context, request Request, matcher *rowfilter.Matcher,
+) ([]UnjudgedRows, error) {
 	j := &judge{Table: t, request: request, user: matcher.IdentityColumn()}
 	if j.user == nil {
 		return nil, nil
@@ -90,7 +90,7 @@ func (t Table) findUnjudged(
 		return nil, err
 	}
 
-	var unjudged []table.UnjudgedRows
+	var unjudged []UnjudgedRows
 	for origin := range j.anonymous {
 		suspects, err := j.listSuspects(ctx, origin, matcher.TimeRange())
 		if err != nil {
@@ -104,7 +104,7 @@ func (t Table) findUnjudged(
 			unjudged = append(unjudged, found...)
 		}
 	}
-	slices.SortFunc(unjudged, func(a, b table.UnjudgedRows) int { return slices.Compare(a.Conditions, b.Conditions) })
+	slices.SortFunc(unjudged, func(a, b UnjudgedRows) int { return slices.Compare(a.Conditions, b.Conditions) })
 	return unjudged, nil
 }
 
@@ -128,12 +128,12 @@ func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period tabl
 	rows := j.anonymous[origin]
 	if j.hasUsers(origin) && rows.Sums[requestBytesSum].Count < int64(rows.Exchanges) {
 		lostRequests := filter.Without("request_bytes", table.AnyValue)
-		suspects = append(suspects, suspect{filter: lostRequests, reason: table.UnjudgedRequest})
+		suspects = append(suspects, suspect{filter: lostRequests, reason: UnjudgedRequest})
 	}
 	if j.hasUsers(origin) {
 		for _, reason := range rows.omissions {
 			omitted := filter.With("request_omitted", reason)
-			suspects = append(suspects, suspect{filter: omitted, reason: table.UnjudgedRequest})
+			suspects = append(suspects, suspect{filter: omitted, reason: UnjudgedRequest})
 		}
 	}
 	if !j.isBehindUsers(origin) {
@@ -142,7 +142,7 @@ func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period tabl
 	// A lost response can have carried the only ID that the row shares with its outer hop.
 	if rows.Sums[failedSum].Count < int64(rows.Exchanges) {
 		lostResponses := filter.Without("failed", table.AnyValue)
-		suspects = append(suspects, suspect{filter: lostResponses, reason: table.UnjudgedOuterHop})
+		suspects = append(suspects, suspect{filter: lostResponses, reason: UnjudgedOuterHop})
 	}
 
 	var losses []table.TimeRange
@@ -156,7 +156,7 @@ func (j *judge) listSuspects(ctx context.Context, origin hop.Origin, period tabl
 	for _, loss := range mergePeriods(losses) {
 		if loss = loss.Intersect(period); loss.Min <= loss.Max {
 			filter.Since, filter.Until = loss.Min.Time().Add(-hop.MaxSkew), loss.Max.Time().Add(lossMargin)
-			suspects = append(suspects, suspect{filter: filter, reason: table.UnjudgedOuterHop})
+			suspects = append(suspects, suspect{filter: filter, reason: UnjudgedOuterHop})
 		}
 	}
 	return suspects, nil
@@ -330,12 +330,12 @@ func mergePeriods(periods []table.TimeRange) (merged []table.TimeRange) {
 // suspect selects anonymous rows of one service, some of which may have lost their user.
 type suspect struct {
 	filter table.Filter
-	reason table.UnjudgedReason
+	reason UnjudgedReason
 }
 
 // narrow returns the suspect rows from the first to the last row that cannot be judged, or nothing if all can be. It
 // searches from both ends, and so skips the rows in between.
-func (j *judge) narrow(ctx context.Context, origin hop.Origin, s suspect) ([]table.UnjudgedRows, error) {
+func (j *judge) narrow(ctx context.Context, origin hop.Origin, s suspect) ([]UnjudgedRows, error) {
 	var bounds []table.Timestamp
 	for _, oldestFirst := range []bool{true, false} {
 		for chain, err := range j.readChains(ctx, table.Query{Filter: s.filter, OldestFirst: oldestFirst}) {
@@ -356,18 +356,18 @@ func (j *judge) narrow(ctx context.Context, origin hop.Origin, s suspect) ([]tab
 		}
 	}
 
-	rows := table.UnjudgedRows{
+	rows := UnjudgedRows{
 		Namespace: origin.Namespace, Service: origin.Service, Component: origin.Component, Reason: s.reason,
 		Since: slices.Min(bounds), Until: slices.Max(bounds) + 1,
 	}
 	for _, condition := range s.filter.Conditions() {
 		rows.Conditions = append(rows.Conditions, condition.String())
 	}
-	return []table.UnjudgedRows{rows}, nil
+	return []UnjudgedRows{rows}, nil
 }
 
 // isJudged reports whether the table shows who sent the request of an anonymous row, or that nobody was named.
-func (j *judge) isJudged(ctx context.Context, chain hop.Chain, reason table.UnjudgedReason) (bool, error) {
+func (j *judge) isJudged(ctx context.Context, chain hop.Chain, reason UnjudgedReason) (bool, error) {
 	namesUser := func(x *table.Exchange) bool {
 		_, isSet := j.user.Get(x)
 		return isSet
@@ -379,7 +379,7 @@ func (j *judge) isJudged(ctx context.Context, chain hop.Chain, reason table.Unju
 	switch x := chain.Hops[chain.Index]; {
 	case slices.ContainsFunc(chain.Hops, namesUser), slices.ContainsFunc(chain.Outer(), isAnonymousFront):
 		return true, nil
-	case reason == table.UnjudgedOuterHop:
+	case reason == UnjudgedOuterHop:
 		return false, nil
 	case split.IsHalf(x) && !split.IsRequest(x):
 		// The request may be a row of its own.
@@ -412,7 +412,7 @@ func (j *judge) readChains(ctx context.Context, query table.Query) iter.Seq2[hop
 					return
 				}
 				if j.checked += len(rows); j.request.Progress != nil {
-					j.request.Progress(table.EraseProgress{Stage: table.StageJudging, Done: j.checked})
+					j.request.Progress(Progress{Stage: StageJudging, Done: j.checked})
 				}
 				for _, chain := range chains {
 					if !yield(chain, nil) {

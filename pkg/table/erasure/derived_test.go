@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package cascade_test
+package erasure_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/cascade"
+	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
 // observedQuerier calls observe before each Select.
@@ -67,8 +67,8 @@ func TestErasureByPeriodSearchesOnlyForItsOrigins(t *testing.T) {
 		}
 	}}
 	filter := table.Filter{Until: old.Add(time.Hour)}.With("namespace", "shop")
-	whole := cascade.Table{Querier: querier, Servers: []cascade.Server{database}}
-	got, err := whole.Erase(t.Context(), table.EraseRequest{Filter: filter})
+	whole := erasure.Table{Querier: querier, Servers: []erasure.Server{database}}
+	got, err := whole.Erase(t.Context(), erasure.Request{Filter: filter})
 	check(err)
 	if got.Exchanges != 3 || len(got.Kept) != 1 || got.Kept[0].CorrelationID != "foreign" {
 		t.Errorf("got %+v, want 3 erased copies, and the one of the other namespace kept", got)

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package cascade
+package erasure
 
 import (
 	"context"
@@ -69,7 +69,7 @@ func (w *walker) readDerived(
 				foreign = append(foreign, x)
 			}
 		}
-		if err := w.keep(ctx, foreign, table.KeptOtherTeam); err != nil {
+		if err := w.keep(ctx, foreign, KeptOtherTeam); err != nil {
 			return err
 		}
 		return handle(own)

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package cascade
+package erasure
 
 import (
 	"cmp"
@@ -32,7 +32,7 @@ const (
 // begins, because the head of any of them can have a score or a half of a row.
 type walker struct {
 	Table
-	request table.EraseRequest
+	request Request
 	matcher *rowfilter.Matcher
 	// team has the conditions of the request on the namespace and the team. Links are followed only among its matches.
 	team table.Filter
@@ -50,13 +50,13 @@ type walker struct {
 	// scoreTargets counts the rows whose scores are gone.
 	scoreTargets int
 
-	result     table.Erasure
-	kept       map[hop.Ref]table.KeptExchange
+	result     Result
+	kept       map[hop.Ref]KeptExchange
 	isKeptFull bool
 	unreadable table.UnreadableFiles
 }
 
-func newWalker(t Table, request table.EraseRequest) (*walker, error) {
+func newWalker(t Table, request Request) (*walker, error) {
 	matcher, err := rowfilter.Compile(request.Filter)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func newWalker(t Table, request table.EraseRequest) (*walker, error) {
 		hasScores: true,
 		isOpen:    make(map[hop.Ref]bool),
 		previewed: make(map[hop.Ref]bool),
-		kept:      make(map[hop.Ref]table.KeptExchange),
+		kept:      make(map[hop.Ref]KeptExchange),
 	}, nil
 }
 
@@ -186,7 +186,7 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 				return err
 			}
 		}
-		kept := make(map[table.KeptReason][]*table.Exchange)
+		kept := make(map[KeptReason][]*table.Exchange)
 		for i, chain := range chains {
 			taken := []*table.Exchange{some[i]}
 			for level, x := range chain.Inner() {
@@ -225,18 +225,18 @@ func (w *walker) mayErase(taken []*table.Exchange, x *table.Exchange) bool {
 }
 
 // explainKept returns why a hop or a candidate in the chain of an erased row stays.
-func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.Exchange) table.KeptReason {
+func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.Exchange) KeptReason {
 	switch {
 	case x.Tenant(w.TeamBy) != erased.Tenant(w.TeamBy):
-		return table.KeptOtherTeam
+		return KeptOtherTeam
 	case containsRow(chain.Candidates, x):
-		return table.KeptCandidate
+		return KeptCandidate
 	case containsRow(chain.Outer(), x):
-		return table.KeptOuterHop
+		return KeptOuterHop
 	case namesOtherUser(x, erased):
-		return table.KeptOtherUser
+		return KeptOtherUser
 	default:
-		return table.KeptIndirect
+		return KeptIndirect
 	}
 }
 
@@ -251,7 +251,7 @@ func containsRow(rows []*table.Exchange, x *table.Exchange) bool {
 // take erases linked rows after all that depends on them.
 func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) error {
 	if depth > maxDepth {
-		return w.keep(ctx, rows, table.KeptIndirect)
+		return w.keep(ctx, rows, KeptIndirect)
 	}
 	return inBatches(w.withoutOpen(rows), func(batch []*table.Exchange) error {
 		if err := w.follow(ctx, batch, depth); err != nil {
@@ -262,14 +262,14 @@ func (w *walker) take(ctx context.Context, rows []*table.Exchange, depth int) er
 }
 
 // keep lists linked rows that stay, unless another link erases them later.
-func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason table.KeptReason) error {
+func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason KeptReason) error {
 	rows, err := w.withoutMatches(ctx, w.withoutOpen(rows))
 	for _, x := range rows {
 		if len(w.kept) == maxKept {
 			w.isKeptFull = true
 			break
 		}
-		w.kept[hop.NewRef(x)] = table.KeptExchange{
+		w.kept[hop.NewRef(x)] = KeptExchange{
 			Namespace: x.Namespace, Service: x.Service, Component: x.Component,
 			CorrelationID: x.CorrelationID, Time: x.Time, Reason: reason,
 		}
@@ -277,9 +277,9 @@ func (w *walker) keep(ctx context.Context, rows []*table.Exchange, reason table.
 	return err
 }
 
-func (w *walker) listKept() []table.KeptExchange {
-	maps.DeleteFunc(w.kept, func(ref hop.Ref, _ table.KeptExchange) bool { return w.previewed[ref] })
-	return slices.SortedFunc(maps.Values(w.kept), func(a, b table.KeptExchange) int {
+func (w *walker) listKept() []KeptExchange {
+	maps.DeleteFunc(w.kept, func(ref hop.Ref, _ KeptExchange) bool { return w.previewed[ref] })
+	return slices.SortedFunc(maps.Values(w.kept), func(a, b KeptExchange) int {
 		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.CorrelationID, b.CorrelationID))
 	})
 }

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package scoring
+package erasure
 
 import (
 	"context"
@@ -14,12 +14,14 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// Erase deletes what a [Matcher] selects, on all servers of a table. [table.MaxScoreTargetBytes] bounds the targets.
-func Erase(
-	ctx context.Context, servers []table.ScoreEraser, filter table.Filter, targets []*table.Exchange,
-) (table.Erasure, error) {
+// eraseScoresOn deletes what a [scoring.Matcher] selects, on all servers of a table. [table.MaxScoreTargetBytes]
+// bounds the targets.
+func eraseScoresOn(
+	ctx context.Context, servers []ScoreEraser, filter table.Filter, targets []*table.Exchange,
+) (Result, error) {
 	var trimmed []*table.Exchange
 	for _, x := range targets {
 		trimmed = append(trimmed, &table.Exchange{
@@ -28,7 +30,7 @@ func Erase(
 			ResponseID: x.ResponseID,
 		})
 	}
-	var result table.Erasure
+	var result Result
 	for _, server := range servers {
 		erasure, err := server.EraseScores(ctx, filter, trimmed)
 		result.Add(erasure)
@@ -39,22 +41,23 @@ func Erase(
 	return result, nil
 }
 
-// ErrNoScores means that no server of a table has ever had a score.
-var ErrNoScores = errors.New("the table has no scores")
+// errNoScores means that no server of a table has ever had a score.
+var errNoScores = errors.New("the table has no scores")
 
-// Count returns how many current scores the exchanges that match a filter have, and how many scores have its text.
-func Count(
-	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
+// countScores returns how many current scores the exchanges that match a filter have, and how many scores have its
+// text.
+func countScores(
+	ctx context.Context, exchanges table.Querier, servers []ScoreEraser, filter table.Filter,
 ) (attached, withText int, err error) {
 	found := make(map[table.Digest]bool)
-	for row, err := range table.SkipUnreadable(FindByText(ctx, exchanges, servers, filter), nil) {
-		if errors.Is(err, ErrNoScores) {
+	for row, err := range table.SkipUnreadable(findScoresByText(ctx, exchanges, servers, filter), nil) {
+		if errors.Is(err, errNoScores) {
 			return 0, 0, nil
 		}
 		if err != nil {
 			return 0, 0, err
 		}
-		score, _ := ParseRow(row)
+		score, _ := scoring.ParseRow(row)
 		found[table.NewDigest(row.Namespace, score.Name, score.ID, row.Key().String())] = true
 	}
 	query := table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true}
@@ -67,10 +70,10 @@ func Count(
 	return attached, len(found), nil
 }
 
-// FindByText returns the scores that have the filter's text, unless their exchanges fail its other conditions. The
-// sequence ends with [ErrNoScores] if that applies.
-func FindByText(
-	ctx context.Context, exchanges table.Querier, servers []table.ScoreEraser, filter table.Filter,
+// findScoresByText returns the scores that have the filter's text, unless their exchanges fail its other conditions.
+// The sequence ends with [errNoScores] if that applies.
+func findScoresByText(
+	ctx context.Context, exchanges table.Querier, servers []ScoreEraser, filter table.Filter,
 ) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		conditions := filter
@@ -87,7 +90,7 @@ func FindByText(
 					withoutScores++
 					break
 				}
-				isMatch := err == nil && (isWaitingRow(row) || matcher.Matches(row))
+				isMatch := err == nil && (scoring.IsWaitingRow(row) || matcher.Matches(row))
 				if err == nil && !isMatch {
 					isMatch, err = hasMatchingExchange(ctx, exchanges, row, matcher)
 				}
@@ -97,13 +100,9 @@ func FindByText(
 			}
 		}
 		if withoutScores == len(servers) {
-			yield(nil, ErrNoScores)
+			yield(nil, errNoScores)
 		}
 	}
-}
-
-func isWaitingRow(row *table.Exchange) bool {
-	return row.Time == 0
 }
 
 func hasMatchingExchange(
@@ -113,7 +112,7 @@ func hasMatchingExchange(
 	filter := row.Key().Filter()
 	maps.Copy(filter.Where, matcher.Filter().Where)
 	for x, err := range exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns}) {
-		if err != nil || x.Key() == row.Key() && hasSameTenant(row, x) && matcher.Matches(x) {
+		if err != nil || x.Key() == row.Key() && scoring.HasSameTenant(row, x) && matcher.Matches(x) {
 			return err == nil, err
 		}
 	}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package cascade finds and erases what goes with the exchanges that an erasure matches:
+// Package erasure defines an erasure ([Request], [Result], [Store]). [Table] erases what goes with its matches:
 //
 //   - their scores;
 //   - the other half of each whose events were not joined;
@@ -12,7 +12,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // Clients choose the IDs of these links, so nothing is erased in another namespace or team. Whatever depends on a row
 // is erased before that row, so that a second run finds all that an interrupted one has left.
-package cascade
+package erasure
 
 import (
 	"context"
@@ -22,14 +22,13 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
-	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // Server is the part that one table server has in [Table.Erase].
 type Server interface {
 	table.Querier
-	table.ScoreEraser
-	table.RowEraser
+	ScoreEraser
+	RowEraser
 	// Completeness is as in [table.Store].
 	Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error)
 }
@@ -49,18 +48,18 @@ type Preview struct {
 	Linked int
 	// Scores counts the current scores of the matching exchanges, and ScoresWithText those that have the filter's text.
 	Scores, ScoresWithText int
-	// Kept is as in [table.Erasure].
-	Kept []table.KeptExchange
+	// Kept is as in [Result].
+	Kept []KeptExchange
 }
 
 // Preview changes nothing. Its memory grows with the number of linked exchanges.
 func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error) {
-	w, err := newWalker(t, table.EraseRequest{Filter: filter})
+	w, err := newWalker(t, Request{Filter: filter})
 	if err != nil {
 		return Preview{}, err
 	}
 	var preview Preview
-	preview.Scores, preview.ScoresWithText, err = scoring.Count(ctx, t.Querier, t.scoreErasers(), filter)
+	preview.Scores, preview.ScoresWithText, err = countScores(ctx, t.Querier, t.scoreErasers(), filter)
 	if err != nil {
 		return Preview{}, err
 	}
@@ -76,13 +75,13 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 // Erase deletes all that goes with the exchanges that match a request, and the scores that have its text. The caller
 // then erases the matches, and must hold the scores of all servers until that has ended. The result counts what is
 // done, also after an error.
-func (t Table) Erase(ctx context.Context, request table.EraseRequest) (table.Erasure, error) {
+func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 	w, err := newWalker(t, request)
 	if err != nil {
-		return table.Erasure{}, err
+		return Result{}, err
 	}
 	if w.result.Unjudged, err = t.findUnjudged(ctx, request, w.matcher); err != nil {
-		return table.Erasure{}, fmt.Errorf("look for requests that have lost their user: %w", err)
+		return Result{}, fmt.Errorf("look for requests that have lost their user: %w", err)
 	}
 	err = w.eraseScoresWithText(ctx)
 	if err == nil {
@@ -100,8 +99,8 @@ func (t Table) Erase(ctx context.Context, request table.EraseRequest) (table.Era
 	return w.result, err
 }
 
-func (t Table) scoreErasers() []table.ScoreEraser {
-	var erasers []table.ScoreEraser
+func (t Table) scoreErasers() []ScoreEraser {
+	var erasers []ScoreEraser
 	for _, server := range t.Servers {
 		erasers = append(erasers, server)
 	}
@@ -109,9 +108,9 @@ func (t Table) scoreErasers() []table.ScoreEraser {
 }
 
 func (w *walker) eraseScoresWithText(ctx context.Context) error {
-	found := scoring.FindByText(ctx, w.Querier, w.scoreErasers(), w.request.Filter)
+	found := findScoresByText(ctx, w.Querier, w.scoreErasers(), w.request.Filter)
 	for batch, err := range batches(table.SkipUnreadable(found, &w.unreadable)) {
-		if errors.Is(err, scoring.ErrNoScores) {
+		if errors.Is(err, errNoScores) {
 			w.hasScores = false
 			return nil
 		}
@@ -129,11 +128,11 @@ func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) err
 	if w.isPreview || !w.hasScores {
 		return nil
 	}
-	erasure, err := scoring.Erase(ctx, w.scoreErasers(), w.request.Filter, targets)
+	erasure, err := eraseScoresOn(ctx, w.scoreErasers(), w.request.Filter, targets)
 	w.result.Add(erasure)
 	w.scoreTargets += len(targets)
 	if w.request.Progress != nil && len(targets) > 0 {
-		w.request.Progress(table.EraseProgress{Stage: table.StageScores, Done: w.scoreTargets})
+		w.request.Progress(Progress{Stage: StageScores, Done: w.scoreTargets})
 	}
 	return err
 }

@@ -1,0 +1,157 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
+)
+
+// maxReasonBytes bounds Request.Reason.
+const maxReasonBytes = 1024
+
+// Request is the argument of [Store.Erase].
+type Request struct {
+	// Filter selects the exchanges. It must have a condition, and one value for each field. It can have a condition
+	// with [table.NotEqual] only in the form of [UnjudgedRows.Conditions].
+	Filter table.Filter
+	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
+	// so it must not contain personal data.
+	Reason string
+	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
+	// heads are listed in Result.Remains.
+	AllServers bool
+	// SkipsCascade declares that the caller has erased what goes with the matching exchanges, on all servers: see
+	// [Table.Erase]. One server alone does not see the links to the heads of the others.
+	SkipsCascade bool
+	// IsCascadeIncomplete declares that the caller's cascade has found something that remains. The list of erasures
+	// then does not call this erasure complete.
+	IsCascadeIncomplete bool
+	// AllowsOpaqueBodies accepts that bodies which cannot be read as text may still contain the filter's text.
+	AllowsOpaqueBodies bool
+	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
+	Progress func(Progress)
+}
+
+// Stage is a part of an erasure.
+type Stage string
+
+// Values of Stage, in their order. An erasure searches again if someone else has changed a file.
+const (
+	// StageJudging looks for rows that have lost their user. It counts exchanges instead of files.
+	StageJudging Stage = "judging"
+	// StageScores erases scores. It counts exchanges instead of files.
+	StageScores Stage = "scores"
+	// StageWaiting lasts until other erasures, retention and merges have made way, and the head is flushed.
+	StageWaiting   Stage = "waiting"
+	StageSearching Stage = "searching"
+	StageRewriting Stage = "rewriting"
+	// StagePurging deletes old versions and snapshots.
+	StagePurging Stage = "purging"
+)
+
+// Progress says how far a running erasure is.
+type Progress struct {
+	Stage Stage `json:"stage"`
+	// Done and Total count the files of the stage. Total is 0 if the stage does not count them.
+	Done  int `json:"done"`
+	Total int `json:"total"`
+}
+
+// brokenCondition matches a word that begins like a condition, such as "user_id=" from an empty variable of a script.
+var brokenCondition = regexp.MustCompile(`^[\w.-]+!?=`)
+
+// ParseFilter is [table.ParseFilter], but the words of the search are one phrase together.
+func ParseFilter(values url.Values, now time.Time) (table.Filter, error) {
+	for _, text := range values[table.SearchParameter] {
+		for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
+			var term string
+			term, rest = search.CutTerm(rest)
+			if term == "OR" || term == "AND" || term == "NOT" {
+				return table.Filter{}, table.Invalidf("refusing to erase by a text with %s, which is no operator here: "+
+					"erase by one text at a time, or put the whole text in double quotes", term)
+			}
+			conditions, _ := table.SplitSearch(term)
+			start := brokenCondition.FindString(term)
+			// In user_id==42, the value would be "=42", which matches nobody.
+			if start != "" && (len(conditions) == 0 || strings.HasPrefix(term, start+"=")) {
+				return table.Filter{}, table.Invalidf("refusing to erase by %.100q: write a condition as name=value, "+
+					"or put a text in double quotes", term)
+			}
+		}
+	}
+	values = table.ExpandSearch(values)
+	for _, words := range values[table.SearchParameter] {
+		values.Add(table.TextParameter, strings.Join(search.Split(words), " "))
+	}
+	values.Del(table.SearchParameter)
+	return table.ParseFilter(values, now)
+}
+
+// Validate checks what [table.Filter.Validate] does not. The error matches [table.ErrInvalid].
+func (r Request) Validate() error {
+	if r.Filter.Search != "" {
+		return table.Invalidf("refusing to erase by words in any order: give one phrase as %s instead of %s",
+			table.TextParameter, table.SearchParameter)
+	}
+	if conditions := r.Filter.TextConditions(); len(conditions) > 0 {
+		return table.Invalidf("refusing to erase by %.100q, because later turns resend a text in their history: "+
+			"erase by the text alone, or by id. To erase by this very text, put it in double quotes", conditions[0])
+	}
+	if slices.ContainsFunc(r.Filter.Conditions(), func(c table.Comparison) bool { return c.Field == table.ToolField }) {
+		return table.Invalidf("refusing to erase by a called tool: list the requests with find, and erase them by id. " +
+			"For an attribute with that name, write metadata.tool")
+	}
+	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
+	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0
+	if !hasField && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
+		return table.Invalidf("refusing to erase every request: give a text, a field or a period")
+	}
+	for _, clause := range r.Filter.Clauses() {
+		if len(clause) > 1 {
+			return table.Invalidf("refusing to erase by several values of %.100s: erase by one at a time", clause[0].Field)
+		}
+	}
+	// An event that waits for the other one has NULL where its exchange will have a value: status!=200 matches each
+	// request in flight. A misspelled value would match everything.
+	if negations := r.Filter.Negations(); len(negations) > 0 && !r.selectsAnonymousRows() {
+		return table.Invalidf("refusing to erase by %.100q, which also matches requests that have no %.100s yet: "+
+			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
+	}
+	// The scores go first, so a repeated erasure would not find their exchanges.
+	if len(r.Filter.ScoreConditions()) > 0 {
+		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
+	}
+	return ValidateReason(r.Reason)
+}
+
+// selectsAnonymousRows reports whether the filter selects one service's rows without a user or a session, and negates
+// nothing but [table.AnyValue]. That is the remedy for [UnjudgedRows].
+func (r Request) selectsAnonymousRows() bool {
+	negations := r.Filter.Negations()
+	negatesValue := slices.ContainsFunc(negations, func(c table.Comparison) bool { return c.Value != table.AnyValue })
+	negatesUser := slices.ContainsFunc(negations, func(c table.Comparison) bool {
+		return c.Field == "user_id" || c.Field == "session_id"
+	})
+	return negatesUser && !negatesValue && r.Filter.Only("service") != ""
+}
+
+// ValidateReason checks the reason for an erasure. The error matches [table.ErrInvalid].
+func ValidateReason(reason string) error {
+	isOneLine := utf8.ValidString(reason) && !strings.ContainsFunc(reason, unicode.IsControl)
+	if !isOneLine || len(reason) > maxReasonBytes {
+		return table.Invalidf("invalid reason: must be one line of at most %d bytes of UTF-8", maxReasonBytes)
+	}
+	return nil
+}

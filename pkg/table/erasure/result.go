@@ -1,0 +1,119 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Result is the result of [Store.Erase].
+type Result struct {
+	// Exchanges is the number of deleted exchanges, and Files the number of their files that were rewritten or deleted.
+	Exchanges int `json:"exchanges"`
+	Files     int `json:"files"`
+	// Scores is the number of deleted scores. Each version counts, and so do those that were waiting.
+	Scores int `json:"scores,omitempty"`
+	// Remains describes the places where copies may still exist, such as locked object versions.
+	Remains []string `json:"remains,omitempty"`
+	// Kept lists the exchanges that are linked to erased ones and were not erased, the oldest first. A repeated erasure
+	// no longer finds them.
+	Kept []KeptExchange `json:"kept,omitempty"`
+	// Unjudged lists the rows that were kept although they may be from the filter's user or session.
+	Unjudged []UnjudgedRows `json:"unjudged,omitempty"`
+	// Unreadable lists the files that could not be checked.
+	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
+	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
+	// rowfilter.Matcher.CountOpaqueBodies. Servers that share a catalog each count the bodies in it.
+	OpaqueBodies int `json:"opaque_bodies,omitempty"`
+	// CoversLateEvents is true if matching events from before the erasure are dropped for rowfilter.TombstoneLifetime.
+	CoversLateEvents bool `json:"covers_late_events,omitempty"`
+	// KnowsAttributes is true if the filter has metadata attributes, and this or earlier erasures have deleted exchanges
+	// by each. Their names are then not misspelled, even if no exchange has them any more.
+	KnowsAttributes bool `json:"knows_attributes,omitempty"`
+}
+
+// IsComplete reports whether every row in the scope of a request was judged, and nothing of a match is known to remain.
+// It decides both the exit status of sidenote erase, and the field complete in the list of erasures.
+func (r *Result) IsComplete(request Request) bool {
+	hasLeftovers := len(r.Remains)+len(r.Kept)+len(r.Unjudged)+len(r.Unreadable) > 0
+	hasOpaqueBodies := r.OpaqueBodies > 0 && !request.AllowsOpaqueBodies
+	return !hasLeftovers && !hasOpaqueBodies && !request.IsCascadeIncomplete
+}
+
+// UnjudgedRows describes rows of one service that name no user, or no session, because something was lost.
+type UnjudgedRows struct {
+	Namespace string         `json:"namespace,omitempty"`
+	Service   string         `json:"service"`
+	Component string         `json:"component,omitempty"`
+	Reason    UnjudgedReason `json:"reason"`
+	// Since is the time of the first such row, and Until is just after the last.
+	Since table.Timestamp `json:"since"`
+	Until table.Timestamp `json:"until"`
+	// Conditions select the rows in that period, such as service=llama and user_id!=(any). They also select the other
+	// anonymous rows in between. Once those rows are erased, the erasure no longer lists them.
+	Conditions []string `json:"conditions"`
+}
+
+// UnjudgedReason says what a row without a user has lost.
+type UnjudgedReason string
+
+// Values of UnjudgedReason.
+const (
+	UnjudgedRequest  UnjudgedReason = "responses without their request"
+	UnjudgedOuterHop UnjudgedReason = "inner hops without their outer hop"
+)
+
+// KeptExchange is an exchange that may have the same content as an erased one.
+type KeptExchange struct {
+	Namespace     string          `json:"namespace,omitempty"`
+	Service       string          `json:"service,omitempty"`
+	Component     string          `json:"component,omitempty"`
+	CorrelationID string          `json:"correlation_id"`
+	Time          table.Timestamp `json:"time"`
+	Reason        KeptReason      `json:"reason"`
+}
+
+// KeptReason says why an erasure did not follow a link.
+type KeptReason string
+
+// Values of KeptReason.
+const (
+	KeptOuterHop  KeptReason = "an outer hop"
+	KeptCandidate KeptReason = "a candidate for a hop"
+	KeptOtherTeam KeptReason = "a hop or a copy in another namespace or team"
+	KeptOtherUser KeptReason = "a hop that names another user"
+	// KeptIndirect is for an exchange that only a kept one leads to, or too many links.
+	KeptIndirect KeptReason = "linked only indirectly"
+)
+
+// Add adds the result of a step that precedes the erasure by the filter. It names each place and file once.
+func (r *Result) Add(part Result) {
+	r.Exchanges += part.Exchanges
+	r.Files += part.Files
+	r.Scores += part.Scores
+	r.OpaqueBodies += part.OpaqueBodies
+	r.Kept = append(r.Kept, part.Kept...)
+	r.Unjudged = append(r.Unjudged, part.Unjudged...)
+	for _, place := range part.Remains {
+		if !slices.Contains(r.Remains, place) {
+			r.Remains = append(r.Remains, place)
+		}
+	}
+	r.AddUnreadable(part.Unreadable...)
+}
+
+// AddUnreadable keeps the list sorted, and names each file once.
+func (r *Result) AddUnreadable(files ...*table.UnreadableError) {
+	byName := func(a, b *table.UnreadableError) int { return strings.Compare(a.File, b.File) }
+	for _, file := range files {
+		if index, isListed := slices.BinarySearchFunc(r.Unreadable, file, byName); !isListed {
+			r.Unreadable = slices.Insert(r.Unreadable, index, file)
+		}
+	}
+}
