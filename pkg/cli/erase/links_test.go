@@ -82,10 +82,6 @@ func TestEraseFollowsLinks(t *testing.T) {
 			mid transformer 200 requestid=q clientrequestid=r
 			model llm 100 requestid=r
 			other llm 100 requestid=s userid=7`, filter: byUser, output: "takes 2 linked", kept: "other", unlisted: "other"},
-		"hop without an outer one, behind KServe's logger": {rows: `
-			gate gateway 300 requestid=q userid=42
-			model llm 100 requestid=q
-			other llm 100 requestid=s`, filter: byUser, output: "without their outer hop", kept: "other"},
 		"all hops match": {rows: `
 			gate gateway 300 requestid=q userid=42
 			model llm 100 requestid=q userid=42`, filter: byUser, output: "Erased 2 requests"},

@@ -231,7 +231,7 @@ func TestEraseReachesHalvesOnOtherServers(t *testing.T) {
 	b.AddEvent(3, "response", chat, "Chipmunk")
 
 	result := cli.Run(t, "erase --yes --where user_id=erika --from "+a.URL+" --from "+b.URL)
-	clitest.CheckResult(t, result, 1, "Erased 3 requests", "responses without their request")
+	clitest.CheckResult(t, result, 1, "Erased 3 requests", `1 request of service "my-model"`)
 	a.AddEvent(2, "response", chat, "Bluebird")
 	checkBytes(t, dirs, "erika Aardvark Bluebird Chipmunk", "Chipmunk")
 }

@@ -40,7 +40,7 @@ paths:
       operationId: eraseExchanges
       summary: Permanently delete the matching exchanges.
       description: >-
-        The filter must have a condition, and none with `!=` except as in the `conditions` of `unjudged`. A record with `progress` is sent every second, and the last
+        The filter must have a condition, and none with `!=`. A record with `progress` is sent every second, and the last
         has `erasure` or `error`. Closing the connection stops the erasure. After an error, the same request finishes
         the work.
       parameters:
@@ -51,6 +51,10 @@ paths:
             Declares that the caller sends this request to all servers that share the catalog. Otherwise their
             unflushed exchanges are listed in `remains`.
           schema: {type: boolean}
+        - name: _allow_anonymous
+          in: query
+          description: The services whose `anonymous` exchanges are accepted, separated by commas, or `all`.
+          schema: {type: string}
         - name: _allow_opaque_bodies
           in: query
           description: Lets the list of erasures call this erasure complete despite `opaque_bodies`.
@@ -616,7 +620,7 @@ components:
           additionalProperties: false
           required: [stage, done, total]
           properties:
-            stage: {enum: [judging, scores, waiting, searching, rewriting, purging]}
+            stage: {enum: [scores, waiting, searching, rewriting, purging]}
             done: {type: integer}
             total: {type: integer}
         erasure: {$ref: '#/components/schemas/Erasure'}
@@ -759,9 +763,6 @@ components:
         silent_agents:
           type: integer
           description: The agents whose events have ended on this day without a final report. Absent if it is 0.
-        erased_on_arrival:
-          type: integer
-          description: The events that were dropped because an earlier erasure covers them. Absent if it is 0.
         conflicts: {type: integer, description: The events that have the sequence number of another event.}
         unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}
         unsplit: {type: boolean, description: Messages of a WebSocket or gRPC stream were not logged one by one.}
@@ -799,20 +800,17 @@ components:
               correlation_id: {type: string}
               time: {type: string, format: date-time}
               reason: {type: string}
-        unjudged:
+        anonymous:
           type: array
-          description: The exchanges that name no user because something was lost, and so may be from the erased user.
+          description: The remaining exchanges without a user, or a session, in the filter's namespace, team and period.
           items:
             type: object
-            required: [service, reason, since, until, conditions]
+            required: [service, exchanges]
             properties:
               namespace: {type: string}
               service: {type: string}
-              component: {type: string}
-              reason: {type: string}
-              since: {type: string, format: date-time}
-              until: {type: string, format: date-time}
-              conditions: {type: array, items: {type: string}, description: The filter that erases them within that period.}
+              exchanges: {type: integer}
+              accepted: {type: boolean}
         covers_late_events:
           type: boolean
           description: Matching events from before the erasure are dropped if they arrive within 14 days.

@@ -248,6 +248,7 @@ func (db *DB) recordErasure(
 	recordErr := db.removals.update(ctx, entry, func() {
 		isComplete := err == nil && result.IsComplete(request)
 		entry.Outcome = &erasureOutcome{Exchanges: result.Exchanges, Scores: result.Scores, IsComplete: isComplete}
+		entry.Outcome.AllowedAnonymous = request.AllowedAnonymous
 	})
 	if err = cmp.Or(err, recordErr); err != nil {
 		return result, fmt.Errorf("erase: %w", err)

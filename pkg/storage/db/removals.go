@@ -36,6 +36,8 @@ type removalEntry struct {
 type erasureOutcome struct {
 	Exchanges int `json:"exchanges"`
 	Scores    int `json:"scores"`
+	// AllowedAnonymous is as in the request of the erasure.
+	AllowedAnonymous []string `json:"allowed_anonymous,omitempty"`
 	// IsComplete is false if the erasure has failed, or has reported data that it could not remove.
 	IsComplete bool `json:"complete"`
 }

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -23,8 +24,8 @@ const maxReasonBytes = 1024
 
 // Request is the argument of [Store.Erase].
 type Request struct {
-	// Filter selects the exchanges. It must have a condition, and one value for each field. It can have a condition
-	// with [table.NotEqual] only in the form of [UnjudgedRows.Conditions].
+	// Filter selects the exchanges. It must have a condition, and one value for each field. It cannot have a condition
+	// with [table.NotEqual].
 	Filter table.Filter
 	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is logged as written,
 	// so it must not contain personal data.
@@ -40,6 +41,9 @@ type Request struct {
 	IsCascadeIncomplete bool
 	// AllowsOpaqueBodies accepts that bodies which cannot be read as text may still contain the filter's text.
 	AllowsOpaqueBodies bool
+	// AllowedAnonymous names the services whose [AnonymousRows] are accepted, or has [AllServices]. The filter must then
+	// select a user or a session.
+	AllowedAnonymous []string
 	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
 	Progress func(Progress)
 }
@@ -49,8 +53,6 @@ type Stage string
 
 // Values of Stage, in their order. An erasure searches again if someone else has changed a file.
 const (
-	// StageJudging looks for rows that have lost their user. It counts exchanges instead of files.
-	StageJudging Stage = "judging"
 	// StageScores erases scores. It counts exchanges instead of files.
 	StageScores Stage = "scores"
 	// StageWaiting lasts until other erasures, retention and merges have made way, and the head is flushed.
@@ -125,7 +127,7 @@ func (r Request) Validate() error {
 	}
 	// An event that waits for the other one has NULL where its exchange will have a value: status!=200 matches each
 	// request in flight. A misspelled value would match everything.
-	if negations := r.Filter.Negations(); len(negations) > 0 && !r.selectsAnonymousRows() {
+	if negations := r.Filter.Negations(); len(negations) > 0 {
 		return table.Invalidf("refusing to erase by %.100q, which also matches requests that have no %.100s yet: "+
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
@@ -133,18 +135,28 @@ func (r Request) Validate() error {
 	if len(r.Filter.ScoreConditions()) > 0 {
 		return table.Invalidf("refusing to erase by a score: list the requests with find, and erase them by id")
 	}
+	if err := r.validateAllowedAnonymous(); err != nil {
+		return err
+	}
 	return ValidateReason(r.Reason)
 }
 
-// selectsAnonymousRows reports whether the filter selects one service's rows without a user or a session, and negates
-// nothing but [table.AnyValue]. That is the remedy for [UnjudgedRows].
-func (r Request) selectsAnonymousRows() bool {
-	negations := r.Filter.Negations()
-	negatesValue := slices.ContainsFunc(negations, func(c table.Comparison) bool { return c.Value != table.AnyValue })
-	negatesUser := slices.ContainsFunc(negations, func(c table.Comparison) bool {
-		return c.Field == "user_id" || c.Field == "session_id"
-	})
-	return negatesUser && !negatesValue && r.Filter.Only("service") != ""
+// validateAllowedAnonymous catches a flag that has taken the next argument for its value. For example,
+// "--allow-anonymous user_id=42 team=risk" would erase the whole team.
+func (r Request) validateAllowedAnonymous() error {
+	if len(r.AllowedAnonymous) == 0 {
+		return nil
+	}
+	for _, service := range r.AllowedAnonymous {
+		if service == "" || strings.HasPrefix(service, "-") || strings.ContainsAny(service, "=<>,") {
+			return table.Invalidf("cannot allow the anonymous requests of %.100q: name a service, or %s", service, AllServices)
+		}
+	}
+	matcher, err := rowfilter.Compile(r.Filter)
+	if err == nil && !matcher.HasIdentity() {
+		return table.Invalidf("cannot allow anonymous requests: only an erasure by user_id or session_id counts them")
+	}
+	return err
 }
 
 // ValidateReason checks the reason for an erasure. The error matches [table.ErrInvalid].

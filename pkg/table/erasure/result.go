@@ -24,8 +24,9 @@ type Result struct {
 	// Kept lists the exchanges that are linked to erased ones and were not erased, the oldest first. A repeated erasure
 	// no longer finds them.
 	Kept []KeptExchange `json:"kept,omitempty"`
-	// Unjudged lists the rows that were kept although they may be from the filter's user or session.
-	Unjudged []UnjudgedRows `json:"unjudged,omitempty"`
+	// Anonymous counts the remaining rows that name nobody, in the namespace, team and period of an erasure by user or
+	// session. It is sorted by namespace and service.
+	Anonymous []AnonymousRows `json:"anonymous,omitempty"`
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
 	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
@@ -38,36 +39,18 @@ type Result struct {
 	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
 
-// IsComplete reports whether every row in the scope of a request was judged, and nothing of a match is known to remain.
+// IsComplete reports whether nothing of a match is known to remain, and the request accepts what could not be checked.
 // It decides both the exit status of sidenote erase, and the field complete in the list of erasures.
 func (r *Result) IsComplete(request Request) bool {
-	hasLeftovers := len(r.Remains)+len(r.Kept)+len(r.Unjudged)+len(r.Unreadable) > 0
+	hasLeftovers := len(r.Remains)+len(r.Kept)+len(r.Unreadable) > 0
 	hasOpaqueBodies := r.OpaqueBodies > 0 && !request.AllowsOpaqueBodies
-	return !hasLeftovers && !hasOpaqueBodies && !request.IsCascadeIncomplete
+	return !hasLeftovers && !hasOpaqueBodies && r.AcceptsAnonymous() && !request.IsCascadeIncomplete
 }
 
-// UnjudgedRows describes rows of one service that name no user, or no session, because something was lost.
-type UnjudgedRows struct {
-	Namespace string         `json:"namespace,omitempty"`
-	Service   string         `json:"service"`
-	Component string         `json:"component,omitempty"`
-	Reason    UnjudgedReason `json:"reason"`
-	// Since is the time of the first such row, and Until is just after the last.
-	Since table.Timestamp `json:"since"`
-	Until table.Timestamp `json:"until"`
-	// Conditions select the rows in that period, such as service=llama and user_id!=(any). They also select the other
-	// anonymous rows in between. Once those rows are erased, the erasure no longer lists them.
-	Conditions []string `json:"conditions"`
+// AcceptsAnonymous reports whether all anonymous rows, if any, are accepted.
+func (r *Result) AcceptsAnonymous() bool {
+	return !slices.ContainsFunc(r.Anonymous, func(rows AnonymousRows) bool { return !rows.IsAccepted })
 }
-
-// UnjudgedReason says what a row without a user has lost.
-type UnjudgedReason string
-
-// Values of UnjudgedReason.
-const (
-	UnjudgedRequest  UnjudgedReason = "responses without their request"
-	UnjudgedOuterHop UnjudgedReason = "inner hops without their outer hop"
-)
 
 // KeptExchange is an exchange that may have the same content as an erased one.
 type KeptExchange struct {
@@ -99,7 +82,7 @@ func (r *Result) Add(part Result) {
 	r.Scores += part.Scores
 	r.OpaqueBodies += part.OpaqueBodies
 	r.Kept = append(r.Kept, part.Kept...)
-	r.Unjudged = append(r.Unjudged, part.Unjudged...)
+	r.Anonymous = append(r.Anonymous, part.Anonymous...)
 	for _, place := range part.Remains {
 		if !slices.Contains(r.Remains, place) {
 			r.Remains = append(r.Remains, place)

@@ -18,7 +18,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
@@ -29,8 +28,6 @@ type Server interface {
 	table.Querier
 	ScoreEraser
 	RowEraser
-	// Completeness is as in [table.Store].
-	Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error)
 }
 
 // Table is all servers of an inference table.
@@ -80,9 +77,6 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if w.result.Unjudged, err = t.findUnjudged(ctx, request, w.matcher); err != nil {
-		return Result{}, fmt.Errorf("look for requests that have lost their user: %w", err)
-	}
 	err = w.eraseScoresWithText(ctx)
 	if err == nil {
 		err = w.walk(ctx)
@@ -90,6 +84,9 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 	if err == nil {
 		// Without targets, this finishes what an earlier erasure has left, whose exchanges may be gone.
 		err = w.eraseScores(ctx, nil)
+	}
+	if err == nil {
+		w.result.Anonymous, err = w.countAnonymous(ctx)
 	}
 	w.result.AddUnreadable(w.unreadable...)
 	w.result.Kept = w.listKept()

@@ -173,7 +173,7 @@ func (c *chain) checkRequestFromStartToErasure(t *testing.T) {
 	}
 	c.dev = startProcess(t, c.sidenoteBinary, "dev", "--save", c.tableDir)
 	c.uiURL = c.dev.waitForOutput(t, `Web UI: (\S+)`)
-	t.Logf("%s", c.run(t, "erase", "--where", "user_id=42", "--yes"))
+	t.Logf("%s", c.run(t, "erase", "--where", "user_id=42", "--yes", "--allow-anonymous=all"))
 	if files := filesWithText(t, c.tableDir, erasedWord); len(files) > 0 {
 		t.Errorf("%q still have the text", files)
 	}

@@ -73,7 +73,7 @@ func TestChatWithPhoto(t *testing.T) {
 				t.Fatal("no file has the text before the erasure")
 			}
 			dev = startDev(t, sidenoteBinary, model.URL, "--save", tableDir)
-			run(sidenoteBinary, "erase", "user_id=user-41", "--yes", "--from", dev.uiURL)
+			run(sidenoteBinary, "erase", "user_id=user-41", "--yes", "--allow-anonymous=all", "--from", dev.uiURL)
 			if files := filesWithText(t, tableDir, "kettle"); len(files) > 0 {
 				t.Errorf("%q still have the text", files)
 			}

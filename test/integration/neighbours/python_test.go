@@ -219,7 +219,7 @@ func recordTwoHops(t *testing.T, r *pythonReader, sidenote string) {
 		}
 	}
 	r.dev.waitForRows(t, sent, "--where", "service=gateway")
-	r.sidenote(t, 0, "erase", "--where", "user_id=42", "--yes")
+	r.sidenote(t, 0, "erase", "--where", "user_id=42", "--yes", "--allow-anonymous=all")
 	dev.stop()
 }
 

@@ -147,7 +147,11 @@ func (t *bucketTurn) measureDirectory(ctx context.Context) error {
 }
 
 func (t *bucketTurn) measureErase(ctx context.Context) error {
-	erase := t.command("a person", "", "erase", personCondition(t.month, t.corpus), "--yes")
+	args, err := eraseArgs(ctx, t.serverPath, personCondition(t.month, t.corpus))
+	if err != nil {
+		return err
+	}
+	erase := t.command("a person", "", args...)
 	count := step{"count afterwards", func(ctx context.Context, s *server) (string, error) {
 		answer, err := get(ctx, s.uiURL+"/api/v1/count")
 		if err != nil {

@@ -194,14 +194,28 @@ func (b *bench) erase(ctx context.Context, days, wantRows int, condition string)
 		}
 	}
 
+	args, err := eraseArgs(ctx, b.program("sidenote"), condition)
+	if err != nil {
+		return 0, err
+	}
 	before := countRows(dir)
 	var commandCPU time.Duration
 	used, err := b.measureQuery(ctx, dir, func(s *server) (err error) {
-		_, commandCPU, err = execute(ctx, b.program("sidenote"), "erase", condition, "--yes", "--from", s.uiURL)
+		_, commandCPU, err = execute(ctx, b.program("sidenote"), append(args, "--from", s.uiURL)...)
 		return err
 	})
 	if erased := before - countRows(dir); err == nil && erased != int64(wantRows) {
 		return 0, fmt.Errorf("sidenote erase %s deleted %d rows, want %d", condition, erased, wantRows)
 	}
 	return (used.cpu + commandCPU).Seconds(), err
+}
+
+// eraseArgs returns the arguments of an erasure that exits with 0. An older build lacks --allow-anonymous.
+func eraseArgs(ctx context.Context, program, condition string) ([]string, error) {
+	args := []string{"erase", condition, "--yes"}
+	help, _, err := execute(ctx, program, "erase", "--help")
+	if strings.HasPrefix(condition, "user_id=") && strings.Contains(help, "--allow-anonymous") {
+		args = append(args, "--allow-anonymous=all")
+	}
+	return args, err
 }

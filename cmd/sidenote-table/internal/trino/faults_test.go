@@ -211,7 +211,7 @@ func TestReportSurvivesKills(t *testing.T) {
 		t.Fatalf("before the erasure, the person is in %d rows and %d files", rows, len(files))
 	}
 	check(t, waitFor(func() error {
-		_, err := runCommand(t, "erase", "--yes", "--where=user_id="+person,
+		_, err := runCommand(t, "erase", "--yes", "--allow-anonymous=all", "--where=user_id="+person,
 			"--from="+servers[0].uiURL, "--from="+servers[1].uiURL)
 		// An upload that a merge has not committed, as after a kill, is left alone for that long.
 		if err != nil && !strings.Contains(err.Error(), "erase again in ten minutes") {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package erase
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -128,14 +130,19 @@ func followCommands(t *testing.T, result clitest.Result) {
 	}
 }
 
-// TestModel loses random events of two hops. No erasure may exit with 0 while a row of its user remains.
+// TestModel loses random events of two hops. No erasure may exit with 0 while a row of its user remains, and
+// neither the erasure nor a command that it prints may delete a row of another user.
 func TestModel(t *testing.T) {
 	tests := map[string]struct {
 		gatewayLoss, modelLoss float64
 		sampledRate            int
+		// isForwarded means that every request names its user, so that only a loss leaves an anonymous row.
+		isForwarded bool
 		// step separates the requests. The last one is a minute old, so the gaps of a short step are still in flight.
 		step time.Duration
 	}{
+		"forwarded":          {isForwarded: true, sampledRate: 1, step: time.Hour},
+		"forwarded and lost": {isForwarded: true, gatewayLoss: 0.05, modelLoss: 0.05, sampledRate: 1, step: time.Hour},
 		"complete":           {sampledRate: 1, step: 2 * time.Hour},
 		"lost by the model":  {modelLoss: 0.2, sampledRate: 1, step: 2 * time.Hour},
 		"rare losses":        {gatewayLoss: 0.03, modelLoss: 0.03, sampledRate: 1, step: 2 * time.Hour},
@@ -161,35 +168,46 @@ func TestModel(t *testing.T) {
 				for i := range requests {
 					at := time.Now().Add(-time.Minute - time.Duration(requests-1-i)*test.step)
 					id, user := fmt.Sprint("q", i), []string{"ada", "bob", "eve", ""}[random.IntN(4)]
+					var forwarded string
+					if test.isForwarded {
+						user = cmp.Or(user, "joe")
+						forwarded = user
+					}
 					if random.IntN(test.sampledRate) == 0 {
 						s.gateway.chat(id, at, 300*time.Millisecond, user, "secret of "+user, test.sampledRate)
 					}
 					if random.IntN(test.sampledRate) == 0 {
-						s.model.chat(id, at.Add(50*time.Millisecond), 100*time.Millisecond, "", "secret of "+user, test.sampledRate)
+						s.model.chat(id, at.Add(50*time.Millisecond), 100*time.Millisecond,
+							forwarded, "secret of "+user, test.sampledRate)
 					}
-					s.fraud.chat(fmt.Sprint("f", i), at, time.Millisecond, "", "features", 1)
+					if !test.isForwarded {
+						s.fraud.chat(fmt.Sprint("f", i), at, time.Millisecond, "", "features", 1)
+					}
 				}
 				secrets, unrelated := table.Filter{Text: "secret of ada"}, table.Filter{}.With("service", "fraud")
-				unrelatedRows := s.count(unrelated)
+				countOthers := func() int {
+					return s.count(unrelated) + s.count(table.Filter{Text: "secret of"}) - s.count(secrets)
+				}
+				otherRows := countOthers()
 
 				first := s.run("erase user_id=ada --reason first --yes")
 				remains := s.count(secrets)
 				erasuresWithRemains += min(remains, 1)
-				isGatewayComplete := test.gatewayLoss == 0 && test.sampledRate == 1
-				if first.Status() == 0 && remains > 0 || first.Status() != 0 && isGatewayComplete || first.Status() > 1 {
+				namesAllUsers := test.isForwarded && test.modelLoss == 0
+				if first.Status() == 0 && remains > 0 || namesAllUsers && first.Status() != 0 || first.Status() > 1 {
 					t.Fatalf("seed %d: %d rows of the user remain after:\n%s", seed, remains, first)
 				}
 				if got := s.isListedAsComplete("first"); got != (first.Status() == 0) {
 					t.Fatalf("seed %d: the list of erasures has complete=%t after:\n%s", seed, got, first)
 				}
 
-				followCommands(t, first)
 				second := s.run("erase user_id=ada --yes")
-				if remains := s.count(secrets); second.Status() != 0 || remains > 0 {
-					t.Fatalf("seed %d: %d rows remain after following\n%s\nand after\n%s", seed, remains, first, second)
+				if !slices.Equal(anonymousCounts(first), anonymousCounts(second)) {
+					t.Fatalf("seed %d: the counts differ between\n%s\nand\n%s", seed, first, second)
 				}
-				if got := s.count(unrelated); got != unrelatedRows {
-					t.Fatalf("seed %d: %d of %d unrelated rows remain after following\n%s", seed, got, unrelatedRows, first)
+				followCommands(t, first)
+				if got := countOthers(); got != otherRows {
+					t.Fatalf("seed %d: %d of %d rows of others remain after following\n%s", seed, got, otherRows, first)
 				}
 			}
 			if losesGatewayRows := test.gatewayLoss > 0.1 || test.sampledRate > 1; losesGatewayRows && erasuresWithRemains == 0 {
@@ -199,20 +217,24 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// isListedAsComplete reports whether the journal calls any erasure with a reason complete.
-func (s *shop) isListedAsComplete(reason string) bool {
+// isListedAsComplete reports whether the journal calls any erasure complete that has a reason, and has accepted
+// exactly some services.
+func (s *shop) isListedAsComplete(reason string, accepted ...string) bool {
 	names, _ := filepath.Glob(filepath.Join(s.bucketDir, "_journal/removals/*/*.json"))
 	for _, name := range names {
 		var entries []struct {
 			Reason  string
-			Outcome struct{ Complete bool }
+			Outcome struct {
+				Complete bool
+				Accepted []string `json:"allowed_anonymous"`
+			}
 		}
 		content, err := os.ReadFile(name)
 		if err != nil || json.Unmarshal(content, &entries) != nil {
 			s.t.Fatalf("cannot read %s: %v", name, err)
 		}
 		for _, entry := range entries {
-			if entry.Reason == reason && entry.Outcome.Complete {
+			if entry.Reason == reason && entry.Outcome.Complete && slices.Equal(entry.Outcome.Accepted, accepted) {
 				return true
 			}
 		}
@@ -220,91 +242,51 @@ func (s *shop) isListedAsComplete(reason string) bool {
 	return false
 }
 
-func TestRemedyTakesOnlyThePeriodOfTheLoss(t *testing.T) {
-	s := newShop(t, 1)
-	noon := time.Now().UTC().Truncate(24 * time.Hour).Add(-36 * time.Hour)
-	for i := range 10 {
-		at := noon.Add(time.Duration(i) * time.Minute)
-		s.gateway.isLost = func() bool { return i == 4 }
-		s.gateway.chat(fmt.Sprint("q", i), at, time.Second, fmt.Sprint("user", i), "question", 1)
-		s.model.chat(fmt.Sprint("q", i), at, time.Millisecond, "", "question", 1)
-	}
-	// A client calls the model directly, on a day on which the gateway has lost nothing.
-	nextNoon := noon.Add(24 * time.Hour)
-	s.model.chat("direct", nextNoon, time.Millisecond, "", "question", 1)
-	s.gateway.send("report", "", nextNoon.Add(time.Hour), `{"final":true}`, nil)
+func anonymousCounts(result clitest.Result) []string {
+	return regexp.MustCompile(`\d+ requests? of service .*`).FindAllString(result.String(), -1)
+}
 
-	clitest.CheckResult(t, s.run("erase user_id=user4 namespace=bank --yes"), 0)
-	clitest.CheckResult(t, s.run("erase user_id=user4 --yes --since "+nextNoon.Format(time.RFC3339)), 0)
-	result := s.run("erase user_id=user4 --yes")
-	clitest.CheckResult(t, result, 1, `inner hops without their outer hop in "llm", from `+noon.Format(time.DateOnly)+" 12:04:00")
-	followCommands(t, result)
-	clitest.CheckResult(t, s.run("erase user_id=user4 --yes"), 0)
-	if got := s.count(table.Filter{}.With("service", "llm")); got != 10 {
-		t.Errorf("got %d of the model's 11 rows, want all but one", got)
+func TestEraseCountsAnonymousRows(t *testing.T) {
+	for _, servers := range []int{1, 2} {
+		s := newShop(t, servers)
+		at := time.Now().Add(-2 * time.Hour)
+		s.gateway.chat("linked", at, time.Second, "ada", "question", 1)
+		s.gateway.chat("other", at, time.Second, "bob", "question", 1)
+		for _, id := range []string{"linked", "other", "direct"} {
+			s.model.chat(id, at, time.Millisecond, "", "question", 1)
+		}
+		s.fraud.chat("payment", at, time.Millisecond, "", "features", 1)
+
+		const model = `2 requests of service "llm" in namespace "shop"`
+		for _, step := range []struct {
+			args   string
+			status int
+			output string
+		}{
+			{"user_id=ada", 1, model},
+			{"user_id=ada service=gateway", 1, model},
+			{"session_id=s", 1, `1 request of service "gateway"`},
+			{"user_id=ada namespace=bank", 0, "Erased 0"},
+			{"user_id=ada --since 1h", 0, "Erased 0"},
+			{"user_id=ada --until 3h", 0, "Erased 0"},
+			{"user_id=ada --allow-anonymous llm", 1, model + " (accepted)"},
+			{"user_id=ada --allow-anonymous llm,fraud --reason both", 0, model},
+			{"user_id=ada --allow-anonymous all", 0, model},
+			{"--allow-anonymous user_id=ada namespace=shop", 2, "name a service"},
+			{"--allow-anonymous Erika namespace=shop", 2, "only an erasure by user_id"},
+		} {
+			clitest.CheckResult(t, s.run("erase --yes "+step.args), step.status, step.output)
+		}
+		checkRows(t, "fraud-payment gateway-other llm-direct llm-other", s.servers...)
+		if !s.isListedAsComplete("both", "llm", "fraud") {
+			t.Error("the list of erasures lacks the accepted services")
+		}
 	}
 }
 
-// The first erasure drops the gateway's late events, which closes their gap. The second must still see the model's row.
-func TestLateOuterHopLeavesItsInnerHopUnjudged(t *testing.T) {
+func TestEraseRefusesNegations(t *testing.T) {
 	s := newShop(t, 1)
-	at := time.Now().Add(-time.Minute)
-	s.model.chat("late", at, time.Millisecond, "", "secret of ada", 1)
-	s.model.chat("other", at.Add(time.Millisecond), time.Millisecond, "", "secret of bob", 1)
-	s.gateway.sequence = 2
-	s.gateway.chat("other", at, time.Second, "bob", "secret of bob", 1)
-	s.gateway.send("report", "", at.Add(5*time.Second), `{"final":true}`, nil)
-	clitest.CheckResult(t, s.run("erase user_id=ada --yes"), 1, "erase again later")
-
-	s.gateway.sequence = 0
-	s.gateway.chat("late", at, time.Second, "ada", "secret of ada", 1)
-	result := s.run("erase user_id=ada --yes")
-	clitest.CheckResult(t, result, 1, "without their outer hop")
-	followCommands(t, result)
-	if got := s.count(table.Filter{Text: "secret"}); got != 2 {
-		t.Errorf("got %d rows, want only both of bob's", got)
-	}
-}
-
-func TestLossesThatTheGatewaysVerdictForTheDayHides(t *testing.T) {
-	midnight := time.Now().UTC().Truncate(24 * time.Hour).Add(-48 * time.Hour)
-	// Each history has one complete request on the day before, and leaves a row of ada at the given time in the model.
-	tests := map[string]struct {
-		history func(s *shop, at time.Time)
-		flags   string
-	}{
-		"a gateway that was killed before midnight": {history: func(s *shop, at time.Time) {
-			successor := *s.gateway
-			successor.agent, successor.sequence = "successor", 0
-			successor.send("report", "", at.Add(time.Hour), `{"final":true}`, nil)
-		}},
-		"a gateway that went silent before the period": {
-			history: func(*shop, time.Time) {},
-			flags:   " --since " + midnight.Format(time.RFC3339),
-		},
-		"a sampled day with only failures": {history: func(s *shop, at time.Time) {
-			s.gateway.chat("sampled", midnight.Add(-time.Minute), time.Second, "bob", "question", 100)
-			s.gateway.send("failure", "failed", at.Add(time.Minute), `{}`, map[string]string{"userid": "bob"})
-			s.gateway.send("report", "", at.Add(time.Hour), `{"final":true}`, nil)
-		}},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			s := newShop(t, 1)
-			before, at := midnight.Add(-time.Hour), midnight.Add(10*time.Minute)
-			s.gateway.chat("whole", before, time.Second, "bob", "question", 1)
-			s.model.chat("whole", before, time.Millisecond, "", "question", 1)
-			s.model.chat("lost", at, time.Millisecond, "", "secret of ada", 1)
-			s.model.send("report", "", at.Add(time.Hour), `{"final":true}`, nil)
-			test.history(s, at)
-			clitest.CheckResult(t, s.run("erase user_id=ada --yes"+test.flags), 1, "without their outer hop")
-		})
-	}
-}
-
-func TestEraseRefusesOtherNegations(t *testing.T) {
-	s := newShop(t, 1)
-	for _, filter := range []string{"user_id!=(any)", "service=llm user_id!=42", "service=llm status!=(any)"} {
+	for _, filter := range []string{"service=llm user_id!=(any)", "service=llm user_id!=42", "service=llm status!=(any)"} {
 		clitest.CheckResult(t, s.run("erase --yes "+filter), 2, "refusing to erase by")
 	}
 }

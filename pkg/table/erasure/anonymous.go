@@ -1,0 +1,56 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// AllServices stands for every service in Request.AllowedAnonymous.
+const AllServices = "all"
+
+// AnonymousRows counts the rows of one service that name no user, or no session after an erasure by session.
+type AnonymousRows struct {
+	Namespace string `json:"namespace,omitempty"`
+	Service   string `json:"service"`
+	Exchanges int    `json:"exchanges"`
+	// IsAccepted is true if Request.AllowedAnonymous covers the service.
+	IsAccepted bool `json:"accepted,omitempty"`
+}
+
+// countAnonymous must follow the erasure of the linked rows, so that a second run gives the same counts. It ignores
+// conditions such as service=gateway, because any service can have a copy of a prompt.
+func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
+	identity := w.matcher.IdentityColumn()
+	if identity == nil {
+		return nil, nil
+	}
+	filter := w.team.Without(identity.Name, table.AnyValue)
+	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
+	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
+	query := table.AggregateQuery{Filter: filter, GroupBy: []string{"namespace", "service"}, Limit: table.MaxGroups}
+	found, err := w.Querier.Aggregate(ctx, query)
+	if err != nil {
+		return nil, fmt.Errorf("count the requests without %s: %w", identity.Name, err)
+	}
+	w.result.AddUnreadable(found.Unreadable...)
+	acceptsAll := slices.Contains(w.request.AllowedAnonymous, AllServices)
+	if len(found.Others) > 0 && !acceptsAll {
+		w.result.Remains = append(w.result.Remains, "the anonymous requests of more services than can be listed")
+	}
+
+	var counts []AnonymousRows
+	for _, group := range found.Groups {
+		rows := AnonymousRows{Namespace: group.Values[0], Service: group.Values[1], Exchanges: group.Exchanges}
+		rows.IsAccepted = acceptsAll || slices.Contains(w.request.AllowedAnonymous, rows.Service)
+		counts = append(counts, rows)
+	}
+	return counts, nil
+}
