@@ -23,7 +23,8 @@ import (
 )
 
 // addLinked stores one exchange per line: ID SERVICE DURATION_MS ATTRIBUTE=VALUE... All begin at the same time, and the
-// response has the ID as its text. The servers take turns. only=KIND omits the other event.
+// response has the ID as its text. The servers take turns. only=KIND omits the other event. response=ID makes it a
+// request of the Responses API.
 func addLinked(t *testing.T, lines string, servers ...*clitest.Table) {
 	t.Helper()
 	start := time.Now().Add(-time.Minute)
@@ -48,6 +49,13 @@ func addLinked(t *testing.T, lines string, servers ...*clitest.Table) {
 			}
 			event.SetDataContentType("application/json")
 			event.DataEncoded = fmt.Appendf(nil, `{"text":"%s of %s"}`, kind, fields[0])
+			if id, isSet := event.Extensions()["response"]; isSet {
+				event.SetSubject("/v1/responses")
+				event.DataEncoded = fmt.Appendf(nil, `{"id":%q,"object":"response","status":"completed","output":[]}`, id)
+				if strings.Contains(line, "httpmethod=GET") {
+					event.SetSubject(fmt.Sprint("/v1/responses/", id))
+				}
+			}
 			if err := servers[i%len(servers)].Handler.Ingest(t.Context(), &event); err != nil {
 				t.Fatal(err)
 			}
@@ -130,6 +138,18 @@ func TestEraseFollowsLinks(t *testing.T) {
 		"copy in another team": {rows: `
 			chat llm 100 userid=42
 			copy llm 100 derivedfrom=chat namespace=bank`, filter: byUser, output: "another namespace", kept: "copy"},
+		"fetched response": {rows: `
+			post llm 100 response=resp_0123456789abcdef userid=42
+			get llm 100 response=resp_0123456789abcdef httpmethod=GET`, filter: byUser, output: "takes 1 linked"},
+		"fetches of others": {rows: `
+			post llm 100 response=resp_0123456789abcdef userid=42
+			get llm 100 response=resp_0123456789abcdef httpmethod=GET
+			a llm 100 response=resp_0123456789abcdef httpmethod=GET userid=7
+			b llm 100 response=resp_0123456789abcdef httpmethod=GET namespace=bank
+			c other 100 response=resp_0123456789abcdef httpmethod=GET`, filter: "id=post", kept: "a b c", unlisted: "a b c"},
+		"fetch by a short response ID": {rows: `
+			post llm 100 response=resp_1
+			get llm 100 response=resp_1 httpmethod=GET`, filter: "id=post", kept: "get", unlisted: "get"},
 		"circle": {rows: `
 			chat llm 100 userid=42 derivedfrom=copy
 			copy llm 100 derivedfrom=chat`, filter: byUser, output: "Erased 2 requests"},

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 //   - their scores;
 //   - the other half of each whose events were not joined;
 //   - the exchanges that are derived from them;
+//   - the GETs of their responses;
 //   - the inner hops of derived exchanges, and of all matches of an erasure by user or session.
 //
 // Clients choose the IDs of these links, so nothing is erased in another namespace or team. Whatever depends on a row

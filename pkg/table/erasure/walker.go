@@ -113,6 +113,12 @@ func (w *walker) follow(ctx context.Context, rows []*table.Exchange, depth int) 
 			return err
 		}
 	}
+	err = inBatches(slices.Concat(rows, others), func(batch []*table.Exchange) error {
+		return w.followFetches(ctx, batch, depth)
+	})
+	if err != nil {
+		return err
+	}
 	if isPostponed := depth == 0 && w.isLarge; !isPostponed {
 		if err := w.followDerived(ctx, rows, depth); err != nil {
 			return err

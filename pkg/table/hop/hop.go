@@ -20,8 +20,8 @@ import (
 const MaxSkew = time.Second
 
 const (
-	// minUniqueIDBytes is the length from which a response ID is taken as unique. Ollama's chatcmpl-417 is shorter.
-	minUniqueIDBytes = 16
+	// MinUniqueIDBytes is the length from which a response ID is taken as unique. Ollama's chatcmpl-417 is shorter.
+	MinUniqueIDBytes = 16
 	// maxDelay is how long after a row that was cut short its inner hop can begin, as after a queue or a cold start. It
 	// is Knative's default for max-revision-timeout-seconds.
 	maxDelay = 10 * time.Minute
@@ -142,7 +142,7 @@ func Fit(a, b *table.Exchange) bool {
 func isSameResponse(a, b *table.Exchange) bool {
 	isEqual := func(m, n *int64) bool { return m == n || m != nil && n != nil && *m == *n }
 	hasSameTokens := isEqual(a.InputTokens, b.InputTokens) && isEqual(a.OutputTokens, b.OutputTokens)
-	isTrusted := len(a.ResponseID) >= minUniqueIDBytes || a.HasTokenCounts() && hasSameTokens
+	isTrusted := len(a.ResponseID) >= MinUniqueIDBytes || a.HasTokenCounts() && hasSameTokens
 	return a.ResponseID != "" && a.ResponseID == b.ResponseID && isTrusted
 }
 

@@ -1,0 +1,48 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erasure
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/hop"
+)
+
+// followFetches erases the GETs of the responses that rows have created. For a request in the background, only such a
+// GET has the answer, and a GET has no body that could name the user.
+func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, depth int) error {
+	creators := make(map[string][]*table.Exchange)
+	earliest := table.MaxTimestamp
+	for _, x := range rows {
+		// A request with the ID in its path reads or cancels a response, which can be another person's.
+		isCreator := len(x.ResponseID) >= hop.MinUniqueIDBytes && !strings.Contains(x.Path, x.ResponseID)
+		// An erasure of a month of chats must not search the later files for each batch.
+		isWorthSearch := w.matcher.HasIdentity() || strings.HasSuffix(x.Path, "/responses")
+		if isCreator && isWorthSearch && x.Method != "GET" {
+			creators[x.ResponseID] = append(creators[x.ResponseID], x)
+			earliest = min(earliest, x.Time)
+		}
+	}
+	if len(creators) == 0 {
+		return nil
+	}
+
+	filter := w.team.With("method", "GET")
+	filter.IDs, filter.Since = slices.Sorted(maps.Keys(creators)), earliest.Time().Add(-clockMargin)
+	return w.readBatches(ctx, filter, &w.unreadable, func(fetches []*table.Exchange) error {
+		fetches = slices.DeleteFunc(fetches, func(x *table.Exchange) bool {
+			return !slices.ContainsFunc(creators[x.ResponseID], func(creator *table.Exchange) bool {
+				isSameService := x.Service == creator.Service && x.Tenant(w.TeamBy) == creator.Tenant(w.TeamBy)
+				return isSameService && !namesOtherUser(x, creator)
+			})
+		})
+		return w.take(ctx, fetches, depth+1)
+	})
+}
