@@ -290,3 +290,28 @@ func TestEraseRefusesNegations(t *testing.T) {
 		clitest.CheckResult(t, s.run("erase --yes "+filter), 2, "refusing to erase by")
 	}
 }
+
+func TestEraseByTextNamesTheOtherTurns(t *testing.T) {
+	for _, servers := range []int{1, 2} {
+		s := newShop(t, servers)
+		at := time.Now().Add(-time.Minute)
+		s.model.chat("stranger", at, time.Millisecond, "", "Hello", 1)
+		const answer = `{"role":"assistant","content":"Go on"}`
+		var history string
+		for i, text := range []string{"I was charged twice", "I live in Elm Lane", "I am Erika"} {
+			at = at.Add(time.Second)
+			history += fmt.Sprintf(`{"role":"user","content":%q}`, text)
+			s.model.send("request", fmt.Sprint(i), at, `{"model":"m","messages":[`+history+`]}`, nil)
+			s.model.send("response", fmt.Sprint(i), at, `{"choices":[{"message":`+answer+`}]}`, nil)
+			history += "," + answer + ","
+		}
+		clitest.CheckResult(t, s.run("erase Erika"), 2, "keeps 2 other turns", "nothing was erased")
+
+		command := regexp.MustCompile(`find --from .*`).FindString(s.run("erase Erika --yes").String())
+		found := cli.Run(t, strings.ReplaceAll(command, "'", ""))
+		clitest.CheckResult(t, found, 0, "charged twice", "Elm Lane")
+		if strings.Contains(found.String(), "Hello") {
+			t.Errorf("%s shows another conversation:\n%s", command, found)
+		}
+	}
+}

@@ -47,10 +47,11 @@ type Preview struct {
 	// Scores counts the current scores of the matching exchanges, and ScoresWithText those that have the filter's text.
 	Scores, ScoresWithText int
 	// Kept is as in [Result].
-	Kept []KeptExchange
+	Kept       []KeptExchange
+	OtherTurns OtherTurns
 }
 
-// Preview changes nothing. Its memory grows with the number of linked exchanges.
+// Preview changes nothing. Its memory grows with the number of linked exchanges and of matched conversations.
 func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error) {
 	w, err := newWalker(t, Request{Filter: filter})
 	if err != nil {
@@ -67,7 +68,8 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 		return Preview{}, err
 	}
 	preview.Linked, preview.Kept = len(w.previewed), w.listKept()
-	return preview, nil
+	preview.OtherTurns, err = w.findOtherTurns(ctx)
+	return preview, err
 }
 
 // Erase deletes all that goes with the exchanges that match a request, and the scores that have its text. The caller

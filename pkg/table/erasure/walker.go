@@ -46,7 +46,9 @@ type walker struct {
 	// A preview changes nothing, and adds the linked rows to previewed instead.
 	isPreview bool
 	previewed map[hop.Ref]bool
-	hasScores bool
+	// matchedTurns counts the matches by their conversation ID.
+	matchedTurns map[string]int
+	hasScores    bool
 	// scoreTargets counts the rows whose scores are gone.
 	scoreTargets int
 
@@ -62,14 +64,15 @@ func newWalker(t Table, request Request) (*walker, error) {
 		return nil, err
 	}
 	return &walker{
-		Table:     t,
-		request:   request,
-		matcher:   matcher,
-		team:      table.Filter{}.Within(request.Filter, t.TeamBy),
-		hasScores: true,
-		isOpen:    make(map[hop.Ref]bool),
-		previewed: make(map[hop.Ref]bool),
-		kept:      make(map[hop.Ref]KeptExchange),
+		Table:        t,
+		request:      request,
+		matcher:      matcher,
+		team:         table.Filter{}.Within(request.Filter, t.TeamBy),
+		hasScores:    true,
+		isOpen:       make(map[hop.Ref]bool),
+		matchedTurns: make(map[string]int),
+		previewed:    make(map[hop.Ref]bool),
+		kept:         make(map[hop.Ref]KeptExchange),
 	}, nil
 }
 
@@ -79,6 +82,7 @@ func (w *walker) isConfined() bool {
 
 func (w *walker) walk(ctx context.Context) error {
 	err := w.readBatches(ctx, w.request.Filter, &w.unreadable, func(matches []*table.Exchange) error {
+		w.noteTurns(matches)
 		w.isLarge = w.isLarge || isFull(matches)
 		return w.follow(ctx, matches, 0)
 	})
