@@ -292,6 +292,7 @@ func (f *Filter) narrow(since, until time.Time) {
 
 // parsePeriod returns the period that a value of the time stands for, without its end: START/END or "START to END", a
 // whole day for a date, and otherwise one microsecond. As in ISO 8601, an end without a date has the date of the start.
+// An end that is a day includes that day.
 func parsePeriod(text string, now time.Time) (start, end time.Time, err error) {
 	startText, endText, hasEnd := strings.Cut(strings.Replace(text, " to ", "/", 1), "/")
 	if start, err = parseTime(TimeColumn.Name, startText, now); err != nil {
@@ -302,15 +303,23 @@ func parsePeriod(text string, now time.Time) (start, end time.Time, err error) {
 			now = start.In(now.Location())
 		}
 		end, err = parseTime(TimeColumn.Name, endText, now)
+		if isDay(endText, now) {
+			end = end.AddDate(0, 0, 1)
+		}
 		if err == nil && !start.Before(end) {
 			err = Invalidf("invalid value %.100q for time: the start must be before the end", text)
 		}
 		return start, end, err
 	}
-	if _, err := time.Parse(time.DateOnly, resolveDay(text, now)); err == nil {
+	if isDay(text, now) {
 		return start, start.AddDate(0, 0, 1), nil
 	}
 	return start, start.Add(time.Microsecond), nil
+}
+
+func isDay(text string, now time.Time) bool {
+	_, err := time.Parse(time.DateOnly, resolveDay(text, now))
+	return err == nil
 }
 
 // parseTimeRange accepts only RFC 3339, because [Filter.Validate] has neither a clock nor a time zone.

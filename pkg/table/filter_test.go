@@ -141,3 +141,18 @@ func TestMetadataFieldNamesAnyAttribute(t *testing.T) {
 		}
 	}
 }
+
+func TestRangeIncludesItsLastDay(t *testing.T) {
+	now := time.Date(2026, 12, 30, 12, 0, 0, 0, time.UTC)
+	for period, want := range map[string]string{
+		"2026-12-28 to 2026-12-29":       "2026-12-30 00:00:00",
+		"2026-12-28/2026-12-28":          "2026-12-29 00:00:00",
+		"yesterday to today":             "2026-12-31 00:00:00",
+		"2026-12-28 to 2026-12-29 00:00": "2026-12-29 00:00:00",
+	} {
+		filter, err := table.ParseFilter(url.Values{"time": {period}}, now)
+		if got := filter.Until.Format(time.DateTime); err != nil || got != want {
+			t.Errorf("%s: got the end %s and the error %v, want %s", period, got, err, want)
+		}
+	}
+}
