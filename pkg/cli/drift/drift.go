@@ -137,7 +137,7 @@ func (o *driftOptions) run(command *cobra.Command, args []string, backends table
 	}
 
 	ctx := command.Context()
-	if r.source, err = o.from.OpenFor(ctx, backends, command.ErrOrStderr(), r.filter); err != nil {
+	if r.source, err = o.from.OpenFor(ctx, backends, command.ErrOrStderr(), &r.filter); err != nil {
 		return err
 	}
 	defer r.source.Close()

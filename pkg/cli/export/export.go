@@ -168,7 +168,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 	}
 
 	ctx, stderr := command.Context(), command.ErrOrStderr()
-	source, err := o.from.OpenFor(ctx, backends, stderr, filter)
+	source, err := o.from.OpenFor(ctx, backends, stderr, &filter)
 	if err != nil {
 		return err
 	}

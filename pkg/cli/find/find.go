@@ -113,7 +113,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	}
 
 	ctx := command.Context()
-	source, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), filter)
+	source, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), &filter)
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func runReplay(command *cobra.Command, config *replayConfig, backends tableclien
 	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
 
 	ctx := command.Context()
-	source, err := config.from.OpenFor(ctx, backends, command.ErrOrStderr(), config.filter)
+	source, err := config.from.OpenFor(ctx, backends, command.ErrOrStderr(), &config.filter)
 	if err != nil {
 		return err
 	}

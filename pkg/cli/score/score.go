@@ -20,7 +20,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
@@ -116,7 +115,7 @@ func (o *scoreOptions) run(command *cobra.Command, args []string, backends table
 	}
 
 	ctx := command.Context()
-	target, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), table.ScoreFilter(where))
+	target, err := o.from.OpenFor(ctx, backends, command.ErrOrStderr(), new(table.ScoreFilter(where)))
 	if err != nil {
 		return err
 	}
@@ -154,18 +153,15 @@ func parseWhere(conditions []string) (map[string]string, error) {
 // form. It adds the conditions that pick this exchange to where.
 func expandShortID(ctx context.Context, querier table.Querier, scores []table.Score, where map[string]string) error {
 	id := scores[0].Exchange
-	timestamp, isShortID := printer.ShortIDTime(id)
-	if !isShortID {
-		return nil
+	var unreadable table.UnreadableFiles
+	matches, err := table.FindByShortID(ctx, querier, table.Query{Projection: table.WithoutBodies}, id, &unreadable)
+	if err != nil {
+		return err
 	}
-	filter := table.Filter{Since: timestamp.Time(), Until: (timestamp + 1).Time()}
-	for x, err := range querier.Select(ctx, table.Query{Filter: filter, Projection: table.WithoutBodies}) {
-		if err != nil {
-			return fmt.Errorf("look up %s: %w", id, err)
-		}
-		if printer.ShortID(x) != id {
-			continue
-		}
+	if len(unreadable) > 0 {
+		return fmt.Errorf("look up %s: %w", id, unreadable[0])
+	}
+	for _, x := range matches {
 		if isTaken := scores[0].Exchange != id && scores[0].Exchange != x.CorrelationID; isTaken {
 			return fmt.Errorf("several requests have the ID %q: use the correlation ID", id)
 		}

@@ -96,24 +96,16 @@ type exchangeLookup struct {
 
 // find fails unless exactly one exchange has the ID.
 func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, error) {
-	if timestamp, isShortID := printer.ShortIDTime(id); isShortID {
-		filter := table.Filter{Since: timestamp.Time(), Until: (timestamp + 1).Time()}
-		matches, err := l.firstTwo(ctx, table.Query{Filter: filter}, func(x *table.Exchange) bool {
-			return printer.ShortID(x) == id
-		})
-		switch {
-		case err != nil:
-			return nil, err
-		case len(matches) == 1:
-			return matches[0], nil
-		case len(matches) > 1:
-			return nil, fmt.Errorf("several requests have the ID %q: print them with sidenote find --where time=%s -o json",
-				id, timestamp.Time().Format(time.RFC3339Nano))
-		}
+	query := table.Query{Projection: table.AllColumns, WithScores: true}
+	matches, err := table.FindByShortID(ctx, l.source, query, id, &l.unreadable)
+	if len(matches) > 1 {
+		return nil, fmt.Errorf("several requests have the ID %q: print them with sidenote find --where time=%s -o json",
+			id, matches[0].Time.Time().Format(time.RFC3339Nano))
 	}
-
-	query := table.Query{Filter: table.Filter{Where: map[string][]string{"id": {id}}}, Limit: 2}
-	matches, err := l.firstTwo(ctx, query, func(*table.Exchange) bool { return true })
+	if err == nil && len(matches) == 0 {
+		query.Filter = query.Filter.With("id", id)
+		matches, err = l.firstTwo(ctx, query)
+	}
 	switch {
 	case err != nil:
 		return nil, err
@@ -131,23 +123,15 @@ func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, 
 }
 
 // firstTwo returns up to two results, which is enough to tell whether an ID is ambiguous.
-func (l *exchangeLookup) firstTwo(
-	ctx context.Context, query table.Query, isWanted func(*table.Exchange) bool,
-) ([]*table.Exchange, error) {
-	query.Projection = table.AllColumns
-	query.WithScores = true
+func (l *exchangeLookup) firstTwo(ctx context.Context, query table.Query) ([]*table.Exchange, error) {
+	query.Limit = 2
 	l.unreadable = nil
 	var matches []*table.Exchange
 	for x, err := range table.SkipUnreadable(l.source.Select(ctx, query), &l.unreadable) {
 		if err != nil {
 			return nil, err
 		}
-		if isWanted(x) {
-			matches = append(matches, x)
-		}
-		if len(matches) == 2 {
-			break
-		}
+		matches = append(matches, x)
 	}
 	return matches, nil
 }

@@ -106,7 +106,7 @@ func (o *tailOptions) run(command *cobra.Command, args []string, backends tablec
 		return withRemedy(err)
 	}
 	defer source.Close()
-	if err := source.CheckFields(ctx, filter); err != nil {
+	if err := source.Resolve(ctx, &filter); err != nil {
 		// An empty table knows no attribute yet, and the user is waiting for its first request.
 		_, firstErr := table.First(ctx, source, table.Query{Projection: table.ShortColumns})
 		if !errors.Is(firstErr, table.ErrNotFound) {

@@ -90,7 +90,7 @@ func (o *usageOptions) run(command *cobra.Command, args []string, backends table
 	o.query.Filter.Engine = table.EngineAuto
 
 	ctx, stdout, stderr := command.Context(), command.OutOrStdout(), command.ErrOrStderr()
-	source, err := o.from.OpenFor(ctx, backends, stderr, o.query.Filter)
+	source, err := o.from.OpenFor(ctx, backends, stderr, &o.query.Filter)
 	if err != nil {
 		return err
 	}

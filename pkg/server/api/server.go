@@ -115,7 +115,7 @@ func (s *Server) admit(handle handlerFunc) handlerFunc {
 		if err != nil {
 			return err
 		}
-		if err := params.checkFields(r.Context(), s.store); err != nil {
+		if err := params.resolve(r.Context(), s.store); err != nil {
 			return err
 		}
 		return handle(w, r, params)
@@ -184,7 +184,7 @@ func (s *Server) selectByForm(w http.ResponseWriter, r *http.Request, _ paramete
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	params, err := parseParameters(r.Method, string(form), queryOptions)
 	if err == nil {
-		err = params.checkFields(r.Context(), s.store)
+		err = params.resolve(r.Context(), s.store)
 	}
 	if err != nil {
 		return err

@@ -142,7 +142,7 @@ func markSnippet(snippet table.Snippet) string {
 
 // FormatHeading returns one line with the short ID, time, outcome, service, component, model and path of an exchange.
 func FormatHeading(x *table.Exchange) string {
-	fields := []string{ShortID(x), x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
+	fields := []string{table.ShortID(x), x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
 	names := slices.Compact([]string{x.Service, x.Model, x.Path})
 	names[0] = hop.NewOrigin(x).Name()
 	for _, name := range names {

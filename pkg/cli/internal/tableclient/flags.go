@@ -131,22 +131,27 @@ func (f *Flags) Open(ctx context.Context, backends Backends, stderr io.Writer) (
 	}
 }
 
-// OpenFor is Open for a user's filter. It fails if the filter has an unknown field.
-func (f *Flags) OpenFor(ctx context.Context, backends Backends, stderr io.Writer, filter table.Filter) (*Table, error) {
+// OpenFor is Open for a user's filter. It calls [Table.Resolve].
+func (f *Flags) OpenFor(
+	ctx context.Context, backends Backends, stderr io.Writer, filter *table.Filter,
+) (*Table, error) {
 	opened, err := f.Open(ctx, backends, stderr)
 	if err != nil {
 		return nil, err
 	}
-	if err := opened.CheckFields(ctx, filter); err != nil {
+	if err := opened.Resolve(ctx, filter); err != nil {
 		opened.Close()
 		return nil, err
 	}
 	return opened, nil
 }
 
-// CheckFields is [table.CheckFields] with a remedy for the command line.
-func (t *Table) CheckFields(ctx context.Context, filter table.Filter) error {
-	err := table.CheckFields(ctx, t, filter)
+// Resolve replaces the short IDs in a user's filter. It fails if the filter has an unknown field.
+func (t *Table) Resolve(ctx context.Context, filter *table.Filter) (err error) {
+	if *filter, err = table.ResolveShortIDs(ctx, t, *filter); err != nil {
+		return err
+	}
+	err = table.CheckFields(ctx, t, *filter)
 	if _, isUnknown := errors.AsType[*table.UnknownFieldError](err); isUnknown {
 		return fmt.Errorf("%w.\nTo search for a text that looks like a condition, quote it twice: '\"a=b\"'", err)
 	}

@@ -240,6 +240,9 @@ func (s *Server) handleRoute(pattern string, route route) {
 		if err = cmp.Or(err, filterErr); err == nil && !route.hasOwnFields {
 			err = table.CheckFields(r.Context(), querier, page.filter.Filter)
 		}
+		if err == nil {
+			page.filter.Filter, err = table.ResolveShortIDs(r.Context(), querier, page.filter.Filter)
+		}
 		if err == nil && !page.redirectToPortableRange(w) {
 			err = route.handler(w, page)
 		}
