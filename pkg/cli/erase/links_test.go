@@ -146,7 +146,11 @@ func TestEraseFollowsLinks(t *testing.T) {
 			get llm 100 response=resp_0123456789abcdef httpmethod=GET
 			a llm 100 response=resp_0123456789abcdef httpmethod=GET userid=7
 			b llm 100 response=resp_0123456789abcdef httpmethod=GET namespace=bank
-			c other 100 response=resp_0123456789abcdef httpmethod=GET`, filter: "id=post", kept: "a b c", unlisted: "a b c"},
+			c other 100 response=resp_0123456789abcdef httpmethod=GET`, filter: "id=post", kept: "a b c", unlisted: "b c"},
+		"fetch by another user": {rows: `
+			post llm 100 response=resp_0123456789abcdef userid=42
+			get llm 100 response=resp_0123456789abcdef httpmethod=GET userid=7`,
+			filter: byUser, output: "another user", kept: "get"},
 		"fetch by a short response ID": {rows: `
 			post llm 100 response=resp_1
 			get llm 100 response=resp_1 httpmethod=GET`, filter: "id=post", kept: "get", unlisted: "get"},

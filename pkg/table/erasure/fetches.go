@@ -37,12 +37,20 @@ func (w *walker) followFetches(ctx context.Context, rows []*table.Exchange, dept
 	filter := w.team.With("method", "GET")
 	filter.IDs, filter.Since = slices.Sorted(maps.Keys(creators)), earliest.Time().Add(-clockMargin)
 	return w.readBatches(ctx, filter, &w.unreadable, func(fetches []*table.Exchange) error {
-		fetches = slices.DeleteFunc(fetches, func(x *table.Exchange) bool {
-			return !slices.ContainsFunc(creators[x.ResponseID], func(creator *table.Exchange) bool {
-				isSameService := x.Service == creator.Service && x.Tenant(w.TeamBy) == creator.Tenant(w.TeamBy)
-				return isSameService && !namesOtherUser(x, creator)
-			})
-		})
-		return w.take(ctx, fetches, depth+1)
+		var own, ofOtherUsers []*table.Exchange
+		for _, x := range fetches {
+			for _, creator := range creators[x.ResponseID] {
+				isLinked := x.Service == creator.Service && x.Tenant(w.TeamBy) == creator.Tenant(w.TeamBy)
+				if isLinked && namesOtherUser(x, creator) {
+					ofOtherUsers = append(ofOtherUsers, x)
+				} else if isLinked {
+					own = append(own, x)
+				}
+			}
+		}
+		if err := w.keep(ctx, ofOtherUsers, KeptOtherUser); err != nil {
+			return err
+		}
+		return w.take(ctx, own, depth+1)
 	})
 }

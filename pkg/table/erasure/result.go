@@ -70,7 +70,7 @@ const (
 	KeptOuterHop  KeptReason = "an outer hop"
 	KeptCandidate KeptReason = "a candidate for a hop"
 	KeptOtherTeam KeptReason = "a hop or a copy in another namespace or team"
-	KeptOtherUser KeptReason = "a hop that names another user"
+	KeptOtherUser KeptReason = "a hop or a GET that names another user"
 	// KeptIndirect is for an exchange that only a kept one leads to, or too many links.
 	KeptIndirect KeptReason = "linked only indirectly"
 )
