@@ -148,7 +148,7 @@ func (s *Server) routes() []route {
 	}
 }
 
-// internalRoutes serve [erasure.RowEraser], [erasure.ScoreEraser], and an erasure whose caller has done the cascade.
+// internalRoutes serve [erasure.Server], and an erasure whose caller has done the cascade.
 func (s *Server) internalRoutes() []route {
 	return []route{
 		{http.MethodDelete, "/exchanges", internalEraseOptions, s.erase},

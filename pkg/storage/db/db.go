@@ -332,7 +332,7 @@ func (db *DB) rewriteExchanges(ctx context.Context, erase func() error) error {
 	})
 }
 
-// PurgeCaches implements [erasure.RowEraser].
+// PurgeCaches implements [erasure.Server].
 func (db *DB) PurgeCaches(context.Context) error {
 	db.purgeCaches()
 	db.options.OnErase()

@@ -14,12 +14,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/split"
 )
 
-// DropOtherEvents implements [erasure.RowEraser].
+// DropOtherEvents implements [erasure.Server].
 func (db *DB) DropOtherEvents(_ context.Context, halves []*table.Exchange) error {
 	return db.exchanges.head.AddTombstones(halves)
 }
 
-// EraseRows implements [erasure.RowEraser]. Each call is an entry in the list of removals.
+// EraseRows implements [erasure.Server]. Each call is an entry in the list of removals.
 func (db *DB) EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (erasure.Result, error) {
 	if err := erasure.ValidateReason(reason); err != nil {
 		return erasure.Result{}, err
@@ -37,7 +37,7 @@ type rowEraser struct {
 	recordDays dayRecorder
 }
 
-// EraseRows implements [erasure.RowEraser].
+// EraseRows implements [erasure.Server].
 func (e rowEraser) EraseRows(ctx context.Context, rows []*table.Exchange, _ string) (result erasure.Result, err error) {
 	if len(rows) == 0 {
 		return erasure.Result{}, nil

@@ -19,14 +19,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// HoldScores implements [erasure.ScoreEraser].
+// HoldScores implements [erasure.Server].
 func (db *DB) HoldScores(ctx context.Context) (release func(), err error) {
 	// Each cascade begins here. Its queries must find the rows that another server has just flushed.
 	defer db.exchanges.files.invalidate()
 	return db.attacher.exclude(ctx)
 }
 
-// FindScores implements [erasure.ScoreEraser].
+// FindScores implements [erasure.Server].
 func (db *DB) FindScores(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		matcher, err := scoring.NewMatcher(filter, nil, db.options.TeamBy)
@@ -98,7 +98,7 @@ func (db *DB) searchScores(
 	}
 }
 
-// EraseScores implements [erasure.ScoreEraser].
+// EraseScores implements [erasure.Server].
 func (db *DB) EraseScores(ctx context.Context, filter table.Filter, targets []*table.Exchange) (erasure.Result, error) {
 	matcher, err := scoring.NewMatcher(filter, targets, db.options.TeamBy)
 	if err != nil {

@@ -17,11 +17,28 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-// eraseScoresOn deletes what a [scoring.Matcher] selects, on all servers of a table. [table.MaxScoreTargetBytes]
-// bounds the targets.
-func eraseScoresOn(
-	ctx context.Context, servers []ScoreEraser, filter table.Filter, targets []*table.Exchange,
-) (Result, error) {
+func (w *walker) eraseScoresWithText(ctx context.Context) error {
+	found := w.findScoresByText(ctx, w.request.Filter)
+	for batch, err := range batches(table.SkipUnreadable(found, &w.unreadable)) {
+		if errors.Is(err, errNoScores) {
+			w.hasScores = false
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("find the scores to erase: %w", err)
+		}
+		if err := w.eraseScores(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eraseScores deletes what a [scoring.Matcher] selects, on all servers. [table.MaxScoreTargetBytes] bounds the targets.
+func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
+	if w.isPreview || !w.hasScores {
+		return nil
+	}
 	var trimmed []*table.Exchange
 	for _, x := range targets {
 		trimmed = append(trimmed, &table.Exchange{
@@ -30,15 +47,18 @@ func eraseScoresOn(
 			ResponseID: x.ResponseID,
 		})
 	}
-	var result Result
-	for _, server := range servers {
-		erasure, err := server.EraseScores(ctx, filter, trimmed)
-		result.Add(erasure)
+	for _, server := range w.Servers {
+		erased, err := server.EraseScores(ctx, w.request.Filter, trimmed)
+		w.result.Add(erased)
 		if err != nil {
-			return result, fmt.Errorf("erase scores: %w", err)
+			return fmt.Errorf("erase scores: %w", err)
 		}
 	}
-	return result, nil
+	w.scoreTargets += len(targets)
+	if w.request.Progress != nil && len(targets) > 0 {
+		w.request.Progress(Progress{Stage: StageScores, Done: w.scoreTargets})
+	}
+	return nil
 }
 
 // errNoScores means that no server of a table has ever had a score.
@@ -46,11 +66,9 @@ var errNoScores = errors.New("the table has no scores")
 
 // countScores returns how many current scores the exchanges that match a filter have, and how many scores have its
 // text.
-func countScores(
-	ctx context.Context, exchanges table.Querier, servers []ScoreEraser, filter table.Filter,
-) (attached, withText int, err error) {
+func (t Table) countScores(ctx context.Context, filter table.Filter) (attached, withText int, err error) {
 	found := make(map[table.Digest]bool)
-	for row, err := range table.SkipUnreadable(findScoresByText(ctx, exchanges, servers, filter), nil) {
+	for row, err := range table.SkipUnreadable(t.findScoresByText(ctx, filter), nil) {
 		if errors.Is(err, errNoScores) {
 			return 0, 0, nil
 		}
@@ -61,7 +79,7 @@ func countScores(
 		found[table.NewDigest(row.Namespace, score.Name, score.ID, row.Key().String())] = true
 	}
 	query := table.Query{Filter: filter, Projection: table.ShortColumns, WithScores: true}
-	for x, err := range table.SkipUnreadable(exchanges.Select(ctx, query), nil) {
+	for x, err := range table.SkipUnreadable(t.Querier.Select(ctx, query), nil) {
 		if err != nil {
 			return 0, 0, err
 		}
@@ -72,9 +90,7 @@ func countScores(
 
 // findScoresByText returns the scores that have the filter's text, unless their exchanges fail its other conditions.
 // The sequence ends with [errNoScores] if that applies.
-func findScoresByText(
-	ctx context.Context, exchanges table.Querier, servers []ScoreEraser, filter table.Filter,
-) iter.Seq2[*table.Exchange, error] {
+func (t Table) findScoresByText(ctx context.Context, filter table.Filter) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
 		conditions := filter
 		conditions.Text = ""
@@ -84,7 +100,7 @@ func findScoresByText(
 			return
 		}
 		withoutScores := 0
-		for _, server := range servers {
+		for _, server := range t.Servers {
 			for row, err := range server.FindScores(ctx, filter) {
 				if errors.Is(err, table.ErrNotFound) {
 					withoutScores++
@@ -92,26 +108,24 @@ func findScoresByText(
 				}
 				isMatch := err == nil && (scoring.IsWaitingRow(row) || matcher.Matches(row))
 				if err == nil && !isMatch {
-					isMatch, err = hasMatchingExchange(ctx, exchanges, row, matcher)
+					isMatch, err = t.hasMatchingExchange(ctx, row, matcher)
 				}
 				if (isMatch || err != nil) && !yield(row, err) {
 					return
 				}
 			}
 		}
-		if withoutScores == len(servers) {
+		if withoutScores == len(t.Servers) {
 			yield(nil, errNoScores)
 		}
 	}
 }
 
-func hasMatchingExchange(
-	ctx context.Context, exchanges table.Querier, row *table.Exchange, matcher *rowfilter.Matcher,
-) (bool, error) {
+func (t Table) hasMatchingExchange(ctx context.Context, row *table.Exchange, matcher *rowfilter.Matcher) (bool, error) {
 	// With the erasure's equalities, the query reads no file of another team.
 	filter := row.Key().Filter()
 	maps.Copy(filter.Where, matcher.Filter().Where)
-	for x, err := range exchanges.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns}) {
+	for x, err := range t.Querier.Select(ctx, table.Query{Filter: filter, Projection: table.ShortColumns}) {
 		if err != nil || x.Key() == row.Key() && scoring.HasSameTenant(row, x) && matcher.Matches(x) {
 			return err == nil, err
 		}

@@ -15,29 +15,27 @@ import (
 // Store is an inference table that can erase.
 type Store interface {
 	table.Store
-	ScoreEraser
-	RowEraser
+	Server
 	// Erase permanently deletes the matching exchanges, and what goes with them on this server: see [Table.Erase].
 	// The filter must have a condition. After an error or a crash, the same call finishes the work.
 	Erase(ctx context.Context, request Request) (Result, error)
 }
 
-// RowEraser erases exchanges that the caller has found, perhaps on another server. Its methods take their short
-// columns, within [table.MaxScoreTargetBytes].
-type RowEraser interface {
+// Server is the part that one table server has in [Table.Erase]. Its methods take the short columns of exchanges that
+// the caller has found, perhaps on another server, within [table.MaxScoreTargetBytes].
+type Server interface {
+	table.Querier
+
 	// DropOtherEvents takes requests without a response, and responses without a request. It drops the other event of
 	// each when that arrives.
 	DropOtherEvents(ctx context.Context, halves []*table.Exchange) error
 	// EraseRows permanently deletes exchanges, but neither their scores nor what is linked to them. The reason is as in
-	// an [Request].
+	// a [Request].
 	EraseRows(ctx context.Context, rows []*table.Exchange, reason string) (Result, error)
 	// PurgeCaches drops all that the server has read from the storage. Call it for each server after the last one has
 	// erased: a server that has finished earlier may since have read what a later one flushed, and then erased.
 	PurgeCaches(ctx context.Context) error
-}
 
-// ScoreEraser is the part that one server has in the erasure of scores.
-type ScoreEraser interface {
 	// FindScores returns a scoring.Row, without the explanation, for each version of a score in the filter's period that
 	// has the filter's text. The row of a waiting score has no time. The sequence ends at once with [table.ErrNotFound]
 	// if the server has never had a score.

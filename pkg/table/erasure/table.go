@@ -17,19 +17,11 @@ package erasure
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
-
-// Server is the part that one table server has in [Table.Erase].
-type Server interface {
-	table.Querier
-	ScoreEraser
-	RowEraser
-}
 
 // Table is all servers of an inference table.
 type Table struct {
@@ -58,7 +50,7 @@ func (t Table) Preview(ctx context.Context, filter table.Filter) (Preview, error
 		return Preview{}, err
 	}
 	var preview Preview
-	preview.Scores, preview.ScoresWithText, err = countScores(ctx, t.Querier, t.scoreErasers(), filter)
+	preview.Scores, preview.ScoresWithText, err = t.countScores(ctx, filter)
 	if err != nil {
 		return Preview{}, err
 	}
@@ -97,44 +89,6 @@ func (t Table) Erase(ctx context.Context, request Request) (Result, error) {
 		w.result.Remains = append(w.result.Remains, fmt.Sprintf("linked requests beyond the first %d", maxKept))
 	}
 	return w.result, err
-}
-
-func (t Table) scoreErasers() []ScoreEraser {
-	var erasers []ScoreEraser
-	for _, server := range t.Servers {
-		erasers = append(erasers, server)
-	}
-	return erasers
-}
-
-func (w *walker) eraseScoresWithText(ctx context.Context) error {
-	found := findScoresByText(ctx, w.Querier, w.scoreErasers(), w.request.Filter)
-	for batch, err := range batches(table.SkipUnreadable(found, &w.unreadable)) {
-		if errors.Is(err, errNoScores) {
-			w.hasScores = false
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("find the scores to erase: %w", err)
-		}
-		if err := w.eraseScores(ctx, batch); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (w *walker) eraseScores(ctx context.Context, targets []*table.Exchange) error {
-	if w.isPreview || !w.hasScores {
-		return nil
-	}
-	erasure, err := eraseScoresOn(ctx, w.scoreErasers(), w.request.Filter, targets)
-	w.result.Add(erasure)
-	w.scoreTargets += len(targets)
-	if w.request.Progress != nil && len(targets) > 0 {
-		w.request.Progress(Progress{Stage: StageScores, Done: w.scoreTargets})
-	}
-	return err
 }
 
 func (w *walker) dropOtherEvents(ctx context.Context, halves []*table.Exchange) error {

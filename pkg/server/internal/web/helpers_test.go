@@ -41,13 +41,15 @@ var now = time.Date(2026, 12, 21, 21, 10, 30, 0, time.FixedZone("JST", 9*60*60))
 
 func fixedClock() time.Time { return now }
 
+// nilEraser nests the interface, so that the query methods of the Executor take precedence.
+type nilEraser struct{ erasure.Server }
+
 // memoryStore is a table in memory, with the real query engine.
 type memoryStore struct {
 	*query.Executor
 	// These are nil: test/integration/table gives thumbs to the real table, and the web UI must not erase.
 	table.Scorer
-	erasure.ScoreEraser
-	erasure.RowEraser
+	nilEraser
 	rows       table.Rows
 	unreadable []*table.UnreadableError
 	// err fails every query.
