@@ -206,7 +206,7 @@ func (w *walker) followHops(ctx context.Context, rows []*table.Exchange, depth i
 				}
 			}
 			for _, x := range slices.Concat(chain.Hops, chain.Candidates, wider[i].Hops, wider[i].Candidates) {
-				if !containsRow(taken, x) {
+				if !hop.Contains(taken, x) {
 					reason := w.explainKept(some[i], chain, x)
 					kept[reason] = append(kept[reason], x)
 				}
@@ -239,9 +239,9 @@ func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.E
 	switch {
 	case x.Tenant(w.TeamBy) != erased.Tenant(w.TeamBy):
 		return KeptOtherTeam
-	case containsRow(chain.Candidates, x):
+	case hop.Contains(chain.Candidates, x):
 		return KeptCandidate
-	case containsRow(chain.Outer(), x):
+	case hop.Contains(chain.Outer(), x):
 		return KeptOuterHop
 	case namesOtherUser(x, erased):
 		return KeptOtherUser
@@ -252,10 +252,6 @@ func (w *walker) explainKept(erased *table.Exchange, chain hop.Chain, x *table.E
 
 func namesOtherUser(x, erased *table.Exchange) bool {
 	return x.UserID != "" && x.UserID != erased.UserID
-}
-
-func containsRow(rows []*table.Exchange, x *table.Exchange) bool {
-	return slices.ContainsFunc(rows, func(row *table.Exchange) bool { return hop.NewRef(row) == hop.NewRef(x) })
 }
 
 // take erases linked rows after all that depends on them.

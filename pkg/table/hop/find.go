@@ -99,7 +99,7 @@ func readFitting(
 		for _, id := range sharedIDs(other) {
 			for _, x := range rowsByID[id] {
 				known := fitting[NewRef(x)]
-				if !Fit(x, other) || contains(known, other) {
+				if !Fit(x, other) || Contains(known, other) {
 					continue
 				}
 				// The rows of later attempts come first, and must leave room for the nested ones.

@@ -15,9 +15,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// MaxSkew is how far the clocks of two hops may differ. A larger value would make more unrelated rows fit, such as the
+// maxSkew is how far the clocks of two hops may differ. A larger value would make more unrelated rows fit, such as the
 // cache hits of a gateway, which repeat a response ID.
-const MaxSkew = time.Second
+const maxSkew = time.Second
 
 const (
 	// MinUniqueIDBytes is the length from which a response ID is taken as unique. Ollama's chatcmpl-417 is shorter.
@@ -83,7 +83,7 @@ func (c Chain) Inner() []*table.Exchange {
 
 // Has reports whether a row is one of the hops.
 func (c Chain) Has(x *table.Exchange) bool {
-	return contains(c.Hops, x)
+	return Contains(c.Hops, x)
 }
 
 // Link returns the chain of a row. Two rows are linked if they [Fit], and neither fits a second row of the other's
@@ -100,7 +100,7 @@ func Link(x *table.Exchange, fitting map[Ref][]*table.Exchange) Chain {
 			case chain.Has(other):
 			case isLinked:
 				chain.Hops = append(chain.Hops, other)
-			case !contains(chain.Candidates, other):
+			case !Contains(chain.Candidates, other):
 				chain.Candidates = append(chain.Candidates, other)
 			}
 		}
@@ -130,7 +130,7 @@ func plausibleFits(x *table.Exchange, fitting map[Ref][]*table.Exchange) []*tabl
 }
 
 // Fit reports whether two rows have different origins and share an ID, and whether their times agree. The time of one
-// must enclose the other's, give or take [MaxSkew], unless the earlier row was cut short. A row without a duration
+// must enclose the other's, give or take [maxSkew], unless the earlier row was cut short. A row without a duration
 // counts as an instant.
 func Fit(a, b *table.Exchange) bool {
 	isRequestID := func(id string) bool { return id != "" && (id == b.RequestID || id == b.ClientRequestID) }
@@ -162,7 +162,7 @@ func latestInnerStart(x *table.Exchange) time.Time {
 	if isCutShort(x) {
 		return endTime(x).Add(maxDelay)
 	}
-	return endTime(x).Add(MaxSkew)
+	return endTime(x).Add(maxSkew)
 }
 
 func isNested(a, b *table.Exchange) bool {
@@ -170,8 +170,8 @@ func isNested(a, b *table.Exchange) bool {
 }
 
 func encloses(outer, inner *table.Exchange) bool {
-	beginsInside := !inner.Time.Time().Before(outer.Time.Time().Add(-MaxSkew))
-	return beginsInside && !endTime(inner).After(endTime(outer).Add(MaxSkew))
+	beginsInside := !inner.Time.Time().Before(outer.Time.Time().Add(-maxSkew))
+	return beginsInside && !endTime(inner).After(endTime(outer).Add(maxSkew))
 }
 
 func endTime(x *table.Exchange) time.Time {
@@ -209,7 +209,8 @@ func compareKeys(a, b *table.Exchange) int {
 	return a.Key().Compare(b.Key())
 }
 
-func contains(rows []*table.Exchange, x *table.Exchange) bool {
+// Contains reports whether one of rows has the [Ref] of x.
+func Contains(rows []*table.Exchange, x *table.Exchange) bool {
 	return slices.ContainsFunc(rows, func(row *table.Exchange) bool { return NewRef(row) == NewRef(x) })
 }
 
