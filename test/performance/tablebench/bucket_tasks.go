@@ -62,6 +62,9 @@ var bucketTasks = map[string]func(*bucketTurn, context.Context) error{
 	"peers":     (*bucketTurn).measurePeers,
 }
 
+// replacedColumn matches the one column in which the rows of the baseline differ.
+var replacedColumn = regexp.MustCompile(`"(request|response)_model": ?"[^"]*",\s*`)
+
 // command runs the CLI against the server. The output must contain want.
 func (t *bucketTurn) command(name, want string, args ...string) step {
 	return step{name, func(ctx context.Context, s *server) (string, error) {
@@ -69,7 +72,7 @@ func (t *bucketTurn) command(name, want string, args ...string) step {
 		if err == nil && !strings.Contains(output, want) {
 			return "", fmt.Errorf("%s printed %.200q, want %q in it", args[0], output, want)
 		}
-		return output, err
+		return replacedColumn.ReplaceAllString(output, ""), err
 	}}
 }
 
