@@ -233,3 +233,13 @@ func TestInterruptedErasureFindsItsLinksAgain(t *testing.T) {
 		checkBytes(t, dirs, all, "")
 	}
 }
+
+func TestErasureByAttributeReportsTheUserInABody(t *testing.T) {
+	server := clitest.NewTable(t)
+	addLinked(t, "header llm 100 userid=42", server)
+	server.AddEvent(1, "request", "/v1/chat/completions", `{"user":"42","messages":[{"role":"user","content":"Hi"}]}`)
+
+	erase := "erase --yes --from " + server.URL
+	clitest.CheckResult(t, cli.Run(t, erase+" userid=42"), 1, "Erased 1 ", "erase by user_id")
+	clitest.CheckResult(t, cli.Run(t, erase+" user_id=42"), 0, "Erased 1 ")
+}

@@ -8,7 +8,9 @@ package erasure
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -32,6 +34,9 @@ func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
 	if identity == nil {
 		return nil, nil
 	}
+	if err := w.reportOtherSpelling(ctx, identity); err != nil {
+		return nil, fmt.Errorf("count the requests by %s: %w", identity.Name, err)
+	}
 	filter := w.team.Without(identity.Name, table.AnyValue)
 	filter.Since, filter.Until = w.request.Filter.Since, w.request.Filter.Until
 	filter.Engine = table.EngineEmbedded // Trino does not see the heads.
@@ -53,4 +58,33 @@ func (w *walker) countAnonymous(ctx context.Context) ([]AnonymousRows, error) {
 		counts = append(counts, rows)
 	}
 	return counts, nil
+}
+
+// reportOtherSpelling reports the rows that a filter by the attribute misses. For example, userid=42 misses a row whose
+// user_id is from its body, and that row is not anonymous either.
+func (w *walker) reportOtherSpelling(ctx context.Context, identity *table.Column) error {
+	given := w.request.Filter
+	given.Engine = table.EngineEmbedded
+	for name, values := range given.Where {
+		if strings.TrimPrefix(name, table.MetadataPrefix) != identity.Attribute {
+			continue
+		}
+		byColumn := given
+		byColumn.Where = maps.Clone(given.Where)
+		delete(byColumn.Where, name)
+		byColumn.Where[identity.Name] = values
+		named, err := table.Count(ctx, w.Querier, byColumn)
+		if err != nil {
+			return err
+		}
+		matching, err := table.Count(ctx, w.Querier, given)
+		if err != nil {
+			return err
+		}
+		if named.Exchanges > matching.Exchanges {
+			w.result.Remains = append(w.result.Remains,
+				fmt.Sprintf("requests that have this %[1]s only in their body: erase by %[1]s", identity.Name))
+		}
+	}
+	return nil
 }
