@@ -23,6 +23,7 @@ import (
 const (
 	revisionField      = "revision"
 	responseModelField = "response_model"
+	derivedFromField   = "derived_from"
 	maxListedServices  = 5
 )
 
@@ -35,14 +36,14 @@ type Comparison struct {
 	Field string
 	// Pairs lists the worse candidates first, and then the pairs that cannot be judged.
 	Pairs []Pair
-	// Report is the usage of the same requests. Its warnings apply to the comparison.
+	// Report is the usage in the whole period of the query. Its warnings apply to the comparison.
 	Report *usage.Report
 
+	now time.Time
 	// isNamed is true if the caller has named the baseline and the candidate.
 	isNamed bool
 	// unpaired counts the scopes that have requests, but no pair.
-	unpaired   int
-	unreadable int
+	unpaired int
 }
 
 // Pair compares two values within one scope.
@@ -54,7 +55,9 @@ type Pair struct {
 	// Verdict is the first of worse, silent, too few requests, better and no difference that applies.
 	Verdict Verdict `json:"verdict"`
 	// Summary is the verdict as a sentence.
-	Summary  string    `json:"summary"`
+	Summary string `json:"summary"`
+	// Period has the requests that Measures describes.
+	Period   Period    `json:"period"`
 	Measures []Measure `json:"measures"`
 
 	// service holds the conditions that select the pair's service, such as "namespace=prod service=shop".
@@ -66,11 +69,13 @@ type Pair struct {
 // Side is the baseline or the candidate of a [Pair].
 type Side struct {
 	Value string
-	// Filter selects the requests.
+	// Filter selects the requests that were judged.
 	Filter table.Filter
 
-	// logged counts the rows, without their weights.
-	logged int
+	// whole is the usage in the whole period of the query.
+	whole usage.Totals
+	// firstRequest and lastRequest are zero unless [Comparison.findSpans] has found them in the whole period.
+	firstRequest, lastRequest time.Time
 }
 
 // MarshalText returns the value.
@@ -78,18 +83,25 @@ func (s Side) MarshalText() ([]byte, error) {
 	return []byte(s.Value), nil
 }
 
-// scope has the samples that agree in all fields but the last. They are in ascending order, and none is for NULL.
+// scope has the sides that agree in all fields but the last. They are in ascending order, and none is for NULL.
 type scope struct {
-	values  []string
-	samples []*sample
+	values []string
+	sides  []*Side
+}
+
+// match is a pair that has yet to be judged.
+type match struct {
+	scope               []string
+	baseline, candidate *Side
 }
 
 // New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
 // namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
 // Revision with the oldest one, and each value of another field with the one that has the most requests.
+// Each pair is judged in its own [Period], without the requests that a replay or a judge has sent.
 // The error matches [table.ErrInvalid] for a bad query.
 func New(
-	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string,
+	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string, now time.Time,
 ) (*Comparison, error) {
 	if len(query.By) == 0 {
 		return nil, table.Invalidf("nothing to compare: group by a field, such as revision")
@@ -98,30 +110,23 @@ func New(
 	if isNamed && (baseline == "" || candidate == "" || baseline == candidate) {
 		return nil, table.Invalidf("cannot compare %.100q with %.100q: name two different values", candidate, baseline)
 	}
-	c := &Comparison{Field: query.By[len(query.By)-1], isNamed: isNamed}
+	c := &Comparison{Field: query.By[len(query.By)-1], now: now, isNamed: isNamed}
 	query.Step = ""
 	query.By = withServiceFields(query.By)
+	query.Filter = query.Filter.Without(derivedFromField, table.AnyValue)
 	var err error
 	if c.Report, err = usage.NewReport(ctx, querier, query); err != nil {
 		return nil, err
 	}
-	scopes, err := c.readScopes(ctx, querier)
-	if err != nil {
-		return nil, err
-	}
 
-	type match struct {
-		scope               []string
-		baseline, candidate *sample
-	}
 	var matches []match
-	for _, s := range scopes {
-		reference, candidates := s.findNamed(baseline, candidate)
+	for _, s := range c.scopes() {
+		reference, candidates := c.findNamed(s, baseline, candidate)
 		if !isNamed {
 			if reference, err = c.chooseBaseline(ctx, querier, s); err != nil {
 				return nil, err
 			}
-			candidates = slices.DeleteFunc(s.samples, func(other *sample) bool { return other == reference })
+			candidates = slices.DeleteFunc(s.sides, func(other *Side) bool { return other == reference })
 		}
 		if len(candidates) == 0 {
 			c.unpaired++
@@ -131,16 +136,10 @@ func New(
 		}
 	}
 	for _, m := range matches {
-		pair := c.judge(m.scope, m.baseline, m.candidate, len(matches))
-		if pair.Verdict != Worse {
-			if pair.silence, err = findSilence(ctx, querier, pair); err != nil {
-				return nil, err
-			}
+		pair, err := c.newPair(ctx, querier, m, len(matches))
+		if err != nil {
+			return nil, err
 		}
-		if pair.silence != nil {
-			pair.Verdict = Silent
-		}
-		pair.Summary = c.summarize(pair)
 		c.Pairs = append(c.Pairs, pair)
 	}
 	slices.SortStableFunc(c.Pairs, func(a, b Pair) int { return comparePrecedence(a.Verdict, b.Verdict) })
@@ -159,22 +158,13 @@ func withServiceFields(by []string) []string {
 	return append(fields, compared)
 }
 
-// readScopes counts the requests again, without weights: a row that stands for 100 requests is the evidence of one.
-func (c *Comparison) readScopes(ctx context.Context, querier table.Querier) ([]*scope, error) {
-	results, err := c.countBy(ctx, querier, []string{"cancelled", "failed"}, "duration_ms", "first_token_ms")
-	if err != nil {
-		return nil, err
-	}
-	answers, err := c.countBy(ctx, querier, []string{table.InferenceStatusColumn.Name})
-	if err != nil {
-		return nil, err
-	}
-
+// scopes divides the rows of the report.
+func (c *Comparison) scopes() []*scope {
 	var scopes []*scope
 	var current *scope
 	last := len(c.Report.By) - 1
-	for _, group := range results {
-		values, value := group.Values[:last], group.Values[last]
+	for _, row := range c.Report.Rows {
+		values, value := row.Values[:last], row.Values[last]
 		if value == "" {
 			continue
 		}
@@ -182,104 +172,84 @@ func (c *Comparison) readScopes(ctx context.Context, querier table.Querier) ([]*
 			current = &scope{values: values}
 			scopes = append(scopes, current)
 		}
-		if n := len(current.samples); n == 0 || current.samples[n-1].value != value {
-			totals := c.findTotals(group.Values[:last+1])
-			current.samples = append(current.samples, &sample{value: value, totals: totals})
-		}
-		current.samples[len(current.samples)-1].addResults(group)
+		current.sides = append(current.sides, c.newSide(row))
 	}
-	for _, group := range answers {
-		compareScope := func(s *scope, values []string) int { return slices.Compare(s.values, values) }
-		if i, isFound := slices.BinarySearchFunc(scopes, group.Values[:last], compareScope); isFound {
-			scopes[i].find(group.Values[last]).addAnswers(group)
-		}
-	}
-	return scopes, nil
+	return scopes
 }
 
-// countBy divides each row of the report by more fields, and by sampled_rate.
-func (c *Comparison) countBy(
-	ctx context.Context, querier table.Querier, fields []string, histograms ...string,
-) ([]table.Group, error) {
-	result, err := querier.Aggregate(ctx, table.AggregateQuery{
-		Filter:     c.Report.Filter.OnlyInferences(),
-		GroupBy:    slices.Concat(c.Report.By, fields, []string{"sampled_rate"}),
-		Histograms: histograms,
-		Limit:      table.MaxGroups,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("count logged requests: %w", err)
-	}
-	if len(result.Others) > 0 {
-		return nil, table.Invalidf("too many values of %s to compare: add a filter", c.Field)
-	}
-	c.unreadable = max(c.unreadable, len(result.Unreadable), len(c.Report.Unreadable))
-	return result.Groups, nil
-}
-
-func (c *Comparison) findTotals(values []string) usage.Totals {
-	compareRow := func(row usage.Row, values []string) int { return slices.Compare(row.Values, values) }
-	if i, isFound := slices.BinarySearchFunc(c.Report.Rows, values, compareRow); isFound {
-		return c.Report.Rows[i].Totals
-	}
-	return usage.Totals{}
-}
-
-// find returns an empty sample for a value without requests.
-func (s *scope) find(value string) *sample {
-	compareValue := func(other *sample, value string) int { return strings.Compare(other.value, value) }
-	if i, isFound := slices.BinarySearchFunc(s.samples, value, compareValue); isFound {
-		return s.samples[i]
-	}
-	return &sample{value: value}
+func (c *Comparison) newSide(row usage.Row) *Side {
+	return &Side{Value: row.Values[len(row.Values)-1], Filter: c.Report.RowFilter(row), whole: row.Totals}
 }
 
 // chooseBaseline returns the oldest Revision: by Knative's numbers, or else by the first request in the period. The
 // values of other fields have no age, so it returns the busiest.
-func (c *Comparison) chooseBaseline(ctx context.Context, querier table.Querier, s *scope) (*sample, error) {
-	if c.Field != revisionField || len(s.samples) == 1 {
-		return slices.MaxFunc(s.samples, func(a, b *sample) int { return cmp.Compare(a.requests(), b.requests()) }), nil
+func (c *Comparison) chooseBaseline(ctx context.Context, querier table.Querier, s *scope) (*Side, error) {
+	if c.Field != revisionField || len(s.sides) == 1 {
+		return slices.MaxFunc(s.sides, func(a, b *Side) int { return cmp.Compare(a.whole.Requests, b.whole.Requests) }), nil
 	}
-	byNumber := func(a, b *sample) int { return cmp.Compare(revisionNumber(a.value), revisionNumber(b.value)) }
-	if oldest := slices.MinFunc(s.samples, byNumber); revisionNumber(oldest.value) > 0 {
+	byNumber := func(a, b *Side) int { return cmp.Compare(revisionNumber(a.Value), revisionNumber(b.Value)) }
+	if oldest := slices.MinFunc(s.sides, byNumber); revisionNumber(oldest.Value) > 0 {
 		return oldest, nil
 	}
-
-	firstRequests := map[*sample]time.Time{}
-	for _, revision := range s.samples {
-		first, err := findRequest(ctx, querier, table.Query{Filter: c.side(s.values, revision).Filter, OldestFirst: true})
-		if err != nil {
-			return nil, err
-		}
-		firstRequests[revision] = first
+	if err := c.findSpans(ctx, querier, s.sides...); err != nil {
+		return nil, err
 	}
-	return slices.MinFunc(s.samples, func(a, b *sample) int { return firstRequests[a].Compare(firstRequests[b]) }), nil
+	return slices.MinFunc(s.sides, func(a, b *Side) int { return a.firstRequest.Compare(b.firstRequest) }), nil
 }
 
-// findNamed returns the baseline and the candidate. If only one of them has requests, the other has an empty sample, so
+// findNamed returns the baseline and the candidate. If only one of them has requests, the other is an empty side, so
 // that a canary that logs nothing is not overlooked.
-func (s *scope) findNamed(baseline, candidate string) (*sample, []*sample) {
-	before, after := s.find(baseline), s.find(candidate)
-	if before.requests()+after.requests() == 0 {
+func (c *Comparison) findNamed(s *scope, baseline, candidate string) (*Side, []*Side) {
+	find := func(value string) *Side {
+		if i := slices.IndexFunc(s.sides, func(side *Side) bool { return side.Value == value }); i >= 0 {
+			return s.sides[i]
+		}
+		return c.newSide(usage.Row{Values: slices.Concat(s.values, []string{value})})
+	}
+	before, after := find(baseline), find(candidate)
+	if before.whole.Logged+after.whole.Logged == 0 {
 		return nil, nil
 	}
-	return before, []*sample{after}
+	return before, []*Side{after}
 }
 
-func (c *Comparison) side(scope []string, s *sample) Side {
-	row := usage.Row{Values: slices.Concat(scope, []string{s.value})}
-	return Side{Value: s.value, Filter: c.Report.RowFilter(row), logged: s.logged}
-}
-
-func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs int) Pair {
+// newPair judges a match. pairs is the number of matches in the comparison.
+func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match, pairs int) (Pair, error) {
+	if err := c.findSpans(ctx, querier, m.baseline, m.candidate); err != nil {
+		return Pair{}, err
+	}
+	period := c.choosePeriod(m)
 	isNull := func(value string) bool { return value == "" }
 	pair := Pair{
-		Scope:     strings.Join(slices.DeleteFunc(slices.Clone(scope), isNull), "/"),
-		Baseline:  c.side(scope, baseline),
-		Candidate: c.side(scope, candidate),
-		Verdict:   NoDifference,
-		service:   c.serviceConditions(scope),
+		Scope:     strings.Join(slices.DeleteFunc(slices.Clone(m.scope), isNull), "/"),
+		Baseline:  m.baseline.during(period),
+		Candidate: m.candidate.during(period),
+		Period:    period,
+		service:   c.serviceConditions(m.scope),
 	}
+	baseline, candidate, err := c.readSamples(ctx, querier, pair)
+	if err != nil {
+		return Pair{}, err
+	}
+	pair.Verdict, pair.Measures = judge(baseline, candidate, pairs)
+	if pair.Verdict != Worse {
+		if pair.silence, err = findSilence(ctx, querier, m); err != nil {
+			return Pair{}, err
+		}
+		if pair.silence != nil {
+			pair.Verdict = Silent
+		} else if pair.Period.IsSequential {
+			pair.Verdict = TooFewRequests
+		}
+	}
+	pair.Summary = c.summarize(pair)
+	return pair, nil
+}
+
+// judge returns the measures of two samples, and the verdict that takes precedence among them.
+func judge(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
+	verdict := NoDifference
+	var results []Measure
 	for _, m := range measures {
 		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit}
 		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
@@ -287,12 +257,11 @@ func (c *Comparison) judge(scope []string, baseline, candidate *sample, pairs in
 			measure.Verdict = m.judge(baseline, candidate, float64(pairs))
 		}
 		if measure.Verdict != "" {
-			pair.Verdict = slices.MinFunc([]Verdict{pair.Verdict, measure.Verdict}, comparePrecedence)
+			verdict = slices.MinFunc([]Verdict{verdict, measure.Verdict}, comparePrecedence)
 		}
-		pair.Measures = append(pair.Measures, measure)
+		results = append(results, measure)
 	}
-	pair.Measures = append(pair.Measures, scoreMeasures(baseline.totals, candidate.totals)...)
-	return pair
+	return verdict, append(results, scoreMeasures(baseline.totals, candidate.totals)...)
 }
 
 // serviceConditions returns the words of a filter for the service of a scope.
@@ -350,8 +319,8 @@ func (c *Comparison) Gate() (isWorse bool, err error) {
 	case slices.Contains(c.Report.By, responseModelField),
 		slices.ContainsFunc(c.Report.Filter.Conditions(), isOnResponseModel):
 		return false, fmt.Errorf("failures have no %s, so they would be left out: use model instead", responseModelField)
-	case c.unreadable > 0:
-		return false, fmt.Errorf("some files are unreadable (%d)", c.unreadable)
+	case len(c.Report.Unreadable) > 0:
+		return false, fmt.Errorf("some files are unreadable (%d)", len(c.Report.Unreadable))
 	case len(c.Pairs) == 0:
 		return false, fmt.Errorf("no service has two such values of %s: check the names, the filter and the period", c.Field)
 	case c.isNamed && len(services) > 1:
@@ -389,10 +358,10 @@ func (p Pair) missingEvidence() error {
 	switch {
 	case p.silence != nil:
 		return fmt.Errorf("%s: check that its pods are ready, and that it still gets traffic", p.silence)
-	case p.Baseline.logged == 0:
+	case p.Baseline.whole.Logged == 0:
 		return fmt.Errorf("the baseline %q has never logged a request, or none for over a day: check its name. "+
 			"If it runs without the sidecar, skip the gate for this rollout", p.Baseline.Value)
-	case p.Candidate.logged == 0:
+	case p.Candidate.whole.Logged == 0:
 		return fmt.Errorf("%q has logged no request yet, or none for over a day: "+
 			"check its name, and that it is ready and gets traffic", p.Candidate.Value)
 	default:

@@ -51,26 +51,29 @@ type traffic struct {
 func simulate(r *rand.Rand, periods ...traffic) *sample {
 	s := &sample{}
 	for _, t := range periods {
-		failures := table.Group{Values: []string{"true", ""}}
-		successes := table.Group{Values: []string{"false", strconv.Itoa(t.sampledRate)}}
+		failures := usage.Row{Values: []string{"", "true", ""}}
+		successes := usage.Row{Values: []string{"", "false", ""}}
+		weight := int64(max(t.sampledRate, 1))
 		// The buckets of a histogram, in ascending order, up to 2^30 ms.
 		var buckets [26 * 32]table.Bucket
 		for range t.requests {
 			if r.Float64() < t.failureRate {
-				failures.Exchanges++
+				failures.Logged++
+				failures.Requests++
 			} else if r.IntN(max(t.sampledRate, 1)) == 0 {
-				successes.Exchanges++
+				successes.Logged++
+				successes.Requests += weight
 				ms := int64(min(t.latency(r), 1e9))
 				shift := max(bits.Len64(uint64(ms))-6, 0)
 				bucket := &buckets[int64(32*shift)+ms>>shift]
 				bucket.Min = ms >> shift << shift
-				bucket.Count++
+				bucket.Count += weight
 			}
 		}
 		isEmpty := func(bucket table.Bucket) bool { return bucket.Count == 0 }
-		successes.Histograms = []table.Histogram{slices.DeleteFunc(buckets[:], isEmpty), nil}
-		s.addResults(failures)
-		s.addResults(successes)
+		successes.Duration = slices.DeleteFunc(buckets[:], isEmpty)
+		s.add(failures)
+		s.add(successes)
 	}
 	return s
 }
@@ -120,12 +123,12 @@ func TestSimulatedComparisons(t *testing.T) {
 		tests["slower, "+name] = found(traffic{500, 0.01, shape, 0}, traffic{500, 0.01, shape.times(1.35), 0})
 	}
 
-	c := &Comparison{Report: &usage.Report{}}
 	for name, test := range tests {
 		r := rand.New(rand.NewPCG(1, 2))
 		verdicts := map[Verdict]int{}
 		for range 1000 {
-			verdicts[c.judge(nil, simulate(r, test.baseline...), simulate(r, test.candidate...), 1).Verdict]++
+			verdict, _ := judge(simulate(r, test.baseline...), simulate(r, test.candidate...), 1)
+			verdicts[verdict]++
 		}
 		t.Logf("%s: %v", name, verdicts)
 		if got := verdicts[test.verdict]; got < test.least || got > test.most {
@@ -139,14 +142,13 @@ func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
 		t.Skip("too slow for the race detector")
 	}
 	r := rand.New(rand.NewPCG(1, 2))
-	c := &Comparison{Report: &usage.Report{}}
 	baseline := simulate(r, traffic{1e6, 0.01, narrow, 0})
 	for want, candidates := range map[Verdict][]traffic{
 		NoDifference: {{1e6, 0.011, latency(narrow).times(1.04), 0}},
 		Worse:        {{1e6, 0.015, narrow, 0}, {1e6, 0.01, latency(narrow).times(1.15), 0}},
 	} {
 		for i, candidate := range candidates {
-			if got := c.judge(nil, baseline, simulate(r, candidate), 1).Verdict; got != want {
+			if got, _ := judge(baseline, simulate(r, candidate), 1); got != want {
 				t.Errorf("candidate %d: got %q, want %q", i, got, want)
 			}
 		}
@@ -186,7 +188,7 @@ func (q rowQuerier) Select(ctx context.Context, selection table.Query) iter.Seq2
 // revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response.
 func revision(name string, succeeded, failed, unanswered int, changes ...func(*table.Exchange)) table.Rows {
 	base := table.Exchange{Namespace: "ns", Service: name[:strings.Index(name, "-")], Revision: name}
-	base.Time = table.Timestamp(len(name)) // A longer name is a later Revision.
+	base.Time = table.NewTimestamp(start)
 	success, failure := base, base
 	success.Failed, success.DurationMS = new(false), new(int64(0))
 	failure.Failed = new(true)
@@ -199,7 +201,7 @@ func revision(name string, succeeded, failed, unanswered int, changes ...func(*t
 
 func TestGate(t *testing.T) {
 	const pass, worse, unknown = "pass", "worse", "unknown"
-	stable := revision("shop-1", 990, 10, 0)
+	stable := slices.Concat(steady("shop-1", 1, -1, 0), revision("shop-1", 990, 10, 0))
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	transformer := func(x *table.Exchange) { x.Component = "transformer" }
 	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
@@ -266,7 +268,7 @@ func TestGate(t *testing.T) {
 		if test.isUnreadable {
 			querier.unreadable = []*table.UnreadableError{{}}
 		}
-		c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}}, test.baseline, test.candidate)
+		c, err := New(t.Context(), querier, usage.Query{By: []string{"revision"}}, test.baseline, test.candidate, now)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -284,6 +286,9 @@ func TestGate(t *testing.T) {
 
 // start is the time at which the tests' rollouts begin.
 var start = time.Date(2026, 11, 2, 12, 0, 0, 0, time.UTC)
+
+// now is the time at which the gate runs.
+var now = start.Add(15 * time.Minute)
 
 // steady returns successful requests at equal intervals. The first is at the second from, and the last before the
 // second until.
@@ -303,6 +308,11 @@ func TestGateNeedsBothSides(t *testing.T) {
 	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
 	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
 	staging := func(x *table.Exchange) { x.Namespace = "staging" }
+	failed := func(x *table.Exchange) { x.Failed = new(true) }
+	long := func(x *table.Exchange) { x.DurationMS = new(int64(20_000)) }
+	open := func(x *table.Exchange) { x.Failed, x.DurationMS = nil, nil }
+	replayed := func(x *table.Exchange) { x.DerivedFrom = "original" }
+	longAnswers := slices.Concat(steady("shop-1", 880, 0, 880, long), steady("shop-1", 20, 880, 900, open))
 	// The old Revision logs one request each second, for 15 minutes.
 	old := steady("shop-1", 900, 0, 900)
 	tests := map[string]struct {
@@ -334,6 +344,37 @@ func TestGateNeedsBothSides(t *testing.T) {
 		"one request":                 {[]table.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for more"},
 		"the canary has never logged": {[]table.Rows{old}, "no request yet"},
 		"the baseline has no sidecar": {[]table.Rows{steady("shop-2", 900, 0, 900)}, "skip the gate"},
+		"an earlier outage excuses nothing": {
+			[]table.Rows{
+				old, steady("shop-1", 90, 0, 30, failed), steady("shop-2", 300, 600, 900), steady("shop-2", 20, 600, 900, failed),
+			},
+			worse,
+		},
+		"both are slower than before": {
+			[]table.Rows{
+				steady("shop-1", 600, 0, 600), steady("shop-1", 300, 600, 900, slow), steady("shop-2", 300, 600, 900, slow),
+			},
+			pass,
+		},
+		"a grown share is in flight": {
+			[]table.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 190, 881, 900, open)}, pass,
+		},
+		"overdue requests": {
+			[]table.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 20, 600, 870, open)},
+			"wait for more",
+		},
+		"younger than an answer": {
+			[]table.Rows{longAnswers, steady("shop-2", 50, 890, 900, open)}, "wait for more",
+		},
+		"only replayed requests": {
+			[]table.Rows{old, steady("shop-2", 900, 0, 900, replayed)}, "no request yet",
+		},
+		"a slower successor": {
+			[]table.Rows{steady("shop-1", 600, 0, 600), steady("shop-2", 300, 600, 900, slow)}, worse,
+		},
+		"an equal successor, before any silence": {
+			[]table.Rows{steady("shop-1", 895, 0, 895), steady("shop-2", 500, 895, 900)}, "wait for more",
+		},
 		"another namespace is worse": {
 			[]table.Rows{
 				old, steady("shop-2", 900, 0, 900),
@@ -344,7 +385,7 @@ func TestGateNeedsBothSides(t *testing.T) {
 	}
 	for name, test := range tests {
 		period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
-		c, err := New(t.Context(), rowQuerier{rows: slices.Concat(test.rows...)}, period, "shop-1", "shop-2")
+		c, err := New(t.Context(), rowQuerier{rows: slices.Concat(test.rows...)}, period, "shop-1", "shop-2", now)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -364,12 +405,54 @@ func TestGateAdvisesToNameRevisionsAfterRollback(t *testing.T) {
 	rolledBack := steady("shop-2", 300, 0, 300)
 	rows := slices.Concat(steady("shop-1", 900, 0, 900), rolledBack, steady("shop-3", 400, 500, 900))
 	period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Since: start}}
-	c, err := New(t.Context(), rowQuerier{rows: rows}, period, "", "")
+	c, err := New(t.Context(), rowQuerier{rows: rows}, period, "", "", now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	const want = "name the old and the new value"
 	if _, err := c.Gate(); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want the advice %q", err, want)
+	}
+}
+
+// countingQuerier counts the passes over a table, each of which can read a distant bucket.
+type countingQuerier struct {
+	rowQuerier
+	passes int
+}
+
+func (q *countingQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	q.passes++
+	return q.rowQuerier.Aggregate(ctx, query)
+}
+
+func TestPairDescribesItsPeriod(t *testing.T) {
+	slow := func(x *table.Exchange) { x.DurationMS = new(int64(50)) }
+	rows := slices.Concat(steady("shop-1", 900, 0, 900, slow), steady("shop-2", 300, 600, 900))
+	for _, test := range []struct {
+		until, wantUntil time.Time
+		wantRequests     int
+	}{
+		{time.Time{}, now.Add(-50 * time.Millisecond), 300},
+		{now.Add(-time.Minute), now.Add(-time.Minute), 240},
+	} {
+		querier := &countingQuerier{rowQuerier: rowQuerier{rows: rows}}
+		period := usage.Query{By: []string{"revision"}, Filter: table.Filter{Until: test.until}}
+		c, err := New(t.Context(), querier, period, "shop-1", "shop-2", now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if querier.passes != 3 {
+			t.Errorf("got %d passes, want one each for the names of scores, the report and the pair", querier.passes)
+		}
+		pair := c.Pairs[0]
+		if want := (Period{Since: start.Add(10 * time.Minute), Until: test.wantUntil}); pair.Period != want {
+			t.Errorf("got %#v, want %#v", pair.Period, want)
+		}
+		linked, err := table.Count(t.Context(), querier, pair.Baseline.Filter)
+		shown := int(*pair.Measures[0].Baseline)
+		if err != nil || shown != test.wantRequests || linked.Exchanges != shown {
+			t.Errorf("got %d requests, a filter for %d and %v, want %d", shown, linked.Exchanges, err, test.wantRequests)
+		}
 	}
 }

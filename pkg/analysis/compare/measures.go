@@ -91,10 +91,7 @@ type Measure struct {
 
 // sample is what is known about the requests with one value.
 type sample struct {
-	value  string
 	totals usage.Totals
-	// logged counts the rows, without their weights.
-	logged int
 	// A request that is in flight, that hangs, or whose response was lost is unanswered.
 	failed, succeeded, cancelled, unanswered count
 	durations, firstTokens                   durations
@@ -102,30 +99,29 @@ type sample struct {
 	answers share
 }
 
-// addResults adds an unweighted group whose last values are cancelled, failed and sampled_rate, with histograms of
-// duration_ms and first_token_ms.
-func (s *sample) addResults(group table.Group) {
-	s.logged += group.Exchanges
-	failed, weight := splitGroup(group)
-	isCancelled := group.Values[len(group.Values)-3] != ""
-	switch requests := weigh(int64(group.Exchanges), weight); {
-	case isCancelled:
+// sampleFields divide the requests into rows with one outcome and one weight. The tests need the weights, because a
+// logged request that stands for 100 is the evidence of one.
+var sampleFields = []string{"cancelled", "failed", table.InferenceStatusColumn.Name, "sampled_rate"}
+
+// add adds a row whose first values are those of [sampleFields].
+func (s *sample) add(row usage.Row) {
+	s.totals.Add(row.Totals)
+	cancelled, failed, status := row.Values[0], row.Values[1], row.Values[2]
+	weight := float64(row.Requests) / float64(max(row.Logged, 1))
+	requests := newCount(row.Requests, weight)
+	switch {
+	case cancelled != "":
 		s.cancelled = s.cancelled.plus(requests)
 	case failed == "true":
 		s.failed = s.failed.plus(requests)
 	case failed == "false":
 		s.succeeded = s.succeeded.plus(requests)
-		s.durations.add(group.Histograms[0], weight)
-		s.firstTokens.add(group.Histograms[1], weight)
+		s.durations.add(row.Duration, weight)
+		s.firstTokens.add(row.FirstToken, weight)
 	default:
 		s.unanswered = s.unanswered.plus(requests)
 	}
-}
-
-// addAnswers adds an unweighted group whose last values are inference_status and sampled_rate.
-func (s *sample) addAnswers(group table.Group) {
-	status, weight := splitGroup(group)
-	switch requests := weigh(int64(group.Exchanges), weight); status {
+	switch status {
 	case table.InferenceCutOff, table.InferenceEmpty:
 		s.answers.bad = s.answers.bad.plus(requests)
 	case table.InferenceFinished:
@@ -133,25 +129,17 @@ func (s *sample) addAnswers(group table.Group) {
 	}
 }
 
-// splitGroup returns the last two values of a group, of which the second is sampled_rate.
-func splitGroup(group table.Group) (value string, weight int64) {
-	// NULL gives 0. The upper limit keeps a forged rate from overflowing a histogram.
-	weight, _ = strconv.ParseInt(group.Values[len(group.Values)-1], 10, 64)
-	return group.Values[len(group.Values)-2], min(max(weight, 1), math.MaxInt32)
+// newCount counts logged requests that have the same weight, and together stand for total requests.
+func newCount(total int64, weight float64) count {
+	return count{float64(total), float64(total) * weight}
 }
 
-func weigh(logged, weight int64) count {
-	return count{float64(logged * weight), float64(logged*weight) * float64(weight)}
-}
-
-// add adds an unweighted histogram of requests that have the same weight.
-func (d *durations) add(logged table.Histogram, weight int64) {
-	weighted := slices.Clone(logged)
-	for i, bucket := range weighted {
-		d.count = d.plus(weigh(bucket.Count, weight))
-		weighted[i].Count *= weight
+// add adds a weighted histogram of requests that have the same weight.
+func (d *durations) add(histogram table.Histogram, weight float64) {
+	for _, bucket := range histogram {
+		d.count = d.plus(newCount(bucket.Count, weight))
 	}
-	d.histogram.Merge(weighted)
+	d.histogram.Merge(histogram)
 }
 
 func (s *sample) requests() float64 {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -41,21 +42,15 @@ func (s *silence) String() string {
 // findSilence returns nil unless the earlier share of one side predicts at least [minMissedRequests] after its last
 // request. With a share of 10 %, the other side must have logged 200 since then.
 //
-// It counts logged requests without their weights, so that the gaps of sampling are no silence.
-func findSilence(ctx context.Context, querier table.Querier, pair Pair) (*silence, error) {
-	quiet, busy := pair.Candidate, pair.Baseline
-	quietLast, err := findLastRequest(ctx, querier, quiet.Filter)
-	if err != nil {
-		return nil, err
+// It reads the whole period of the query, and counts logged requests without their weights, so that the gaps of
+// sampling are no silence.
+func findSilence(ctx context.Context, querier table.Querier, m match) (*silence, error) {
+	quiet, busy := m.candidate, m.baseline
+	if quiet.lastRequest.After(busy.lastRequest) {
+		quiet, busy = busy, quiet
 	}
-	busyLast, err := findLastRequest(ctx, querier, busy.Filter)
-	if err != nil {
-		return nil, err
-	}
-	if quietLast.After(busyLast) {
-		quiet, busy, quietLast, busyLast = busy, quiet, busyLast, quietLast
-	}
-	if busyLast.Sub(quietLast) < minSilence {
+	quietLast := quiet.lastRequest
+	if busy.lastRequest.Sub(quietLast) < minSilence {
 		return nil, nil
 	}
 
@@ -65,20 +60,17 @@ func findSilence(ctx context.Context, querier table.Querier, pair Pair) (*silenc
 		if !earlier.Since.IsZero() {
 			earlier.Since = earlier.Since.Add(-silenceLookback)
 		}
-		if quietLast, err = findLastRequest(ctx, querier, earlier); err != nil || quietLast.IsZero() {
+		lastBefore, err := findLastRequest(ctx, querier, earlier)
+		if err != nil || lastBefore.IsZero() {
 			return nil, err
 		}
-		return &silence{quiet.Value, busy.Value, quietLast, busy.logged}, nil
+		return &silence{quiet.Value, busy.Value, lastBefore, busy.whole.Logged}, nil
 	}
 
 	// A canary joins during the period, so its share counts only from its first request.
-	quietFirst, err := findRequest(ctx, querier, table.Query{Filter: quiet.Filter, OldestFirst: true})
-	if err != nil {
-		return nil, err
-	}
 	during, after := busy.Filter, busy.Filter
 	after.Since = quietLast.Add(time.Microsecond)
-	during.Since, during.Until = quietFirst, after.Since
+	during.Since, during.Until = cmp.Or(quiet.firstRequest, quietLast), after.Since
 	busyDuring, err := table.Count(ctx, querier, during)
 	if err != nil {
 		return nil, fmt.Errorf("count the requests before a silence: %w", err)
@@ -87,25 +79,21 @@ func findSilence(ctx context.Context, querier table.Querier, pair Pair) (*silenc
 	if err != nil {
 		return nil, fmt.Errorf("count the requests during a silence: %w", err)
 	}
-	share := float64(quiet.logged) / float64(quiet.logged+busyDuring.Exchanges)
+	share := float64(quiet.whole.Logged) / float64(quiet.whole.Logged+busyDuring.Exchanges)
 	// One request alone shows no share.
-	if quiet.logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
+	if quiet.whole.Logged < 2 || share*float64(busyAfter.Exchanges) < minMissedRequests {
 		return nil, nil
 	}
 	return &silence{quiet.Value, busy.Value, quietLast, busyAfter.Exchanges}, nil
 }
 
+// findLastRequest returns the time of the latest readable exchange, or else the zero time.
 func findLastRequest(ctx context.Context, querier table.Querier, filter table.Filter) (time.Time, error) {
-	return findRequest(ctx, querier, table.Query{Filter: filter})
-}
-
-// findRequest returns the time of the first readable exchange in the order of a query, or else the zero time.
-func findRequest(ctx context.Context, querier table.Querier, query table.Query) (time.Time, error) {
-	query.Limit, query.Projection = 1, table.ShortColumns
+	query := table.Query{Filter: filter, Limit: 1, Projection: table.ShortColumns}
 	query.Filter.Engine = table.EngineEmbedded // Trino cannot see the requests since the last flush.
 	for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 		if err != nil {
-			return time.Time{}, fmt.Errorf("find a request: %w", err)
+			return time.Time{}, fmt.Errorf("find the last request: %w", err)
 		}
 		return x.Time.Time(), nil
 	}

@@ -124,6 +124,28 @@ func NewReportWithTimeline(ctx context.Context, querier table.Querier, query, ti
 	return r.compute(ctx, querier)
 }
 
+// Regroup returns a report on a part of the requests of r, by other fields, with unsorted rows. It takes one pass over
+// the table for each period of the prices, because it reuses the names of the scores, and checks neither hops nor
+// completeness. The filter must have the engine of r.
+func (r *Report) Regroup(ctx context.Context, querier table.Querier, part table.Filter, by []string) (*Report, error) {
+	regrouped, err := newEmptyReport(Query{Filter: part, By: by, TimeZone: r.TimeZone, Prices: r.Prices})
+	if err != nil {
+		return nil, err
+	}
+	regrouped.scores = r.scores
+	for _, period := range r.Prices.splitPeriod(part) {
+		if err := regrouped.addPeriod(ctx, querier, period); err != nil {
+			return nil, err
+		}
+	}
+	return regrouped, nil
+}
+
+// Zone returns the time zone of the query.
+func (r *Report) Zone() *time.Location {
+	return r.zone
+}
+
 func newEmptyReport(query Query) (*Report, error) {
 	if len(query.aggregation(query.Filter).GroupBy) > table.MaxGroupFields {
 		return nil, table.Invalidf("too many fields to group by: name at most %d besides %s",

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -80,7 +81,7 @@ func (o *usageOptions) runComparison(command *cobra.Command, querier table.Queri
 		}
 	}
 	stopSpinner := progress.StartSpinner("Comparing")
-	comparison, err := compare.New(command.Context(), querier, o.query, baseline, candidate)
+	comparison, err := compare.New(command.Context(), querier, o.query, baseline, candidate, time.Now())
 	stopSpinner()
 	if err != nil {
 		return err
@@ -115,7 +116,9 @@ var comparisonWriters = map[string]func(io.Writer, *compare.Comparison) error{
 func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, pair := range comparison.Pairs {
-		fmt.Fprintf(w, "%s\n\n\t\t%.40q\t%.40q\t\n", pair.Summary, pair.Baseline.Value, pair.Candidate.Value)
+		fmt.Fprintln(w, pair.Summary)
+		fmt.Fprintln(w, pair.Period)
+		fmt.Fprintf(w, "\n\t\t%.40q\t%.40q\t\n", pair.Baseline.Value, pair.Candidate.Value)
 		for _, m := range pair.Measures {
 			if m.Baseline != nil || m.Candidate != nil || m.Verdict != "" {
 				fmt.Fprintf(w, "\t%s\t%s\t%s\t%s\n", m.Label, m.Unit.Format(m.Baseline), m.Unit.Format(m.Candidate), m.Verdict)
@@ -138,8 +141,8 @@ func writeComparisonCSV(out io.Writer, comparison *compare.Comparison) error {
 	records := [][]string{
 		{"scope", "baseline", "candidate", "measure", "baseline_value", "candidate_value", "verdict", "since", "until"},
 	}
-	since, until := comparison.Report.FormatPeriod()
 	for _, pair := range comparison.Pairs {
+		since, until := pair.Period.Since.Format(time.RFC3339), pair.Period.Until.Format(time.RFC3339)
 		for _, m := range pair.Measures {
 			records = append(records, []string{
 				usage.EscapeFormula(pair.Scope),

@@ -30,16 +30,22 @@ func TestCompare(t *testing.T) {
 
 	tt := clitest.NewTable(t)
 	const shop = chat + "namespace=default inferenceservicename=shop "
-	addResponses(tt, time.Now().Add(-time.Minute), slices.Concat(
+	// The requests begin in the same second as their responses end. An earlier one is outside the common period.
+	first := time.Now().Add(-time.Minute).Truncate(time.Second).Add(time.Second / 2)
+	addResponses(tt, first.Add(-time.Minute), shop+"revision=shop-00001 version=v1")
+	addResponses(tt, first, slices.Concat(
 		slices.Repeat([]string{shop + "revision=shop-00001 version=v1"}, 120),
 		slices.Repeat([]string{shop + "revision=shop-00002 version=v2 durationms=60"}, 80),
 		[]string{shop + "revision=shop-00003 version==v3"},
 	)...)
 
 	got := cli.Run(t, gate+" --from "+tt.URL)
-	if !slices.Equal(strings.Fields(got.Stdout), strings.Fields(output)) {
+	timestamp := regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:Z+-]+`)
+	words := func(text string) []string { return strings.Fields(timestamp.ReplaceAllString(text, "TIME")) }
+	if !slices.Equal(words(got.Stdout), words(output)) {
 		t.Errorf("want stdout:\n%sgot %s", output, got)
 	}
+	since := first.UTC().Format(time.RFC3339)
 	const csvSince2020 = "usage --compare --by version --since 2020-01-01 --time-zone UTC -o csv"
 	for _, test := range []struct {
 		command string
@@ -54,8 +60,8 @@ func TestCompare(t *testing.T) {
 		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, "is better than"},
 		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, `"shop-00004" has logged no request yet`},
 		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot judge"},
-		{csvSince2020, 0, ",v1,v2,duration_p50_ms,40,60,worse,2020-01-01T00:00:00Z,"},
-		{csvSince2020, 0, ",v1,'=v3,cost_per_success,,,,2020-01-01T00:00:00Z,"},
+		{csvSince2020, 0, ",v1,v2,duration_p50_ms,40,60,worse," + since},
+		{csvSince2020, 0, ",v1,'=v3,cost_per_success,,,," + since},
 		{"usage --compare --by vresion", 2, "use version"},
 		// A script's variables can be empty.
 		{"usage --compare=, --fail-if-worse", 2, "must be OLD,NEW"},

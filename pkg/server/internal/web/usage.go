@@ -301,7 +301,7 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 		values = ""
 	}
 	baseline, candidate, _ := strings.Cut(values, ",")
-	comparison, err := compare.New(r.Context(), r.querier, query, baseline, strings.TrimSpace(candidate))
+	comparison, err := compare.New(r.Context(), r.querier, query, baseline, strings.TrimSpace(candidate), r.now)
 	if err != nil {
 		return err
 	}

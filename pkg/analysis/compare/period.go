@@ -1,0 +1,128 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package compare
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Period is when the judged requests of a [Pair] began.
+type Period struct {
+	// Since is the first request of the later side, so that an outage or a busy hour affects both sides or neither.
+	Since time.Time `json:"since"`
+	// Until is exclusive. It is at least one p99 latency of the baseline before now, so that a request without a
+	// response is overdue. It equals Since if no request is that old.
+	Until time.Time `json:"until"`
+	// IsSequential is true if one side has replaced the other, as in a rollout without a canary. The period then has
+	// all requests of both, and the candidate cannot pass.
+	IsSequential bool `json:"sequential,omitempty"`
+}
+
+// String describes the period in whole sentences.
+func (p Period) String() string {
+	if p.isEmpty() {
+		return "No request is old enough to be judged."
+	}
+	text := fmt.Sprintf("The period is %s to %s.", p.Since.Format(time.RFC3339), p.Until.Format(time.RFC3339))
+	if p.IsSequential {
+		text += " The two sides did not run at the same time, so a difference may have another cause."
+	}
+	return text
+}
+
+func (p Period) isEmpty() bool {
+	return p.Since.Equal(p.Until)
+}
+
+func (s Side) during(period Period) Side {
+	s.Filter.Since, s.Filter.Until = period.Since, period.Until
+	return s
+}
+
+// choosePeriod needs the first and the last request of both sides.
+func (c *Comparison) choosePeriod(m match) Period {
+	earlier, later := m.baseline, m.candidate
+	if earlier.firstRequest.After(later.firstRequest) {
+		earlier, later = later, earlier
+	}
+	zone := c.Report.Zone()
+	hasEnded := !earlier.firstRequest.IsZero() && earlier.lastRequest.Before(later.firstRequest)
+	if hasEnded && later.whole.Logged >= minMissedRequests {
+		return Period{Since: earlier.firstRequest.In(zone), Until: c.queryEnd().In(zone), IsSequential: true}
+	}
+
+	p99 := time.Duration(m.baseline.whole.Duration.Quantile(0.99)) * time.Millisecond
+	since := later.firstRequest
+	until := slices.MinFunc([]time.Time{c.now.Add(-p99), c.queryEnd()}, time.Time.Compare)
+	if since.IsZero() || since.After(until) {
+		since = until
+	}
+	return Period{Since: since.In(zone), Until: until.In(zone)}
+}
+
+func (c *Comparison) queryEnd() time.Time {
+	return cmp.Or(c.Report.Filter.Until, c.now)
+}
+
+// findSpans sets the first and the last request of each side. It asks only once for a baseline with several candidates.
+func (c *Comparison) findSpans(ctx context.Context, querier table.Querier, sides ...*Side) (err error) {
+	for _, side := range sides {
+		if !side.lastRequest.IsZero() {
+			continue
+		}
+		if side.lastRequest, err = findLastRequest(ctx, querier, side.Filter); err != nil {
+			return err
+		}
+		if side.whole.Logged == 0 {
+			continue
+		}
+		filter := side.Filter
+		filter.Until = c.queryEnd()
+		if side.firstRequest, err = usage.FindFirstRequest(ctx, querier, filter); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readSamples reads both sides of a pair in one pass over the table.
+func (c *Comparison) readSamples(
+	ctx context.Context, querier table.Querier, pair Pair,
+) (baseline, candidate *sample, err error) {
+	baseline, candidate = &sample{}, &sample{}
+	if pair.Period.isEmpty() {
+		return baseline, candidate, nil
+	}
+	filter := pair.Baseline.Filter.With(c.Field, "")
+	for _, side := range []Side{pair.Baseline, pair.Candidate} {
+		// A named side may lack requests because the filter of the query excludes its value.
+		if side.whole.Logged > 0 {
+			filter.Where[c.Field] = append(filter.Where[c.Field], side.Value)
+		}
+	}
+
+	report, err := c.Report.Regroup(ctx, querier, filter, slices.Concat(sampleFields, []string{c.Field}))
+	if err != nil {
+		return nil, nil, fmt.Errorf("count the requests of the common period: %w", err)
+	}
+	c.Report.Unreadable.Add(report.Unreadable...)
+	for _, row := range report.Rows {
+		switch row.Values[len(sampleFields)] {
+		case pair.Baseline.Value:
+			baseline.add(row)
+		case pair.Candidate.Value:
+			candidate.add(row)
+		}
+	}
+	return baseline, candidate, nil
+}
