@@ -64,7 +64,7 @@ func TestCanaryGate(t *testing.T) {
 	ns.waitForReady(model.kubectlName())
 	ns.waitFor("the good canary to pass", func() error {
 		var clients sync.WaitGroup
-		for range 10 {
+		for range 20 {
 			clients.Go(func() {
 				for range 10 {
 					model.tryPrediction()

@@ -248,13 +248,18 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 
 // judge returns the measures of two samples, and the verdict that takes precedence among them.
 func judge(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
+	// Bonferroni's correction keeps more services from giving more false alarms.
+	strictness := float64(pairs)
+	if min(baseline.totals.Logged, candidate.totals.Logged) < plannedRequests {
+		strictness *= earlyStrictness
+	}
 	verdict := NoDifference
 	var results []Measure
 	for _, m := range measures {
 		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit}
 		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
 		if m.judge != nil {
-			measure.Verdict = m.judge(baseline, candidate, float64(pairs))
+			measure.Verdict = m.judge(baseline, candidate, strictness)
 		}
 		if measure.Verdict != "" {
 			verdict = slices.MinFunc([]Verdict{verdict, measure.Verdict}, comparePrecedence)

@@ -150,13 +150,13 @@ func (s *sample) cancellations() share {
 	return share{bad: s.cancelled, good: s.failed.plus(s.succeeded)}
 }
 
-// measures has the figures of a pair in the order in which they are shown. A judge gets the number of pairs in the
-// comparison, and divides its significance level by it (Bonferroni), so that more services give no more false alarms.
+// measures has the figures of a pair in the order in which they are shown. A judge divides its significance level by
+// the strictness.
 var measures = []struct {
 	name, label string
 	unit        Unit
 	value       func(*sample) *float64
-	judge       func(baseline, candidate *sample, pairs float64) Verdict
+	judge       func(baseline, candidate *sample, strictness float64) Verdict
 }{
 	{
 		name: "requests", label: "Requests", unit: Number,
@@ -171,43 +171,44 @@ var measures = []struct {
 	}, {
 		name: "cancelled_share", label: "Cancelled", unit: Ratio,
 		value: func(s *sample) *float64 { return divide(s.cancelled.weight, s.requests()-s.unanswered.weight) },
-		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+		judge: func(baseline, candidate *sample, strictness float64) Verdict {
 			if baseline.cancelled.weight+candidate.cancelled.weight == 0 {
 				return ""
 			}
-			return judgeShares(baseline.cancellations(), candidate.cancellations(), cancelledAlpha/pairs, failureTolerance)
+			before, after := baseline.cancellations(), candidate.cancellations()
+			return judgeShares(before, after, cancelledAlpha/strictness, failureTolerance)
 		},
 	}, {
 		name: "cut_off_rate", label: "Cut-off or empty answers", unit: Ratio,
 		value: func(s *sample) *float64 {
 			return divide(s.answers.bad.weight, s.answers.bad.weight+s.answers.good.weight)
 		},
-		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+		judge: func(baseline, candidate *sample, strictness float64) Verdict {
 			if baseline.answers == (share{}) && candidate.answers == (share{}) {
 				return "" // It is no language model.
 			}
-			return judgeShares(baseline.answers, candidate.answers, cutOffAlpha/pairs, cutOffTolerance)
+			return judgeShares(baseline.answers, candidate.answers, cutOffAlpha/strictness, cutOffTolerance)
 		},
 	}, {
 		name: "duration_p50_ms", label: "Latency, median", unit: Milliseconds,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
-		judge: func(baseline, candidate *sample, pairs float64) Verdict {
-			return judgeLatency(baseline.durations, candidate.durations, latencyAlpha/pairs)
+		judge: func(baseline, candidate *sample, strictness float64) Verdict {
+			return judgeLatency(baseline.durations, candidate.durations, latencyAlpha/strictness)
 		},
 	}, {
 		name: "duration_p95_ms", label: "Latency, p95", unit: Milliseconds,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.95) },
-		judge: func(baseline, candidate *sample, pairs float64) Verdict {
-			return judgeTail(baseline.durations, candidate.durations, tailAlpha/pairs)
+		judge: func(baseline, candidate *sample, strictness float64) Verdict {
+			return judgeTail(baseline.durations, candidate.durations, tailAlpha/strictness)
 		},
 	}, {
 		name: "first_token_p50_ms", label: "Time to first token, median", unit: Milliseconds,
 		value: func(s *sample) *float64 { return quantile(s.firstTokens.histogram, 0.5) },
-		judge: func(baseline, candidate *sample, pairs float64) Verdict {
+		judge: func(baseline, candidate *sample, strictness float64) Verdict {
 			if max(baseline.firstTokens.size(), candidate.firstTokens.size()) < minDurations {
 				return "" // Clients hardly stream, so waiting would not help.
 			}
-			return judgeLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha/pairs)
+			return judgeLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha/strictness)
 		},
 	}, {
 		name: "input_tokens_per_request", label: "Input tokens per request", unit: Number,
@@ -244,12 +245,12 @@ func scoreMeasures(baseline, candidate usage.Totals) []Measure {
 
 // judgeFailures does not know whether an unanswered request will fail. So a candidate passes only if it does both
 // with and without counting those as failures.
-func judgeFailures(baseline, candidate *sample, pairs float64) Verdict {
+func judgeFailures(baseline, candidate *sample, strictness float64) Verdict {
 	answered := func(s *sample) share { return share{bad: s.failed, good: s.succeeded} }
 	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }
 
-	verdict := judgeShares(answered(baseline), answered(candidate), failureAlpha/pairs, failureTolerance)
-	ifAllFail := judgeShares(all(baseline), all(candidate), failureAlpha/pairs, failureTolerance)
+	verdict := judgeShares(answered(baseline), answered(candidate), failureAlpha/strictness, failureTolerance)
+	ifAllFail := judgeShares(all(baseline), all(candidate), failureAlpha/strictness, failureTolerance)
 	if verdict != Worse && (ifAllFail == Worse || ifAllFail == TooFewRequests) {
 		return TooFewRequests
 	}

@@ -17,9 +17,12 @@ const (
 	minRelativeChange, minShareChange = 0.1, 0.001
 	// "No difference" needs evidence that the candidate is not worse by this much: a share of the latency, and
 	// differences in the shares of failed requests, of slow ones, and of cut-off or empty answers.
-	latencyTolerance, failureTolerance, slowTolerance, cutOffTolerance = 0.35, 0.04, 0.1, 0.1
+	latencyTolerance, failureTolerance, slowTolerance, cutOffTolerance = 0.35, 0.02, 0.1, 0.1
 	// confidenceZ is the 95th percentile of the normal distribution, and so the strength of that evidence.
 	confidenceZ = 1.645
+	// A Job looks again and again until the gate can tell, and each look risks a false alarm. So the significance levels
+	// are divided by earlyStrictness while a side has logged fewer than plannedRequests.
+	plannedRequests, earlyStrictness = 500, 20
 	// minDurations is the least sample for which the normal approximation of the rank test is used.
 	minDurations = 20
 )

@@ -34,8 +34,8 @@ func TestCompare(t *testing.T) {
 	first := time.Now().Add(-time.Minute).Truncate(time.Second).Add(time.Second / 2)
 	addResponses(tt, first.Add(-time.Minute), shop+"revision=shop-00001 version=v1")
 	addResponses(tt, first, slices.Concat(
-		slices.Repeat([]string{shop + "revision=shop-00001 version=v1"}, 120),
-		slices.Repeat([]string{shop + "revision=shop-00002 version=v2 durationms=60"}, 80),
+		slices.Repeat([]string{shop + "revision=shop-00001 version=v1"}, 300),
+		slices.Repeat([]string{shop + "revision=shop-00002 version=v2 durationms=60"}, 200),
 		[]string{shop + "revision=shop-00003 version==v3"},
 	)...)
 
@@ -80,8 +80,8 @@ func TestGateAsksForOneService(t *testing.T) {
 	tt := clitest.NewTable(t)
 	const shop = chat + "inferenceservicename=shop "
 	addResponses(tt, time.Now().Add(-time.Minute), slices.Concat(
-		slices.Repeat([]string{shop + "namespace=prod version=v1"}, 100),
-		slices.Repeat([]string{shop + "namespace=staging version=v1", shop + "namespace=staging version=v2"}, 100),
+		slices.Repeat([]string{shop + "namespace=prod version=v1"}, 200),
+		slices.Repeat([]string{shop + "namespace=staging version=v1", shop + "namespace=staging version=v2"}, 200),
 	)...)
 
 	gate := "usage --by version --compare=v1,v2 --fail-if-worse --from " + tt.URL

@@ -133,7 +133,7 @@ func TestKnownMixGivesTheTrueRates(t *testing.T) {
 func TestGateFailsACanaryThatClientsLeave(t *testing.T) {
 	tt := clitest.NewTable(t)
 	round := []string{"revision=v1", "revision=v2", "revision=v2 type=failure cancelled=before_output"}
-	addResponses(tt, time.Now().Add(-time.Minute), slices.Repeat(round, 100)...)
+	addResponses(tt, time.Now().Add(-time.Minute), slices.Repeat(round, 200)...)
 	verdict := cli.Run(t, "usage --since 1h --compare=v1,v2 --fail-if-worse --from "+tt.URL)
 	clitest.CheckResult(t, verdict, 1)
 	findGroups(t, verdict.Stdout, `Failure rate +0 % +0 % +no difference\n +Cancelled +0 % +50 % +worse`)
