@@ -56,6 +56,8 @@ type Pair struct {
 	Verdict Verdict `json:"verdict"`
 	// Summary is the verdict as a sentence.
 	Summary string `json:"summary"`
+	// RuledOut is a sentence on the changes that a pass has ruled out. It is empty unless the candidate passes.
+	RuledOut string `json:"ruled_out,omitempty"`
 	// Period has the requests that Measures describes.
 	Period   Period    `json:"period"`
 	Measures []Measure `json:"measures"`
@@ -243,6 +245,9 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 		}
 	}
 	pair.Summary = c.summarize(pair)
+	if pair.Verdict == Better || pair.Verdict == NoDifference {
+		pair.RuledOut = pair.describeTolerances()
+	}
 	return pair, nil
 }
 
@@ -256,7 +261,7 @@ func judge(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
 	verdict := NoDifference
 	var results []Measure
 	for _, m := range measures {
-		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit}
+		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit, noun: m.noun, tolerance: m.tolerance}
 		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
 		if m.judge != nil {
 			measure.Verdict = m.judge(baseline, candidate, strictness)
@@ -285,17 +290,33 @@ func (c *Comparison) summarize(pair Pair) string {
 	if pair.Scope != "" {
 		subject += fmt.Sprintf(" of %q", pair.Scope)
 	}
-	if pair.Verdict == Silent {
+	switch pair.Verdict {
+	case Silent:
 		return fmt.Sprintf("The %s cannot be judged: %s.", subject, pair.silence)
+	case TooFewRequests:
+		return fmt.Sprintf("There are too few requests with a response to compare the %s with %q.",
+			subject, pair.Baseline.Value)
+	case NoDifference:
+		return fmt.Sprintf("The %s shows no difference from %q.", subject, pair.Baseline.Value)
 	}
-	return fmt.Sprintf(summaries[pair.Verdict], subject, pair.Baseline.Value)
+	var nouns []string
+	for _, m := range pair.Measures {
+		if m.Verdict == pair.Verdict {
+			nouns = append(nouns, m.noun)
+		}
+	}
+	return fmt.Sprintf("The %s is %s than %q in: %s.",
+		subject, pair.Verdict, pair.Baseline.Value, strings.Join(nouns, ", "))
 }
 
-var summaries = map[Verdict]string{
-	Worse:          "The %s is worse than %q.",
-	Better:         "The %s is better than %q.",
-	NoDifference:   "The %s shows no difference from %q.",
-	TooFewRequests: "There are too few requests with a response to compare the %s with %q.",
+func (p Pair) describeTolerances() string {
+	var tolerances []string
+	for _, m := range p.Measures {
+		if m.Verdict != "" && m.tolerance > 0 {
+			tolerances = append(tolerances, m.describeTolerance())
+		}
+	}
+	return "Ruled out with 95 % confidence: " + strings.Join(tolerances, ", ") + "."
 }
 
 // Notes returns sentences on the limits of the verdicts. It does not repeat [usage.Report.Warnings].

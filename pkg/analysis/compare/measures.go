@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package compare
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -87,6 +88,20 @@ type Measure struct {
 	Candidate *float64 `json:"candidate"`
 	// Verdict is empty for a measure that is only shown, or that does not apply to these requests.
 	Verdict Verdict `json:"verdict,omitempty"`
+
+	// noun names a judged measure within a sentence.
+	noun string
+	// tolerance is what a pass rules out: a difference of two ratios, or else a share of the baseline. It is 0 for the
+	// p95, whose test bounds the share of slow requests instead.
+	tolerance float64
+}
+
+// describeTolerance returns a phrase such as "failure rate +2 points". The baseline must be known.
+func (m Measure) describeTolerance() string {
+	if m.Unit == Ratio {
+		return fmt.Sprintf("%s +%.2g points", m.noun, 100*toleratedIncrease(*m.Baseline, m.tolerance))
+	}
+	return fmt.Sprintf("%s +%s", m.noun, format.Percent(m.tolerance))
 }
 
 // sample is what is known about the requests with one value.
@@ -155,6 +170,8 @@ func (s *sample) cancellations() share {
 var measures = []struct {
 	name, label string
 	unit        Unit
+	noun        string
+	tolerance   float64
 	value       func(*sample) *float64
 	judge       func(baseline, candidate *sample, strictness float64) Verdict
 }{
@@ -166,10 +183,12 @@ var measures = []struct {
 		value: func(s *sample) *float64 { return new(s.unanswered.weight) },
 	}, {
 		name: "failure_rate", label: "Failure rate", unit: Ratio,
+		noun: "failure rate", tolerance: failureTolerance,
 		value: func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
 		judge: judgeFailures,
 	}, {
 		name: "cancelled_share", label: "Cancelled", unit: Ratio,
+		noun: "cancellations", tolerance: failureTolerance,
 		value: func(s *sample) *float64 { return divide(s.cancelled.weight, s.requests()-s.unanswered.weight) },
 		judge: func(baseline, candidate *sample, strictness float64) Verdict {
 			if baseline.cancelled.weight+candidate.cancelled.weight == 0 {
@@ -180,6 +199,7 @@ var measures = []struct {
 		},
 	}, {
 		name: "cut_off_rate", label: "Cut-off or empty answers", unit: Ratio,
+		noun: "cut-off answers", tolerance: cutOffTolerance,
 		value: func(s *sample) *float64 {
 			return divide(s.answers.bad.weight, s.answers.bad.weight+s.answers.good.weight)
 		},
@@ -191,18 +211,21 @@ var measures = []struct {
 		},
 	}, {
 		name: "duration_p50_ms", label: "Latency, median", unit: Milliseconds,
+		noun: "median latency", tolerance: latencyTolerance,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
 		judge: func(baseline, candidate *sample, strictness float64) Verdict {
 			return judgeLatency(baseline.durations, candidate.durations, latencyAlpha/strictness)
 		},
 	}, {
 		name: "duration_p95_ms", label: "Latency, p95", unit: Milliseconds,
+		noun:  "p95 latency",
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.95) },
 		judge: func(baseline, candidate *sample, strictness float64) Verdict {
 			return judgeTail(baseline.durations, candidate.durations, tailAlpha/strictness)
 		},
 	}, {
 		name: "first_token_p50_ms", label: "Time to first token, median", unit: Milliseconds,
+		noun: "time to first token", tolerance: latencyTolerance,
 		value: func(s *sample) *float64 { return quantile(s.firstTokens.histogram, 0.5) },
 		judge: func(baseline, candidate *sample, strictness float64) Verdict {
 			if max(baseline.firstTokens.size(), candidate.firstTokens.size()) < minDurations {

@@ -103,7 +103,11 @@ func exactTest(a, b share) float64 {
 	return tail
 }
 
-// judgeShares tolerates a share that is higher by tolerance, or by half if that is more.
+// toleratedIncrease is the tolerance, or half of the baseline's share if that is more.
+func toleratedIncrease(baseline, tolerance float64) float64 {
+	return max(tolerance, baseline/2)
+}
+
 func judgeShares(baseline, candidate share, alpha, tolerance float64) Verdict {
 	before, varianceBefore := baseline.smoothed(candidate)
 	after, varianceAfter := candidate.smoothed(baseline)
@@ -115,7 +119,7 @@ func judgeShares(baseline, candidate share, alpha, tolerance float64) Verdict {
 		return Worse
 	case baseline.exceeds(candidate, alpha):
 		return Better
-	case maxIncrease < max(tolerance, baseline.value()/2):
+	case maxIncrease < toleratedIncrease(baseline.value(), tolerance):
 		return NoDifference
 	default:
 		return TooFewRequests

@@ -118,6 +118,9 @@ func writeComparisonText(out io.Writer, comparison *compare.Comparison) error {
 	for _, pair := range comparison.Pairs {
 		fmt.Fprintln(w, pair.Summary)
 		fmt.Fprintln(w, pair.Period)
+		if pair.RuledOut != "" {
+			fmt.Fprintln(w, pair.RuledOut)
+		}
 		fmt.Fprintf(w, "\n\t\t%.40q\t%.40q\t\n", pair.Baseline.Value, pair.Candidate.Value)
 		for _, m := range pair.Measures {
 			if m.Baseline != nil || m.Candidate != nil || m.Verdict != "" {

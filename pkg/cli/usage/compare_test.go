@@ -53,11 +53,11 @@ func TestCompare(t *testing.T) {
 		want    string
 	}{
 		{gate, 1, "requests as independent"},
-		{versionGate, 1, `is worse than "v1".`},
+		{versionGate, 1, `is worse than "v1" in`},
 		{"usage --by service,version --compare=v1,v2 -o json", 0, `"scope":"default/shop","baseline":"v1","candidate":"v2","verdict":"worse"`},
-		{"usage --compare", 0, `is worse than "shop-00001".`},
+		{"usage --compare", 0, `is worse than "shop-00001" in`},
 		{"usage --compare --fail-if-worse", 1, `to compare the revision "shop-00003"`},
-		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, "is better than"},
+		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, `better than "shop-00002" in: median latency, p95`},
 		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, `"shop-00004" has logged no request yet`},
 		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot judge"},
 		{csvSince2020, 0, ",v1,v2,duration_p50_ms,40,60,worse," + since},
@@ -90,5 +90,6 @@ func TestGateAsksForOneService(t *testing.T) {
 	_, advice, _ := strings.Cut(strings.TrimSpace(refusal.Stderr), "one of these filters: ")
 	prod, staging, _ := strings.Cut(advice, ", ")
 	clitest.CheckResult(t, cli.Run(t, gate+" "+prod), 2, `"v2" has logged no request yet`)
-	clitest.CheckResult(t, cli.Run(t, gate+" "+staging), 0, "shows no difference")
+	clitest.CheckResult(t, cli.Run(t, gate+" "+staging), 0, "shows no difference",
+		"Ruled out with 95 % confidence: failure rate +2 points, cut-off answers +10 points, median latency +35 %.")
 }
