@@ -28,6 +28,7 @@ spec:
                     args:
                       - usage
                       - --namespace=$(NAMESPACE)
+                      # Pause for this long before the analysis, plus the canary's warm-up.
                       - --since=15m
                       - --fail-if-worse
                       - --by=version

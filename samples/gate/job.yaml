@@ -24,6 +24,7 @@ spec:
           args:
             - usage
             - --namespace=$(NAMESPACE)
+            # Start with the current step of the rollout, and after the canary's warm-up.
             - --since=15m
             - --fail-if-worse
             - --compare=shop-00001,shop-00002

@@ -325,7 +325,7 @@ func (c *Comparison) Notes() []string {
 		return []string{fmt.Sprintf("There is nothing to compare: no service has two such values of %s.", c.Field)}
 	}
 	notes := []string{"The verdicts treat requests as independent, " +
-		"so a batch that fails together or a few long conversations can cause a false one."}
+		"so sticky routing or a batch that fails together can cause a false one."}
 	if len(c.Report.Total.Scores) > 0 {
 		notes = append(notes, "The verdicts ignore scores: compare their means yourself.")
 	}
