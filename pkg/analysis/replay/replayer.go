@@ -94,17 +94,31 @@ func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 	case recorded.HasFailed() || recorded.ResponseBytes == nil || recorded.ResponseOmitted != "":
 		result.Replayed.Outcome = OutcomeNew
 	default:
-		r.evaluate(ctx, &result)
+		r.evaluate(&result, r.resample(ctx, &result))
 		storeRank(result.Replayed, result.Difference)
 	}
 	return result
 }
 
-// evaluate sets the difference and the outcome of a request that succeeded both times.
-func (r *Replayer) evaluate(ctx context.Context, result *Result) {
+// resample returns the baseline's response. It is nil if there is no baseline for the request, or if that has failed.
+func (r *Replayer) resample(ctx context.Context, result *Result) *table.Exchange {
+	if r.baseline == nil || !result.Recorded.Decoder().Operation().GeneratesText() {
+		return nil
+	}
+	baseline := Result{Recorded: result.Recorded}
+	r.baseline.send(ctx, &baseline)
+	if baseline.Failure != nil {
+		result.EvaluationError = fmt.Errorf("call the baseline: %w", baseline.Failure)
+		return nil
+	}
+	return baseline.Replayed
+}
+
+// evaluate sets the difference and the outcome of a request that succeeded both times. resampled can be nil.
+func (r *Replayer) evaluate(result *Result, resampled *table.Exchange) {
 	result.Difference = r.compare(result.Recorded, result.Replayed)
-	if r.baseline != nil && result.Recorded.Decoder().Operation().GeneratesText() {
-		r.discountNoise(ctx, result)
+	if resampled != nil {
+		r.discountNoise(result, resampled)
 	}
 
 	isReceipt := result.Recorded.Status == http.StatusAccepted
@@ -128,22 +142,13 @@ func (r *Replayer) compare(a, b *table.Exchange) Difference {
 	return r.options.Comparer.Compare(a, b)
 }
 
-// discountNoise samples the recorded model again. The target's response counts as unchanged if it is no further from
-// one of that model's two responses than those are from each other.
-//
-// If the target is the same model, each of the three responses is equally likely to be the outlier. So the baseline is
-// the outlier as often as the target is by chance, which lets the report subtract the false positives.
-func (r *Replayer) discountNoise(ctx context.Context, result *Result) {
-	baseline := Result{Recorded: result.Recorded}
-	r.baseline.send(ctx, &baseline)
-	if baseline.Failure != nil {
-		result.EvaluationError = fmt.Errorf("call the baseline: %w", baseline.Failure)
-		return
-	}
-	resampled := baseline.Replayed
+// discountNoise counts the target's response as unchanged if it is no further from one of the recorded model's two
+// responses than those are from each other. [SignTest] relies on the same rule for the target and the baseline.
+func (r *Replayer) discountNoise(result *Result, resampled *table.Exchange) {
 	noise := r.compare(result.Recorded, resampled)
 	fromResampled := r.compare(resampled, result.Replayed)
 
+	result.HasNoise = noise.Share > 0
 	result.IsBaselineOutlier = fromResampled.exceeds(result.Difference) && noise.exceeds(result.Difference)
 	if !result.Difference.exceeds(noise) || !fromResampled.exceeds(noise) {
 		result.Difference = Difference{IsRedacted: result.Difference.IsRedacted, remainder: result.Difference.remainder}

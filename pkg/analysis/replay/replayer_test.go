@@ -175,7 +175,7 @@ func TestBaselineTellsARandomModelFromAnother(t *testing.T) {
 
 	baseline := serveModel("old", "again")
 	same, _ := runAll(t, New(Options{Target: serveModel("old", "now"), Baseline: baseline}), exchanges...)
-	if share := same.ChangedShare(); share > 0.1 || same.BaselineNoise == 0 {
+	if share := same.ChangedShare(); share > 0 || same.BaselineNoise == 0 {
 		t.Errorf("the same model changed by %.2f, with %d by chance", share, same.BaselineNoise)
 	}
 	other, _ := runAll(t, New(Options{Target: serveModel("new", "now"), Baseline: baseline}), exchanges...)

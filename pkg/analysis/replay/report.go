@@ -30,6 +30,8 @@ type Report struct {
 	ConstantRoutes []string `json:"constantRoutes,omitempty"`
 	// BaselineNoise is how many of the changed responses the original model's own variation explains.
 	BaselineNoise int `json:"byChance,omitempty"`
+	// SignTests has a test for each API in which the baseline's responses vary, in ascending order.
+	SignTests []SignTest `json:"signTests,omitempty"`
 	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
 	Failures map[string]int `json:"failures,omitempty"`
 	Skipped  map[string]int `json:"skipped,omitempty"`
@@ -108,6 +110,17 @@ func (r *Report) ChangedShare() float64 {
 	return float64(r.Changed()-r.BaselineNoise) / float64(max(r.Compared(), 1))
 }
 
+// UntestedShare returns the share of the compared responses whose [SignTest] is too small to tell.
+func (r *Report) UntestedShare() float64 {
+	untested := 0
+	for _, test := range r.SignTests {
+		if test.isTooSmall() {
+			untested += test.Outputs
+		}
+	}
+	return min(float64(untested)/float64(max(r.Compared(), 1)), 1)
+}
+
 // FailedShare returns the share of the requests that are new failures, from 0 to 1.
 func (r *Report) FailedShare() float64 {
 	return float64(r.Outcomes[OutcomeFailed]) / float64(max(r.Requests, 1))
@@ -153,6 +166,9 @@ func (r *Report) Text() string {
 	}
 	if r.Constant > 0 {
 		text.line("", "%s not compared, because --ignore leaves the same output for every request", format.Count(r.Constant))
+	}
+	for _, test := range r.SignTests {
+		text.line("sign test", "%s", test)
 	}
 	text.reasons("problems", r.Problems)
 

@@ -7,11 +7,12 @@ package replay
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"sync"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -40,8 +41,9 @@ type ReportBuilder struct {
 	failureKinds  counter
 	// failureExamples has one message for each kind of failure. Messages often differ only by an ID.
 	failureExamples map[string]failureExample
-	// netChanges has, for each API, the number of changed responses minus the number of baseline outliers.
-	netChanges map[serviceAPI]int
+	// signTests has a test for each API of each service, so that 5 outliers of the baseline among a service's chats do
+	// not offset 3 changed embeddings.
+	signTests map[string]*SignTest
 	// routes has an entry for each RouteID with a compared response, if fields are ignored.
 	routes map[string]*routeOutputs
 
@@ -50,14 +52,6 @@ type ReportBuilder struct {
 	tokens         TokenChange
 	findings       []Finding
 	interrupted    string
-}
-
-// serviceAPI is one API of one service. Baseline outliers are subtracted only from the changes of the same API. For
-// example, 5 outliers among a service's chats do not offset 3 changed embeddings.
-type serviceAPI struct {
-	namespace string
-	service   string
-	operation payload.Operation
 }
 
 // failureExample is the first message of one kind of failure.
@@ -119,13 +113,11 @@ func (b *ReportBuilder) Add(result Result) {
 	if isCompared && len(b.Setup.Comparer().IgnoredFields) > 0 {
 		b.addToRoute(result)
 	}
+	if isCompared || result.HasNoise {
+		b.addToSignTest(result)
+	}
 
 	isChanged := result.Difference.Share > 0
-	if result.IsBaselineOutlier {
-		b.addNetChange(result.Recorded, -1)
-	} else if isChanged {
-		b.addNetChange(result.Recorded, 1)
-	}
 	if isChanged || result.Replayed.Outcome == OutcomeFailed {
 		b.addFinding(result)
 	}
@@ -157,16 +149,16 @@ func (b *ReportBuilder) addFailure(failure *Failure) {
 	}
 }
 
-func (b *ReportBuilder) addNetChange(recorded *table.Exchange, delta int) {
-	if b.netChanges == nil {
-		b.netChanges = make(map[serviceAPI]int)
+func (b *ReportBuilder) addToSignTest(result Result) {
+	if b.signTests == nil {
+		b.signTests = make(map[string]*SignTest)
 	}
-	api := serviceAPI{
-		namespace: recorded.Namespace,
-		service:   recorded.Service,
-		operation: recorded.Decoder().Operation(),
+	recorded := result.Recorded
+	api := fmt.Sprintf("%s %s", path.Join(recorded.Namespace, recorded.Service), recorded.Decoder().Operation())
+	if b.signTests[api] == nil {
+		b.signTests[api] = &SignTest{API: api}
 	}
-	b.netChanges[api] += delta
+	b.signTests[api].add(result)
 }
 
 func (b *ReportBuilder) addFinding(result Result) {
@@ -243,10 +235,15 @@ func (b *ReportBuilder) summary() *Report {
 	}
 	maps.DeleteFunc(report.Outcomes, func(_ string, count int) bool { return count == 0 })
 
-	// The changes that remain after subtracting the outliers are real, and all others are noise.
-	report.BaselineNoise = report.Changed()
-	for _, changes := range b.netChanges {
-		report.BaselineNoise -= max(changes, 0)
+	for _, api := range slices.Sorted(maps.Keys(b.signTests)) {
+		if test := b.signTests[api]; test.hasNoise {
+			report.SignTests = append(report.SignTests, *test)
+		}
+	}
+	for i := range report.SignTests {
+		test := &report.SignTests[i]
+		test.setMargin(len(report.SignTests))
+		report.BaselineNoise += test.TargetOutliers - test.changes()
 	}
 	return report
 }

@@ -73,6 +73,7 @@ func TestReportFormats(t *testing.T) {
 	var builder ReportBuilder
 	builder.Add(Result{
 		Recorded: &table.Exchange{
+			Service: "shop", Path: chatPath,
 			CorrelationID: "id", Input: "in", Output: "old", DurationMS: new(int64(10)), InputTokens: new(int64(5)),
 		},
 		Replayed: &table.Exchange{
@@ -83,6 +84,7 @@ func TestReportFormats(t *testing.T) {
 			Fields: []string{"score"},
 		},
 		EvaluationError:   errors.New("problem"),
+		HasNoise:          true,
 		IsBaselineOutlier: true,
 	})
 	for _, message := range []string{"first", "second"} {
@@ -96,7 +98,8 @@ func TestReportFormats(t *testing.T) {
 	report.WebURL = "http://table"
 
 	const (
-		counts  = `{"requests":3,"outcomes":{"changed":1,"failed before":2},"byChance":1,`
+		counts = `{"requests":3,"outcomes":{"changed":1,"failed before":2},"byChance":1,` +
+			`"signTests":[{"api":"shop chat","outputs":1,"targetOutliers":1,"baselineOutliers":1,"margin":0}],`
 		figures = `"numbers":{"values":1,"p50":0.025,"p99":0.025,"max":0.025},` +
 			`"latencyMs":{"before":{"values":1,"p50":10,"p99":10,"max":10},"now":{"values":1,"p50":20,"p99":20,"max":20},` +
 			`"concurrencyBefore":1,"concurrencyNow":1},` +
@@ -111,6 +114,7 @@ func TestReportFormats(t *testing.T) {
 failures   2 × 500, for example: first
 skipped    1 × gRPC
 outputs    0 unchanged, 1 changed (0 %, excluding 1 attributed to baseline noise)
+sign test  shop chat: too few outputs to tell. The target has 1 outlier in 1 output, the baseline 1, and the margin is 0
 problems   1 × problem
 changed    score (1). Use --ignore to exclude IDs and timestamps
 numbers    median difference 2.5 %, maximum 2.5 %, in 1 output
@@ -164,7 +168,7 @@ func TestNoiseOfOneServiceDoesNotExcuseAnother(t *testing.T) {
 		}
 	}
 	outlier := newResult(OutcomeSame, 0)
-	outlier.IsBaselineOutlier = true
+	outlier.HasNoise, outlier.IsBaselineOutlier = true, true
 	add(6, "noisy", outlier)
 	add(4, "noisy", newResult(OutcomeChanged, 1))
 	add(4, "exact", newResult(OutcomeChanged, 1))
@@ -172,6 +176,33 @@ func TestNoiseOfOneServiceDoesNotExcuseAnother(t *testing.T) {
 
 	if report := builder.Report(); report.BaselineNoise != 4 || report.ChangedShare() != 4.0/18 {
 		t.Errorf("got %d by chance and a share of %v, want 4 and 4/18", report.BaselineNoise, report.ChangedShare())
+	}
+}
+
+func TestChangesMustExceedTheMargin(t *testing.T) {
+	for name, test := range map[string]struct{ services, target, baseline, both, wantMargin, wantChanges int }{
+		"at the margin":     {1, 60, 40, 0, 20, 0},
+		"beyond the margin": {1, 61, 39, 0, 20, 22},
+		"ties":              {1, 61, 39, 50, 20, 22},
+		"two services":      {2, 61, 39, 0, 23, 0},
+	} {
+		var builder ReportBuilder
+		add := func(count int, outcome string, isBaselineOutlier bool) {
+			for n := range count * test.services {
+				result := newResult(outcome, 0)
+				result.Recorded.Service = fmt.Sprint(n % test.services)
+				result.HasNoise, result.IsBaselineOutlier = true, isBaselineOutlier
+				builder.Add(result)
+			}
+		}
+		add(test.target, OutcomeChanged, false)
+		add(test.baseline, OutcomeSame, true)
+		add(test.both, OutcomeChanged, true)
+		report := builder.Report()
+		margin, changes := report.SignTests[0].Margin, report.Changed()-report.BaselineNoise
+		if margin != test.wantMargin || changes != test.wantChanges {
+			t.Errorf("%s: got the margin %d and %d changes, want %+v", name, margin, changes, test)
+		}
 	}
 }
 

@@ -44,6 +44,8 @@ type Result struct {
 	Difference Difference
 	// EvaluationError is set if the baseline failed. The outcome was then decided without it.
 	EvaluationError error
+	// HasNoise is true if the baseline did not repeat the recorded response.
+	HasNoise bool
 	// IsBaselineOutlier is true if the baseline's response is further from both other responses than those are from
 	// each other. The number of such results estimates how many changes are due to chance.
 	IsBaselineOutlier bool

@@ -104,7 +104,7 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 			"The original headers are not recorded")
 	flags.StringVar(&f.baselineURL, "baseline", "",
 		"base `URL` of the recorded LLM. Requests are also sent there to measure its sampling noise, "+
-			"and an output only counts as changed if it differs by more than that")
+			"and changes only count if a sign test shows that they exceed it")
 	flags.StringArrayVar(&f.baselineHeaders, "baseline-header", nil,
 		"`header` for the requests to --baseline, as 'NAME: VALUE'. Can be repeated")
 

@@ -175,6 +175,9 @@ func (l replayLimits) check(report *replay.Report) error {
 	case passes && report.Constant > 0:
 		errs = append(errs, errors.New("cannot judge the model: --ignore leaves the same output for every request to a "+
 			"path. Ignore fewer fields, or replay more varied requests. If the path only starts jobs, filter it out"))
+	case passes && report.ChangedShare()+report.UntestedShare() > l.maxChanged:
+		errs = append(errs, fmt.Errorf("too few requests to tell a change from the baseline's variation: "+
+			"replay at least %d for each service and API", replay.MinSignTestOutputs))
 	case report.Compared() == 0 && l.requiresComparison:
 		errs = append(errs, errors.New("cannot check --max-changed: no outputs could be compared"))
 	case report.Compared() == 0 && passes && !l.hasMaxFailed:

@@ -267,6 +267,38 @@ func TestReplayPassesNothingThatItHasNotCompared(t *testing.T) {
 	}
 }
 
+func TestReplayWithBaselineNeedsEvidence(t *testing.T) {
+	answer := func(text string) string { return fmt.Sprintf(`{"choices":[{"text":%q}]}`, text) }
+	model := func(text string) string {
+		return clitest.ServeHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, answer(text)) })
+	}
+	source := clitest.NewTable(t)
+	for n := range 20 {
+		source.AddEvent(n, "request", "/v1/completions", `{"prompt":"When?"}`)
+		source.AddEvent(n, "response", "/v1/completions", answer("It arrives today"))
+	}
+	repeating, varying, refusing := model("It arrives today"), model("It arrives soon"), model("I cannot say")
+	for _, test := range []struct {
+		baseline, target, flags string
+		wantStatus              int
+		wantPage                string
+	}{
+		{repeating, repeating, "--limit 1", 0, "0 of 1 changed"},
+		{repeating, varying, "--limit 1", 1, "1 of 1 changed"},
+		{varying, refusing, "--limit 4", 2, "too few outputs"},
+		{varying, refusing, "--limit 4 --max-changed 100%", 0, "too few outputs"},
+		{varying, refusing, "--limit 5", 1, "the margin is 4"},
+		{varying, varying, "--limit 19", 2, "too few outputs"},
+		{varying, varying, "", 0, "within chance"},
+	} {
+		report, got := replayJSON(t, "--from %s --to %s --baseline %s %s", source.URL, test.target, test.baseline, test.flags)
+		clitest.CheckResult(t, got, test.wantStatus)
+		if _, page := getPage(t, report.WebURL); !strings.Contains(string(page), test.wantPage) {
+			t.Errorf("%s: the page lacks %q", test.flags, test.wantPage)
+		}
+	}
+}
+
 func TestReplayWithoutRecordedOutputsChecksOnlyFailures(t *testing.T) {
 	source := clitest.NewTable(t)
 	source.AddEvent(1, "request", "/invocations", "1")
