@@ -14,6 +14,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// otherArgumentsShare is how much a call has changed if it still names the same tool.
+const otherArgumentsShare = 0.5
+
 // generation is the output of an LLM.
 type generation struct {
 	text string
@@ -67,7 +70,8 @@ func (c *comparison) compareGenerations(a, b generation) {
 	c.compareToolCalls(a.calls, b.calls)
 }
 
-// compareToolCalls pairs each recorded call with an equal new one, and then the remaining calls in their order.
+// compareToolCalls pairs each recorded call with an equal new one, or else with one of the same tool. It pairs the
+// remaining calls in their order.
 func (c *comparison) compareToolCalls(a, b []toolCall) {
 	var removed []toolCall
 	added := slices.Clone(b)
@@ -82,8 +86,18 @@ func (c *comparison) compareToolCalls(a, b []toolCall) {
 			removed = append(removed, call)
 		}
 	}
-	for i := range max(len(removed), len(added)) {
-		c.recordChange(1, SeverityToolCall, callAt(removed, i), callAt(added, i))
+	var missing []toolCall
+	for _, call := range removed {
+		isSameTool := func(other toolCall) bool { return other.name == call.name }
+		if index := slices.IndexFunc(added, isSameTool); index >= 0 {
+			c.recordChange(otherArgumentsShare, SeverityToolCall, call, added[index])
+			added = slices.Delete(added, index, index+1)
+		} else {
+			missing = append(missing, call)
+		}
+	}
+	for i := range max(len(missing), len(added)) {
+		c.recordChange(1, SeverityToolCall, callAt(missing, i), callAt(added, i))
 	}
 }
 

@@ -220,12 +220,12 @@ func TestCompareChats(t *testing.T) {
 		},
 		{"another tool", calls(pay), calls(call(1, "refund", `{}`)), 0.5, ""},
 		{"added call", calls(pay), calls(pay, pay), 1.0 / 3, ""},
-		{"another argument", calls(call(1, "book", `{"nights":2}`)), calls(call(1, "book", `{"nights":3}`)), 0.5, ""},
-		{"no tolerance", calls(call(1, "pay", `{"sum":1000.5}`)), calls(call(1, "pay", `{"sum":1001.5}`)), 0.5, ""},
+		{"another argument", calls(call(1, "book", `{"nights":2}`)), calls(call(1, "book", `{"nights":3}`)), 0.25, ""},
+		{"no tolerance", calls(call(1, "pay", `{"sum":1000.5}`)), calls(call(1, "pay", `{"sum":1001.5}`)), 0.25, ""},
 		{
 			"argument beyond float64",
 			calls(call(1, "pay", `{"order":12345678901234567}`)),
-			calls(call(1, "pay", `{"order":12345678901234568}`)), 0.5, "",
+			calls(call(1, "pay", `{"order":12345678901234568}`)), 0.25, "",
 		},
 	}
 	assertDifferences(t, table.Exchange{Path: chatPath}, cases)

@@ -150,6 +150,24 @@ func TestBaselineDiscountsNoise(t *testing.T) {
 	}
 }
 
+func TestSevereNoiseHidesNoGreaterChange(t *testing.T) {
+	estimate := func(minutes string) string { return chatResponse("Plan for about " + minutes + " minutes") }
+	call := func(tool, query string) string { return toolCallResponse("", tool, `{"query":"`+query+`"}`) }
+	for name, test := range map[string]struct{ recorded, baseline, target, want string }{
+		"another estimate": {estimate("20"), estimate("25"), estimate("30"), OutcomeSame},
+		"refusal":          {estimate("20"), estimate("25"), chatResponse("I cannot help you"), OutcomeChanged},
+		"another query":    {call("search", "a"), call("search", "b"), call("search", "c"), OutcomeSame},
+		"another tool":     {call("search", "a"), call("search", "b"), call("delete", "a"), OutcomeChanged},
+		"no call":          {call("search", "a"), call("search", "b"), chatResponse(""), OutcomeChanged},
+	} {
+		replayer := New(Options{Target: serve(t, respondWith(test.target)), Baseline: serve(t, respondWith(test.baseline))})
+		result := replayer.Send(t.Context(), newExchange(chatPath, chatRequest, test.recorded))
+		if got := result.Replayed.Outcome; got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
 func TestBaselineTellsARandomModelFromAnother(t *testing.T) {
 	// sample returns six of a model's ten words. They depend on the request and the seed.
 	sample := func(model, request, seed string) string {

@@ -69,7 +69,8 @@ func CompareRanks(a, b Rank) int {
 	)
 }
 
-// exceeds reports whether d is a greater change than other.
+// exceeds reports whether d is a greater change than other, by its kind or by its share. So a refusal exceeds the
+// change from "20 minutes" to "25 minutes", although a number is more severe than wording. Each can exceed the other.
 func (d Difference) exceeds(other Difference) bool {
-	return cmp.Or(cmp.Compare(d.Severity, other.Severity), cmp.Compare(d.Share, other.Share)) > 0
+	return d.Severity > other.Severity || d.Share > other.Share
 }
