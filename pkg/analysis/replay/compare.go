@@ -30,7 +30,7 @@ const movedLabelShare = 0.5
 // Comparer compares two responses by their meaning. Two values are compared as the first of these kinds that both are,
 // and are equivalent under its condition:
 //
-//	embeddings     the angle between them is small
+//	embeddings     their cosine distance is within the tolerance, or at most 0.001
 //	numbers        whole numbers are equal, because they may be labels or IDs; others are within a tolerance
 //	probabilities  they are equivalent as numbers, and the same one is the greatest
 //	tool calls     the names and arguments are the same, in any order
@@ -67,6 +67,9 @@ type Difference struct {
 	// MaxRelativeError is the largest relative difference between two floating-point numbers, from 0 to 1. It includes
 	// those within the relative tolerance, but not those within the absolute one.
 	MaxRelativeError float64
+	// MaxCosineDistance is the largest distance between two embeddings, from 0 to 2, even within the tolerance. It is 1
+	// for a vector without a direction.
+	MaxCosineDistance float64
 	// Fields are the sorted, dotted paths of the JSON fields that changed.
 	Fields []string
 	// IsRedacted is true if a compared value was redacted. A Share of 0 is then no claim of equivalence.
@@ -85,12 +88,13 @@ func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 	state := comparison{Comparer: c, isRedactedRow: recorded.Redacted}
 	state.compareResponses(recorded, replayed)
 	difference := Difference{
-		Severity:         state.worst.severity,
-		Share:            state.changed / float64(max(state.compared, 1)),
-		MaxRelativeError: state.maxRelativeError,
-		Fields:           slices.Sorted(maps.Keys(state.changedFields)),
-		IsRedacted:       state.hasRedactedValue,
-		remainder:        state.remainder,
+		Severity:          state.worst.severity,
+		Share:             state.changed / float64(max(state.compared, 1)),
+		MaxRelativeError:  state.maxRelativeError,
+		MaxCosineDistance: state.maxCosineDistance,
+		Fields:            slices.Sorted(maps.Keys(state.changedFields)),
+		IsRedacted:        state.hasRedactedValue,
+		remainder:         state.remainder,
 	}
 	if difference.Share > 0 {
 		difference.Before, difference.Now = state.worst.excerpts(recorded.Output, replayed.Output)
@@ -156,13 +160,14 @@ type comparison struct {
 	// path has the field names and list indexes from the root to the current value.
 	path []pathElement
 
-	compared         int
-	changed          float64
-	changedFields    map[string]bool
-	maxRelativeError float64
-	hasRedactedValue bool
-	hasIgnoredField  bool
-	remainder        remainder
+	compared          int
+	changed           float64
+	changedFields     map[string]bool
+	maxRelativeError  float64
+	maxCosineDistance float64
+	hasRedactedValue  bool
+	hasIgnoredField   bool
+	remainder         remainder
 	// worst is the first of the most severe changes.
 	worst change
 }

@@ -23,9 +23,9 @@ const (
 	maxWholeFloat = 1 << 23
 	// probabilitySumTolerance is how far rounded probabilities may be from a sum of 1.
 	probabilitySumTolerance = 0.01
-	// maxCosineDistance is the distance up to which two embeddings are equivalent. Other hardware causes a hundredth of
-	// it, and 8-bit quantization a third. 4-bit quantization exceeds it.
-	maxCosineDistance = 1e-3
+	// minCosineTolerance is the distance up to which two embeddings are equivalent, unless the tolerance is greater.
+	// Other hardware causes a hundredth of it. Quantization exceeds it: int8 moved all-MiniLM-L6-v2 by up to 0.016.
+	minCosineTolerance = 1e-3
 )
 
 // number is a number of a response.
@@ -247,13 +247,16 @@ func (c *comparison) compareEmbeddings(a, b []float64) {
 		squaresB += b[i] * b[i]
 	}
 	distance := 1 - dotProduct/math.Sqrt(squaresA*squaresB)
-	switch {
-	case math.IsNaN(distance):
+	if math.IsNaN(distance) || math.IsInf(distance, 0) {
 		// One of the vectors is zero, or is not finite.
+		c.maxCosineDistance = max(c.maxCosineDistance, 1)
 		c.recordChange(1, SeverityNumber, a, b)
-	case distance <= maxCosineDistance:
+		return
+	}
+	c.maxCosineDistance = max(c.maxCosineDistance, distance)
+	if distance <= max(c.Tolerance, minCosineTolerance) {
 		c.recordSame()
-	default:
+	} else {
 		c.recordChange(min(distance, 1), SeverityNumber, a, b)
 	}
 }

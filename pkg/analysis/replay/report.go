@@ -44,8 +44,12 @@ type Report struct {
 	Problems map[string]int `json:"problems,omitempty"`
 	// ChangedFields counts the responses in which each JSON field changed.
 	ChangedFields map[string]int `json:"where,omitempty"`
+	// ChangeKinds counts the changed responses by the name of their [Severity].
+	ChangeKinds map[string]int `json:"kinds,omitempty"`
 	// RelativeErrors describes Difference.MaxRelativeError over the responses where it is not 0.
 	RelativeErrors *Quantiles `json:"numbers,omitempty"`
+	// CosineDistances describes Difference.MaxCosineDistance in the same way.
+	CosineDistances *Quantiles `json:"cosineDistances,omitempty"`
 	// LatencyMS covers the requests that succeeded both times and have a recorded duration.
 	LatencyMS LatencyChange `json:"latencyMs"`
 	Tokens    TokenChange   `json:"tokens"`
@@ -141,6 +145,27 @@ func (r *Report) PathHint() string {
 	return "To include paths, add only those that have no side effects: " + strings.Join(flags, " ")
 }
 
+// DescribeKinds returns a list such as "4 labels, 96 numbers", the most severe kind first. It is empty without changes.
+func (r *Report) DescribeKinds() string {
+	var kinds []string
+	for _, name := range slices.Backward(severityNames) {
+		if count := r.ChangeKinds[name]; count > 0 {
+			kinds = append(kinds, strutil.Count(count, name))
+		}
+	}
+	return strings.Join(kinds, ", ")
+}
+
+// DescribeEmbeddings returns a phrase on CosineDistances. It is empty if no embedding differs.
+func (r *Report) DescribeEmbeddings() string {
+	distances := r.CosineDistances
+	if distances == nil {
+		return ""
+	}
+	return fmt.Sprintf("median cosine distance %.2g, maximum %.2g, in %s",
+		distances.P50, distances.Max, strutil.Count(distances.Count, "output"))
+}
+
 // Text formats the report for a terminal.
 func (r *Report) Text() string {
 	var text reportText
@@ -167,6 +192,9 @@ func (r *Report) Text() string {
 	if r.Constant > 0 {
 		text.line("", "%s not compared, because --ignore leaves the same output for every request", format.Count(r.Constant))
 	}
+	if kinds := r.DescribeKinds(); kinds != "" {
+		text.line("by kind", "%s", kinds)
+	}
 	for _, test := range r.SignTests {
 		text.line("sign test", "%s", test)
 	}
@@ -178,6 +206,9 @@ func (r *Report) Text() string {
 	if numbers := r.RelativeErrors; numbers != nil {
 		text.line("numbers", "median difference %s, maximum %s, in %s",
 			format.Percent(numbers.P50), format.Percent(numbers.Max), strutil.Count(numbers.Count, "output"))
+	}
+	if embeddings := r.DescribeEmbeddings(); embeddings != "" {
+		text.line("embeddings", "%s", embeddings)
 	}
 	if before, now := r.LatencyMS.Before, r.LatencyMS.Now; before != nil && now != nil {
 		label := "latency"

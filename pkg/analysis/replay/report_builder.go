@@ -38,6 +38,7 @@ type ReportBuilder struct {
 	unknownPaths  counter
 	problems      counter
 	changedFields counter
+	changeKinds   counter
 	failureKinds  counter
 	// failureExamples has one message for each kind of failure. Messages often differ only by an ID.
 	failureExamples map[string]failureExample
@@ -47,11 +48,12 @@ type ReportBuilder struct {
 	// routes has an entry for each RouteID with a compared response, if fields are ignored.
 	routes map[string]*routeOutputs
 
-	relativeErrors []float64
-	latency        latencyBuilder
-	tokens         TokenChange
-	findings       []Finding
-	interrupted    string
+	relativeErrors  []float64
+	cosineDistances []float64
+	latency         latencyBuilder
+	tokens          TokenChange
+	findings        []Finding
+	interrupted     string
 }
 
 // failureExample is the first message of one kind of failure.
@@ -108,6 +110,9 @@ func (b *ReportBuilder) Add(result Result) {
 	if result.Difference.MaxRelativeError > 0 {
 		b.relativeErrors = append(b.relativeErrors, result.Difference.MaxRelativeError)
 	}
+	if result.Difference.MaxCosineDistance > 0 {
+		b.cosineDistances = append(b.cosineDistances, result.Difference.MaxCosineDistance)
+	}
 
 	isCompared := result.Replayed.Outcome == OutcomeSame || result.Replayed.Outcome == OutcomeChanged
 	if isCompared && len(b.Setup.Comparer().IgnoredFields) > 0 {
@@ -118,6 +123,9 @@ func (b *ReportBuilder) Add(result Result) {
 	}
 
 	isChanged := result.Difference.Share > 0
+	if isChanged {
+		b.changeKinds.add(result.Difference.Severity.String())
+	}
 	if isChanged || result.Replayed.Outcome == OutcomeFailed {
 		b.addFinding(result)
 	}
@@ -214,16 +222,18 @@ func (b *ReportBuilder) Summary() *Report {
 
 func (b *ReportBuilder) summary() *Report {
 	report := &Report{
-		Setup:          b.Setup,
-		Requests:       b.requests,
-		Retries:        b.retries,
-		Outcomes:       maps.Clone(b.outcomes),
-		Failures:       maps.Clone(b.failureKinds),
-		Skipped:        maps.Clone(b.skipped),
-		RelativeErrors: newQuantiles(b.relativeErrors),
-		LatencyMS:      b.latency.change(),
-		Tokens:         b.tokens,
-		Interrupted:    b.interrupted,
+		Setup:           b.Setup,
+		Requests:        b.requests,
+		Retries:         b.retries,
+		Outcomes:        maps.Clone(b.outcomes),
+		Failures:        maps.Clone(b.failureKinds),
+		Skipped:         maps.Clone(b.skipped),
+		RelativeErrors:  newQuantiles(b.relativeErrors),
+		CosineDistances: newQuantiles(b.cosineDistances),
+		ChangeKinds:     maps.Clone(b.changeKinds),
+		LatencyMS:       b.latency.change(),
+		Tokens:          b.tokens,
+		Interrupted:     b.interrupted,
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.routes)) {
 		if route := b.routes[id]; route.isConstant() {

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -43,6 +44,7 @@ func TestReportNamesWhatChanged(t *testing.T) {
 failures   1 × 503 not ready
 outputs    97 unchanged, 1 changed (1 %)
            1 without a recorded output to compare with, or with a redacted one
+by kind    1 number
 changed    predictions (1). Use --ignore to exclude IDs and timestamps
 
 Top differences:
@@ -57,6 +59,23 @@ number     {"instances":[42]}
 `
 	if got := report.Text(); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+func TestReportSaysHowFarEmbeddingsMoved(t *testing.T) {
+	embedding := func(vector string) string { return `{"data":[{"embedding":` + vector + `}]}` }
+	var exchanges []*table.Exchange
+	for _, vector := range []string{"[0.96,0.28]", "[0.6,0.8]", "[1,0,0]"} {
+		exchanges = append(exchanges, newExchange("/v1/embeddings", `{"input":"a"}`, embedding(vector)))
+	}
+	target := serve(t, respondWith(embedding("[1,0]")))
+	for tolerance, kinds := range map[float64]string{0.03: "1 label, 2 numbers\n", 0.05: "1 label, 1 number\n"} {
+		report, _ := runAll(t, New(Options{Target: target, Comparer: Comparer{Tolerance: tolerance}}), exchanges...)
+		for _, want := range []string{kinds, "median cosine distance 0.04, maximum 0.4, in 2 outputs"} {
+			if got := report.Text(); !strings.Contains(got, want) {
+				t.Errorf("tolerance %v: want %q in:\n%s", tolerance, want, got)
+			}
+		}
 	}
 }
 
@@ -100,7 +119,7 @@ func TestReportFormats(t *testing.T) {
 	const (
 		counts = `{"requests":3,"outcomes":{"changed":1,"failed before":2},"byChance":1,` +
 			`"signTests":[{"api":"shop chat","outputs":1,"targetOutliers":1,"baselineOutliers":1,"margin":0}],`
-		figures = `"numbers":{"values":1,"p50":0.025,"p99":0.025,"max":0.025},` +
+		figures = `"kinds":{"number":1},"numbers":{"values":1,"p50":0.025,"p99":0.025,"max":0.025},` +
 			`"latencyMs":{"before":{"values":1,"p50":10,"p99":10,"max":10},"now":{"values":1,"p50":20,"p99":20,"max":20},` +
 			`"concurrencyBefore":1,"concurrencyNow":1},` +
 			`"tokens":{"before":{"input":5,"output":0},"now":{"input":0,"output":7}},`
@@ -114,6 +133,7 @@ func TestReportFormats(t *testing.T) {
 failures   2 × 500, for example: first
 skipped    1 × gRPC
 outputs    0 unchanged, 1 changed (0 %, excluding 1 attributed to baseline noise)
+by kind    1 number
 sign test  shop chat: too few outputs to tell. The target has 1 outlier in 1 output, the baseline 1, and the margin is 0
 problems   1 × problem
 changed    score (1). Use --ignore to exclude IDs and timestamps

@@ -120,7 +120,8 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 			"After that it counts as failed. With 0, no request is sent again")
 
 	flags.StringVar(&f.tolerance, "tolerance", "0.01%",
-		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction")
+		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction. "+
+			"For embeddings it is the cosine distance, and at least 0.1%")
 	flags.Float64Var(&f.absoluteTolerance, "absolute-tolerance", replay.DefaultAbsoluteTolerance,
 		"`difference` up to which floating-point results count as equal too. Whole numbers have no tolerance")
 	flags.StringSliceVar(&f.ignoredFields, "ignore", nil,

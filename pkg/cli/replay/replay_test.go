@@ -284,7 +284,7 @@ func TestReplayWithBaselineNeedsEvidence(t *testing.T) {
 		wantPage                string
 	}{
 		{repeating, repeating, "--limit 1", 0, "0 of 1 changed"},
-		{repeating, varying, "--limit 1", 1, "1 of 1 changed"},
+		{repeating, varying, "--limit 1", 1, "Changes by kind: 1 wording."},
 		{varying, refusing, "--limit 4", 2, "too few outputs"},
 		{varying, refusing, "--limit 4 --max-changed 100%", 0, "too few outputs"},
 		{varying, refusing, "--limit 5", 1, "the margin is 4"},
