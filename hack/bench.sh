@@ -28,6 +28,7 @@ The inference table:
   trino    A month's usage report on Trino, against the embedded engine. Needs what make trino needs, and 16 GB.
   phoenix  The time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
   drift    False alarms and found faults of the drift rule on two real data sets, and Evidently's alarms.
+  gate     How often the canary gate and replay --baseline are wrong, in seeded simulations. Fails on a missed target.
 
 The CLI:
   tail     The time from a response to its line in sidenote tail, through sidenote dev.
@@ -82,6 +83,9 @@ phoenix)
   ;;
 drift)
   ./test/performance/driftrule/run.sh bin/driftrule
+  ;;
+gate)
+  go test -run='^$' -bench=ErrorRates -benchtime=1x ./pkg/analysis/compare ./pkg/analysis/replay
   ;;
 tail)
   go test -run='^$' -bench=TailLatency -benchtime=1000x ./pkg/cli
