@@ -10,19 +10,12 @@ import (
 	"encoding/csv"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
-	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
-
-// maxCellBytes is below Excel's limit of 32,767 characters, beyond which a text spills into the next row.
-const maxCellBytes = 32_000
 
 // csvColumn is a column of [Exporter.WriteCSV]. An empty value is NULL.
 type csvColumn struct {
@@ -44,7 +37,7 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 	writer := csv.NewWriter(out)
 	record := make([]string, len(columns))
 	for i, column := range columns {
-		record[i] = spreadsheetCell(column.name)
+		record[i] = usage.CSVCell(column.name)
 	}
 	_ = writer.Write(record) // The writer keeps its error.
 
@@ -55,7 +48,7 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 			return nil, err
 		}
 		for i, column := range columns {
-			record[i] = spreadsheetCell(column.value(x))
+			record[i] = usage.CSVCell(column.value(x))
 		}
 		if writer.Write(record) != nil {
 			break
@@ -132,24 +125,4 @@ func costColumns(prices *usage.Prices) []csvColumn {
 		return ""
 	}
 	return []csvColumn{{"cost", amount}, {"currency", func(*table.Exchange) string { return prices.Currency }}}
-}
-
-var (
-	// plainNumber matches a number that a spreadsheet shows as it is written.
-	plainNumber = regexp.MustCompile(`^-?(0|[1-9]\d{0,10})(\.\d+)?$`)
-	// numericID matches the other texts that it would read as numbers, and so change: 007, 12e345, or 12 digits or more.
-	numericID = regexp.MustCompile(`^\d+([eE]\d+)?$`)
-)
-
-// spreadsheetCell returns a value as one line that a spreadsheet neither runs nor rounds. Quotes would not protect a
-// line break in the locales that split cells at semicolons.
-func spreadsheetCell(value string) string {
-	switch {
-	case plainNumber.MatchString(value):
-		return value
-	case numericID.MatchString(value):
-		return strutil.Truncate("'"+value, maxCellBytes)
-	}
-	line := strings.Join(strings.FieldsFunc(strutil.Truncate(value, maxCellBytes), unicode.IsControl), " ")
-	return strutil.Truncate(usage.EscapeFormula(line), maxCellBytes)
 }

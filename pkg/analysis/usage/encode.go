@@ -10,7 +10,6 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"io"
-	"regexp"
 	"strconv"
 	"time"
 
@@ -106,7 +105,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 			record = append(record, start)
 		}
 		for _, value := range values {
-			record = append(record, EscapeFormula(value))
+			record = append(record, CSVCell(value))
 		}
 		for _, m := range measures {
 			record = append(record, m.value)
@@ -123,7 +122,7 @@ func (r *Report) WriteCSV(w io.Writer) error {
 	write("start", r.By, header, "currency", "since", "until")
 	since, until := r.FormatPeriod()
 	for _, row := range r.Rows {
-		write(r.FormatStart(row), row.Values, row.measures(scores), EscapeFormula(r.Currency()), since, until)
+		write(r.FormatStart(row), row.Values, row.measures(scores), CSVCell(r.Currency()), since, until)
 	}
 	writer.Flush()
 	return writer.Error()
@@ -138,15 +137,6 @@ func (r *Report) FormatPeriod() (since, until string) {
 		return bound.In(r.zone).Format(time.RFC3339)
 	}
 	return formatBound(r.Filter.Since), formatBound(r.Filter.Until)
-}
-
-// formulaStart matches where a spreadsheet may see a formula begin. In many locales it splits cells at semicolons.
-var formulaStart = regexp.MustCompile(`(^|[;\t\r\n])([\s"]*[-=+@])`)
-
-// EscapeFormula keeps a spreadsheet from running a value that a client chose, by putting an apostrophe before it. See
-// https://owasp.org/www-community/attacks/CSV_Injection.
-func EscapeFormula(value string) string {
-	return formulaStart.ReplaceAllString(value, "$1'$2")
 }
 
 // WriteJSON writes the report as one object. Rows have the fields of the CSV, and an unknown value is null.

@@ -301,8 +301,17 @@ func TestMissingCostHasAWarning(t *testing.T) {
 	}
 }
 
-func TestCSVHasNoFormulasAndNoFalseZeros(t *testing.T) {
-	for value, want := range map[string]string{"=1+1": "'=1+1", " @a": "' @a", "a;-1": "a;'-1", "a-b": "a-b"} {
+func TestCSVHasSafeCellsAndNoFalseZeros(t *testing.T) {
+	for value, want := range map[string]string{
+		"=1+1":                "'=1+1",
+		" @a":                 "' @a",
+		"a;-1":                "a;'-1",
+		"a-b":                 "a-b",
+		"a\n=1":               "a =1",
+		"-1":                  "-1",
+		"007":                 "'007",
+		"1234567890123456789": "'1234567890123456789",
+	} {
 		rows := table.Rows{{Time: table.NewTimestamp(start), Model: value}}
 		engine := query.NewExecutor(querytest.RowsSource(rows))
 		report, err := usage.NewReport(t.Context(), engine, usage.Query{By: []string{"model"}})

@@ -148,8 +148,8 @@ func writeComparisonCSV(out io.Writer, comparison *compare.Comparison) error {
 		since, until := pair.Period.Since.Format(time.RFC3339), pair.Period.Until.Format(time.RFC3339)
 		for _, m := range pair.Measures {
 			records = append(records, []string{
-				usage.EscapeFormula(pair.Scope),
-				usage.EscapeFormula(pair.Baseline.Value), usage.EscapeFormula(pair.Candidate.Value),
+				usage.CSVCell(pair.Scope),
+				usage.CSVCell(pair.Baseline.Value), usage.CSVCell(pair.Candidate.Value),
 				m.Name, number(m.Baseline), number(m.Candidate), string(m.Verdict), since, until,
 			})
 		}
