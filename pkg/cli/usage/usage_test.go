@@ -92,7 +92,7 @@ func TestGuide(t *testing.T) {
 	if countedUntil.ReplaceAllString(got.Stdout, "T") != countedUntil.ReplaceAllString(want, "T") {
 		t.Errorf("want stdout:\n%sgot %s", want, got)
 	}
-	clitest.CheckResult(t, got, 0, "--enable-force-include-usage", "estimates", "2 missing")
+	clitest.CheckResult(t, got, 0, "--enable-force-include-usage", "estimates", "With sampling.by", "2 missing")
 	clitest.CheckResult(t, cli.Run(t, commands[1]+" --from "+tt.Dir), 0, "~0.055", "lost: unknown")
 
 	addResponses(tt, at.Add(time.Second), chat+"team=risk requestid=q inferenceservicename=gateway",

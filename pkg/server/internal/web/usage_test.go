@@ -90,6 +90,7 @@ func TestUsageSaysWhatIsUnknown(t *testing.T) {
 
 	p := newPricedClient(t, store).get("/usage?_compare=true")
 	p.assertContains("<td>~10</td>", "<td>unknown</td>", "Without tokens", "because of sampling or shedding")
+	p.assertContains("With sampling.by, the figure of one user or session is no estimate")
 	p.assertLacks("router")
 	assertEqual(t, "warnings of estimates", strings.Count(p.body, "Totals are estimates"), 1)
 	newClient(t, store).get("/usage?_measure=cost").assertContains("Cost <b>unknown</b>", "--prices")
