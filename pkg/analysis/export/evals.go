@@ -124,7 +124,7 @@ func encodeEvalCase(x *table.Exchange, d *dialogue) (string, error) {
 		recorded.skipReason = reason
 	}
 	c := evalCase{
-		Target: recorded.message.Content,
+		Target: recorded.evalTarget(),
 		Metadata: evalMetadata{
 			Tools:      append([]lineTool{}, newLineTools(d.tools)...),
 			Settings:   d.settings,
@@ -156,6 +156,19 @@ func encodeEvalCase(x *table.Exchange, d *dialogue) (string, error) {
 		return "", err
 	}
 	return strutil.JSON(c)
+}
+
+// evalTarget returns the text of an answer, or else a line such as find({"order":17}) for each call, or else the
+// problem. It is never blank, because every text includes and ends with an empty target, and so would pass.
+func (a answer) evalTarget() string {
+	if strings.TrimSpace(a.message.Content) != "" {
+		return a.message.Content
+	}
+	var calls []string
+	for _, call := range a.message.ToolCalls {
+		calls = append(calls, fmt.Sprintf("%s(%s)", call.Function.Name, call.Function.Arguments))
+	}
+	return cmp.Or(strings.Join(calls, "\n"), "(no recorded answer: "+a.skipReason+")")
 }
 
 // evalMessages returns the system prompt and the history. Each call has an ID, which both evaluators need to send it.
