@@ -24,7 +24,8 @@ type chatLine struct {
 	// Messages has an encoded lineMessage in each element. It must be the first field.
 	Messages []json.RawMessage `json:"messages"`
 	// Tools is JSON in a string, as TRL accepts it. A list would get the type of the first tools, or none. Without
-	// tools it is "null", because Llama's templates announce tools for an empty list.
+	// tools it is "null", because Llama's templates announce tools for an empty list. Axolotl and LlamaFactory
+	// refuse that string, so chatWriter replaces it with JSON's null in a file without any tools.
 	Tools string `json:"tools"`
 	// ResponseFormat and ToolChoice are a word, or JSON in a string, or empty.
 	ResponseFormat string `json:"response_format"`

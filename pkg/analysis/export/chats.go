@@ -37,10 +37,14 @@ const (
 )
 
 const (
-	// maxRememberedAnswers bounds chatWriter.weightOffsets.
+	// maxRememberedAnswers bounds chatWriter.weightOffsets and chatWriter.nullOffsets.
 	maxRememberedAnswers = 200_000
 	// alreadyWeighted replaces the offset of an answer that has the weight 1 in some line.
 	alreadyWeighted = -1
+
+	// A line without tools has one of these fields. Their lengths are equal, so that one can overwrite the other.
+	quotedNullTools = `"tools":"null"`
+	plainNullTools  = `"tools": null `
 )
 
 // WriteChats writes a line of JSON for each conversation, the one that ended last first. A line is a request with its
@@ -59,7 +63,9 @@ func (e *Exporter) WriteChats(ctx context.Context, out io.WriterAt) (*Summary, e
 			return nil, fmt.Errorf("write conversation: %w", err)
 		}
 	}
-	w.finish()
+	if err := w.finish(); err != nil {
+		return nil, fmt.Errorf("finish conversations: %w", err)
+	}
 	return w.summary, nil
 }
 
@@ -74,6 +80,9 @@ type chatWriter struct {
 	summary *Summary
 	// weightOffsets maps the digest of each answer in out to the offset of its weight.
 	weightOffsets *lru.Cache[table.Digest, int64]
+	// hasTools is true once a line has tools. nullOffsets locates plainNullTools in the first lines before that one.
+	hasTools    bool
+	nullOffsets []int64
 	// omittedChoices counts the skipped choices of the exchanges that have another choice in the output.
 	omittedChoices int
 }
@@ -226,15 +235,33 @@ func (w *chatWriter) writeLine(line chatLine, d *dialogue, answer lineMessage, e
 		offset, _ := w.weightOffsets.Get(digest)
 		w.weightOffsets.Add(digest, cmp.Or(offset, w.size+int64(weightOffsets[i])))
 	}
+	w.hasTools = w.hasTools || len(d.tools) > 0
+	if !w.hasTools {
+		start := strings.LastIndex(text, quotedNullTools) // The arguments of a call may have the same field.
+		text = text[:start] + plainNullTools + text[start+len(quotedNullTools):]
+		if len(w.nullOffsets) < maxRememberedAnswers {
+			w.nullOffsets = append(w.nullOffsets, w.size+int64(start))
+		}
+	}
 	_, err = w.out.WriteAt([]byte(text), w.size)
 	w.size += int64(len(text))
 	w.summary.Records++
 	return err
 }
 
-func (w *chatWriter) finish() {
+func (w *chatWriter) finish() error {
 	if w.omittedChoices > 0 {
 		const note = "Choices that were left out because they are unusable or equal another: %d"
 		w.summary.Notes = append(w.summary.Notes, fmt.Sprintf(note, w.omittedChoices))
 	}
+	if !w.hasTools {
+		return nil
+	}
+	// datasets takes the type of the field from the first lines, and would refuse a string after only nulls.
+	for _, offset := range w.nullOffsets {
+		if _, err := w.out.WriteAt([]byte(quotedNullTools), offset); err != nil {
+			return err
+		}
+	}
+	return nil
 }

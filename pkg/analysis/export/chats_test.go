@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package export
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
@@ -153,7 +155,7 @@ func TestChatScripts(t *testing.T) {
 				if err := json.Unmarshal([]byte(text), &line); err != nil {
 					t.Fatal(err)
 				}
-				fmt.Fprintf(&out, "exchange %s, tools %s\n", line.ID, line.Tools)
+				fmt.Fprintf(&out, "exchange %s, tools %s\n", line.ID, cmp.Or(line.Tools, "null"))
 				if line.Format != "" || line.Choice != "" || line.Settings != "{}" {
 					fmt.Fprintf(&out, "  format=%s choice=%s settings=%s\n", line.Format, line.Choice, line.Settings)
 				}
@@ -167,6 +169,38 @@ func TestChatScripts(t *testing.T) {
 			return out.String() + strings.Join(summary.Notes, "\n")
 		})
 	})
+}
+
+func TestToolsHaveOneTypeInAFile(t *testing.T) {
+	const (
+		exchange = `> {"messages":[{"role":"user","content":"%d"}],"tools":[%s]}
+< {"choices":[{"message":{"tool_calls":[{"id":"1","function":{"name":"f","arguments":"{\"tools\":\"null\"}"}}]}}]}`
+		tool = `{"type":"function","function":{"name":"f"}}`
+	)
+	for _, test := range []struct {
+		tools []string
+		want  gjson.Type
+	}{
+		{[]string{"", "", ""}, gjson.Null},
+		{[]string{tool, "", ""}, gjson.String},
+		{[]string{"", tool, ""}, gjson.String},
+		{[]string{"", "", tool}, gjson.String},
+	} {
+		var script []string
+		for i, tools := range test.tools {
+			script = append(script, fmt.Sprintf(exchange, i, tools))
+		}
+		lines, _ := exportChats(t, parseChatScript(t, "/v1/chat/completions", strings.Join(script, "\n")))
+		if len(lines) != len(test.tools) {
+			t.Fatalf("%q: got %d lines, want %d", test.tools, len(lines), len(test.tools))
+		}
+		for _, line := range lines {
+			isIntact := gjson.Valid(line) && strings.Contains(line, `"arguments":{"tools":"null"}`)
+			if !isIntact || gjson.Get(line, "tools").Type != test.want {
+				t.Errorf("%q: got %s, want tools of the type %s, and unchanged arguments", test.tools, line, test.want)
+			}
+		}
+	}
 }
 
 type fullDisk struct{}

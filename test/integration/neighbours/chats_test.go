@@ -94,6 +94,12 @@ func TestTRL(t *testing.T) {
 	run("Wrote 9 chats from 19 requests",
 		dev.sidenoteBinary, "export", "--from", dev.uiURL, "--output", "chats.jsonl")
 	run("trained on 19 answers of 9 conversations", python, script, string(example[1]))
+
+	// In a file without any tools, that field has another type.
+	dir = t.TempDir()
+	run("Wrote 1 chat from 1 request",
+		dev.sidenoteBinary, "export", "--from", dev.uiURL, "--where", "response_id=resp_1", "--output", "chats.jsonl")
+	run("trained on 1 answers of 1 conversations", python, script, string(example[1]))
 }
 
 // recordChats returns a session that has the recording and otherChats.

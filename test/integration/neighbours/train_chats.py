@@ -42,7 +42,7 @@ def check_template(tokenizer, name, chat):
     calls = [message.get("tool_calls", []) for message in chat["messages"]]
     if name in SINGLE_CALL_TEMPLATES and any(len(parallel) > 1 for parallel in calls):
         return
-    tools = json.loads(chat["tools"])
+    tools = json.loads(chat["tools"] or "null")
     template = (TEMPLATES / f"{name}.jinja").read_text()
     text = tokenizer.apply_chat_template(chat["messages"], tools=tools, chat_template=template, tokenize=False)
 
@@ -94,7 +94,7 @@ def main():
     answers = [chat for chat in chats for message in chat["messages"] if message.get("weight")]
     for example, chat in zip(trainer.train_dataset, answers, strict=True):
         text = tokenizer.decode(example["input_ids"])
-        for tool in json.loads(chat["tools"]) or []:
+        for tool in json.loads(chat["tools"] or "null") or []:
             assert tool["function"]["description"] in text, f"the trainer lacks {tool}: {text}"
     print(f"trained on {len(answers)} answers of {len(lines)} conversations")
 
