@@ -76,7 +76,7 @@ func TestEvaluators(t *testing.T) {
 	e.assertSends(t, guideExample(t, chatsGuide, "promptfoo eval"), append(literalChats, schemaChat))
 	e.write(t, "cases.py", guideExample(t, chatsGuide, "from inspect_ai"))
 	spaced := strings.NewReplacer(`"file://`, `" file://`, `"$ref\"`, `" $ref\"`).Replace(literalChats[1])
-	e.assertSends(t, guideExample(t, chatsGuide, "inspect eval"), []string{literalChats[0], spaced})
+	e.assertSends(t, guideExample(t, chatsGuide, "inspect eval"), []string{literalChats[0], spaced, schemaChat})
 }
 
 // TestScoresGuide runs the commands of the guide, and then the evaluators on its file.
@@ -242,7 +242,7 @@ type sentChat struct {
 	Tools []struct {
 		Function struct {
 			Name, Description string
-			Parameters        struct{ Properties any }
+			Parameters        any
 		}
 	}
 }
