@@ -390,6 +390,9 @@ func (p Pair) missingEvidence() error {
 	case p.Candidate.whole.Logged == 0:
 		return fmt.Errorf("%q has logged no request yet, or none for over a day: "+
 			"check its name, and that it is ready and gets traffic", p.Candidate.Value)
+	case p.Period.IsSequential:
+		return fmt.Errorf("%q and %q did not run at the same time: split the traffic between them",
+			p.Baseline.Value, p.Candidate.Value)
 	default:
 		return fmt.Errorf("too few requests with a response to compare %q with %q: wait for more",
 			p.Candidate.Value, p.Baseline.Value)

@@ -375,7 +375,7 @@ func TestGateNeedsBothSides(t *testing.T) {
 			[]table.Rows{steady("shop-1", 600, 0, 600), steady("shop-2", 300, 600, 900, slow)}, worse,
 		},
 		"an equal successor, before any silence": {
-			[]table.Rows{steady("shop-1", 895, 0, 895), steady("shop-2", 500, 895, 900)}, "wait for more",
+			[]table.Rows{steady("shop-1", 895, 0, 895), steady("shop-2", 500, 895, 900)}, "split the traffic",
 		},
 		"another namespace is worse": {
 			[]table.Rows{
