@@ -325,7 +325,7 @@ func TestDynamicSettingsFromConfigMapVolume(t *testing.T) {
 	waitForSettings("the defaults apply again", predictPath, "")
 }
 
-// Each sidecar first follows valid dynamic settings, then those of the case, and then valid ones again.
+// Each sidecar first follows valid dynamic settings, then the case's settings, and then valid ones again.
 func TestUnknownFields(t *testing.T) {
 	const unknown = "\nlogger: {payload: None}"
 	version := func(number string) string { return "metadata: {version: " + number + "}" }

@@ -118,7 +118,7 @@ type sample struct {
 // logged request that stands for 100 is the evidence of one.
 var sampleFields = []string{"cancelled", "failed", table.InferenceStatusColumn.Name, "sampled_rate"}
 
-// add adds a row whose first values are those of [sampleFields].
+// add adds a row whose first values belong to [sampleFields].
 func (s *sample) add(row usage.Row) {
 	s.totals.Add(row.Totals)
 	cancelled, failed, status := row.Values[0], row.Values[1], row.Values[2]

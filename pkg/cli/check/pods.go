@@ -266,7 +266,7 @@ func explainNoPods(s *Snapshot, owner *workload, resource, scaledToZero string) 
 		withRemedy("See why:\nkubectl -n %s describe %s %s", s.Namespace, resource, workloadName)
 }
 
-// checkUnknownFields reports the unknown fields that the visible arguments do not explain, such as those of a file.
+// checkUnknownFields reports the unknown fields that the visible arguments do not explain, as in a mounted file.
 func (m *podModel) checkUnknownFields() []Result {
 	fields := slices.Clone(m.Settings.UnknownFields)
 	for _, reported := range m.reportedSettings() {

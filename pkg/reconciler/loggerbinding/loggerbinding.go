@@ -200,7 +200,7 @@ func (r *Reconciler) matchSubjects(ctx context.Context, services []*servingv1.Se
 
 // resolveSinks resolves the sinks of a binding, sets them on the subjects that it governs, and adds any failure to
 // problems. The status shows the addresses only if they are the same in every namespace. subjects must be sorted by
-// namespace. It returns the failures that all subjects share. A subject gets those of its own namespace.
+// namespace. It returns the failures that all subjects share. A subject gets the failures of its own namespace.
 func (r *Reconciler) resolveSinks(
 	ctx context.Context, b bindingView, subjects []*subject, problems v1beta1.Problems,
 ) v1beta1.Problems {

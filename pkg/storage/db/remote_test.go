@@ -219,6 +219,6 @@ func TestOnlyQueriesUseCachedListings(t *testing.T) {
 
 func TestFileOfAnotherTeamIsDownloadedAhead(t *testing.T) {
 	if isolate(query.Partition{Download: new(query.Download)}, nil).Download == nil {
-		t.Error("got no download, want that of the file")
+		t.Error("got no download, want the file's download")
 	}
 }

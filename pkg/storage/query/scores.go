@@ -83,7 +83,7 @@ func (j *scoreJoin) addScores(ctx context.Context, requiresScore bool) error {
 	return nil
 }
 
-// joinDownloads adds the download of some scores to that of their exchanges. Either may be nil.
+// joinDownloads adds the download of some scores to the download of their exchanges. Either may be nil.
 func joinDownloads(exchanges, scores *Download) *Download {
 	if exchanges == nil || scores == nil {
 		return exchanges

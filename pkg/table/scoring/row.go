@@ -102,7 +102,7 @@ func SetAttribute(s *table.Score, name, text string) bool {
 	return true
 }
 
-// IsWaitingRow reports whether a row is that of a score which still waits for its exchange.
+// IsWaitingRow reports whether a row holds a score that still waits for its exchange.
 func IsWaitingRow(row *table.Exchange) bool {
 	return row.Time == 0
 }
