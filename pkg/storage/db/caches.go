@@ -30,7 +30,7 @@ const (
 // includes the version of a file, so no entry ever becomes wrong. It is safe for concurrent use.
 type caches struct {
 	listings *objstore.ListingCache
-	// tails and chunks hold the bytes of remote files: see [objstore.Chunked].
+	// tails and chunks hold the bytes of remote files: see [objstore.Chunked]. chunks also holds the head's short columns.
 	tails, chunks *membudget.Cache
 	// blocks holds open files with their decoded footers.
 	blocks *membudget.Cache

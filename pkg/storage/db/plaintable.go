@@ -77,6 +77,7 @@ func openPlainTable(config tableConfig) (*plainTable, error) {
 		Dir:             filepath.Join(options.Dir, headDirName),
 		Syncer:          options.Syncer,
 		SegmentBytes:    options.SegmentBytes,
+		Cache:           config.files.caches.chunks,
 		FinalizeRow:     options.FinalizeRow,
 		IsErased:        config.isErased,
 		DuplicateWindow: config.duplicateWindow,

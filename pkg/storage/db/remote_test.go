@@ -118,6 +118,19 @@ func TestSearchDownloadsManyFilesAtOnce(t *testing.T) {
 	}
 }
 
+func TestUnflushedColumnsAreCachedWithinTheBudget(t *testing.T) {
+	db := openTable(t, Options{Dir: t.TempDir(), Bucket: newRemoteDirectory(t.TempDir())})
+	check(t, userExchange(1).appendTo(t.Context(), db))
+	checkCount(t, "before the flush", db, oddUser, 1)
+	if db.caches.chunks.SizeBytes() == 0 {
+		t.Error("got no cached bytes after a query of unflushed rows")
+	}
+	check(t, db.Flush(t.Context()))
+	if got := db.caches.chunks.SizeBytes(); got != 0 {
+		t.Errorf("got %d cached bytes after the flush, want none", got)
+	}
+}
+
 func TestErasureTrustsNoCache(t *testing.T) {
 	dir := t.TempDir()
 	bucket := newRemoteDirectory(dir)

@@ -9,21 +9,14 @@ import (
 	"errors"
 	"math"
 	"sync"
-
-	lru "github.com/hashicorp/golang-lru/v2"
-	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"unsafe"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
-const (
-	// chunkBytes is the size at which a chunk, a run of records whose short columns are cached together, is full.
-	chunkBytes = 256 << 10
-	// cachedChunks sizes the cache of short columns for a full segment of rows without bodies, so one scan fits into it.
-	cachedChunks = DefaultSegmentBytes/chunkBytes + 16
-	// maxCachedBytes bounds one entry in the cache of short columns. The cache itself bounds only the number of entries.
-	maxCachedBytes = 2 * chunkBytes
-)
+// chunkBytes is the size at which a chunk, a run of records whose short columns are cached together, is full.
+const chunkBytes = 256 << 10
 
 // chunk is a run of rows, or of pending events, whose short columns are read and cached together. Queries scan one
 // column at a time, and would otherwise read and parse each record once for each column.
@@ -104,43 +97,37 @@ func (c *chunkData) index(record int, d decoder) {
 	c.records[record] = cachedRecord{columns: columns, err: d.err}
 }
 
-// chunkCache holds the short columns of the most recently read runs of records. It is safe for concurrent use.
-type chunkCache struct {
-	// chunks is an interface, so that importers of this package do not compile the generic type again.
-	chunks simplelru.LRUCache[*chunk, *chunkData]
+func (c *chunkData) sizeBytes() int64 {
+	const startBytes = 4
+	recordBytes := int(unsafe.Sizeof(cachedRecord{})) + startBytes*len(c.starts)
+	return int64(c.size + recordBytes*len(c.records))
 }
 
-func newChunkCache() chunkCache {
-	chunks, _ := lru.New[*chunk, *chunkData](cachedChunks) // New fails only for a size below 1.
-	return chunkCache{chunks: chunks}
-}
-
-// get returns the short columns of the run of records that includes a location. It loads them if they are not cached.
-func (c chunkCache) get(at location) (*chunkData, error) {
-	if data, isCached := c.chunks.Get(at.chunk); isCached && int(at.index) < len(data.records) {
+// readChunk returns the short columns of the run of records that includes a location, from the cache if possible.
+func readChunk(cache *membudget.Cache, at location) (*chunkData, error) {
+	cached, _ := cache.Get(at.chunk)
+	if data, isCached := cached.(*chunkData); isCached && int(at.index) < len(data.records) {
 		return data, nil
 	}
+	purged := cache.NextPurge()
 	data, err := at.chunk.load()
 	if err != nil {
 		return nil, err
 	}
-	if data.size <= maxCachedBytes {
-		c.chunks.Add(at.chunk, data)
-	}
+	cache.Add(purged, at.chunk, data, data.sizeBytes())
 	return data, nil
 }
 
-func (c chunkCache) evict(s *segment) {
-	for _, cached := range c.chunks.Keys() {
-		if cached.segment == s {
-			c.chunks.Remove(cached)
-		}
+// evictChunks removes the short columns of a segment from the cache.
+func (h *Head) evictChunks(s *segment) {
+	for _, c := range s.chunks {
+		h.options.Cache.Remove(c)
 	}
 }
 
 // shortColumnReader reads one short column of many records.
 type shortColumnReader struct {
-	cache  chunkCache
+	cache  *membudget.Cache
 	column *table.Column
 
 	// These fields cache the run of records that the previous call read.
@@ -151,7 +138,7 @@ type shortColumnReader struct {
 
 func (r *shortColumnReader) values(at location, visit func(table.Value)) error {
 	if at.chunk != r.chunk || int(at.index) >= len(r.records) {
-		data, err := r.cache.get(at)
+		data, err := readChunk(r.cache, at)
 		if err != nil {
 			return err
 		}

@@ -130,7 +130,7 @@ func (r *RowSet) Scan(
 ) error {
 	readValues := (&longColumnReader{column: column}).values
 	if column.IsShort() {
-		readValues = (&shortColumnReader{cache: r.head.cache, column: column}).values
+		readValues = (&shortColumnReader{cache: r.head.options.Cache, column: column}).values
 	}
 
 	buffer := membudget.NewScope(ctx)
