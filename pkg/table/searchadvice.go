@@ -88,7 +88,8 @@ func adviseOnNegation(term string) string {
 }
 
 // ExplainEmpty returns a sentence that names the conditions, words and phrases as they were understood, for a result
-// without rows. It begins with a space, and is empty for a filter that has only a period.
+// without rows. Further sentences state the rules that are the likely reason. The text begins with a space, and is
+// empty for a filter that has only a period.
 func (f Filter) ExplainEmpty() string {
 	var parts []string
 	for _, clause := range f.Clauses() {
@@ -110,5 +111,29 @@ func (f Filter) ExplainEmpty() string {
 	if len(parts) == 0 {
 		return ""
 	}
-	return " Searched for " + strings.Join(parts, ", and ") + "."
+	return " Searched for " + strings.Join(parts, ", and ") + "." + f.likelyReasons()
+}
+
+// likelyReasons states the rules that the author of a filter seems not to know. Each sentence begins with a space.
+func (f Filter) likelyReasons() string {
+	var reasons string
+	// events are what can happen in different turns. For example, a user scores the answer that follows a tool call.
+	events := make(map[string]bool)
+	for _, c := range f.Conditions() {
+		if c.Operator == Equal && strings.ContainsAny(c.Value, "*%") {
+			reasons = " A value after = must match exactly: there are no wildcards."
+		}
+		switch {
+		case c.Operator == Contains:
+			events[c.String()] = true
+		case c.Field == ToolField, IsScore(c.Field):
+			events[c.Field] = true
+		case c.Field == "status", c.Field == "failed":
+			events["outcome"] = true
+		}
+	}
+	if len(events) > 1 {
+		reasons += " All conditions must hold for one turn of a conversation, so try them one at a time."
+	}
+	return reasons
 }

@@ -50,8 +50,33 @@ func TestSearchIsUnderstoodOrRefused(t *testing.T) {
 		}
 		sent, sendErr := table.ParseFilter(filter.Values(), time.Time{})
 		want := " Searched for " + test.understood + "."
-		if err := errors.Join(err, sendErr); err != nil || filter.ExplainEmpty() != want || sent.ExplainEmpty() != want {
+		isUnderstood := strings.HasPrefix(filter.ExplainEmpty(), want) && sent.ExplainEmpty() == filter.ExplainEmpty()
+		if err := errors.Join(err, sendErr); err != nil || !isUnderstood {
 			t.Errorf("%s: got %q, %q as URL parameters, and %v", test.search, filter.ExplainEmpty(), sent.ExplainEmpty(), err)
+		}
+	}
+}
+
+func TestEmptyResultNamesOnlyLikelyReasons(t *testing.T) {
+	for search, want := range map[string]struct{ exactly, oneTurn bool }{
+		"model=org/*":                       {exactly: true},
+		"client=sdk%":                       {exactly: true},
+		"tool=issue_refund score.helpful=0": {oneTurn: true},
+		"tool=issue_refund failed=true":     {oneTurn: true},
+		"input:kettle input:thanks":         {oneTurn: true},
+		"tool=issue_* output:sorry":         {exactly: true, oneTurn: true},
+		"model!=org/* input:2*3 a*":         {},
+		"tool=a tool=b team=risk":           {},
+		"score.tone>0 score.tone<1":         {},
+		"status=200 failed=true":            {},
+	} {
+		filter, err := table.ParseFilter(url.Values{"search": {search}}, time.Time{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := filter.ExplainEmpty()
+		if strings.Contains(got, "exactly") != want.exactly || strings.Contains(got, "one turn") != want.oneTurn {
+			t.Errorf("%s: got %q, want %+v", search, got, want)
 		}
 	}
 }

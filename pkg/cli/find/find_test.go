@@ -41,6 +41,8 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: `"user_id=3"`, wantStderr: "No request matches"},
 		{args: "input:two --where output:yes", wantLines: 15, wantStderr: "5 of 5"},
 		{args: "input:yes plum", wantStderr: `Searched for input:yes, and the word "plum".`},
+		{args: "user_id=3*", wantStderr: "must match exactly"},
+		{args: "tool=pay output:yes", wantStderr: "must hold for one turn"},
 		{args: "one OR two", wantStderr: "cannot search for OR", wantStatus: 2},
 		{args: "one -two", wantStderr: "'input!:WORD'", wantStatus: 2},
 		{args: "input=two", wantStderr: "use input:two", wantStatus: 2},

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package filterflag_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -23,7 +24,7 @@ func TestPhraseSurvivesTheShell(t *testing.T) {
 		var flags filterflag.Flags
 		flags.AddTo(new(cobra.Command))
 		filter, err := flags.ParseSearch([]string{arg})
-		if got := filter.ExplainEmpty(); err != nil || got != " Searched for "+want+"." {
+		if got := filter.ExplainEmpty(); err != nil || !strings.HasPrefix(got, " Searched for "+want+".") {
 			t.Errorf("%s: got %q and %v, want %s", arg, got, err, want)
 		}
 	}

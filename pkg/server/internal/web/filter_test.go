@@ -70,6 +70,14 @@ func TestMenusAddAndRemoveValues(t *testing.T) {
 	assertEqual(t, "remove", values.find(`href="([^"]*)" aria-current="true">404 `), "/")
 }
 
+func TestEmptyResultNamesTheLikelyReason(t *testing.T) {
+	c := newClient(t, newTimedStore())
+	for _, path := range []string{"/", "/usage"} {
+		c.get(path+"?team=ri*").assertContains("No requests match", "must match exactly")
+		c.get(path + "?tool=pay&status=503").assertContains("must hold for one turn")
+	}
+}
+
 func TestEveryPageRefusesAnUnknownField(t *testing.T) {
 	c := newClient(t, newTimedStore())
 	for _, path := range []string{"/", "/usage", "/usage/download.csv", "/features", "/compare", "/values/status"} {

@@ -278,7 +278,7 @@ func countAfter(r *request, key table.Key) (int, error) {
 // explainEmptyList returns "" for an empty table.
 func explainEmptyList(r *request) string {
 	if !r.filter.isEmpty() {
-		return strings.TrimSpace(r.filter.ExplainEmpty() + " Try fewer words, a longer time range, or fewer conditions.")
+		return strings.TrimSpace(r.filter.ExplainEmpty())
 	}
 	_, err := table.First(r.Context(), r.querier, table.Query{Projection: table.ShortColumns})
 	if errors.Is(err, table.ErrNotFound) {

@@ -230,7 +230,7 @@ func TestUsageMarksNewRevisions(t *testing.T) {
 	} {
 		team.get(target).assertLacks("secret", "sales", "77 ")
 	}
-	team.get("/usage?team=sales").assertContains("No requests in this time range")
+	team.get("/usage?team=sales").assertContains("No requests match")
 }
 
 func TestUsageGivesCloseMarksOneNumber(t *testing.T) {
