@@ -17,9 +17,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
+// fieldSyntax matches a field in a search. An attribute with an unusual name, such as 2fa, needs its prefix.
+const fieldSyntax = `score\.(?:[\w.-]+|\*)|metadata\.[^\s!=<>:"]+|[a-z][a-z0-9_.]*`
+
+var fieldPattern = regexp.MustCompile(`^(?:` + fieldSyntax + `)$`)
+
 // conditionPattern matches a name, an operator with the spaces around it, and a value that may be in quotes.
 var conditionPattern = regexp.MustCompile(
-	`^(score\.[\w.-]+|[a-z][a-z0-9_.]*)(!?:|\s*(?:!=|<=|>=|=|<|>)\s*)` +
+	`^(` + fieldSyntax + `)(!?:|\s*(?:!=|<=|>=|=|<|>)\s*)` +
 		`(?:("(?:[^"\\]|\\.)*")|["“„]([^"”“]*)["”“]|([^\s\pZ]*))`)
 
 // ExpandSearch returns the URL parameters of a filter with the conditions in its search as parameters of their own.
@@ -83,6 +88,9 @@ func JoinSearch(conditions []Comparison, words string) string {
 		needsQuotes := func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) || strings.ContainsRune(`"“„<=>`, r) }
 		if condition.Value == "" || strings.ContainsFunc(condition.Value, needsQuotes) {
 			condition.Value = strconv.Quote(condition.Value)
+		}
+		if field := ParseField(condition.Field); field.IsMetadata() && !fieldPattern.MatchString(condition.Field) {
+			condition.Field = MetadataPrefix + field.MetadataKey
 		}
 		parts = append(parts, condition.String())
 	}

@@ -213,8 +213,25 @@ func TestFilters(t *testing.T) {
 
 	// Type a value that does not exist.
 	b.run(chromedp.Click(`//summary[starts-with(text(), "model")]`))
-	b.loadPage(chromedp.SendKeys(`//input[@name="model"]`, "llama"+kb.Enter))
-	assertQueryString("?model=llama&team=risk")
+	b.loadPage(chromedp.SendKeys(`//input[@name="model"]`, "llama "+kb.Enter))
+	assertBox := func(want string) {
+		t.Helper()
+		if got := evaluate[string](b, `document.querySelector("[type=search]").value`); got != want {
+			t.Errorf("got %q in the search box, want %q", got, want)
+		}
+	}
+	assertBox("model=llama team=risk")
+
+	// A new text replaces the whole filter.
+	evaluate[bool](b, `const box = document.querySelector("[type=search]"); box.value = "team=search"; box.focus(); true`)
+	b.loadPage(chromedp.KeyEvent(kb.Enter))
+	for _, tab := range []string{"Usage", "Requests"} {
+		clickAndWaitForLoad(b, `//header/nav/a[text()="`+tab+`"]`)
+		assertBox("team=search")
+	}
+	if got := b.rowCount(); got != 1 {
+		t.Errorf("got %d rows, want 1", got)
+	}
 }
 
 func TestChartsSayThatTheyAreLoading(t *testing.T) {

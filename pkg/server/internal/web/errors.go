@@ -54,7 +54,7 @@ func (s *Server) renderFilterError(w http.ResponseWriter, r *request, err error)
 	if r.filter.isSorted() {
 		view.Hidden.Set(sortParameter, r.filter.sort.String())
 	}
-	view.Search = r.filter.searchBox(func(string) bool { return false })
+	view.Search = r.filter.searchBox()
 	if typed := r.URL.Query().Get(table.SearchParameter); view.Search == "" && len(typed) <= maxFilterBytes {
 		view.Search = typed
 	}

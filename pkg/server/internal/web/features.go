@@ -178,7 +178,7 @@ func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
 
 func newFeaturesView(r *request, page *driftPage) featuresView {
 	view := featuresView{
-		Conditions:      r.filter.searchBox(func(string) bool { return false }),
+		Conditions:      r.filter.searchBox(),
 		ClearURL:        r.filter.withoutConditions().url(featuresPath),
 		AllTimeURL:      r.filter.allTimeURL(),
 		HasMoreServices: page.services.IsTruncated,

@@ -76,7 +76,10 @@ func filterParameters(query url.Values) url.Values {
 	parameters := make(url.Values)
 	for name, values := range table.ExpandSearch(query) {
 		for _, value := range values {
-			value = strings.TrimSpace(value)
+			// The spaces around a field's value are part of the value.
+			if trimmed := strings.TrimSpace(value); trimmed == "" || isRangeParameter(name) {
+				value = trimmed
+			}
 			isBlank := value == "" && !table.IsComparisonParameter(name)
 			if !isBlank && !slices.Contains(parameters[name], value) {
 				parameters.Add(name, value)
@@ -95,11 +98,11 @@ func (f urlFilter) isSorted() bool {
 	return f.sort != table.Sort{}
 }
 
-// searchBox returns the search, after the conditions whose parameters have no menu.
-func (f urlFilter) searchBox(hasMenu func(parameter string) bool) string {
+// searchBox returns the whole filter as text, except for the range and the sort.
+func (f urlFilter) searchBox() string {
 	var conditions []table.Comparison
 	for _, name := range slices.Sorted(maps.Keys(f.parameters)) {
-		if name == table.SearchParameter || name == sortParameter || hasMenu(name) {
+		if name == table.SearchParameter || name == sortParameter {
 			continue
 		}
 		for _, value := range f.parameters[name] {
@@ -107,11 +110,6 @@ func (f urlFilter) searchBox(hasMenu func(parameter string) bool) string {
 		}
 	}
 	return table.JoinSearch(conditions, f.parameters.Get(table.SearchParameter))
-}
-
-// hasMenu reports whether the form shows a parameter outside the search box.
-func hasMenu(parameter string) bool {
-	return parameter != table.TextParameter && !table.IsComparisonParameter(parameter)
 }
 
 // withoutConditions returns the filter for links that keep only the range.
@@ -210,7 +208,7 @@ func fieldLabel(field string) string {
 	return field
 }
 
-// filterForm is the view of the search box and the menus.
+// filterForm is the view of the search box, which holds the filter, and of the menus, which lead to an edited filter.
 type filterForm struct {
 	Text   string
 	Fields []fieldMenu
@@ -240,7 +238,7 @@ var commonFields = []string{"service", "status", "failed", "model", table.ToolFi
 // and other fields.
 func newFilterForm(filter urlFilter, attributes []string, fields ...string) filterForm {
 	cleared := urlFilter{period: filter.period, options: filter.options}
-	form := filterForm{Text: filter.searchBox(hasMenu), Options: cleared.query(), AllTimeURL: filter.allTimeURL()}
+	form := filterForm{Text: filter.searchBox(), Options: cleared.query(), AllTimeURL: filter.allTimeURL()}
 	if !filter.isEmpty() {
 		form.ClearURL = cleared.url(filter.page)
 		form.Searched = filter.ExplainEmpty()

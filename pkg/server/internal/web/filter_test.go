@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -59,10 +60,49 @@ func TestConditionsWorkInTheURLAndInTheSearchBox(t *testing.T) {
 	assertEqual(t, "box and menu", c.get("/?search=status%3D404&status=200").rowInputs(), []string{"3", "2", "1"})
 }
 
+func TestAnyConditionSurvivesTheSearchBox(t *testing.T) {
+	values := []string{
+		"two words", " padded ", `say "hi"`, `"`, "“curly”", "it's", `C:\new`, `a b\`, "a=b", "=", "!=x", "<5", ">=",
+		"input:x", "a status=500", "OR", "-x", "(a)", "a,b", "a&b+c%20#", "line\nbreak", "a\u00a0b", "東京",
+	}
+	for _, field := range []string{"user_id", "team", "2fa", "header.x+y", "metadata.search", "metadata.model"} {
+		for _, value := range values {
+			match := newChat(1, "match", "ok")
+			match.UserID, match.Metadata = value, map[string]string{strings.TrimPrefix(field, "metadata."): value}
+			c := newClient(t, newStore(match, newChat(2, "other", "ok")))
+			for name, want := range map[string]string{field: "match", field + "!": "other"} {
+				text := c.get("/?" + url.Values{name: {value}, "search": {"ok"}}.Encode()).find(searchBoxPattern)
+				// A browser removes line breaks from an input.
+				submitted := c.get("/?search=" + url.QueryEscape(strings.ReplaceAll(text, "\n", "")))
+				assertEqual(t, text, submitted.rowInputs(), []string{want})
+				assertEqual(t, "search box", submitted.find(searchBoxPattern), text)
+			}
+		}
+	}
+}
+
+func TestFilterSurvivesTheStepToUsageAndBack(t *testing.T) {
+	const typed = `status!=200 team="two words" invoice`
+	c := newClient(t, newTimedStore())
+	tabURL := func(p page, label string) string { return p.find(`href="([^"]*)"[^>]*>` + label + `</a>`) }
+
+	list := c.get("/?since=7d&search=" + url.QueryEscape(typed))
+	report := c.get(tabURL(list, "Usage"))
+	report.assertContains("Requests <b>1</b>")
+	back := c.get(tabURL(report, "Requests"))
+	assertEqual(t, "rows", back.rowInputs(), []string{"3"})
+	for _, p := range []page{list, report, back} {
+		assertEqual(t, p.url+": search box", p.find(searchBoxPattern), typed)
+		assertEqual(t, p.url+": Models", tabURL(p, "Models"), "/models?since=7d")
+	}
+	assertEqual(t, "from a page with other fields", tabURL(c.get("/replays?outcome=same"), "Usage"), "/usage")
+}
+
 func TestMenusAddAndRemoveValues(t *testing.T) {
 	c := newClient(t, newTimedStore())
 	list := c.get("/?status=200&status=&search=status%3D404+status%3D200")
-	assertEqual(t, "form", list.findAll(`name="status" value="([^"]*)">\s*<input name="status"`), []string{"200"})
+	assertEqual(t, "search box", list.find(searchBoxPattern), "status=404 status=200")
+	assertEqual(t, "hidden inputs", list.findAll(`<form class="filter".*type="hidden" name="(\w+)"`), nil)
 	list.assertContains("status <b>404</b> or <b>200</b>")
 
 	values := c.get("/values/status?status=404")

@@ -17,12 +17,14 @@ type tab struct {
 	// sections are the first path segments of its other pages.
 	sections       []string
 	isOperatorOnly bool
+	// sharesFilter marks the tabs with a search box. The conditions survive a step between two of them.
+	sharesFilter bool
 }
 
 var tabs = []tab{
 	{label: "Models", path: modelsPath},
-	{label: "Requests", path: "/", sections: []string{"exchange", "conversation"}},
-	{label: "Usage", path: usagePath},
+	{label: "Requests", path: "/", sections: []string{"exchange", "conversation"}, sharesFilter: true},
+	{label: "Usage", path: usagePath, sharesFilter: true},
 	{label: "Features", path: featuresPath},
 	{label: "Replays", path: "/replays", sections: []string{"replay", "compare"}, isOperatorOnly: true},
 }
@@ -53,13 +55,18 @@ type tabLink struct {
 
 func (s *Server) newFrame(r *request, title string) frameView {
 	rangeOnly := r.filter.withoutConditions()
+	shared := urlFilter{period: r.filter.period, parameters: r.filter.parameters}
+	current := findTab(r.URL.Path)
 	frame := frameView{Title: title, HomeURL: rangeOnly.url("/"), Picker: newRangePicker(r.filter, r.now)}
 	for _, entry := range tabs {
 		view := tabLink{Label: entry.label, URL: rangeOnly.url(entry.path)}
+		if current.sharesFilter && entry.sharesFilter {
+			view.URL = shared.url(entry.path, sortParameter, "")
+		}
 		switch entry.path {
 		case r.URL.Path:
 			view.Current = "page"
-		case findTab(r.URL.Path).path:
+		case current.path:
 			view.Current = "location"
 		}
 		if s.isOperator() || !entry.isOperatorOnly {

@@ -64,7 +64,7 @@ func TestTypedRangeBecomesTheSameInEveryZone(t *testing.T) {
 
 func TestTabsKeepTheRangeAndPresetsKeepThePage(t *testing.T) {
 	c := newClient(t, newAgedStore()).inZone("Asia/Tokyo")
-	row := c.get("/?since=7d&team=risk").rowURLs()[0]
+	row := c.get("/?since=7d").rowURLs()[0]
 	for _, target := range []string{"/usage?since=7d&_by=model", "/features?since=7d", "/replays?since=7d", row} {
 		tabs := c.get(target).findAll(`<a href="([^"#]*)"[^>]*>(?:Models|Requests|Usage|Features|Replays)</a>`)
 		assertEqual(t, target, tabs,

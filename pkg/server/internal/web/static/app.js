@@ -62,13 +62,13 @@ function setUpTimeZone() {
 }
 
 function setUpFilter(form) {
-  // Keep empty fields out of the URL, and times that depend on the time zone.
+  // Keep empty fields out of the URL, the spaces around a pasted value, and times that depend on the time zone.
   form.addEventListener("formdata", ({ formData }) => {
     const entries = [...formData];
     for (const [name] of entries) formData.delete(name);
     for (const [name, value] of entries.filter(([, value]) => value.trim())) {
       const isTime = form.elements[name].type === "datetime-local";
-      formData.append(name, isTime ? new Date(value).toISOString() : value);
+      formData.append(name, isTime ? new Date(value).toISOString() : value.trim());
     }
   });
 }
