@@ -36,7 +36,7 @@ func TestDemo(t *testing.T) {
 	browser := &http.Client{Jar: jar}
 	check("the list", getBody(t, browser, waitForMatch(t, output, uiURLPattern)), `(?s)is made up.*refunded €4990`)
 	// The first view has the verdict, without a wait for the monitor.
-	check("Models", getBody(t, browser, tableURL+"/models"), `(?s)>fraud</a>[^@]{0,100}Drifted`)
+	check("Models", getBody(t, browser, tableURL+"/models"), `(?s)>fraud</a>.{0,200}>team=.{0,100}Drifted`)
 
 	// This is what drift sees of a demo that starts just after midnight.
 	localMidnight := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.Local)

@@ -114,7 +114,7 @@ func (f urlFilter) searchBox() string {
 
 // withoutConditions returns the filter for links that keep only the range.
 func (f urlFilter) withoutConditions() urlFilter {
-	return urlFilter{period: f.period}
+	return urlFilter{period: f.period, page: "/"}
 }
 
 // query returns the filter's parameters. Pairs of a name and a value override them, and an empty value removes one.

@@ -358,7 +358,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 		Warning:  finishWarning(latest),
 		Duration: formatDuration(latest.DurationMS),
 		Service:  filter.link(serviceLabel(latest), "service", latest.Service),
-		Tags:     newRowTags(filter, latest),
+		Tags:     newRowTags(filter, latest.Metadata),
 		Scores:   rowScores{Key: latest.Key(), Tags: newScoreTags(filter, latest)},
 	}
 	for i, model := range append([]string{latest.Model}, conversation.Models...) {
@@ -425,12 +425,12 @@ func finishWarning(x *table.Exchange) string {
 	return ""
 }
 
-// newRowTags returns links that narrow the filter to the metadata of an exchange.
-func newRowTags(filter urlFilter, x *table.Exchange) []link {
+// newRowTags returns links that narrow the filter to metadata attributes.
+func newRowTags(filter urlFilter, values map[string]string) []link {
 	var tags []link
-	attributes := listedAttributes(x.Metadata)
+	attributes := listedAttributes(values)
 	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
-		field, value := attributeField(attribute), x.Metadata[attribute]
+		field, value := attributeField(attribute), values[attribute]
 		prefix := field + "="
 		if name := fieldLabel(field); name != field {
 			prefix = name + "\u00a0"

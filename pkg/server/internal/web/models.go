@@ -47,6 +47,8 @@ type modelRow struct {
 	// FeaturesURL and RevisionsURL are empty if their page would have nothing to show.
 	RequestsURL, FeaturesURL, RevisionsURL string
 	Drift                                  []driftLabel
+	// Annotations lead to the requests of all services with the same value.
+	Annotations []link
 	// Lines has one element for each component, and none for a silent service.
 	Lines []modelLine
 	// Missing is the count of missing events, and Losses the most serious finding, if any.
@@ -108,6 +110,10 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 		CountedUntil:   report.CountedUntil(),
 	}
 	services = services[:min(len(services), maxModelRows)]
+	samples, err := sampleAnnotations(ctx, r.querier, report.Filter, services)
+	if err != nil {
+		return err
+	}
 	var column []usage.Totals
 	for _, service := range services {
 		for _, component := range service.Components {
@@ -116,7 +122,9 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 	}
 	cost := s.costMeasure(column...)
 	for _, service := range services {
-		view.Rows = append(view.Rows, newModelRow(filter, service, analyses, cost, steps, r.now.Location()))
+		row := newModelRow(filter, service, analyses, cost, steps, r.now.Location())
+		row.Annotations = newRowTags(filter, samples[serviceKey{service.Namespace, service.Name}].attributes)
+		view.Rows = append(view.Rows, row)
 	}
 	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)
 	return nil

@@ -31,10 +31,11 @@ func (s *memoryStore) addRequests(service string, age time.Duration, count, fail
 	return s.rows[len(s.rows)-count:]
 }
 
-// modelRows returns the text of each row, with a bar between its cells, and without its links to analyses.
+// modelRows returns the text of each row, with a bar between its cells, and without its annotations and analyses.
 func (p page) modelRows() []string {
 	var rows []string
 	for _, row := range p.findAll(`<th scope="row">(.*?)<td>(?:<a[^>]*>(?:Features|Revisions)</a> ?)*</td>\s*</tr>`) {
+		row = regexp.MustCompile(`<p class="annotations">.*?</p>`).ReplaceAllString(row, "")
 		text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(strings.ReplaceAll(row, "<td>", " | "), " ")
 		rows = append(rows, strings.Join(strings.Fields(text), " "))
 	}
@@ -95,6 +96,48 @@ func TestModelsOfATeam(t *testing.T) {
 		"a-well default | 21 Dec 12:09 UTC | 1 | 0 % | 0 % | 40 ms | unknown",
 	})
 	p.assertLacks("Missing events", "/models/losses")
+}
+
+// annotations returns the labels below the name of a service.
+func (p page) annotations(service string) []string {
+	p.body = p.find(`>` + service + `</a> <small>\w*</small>\s*<p class="annotations">(.*?)</p>`)
+	return p.findAll(`>([^<]*)</a>`)
+}
+
+func TestModelsShowAnnotationsThatFilter(t *testing.T) {
+	store := newStore()
+	store.addRequests("busy", 50*time.Minute, 2000, 0)
+	for i, x := range store.addRequests("busy", time.Minute, 600, 0) {
+		x.Metadata = map[string]string{"team": "sales", "tenant": fmt.Sprint(i)}
+	}
+	store.addRequests("quiet", 5*time.Minute, 1, 0)[0].Metadata = map[string]string{
+		"team": "risk", "owner": "ML & Co", "userid": "42", "genaitool": "pay", "header.x_tenant": "acme",
+	}
+	store.addRequests("quiet", 2*time.Hour, 1, 0)[0].Metadata["owner"] = "previous"
+	store.addRequests("weekly", 5*oneDay, 1, 0)[0].Metadata = map[string]string{"owner": "ML & Co"}
+	store.addRequests("shared", time.Minute, 2, 0)[0].Metadata = map[string]string{"team": "sales", "site": "berlin"}
+	store.addRequests("silent", 9*oneDay, 1, 0)
+	c := newClient(t, store)
+
+	p := c.get("/models?since=7d")
+	for service, want := range map[string][]string{
+		"busy": {"team=sales"}, "quiet": {"owner=ML & Co", "team=risk"}, "weekly": {"owner=ML & Co"},
+		"shared": nil, "silent": nil,
+	} {
+		assertEqual(t, service, p.annotations(service), want)
+	}
+	var read time.Duration
+	for _, query := range store.queries {
+		read += query.Filter.Until.Sub(query.Filter.Since)
+	}
+	if read > 5*time.Hour {
+		t.Errorf("the page has read the rows of %s, want only the hours before the last requests", read)
+	}
+	assertEqual(t, "link", c.get(p.find(`href="([^"]*)">owner=ML`)).rowInputs(), []string{"quiet", "weekly"})
+
+	ofTeam := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy, TeamBy: "team"}, "risk").get("/models")
+	assertEqual(t, "a team's view", ofTeam.annotations("shared"), []string{"team=risk"})
+	ofTeam.assertLacks("sales", "berlin")
 }
 
 func TestModelsLeadToTheirDetails(t *testing.T) {
