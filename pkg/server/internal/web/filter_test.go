@@ -135,10 +135,12 @@ func TestInvalidFilterCanBeCorrected(t *testing.T) {
 		"duration_ms>2s":     "for duration_ms: must be an integer",
 		"teem=risk":          "use team",
 	} {
-		p := c.do(http.MethodGet, "/?search="+url.QueryEscape(typed), nil)
-		p.assertStatus(http.StatusBadRequest)
-		p.assertContains(wantMessage)
-		assertEqual(t, "search box", p.find(searchBoxPattern), typed)
+		for _, path := range []string{"/", "/usage"} {
+			p := c.do(http.MethodGet, path+"?search="+url.QueryEscape(typed), nil)
+			p.assertStatus(http.StatusBadRequest)
+			p.assertContains(wantMessage)
+			assertEqual(t, "search box", p.find(searchBoxPattern), typed)
+		}
 	}
 	for _, query := range []string{"_sort=speed", "_sort=-duration_ms&_before=x:1-a", "status!=", "status>"} {
 		c.do(http.MethodGet, "/?"+query, nil).assertStatus(http.StatusBadRequest)

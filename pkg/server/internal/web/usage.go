@@ -22,9 +22,9 @@ import (
 )
 
 func (s *Server) registerUsageRoutes() {
-	s.handleUsageRoute("", s.handleUsage)
-	s.handleUsageRoute("/values/{field}", s.handleValues)
-	s.handleUsageRoute("/download.csv", s.handleUsageCSV)
+	s.handleRoute("GET "+usagePath, route{handler: withUsageFilter(s.handleUsage), renderInvalid: s.renderFilterError})
+	s.handle("GET "+usagePath+"/values/{field}", withUsageFilter(s.handleValues))
+	s.handle("GET "+usagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
 }
 
 const (
@@ -49,9 +49,9 @@ const (
 	stepParameter = "_step"
 )
 
-// handleUsageRoute gives the handler a filter that has an end, and whose menus lead to the Usage page.
-func (s *Server) handleUsageRoute(path string, handler func(http.ResponseWriter, *request) error) {
-	s.handle("GET "+usagePath+path, func(w http.ResponseWriter, r *request) error {
+// withUsageFilter gives the handler a filter that has an end, and whose menus lead to the Usage page.
+func withUsageFilter(handler func(http.ResponseWriter, *request) error) func(http.ResponseWriter, *request) error {
+	return func(w http.ResponseWriter, r *request) error {
 		r.filter.page, r.filter.options = usagePath, url.Values{}
 		for _, name := range []string{byParameter, measureParameter, compareParameter, orderParameter} {
 			if value := r.URL.Query().Get(name); value != "" {
@@ -69,7 +69,7 @@ func (s *Server) handleUsageRoute(path string, handler func(http.ResponseWriter,
 		}
 		r.Request = r.WithContext(ctx)
 		return handler(w, r)
-	})
+	}
 }
 
 func (s *Server) newUsageQuery(r *request, by string) usage.Query {
