@@ -46,8 +46,8 @@ func TestBriefHistory(t *testing.T) {
 			if brief.Input() != test.wantInput {
 				t.Errorf("Input() = %q, want %q", brief.Input(), test.wantInput)
 			}
-			if len(brief.Messages) > 10 || !reflect.DeepEqual(brief.Messages[:5], full.Messages[:5]) {
-				t.Errorf("Messages = %+v, want the first turns and at most one more", brief.Messages)
+			if len(brief.Messages) > 12 || !reflect.DeepEqual(brief.Messages[:5], full.Messages[:5]) {
+				t.Errorf("Messages = %+v, want the first turns and no later loop of calls", brief.Messages)
 			}
 		})
 	}

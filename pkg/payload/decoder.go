@@ -184,8 +184,8 @@ func (d Decoder) MayDecode(head []byte) bool {
 	return d.HasMetadata() || d.isTentative && mayBeLLM(head)
 }
 
-// Brief returns a decoder that saves time on long histories. Its payloads may lack Tools, and the Messages between
-// the first few turns and the user's last words. The rest is the same, including Input.
+// Brief returns a decoder that saves time on long histories. Its payloads may lack Tools, and after the first few
+// turns all Messages but the user's and the answer before each. The rest is the same, including Input.
 func (d Decoder) Brief() Decoder {
 	d.isBrief = true
 	return d

@@ -39,20 +39,36 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 		"later question in XML": {
 			chatPath,
 			`{"messages":[` + user("Why?") + steps + `,` + user("<a>1</a>") + `,` + user("<q>How?</q>") + steps + `]}`,
-			"<q>How?</q>",
+			"<a>1</a>\n<q>How?</q>",
 		},
 		"XML after a later question": {
-			chatPath, `{"messages":[` + user("Why?") + steps + `,` + user("How?") + `,` + user("<a>1</a>") + `]}`, "How?",
+			chatPath, `{"messages":[` + user("Why?") + steps + `,` + user("How?") + `,` + user("<a>1</a>") + `]}`,
+			"How?\n<a>1</a>",
 		},
-		"XML after a result": {
-			chatPath, `{"messages":[` + user("Why?") + steps + `,{"role":"tool","content":"1"},` + user("<a>1</a>") + `]}`,
+		"Gemini CLI": {
+			chatPath,
+			`{"messages":[` + user("<session_context>A</session_context>", "<loaded_context>B</loaded_context>", "Why?") + `]}`,
 			"Why?",
+		},
+		"Pydantic AI": {
+			chatPath,
+			`{"messages":[` + user("Why?") + steps + `,` + user("<system>A</system>") + `,` +
+				user("<pyai:tool_result>1</pyai:tool_result>") + `,` +
+				user("Your previous response failed the application's validation: No.") + `]}`,
+			"Why?",
+		},
+		"only system messages": {
+			chatPath, `{"messages":[{"role":"system","content":"Be brief."},{"role":"developer","content":"Why?"}]}`, "Why?",
+		},
+		"warm-up": {"/v1/responses", `{"type":"response.create","generate":false,"instructions":"Be brief.","input":[]}`, ""},
+		"instructions beside a result": {
+			"/v1/responses", `{"instructions":"Be brief.","input":[{"type":"function_call_output","output":"1"}]}`, "",
 		},
 		"words on the server": {"/v1/responses", `{"previous_response_id":"r","input":[` + user(reminder) + `]}`, ""},
 		"Gemini's parts": {
 			"/v1beta/models/m:generateContent",
 			`{"contents":[{"parts":[{"fileData":{"fileUri":"a.pdf"}},{"text":"<a>1</a>"},{"text":"Why?"}]}]}`,
-			"a.pdf\nWhy?",
+			"a.pdf\n<a>1</a>\nWhy?",
 		},
 		"result of a Gemini function": {
 			"/v1beta/models/m:generateContent",

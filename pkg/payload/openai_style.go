@@ -237,44 +237,29 @@ func collectToolMessage(c *collector, at cursor, message gjson.Result) {
 	}
 }
 
-// collectBriefHistory collects the first turns of a history, and the user messages that Input needs.
+// collectBriefHistory collects the first turns of a history, and each later user message with the assistant's last
+// message before it. It skips the loops of tool calls, which are most of an AI agent's history.
 func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 	const briefTurns = 4
 
-	var later Payload
-	// lastWords has words of the user. lastInserted is a later message that has none.
-	var lastWords, lastInserted llm.Message
-	turns, wasAssistant, collected := 0, false, 0
+	var lastAnswer gjson.Result
+	turns, wasAssistant := 0, false
 	for _, message := range elements(messages) {
 		role := messageRole(message)
 		switch {
 		case turns < briefTurns:
 			collectMessage(c, message, p)
-			collected++
 			if wasAssistant && role != llm.RoleAssistant {
 				turns++
 			}
 			wasAssistant = role == llm.RoleAssistant
+		case role == llm.RoleAssistant:
+			lastAnswer = message
 		case role == llm.RoleUser && !hasOnlyToolResults(message):
-			later.Messages = later.Messages[:0]
-			collectMessage(c, message, &later)
-			switch last := len(later.Messages) - 1; {
-			case last < 0 || later.Messages[last].Role != llm.RoleUser || later.Messages[last].Text() == "":
-			case later.Messages[last].OwnWords() == "":
-				lastInserted = later.Messages[last]
-			default:
-				lastWords, lastInserted = later.Messages[last], llm.Message{}
+			if lastAnswer.Exists() {
+				collectMessage(c, lastAnswer, p)
+				lastAnswer = gjson.Result{}
 			}
-		}
-	}
-	if !llm.IsXML(lastWords.OwnWords()) {
-		p.addMessage(llm.RoleUser, lastWords.Parts...)
-		p.addMessage(llm.RoleUser, lastInserted.Parts...)
-		return
-	}
-	// Whether XML is the user's depends on the messages before it.
-	for i, message := range elements(messages) {
-		if i >= collected {
 			collectMessage(c, message, p)
 		}
 	}

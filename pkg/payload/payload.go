@@ -201,31 +201,46 @@ type Payload struct {
 	Truncated bool
 }
 
-// Input returns the last words that the user wrote in a request: see [llm.Message.OwnWords]. A message that is only XML
-// does not count if it follows other words of the user, or the result of a tool. Without any words, Input returns the
-// last user message, unless the words are in a previous response. Without that, it returns Text.
+// Input returns the last words that the user wrote in a request: see [llm.Message.OwnWords]. Without any words, Input
+// returns the last user message, unless the words are in a previous response. Of a request with only system messages,
+// it returns the last. Otherwise it returns Text.
 func (p Payload) Input() string {
-	var lastMessage, xml string
-	for _, message := range slices.Backward(p.Messages) {
-		switch message.Role {
-		case llm.RoleAssistant:
-			if xml != "" {
-				return xml
-			}
-		case llm.RoleTool:
-			xml = ""
-		case llm.RoleUser:
-			if words := message.OwnWords(); llm.IsXML(words) {
-				xml = cmp.Or(xml, words)
-			} else if words != "" {
-				return words
-			}
-			if lastMessage == "" && p.PreviousResponseID == "" {
-				lastMessage = message.Text()
-			}
+	var lastMessage string
+	hasOnlySystem := len(p.Messages) > 0
+	for i, message := range slices.Backward(p.Messages) {
+		hasOnlySystem = hasOnlySystem && (message.Role == llm.RoleSystem || message.Role == "developer")
+		if message.Role != llm.RoleUser {
+			continue
+		}
+		if words := message.OwnWords(); words != "" {
+			return withQuestion(p.Messages[:i], words)
+		}
+		if lastMessage == "" && p.PreviousResponseID == "" {
+			lastMessage = message.Text()
 		}
 	}
-	return cmp.Or(xml, lastMessage, p.Text)
+	// A warm-up precedes the question, and a continuation follows it.
+	if hasOnlySystem && !p.IsWarmUp && p.PreviousResponseID == "" {
+		lastMessage = p.Messages[len(p.Messages)-1].Text()
+	}
+	return cmp.Or(lastMessage, p.Text)
+}
+
+// withQuestion prepends the other user messages of the turn to words that begin with a tag, because an unknown client
+// may have sent that tag after the question.
+func withQuestion(earlier []llm.Message, words string) string {
+	texts := []string{words}
+	beginsWithTag := strings.HasPrefix(strings.TrimSpace(words), "<")
+	for _, message := range slices.Backward(earlier) {
+		if !beginsWithTag || message.Role == llm.RoleAssistant {
+			break
+		}
+		if own := message.OwnWords(); own != "" && message.Role == llm.RoleUser {
+			texts = append(texts, own)
+		}
+	}
+	slices.Reverse(texts)
+	return strings.Join(texts, "\n")
 }
 
 // Output returns the texts and the tool calls of a response, or else Text, and then its error message, one per

@@ -8,7 +8,6 @@ package llm
 import (
 	"cmp"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -32,8 +31,8 @@ const (
 	toolResult
 )
 
-// insertions lists the blocks that the XML rule of [SplitInserted] misses: plain text, and elements that come alone or
-// follow the user's words in one part. The first matching entry is used.
+// insertions lists the known blocks. The first matching entry is used. There is no rule for tags in general, because
+// applications such as DSPy put the question itself in a tag.
 var insertions = [...]insertion{
 	{"ADK", "2.17.1", leading, "For context: below is a transcript of what another agent did", ""},
 	{"ADK", "1.40.0", leading, "For context:\n[", ""},
@@ -41,14 +40,24 @@ var insertions = [...]insertion{
 	{"Claude Code", "2.1.358", leading, "<task-notification>", "</task-notification>"},
 	{"Cline CLI", "2.18.0", anywhere, "<environment_details>", "</environment_details>"},
 	{"Codex", "0.177.3", leading, "# AGENTS.md instructions", "</INSTRUCTIONS>"},
+	{"Codex", "0.177.3", anywhere, "<environment_context>", "</environment_context>"},
+	{"Codex", "0.177.3", leading, "<recommended_plugins>", "</recommended_plugins>"},
+	{"Codex", "0.177.3", leading, "<skill>\n<name>", "</skill>"},
+	{"Codex", "0.177.3", leading, "<turn_aborted>", "</turn_aborted>"},
 	{"Codex", "0.177.3", leading, "<subagent_notification>", "</subagent_notification>"},
 	{"Codex", "0.177.3", leading, "You are performing a CONTEXT CHECKPOINT COMPACTION", ""},
 	{"Codex", "0.177.3", leading, "Another language model started to solve this problem", ""},
 	{"CrewAI", "1.15.44", leading, "Current Task: ", ": "},
 	{"CrewAI", "1.15.44", anywhere, "This is the expected criteria for your final answer:", ""},
 	{"CrewAI", "1.15.44", leading, "Analyze the tool result. If requirements are met", ""},
+	{"Gemini CLI", "0.72.0", leading, "<session_context>", "</session_context>"},
+	{"Gemini CLI", "0.72.0", leading, "<loaded_context>", "</loaded_context>"},
 	{"Gemini CLI", "0.72.0", anywhere, "--- Content from referenced files ---", ""},
+	{"opencode", "1.19.5", anywhere, "Called the Read tool with the following input:", "\n</content>"},
 	{"opencode", "1.19.5", anywhere, "Called the Read tool with the following input:", "\n"},
+	{"Pydantic AI", "2.85.0", leading, "Your previous response failed the application's validation", ""},
+	{"Pydantic AI", "2.85.0", anywhere, "<system>", "</system>"},
+	{"Pydantic AI", "2.85.0", leading, "<pyai:tool_result", "</pyai:tool_result>"},
 	{"smolagents", "1.26.0", leading, "New task:\n", "\n"},
 	{"smolagents", "1.26.0", leading, "Now proceed and carry out this plan.", ""},
 	{"smolagents", "1.26.0", leading, "Calling tools:\n[", ""},
@@ -67,31 +76,10 @@ var insertions = [...]insertion{
 var quotedResult = regexp.MustCompile("^\\[.+\\] `(.+)` tool returned result:\n<<<BEGIN_QUOTED_AGENT_CONTENT>>>")
 
 // SplitInserted divides the parts of a user's message into the user's own words, the results of tools, and context:
-// what a known client inserts, each part that is only XML, and lines of XML before the words. Without other words, the
-// last part that is XML is the user's. Anyone can type these markers, so the result is for display only.
+// what a known client inserts. A message without insertions is returned unchanged, with one part per line. Anyone can
+// type these markers, so an erasure must not rely on the result.
 func SplitInserted(parts ...string) (own, results, context string) {
-	var others, elements []string
-	for _, part := range parts {
-		isListed := func(block insertion) bool { return strings.HasPrefix(strings.TrimSpace(part), block.start) }
-		if IsXML(part) && !slices.ContainsFunc(insertions[:], isListed) {
-			elements = append(elements, part)
-		} else {
-			others = append(others, part)
-		}
-	}
-	own, results, context = splitBlocks(strings.Join(others, "\n"))
-	if last := len(elements) - 1; last >= 0 && own == "" && results == "" {
-		var appended string
-		own, _, appended = splitBlocks(elements[last])
-		elements, context = elements[:last], context+appended
-	} else if xml, words := cutXML(own); xml != "" && words != "" {
-		own, elements = words, append(elements, xml)
-	}
-	return own, results, strings.TrimSpace(strings.Join(append(elements, context), "\n"))
-}
-
-// splitBlocks is SplitInserted for the insertions alone. A text without any is returned unchanged.
-func splitBlocks(text string) (own, results, context string) {
+	text := strings.Join(parts, "\n")
 	var finder blockFinder
 	var ownText, resultText, contextText strings.Builder
 	ownText.Grow(len(text))
@@ -113,7 +101,8 @@ func splitBlocks(text string) (own, results, context string) {
 	if resultText.Len() == 0 && contextText.Len() == 0 {
 		return text, "", ""
 	}
-	return strings.TrimSpace(ownText.String()), strings.TrimSpace(resultText.String()), contextText.String()
+	own = strings.TrimSpace(ownText.String())
+	return own, strings.TrimSpace(resultText.String()), strings.TrimSpace(contextText.String())
 }
 
 // blockFinder finds the insertions in one text, from its beginning to its end.
@@ -154,35 +143,6 @@ func CutResult(text string) (result Part, rest string, isFound bool) {
 	}
 	result.Text = strings.TrimSpace(result.Text)
 	return result, rest, true
-}
-
-var startTag = regexp.MustCompile(`^(?:<\?xml[^>]*>\s*)?<([\pL_][\pL\d_.:-]*)(?:\s[^<>]*)?>`)
-
-// IsXML reports whether a text consists of one or more XML elements. Their content need not be well-formed.
-func IsXML(text string) bool {
-	xml, rest := cutXML(text)
-	return xml != "" && rest == ""
-}
-
-// cutXML cuts a text after the last of its leading XML elements that ends a line, and trims both halves.
-func cutXML(text string) (xml, rest string) {
-	text = strings.TrimSpace(text)
-	end := 0
-	for rest = text; ; {
-		match := startTag.FindStringSubmatch(rest)
-		if match == nil {
-			break
-		}
-		_, after, isClosed := strings.Cut(rest, "</"+match[1]+">")
-		if !isClosed {
-			break
-		}
-		rest = strings.TrimSpace(after)
-		if rest == "" || strings.Contains(after[:len(after)-len(rest)], "\n") {
-			end = len(text) - len(after)
-		}
-	}
-	return text[:end], strings.TrimSpace(text[end:])
 }
 
 // OwnWords returns [Message.Text] without what a client inserted. See [SplitInserted].

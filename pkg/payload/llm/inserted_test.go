@@ -15,7 +15,6 @@ func TestSplitInserted(t *testing.T) {
 		reminder   = "<system-reminder>No tasks.</system-reminder>"
 		agentsFile = "# AGENTS.md instructions for /src\n\n<INSTRUCTIONS>\nBe brief.\n</INSTRUCTIONS>"
 		file       = "<path>a.txt</path>\n<content lines=\"1\">\n1 < 2\n</content>"
-		document   = "<?xml version=\"1.0\"?>\n<bill><sum>4</sum></bill>"
 		question   = "<question>Why?</question>"
 		read       = "Called the Read tool with the following input: {}"
 		criteria   = "This is the expected criteria for your final answer: Short."
@@ -24,22 +23,15 @@ func TestSplitInserted(t *testing.T) {
 
 	// A text has its parts between bars.
 	for name, test := range map[string]struct{ text, own, results, context string }{
-		"before":          {text: reminder + reminder + "Why?", own: "Why?", context: reminder + "\n" + reminder},
-		"after":           {text: "Why?\n" + reminder + "\n", own: "Why?", context: reminder},
-		"between":         {text: "Why?|" + reminder + "|How?", own: "Why?\nHow?", context: reminder},
-		"nothing else":    {text: agentsFile + "|" + reminder, context: agentsFile + "\n" + reminder},
-		"unknown element": {text: "<new_hint>A</new_hint>|Why?", own: "Why?", context: "<new_hint>A</new_hint>"},
-		"attached file":   {text: read + "|" + file + "|Why?", own: "Why?", context: file + "\n" + read},
-		"pasted document": {text: "Why?|" + document, own: "Why?", context: document},
-		"XML after context": {
-			text: file + "|" + question + "|" + reminder, own: question, context: file + "\n" + reminder,
-		},
-		"over several parts":     {text: "Why?|\n" + references + "|A", own: "Why?", context: references + "\nA"},
-		"XML on the first lines": {text: file + "\nWhy?\n" + question, own: "Why?\n" + question, context: file},
-		"listed and unlisted XML in one part": {
-			text: reminder + "\n" + file + "\n\nWhy?", own: "Why?", context: file + "\n" + reminder,
-		},
-		"context after XML in one part": {text: question + "\n" + reminder, own: question, context: reminder},
+		"before":                   {text: reminder + reminder + "Why?", own: "Why?", context: reminder + "\n" + reminder},
+		"after":                    {text: "Why?\n" + reminder + "\n", own: "Why?", context: reminder},
+		"between":                  {text: "Why?|" + reminder + "|How?", own: "Why?\nHow?", context: reminder},
+		"nothing else":             {text: agentsFile + "|" + reminder, context: agentsFile + "\n" + reminder},
+		"attached file":            {text: read + "|" + file + "|Why?", own: "Why?", context: read + "\n" + file},
+		"attached image":           {text: read + "|Why?", own: "Why?", context: read},
+		"over several parts":       {text: "Why?|\n" + references + "|A", own: "Why?", context: references + "\nA"},
+		"listed and unlisted tags": {text: reminder + "\n" + file + "\nWhy?", own: file + "\nWhy?", context: reminder},
+		"context after a tag":      {text: question + "\n" + reminder, own: question, context: reminder},
 		"template": {
 			text: "\nCurrent Task: Why?\n\n" + criteria, own: "Why?", context: "Current Task: \n" + criteria,
 		},
@@ -57,6 +49,8 @@ func TestWordsThatResembleInsertedText(t *testing.T) {
 	for _, parts := range [][]string{
 		{" Why?\n"},
 		{"<question>Why?</question>"},
+		{"<ticket>\nA refund\n</ticket>\n\nReply with one label."},
+		{"<job>Find the kettle</job>", "A picture of the page:"},
 		{"Classify:\n<review>Good</review>"},
 		{"<b>Why</b> is it blue?\nBe brief."},
 		{"<question>Why?</question>\n<style>Brief</style>"},

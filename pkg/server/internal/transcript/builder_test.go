@@ -241,14 +241,14 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 					" => assistant:Done",
 			},
 		},
-		"XML is context only beside other words": {
+		"unknown tags are the user's words": {
 			exchanges: []exchange{
 				{chat(user("<a>1</a>"), q), reply(a)}, {chat(user("<a>1</a>"), q, a, user("<q>R</q>")), done},
 				{chat(user("<b>2</b>"), user("Other"), assistant("B"), user("<q>S</q>")), done},
 			},
 			want: []string{
-				"starts context:<a>1</a> user:Q => assistant:A", "continues 1 user:<q>R</q> => assistant:Done",
-				"starts context:<b>2</b> user:Other assistant:B user:<q>S</q> => assistant:Done",
+				"starts user:<a>1</a> user:Q => assistant:A", "continues 1 user:<q>R</q> => assistant:Done",
+				"starts user:<b>2</b> user:Other assistant:B user:<q>S</q> => assistant:Done",
 			},
 		},
 		"the first request has a history": {

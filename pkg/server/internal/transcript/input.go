@@ -77,15 +77,8 @@ func separateInserted(input []Message) []Message {
 	// Adjacent contexts become one part. joined is the text of the last, which ends at the index joinedEnd.
 	var joined strings.Builder
 	joinedEnd := -1
-	hasWords := false
-	for i, message := range input {
-		if i == 0 || input[i-1].Role == llm.RoleAssistant {
-			hasWords = hasPlainWords(input[i:])
-		}
+	for _, message := range input {
 		own, results, context := message.splitInserted()
-		if hasWords && llm.IsXML(own) {
-			own, context = "", strings.TrimSpace(context+"\n"+own)
-		}
 		if results == "" && context == "" {
 			separated = append(separated, message)
 			continue
@@ -105,16 +98,6 @@ func separateInserted(input []Message) []Message {
 		add(message.Role, Text, own)
 	}
 	return separated
-}
-
-// hasPlainWords reports whether the user has written anything but XML before the assistant's next message.
-func hasPlainWords(messages []Message) bool {
-	for i := 0; i < len(messages) && messages[i].Role != llm.RoleAssistant; i++ {
-		if own, _, _ := messages[i].splitInserted(); own != "" && !llm.IsXML(own) {
-			return true
-		}
-	}
-	return false
 }
 
 // splitInserted returns nothing unless the message consists of texts of the user or the client.

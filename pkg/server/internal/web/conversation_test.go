@@ -80,27 +80,28 @@ func TestRunShowsEachCallWithItsResult(t *testing.T) {
 
 func TestRunFoldsContextButNoResult(t *testing.T) {
 	x := newTurn(1, "c", "Why?", "Four")
-	x.Request = `{"messages":[{"role":"user","content":[{"text":"<bill>\n4</bill>"},{"text":"Why?"}]},` +
+	x.Request = `{"messages":[{"role":"user","content":[{"text":"<system>\n4</system>"},{"text":"Why?"}]},` +
 		`{"role":"assistant","content":"Action: add"},{"role":"user","content":"Observation:\n4"}]}`
 	p := newClient(t, newStore(x)).get("/conversation/c")
 
 	assertEqual(t, "inputs", p.findAll(turnInputPattern), []string{"Why?"})
 	assertEqual(t, "folded", p.findAll(`<summary>Context: [^<]*</summary><div class="plain">([^<]*)`),
-		[]string{"<bill>\n4</bill>"})
+		[]string{"<system>\n4</system>"})
 	assertEqual(t, "results", p.findAll(`<small>tool</small><div class="\w+">([^<]*)`), []string{"Observation:\n4"})
 }
 
 func TestRunFoldsAdjacentContextOnceAndLaterInstructions(t *testing.T) {
 	x := newTurn(1, "c", "Why?", "Four")
-	x.Request = `{"messages":[{"role":"user","content":"<a>1</a>"},{"role":"user","content":"<b>2</b>"},` +
-		`{"role":"user","content":"Why?"},{"role":"user","content":"<c>3</c>"},` +
+	x.Request = `{"messages":[{"role":"user","content":"<system>1</system>"},` +
+		`{"role":"user","content":"<system>2</system>"},` +
+		`{"role":"user","content":"Why?"},{"role":"user","content":"<system>3</system>"},` +
 		`{"role":"developer","content":"Be brief.\nVery."}]}`
 	p := newClient(t, newStore(x)).get("/conversation/c")
 
 	assertEqual(t, "titles", p.findAll(`"turn-aside"><summary>([^<]*)`),
-		[]string{"Context: <a>1</a>", "Context: <c>3</c>", "developer: Be brief."})
+		[]string{"Context: <system>1</system>", "Context: <system>3</system>", "developer: Be brief."})
 	assertEqual(t, "texts", p.findAll(`</summary><div class="plain">([^<]*)`),
-		[]string{"<a>1</a>\n\n<b>2</b>", "<c>3</c>", "Be brief.\nVery."})
+		[]string{"<system>1</system>\n\n<system>2</system>", "<system>3</system>", "Be brief.\nVery."})
 }
 
 func TestRunNamesAWarmUp(t *testing.T) {
