@@ -90,14 +90,16 @@ func toShortUTF8(text string) string {
 	return text
 }
 
-// Excerpt returns the beginning of a text as one line of at most 300 characters and an ellipsis. Bidi control
+// Excerpt returns a text as one line of at most 300 characters. A longer text loses its middle. Bidi control
 // characters are removed, because the one that ends their effect may be cut off.
 func Excerpt(text string) string {
 	const maxRunes = 300
-	// Runs of white space collapse, so this many bytes are usually enough.
-	const maxScannedBytes = 8 * maxRunes
+	// Runs of white space collapse, so this many bytes of each end are usually enough.
+	const maxScannedBytes = 4 * maxRunes
 
-	text = strutil.Clip(text, maxScannedBytes)
-	text = strings.Map(search.DropBidiControl, text)
-	return strutil.TruncateRunes(strings.Join(strings.Fields(text), " "), maxRunes)
+	if len(text) > 2*maxScannedBytes {
+		text = text[:maxScannedBytes] + " … " + text[len(text)-maxScannedBytes:]
+	}
+	text = strings.Map(search.DropBidiControl, strings.ToValidUTF8(text, ""))
+	return strutil.Abridge(strings.Join(strings.Fields(text), " "), maxRunes)
 }

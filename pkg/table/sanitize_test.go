@@ -63,7 +63,7 @@ func TestExcerpt(t *testing.T) {
 		"\u05d0 \u200f1":                    "\u05d0 \u200f1",
 		"a\xffb":                            "ab",
 		strings.Repeat("ü", 300):            strings.Repeat("ü", 300),
-		strings.Repeat("😀", 1000):           strings.Repeat("😀", 300) + "…",
+		strings.Repeat("😀", 1000) + "?":     strings.Repeat("😀", 120) + " … " + strings.Repeat("😀", 176) + "?",
 	} {
 		if got := table.Excerpt(text); got != want {
 			t.Errorf("%.30q: got %q", text, got)

@@ -278,7 +278,7 @@ func (p *eventPrinter) formatBody(
 		if len(decoded.Messages) == 0 {
 			text = compactJSON([]byte(text))
 		}
-		formatted = strutil.Preview(cmp.Or(text, compactJSON(body)))
+		formatted = strutil.PreviewEnds(cmp.Or(text, compactJSON(body)))
 	}
 	if formatted == "" || !utf8.ValidString(formatted) {
 		return fmt.Sprintf("(%s, %s)", format.Bytes(len(body)), event.DataContentType())

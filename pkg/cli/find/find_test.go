@@ -76,6 +76,12 @@ func TestFindShowsTheModelAndTheUsersOwnWords(t *testing.T) {
 	clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL), 0, "  llama  /v1/chat/completions\n  input        Why?\n")
 }
 
+func TestFindShowsBothEndsOfALongPrompt(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "Use these sources. "+strings.Repeat("A timetable. ", 1000)+"When is the ferry?", "At six.")
+	clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL), 0, "Use these sources.", "When is the ferry?\n")
+}
+
 func TestFindRestoresTheQuotesThatTheShellHasRemoved(t *testing.T) {
 	source := clitest.NewTable(t)
 	source.AddChat(1, "stock is out", "")

@@ -45,6 +45,25 @@ func TruncateRunes(s string, maxRunes int) string {
 	return string([]rune(s)[:maxRunes]) + "…"
 }
 
+// PreviewEnds is like Preview, but keeps both ends of s. A prompt with retrieved text has its question at the end.
+func PreviewEnds(s string) string {
+	return Abridge(strings.Join(strings.Fields(s), " "), maxPreviewRunes)
+}
+
+// Abridge returns s if it has at most maxRunes characters. Otherwise it replaces the middle of s with " … ", so that
+// maxRunes characters remain. maxRunes must be at least 5.
+func Abridge(s string, maxRunes int) string {
+	const gap = " … "
+
+	runes := []rune(s)
+	if len(runes) <= maxRunes {
+		return s
+	}
+	head := maxRunes * 2 / 5
+	tail := maxRunes - head - utf8.RuneCountInString(gap)
+	return string(runes[:head]) + gap + string(runes[len(runes)-tail:])
+}
+
 // Count returns a number with a noun, such as "1 file" or "2,000 bodies". The noun must have a regular plural.
 func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
 	if number == 1 {

@@ -99,7 +99,7 @@ func TestLongConversationIsOneLine(t *testing.T) {
 	_, executor := newStorage(t, sets...)
 
 	latest := *sets[19][9]
-	latest.Input, latest.Request = strings.Repeat("word ", 60)+"…", ""
+	latest.Input, latest.Request = strings.Repeat("word ", 24)+" … rd"+strings.Repeat(" word", 35), ""
 	expectEqual(t, "pages", listPages(t, executor, table.ConversationQuery{Limit: 1}, nil), [][]table.Conversation{{{
 		Latest: &latest, FirstInput: "First", Start: table.NewTimestamp(noon),
 		Turns: 200, Failures: 4, InputTokens: 20000, OutputTokens: 19900, TurnsWithTokens: 200,

@@ -377,7 +377,7 @@ func (m model) summarize(withScores bool) table.Conversation {
 func excerpt(text string) string {
 	line := []rune(strings.Join(strings.Fields(text), " "))
 	if len(line) > 300 {
-		return string(line[:300]) + "…"
+		return string(line[:120]) + " … " + string(line[len(line)-177:])
 	}
 	return string(line)
 }

@@ -84,7 +84,7 @@ func FormatHit(hit table.Hit, sort table.Sort) string {
 		}
 	}
 	if input := table.Excerpt(x.Input); input != "" && inputs == nil {
-		inputs = []string{formatField("input", strutil.Preview(input))}
+		inputs = []string{formatField("input", strutil.PreviewEnds(input))}
 	}
 	if output := table.Excerpt(roundPredictions(x)); output != "" && outputs == nil {
 		outputs = []string{formatField("output", strutil.Preview(output))}

@@ -125,7 +125,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	}
 	tabTitle := view.Title
 	if input := table.Excerpt(listInput(x)); input != "" {
-		tabTitle = strutil.TruncateRunes(input, maxTitleRunes) + " – " + view.Title
+		tabTitle = strutil.Abridge(input, maxTitleRunes) + " – " + view.Title
 	}
 	s.renderPage(w, r, http.StatusOK, tabTitle, "exchange.html", view)
 	return nil

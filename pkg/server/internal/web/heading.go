@@ -19,7 +19,7 @@ func firstInput(conversation table.Conversation) string {
 	return cmp.Or(conversation.FirstInput, conversation.Latest.Input)
 }
 
-// readHeading returns the beginning of the first question.
+// readHeading returns the first question, or both ends of a long one.
 func (c *conversationReader) readHeading(ctx context.Context) (string, error) {
 	const maxRunes = 150
 
@@ -28,7 +28,7 @@ func (c *conversationReader) readHeading(ctx context.Context) (string, error) {
 	if c.totals.Latest.SessionID != "" && c.totals.Turns > 1 {
 		question, err = c.readMainQuestion(ctx)
 	}
-	return strutil.TruncateRunes(cmp.Or(question, firstInput(c.totals), "Conversation"), maxRunes), err
+	return strutil.Abridge(cmp.Or(question, firstInput(c.totals), "Conversation"), maxRunes), err
 }
 
 // readMainQuestion skips the side requests with which a session can begin, such as for a title or a quota. They offer

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,6 +69,12 @@ func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
 	list.assertContains(`href="/?model=llama">llama<`, ">cut off</span> Because<", ">10.5 s<", ">3 in<",
 		"<i>No response event has arrived</i>")
 	list.assertLacks("row-opening")
+}
+
+func TestRowShowsBothEndsOfALongPrompt(t *testing.T) {
+	prompt := "Use these sources. " + strings.Repeat("A timetable. ", 1000) + "When is the ferry?"
+	list := newClient(t, newStore(newTurn(1, "c", prompt, "At six."))).get("/")
+	list.assertContains(`"both-ends">Use these sources.`, "When is the ferry?</span>")
 }
 
 func TestAnswerOfOneTokenHasNoWarning(t *testing.T) {

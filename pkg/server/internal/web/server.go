@@ -279,6 +279,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"refusal":     s.explainRefusal,
 		"clock":       func(t table.Timestamp) string { return formatClock(t, s.now()) },
 		"duration":    formatDuration,
+		"previewEnds": strutil.PreviewEnds,
 		"size":        format.Bytes[int64],
 		"number":      format.Count[int],
 		"number64":    format.Count[int64],

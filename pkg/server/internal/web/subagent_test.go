@@ -25,7 +25,7 @@ func inSession(id, parentID string, rows ...*table.Exchange) table.Rows {
 func TestHeadingIsTheFirstQuestion(t *testing.T) {
 	title := func() *table.Exchange { return newChat(0, "Write a title", "Refund") }
 	withTools := newExchange(1, chatPath, `{"tools":[{"name":"f"}],`+chatRequest("Refund it")[1:], "")
-	warmUp := newExchange(1, chatPath, `{"messages":[{"role":"system","content":"Be brief"}]}`, "")
+	warmUp := newExchange(1, "/v1/responses", `{"type":"response.create","generate":false,"instructions":"Be brief"}`, "")
 	warmUp.ConversationID = "c"
 	long := newTurn(1, "c", strings.Repeat("é", 200), "")
 	for name, test := range map[string]struct {
@@ -34,7 +34,7 @@ func TestHeadingIsTheFirstQuestion(t *testing.T) {
 	}{
 		"one turn":           {table.Rows{newTurn(1, "c", "2*3\n<b>", "6")}, "2*3 <b>"},
 		"several":            {table.Rows{warmUp, newTurn(2, "c", "A", ""), newTurn(3, "c", "B", "")}, "A"},
-		"long":               {table.Rows{long}, strings.Repeat("é", 150) + "…"},
+		"long":               {table.Rows{long}, strings.Repeat("é", 60) + " … " + strings.Repeat("é", 87)},
 		"no question":        {table.Rows{warmUp}, "Conversation"},
 		"name of a page":     {table.Rows{newTurn(1, "c", "Features", "")}, "Features"},
 		"continued":          {inSession("c", "", append(newRun("Sent"), title())...), "Refund it"},
