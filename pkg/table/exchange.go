@@ -95,7 +95,8 @@ type Exchange struct {
 	// separated by commas. NULL if the response has no choices.
 	FinishReason string `json:"finish_reason,omitempty" column:"26,label"`
 	// CalledTools is the names of the tools that the model calls in the response, sorted and separated by commas. Each
-	// name occurs once. NULL if the response calls no tool, and if its body never arrived.
+	// name occurs once. For an MCP call it is the tool that the request names. Otherwise NULL if the response calls no
+	// tool, and if its body never arrived.
 	CalledTools string `json:"called_tools,omitempty" column:"68,label"`
 	// ErrorType is the type or code of an error in the response body, which can occur with status 200. It is
 	// _OTHER for an error without a type. NULL if the response contains no error.
@@ -106,8 +107,8 @@ type Exchange struct {
 	InferenceStatus string `json:"inference_status,omitempty" column:"67,label"`
 
 	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
-	// a known client inserted. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if
-	// the body is not stored or has nothing readable.
+	// a known client inserted, or the last of a request's messages if all are system messages. For other models it is
+	// the first 64 KiB of the body, with binary tensors decoded. NULL if the body is not stored or has nothing readable.
 	Input string `json:"input,omitempty" column:"28,text"`
 	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
 	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. Sound and pictures in

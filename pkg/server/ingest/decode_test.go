@@ -306,3 +306,19 @@ func TestClaimedUserDoesNotDecideTheTeam(t *testing.T) {
 		t.Errorf("user = %q, team = %q", x.UserID, x.Team("userid"))
 	}
 }
+
+func TestMCPCallNamesItsTool(t *testing.T) {
+	const (
+		request  = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"delete_user"}}`
+		response = `{"jsonrpc":"2.0","id":1,"result":{"content":[]}}`
+	)
+	for name, call := range map[string]turn{
+		"sidecar":         turn{path: "/mcp", request: request, response: response}.with("genaitool", "delete_user"),
+		"without bodies":  turn{path: "/mcp"}.with("genaitool", "delete_user"),
+		"KServe's logger": {path: noPath, request: request, response: response},
+	} {
+		if got := newFixture(t, PipelineOptions{}).row(call.events(1)...).CalledTools; got != "delete_user" {
+			t.Errorf("%s: called tools = %q, want delete_user", name, got)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
@@ -28,6 +29,7 @@ func Request(x *table.Exchange) payload.Payload {
 	request := decoder.DecodeRequest(body)
 
 	x.Input = request.Input()
+	x.CalledTools = joinCalledTools(nil, cmp.Or(x.Metadata[cloudevent.GenAITool], request.ToolName))
 	fillIdentity(x, request.Identity)
 	addSearchText(x, body, request.SearchText, x.Input)
 	if decoder.Family() == payload.FamilyPredictive {
@@ -46,7 +48,7 @@ func Response(x *table.Exchange) payload.Payload {
 
 	x.Output = response.Output()
 	x.Reasoning = response.Reasoning()
-	x.CalledTools = joinCalledTools(response.Messages)
+	x.CalledTools = cmp.Or(joinCalledTools(response.Messages, x.Metadata[cloudevent.GenAITool]), x.CalledTools)
 	x.ResponseID = cmp.Or(response.ResponseID, x.ResponseID)
 	fillIdentity(x, response.Identity)
 	addSearchText(x, body, response.SearchText, x.Output)
@@ -63,15 +65,16 @@ func Response(x *table.Exchange) payload.Payload {
 
 // joinCalledTools returns [table.Exchange.CalledTools]. It skips a name with a comma, which no API allows, and which
 // would be read as two tools.
-func joinCalledTools(messages []llm.Message) string {
-	var names []string
+func joinCalledTools(messages []llm.Message, mcpTool string) string {
+	names := []string{mcpTool}
 	for _, message := range messages {
 		for _, part := range message.Parts {
-			if part.Kind == llm.PartToolCall && part.ToolName != "" && !strings.Contains(part.ToolName, ",") {
+			if part.Kind == llm.PartToolCall {
 				names = append(names, part.ToolName)
 			}
 		}
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "" || strings.Contains(name, ",") })
 	slices.Sort(names)
 	// A single name would share the memory of the body, which a short column outlives.
 	return strings.Clone(strings.Join(slices.Compact(names), ","))
