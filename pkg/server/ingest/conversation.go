@@ -37,8 +37,13 @@ const maxCachedBodies = 20_000
 // first answer as it was. So an exchange without a session takes the ID of another one, if the evidenceIndex has:
 //
 //  1. the response, item, opening turn or tool call to which its request refers;
-//  2. a recent first turn whose question its request begins with, and whose answer it quotes;
-//  3. a later turn that has overtaken it, and refers to an ID in its response.
+//  2. an earlier turn whose opening and questions its request begins with;
+//  3. the long answers that it resends, if only one conversation gave them;
+//  4. a recent first turn whose question its request begins with, and whose answer it quotes;
+//  5. a later turn that has overtaken it, and refers to its questions or its response.
+//
+// An opening turn that was not logged here is either a few-shot example, or a turn that another server or process has
+// logged. So only the first request that resends it gets its hash. Any other needs evidence, or starts a conversation.
 //
 // In the order 1, 3, 2, the third turn has an ID of its own by the time that the second links it to the first. That ID
 // is then merged: see [table.Exchange.MergedConversationID].
@@ -91,11 +96,16 @@ func (c *conversations) observeRequest(x *table.Exchange, request payload.Payloa
 	c.links.Add(c.bodyKey(x, x.Request), link)
 
 	scope := c.scope(x)
-	if id, exists := c.findReference(scope, link.references); exists {
+	if id, exists := c.findPredecessor(scope, link); exists {
 		x.ConversationID = formatID(id)
-	} else if link.kind == linkComplete {
-		x.ConversationID = formatID(combine(scope, link.digest))
+	} else if defaultID := combine(scope, link.digest); c.identifiesConversation(link.kind, defaultID) {
+		x.ConversationID = formatID(defaultID)
 	}
+}
+
+// identifiesConversation reports whether the scoped digest of a link is its ID in the absence of evidence.
+func (c *conversations) identifiesConversation(kind linkKind, digest table.Digest) bool {
+	return kind == linkComplete || kind == linkHistory && c.index.get(digest).state == evidenceUnknown
 }
 
 // observeResponse takes a response or failure event, after redaction, with its decoded body.
@@ -146,14 +156,24 @@ func (c *conversations) assign(x *table.Exchange) {
 		}
 	}
 
+	c.recordEvidence(&t, id)
+}
+
+func (c *conversations) recordEvidence(t *chatTurn, id table.Digest) {
+	for _, resent := range slices.Concat(t.history.opening, t.history.prefixes, t.history.answers) {
+		c.index.claim(combine(t.scope, resent), id, evidenceAwaited, t.Time)
+	}
+	for _, content := range slices.Concat(t.asked, t.answered) {
+		c.index.claim(combine(t.scope, content), id, evidenceOffered, t.Time)
+	}
 	for _, reference := range t.references {
-		c.index.refer(combine(t.scope, reference), id, x.Time)
+		c.index.refer(combine(t.scope, reference), id, t.Time)
 	}
 	for _, offer := range t.offers {
-		c.index.offer(combine(t.scope, offer), id, x.Time)
+		c.index.offer(combine(t.scope, offer), id, t.Time)
 	}
 	if len(t.quotes) > 0 {
-		c.index.offerQuotes(combine(t.scope, t.question), t.quotes, id, x.Time)
+		c.index.offerQuotes(combine(t.scope, t.question), t.quotes, id, t.Time)
 	}
 }
 
@@ -161,14 +181,20 @@ func (c *conversations) assign(x *table.Exchange) {
 type chatTurn struct {
 	*table.Exchange
 	link
-	scope  table.Digest
+	scope table.Digest
+	// offers are the IDs and calls of the response.
 	offers []table.Digest
+	// asked is the opening turn or the longest prefix, and answered is a long answer. Each has at most one digest.
+	asked, answered []table.Digest
 	// quotes are set for a first turn.
 	quotes     []quote
 	hasPrefill bool
 }
 
 func (t *chatTurn) complete(link link, answer answer) {
+	if t.HasFailed() {
+		answer = answer.interrupted()
+	}
 	t.link, t.hasPrefill = link, link.kind == linkPrefill
 	if link.kind == linkNone {
 		// A chat without messages may fetch a response that was generated earlier.
@@ -178,10 +204,19 @@ func (t *chatTurn) complete(link link, answer answer) {
 	for _, call := range answer.calls {
 		t.offers = append(t.offers, call.evidence(link.question))
 	}
+	// A model that repeats a few-shot example has not written that example.
+	t.offers = slices.DeleteFunc(t.offers, link.history.resends)
+	if answer.isLong && !link.history.resends(answer.digest) {
+		t.answered = []table.Digest{answer.digest}
+	}
+	if link.kind == linkHistory {
+		t.asked = link.history.prefixes[:1]
+	}
 	if isFirst := link.kind == linkQuestion || link.kind == linkPrefill; isFirst && answer.exists {
 		t.kind = linkComplete
 		t.digest = combine(link.question, answer.digest)
 		t.references = []table.Digest{t.digest}
+		t.asked = t.references
 	}
 	// A prefill such as "Yes or no:" would quote the answer of another run.
 	if link.kind == linkQuestion {
@@ -196,28 +231,46 @@ func (c *conversations) identify(t *chatTurn) table.Digest {
 	if id, isKnown := parseID(t.ConversationID); isKnown && id != ownID && id != defaultID {
 		return id
 	}
-	if id, exists := c.findReference(t.scope, t.references); exists {
+	if id, exists := c.findPredecessor(t.scope, t.link); exists {
+		return id
+	}
+	if id, exists := c.index.agree(c.index.findOffered(t.scope, t.history.answers)); exists {
 		return id
 	}
 	if id, exists := c.findQuotedTurn(t); exists {
 		return id
 	}
-	for _, offer := range t.offers {
-		if entry := c.index.get(combine(t.scope, offer)); entry.state == evidenceAwaited {
-			return entry.conversation
-		}
+	if id, exists := c.findSuccessor(t); exists {
+		return id
 	}
 
 	isAmbiguous := c.index.get(defaultID).state == evidenceAmbiguous
-	if t.kind == linkComplete || t.kind == linkPrevious && !isAmbiguous {
+	if c.identifiesConversation(t.kind, defaultID) || t.kind == linkPrevious && !isAmbiguous {
 		return defaultID
 	}
 	return ownID
 }
 
-func (c *conversations) findReference(scope table.Digest, references []table.Digest) (id table.Digest, exists bool) {
-	for _, reference := range references {
+func (c *conversations) findPredecessor(scope table.Digest, link link) (id table.Digest, exists bool) {
+	for _, reference := range link.references {
 		if entry := c.index.get(combine(scope, reference)); entry.hasConversation() {
+			return entry.conversation, true
+		}
+	}
+	for _, resent := range slices.Concat(link.history.opening, link.history.prefixes) {
+		if entry := c.index.get(combine(scope, resent)); entry.state == evidenceOffered {
+			return entry.conversation, true
+		}
+	}
+	return table.Digest{}, false
+}
+
+func (c *conversations) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
+	for _, offer := range slices.Concat(t.offers, t.asked, t.answered) {
+		entry := c.index.get(combine(t.scope, offer))
+		// An answer that was resent before this turn began is a canned one.
+		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
+		if entry.state == evidenceAwaited && !isCanned {
 			return entry.conversation, true
 		}
 	}
@@ -234,7 +287,7 @@ func (c *conversations) findQuotedTurn(t *chatTurn) (id table.Digest, exists boo
 	}
 	id, exists = c.index.agree(keys)
 	// A request that failed is sent again, and so is a prefill.
-	if exists && t.kind == linkComplete && !t.hasPrefill {
+	if exists && (t.kind == linkComplete || t.kind == linkHistory) && !t.hasPrefill {
 		c.index.forget(keys)
 	}
 	return id, exists
@@ -255,7 +308,7 @@ func (c *conversations) decodeLink(x *table.Exchange) link {
 }
 
 func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
-	if x.Response == "" || x.HasFailed() {
+	if x.Response == "" {
 		return answer{}
 	}
 	var prefill []llm.Part

@@ -345,10 +345,6 @@ func TestResentOpeningIsRecognised(t *testing.T) {
 				`"tool_calls":[{"function":{"name":"f","arguments":{"a":1,"b":2}}}]}`, toolResult).at(ollamaPath),
 		},
 		"later turn without an answer": {first, {request: second.request, hasFailed: true}},
-		"shared few-shot example": {
-			chat(user("2+2"), assistant("4"), user("3+3"), assistant("6")),
-			chat(user("2+2"), assistant("4"), user("5+5"), assistant("10")),
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			checkStateless(t, PipelineOptions{}, strings.Repeat("a", len(turns)), turns)

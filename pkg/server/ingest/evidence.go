@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxEvidence bounds the evidence of all tenants. A first turn leaves about three entries, and a later turn one for
-	// each ID in its response.
+	// maxEvidence bounds the evidence of all tenants. A first turn leaves about four entries, and a later turn two,
+	// and one for each ID in its response.
 	maxEvidence = 200_000
 	// recentPeriod is how long a quote counts, and how long evidence is ambiguous after two conversations have had it.
 	recentPeriod = time.Hour
@@ -36,11 +36,12 @@ type evidence struct {
 	quoteLengths uint64
 }
 
+// evidenceState is ordered: a claim never lowers it.
 type evidenceState uint8
 
 const (
 	evidenceUnknown evidenceState = iota
-	// evidenceAwaited was referred to, and not offered. An opening turn stays so, because all its turns refer to it.
+	// evidenceAwaited was referred to, and not offered.
 	evidenceAwaited
 	evidenceOffered
 	// evidenceAmbiguous was offered by several conversations, as the ID "call_0" is.
@@ -103,6 +104,29 @@ func (i evidenceIndex) offer(key, conversation table.Digest, now table.Timestamp
 		offered.state = evidenceAmbiguous
 	}
 	i.entries.Add(key, offered)
+}
+
+// claim records that a conversation has awaited or offered content. Content that two conversations have claimed, such
+// as a canned answer or a few-shot example, stays ambiguous for as long as it is in use.
+func (i evidenceIndex) claim(key, conversation table.Digest, state evidenceState, now table.Timestamp) {
+	earlier := i.get(key)
+	if earlier.hasConversation() && earlier.conversation != conversation {
+		state = evidenceAmbiguous
+	}
+	if state > earlier.state {
+		i.entries.Add(key, evidence{conversation: conversation, time: now, state: state})
+	}
+}
+
+// findOffered returns the keys of the digests that only one conversation of a scope has offered.
+func (i evidenceIndex) findOffered(scope table.Digest, digests []table.Digest) []table.Digest {
+	var keys []table.Digest
+	for _, digest := range digests {
+		if key := combine(scope, digest); i.get(key).state == evidenceOffered {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // offerQuotes records the quotes by which a first answer to a scoped question can be recognised.

@@ -26,10 +26,12 @@ const (
 // link is what a request says about its conversation. Its digests are not scoped.
 type link struct {
 	kind linkKind
-	// digest identifies the conversation for linkComplete, and the predecessor for linkPrevious.
+	// digest identifies the conversation for linkComplete and linkHistory, and the predecessor for linkPrevious.
 	digest table.Digest
 	// references is the evidence to which the request refers, the strongest first.
 	references []table.Digest
+	// history is set for linkHistory.
+	history history
 	// question is the digest of the user's first messages.
 	question table.Digest
 	// earlierQuestions are the prefixes of the question that an earlier first turn may have asked. This request
@@ -42,8 +44,10 @@ type linkKind int
 const (
 	// linkNone is a request that is not a chat, or that has no user message.
 	linkNone linkKind = iota
-	// linkComplete identifies the conversation: by an opening turn with its answer, or by a server-side ID.
+	// linkComplete identifies the conversation: by a first question with its response, or by a server-side ID.
 	linkComplete
+	// linkHistory resends an opening turn, which may be a few-shot example.
+	linkHistory
 	// linkPrevious names a stored response or item, and has no opening turn.
 	linkPrevious
 	// linkQuestion has the question of an opening turn, which the response answers.
@@ -72,13 +76,10 @@ func newLink(request payload.Payload, body payload.Body) link {
 		}
 	}
 	switch {
-	case opening.isAnswered:
-		result.kind = linkComplete
+	case len(opening.later) > 0:
+		result.kind = linkHistory
 		result.digest = combine(opening.question, digestAnswer(opening.answer))
-		result.references = append(result.references, result.digest)
-		for _, call := range findCalls(opening.answer) {
-			result.references = append(result.references, call.evidence(opening.question))
-		}
+		result.history = newHistory(request, opening, result.digest)
 	case len(result.references) > 0:
 		result.kind = linkPrevious
 		result.digest = result.references[0]
@@ -110,6 +111,18 @@ type answer struct {
 	items  []table.Digest
 	calls  []call
 	quotes []quote
+	// isLong is true if the digest is evidence without the question.
+	isLong    bool
+	beginning quote
+}
+
+// interrupted returns what counts of an answer that was stopped or broke off: a long text, of which the client may
+// have received or spoken only the beginning.
+func (a answer) interrupted() answer {
+	if !a.isLong {
+		return answer{}
+	}
+	return answer{digest: a.digest, isLong: true, quotes: []quote{a.beginning}}
 }
 
 // newAnswer takes the first of several choices, because the response does not show which one the client will keep.
@@ -126,6 +139,8 @@ func newAnswer(prefill []llm.Part, response payload.Payload) answer {
 		result.exists = true
 		result.calls = findCalls(parts)
 		result.quotes = answerQuotes(parts)
+		result.isLong = isLongAnswer(parts)
+		result.beginning = newQuote(firstWords(interruptedQuoteWords, texts(parts)...))
 	}
 	return result
 }
@@ -186,20 +201,20 @@ type opening struct {
 	questions []table.Digest
 	// answer has the texts and tool calls of the assistant's messages that follow.
 	answer []llm.Part
-	// isAnswered is true if the history continues after the answer.
-	isAnswered bool
+	// later has the messages after the answer.
+	later []llm.Message
 }
 
 // findOpening ignores system prompts, which vary with the date or the client's state, and the assistant's greeting.
 func findOpening(request payload.Payload) opening {
 	var result opening
-	for _, message := range request.Messages {
+	for i, message := range request.Messages {
 		if message.Role == llm.RoleAssistant && result.hasQuestion {
 			result.answer = append(result.answer, answerParts(request.Protocol, message)...)
 			continue
 		}
 		if message.Role != llm.RoleAssistant && len(result.answer) > 0 {
-			result.isAnswered = true
+			result.later = request.Messages[i:]
 			break
 		}
 		if message.Role == llm.RoleUser {

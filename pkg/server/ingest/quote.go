@@ -17,6 +17,8 @@ import (
 
 const (
 	maxQuoteWords = 32
+	// interruptedQuoteWords is how much of an interrupted answer a client has to resend.
+	interruptedQuoteWords = 10
 	// maxContinuationWords is how far behind the question a quote is sought. ADK 2.17 puts 80 words before it.
 	maxContinuationWords = 256
 )

@@ -1,0 +1,93 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload/media"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxLinkedTurns is how many of the latest questions and answers of a history serve as evidence.
+	maxLinkedTurns = 16
+	// minLongAnswerBytes is about ten English words without their spaces. Not every script separates its words.
+	minLongAnswerBytes = 50
+)
+
+// history is the evidence in the messages that a request resends. It counts only if a logged turn has offered it,
+// because unrelated requests share their few-shot examples. Its digests are not scoped.
+type history struct {
+	// opening identifies the opening turn, and then each of its calls.
+	opening []table.Digest
+	// prefixes identify the opening turn with the user's words up to each later message, the longest first. A request
+	// offers its longest prefix, which the later turns of its chat have too.
+	prefixes []table.Digest
+	// answers identify the long answers and the calls with random IDs, whatever became of their questions.
+	answers []table.Digest
+}
+
+func newHistory(request payload.Payload, first opening, openingDigest table.Digest) history {
+	result := history{opening: []table.Digest{openingDigest}}
+	for _, call := range findCalls(first.answer) {
+		result.opening = append(result.opening, call.evidence(first.question))
+	}
+
+	prefix := table.NewDigest("prefix", string(openingDigest[:]))
+	prefixes := []table.Digest{prefix}
+	var answers [][]llm.Part
+	answer := first.answer
+	for _, message := range first.later {
+		if message.Role == llm.RoleAssistant {
+			answer = append(answer, answerParts(request.Protocol, message)...)
+		} else if len(answer) > 0 {
+			answers = append(answers, answer)
+			answer = nil
+		}
+		if message.Role != llm.RoleUser {
+			continue
+		}
+		if words := llm.NormalForm(llm.RoleUser, llm.Part{Text: media.CutText(message.OwnWords())}); words != "" {
+			prefix = table.NewDigest(string(prefix[:]), words)
+			prefixes = append(prefixes, prefix)
+		}
+	}
+
+	result.prefixes = latestTurns(prefixes)
+	for _, parts := range latestTurns(answers) {
+		if calls := findCalls(parts); len(calls) > 0 && calls[0].hasRandomID {
+			result.answers = append(result.answers, calls[0].digest)
+		} else if isLongAnswer(parts) {
+			result.answers = append(result.answers, digestAnswer(parts))
+		}
+	}
+	return result
+}
+
+// latestTurns returns a copy of the last maxLinkedTurns elements, in reverse order.
+func latestTurns[T any](turns []T) []T {
+	latest := slices.Clone(turns[max(len(turns)-maxLinkedTurns, 0):])
+	slices.Reverse(latest)
+	return latest
+}
+
+func isLongAnswer(parts []llm.Part) bool {
+	size := 0
+	for _, part := range parts {
+		if part.Kind == llm.PartText {
+			size += len(llm.NormalForm(llm.RoleAssistant, part))
+		}
+	}
+	return size >= minLongAnswerBytes
+}
+
+// resends reports whether the history contains a call or an answer.
+func (h history) resends(digest table.Digest) bool {
+	return slices.Contains(h.opening, digest) || slices.Contains(h.answers, digest)
+}
