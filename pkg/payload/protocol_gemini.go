@@ -244,7 +244,10 @@ func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) it
 func (gemini) contentTypes() map[string]contentType { return nil }
 
 func (gemini) hiddenInputs() map[string]llm.Inexactness {
-	return map[string]llm.Inexactness{"cachedContent": llm.ServerState, "cached_content": llm.ServerState}
+	return map[string]llm.Inexactness{
+		"cachedContent": llm.ServerState, "cached_content": llm.ServerState,
+		"continuationToken": llm.ServerState, "continuation_token": llm.ServerState,
+	}
 }
 
 // collectGeminiParts reads the parts of a content. The model's text parts form one text, because they may end inside
@@ -317,9 +320,12 @@ func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 	})
 }
 
-func (gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	if firstField(request, "cachedContent", "cached_content").Exists() {
-		return ReplayServerState
+func (g gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
+	hidden := g.hiddenInputs()
+	for name, value := range fields(request) {
+		if hidden[name] == llm.ServerState && !isEmpty(value) {
+			return ReplayServerState
+		}
 	}
 	return ReplaySafe
 }
