@@ -45,6 +45,10 @@ func (openAIEmbeddings) observe(frame gjson.Result, s *summary) {
 		if name == "meta" { // Cohere
 			s.observeUsage(value)
 		}
+		if name == "interaction" { // The last event of a stream of Google's Interactions API.
+			s.observeUsage(value.Get("usage"))
+			setLabel(&s.model, value.Get("model"))
+		}
 		s.observeCommon(name, value)
 	}
 }

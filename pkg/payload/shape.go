@@ -184,6 +184,7 @@ func (s shape) responseAPI() (llmProtocol, Operation) {
 func (s shape) hasTokenUsage() bool {
 	var counts tokenCounts
 	counts.read(s["usage"], maxUsageDepth)
+	counts.read(s["interaction"].Get("usage"), maxUsageDepth)
 	return counts != tokenCounts{}
 }
 

@@ -63,6 +63,8 @@ type tokenCounts struct {
 	cached, cacheWrite                       int64
 	cacheRead, cacheCreation                 int64
 	reasoning, thinking                      int64
+	// toolUse counts the results of server-side tools, which Google's Interactions API omits from the input.
+	toolUse int64
 }
 
 func (c *tokenCounts) lookup(name string) *int64 {
@@ -71,13 +73,13 @@ func (c *tokenCounts) lookup(name string) *int64 {
 		return &c.prompt
 	case "completion_tokens":
 		return &c.completion
-	case "input_tokens":
+	case "input_tokens", "total_input_tokens":
 		return &c.input
-	case "output_tokens":
+	case "output_tokens", "total_output_tokens":
 		return &c.output
 	case "total_tokens":
 		return &c.total
-	case "cached_tokens":
+	case "cached_tokens", "total_cached_tokens":
 		return &c.cached
 	case "cache_write_tokens", "cache_creation_tokens":
 		return &c.cacheWrite
@@ -85,10 +87,12 @@ func (c *tokenCounts) lookup(name string) *int64 {
 		return &c.cacheRead
 	case "cache_creation_input_tokens":
 		return &c.cacheCreation
-	case "reasoning_tokens":
+	case "reasoning_tokens", "total_thought_tokens":
 		return &c.reasoning
 	case "thinking_tokens":
 		return &c.thinking
+	case "total_tool_use_tokens":
+		return &c.toolUse
 	}
 	return nil
 }
@@ -121,7 +125,7 @@ func (c *tokenCounts) readIterations(iterations gjson.Result) {
 // out of the output. The total reveals that, and so does a part that is larger than its whole.
 func (c *tokenCounts) normalize() Usage {
 	usage := Usage{
-		InputTokens:      max(c.prompt, c.input),
+		InputTokens:      max(c.prompt, c.input) + c.toolUse,
 		CachedTokens:     max(c.cached, c.cacheRead),
 		CacheWriteTokens: max(c.cacheWrite, c.cacheCreation),
 		OutputTokens:     max(c.completion, c.output),
@@ -137,7 +141,7 @@ func (c *tokenCounts) normalize() Usage {
 	case usage.InputTokens == 0, missing == separateInput:
 		usage.InputTokens += missing
 	default:
-		usage.OutputTokens += missing // xAI, and Gemini's compatible API.
+		usage.OutputTokens += missing // xAI, and Gemini's compatible and Interactions APIs.
 	}
 	// Reads and writes can be the same tokens, as with Gemini through OpenRouter. Anthropic's never are.
 	if max(usage.CachedTokens, usage.CacheWriteTokens, separateInput) > usage.InputTokens {
