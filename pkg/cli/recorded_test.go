@@ -99,11 +99,12 @@ func loadRecordedCase(t *testing.T, file string) recordedCase {
 	return c
 }
 
-// serveRecording starts a model server that gives the recorded response at the recorded path, and counts how often.
-func serveRecording(t *testing.T, exchange recordedExchange) (url string, calls *atomic.Int64) {
+// serveRecording starts a model server that gives the recorded responses in turn, each at its path, and counts them.
+func serveRecording(t *testing.T, exchanges ...recordedExchange) (url string, calls *atomic.Int64) {
 	calls = new(atomic.Int64)
-	path, _, _ := strings.Cut(exchange.Request.Path, "?")
 	server := agenttest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		exchange := exchanges[int(calls.Load())%len(exchanges)]
+		path, _, _ := strings.Cut(exchange.Request.Path, "?")
 		_, _ = io.Copy(io.Discard, r.Body)
 		if r.Method != exchange.Request.Method || r.URL.Path != path {
 			http.NotFound(w, r)
@@ -124,11 +125,10 @@ func runCLI(ctx context.Context, stdout, stderr io.Writer, args ...string) error
 	return cmd.ExecuteContext(ctx)
 }
 
-// record sends the request of a case through "sidenote dev", and returns the directory of the saved table.
+// record sends the requests of a case through "sidenote dev", and returns the directory of the saved table.
 func record(t *testing.T, c recordedCase, flags ...string) string {
 	t.Helper()
-	exchange := c.Exchanges[0]
-	modelURL, _ := serveRecording(t, exchange)
+	modelURL, _ := serveRecording(t, c.Exchanges...)
 	dir := t.TempDir()
 	args := append([]string{"dev", "--target", modelURL, "--port", "0", "--ui-port", "0", "--save", dir}, flags...)
 	if c.Redact != "" {
@@ -155,8 +155,16 @@ func record(t *testing.T, c recordedCase, flags ...string) string {
 		t.Fatal("sidenote dev exited during startup")
 	}
 
+	for _, exchange := range c.Exchanges {
+		sendRecorded(t, match[1], exchange)
+	}
+	return dir
+}
+
+func sendRecorded(t *testing.T, url string, exchange recordedExchange) {
+	t.Helper()
 	request := exchange.Request
-	req, err := http.NewRequestWithContext(ctx, request.Method, match[1]+request.Path, bytes.NewReader(request.body()))
+	req, err := http.NewRequestWithContext(t.Context(), request.Method, url+request.Path, bytes.NewReader(request.body()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -170,7 +178,6 @@ func record(t *testing.T, c recordedCase, flags ...string) string {
 	if resp.StatusCode != exchange.Response.Status || body != string(exchange.Response.body()) {
 		t.Errorf("the client got status %d and body %q, want the recorded response", resp.StatusCode, body)
 	}
-	return dir
 }
 
 // findRows returns the rows that "sidenote find" prints.
