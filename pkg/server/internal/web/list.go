@@ -97,7 +97,7 @@ type listRow struct {
 	Summary string
 	// Warning says how the latest answer ended, if that was early.
 	Warning string
-	// Duration of a conversation is from its first request to its last response.
+	// Duration is the latency of Latest, as in the sort and the filter.
 	Duration string
 	// Tokens is the sum of the input and output tokens, which TokenParts names.
 	Tokens, TokenParts string
@@ -383,7 +383,6 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	if conversation.FirstInput != latest.Input {
 		row.Opening = conversation.FirstInput
 	}
-	row.Duration = formatDuration(elapsedMS(conversation))
 	if row.TokenParts = formatConversationTokens(conversation); row.TokenParts != "" {
 		tokens := float64(conversation.InputTokens) + float64(conversation.OutputTokens)
 		row.Tokens = atLeast(conversation.TurnsWithTokens < conversation.Turns) + format.Count(tokens)
@@ -401,15 +400,6 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 // serviceLabel names the component only if it is not the model itself.
 func serviceLabel(x *table.Exchange) string {
 	return strings.TrimSuffix(hop.NewOrigin(x).Name(), "/predictor")
-}
-
-// elapsedMS returns the time from the first request of a conversation to its last response, or nil if it is unknown.
-func elapsedMS(conversation table.Conversation) *int64 {
-	latest := conversation.Latest
-	if latest.DurationMS == nil {
-		return nil
-	}
-	return new(latest.Time.Time().Sub(conversation.Start.Time()).Milliseconds() + *latest.DurationMS)
 }
 
 // finishWarning returns a word for an answer that has a successful status, although the model did not finish it.

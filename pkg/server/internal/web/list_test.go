@@ -66,7 +66,7 @@ func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
 
 	list := newClient(t, newStore(question, answer, embedding, pending)).get("/")
 	assertEqual(t, "rows", list.rowInputs(), []string{"Hello?", "fish", "Why?"})
-	list.assertContains(`href="/?model=llama">llama<`, ">cut off</span> Because<", ">10.5 s<", ">3 in<",
+	list.assertContains(`href="/?model=llama">llama<`, ">cut off</span> Because<", ">500 ms<", ">3 in<",
 		"<i>No response event has arrived</i>")
 	list.assertLacks("row-opening")
 }

@@ -99,3 +99,12 @@ func (c *conversationReader) readCaller(ctx context.Context, filter urlFilter) (
 	heading, err := caller.readHeading(ctx)
 	return &link{Label: heading, URL: caller.pageURL(filter, turnPage(count.Exchanges)) + "#" + subAgentAnchor(c.id)}, err
 }
+
+// elapsedMS returns the time from the first request of a conversation to its last response, or nil if it is unknown.
+func elapsedMS(conversation table.Conversation) *int64 {
+	latest := conversation.Latest
+	if latest.DurationMS == nil {
+		return nil
+	}
+	return new(latest.Time.Time().Sub(conversation.Start.Time()).Milliseconds() + *latest.DurationMS)
+}
