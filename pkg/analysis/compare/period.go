@@ -103,11 +103,12 @@ func (c *Comparison) readSamples(
 	if pair.Period.isEmpty() {
 		return baseline, candidate, nil
 	}
-	filter := pair.Baseline.Filter.With(c.Field, "")
+	field := usage.GroupField(c.Field)
+	filter := pair.Baseline.Filter.With(field, "")
 	for _, side := range []Side{pair.Baseline, pair.Candidate} {
 		// A named side may lack requests because the filter of the query excludes its value.
 		if side.whole.Logged > 0 {
-			filter.Where[c.Field] = append(filter.Where[c.Field], side.Value)
+			filter.Where[field] = append(filter.Where[field], side.Value)
 		}
 	}
 

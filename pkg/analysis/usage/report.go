@@ -378,6 +378,15 @@ func (r *Report) priceGroup(query table.AggregateQuery, group table.Group) Total
 	return totals
 }
 
+// GroupField returns the field that selects one group of a field of [Query.By]. The group get_order has the requests
+// that call no other tool, but the condition tool=get_order also matches a request that calls several.
+func GroupField(by string) string {
+	if by == table.ToolField {
+		return "called_tools"
+	}
+	return by
+}
+
 // RowFilter returns the filter that selects exactly the requests of a row.
 func (r *Report) RowFilter(row Row) table.Filter {
 	filter := r.Filter.OnlyInferences()
@@ -385,7 +394,7 @@ func (r *Report) RowFilter(row Row) table.Filter {
 		if row.Values[i] == "" {
 			filter = filter.Without(name, table.AnyValue)
 		} else {
-			filter = filter.With(name, row.Values[i])
+			filter = filter.With(GroupField(name), row.Values[i])
 		}
 	}
 	if i, isStep := slices.BinarySearch(r.steps, table.NewTimestamp(row.Start)); isStep && i+1 < len(r.steps) {
