@@ -47,19 +47,35 @@ type Component struct {
 	Steps []Row
 }
 
+// Outage counts the requests by which a component has a problem.
+type Outage struct {
+	// Start is the first of the latest steps in which most requests were affected, or zero for the whole period. The
+	// problem can be older.
+	Start time.Time
+	// Affected is the part of Judged that has the problem. Both are weighted if IsEstimate is true.
+	Affected, Judged int64
+	IsEstimate       bool
+}
+
+// Share returns the share of affected requests, from 0 to 1.
+func (o Outage) Share() float64 {
+	return float64(o.Affected) / float64(max(o.Judged, 1))
+}
+
 // Failing returns the requests by which a component counts as failing. If most responses of the latest step are
 // failures, it returns the requests since that outage began. Otherwise it returns all requests, without a Start, and
 // the component is failing if their failure rate reaches [MaxFailureRate].
-func (c Component) Failing() (outage Row, isFailing bool) {
+func (c Component) Failing() (outage Outage, isFailing bool) {
 	return c.findOutage(func(t Totals) (int64, int64) { return t.Failures, t.Answered() })
 }
 
 // Abandoned is Failing for the requests that were cancelled before any output, as they are if a model hangs.
-func (c Component) Abandoned() (outage Row, isAbandoned bool) {
+func (c Component) Abandoned() (outage Outage, isAbandoned bool) {
 	return c.findOutage(func(t Totals) (int64, int64) { return t.CancelledBeforeOutput, t.Ended() })
 }
 
-func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Row, isFound bool) {
+func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Outage, isFound bool) {
+	var judged Totals
 	for _, step := range slices.Backward(c.Steps) {
 		bad, all := count(step.Totals)
 		if all == 0 {
@@ -68,14 +84,15 @@ func (c Component) findOutage(count func(Totals) (bad, all int64)) (outage Row, 
 		if bad <= all/2 {
 			break
 		}
-		outage.Add(step.Totals)
+		judged.Add(step.Totals)
 		outage.Start = step.Start
 	}
-	if outage.Requests > 0 {
-		return outage, true
+	if outage.Start.IsZero() {
+		judged = c.Totals
 	}
-	bad, all := count(c.Totals)
-	return Row{Totals: c.Totals}, bad > 0 && float64(bad)/float64(all) >= MaxFailureRate
+	outage.Affected, outage.Judged = count(judged)
+	outage.IsEstimate = judged.IsEstimate()
+	return outage, outage.Share() >= MaxFailureRate
 }
 
 // IsFailing reports whether a component is failing or abandoned.

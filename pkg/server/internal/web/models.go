@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -62,13 +63,8 @@ type modelLine struct {
 	FailureRate, Cancelled, Latency, Cost string
 	// RequestBars and FailureBars are SVG paths.
 	RequestBars, FailureBars string
-	// FailingRate is empty unless the component is failing. FailingSince is zero if that is the rate of the whole range.
-	FailingRate  string
-	FailingSince time.Time
-	FailuresURL  string
-	// Abandoned is the share of requests that were cancelled before any output. It is zero below the threshold.
-	Abandoned      link
-	AbandonedSince time.Time
+	// Failing and Abandoned have no label unless the component has that problem.
+	Failing, Abandoned link
 }
 
 func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
@@ -134,10 +130,11 @@ func newModelRow(
 	filter urlFilter, service *usage.Service, analyses serviceAnalyses, cost usage.Measure,
 	steps []table.Timestamp, zone *time.Location,
 ) modelRow {
+	requests := filter.withGroup("namespace", service.Namespace).withGroup("service", service.Name)
 	filter.options = filter.query("namespace", service.Namespace, "service", service.Name)
 	row := modelRow{
 		Service:     service,
-		RequestsURL: filter.url("/"),
+		RequestsURL: requests.url("/"),
 		Missing:     link{Label: describeMissing(service.Verdicts), URL: filter.url(lossesPath)},
 	}
 	key := serviceKey{service.Namespace, service.Name}
@@ -145,7 +142,7 @@ func newModelRow(
 		row.FeaturesURL = filter.url(featuresPath)
 	}
 	if analyses.hasRevisions[key] {
-		row.RevisionsURL = filter.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
+		row.RevisionsURL = requests.url(usagePath, byParameter, "revision", measureParameter, usage.FailureRate.Name)
 	}
 	for _, verdict := range analyses.drifted[key] {
 		row.Drift = append(row.Drift, newDriftLabel(verdict))
@@ -154,13 +151,18 @@ func newModelRow(
 	case service.LastRequest == 0:
 		row.RequestsURL = row.Missing.URL
 	case service.IsSilent():
-		row.RequestsURL = filter.url("/", table.SinceParameter, allTime)
+		row.RequestsURL = requests.url("/", table.SinceParameter, allTime)
 	}
 	if service.HasLosses() {
 		row.Losses = summarizeLosses(service.Verdicts, zone)
 	}
 	for _, component := range service.Components {
-		usageURL := filter.url(usagePath, "component", component.Name, measureParameter, usage.Requests.Name)
+		part, noun := requests, "request"
+		if len(service.Components) > 1 {
+			part = requests.withGroup("component", component.Name)
+			noun = strings.TrimSpace(component.Name + " request")
+		}
+		usageURL := part.url(usagePath, measureParameter, usage.Requests.Name)
 		line := modelLine{
 			Component:   component.Name,
 			Requests:    link{Label: usage.Requests.Describe(component.Totals), URL: usageURL},
@@ -168,25 +170,46 @@ func newModelRow(
 			Cancelled:   usage.CancelledShare.Describe(component.Totals),
 			Latency:     usage.TailLatency.Describe(component.Totals),
 			Cost:        cost.Describe(component.Totals),
-			FailuresURL: filter.url("/", "component", component.Name, "failed", "true"),
 		}
 		line.RequestBars, line.FailureBars = drawSparkline(component.Steps, steps)
-		if failing, isFailing := component.Failing(); isFailing {
-			line.FailingRate, line.FailingSince = usage.FailureRate.Describe(failing.Totals), failing.Start
-		}
-		if component.Cancelled > 0 {
-			line.FailuresURL = filter.url("/", "component", component.Name, "failed", "true", "cancelled!", table.AnyValue)
-		}
-		if abandoned, isAbandoned := component.Abandoned(); isAbandoned {
-			line.AbandonedSince = abandoned.Start
-			line.Abandoned = link{
-				Label: format.Percent(float64(abandoned.CancelledBeforeOutput) / float64(abandoned.Ended())),
-				URL:   filter.url("/", "component", component.Name, "cancelled", cloudevent.BeforeOutput),
+		if outage, isFailing := component.Failing(); isFailing {
+			failures := part.withGroup("failed", "true")
+			if component.Cancelled > 0 {
+				failures = failures.withGroup("cancelled", "")
 			}
+			line.Failing = newOutageLink(failures, outage, noun)
+		}
+		if outage, isAbandoned := component.Abandoned(); isAbandoned {
+			line.Abandoned = newOutageLink(part.withGroup("cancelled", cloudevent.BeforeOutput), outage, noun)
 		}
 		row.Lines = append(row.Lines, line)
 	}
 	return row
+}
+
+// withGroup narrows the links of a filter to the requests in which a field has a value. The empty value is NULL.
+func (f urlFilter) withGroup(field, value string) urlFilter {
+	if value == "" {
+		field, value = field+"!", table.AnyValue
+	}
+	f.options = f.query(field, value)
+	return f
+}
+
+// newOutageLink has a label such as "5 % of requests" or "3 of the last 4 requests", and leads to the affected ones.
+// The label names no time, which a reader would take for the beginning of the problem.
+func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
+	if !outage.Start.After(affected.period.Since) {
+		return link{Label: fmt.Sprintf("%s of %ss", format.Percent(outage.Share()), noun), URL: affected.url("/")}
+	}
+	label := fmt.Sprintf("%s of the last %s", format.Count(outage.Affected), strutil.Count(outage.Judged, noun))
+	switch {
+	case outage.IsEstimate:
+		label = "About " + label
+	case outage.Judged == 1:
+		label = "The last " + noun
+	}
+	return link{Label: label, URL: affected.url("/", table.SinceParameter, formatInstant(outage.Start))}
 }
 
 // describeMissing returns the sum of the metric sidenote_table_missing_events. It says 0 only if a gap could be seen.

@@ -76,7 +76,7 @@ func TestModelsHaveProblemsFirst(t *testing.T) {
 
 	assertEqual(t, "rows", newClient(t, newModelsStore()).get("/models").modelRows(), []string{
 		"failing default Failing 5 % of requests failed | 21 Dec 11:10 UTC | 20 | 5 % | 0 % | 40 ms | unknown | 0",
-		"just-broken default Failing 75 % of requests failed since 21 Dec 10:00 UTC | 21 Dec 12:09 UTC | " +
+		"just-broken default Failing 3 of the last 4 requests failed | 21 Dec 12:09 UTC | " +
 			"100 | 3 % | 0 % | 40 ms | unknown | 0",
 		"no-rows default Incomplete 76 events missing" + silent + "unknown | 0 | | | | | 76",
 		"secret default" + silent + "30 Nov 12:10 UTC | 0 | | | | | unknown",
@@ -149,6 +149,27 @@ func TestModelsLeadToTheirDetails(t *testing.T) {
 	c.get(p.find(`href="([^"]*)">76<`)).assertContains("Missing events of no-rows", "76 missing")
 	c.get(p.find(`href="([^"]*)">no-rows`)).assertContains("Missing events of no-rows")
 	c.get("/models?since=all").assertContains("deleted", "76 events missing")
+}
+
+func TestModelsLeadToTheRequestsThatTheyCount(t *testing.T) {
+	store := newStore()
+	store.addRequests("", time.Hour, 7, 0)
+	store.addRequests("mixed", 5*time.Hour, 9, 1)
+	store.addRequests("mixed", time.Minute, 3, 2)
+	store.addRequests("mixed", time.Minute, 1, 1)[0].Component = "transformer"
+	store.addRequests("shed", time.Minute, 1, 1)[0].SampledRate = new(int64(10))
+	c := newClient(t, store)
+	p := c.get("/models")
+
+	for label, want := range map[string]int{
+		"Unknown service":                         7,
+		"2 of the last 3 requests failed":         2,
+		"The last transformer request failed":     1,
+		"About 10 of the last 10 requests failed": 1,
+	} {
+		assertEqual(t, label, len(c.get(p.find(`href="([^"]*)">`+label)).rowInputs()), want)
+	}
+	c.get(p.find(`href="([^"]*)">12<`)).assertContains("Requests <b>12</b>")
 }
 
 func TestModelsClaimNoMissingEventsOnlyWithProof(t *testing.T) {
