@@ -126,17 +126,21 @@ type timeAxis struct {
 	step table.Step
 }
 
-// shortSteps are the lengths below a day. A range gets the first that divides it into at most maxShortSteps.
+// shortSteps are the lengths below an hour. A range gets the first that divides it into at most maxShortSteps.
 var shortSteps = []struct {
 	length time.Duration
 	name   string
 }{
 	{time.Second, "1 second"}, {5 * time.Second, "5 seconds"}, {15 * time.Second, "15 seconds"},
 	{time.Minute, "1 minute"}, {5 * time.Minute, "5 minutes"}, {10 * time.Minute, "10 minutes"},
-	{30 * time.Minute, "30 minutes"}, {time.Hour, "1 hour"},
+	{30 * time.Minute, "30 minutes"},
 }
 
-const maxShortSteps, maxDaySteps = 72, 100
+const (
+	maxShortSteps, maxDaySteps = 72, 100
+	// maxHourSteps covers a week and the current day, whose peaks would vanish in steps of a day.
+	maxHourSteps = 8 * 24
+)
 
 // newTimeAxis takes a filter with an end. Without a start, the axis begins at the first request.
 func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxis, error) {
@@ -158,6 +162,9 @@ func newTimeAxis(ctx context.Context, r *request, filter table.Filter) (*timeAxi
 	axis.step, axis.StepName = table.Month, "1 month"
 	if length <= maxDaySteps*day {
 		axis.step, axis.StepName = table.Day, "1 day"
+	}
+	if length <= maxHourSteps*time.Hour {
+		axis.step, axis.StepName = table.Step(time.Hour.String()), "1 hour"
 	}
 	for _, step := range slices.Backward(shortSteps) {
 		if length <= maxShortSteps*step.length {

@@ -281,7 +281,11 @@ func (s *Server) queryUsage(r *request, query usage.Query, view *usageView) erro
 	by := strings.Join(query.By, ",")
 	const downloadPath = usagePath + "/download.csv"
 	view.Downloads = []link{{Label: "Download CSV", URL: r.filter.url(downloadPath, byParameter, by)}}
-	if step := view.Chart.Axis.step; step == table.Day || step == table.Month {
+	if axis.Until.Sub(axis.Since) > 2*day {
+		step := table.Day
+		if axis.step == table.Month {
+			step = table.Month
+		}
 		target := r.filter.url(downloadPath, byParameter, by, stepParameter, string(step))
 		view.Downloads = append(view.Downloads, link{Label: "CSV per " + string(step), URL: target})
 	}

@@ -114,10 +114,22 @@ func TestUsageDaysFollowTheBrowser(t *testing.T) {
 		"Atlantis":     {"20", "2026-12-20T00:00:00.000Z"},
 	} {
 		c := newClient(t, store).inZone(zone)
-		p := c.get("/usage?since=2026-12-17")
+		p := c.get("/usage?since=2026-12-10")
 		assertEqual(t, "day in "+zone, p.find(`<td><a [^>]*><time class="exact" datetime="([^"]*)`), want.start)
 		c.get(p.find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-" + want.day + ",risk,1,")
 	}
+}
+
+func TestChartsOfAWeekShowItsBusiestHour(t *testing.T) {
+	store := newStore()
+	store.addRequests("chat", 50*time.Hour, 9, 0)
+	store.addRequests("chat", 49*time.Hour, 1, 0)
+	c := newClient(t, store)
+
+	for _, target := range []string{"/charts?since=7d", "/usage?since=7d&_measure=requests"} {
+		assertEqual(t, target, c.get(target).findAll(`</time></a></td><td>(\d+)`), []string{"9", "1"})
+	}
+	c.get(c.get("/usage?since=7d").find(`href="([^"]*)">CSV per day`)).assertContains("2026-12-19,risk,10,")
 }
 
 func TestUsageReadsEachFileOnce(t *testing.T) {
