@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -66,7 +67,7 @@ func (e *Exporter) WriteCSV(ctx context.Context, out io.Writer) (*Summary, error
 	return summary, nil
 }
 
-// csvColumns ends with a column for each score and each attribute that a matching exchange has.
+// csvColumns ends with two columns for each score, and one for each attribute that a matching exchange has.
 func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
 	scores, err := table.ScoreNames(ctx, e.Querier, e.Filter)
 	if err != nil {
@@ -88,7 +89,9 @@ func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
 	)
 	for _, name := range scores {
 		value := func(x *table.Exchange) string { return scoring.Values(x.Scores)[name] }
-		columns = append(columns, csvColumn{table.ScorePrefix + name, value})
+		explanation := func(x *table.Exchange) string { return joinExplanations(x.Scores, name) }
+		field := table.ScorePrefix + name
+		columns = append(columns, csvColumn{field, value}, csvColumn{field + "_explanation", explanation})
 	}
 	for _, name := range attributes {
 		hasColumn := slices.ContainsFunc(table.Columns, func(c *table.Column) bool { return c.Attribute == name })
@@ -98,6 +101,17 @@ func (e *Exporter) csvColumns(ctx context.Context) ([]csvColumn, error) {
 		}
 	}
 	return columns, nil
+}
+
+// joinExplanations returns the comments of all who gave a score with this name.
+func joinExplanations(scores []table.Score, name string) string {
+	var explanations []string
+	for _, score := range scores {
+		if score.Name == name && score.Explanation != "" {
+			explanations = append(explanations, score.Explanation)
+		}
+	}
+	return strings.Join(explanations, " | ")
 }
 
 func storedColumns(names ...string) []csvColumn {

@@ -184,14 +184,20 @@ func TestDefaultDownloadIsTheListAsCSV(t *testing.T) {
 	failed := store.addUsage("risk", 2*time.Hour)
 	failed.Failed, failed.ErrorType, failed.DerivedFrom = new(true), "_OTHER", "other"
 	store.addUsage("", time.Hour).UserID = "ada"
-	store.setScores(table.Score{Name: "tone", ID: "judge", Value: new(-0.5)})
+	store.setScores(
+		table.Score{Name: "tone", ID: "ada", Value: new(-1.0), Explanation: "=rude"},
+		table.Score{Name: "tone", ID: "bob", Value: new(-0.5)},
+		table.Score{Name: "tone", ID: "judge", Value: new(0.0), Explanation: "curt"},
+	)
 	c := newPricedClient(t, store)
 
 	assertEqual(t, "lines", strings.Split(c.get(c.get("/").find(defaultDownload)).body, "\n"), []string{
 		"\ufefftime,status,failed,cancelled,error_type,namespace,service,component,model,input,output,duration_ms," +
-			"input_tokens,output_tokens,cost,currency,sampled_rate,user_id,session_id,correlation_id,score.tone,team",
-		"2026-12-21T11:10:30.000Z,200,false,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,ada,,id/0001,-0.5,",
-		"2026-12-21T10:10:30.000Z,200,true,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,,,id/0000,,risk",
+			"input_tokens,output_tokens,cost,currency,sampled_rate,user_id,session_id,correlation_id," +
+			"score.tone,score.tone_explanation,team",
+		"2026-12-21T11:10:30.000Z,200,false,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,ada,,id/0001," +
+			"-0.5,'=rude | curt,",
+		"2026-12-21T10:10:30.000Z,200,true,,,default,my-model,,llama,input,ok,50,10,1,0.25,EUR,,,,id/0000,,,risk",
 		"",
 	})
 	c.get(pathOf(failed)).assertLacks("_OTHER")
