@@ -58,19 +58,19 @@ func TestBadAnswersAreExportedAndReplayed(t *testing.T) {
 	post(brokerURL, "application/cloudevents+json", "", `{"specversion":"1.0","id":"1","source":"app",
 		"type":"`+table.ScoreEventType+`","data":{"exchange":"disliked","name":"helpful","value":0,"explanation":"Wrong"}}`)
 	agenttest.Eventually(t, "the score", func() bool {
-		return strings.Contains(execute("find --where score.helpful<0.5"), "disliked")
+		return strings.Contains(execute("find --where score.helpful<1"), "disliked")
 	})
 
 	path := filepath.Join(t.TempDir(), "bad.jsonl")
 	for _, format := range []string{"evals", "chats"} {
-		output := execute("export --where score.helpful<0.5 --format " + format + " --output " + path)
+		output := execute("export --where score.helpful<1 --format " + format + " --output " + path)
 		file, _ := os.ReadFile(path)
 		if !strings.Contains(output, "from 1 request") || !strings.Contains(string(file), "Wrong") {
 			t.Errorf("%s: got %q and the file %s, want one exchange with its score", format, output, file)
 		}
 	}
 
-	output := execute("replay --where score.helpful<0.5 --as-model new --to " + model.URL)
+	output := execute("replay --where score.helpful<1 --as-model new --to " + model.URL)
 	if got := received.String(); strings.Count(got, "disliked") != 2 || strings.Count(got, "unrated") != 1 {
 		t.Errorf("the model got %s, want only the bad answer again:\n%s", got, output)
 	}

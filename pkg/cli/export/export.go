@@ -77,7 +77,7 @@ and 2 if no file was written.`,
   sidenote export --where model=llama --output chats.jsonl
 
   # Write the answers that got a thumbs-down as test cases:
-  sidenote export --where 'score.helpful<0.5' --format evals --output bad.jsonl`,
+  sidenote export --where 'score.helpful<1' --format evals --output bad.jsonl`,
 		RunE: func(command *cobra.Command, args []string) error {
 			return tableclient.WithRemedy(options.run(command, args, backends))
 		},

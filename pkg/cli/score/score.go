@@ -68,7 +68,7 @@ request is older than the flush interval.`,
   sidenote score --file reviews.csv
 
   # Find the bad answers:
-  sidenote find --where 'score.helpful<0.5'`,
+  sidenote find --where 'score.helpful<1'`,
 		RunE: func(command *cobra.Command, args []string) error {
 			err := options.run(command, args, backends)
 			if errors.Is(err, api.ErrUnreachable) {
