@@ -78,7 +78,7 @@ not been flushed yet.`,
   sidenote find failed=true -o csv > failures.csv
 
   # Print complete requests as JSON lines:
-  sidenote find --where service=my-model --limit 0 -o json | jq .output`,
+  sidenote find --where service=my-model -o json | jq .output`,
 		RunE: func(command *cobra.Command, args []string) error {
 			return tableclient.WithRemedy(options.run(command, args, backends))
 		},
@@ -94,7 +94,7 @@ not been flushed yet.`,
 	options.output.AddTo(command,
 		"each request is printed as one line with all its columns, "+
 			"and for a search with the fields snippets and resent. "+
-			"With csv, each match is a line with the columns of the web UI's list, and --limit defaults to 0")
+			"With csv, each match is a line with the columns of the web UI's list. With both, --limit defaults to 0")
 	return command
 }
 
@@ -102,7 +102,11 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	if o.limit < 0 {
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", o.limit)
 	}
-	o.filter.ShowsTimes = !o.output.IsJSON() && !o.output.IsCSV()
+	isText := !o.output.IsJSON() && !o.output.IsCSV()
+	if !isText && !command.Flags().Changed("limit") {
+		o.limit = 0
+	}
+	o.filter.ShowsTimes = isText
 	filter, err := o.filter.ParseSearch(args)
 	if err != nil {
 		return err
@@ -151,12 +155,9 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	return nil
 }
 
-// printCSV prints the file that the web UI downloads. It has every match, unless the user has set a limit.
+// printCSV prints the file that the web UI downloads.
 func printCSV(command *cobra.Command, source *tableclient.Table, query table.Query) error {
 	ctx := command.Context()
-	if !command.Flags().Changed("limit") {
-		query.Limit = 0
-	}
 	prices, err := source.Prices(ctx)
 	if err != nil {
 		return fmt.Errorf("get the prices: %w", err)

@@ -233,6 +233,8 @@ func TestFindPrintsTheDownloadAsCSV(t *testing.T) {
 		if got := cli.Run(t, "find -o csv --from "+from); got.Stdout != string(download) {
 			t.Errorf("--from %s: got %s, want:\n%s", from, got, download)
 		}
+		clitest.CheckResult(t, cli.Run(t, "find -o json --from "+from), 0, "60 of 60")
+		clitest.CheckResult(t, cli.Run(t, "find --from "+from), 0, "50 of 60")
 		got := cli.Run(t, "find -o csv --limit 2 --from "+from)
 		if strings.Count(got.Stdout, "\n") != 3 || !strings.Contains(got.Stderr, "2 of 60") {
 			t.Errorf("--from %s: got %s, want a header and 2 of 60 requests", from, got)
