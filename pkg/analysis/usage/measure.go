@@ -117,7 +117,7 @@ func Cost(currency string, column ...Totals) Measure {
 // Score returns the mean of the scores with a name, and the number of requests that have one.
 func Score(name string) (mean, count Measure) {
 	value := func(t Totals) (float64, bool) { return t.MeanScore(name) }
-	count = newCount("", "Scored "+name, func(t Totals) table.Sum {
+	count = newCount("", "Votes on "+name, func(t Totals) table.Sum {
 		return table.Sum{Total: t.Scores[name].Count, Count: 1}
 	})
 	return Measure{Label: "Mean " + name, Value: value, Format: format.Mean, isExpected: isOptional}, count
