@@ -43,6 +43,17 @@ func TestChatShowsAllMessages(t *testing.T) {
 	p.assertLacks(">Conversation<")
 }
 
+func TestResentReasoningIsLabeled(t *testing.T) {
+	for _, said := range []string{`"reasoning_content":"Guess","content":"Here"`, `"content":"<think>Guess</think>Here"`} {
+		x := newExchange(1, chatPath, `{"messages":[{"role":"user","content":"Where?"},{"role":"assistant",`+said+
+			`},{"role":"user","content":"Sure?"}]}`, chatResponse("Yes"))
+		c := newClient(t, newStore(x))
+		assertEqual(t, "reasoning", c.get(pathOf(x)).findAll(`>Reasoning</summary>.*?>(\w+)<.*?</details>.*?>Here<`),
+			[]string{"Guess"})
+		c.get(pathOf(x)+"?search=guess").assertContains(`"folded" open>`, `"folded reasoning" open>`)
+	}
+}
+
 func TestFormats(t *testing.T) {
 	chat := newChat(1, "Why?", "*So*")
 	prediction := newExchange(1, "/v1/models/m:predict", `{"instances":[1,2]}`, `{}`)

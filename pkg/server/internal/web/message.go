@@ -24,6 +24,8 @@ type message struct {
 	Marked template.HTML
 	// Tools names the tools whose results the message has, as far as they are known.
 	Tools []string
+	// Reasoning is nil unless a client has resent the thoughts of the model with this message.
+	Reasoning *message
 }
 
 // newMessage marks the words of a search in the text of a role. If the budget is not nil, it may render Markdown.
@@ -41,7 +43,7 @@ func newMessage(role, text string, markdown *markdownBudget, marker *marker) mes
 
 // HasMatch reports whether a word of the search is marked in the message.
 func (m message) HasMatch() bool {
-	return hasMark(m.HTML) || hasMark(m.Marked)
+	return hasMark(m.HTML) || hasMark(m.Marked) || m.Reasoning != nil && m.Reasoning.HasMatch()
 }
 
 func hasMark(rendered template.HTML) bool {
@@ -147,7 +149,24 @@ func (f *messageFormatter) formatMessages(originals []llm.Message) messages {
 		if original.Role == "tools" {
 			continue
 		}
-		all = append(all, f.format(original.Role, original.Text()))
+		all = append(all, f.formatWithReasoning(original))
 	}
 	return all
+}
+
+// formatWithReasoning keeps what a model thought apart from what it said.
+func (f *messageFormatter) formatWithReasoning(original llm.Message) message {
+	var thought, said llm.Message
+	for _, part := range original.Parts {
+		if part.Kind == llm.PartReasoning {
+			thought.Parts = append(thought.Parts, part)
+		} else {
+			said.Parts = append(said.Parts, part)
+		}
+	}
+	formatted := f.format(original.Role, said.Text())
+	if text := thought.Text(); text != "" {
+		formatted.Reasoning = new(f.format(original.Role, text))
+	}
+	return formatted
 }
