@@ -35,6 +35,8 @@ func TestDemo(t *testing.T) {
 	jar, _ := cookiejar.New(nil)
 	browser := &http.Client{Jar: jar}
 	check("the list", getBody(t, browser, waitForMatch(t, output, uiURLPattern)), `(?s)is made up.*refunded €4990`)
+	check("the chat with pauses", getBody(t, browser, tableURL+"/?user_id=7&service=assistant&since=15m"),
+		`>6 matching requests(?s:.*)no faster way.*\n.*\n.*\n.*"row-number">(\d+ ms|\d\.\d s)<`)
 	// The first view has the verdict, without a wait for the monitor.
 	check("Models", getBody(t, browser, tableURL+"/models"), `(?s)>fraud</a>.{0,200}>team=.{0,100}Drifted`)
 
@@ -53,6 +55,7 @@ func TestDemo(t *testing.T) {
 		"usage --by demo --step day":    `(?m)(^\d{4}-.*\n){7}`,
 		"usage --since 24h --compare":   `"finder-00002" .* is worse`,
 		"find 4990":                     `(?s)helpful=0.*tool result +\{"price":«4990».*2 of 2 requests`,
+		"find cancelled=during_output":  `(?s)pink vase: made to\n.*1 of 1 `,
 		"drift":                         `! distance .* stuck at 0`,
 		"drift " + firstSecond:          `! distance .* stuck at 0`,
 	} {

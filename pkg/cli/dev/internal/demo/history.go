@@ -40,7 +40,13 @@ const (
 	gatewayAge  = 2 * day
 	gatewayTime = 40 * time.Millisecond
 
-	toolTime = 400 * time.Millisecond
+	toolTime  = 400 * time.Millisecond
+	pauseTime = 75 * time.Second
+
+	// chatAge puts the chat with pauses on the first page.
+	chatAge = 9 * time.Minute
+	// stopAge is more than a day, so that the totals of the last 24 hours lack no tokens.
+	stopAge = gatewayAge - time.Minute
 )
 
 var errOverloaded = errors.New("the model is overloaded")
@@ -114,6 +120,16 @@ func NewHistory(ctx context.Context, now time.Time) (History, error) {
 			}
 		}
 	}
+
+	r.clock = now.Add(-chatAge)
+	clients.user = "7"
+	clients.pause = func() { r.clock = r.clock.Add(pauseTime) }
+	if err := clients.refund(ctx, products[0], 1007, "When will I get the money?", "Is there no faster way?"); err != nil {
+		return History{}, err
+	}
+	r.clock = now.Add(-stopAge)
+	r.addStoppedAnswer()
+
 	r.numberEvents()
 	return r.History, nil
 }
@@ -213,6 +229,23 @@ func (r *recorder) addGatewayHop() {
 	} {
 		outer.SetExtension(name, response.Extensions()[name])
 	}
+}
+
+// addStoppedAnswer records a stream whose reader pressed "stop", as a sidecar merges it.
+func (r *recorder) addStoppedAnswer() {
+	const (
+		question = `{"model":%q,"user":"23","stream":true,"messages":[{"role":"user","content":"Advertise: pink vase"}]}`
+		answer   = `{"choices":[{"index":0,"message":{"role":"assistant","content":"Meet the pink vase: made to"}}]}`
+		latency  = (shopmodel.PromptWords + 6) * wordTime
+	)
+
+	r.beginExchange(copywriter)
+	request := r.addEvent("request", chatPath, fmt.Appendf(nil, question, copywriter.model))
+	request.SetExtension(cloudevent.HTTPMethod, http.MethodPost)
+	request.SetExtension(cloudevent.GenAIRequestModel, copywriter.model)
+	failure := r.addOutcome("failure", chatPath, []byte(answer), http.StatusOK, latency)
+	failure.SetExtension(cloudevent.EndedBy, cloudevent.EndedByClient)
+	failure.SetExtension(cloudevent.Cancelled, cloudevent.DuringOutput)
 }
 
 func (r *recorder) addOutcome(kind, path string, body []byte, status int, latency time.Duration) *cloudevents.Event {

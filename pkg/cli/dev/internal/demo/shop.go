@@ -16,6 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev/shopmodel"
 )
 
+const chatPath = "/v1/chat/completions"
+
 type object = map[string]any
 
 type product struct {
@@ -42,6 +44,8 @@ type shop struct {
 	// post returns the body of a successful response.
 	post   func(ctx context.Context, service Service, path string, body []byte) ([]byte, error)
 	random *rand.Rand
+	// pause passes the time in which a visitor reads an answer, and types a follow-up question.
+	pause func()
 	// user is the ID of the current visitor.
 	user string
 	// lacksDistance replaces a feature of the fraud model with 0.
@@ -74,9 +78,9 @@ func (s *shop) visit(ctx context.Context, number int) error {
 	}
 }
 
-func (s *shop) refund(ctx context.Context, item product, order int) error {
+func (s *shop) refund(ctx context.Context, item product, order int, followUps ...string) error {
 	question := fmt.Sprintf("The %s from order %d arrived broken. Please refund it.", item.name, order)
-	return s.chat(ctx, assistant, question, newTools(item, "delivered"))
+	return s.chat(ctx, assistant, question, newTools(item, "delivered"), followUps...)
 }
 
 // tool has a fixed result, because the scripted model's arguments are known.
@@ -99,7 +103,8 @@ func newTools(item product, status string) []tool {
 }
 
 // chat is the loop of an AI agent: it returns the result of each tool call, until the model calls no more tools.
-func (s *shop) chat(ctx context.Context, service Service, question string, tools []tool) error {
+// The visitor then asks the next follow-up question, if any.
+func (s *shop) chat(ctx context.Context, service Service, question string, tools []tool, followUps ...string) error {
 	request := struct {
 		Model    string              `json:"model"`
 		User     string              `json:"user"`
@@ -118,7 +123,7 @@ func (s *shop) chat(ctx context.Context, service Service, question string, tools
 	}
 
 	for {
-		body, err := s.postJSON(ctx, service, "/v1/chat/completions", request)
+		body, err := s.postJSON(ctx, service, chatPath, request)
 		if err != nil {
 			return err
 		}
@@ -129,10 +134,15 @@ func (s *shop) chat(ctx context.Context, service Service, question string, tools
 			return fmt.Errorf("decode the response of %s: %w", service.Name, err)
 		}
 		answer := response.Choices[0].Message
-		if len(answer.ToolCalls) == 0 {
-			return nil
-		}
 		request.Messages = append(request.Messages, answer)
+		if len(answer.ToolCalls) == 0 {
+			if len(followUps) == 0 {
+				return nil
+			}
+			s.pause()
+			request.Messages = append(request.Messages, shopmodel.Message{Role: "user", Content: followUps[0]})
+			followUps = followUps[1:]
+		}
 		for _, call := range answer.ToolCalls {
 			result := shopmodel.Message{Role: "tool", ToolCallID: call.ID, Content: results[call.Function.Name]}
 			request.Messages = append(request.Messages, result)
