@@ -72,6 +72,7 @@ func TestDemo(t *testing.T) {
 }
 
 func TestSavedDemo(t *testing.T) {
+	start := time.Now()
 	dir := filepath.Join(t.TempDir(), "my-table")
 	output, stop := startDev(t, dev.Options{Demo: true, SaveDir: dir})
 	waitForMatch(t, output, "keeps its files in")
@@ -80,6 +81,10 @@ func TestSavedDemo(t *testing.T) {
 			t.Errorf("got the files %q while the demo runs, want %s for each day of a week", files, name)
 		}
 	}
+	// The many queries of this test cost less on files than on a week of unflushed rows.
+	t.Run("numbers agree with their lists", func(t *testing.T) {
+		checkLinks(t, waitForMatch(t, output, uiURLPattern), start)
+	})
 	stop()
 
 	// A start that is not refused must not run forever.
