@@ -13,10 +13,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func TestCheckFields(t *testing.T) {
-	engine := query.NewExecutor(querytest.RowsSource(table.Rows{
+	engine := query.NewExecutor(querytest.RowsSource(rowset.Rows{
 		{Namespace: "a", Metadata: map[string]string{"team": "risk"}},
 		{Namespace: "a", Time: table.NewTimestamp(table.MinPlausibleTime), Metadata: map[string]string{"tier": "gold"}},
 		{Namespace: "b", Metadata: map[string]string{"secret": "x"}},

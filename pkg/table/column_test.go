@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func columnValues(column *table.Column, x *table.Exchange) (values []table.Value) {
@@ -65,8 +66,8 @@ func TestRowsReadReturnsCopies(t *testing.T) {
 	original := func() *table.Exchange {
 		return &table.Exchange{DurationMS: new(int64(1)), RequestBinary: []byte{1}, Metadata: map[string]string{"a": "b"}}
 	}
-	rows := table.Rows{{}, original()}
-	read, err := rows.Read(t.Context(), table.Selection{1}, table.AllColumns)
+	rows := rowset.Rows{{}, original()}
+	read, err := rows.Read(t.Context(), rowset.Selection{1}, table.AllColumns)
 	if err != nil || !cmp.Equal(read, []*table.Exchange{original()}) {
 		t.Fatalf("got %v, %v", read, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var comparisonNow = time.Date(2026, 12, 22, 12, 0, 0, 0, time.FixedZone("JST", 9*60*60))
@@ -34,7 +35,7 @@ func TestComparisons(t *testing.T) {
 		return table.NewTimestamp(comparisonNow.Add(-hours * time.Hour))
 	}
 	// b is at the first microsecond of 21 December, and d at the first microsecond of the next day.
-	rows := table.Rows{
+	rows := rowset.Rows{
 		{CorrelationID: "a", Time: hoursAgo(37), Status: 200, DurationMS: new(int64(0)), Failed: new(false), Model: "a"},
 		{CorrelationID: "b", Time: hoursAgo(36), Status: 499, DurationMS: new(int64(2000)), Failed: new(true), Model: "b="},
 		{CorrelationID: "c", Time: hoursAgo(13), Status: 500, DurationMS: new(int64(2001)), Failed: new(true)},

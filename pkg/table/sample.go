@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"context"
 	"strconv"
 	"strings"
 
@@ -55,27 +54,6 @@ func (s Sample) isRange() bool {
 
 func invalidSample(text string) error {
 	return Invalidf("invalid sample %.100q: must be two ascending numbers from 0 to 1, such as 0,0.01", text)
-}
-
-// Select narrows a selection to the rows that are in the sample. It reads only the columns of their keys.
-func (s Sample) Select(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
-	if s == (Sample{}) || s == (Sample{To: 1}) || len(rows) == 0 {
-		return rows, nil
-	}
-
-	times := make([]Timestamp, set.NumRows())
-	err := set.Scan(ctx, TimeColumn, rows, func(row int, value Value) { times[row] = Timestamp(value.Int) })
-	if err != nil {
-		return nil, err
-	}
-	var selected Selection
-	err = set.Scan(ctx, CorrelationIDColumn, rows, func(row int, value Value) {
-		position := Key{Time: times[row], CorrelationID: value.Text}.Hash(0)
-		if s.From <= position && position < s.To {
-			selected = append(selected, row)
-		}
-	})
-	return selected, err
 }
 
 // Hash returns a number from 0 to below 1. The numbers for different seeds are independent, and a [Sample] uses seed 0.

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
 
@@ -54,7 +55,7 @@ func callAll(t *testing.T, querier table.Querier, filter table.Filter) (map[stri
 }
 
 func teamRows(teams ...string) table.Querier {
-	var rows table.Rows
+	var rows rowset.Rows
 	for _, team := range teams {
 		rows = append(rows, &table.Exchange{
 			Time: table.NewTimestamp(filterNow), CorrelationID: team, Namespace: team, Metadata: map[string]string{team: "x"},

@@ -16,7 +16,7 @@ import (
 )
 
 // ScoresColumn holds the fields score.NAME. It is a map column that is not stored, and not among [Columns]: a query
-// engine joins it to the rows, and [Rows] derives it from Exchange.Scores. For each name, an exchange has up to two
+// engine joins it to the rows, and rowset.Rows derives it from Exchange.Scores. For each name, an exchange has up to two
 // entries, in this order:
 //
 //   - the number: the mean of the current scores' values in Value.Int, rounded to a unit of [ScoreScale]

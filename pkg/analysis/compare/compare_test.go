@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // latency draws a duration in milliseconds.
@@ -158,7 +159,7 @@ func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
 // rowQuerier aggregates rows in memory.
 type rowQuerier struct {
 	table.Querier
-	rows       table.Rows
+	rows       rowset.Rows
 	unreadable []*table.UnreadableError
 }
 
@@ -172,7 +173,7 @@ func (q rowQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (
 		return table.Aggregation{}, err
 	}
 	matches := slices.DeleteFunc(slices.Clone(q.rows), func(x *table.Exchange) bool { return !matcher.Matches(x) })
-	partial, err := aggregator.Aggregate(ctx, matches, table.AllRows(matches))
+	partial, err := aggregator.Aggregate(ctx, matches, rowset.AllRows(matches))
 	if err != nil {
 		return table.Aggregation{}, err
 	}
@@ -186,7 +187,7 @@ func (q rowQuerier) Select(ctx context.Context, selection table.Query) iter.Seq2
 }
 
 // revision returns the rows of a Revision such as shop-1: some that succeed, that fail, and that have no response.
-func revision(name string, succeeded, failed, unanswered int, changes ...func(*table.Exchange)) table.Rows {
+func revision(name string, succeeded, failed, unanswered int, changes ...func(*table.Exchange)) rowset.Rows {
 	base := table.Exchange{Namespace: "ns", Service: name[:strings.Index(name, "-")], Revision: name}
 	base.Time = table.NewTimestamp(start)
 	success, failure := base, base
@@ -195,8 +196,8 @@ func revision(name string, succeeded, failed, unanswered int, changes ...func(*t
 	for _, change := range changes {
 		change(&success)
 	}
-	return slices.Concat(slices.Repeat(table.Rows{&success}, succeeded), slices.Repeat(table.Rows{&failure}, failed),
-		slices.Repeat(table.Rows{&base}, unanswered))
+	return slices.Concat(slices.Repeat(rowset.Rows{&success}, succeeded), slices.Repeat(rowset.Rows{&failure}, failed),
+		slices.Repeat(rowset.Rows{&base}, unanswered))
 }
 
 func TestGate(t *testing.T) {
@@ -207,18 +208,18 @@ func TestGate(t *testing.T) {
 	sampled := func(x *table.Exchange) { x.SampledRate = new(int64(100)) }
 	status := func(value string) func(*table.Exchange) { return func(x *table.Exchange) { x.InferenceStatus = value } }
 	finished, auxiliary := status(table.InferenceFinished), status(table.InferenceAuxiliary)
-	chats := func(change func(*table.Exchange)) table.Rows {
+	chats := func(change func(*table.Exchange)) rowset.Rows {
 		streamed := func(x *table.Exchange) { x.FirstTokenMS = new(int64(100)) }
 		return slices.Concat(revision("chat-1", 200, 0, 0, finished, streamed),
 			revision("chat-2", 200, 0, 0, finished, streamed, change))
 	}
-	var others table.Rows
+	var others rowset.Rows
 	for i := range 30 {
 		name := "other" + strconv.Itoa(i)
 		others = slices.Concat(others, revision(name+"-1", 200, 0, 0), revision(name+"-2", 200, 0, 0))
 	}
 	tests := map[string]struct {
-		rows                table.Rows
+		rows                rowset.Rows
 		baseline, candidate string
 		isUnreadable        bool
 		want                string
@@ -294,9 +295,9 @@ var now = start.Add(15 * time.Minute)
 
 // steady returns successful requests at equal intervals. The first is at the second from, and the last before the
 // second until.
-func steady(name string, requests, from, until int, changes ...func(*table.Exchange)) table.Rows {
+func steady(name string, requests, from, until int, changes ...func(*table.Exchange)) rowset.Rows {
 	interval := time.Duration(until-from) * time.Second / time.Duration(requests)
-	var rows table.Rows
+	var rows rowset.Rows
 	for i := range requests {
 		row := revision(name, 1, 0, 0, changes...)[0]
 		row.Time = table.NewTimestamp(start.Add(time.Duration(from)*time.Second + time.Duration(i)*interval))
@@ -318,67 +319,67 @@ func TestGateNeedsBothSides(t *testing.T) {
 	// The old Revision logs one request each second, for 15 minutes.
 	old := steady("shop-1", 900, 0, 900)
 	tests := map[string]struct {
-		rows []table.Rows
+		rows []rowset.Rows
 		want string
 	}{
-		"both go on": {[]table.Rows{old, steady("shop-2", 900, 0, 900)}, pass},
+		"both go on": {[]rowset.Rows{old, steady("shop-2", 900, 0, 900)}, pass},
 		"the canary has died": {
-			[]table.Rows{old, steady("shop-2", 300, 0, 300)},
+			[]rowset.Rows{old, steady("shop-2", 300, 0, 300)},
 			`"shop-2" has logged no request since 2026-11-02T12:04:59Z, while "shop-1" has logged 600`,
 		},
 		"the baseline has died": {
-			[]table.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
+			[]rowset.Rows{steady("shop-1", 300, 0, 300), steady("shop-2", 900, 0, 900)}, `"shop-1" has logged no request since`,
 		},
 		"the canary has died before the period": {
-			[]table.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02T11:58:59Z`,
+			[]rowset.Rows{old, steady("shop-2", 60, -120, -60)}, `"shop-2" has logged no request since 2026-11-02T11:58:59Z`,
 		},
-		"the canary has died a day before":  {[]table.Rows{old, steady("shop-2", 1, -86400, -86399)}, "no request since"},
-		"the canary has died even earlier":  {[]table.Rows{old, steady("shop-2", 1, -86401, -86400)}, "no request yet"},
-		"half of 39 requests is too little": {[]table.Rows{old, steady("shop-2", 861, 0, 861)}, pass},
-		"half of 40 requests is enough":     {[]table.Rows{old, steady("shop-2", 860, 0, 860)}, "no request since"},
-		"a small canary pauses":             {[]table.Rows{old, steady("shop-2", 200, 0, 820)}, pass},
-		"a late canary has died":            {[]table.Rows{old, steady("shop-2", 200, 750, 850)}, "no request since"},
-		"a sampled canary pauses":           {[]table.Rows{old, steady("shop-2", 200, 0, 820, sampled)}, pass},
+		"the canary has died a day before":  {[]rowset.Rows{old, steady("shop-2", 1, -86400, -86399)}, "no request since"},
+		"the canary has died even earlier":  {[]rowset.Rows{old, steady("shop-2", 1, -86401, -86400)}, "no request yet"},
+		"half of 39 requests is too little": {[]rowset.Rows{old, steady("shop-2", 861, 0, 861)}, pass},
+		"half of 40 requests is enough":     {[]rowset.Rows{old, steady("shop-2", 860, 0, 860)}, "no request since"},
+		"a small canary pauses":             {[]rowset.Rows{old, steady("shop-2", 200, 0, 820)}, pass},
+		"a late canary has died":            {[]rowset.Rows{old, steady("shop-2", 200, 750, 850)}, "no request since"},
+		"a sampled canary pauses":           {[]rowset.Rows{old, steady("shop-2", 200, 0, 820, sampled)}, pass},
 		"the canary's events are late": {
-			[]table.Rows{steady("shop-1", 1000, 0, 10), steady("shop-2", 700, 0, 7)}, pass,
+			[]rowset.Rows{steady("shop-1", 1000, 0, 10), steady("shop-2", 700, 0, 7)}, pass,
 		},
-		"worse, and then silent":      {[]table.Rows{old, steady("shop-2", 300, 0, 300, slow)}, worse},
-		"one request":                 {[]table.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for more"},
-		"the canary has never logged": {[]table.Rows{old}, "no request yet"},
-		"the baseline has no sidecar": {[]table.Rows{steady("shop-2", 900, 0, 900)}, "skip the gate"},
+		"worse, and then silent":      {[]rowset.Rows{old, steady("shop-2", 300, 0, 300, slow)}, worse},
+		"one request":                 {[]rowset.Rows{old, steady("shop-2", 1, 0, 1)}, "wait for more"},
+		"the canary has never logged": {[]rowset.Rows{old}, "no request yet"},
+		"the baseline has no sidecar": {[]rowset.Rows{steady("shop-2", 900, 0, 900)}, "skip the gate"},
 		"an earlier outage excuses nothing": {
-			[]table.Rows{
+			[]rowset.Rows{
 				old, steady("shop-1", 90, 0, 30, failed), steady("shop-2", 300, 600, 900), steady("shop-2", 20, 600, 900, failed),
 			},
 			worse,
 		},
 		"both are slower than before": {
-			[]table.Rows{
+			[]rowset.Rows{
 				steady("shop-1", 600, 0, 600), steady("shop-1", 300, 600, 900, slow), steady("shop-2", 300, 600, 900, slow),
 			},
 			pass,
 		},
 		"a grown share is in flight": {
-			[]table.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 190, 881, 900, open)}, pass,
+			[]rowset.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 190, 881, 900, open)}, pass,
 		},
 		"overdue requests": {
-			[]table.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 20, 600, 870, open)},
+			[]rowset.Rows{longAnswers, steady("shop-2", 280, 600, 880, long), steady("shop-2", 20, 600, 870, open)},
 			"wait for more",
 		},
 		"younger than an answer": {
-			[]table.Rows{longAnswers, steady("shop-2", 50, 890, 900, open)}, "wait for more",
+			[]rowset.Rows{longAnswers, steady("shop-2", 50, 890, 900, open)}, "wait for more",
 		},
 		"only replayed requests": {
-			[]table.Rows{old, steady("shop-2", 900, 0, 900, replayed)}, "no request yet",
+			[]rowset.Rows{old, steady("shop-2", 900, 0, 900, replayed)}, "no request yet",
 		},
 		"a slower successor": {
-			[]table.Rows{steady("shop-1", 600, 0, 600), steady("shop-2", 300, 600, 900, slow)}, worse,
+			[]rowset.Rows{steady("shop-1", 600, 0, 600), steady("shop-2", 300, 600, 900, slow)}, worse,
 		},
 		"an equal successor, before any silence": {
-			[]table.Rows{steady("shop-1", 895, 0, 895), steady("shop-2", 500, 895, 900)}, "split the traffic",
+			[]rowset.Rows{steady("shop-1", 895, 0, 895), steady("shop-2", 500, 895, 900)}, "split the traffic",
 		},
 		"another namespace is worse": {
-			[]table.Rows{
+			[]rowset.Rows{
 				old, steady("shop-2", 900, 0, 900),
 				steady("shop-1", 900, 0, 900, staging), steady("shop-2", 900, 0, 900, staging, slow),
 			},

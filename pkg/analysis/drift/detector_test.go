@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var (
@@ -29,8 +30,8 @@ var (
 )
 
 // dayOfTraffic spreads requests over a day. The row function gets the part of the day that has passed, and a counter.
-func dayOfTraffic(daysAgo, requests, rowsEach int, row func(elapsed float64, n int) string) table.Rows {
-	var exchanges table.Rows
+func dayOfTraffic(daysAgo, requests, rowsEach int, row func(elapsed float64, n int) string) rowset.Rows {
+	var exchanges rowset.Rows
 	for i := range requests {
 		elapsed := float64(i) / float64(requests)
 		instances := make([]string, rowsEach)
@@ -81,7 +82,7 @@ func (c *bodyCounter) Select(ctx context.Context, q table.Query) iter.Seq2[*tabl
 	}
 }
 
-func newDetector(sets ...table.Rows) (*drift.Detector, *bodyCounter) {
+func newDetector(sets ...rowset.Rows) (*drift.Detector, *bodyCounter) {
 	counter := &bodyCounter{Querier: query.NewExecutor(querytest.RowsSource(sets...))}
 	return &drift.Detector{Querier: counter}, counter
 }
@@ -102,7 +103,7 @@ func compareOnlyService(t *testing.T, detector *drift.Detector, reference *drift
 
 func TestRedactedColumnsAreNotJudged(t *testing.T) {
 	// redactedDay has lost the second feature and the prediction in a share of its rows.
-	redactedDay := func(daysAgo int, share float64) table.Rows {
+	redactedDay := func(daysAgo int, share float64) rowset.Rows {
 		exchanges := dayOfTraffic(daysAgo, 500, 1, calmRow)
 		for n, x := range exchanges[:int(share*500)] {
 			x.Request, x.Response = fmt.Sprintf(`{"instances":[[%d,"***"]]}`, n%7), `{"predictions":["<EMAIL_ADDRESS>"]}`
@@ -182,7 +183,7 @@ func TestDetectorFindsFaultAndItsExchanges(t *testing.T) {
 		x.Metadata = map[string]string{table.FeatureNamesAttribute: "age,income"}
 		x.Failed = new(i%25 == 0)
 	}
-	sets := []table.Rows{today}
+	sets := []rowset.Rows{today}
 	for daysAgo := 1; daysAgo <= drift.HistoryDays+1; daysAgo++ {
 		sets = append(sets, dayOfTraffic(daysAgo, 20, 10, calmRow))
 	}
@@ -253,7 +254,7 @@ func TestServicesReadsNoBodiesOfChats(t *testing.T) {
 }
 
 func TestServices(t *testing.T) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for _, change := range []func(*table.Exchange){
 		func(*table.Exchange) {},
 		func(x *table.Exchange) { x.Namespace = "shop" },
@@ -416,7 +417,7 @@ func TestDetectorNeverVouchesForBrokenModel(t *testing.T) {
 		"rejected request":   {healthy, inTenth(rejected), "partial"},
 		"odd column":         {withList, withList, "partial"},
 	} {
-		day := func(daysAgo int, apply change) table.Rows {
+		day := func(daysAgo int, apply change) rowset.Rows {
 			exchanges := dayOfTraffic(daysAgo, 400, 1, calmRow)
 			for n, x := range exchanges {
 				x.Model, x.Response = "churn", fmt.Sprintf(`{"predictions":[{"label":1,"score":0.%d}]}`, n%3)
@@ -475,7 +476,7 @@ func TestReferenceDoesNotHideWhatVanished(t *testing.T) {
 
 func TestRepeatedIDsAreNoNewCategories(t *testing.T) {
 	for _, days := range []int{1, 2, 7} {
-		var sets []table.Rows
+		var sets []rowset.Rows
 		for daysAgo := range days + 1 {
 			// A session lasts for ten requests.
 			sets = append(sets, dayOfTraffic(daysAgo, 600, 1, func(_ float64, n int) string {
@@ -574,7 +575,7 @@ func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
 		"constant feature":   {zero, label, drift.Usual, ""},
 		"text and label out": {numbers, pair(label, text), drift.Usual, "IDs or counters: prediction_1."},
 	} {
-		var days []table.Rows
+		var days []rowset.Rows
 		for daysAgo := range 3 {
 			day := dayOfTraffic(daysAgo, 500, 1, func(_ float64, n int) string { return test.instance(daysAgo, n) })
 			for n, x := range day {

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // countingQuerier is a table in memory, with the real query engine.
@@ -96,7 +97,7 @@ func resolve(t *testing.T, resolver *history.Resolver, x *table.Exchange) *table
 }
 
 // resolveAll returns the exchanges of a selection, which like the result is oldest first.
-func resolveAll(t *testing.T, querier table.Querier, selection table.Rows) (resolved table.Rows) {
+func resolveAll(t *testing.T, querier table.Querier, selection rowset.Rows) (resolved rowset.Rows) {
 	t.Helper()
 	newestFirst := newQuerier(selection...).Select(t.Context(), table.Query{})
 	for x, err := range history.NewResolver(t.Context(), querier).ResolveNewestFirst(t.Context(), newestFirst) {
@@ -126,31 +127,31 @@ func TestResolve(t *testing.T) {
 
 	// The last exchange is resolved. An empty want means that its request stays as it is.
 	tests := map[string]struct {
-		rows       table.Rows
+		rows       rowset.Rows
 		want       string
 		isRedacted bool
 	}{
 		"request without its media": {
-			rows: table.Rows{first(func(x *table.Exchange) { x.RequestOmitted = table.OmittedMedia }), next},
+			rows: rowset.Rows{first(func(x *table.Exchange) { x.RequestOmitted = table.OmittedMedia }), next},
 		},
 		"response without its media": {
-			rows: table.Rows{first(func(x *table.Exchange) { x.ResponseOmitted = table.OmittedMedia }), next},
+			rows: rowset.Rows{first(func(x *table.Exchange) { x.ResponseOmitted = table.OmittedMedia }), next},
 		},
 		"item of a response without its media": {
-			rows: table.Rows{
+			rows: rowset.Rows{
 				first(func(x *table.Exchange) { x.ResponseOmitted = table.OmittedMedia }), newTurn(2, referring(1), ""),
 			},
 		},
 		"chain": {
-			rows: table.Rows{first(), next, newTurn(6, continuing(5, "e"), "")},
+			rows: rowset.Rows{first(), next, newTurn(6, continuing(5, "e"), "")},
 			want: resent("a", "b", "c", "d", "e"),
 		},
 		"own settings stay": {
-			rows: table.Rows{first(), newTurn(2, `{"seed":1.0,"previous_response_id":"resp_1","instructions":"New."}`, "")},
+			rows: rowset.Rows{first(), newTurn(2, `{"seed":1.0,"previous_response_id":"resp_1","instructions":"New."}`, "")},
 			want: `{"seed":1.0,"instructions":"New.",` + resent("a", "b")[1:],
 		},
 		"references with and without a type, beside resent items": {
-			rows: table.Rows{
+			rows: rowset.Rows{
 				newTurn(1, `{"input":"a"}`, `{"output":[`+fmt.Sprintf(reasoning, `"id":"rs_1",`)+","+search+"]}"),
 				newTurn(2, `{"input":[{"type":"item_reference","id":"rs_1"},{"id":"ws_1"},`+
 					fmt.Sprintf(call, `"id":"fc_1",`)+"]}", ""),
@@ -158,75 +159,75 @@ func TestResolve(t *testing.T) {
 			want: `{"input":[` + fmt.Sprintf(reasoning, "") + "," + search + "," + fmt.Sprintf(call, "") + "]}",
 		},
 		"the previous response has a reference": {
-			rows: table.Rows{first(), newTurn(2, `{"input":[{"role":"user","content":"a"},{"id":"msg_1"},`+
+			rows: rowset.Rows{first(), newTurn(2, `{"input":[{"role":"user","content":"a"},{"id":"msg_1"},`+
 				`{"role":"user","content":"c"}]}`, answer(2, "d")), newTurn(3, continuing(2, "e"), "")},
 			want: resent("a", "b", "c", "d", "e"),
 		},
 		"a missing item stays": {
-			rows: table.Rows{first(), newTurn(2, `{"input":[{"id":"msg_9"},{"id":"!"},{"id":"msg_1"}]}`, "")},
+			rows: rowset.Rows{first(), newTurn(2, `{"input":[{"id":"msg_9"},{"id":"!"},{"id":"msg_1"}]}`, "")},
 			want: `{"input":[{"id":"msg_9"},{"id":"!"},{"role":"assistant","content":"b"}]}`,
 		},
 		"an ID that cannot be searched for": {
-			rows: table.Rows{newTurn(1, `{"input":[{"id":"`+strings.Repeat("x", 1010)+`"}]}`, "")},
+			rows: rowset.Rows{newTurn(1, `{"input":[{"id":"`+strings.Repeat("x", 1010)+`"}]}`, "")},
 		},
 		"warm-up": {
-			rows: table.Rows{newTurn(1, `{"type":"response.create","generate":false,"input":"a"}`,
+			rows: rowset.Rows{newTurn(1, `{"type":"response.create","generate":false,"input":"a"}`,
 				`data: {"type":"response.completed","response":{"id":"resp_1","output":[]}}`),
 				newTurn(2, `{"previous_response_id":"resp_1","input":[]}`, "")},
 			want: resent("a"),
 		},
 		"stream whose last event has no items": {
-			rows: table.Rows{newTurn(1, `{"input":"a"}`,
+			rows: rowset.Rows{newTurn(1, `{"input":"a"}`,
 				`data: {"type":"response.output_item.done","item":{"role":"assistant","content":"b"}}`+"\n\n"+
 					`data: {"type":"response.completed","response":{"id":"resp_1","output":[]}}`), next},
 			want: resent("a", "b", "c"),
 		},
-		"stream that broke off": {rows: table.Rows{
+		"stream that broke off": {rows: rowset.Rows{
 			newTurn(1, `{"input":"a"}`, `data: {"type":"response.created","response":{"id":"resp_1"}}`), next,
 		}},
-		"background": {rows: table.Rows{newTurn(1, `{"input":"a"}`, `{"id":"resp_1","status":"queued"}`), next}},
+		"background": {rows: rowset.Rows{newTurn(1, `{"input":"a"}`, `{"id":"resp_1","status":"queued"}`), next}},
 		"stored conversation": {
-			rows: table.Rows{newTurn(1, `{"conversation":"conv_1","input":"a"}`, answer(1, "b")), next},
+			rows: rowset.Rows{newTurn(1, `{"conversation":"conv_1","input":"a"}`, answer(1, "b")), next},
 		},
-		"missing":         {rows: table.Rows{next}},
-		"omitted request": {rows: table.Rows{first(func(x *table.Exchange) { x.Request = "" }), next}},
-		"later":           {rows: table.Rows{newTurn(9, `{"input":"a"}`, answer(1, "b")), next}},
-		"cycle": {rows: table.Rows{
+		"missing":         {rows: rowset.Rows{next}},
+		"omitted request": {rows: rowset.Rows{first(func(x *table.Exchange) { x.Request = "" }), next}},
+		"later":           {rows: rowset.Rows{newTurn(9, `{"input":"a"}`, answer(1, "b")), next}},
+		"cycle": {rows: rowset.Rows{
 			newTurn(1, continuing(5, "a"), answer(1, "b"), func(x *table.Exchange) { x.Time = next.Time }), next,
 		}},
-		"too long": {rows: table.Rows{
+		"too long": {rows: rowset.Rows{
 			newTurn(1, `{"input":"a"}`, answer(1, strings.Repeat("b", 1<<16))),
 			newTurn(2, `{"input":[`+strings.Repeat(`{"id":"msg_1"},`, 256)+"{}]}", ""),
 		}},
 
-		"another conversation": {rows: table.Rows{first(elsewhere), next}, want: resent("a", "b", "c")},
+		"another conversation": {rows: rowset.Rows{first(elsewhere), next}, want: resent("a", "b", "c")},
 		"item of another conversation": {
-			rows: table.Rows{first(elsewhere), newTurn(2, referring(1), "")},
+			rows: rowset.Rows{first(elsewhere), newTurn(2, referring(1), "")},
 			want: `{"input":[{"role":"assistant","content":"b"}]}`,
 		},
-		"another namespace": {rows: table.Rows{first(func(x *table.Exchange) { x.Namespace = "bank" }), next}},
-		"another user":      {rows: table.Rows{first(func(x *table.Exchange) { x.UserID = "erika" }), next}},
+		"another namespace": {rows: rowset.Rows{first(func(x *table.Exchange) { x.Namespace = "bank" }), next}},
+		"another user":      {rows: rowset.Rows{first(func(x *table.Exchange) { x.UserID = "erika" }), next}},
 		"another team": {
-			rows: table.Rows{first(elsewhere, func(x *table.Exchange) { x.Metadata["team"] = "ads" }), next},
+			rows: rowset.Rows{first(elsewhere, func(x *table.Exchange) { x.Metadata["team"] = "ads" }), next},
 		},
-		"another team, and no conversations": {rows: table.Rows{
+		"another team, and no conversations": {rows: rowset.Rows{
 			first(func(x *table.Exchange) { x.ConversationID, x.Metadata = "", nil }),
 			newTurn(2, referring(1), "", func(x *table.Exchange) { x.ConversationID = "" }),
 		}},
 
-		"repeated ID": {rows: table.Rows{first(), newTurn(2, `{"input":"x"}`, answer(1, "y")), next}},
+		"repeated ID": {rows: rowset.Rows{first(), newTurn(2, `{"input":"x"}`, answer(1, "y")), next}},
 		"repeated ID in other conversations": {
-			rows: table.Rows{first(elsewhere), newTurn(2, `{"input":"x"}`, answer(1, "y"), elsewhere), next},
+			rows: rowset.Rows{first(elsewhere), newTurn(2, `{"input":"x"}`, answer(1, "y"), elsewhere), next},
 		},
 		"repeated ID, once in the conversation": {
-			rows: table.Rows{
+			rows: rowset.Rows{
 				first(), newTurn(2, `{"input":"x"}`, answer(1, "y"), elsewhere),
 				newTurn(3, continuing(1, "c"), answer(1, "d")),
 			},
 			want: resent("a", "b", "c"),
 		},
 		"logged twice, and fetched": {
-			rows: table.Rows{
+			rows: rowset.Rows{
 				first(), newTurn(2, `{"input":"a"}`, answer(1, "b")),
 				newTurn(3, "", answer(1, "b"), func(x *table.Exchange) { x.Method = "GET" }), next,
 			},
@@ -234,14 +235,14 @@ func TestResolve(t *testing.T) {
 		},
 
 		"redacted answer": {
-			rows: table.Rows{
+			rows: rowset.Rows{
 				newTurn(1, `{"input":"a"}`, answer(1, "<PHONE>"), func(x *table.Exchange) { x.Redacted = true }), next,
 			},
 			want:       resent("a", "<PHONE>", "c"),
 			isRedacted: true,
 		},
 		"redacted outside the history": {
-			rows: table.Rows{first(func(x *table.Exchange) { x.Redacted, x.RequestRedacted = true, true }), next},
+			rows: rowset.Rows{first(func(x *table.Exchange) { x.Redacted, x.RequestRedacted = true, true }), next},
 			want: resent("a", "b", "c"),
 		},
 	}
@@ -265,18 +266,18 @@ func TestResolve(t *testing.T) {
 }
 
 func TestAFilterHidesNoRepeatedID(t *testing.T) {
-	rows := table.Rows{
+	rows := rowset.Rows{
 		newTurn(1, `{"input":"a"}`, answer(1, "b")),
 		newTurn(2, continuing(1, "c"), answer(1, "d")),
 		newTurn(3, continuing(1, "e"), answer(1, "f")),
 	}
-	if got := resolveAll(t, newQuerier(rows...), table.Rows{rows[0], rows[2]})[1]; got.Request != rows[2].Request {
+	if got := resolveAll(t, newQuerier(rows...), rowset.Rows{rows[0], rows[2]})[1]; got.Request != rows[2].Request {
 		t.Errorf("got %s, want the recorded request", got.Request)
 	}
 }
 
-func newChain(turns int, changes ...func(*table.Exchange)) table.Rows {
-	rows := table.Rows{newTurn(0, `{"input":"a"}`, answer(0, "b"), changes...)}
+func newChain(turns int, changes ...func(*table.Exchange)) rowset.Rows {
+	rows := rowset.Rows{newTurn(0, `{"input":"a"}`, answer(0, "b"), changes...)}
 	for n := 1; n < turns; n++ {
 		rows = append(rows, newTurn(n, continuing(n-1, "a"), answer(n, "b"), changes...))
 	}
@@ -287,7 +288,7 @@ func TestQueriesOfAChain(t *testing.T) {
 	const turns = 100
 	whole := resent(slices.Repeat([]string{"a", "b"}, turns)[:2*turns-1]...)
 	for name, tc := range map[string]struct {
-		rows        table.Rows
+		rows        rowset.Rows
 		readsAhead  bool
 		want        string
 		wantQueries int

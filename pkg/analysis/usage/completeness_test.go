@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // countingTable knows of lost events and removed rows.
@@ -104,7 +105,7 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 		"team": {verdicts: all, removals: removals, isTeam: true, lost: "unknown", warnings: "Retention|is unknown."},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var rows table.Rows
+			var rows rowset.Rows
 			for _, day := range []int{10, 12, 14} {
 				rows = append(rows, &table.Exchange{Time: table.NewTimestamp(december(day, 1)), Namespace: "a", Failed: new(true)})
 			}

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var start = time.Date(2026, 10, 23, 7, 0, 0, 0, time.UTC)
@@ -158,7 +159,7 @@ func (q limitedQuerier) Aggregate(ctx context.Context, query table.AggregateQuer
 // The period has a change of prices and a change of the clocks.
 func TestRowsEqualTheSumOfTheirRequests(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	var rows table.Rows
+	var rows rowset.Rows
 	for i := range 500 {
 		rows = append(rows, &table.Exchange{
 			Time:          table.NewTimestamp(start.Add(time.Duration(i) * 15 * time.Minute)),
@@ -227,7 +228,7 @@ func TestDoubleCounting(t *testing.T) {
 		{rows: "g//1 s//1 s/predictor/1", want: "service!=g source!=s-", requests: 1},
 		{rows: "s/predictor/1 t/transformer/2"},
 	} {
-		var rows table.Rows
+		var rows rowset.Rows
 		for i, row := range strings.Fields(test.rows) {
 			names := strings.Split(row, "/")
 			rows = append(rows, &table.Exchange{
@@ -272,7 +273,7 @@ func TestDoubleCounting(t *testing.T) {
 }
 
 func TestRequestInFlightRaisesNoAdviceOnStreams(t *testing.T) {
-	rows := table.Rows{{Time: table.NewTimestamp(start), Model: "a", InferenceStatus: table.InferenceUnanswered}}
+	rows := rowset.Rows{{Time: table.NewTimestamp(start), Model: "a", InferenceStatus: table.InferenceUnanswered}}
 	report, err := usage.NewReport(t.Context(), query.NewExecutor(querytest.RowsSource(rows)), usage.Query{})
 	if err != nil {
 		t.Fatal(err)
@@ -290,7 +291,7 @@ func TestMissingCostHasAWarning(t *testing.T) {
 		"The cost omits 1 request without a price":        {Model: "c", Status: 200, Failed: new(false)},
 	} {
 		x.Time = table.NewTimestamp(start)
-		engine := query.NewExecutor(querytest.RowsSource(table.Rows{x}))
+		engine := query.NewExecutor(querytest.RowsSource(rowset.Rows{x}))
 		report, err := usage.NewReport(t.Context(), engine, usage.Query{Prices: mustParse(t, priceFile)})
 		if err != nil {
 			t.Fatal(err)
@@ -312,7 +313,7 @@ func TestCSVHasSafeCellsAndNoFalseZeros(t *testing.T) {
 		"007":                 "'007",
 		"1234567890123456789": "'1234567890123456789",
 	} {
-		rows := table.Rows{{Time: table.NewTimestamp(start), Model: value}}
+		rows := rowset.Rows{{Time: table.NewTimestamp(start), Model: value}}
 		engine := query.NewExecutor(querytest.RowsSource(rows))
 		report, err := usage.NewReport(t.Context(), engine, usage.Query{By: []string{"model"}})
 		if err != nil {
@@ -332,14 +333,14 @@ func TestReportReadsEachFileOnce(t *testing.T) {
 	var opens [30]atomic.Int32
 	var files []query.Partition
 	for day := range opens {
-		var rows table.Rows
+		var rows rowset.Rows
 		for i := range 50 {
 			id := fmt.Sprint(day, "-", i)
 			at := table.NewTimestamp(start.AddDate(0, 0, day))
 			rows = append(rows, &table.Exchange{Time: at, CorrelationID: id, RequestID: id, Service: "chat"})
 		}
 		file := querytest.NewPartition(fmt.Sprint(day), rows)
-		file.Open = func(context.Context) (table.RowSet, func(), error) {
+		file.Open = func(context.Context) (rowset.RowSet, func(), error) {
 			opens[day].Add(1)
 			return rows, nil, nil
 		}

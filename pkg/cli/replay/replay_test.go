@@ -38,6 +38,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // replayCase is a recorded response, with one that is equivalent and one that is not.
@@ -470,7 +471,7 @@ func readSavedResults(t *testing.T, dir string) ([]*table.Exchange, string) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	results, err := file.Read(t.Context(), table.AllRows(file), table.AllColumns)
+	results, err := file.Read(t.Context(), rowset.AllRows(file), table.AllColumns)
 	if err != nil {
 		t.Fatal(err)
 	}

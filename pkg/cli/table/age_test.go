@@ -31,6 +31,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // today is the last day of the tables below.
@@ -117,7 +118,7 @@ func addDays(t *testing.T, bucket objstore.Bucket, days, daysWithRows int) {
 	t.Helper()
 	for age := range days {
 		for _, team := range []string{"risk", "ads"} {
-			var rows table.Rows
+			var rows rowset.Rows
 			for i := range 80 {
 				rows = append(rows, &table.Exchange{
 					Time:          table.NewTimestamp(today.AddDate(0, 0, -age).Add(time.Duration(i) * time.Minute)),
@@ -131,7 +132,7 @@ func addDays(t *testing.T, bucket objstore.Bucket, days, daysWithRows int) {
 				if age >= daysWithRows {
 					return nil
 				}
-				return block.Write(t.Context(), w, rows, table.AllRows(rows))
+				return block.Write(t.Context(), w, rows, rowset.AllRows(rows))
 			})
 			if err != nil {
 				t.Fatal(err)

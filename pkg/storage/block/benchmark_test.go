@@ -10,12 +10,13 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // smallExchanges returns exchanges of about 1 KB. 50,000 of them are about one head segment.
-func smallExchanges(count int) table.Rows {
+func smallExchanges(count int) rowset.Rows {
 	random := newRandom(1)
-	rows := make(table.Rows, count)
+	rows := make(rowset.Rows, count)
 	for i := range rows {
 		input := "Please summarize ticket " + randomText(random, 60)
 		output := "The ticket is about " + randomText(random, 120)
@@ -53,7 +54,7 @@ func reportPerRow(b *testing.B, numRows int) {
 
 func BenchmarkWrite(b *testing.B) {
 	sessions, _ := agentSessions(5, 90, 3<<10)
-	for name, rows := range map[string]table.Rows{"small": smallExchanges(50_000), "sessions": sessions} {
+	for name, rows := range map[string]rowset.Rows{"small": smallExchanges(50_000), "sessions": sessions} {
 		b.Run(name, func(b *testing.B) {
 			size := 0
 			for b.Loop() {
@@ -68,7 +69,7 @@ func BenchmarkWrite(b *testing.B) {
 func BenchmarkBlock(b *testing.B) {
 	content := writeRows(b, smallExchanges(50_000))
 	block, _ := openBytes(b, content)
-	all := table.AllRows(block)
+	all := rowset.AllRows(block)
 
 	b.Run("open", func(b *testing.B) {
 		for b.Loop() {

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const (
@@ -42,7 +43,7 @@ var ErrClosed = errors.New("block is closed")
 // ErrRuledOut is the error of [Open] for a file whose index shows that no row matches.
 var ErrRuledOut = errors.New("the index rules out all rows")
 
-// Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use.
+// Block is an open Parquet file. It implements [rowset.RowSet], and is safe for concurrent use.
 //
 // The file stays open until the owner has called [Block.Close] and every reader has called [Block.Release], so a cache
 // can evict a block that queries still use.
@@ -65,13 +66,13 @@ type Block struct {
 	isClosed bool
 }
 
-var _ table.RowSet = (*Block)(nil)
+var _ rowset.RowSet = (*Block)(nil)
 
 // Open opens an object of a bucket and reads its footer. The block outlives ctx.
 //
 // If the file's index rules out all rows for one of the lookups, Open returns [ErrRuledOut] before it decodes the
 // footer, which takes most of its time. An erasure must pass no lookups: see [Block.Indexed].
-func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object, lookups ...table.Lookup) (*Block, error) {
+func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object, lookups ...rowset.Lookup) (*Block, error) {
 	reader, err := bucket.Open(ctx, object)
 	if err != nil {
 		return nil, bucketError(bucket.Path(object), err)
@@ -85,11 +86,11 @@ func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Bloc
 	return open(ctx, name, name, reader, nil)
 }
 
-func open(ctx context.Context, name, path string, reader objstore.Reader, lookups []table.Lookup) (*Block, error) {
+func open(ctx context.Context, name, path string, reader objstore.Reader, lookups []rowset.Lookup) (*Block, error) {
 	b := &Block{name: name, path: path, reader: reader, size: reader.Size()}
 	src := &source{ctx: ctx, block: b}
 	err := src.decode(func() error { return b.readTail(src) })
-	if err == nil && slices.ContainsFunc(lookups, func(l table.Lookup) bool { return indexRulesOut(src, l) }) {
+	if err == nil && slices.ContainsFunc(lookups, func(l rowset.Lookup) bool { return indexRulesOut(src, l) }) {
 		err = ErrRuledOut
 	}
 	if err == nil {

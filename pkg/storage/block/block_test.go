@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // foreignFile returns a file that another program wrote.
@@ -51,8 +52,8 @@ func readEverything(ctx context.Context, reader *memoryReader) error {
 	if err != nil {
 		return err
 	}
-	_, readErr := b.Read(ctx, table.AllRows(b), table.AllColumns)
-	_, matchErr := b.Match(ctx, table.MetadataColumn, table.AllRows(b), func(table.Value) bool { return false })
+	_, readErr := b.Read(ctx, rowset.AllRows(b), table.AllColumns)
+	_, matchErr := b.Match(ctx, table.MetadataColumn, rowset.AllRows(b), func(table.Value) bool { return false })
 	_, filterErr := b.ConversationFilter(ctx)
 	return errors.Join(readErr, matchErr, filterErr, b.Close())
 }
@@ -77,7 +78,7 @@ func TestUnreadableFiles(t *testing.T) {
 	withVersion := func(version string) []byte {
 		return foreignFile(t, []noTime{{}}, parquet.KeyValueMetadata("sidenote.format_version", version))
 	}
-	valid := writeRows(t, table.Rows{{Request: "secret"}})
+	valid := writeRows(t, rowset.Rows{{Request: "secret"}})
 	const corrupt = "truncated or corrupt Parquet file: restore or delete it"
 
 	tests := []struct {
@@ -126,7 +127,7 @@ func TestUnreadableFiles(t *testing.T) {
 func TestDamagedDictionaryIsUnreadable(t *testing.T) {
 	content := pagedFile(t)
 	b, _ := openBytes(t, bytes.Replace(content, []byte("secret"), []byte("secreT"), 1))
-	column, last := table.MustColumn("service"), table.Selection{b.NumRows() - 1}
+	column, last := table.MustColumn("service"), rowset.Selection{b.NumRows() - 1}
 
 	_, matchErr := b.Match(t.Context(), column, last, func(value table.Value) bool { return value.Text == "secret" })
 	scanErr := b.Scan(t.Context(), column, last, func(int, table.Value) {})
@@ -138,7 +139,7 @@ func TestDamagedDictionaryIsUnreadable(t *testing.T) {
 }
 
 func TestPanicOfDecoderIsUnreadable(t *testing.T) {
-	b, _ := openBytes(t, writeRows(t, table.Rows{}))
+	b, _ := openBytes(t, writeRows(t, rowset.Rows{}))
 	src := &source{ctx: t.Context(), block: b}
 	err := src.decode(func() error { panic("secret") })
 	if _, isUnreadable := table.AsUnreadable(err); !isUnreadable || strings.Contains(err.Error(), "secret") {
@@ -149,7 +150,7 @@ func TestPanicOfDecoderIsUnreadable(t *testing.T) {
 func TestFilesOfOtherWriters(t *testing.T) {
 	random := newRandom(1)
 	var foreign []olderRow
-	var want table.Rows
+	var want rowset.Rows
 	for i, x := range randomRows(random, 400) {
 		row := olderRow{Time: int64(x.Time), Metadata: x.Metadata}
 		x = &table.Exchange{Time: x.Time, Metadata: x.Metadata}
@@ -207,7 +208,7 @@ func editFooter(t *testing.T, content []byte, edit func(*format.FileMetaData)) [
 }
 
 func TestFooterThatContradictsThePages(t *testing.T) {
-	valid := writeRows(t, table.Rows{fullRow(), fullRow()})
+	valid := writeRows(t, rowset.Rows{fullRow(), fullRow()})
 	edits := map[string]func(*format.RowGroup){
 		"more rows":          func(group *format.RowGroup) { group.NumRows++ },
 		"fewer rows":         func(group *format.RowGroup) { group.NumRows-- },
@@ -228,17 +229,17 @@ func TestFooterThatContradictsThePages(t *testing.T) {
 
 func TestForeignValuesAreSanitized(t *testing.T) {
 	b, _ := openBytes(t, foreignFile(t, []olderRow{{Time: -1, Request: new("a\xffb")}, {Time: 1 << 62}}))
-	want := table.Rows{{Request: "a\uFFFDb"}, {Time: table.MaxTimestamp}}
+	want := rowset.Rows{{Request: "a\uFFFDb"}, {Time: table.MaxTimestamp}}
 	assertRows(t, readAll(t, b), want)
 
-	all := table.AllRows(b)
+	all := rowset.AllRows(b)
 	if got := scanAll(t, b, table.TimeColumn, all); !slices.Equal(got, scanAll(t, want, table.TimeColumn, all)) {
 		t.Errorf("Scan got the times %v, which differ from the times of Read", got)
 	}
 }
 
 func TestErrorsOfTheBucket(t *testing.T) {
-	content := writeRows(t, table.Rows{{ConversationID: "c", Request: randomText(newRandom(1), 4*tailBytes)}})
+	content := writeRows(t, rowset.Rows{{ConversationID: "c", Request: randomText(newRandom(1), 4*tailBytes)}})
 	blamesFile := map[error]bool{
 		table.ErrUnavailable:     false,
 		table.ErrNotFound:        false,
@@ -252,9 +253,9 @@ func TestErrorsOfTheBucket(t *testing.T) {
 
 		b, reader := openBytes(t, content)
 		reader.err = failure
-		_, readErr := b.Read(t.Context(), table.AllRows(b), table.AllColumns)
+		_, readErr := b.Read(t.Context(), rowset.AllRows(b), table.AllColumns)
 		always := func(table.Value) bool { return true }
-		_, matchErr := b.Match(t.Context(), table.ConversationIDColumn, table.AllRows(b), always)
+		_, matchErr := b.Match(t.Context(), table.ConversationIDColumn, rowset.AllRows(b), always)
 
 		for i, err := range []error{openErr, readErr, matchErr} {
 			_, isUnreadable := table.AsUnreadable(err)
@@ -272,9 +273,9 @@ func TestErrorsOfTheBucket(t *testing.T) {
 
 func TestOpenFromBucket(t *testing.T) {
 	bucket := objstore.NewDirectory(t.TempDir(), fsync.None{})
-	rows := table.Rows{{Time: noon, Request: randomText(newRandom(1), 4*tailBytes)}}
+	rows := rowset.Rows{{Time: noon, Request: randomText(newRandom(1), 4*tailBytes)}}
 	check(t, bucket.Create(t.Context(), testFile, func(output io.Writer) error {
-		return Write(t.Context(), output, rows, table.AllRows(rows))
+		return Write(t.Context(), output, rows, rowset.AllRows(rows))
 	}))
 	objects, err := bucket.List(t.Context(), DayPrefix)
 	if err != nil || len(objects) != 1 {
@@ -286,7 +287,7 @@ func TestOpenFromBucket(t *testing.T) {
 	cancel()
 	check(t, err)
 	assertRows(t, readAll(t, b), rows)
-	if _, err := b.Read(ctx, table.AllRows(b), table.AllColumns); !errors.Is(err, context.Canceled) {
+	if _, err := b.Read(ctx, rowset.AllRows(b), table.AllColumns); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want the context's error", err)
 	}
 	check(t, b.Close())
@@ -298,7 +299,7 @@ func TestOpenFromBucket(t *testing.T) {
 }
 
 func TestFileIsClosedAfterItsLastReader(t *testing.T) {
-	rows := table.Rows{{Time: noon}}
+	rows := rowset.Rows{{Time: noon}}
 	b, reader := openBytes(t, writeRows(t, rows))
 	expectCloses := func(when string, want int64) {
 		t.Helper()
@@ -320,7 +321,7 @@ func TestFileIsClosedAfterItsLastReader(t *testing.T) {
 
 	b.Release()
 	expectCloses("without readers", 1)
-	if _, err := b.Read(t.Context(), table.AllRows(b), table.AllColumns); !errors.Is(err, ErrClosed) || b.Acquire() {
+	if _, err := b.Read(t.Context(), rowset.AllRows(b), table.AllColumns); !errors.Is(err, ErrClosed) || b.Acquire() {
 		t.Errorf("got %v, want ErrClosed and no more readers", err)
 	}
 	check(t, b.Close())
@@ -330,14 +331,14 @@ func TestFileIsClosedAfterItsLastReader(t *testing.T) {
 func TestConcurrentReaders(t *testing.T) {
 	rows := randomRows(newRandom(1), 200)
 	b, reader := openBytes(t, appendRows(t, rows, 40<<10))
-	results := make([]table.Rows, 4)
+	results := make([]rowset.Rows, 4)
 	var readers sync.WaitGroup
 	for i := range results {
 		b.Acquire()
 		readers.Go(func() {
 			defer b.Release()
 			// An error leaves the result empty.
-			results[i], _ = b.Read(t.Context(), table.AllRows(b), table.AllColumns)
+			results[i], _ = b.Read(t.Context(), rowset.AllRows(b), table.AllColumns)
 		})
 	}
 	check(t, b.Close())

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // detachedFilter returns a file's filter after closing the file.
@@ -25,7 +26,7 @@ func detachedFilter(t *testing.T, content []byte) *ConversationFilter {
 func TestConversationFilter(t *testing.T) {
 	const numConversations = 2000
 	const rowsPerConversation = 3
-	var rows table.Rows
+	var rows rowset.Rows
 	for i := range numConversations * rowsPerConversation {
 		rows = append(rows, &table.Exchange{ConversationID: fmt.Sprint("present-", i/rowsPerConversation)})
 	}
@@ -63,8 +64,8 @@ func TestConversationFilterWithoutBloomFilter(t *testing.T) {
 		content []byte
 		want    bool
 	}{
-		{"no rows", writeRows(t, table.Rows{}), false},
-		{"all NULL", writeRows(t, table.Rows{{Time: noon}}), false},
+		{"no rows", writeRows(t, rowset.Rows{}), false},
+		{"all NULL", writeRows(t, rowset.Rows{{Time: noon}}), false},
 		{"no such column", foreignFile(t, []olderRow{{}}), false},
 		{"another writer", foreignFile(t, []foreignRow{{ConversationID: new("present")}}), true},
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const testFile = "day=2026-12-21/test.parquet"
@@ -57,7 +58,7 @@ func check(t testing.TB, err error) {
 }
 
 // appendRows returns a file with the rows in their given order.
-func appendRows(t testing.TB, rows table.Rows, maxGroupBytes int64) []byte {
+func appendRows(t testing.TB, rows rowset.Rows, maxGroupBytes int64) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	writer := NewWriter(&file)
@@ -70,10 +71,10 @@ func appendRows(t testing.TB, rows table.Rows, maxGroupBytes int64) []byte {
 }
 
 // writeRows returns a file with the rows in block order.
-func writeRows(t testing.TB, set table.RowSet) []byte {
+func writeRows(t testing.TB, set rowset.RowSet) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	check(t, Write(t.Context(), &file, set, table.AllRows(set)))
+	check(t, Write(t.Context(), &file, set, rowset.AllRows(set)))
 	return file.Bytes()
 }
 
@@ -86,14 +87,14 @@ func openBytes(t testing.TB, content []byte) (*Block, *memoryReader) {
 	return b, reader
 }
 
-func readAll(t testing.TB, set table.RowSet) table.Rows {
+func readAll(t testing.TB, set rowset.RowSet) rowset.Rows {
 	t.Helper()
-	rows, err := set.Read(t.Context(), table.AllRows(set), table.AllColumns)
+	rows, err := set.Read(t.Context(), rowset.AllRows(set), table.AllColumns)
 	check(t, err)
 	return rows
 }
 
-func assertRows(t testing.TB, got, want table.Rows) {
+func assertRows(t testing.TB, got, want rowset.Rows) {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Fatalf("got %d rows, want %d", len(got), len(want))
@@ -106,8 +107,8 @@ func assertRows(t testing.TB, got, want table.Rows) {
 }
 
 // randomRows fills every column. Each is always, often, seldom or never NULL.
-func randomRows(random *rand.Rand, count int) table.Rows {
-	rows := make(table.Rows, count)
+func randomRows(random *rand.Rand, count int) rowset.Rows {
+	rows := make(rowset.Rows, count)
 	for i := range rows {
 		rows[i] = new(table.Exchange)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -71,12 +71,12 @@ type granule struct {
 // appendIDHash adds the hash of an ID to a list. A search ignores the boundaries of entries, and even so yields only
 // one false positive in a billion entries.
 func appendIDHash(list []byte, id string) []byte {
-	return binary.LittleEndian.AppendUint32(list, table.HashID(id))
+	return binary.LittleEndian.AppendUint32(list, rowset.HashID(id))
 }
 
 // Indexed returns the rows with the file's index. It is for queries alone: whoever can write a file can forge its
 // index, so an erasure must read the block itself, which does not use it.
-func (b *Block) Indexed() table.IndexedRowSet {
+func (b *Block) Indexed() rowset.IndexedRowSet {
 	return indexedRows{b}
 }
 
@@ -87,9 +87,9 @@ type indexedRows struct {
 // Candidates returns the rows that the search index cannot rule out. It ignores an invalid index instead of failing,
 // because the rows can still be scanned.
 func (b indexedRows) Candidates(
-	ctx context.Context, rows table.Selection, lookup table.Lookup,
-) (table.Selection, error) {
-	var kept table.Selection
+	ctx context.Context, rows rowset.Selection, lookup rowset.Lookup,
+) (rowset.Selection, error) {
+	var kept rowset.Selection
 	err := b.withSource(ctx, func(src *source) error {
 		reader := &indexReader{ctx: ctx, file: src}
 		for _, g := range reader.readGranules(b.tail) {
@@ -112,7 +112,7 @@ func (b indexedRows) Candidates(
 }
 
 // indexRulesOut reports whether the index shows that no row of the file matches a lookup. It needs no footer.
-func indexRulesOut(src *source, lookup table.Lookup) bool {
+func indexRulesOut(src *source, lookup rowset.Lookup) bool {
 	reader := &indexReader{ctx: src.ctx, file: src}
 	return reader.rulesOutAll(reader.readGranules(src.block.tail), lookup)
 }
@@ -160,12 +160,12 @@ func (i Index) SizeBytes() int64 {
 }
 
 // RulesOut reports whether no row of the file matches all lookups.
-func (i Index) RulesOut(ctx context.Context, lookups []table.Lookup) bool {
+func (i Index) RulesOut(ctx context.Context, lookups []rowset.Lookup) bool {
 	reader := &indexReader{ctx: ctx, file: bytes.NewReader(i.lists)}
-	return slices.ContainsFunc(lookups, func(lookup table.Lookup) bool { return reader.rulesOutAll(i.granules, lookup) })
+	return slices.ContainsFunc(lookups, func(lookup rowset.Lookup) bool { return reader.rulesOutAll(i.granules, lookup) })
 }
 
-func (r *indexReader) rulesOutAll(granules []granule, lookup table.Lookup) bool {
+func (r *indexReader) rulesOutAll(granules []granule, lookup rowset.Lookup) bool {
 	var ruledOutRows uint32
 	for _, g := range granules {
 		if g.FirstRow == ruledOutRows && r.rulesOut(g, lookup) {
@@ -202,7 +202,7 @@ func (r *indexReader) readGranules(tail []byte) []granule {
 	return granules
 }
 
-func (r *indexReader) rulesOut(g granule, lookup table.Lookup) bool {
+func (r *indexReader) rulesOut(g granule, lookup rowset.Lookup) bool {
 	mayMatch := true
 	switch {
 	case len(lookup.IDHashes) > 0 && g.IDs.Length > 0:

@@ -15,11 +15,12 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // numberedRows returns rows in block order. Each has an ID and a word of its own.
-func numberedRows(count int) table.Rows {
-	rows := make(table.Rows, count)
+func numberedRows(count int) rowset.Rows {
+	rows := make(rowset.Rows, count)
 	for i := range rows {
 		rows[i] = &table.Exchange{
 			Time:          noon + table.Timestamp(i),
@@ -30,23 +31,23 @@ func numberedRows(count int) table.Rows {
 	return rows
 }
 
-func textLookup(t *testing.T, text string) table.Lookup {
+func textLookup(t *testing.T, text string) rowset.Lookup {
 	t.Helper()
 	search, err := rowfilter.NewSearch(table.Filter{Text: text})
 	check(t, err)
-	return table.Lookup{Terms: search.Terms}
+	return rowset.Lookup{Terms: search.Terms}
 }
 
-func findCandidates(t *testing.T, b *Block, lookup table.Lookup) table.Selection {
+func findCandidates(t *testing.T, b *Block, lookup rowset.Lookup) rowset.Selection {
 	t.Helper()
 	set := b.Indexed()
-	rows, err := set.Candidates(t.Context(), table.AllRows(set), lookup)
+	rows, err := set.Candidates(t.Context(), rowset.AllRows(set), lookup)
 	check(t, err)
 	return rows
 }
 
 // isRuledOut opens a file for some lookups, and also returns how often that has read.
-func isRuledOut(t *testing.T, content []byte, lookups ...table.Lookup) (bool, int64) {
+func isRuledOut(t *testing.T, content []byte, lookups ...rowset.Lookup) (bool, int64) {
 	t.Helper()
 	reader := &memoryReader{content: content}
 	_, err := open(t.Context(), testFile, testFile, reader, lookups)
@@ -105,12 +106,12 @@ func TestIndexRulesOutOtherGranules(t *testing.T) {
 	rows := numberedRows(2*maxGranuleRows + 10)
 	content := writeRows(t, rows)
 	b, _ := openBytes(t, content)
-	all := table.AllRows(rows)
+	all := rowset.AllRows(rows)
 	first, second, third := all[:maxGranuleRows], all[maxGranuleRows:2*maxGranuleRows], all[2*maxGranuleRows:]
 
 	tests := map[string]struct {
-		lookup table.Lookup
-		want   table.Selection
+		lookup rowset.Lookup
+		want   rowset.Selection
 	}{
 		"absent word":       {textLookup(t, "zebrafish"), nil},
 		"common word":       {textLookup(t, "icke"), all},
@@ -118,10 +119,10 @@ func TestIndexRulesOutOtherGranules(t *testing.T) {
 		"next row":          {textLookup(t, "ticket4096x"), second},
 		"last row":          {textLookup(t, "ticket8201x"), third},
 		"part of an ID":     {textLookup(t, "00001abc"), second},
-		"ID":                {table.NewIDLookup(rows[4095].CorrelationID), first},
-		"ID in a later row": {table.NewIDLookup(rows[8192].CorrelationID), third},
-		"several IDs":       {table.NewIDLookup("other", rows[8192].CorrelationID), third},
-		"absent ID":         {table.NewIDLookup("other"), nil},
+		"ID":                {rowset.NewIDLookup(rows[4095].CorrelationID), first},
+		"ID in a later row": {rowset.NewIDLookup(rows[8192].CorrelationID), third},
+		"several IDs":       {rowset.NewIDLookup("other", rows[8192].CorrelationID), third},
+		"absent ID":         {rowset.NewIDLookup("other"), nil},
 	}
 	for name, test := range tests {
 		if got := findCandidates(t, b, test.lookup); !slices.Equal(got, test.want) {
@@ -153,7 +154,7 @@ func TestIndexChangesNoResult(t *testing.T) {
 	}
 	b, _ := openBytes(t, writeRows(t, rows))
 
-	all := table.AllRows(b)
+	all := rowset.AllRows(b)
 	for _, filter := range filters {
 		matcher, err := rowfilter.Compile(filter)
 		check(t, err)
@@ -177,9 +178,9 @@ func TestRandomTextIsNotIndexed(t *testing.T) {
 	}
 
 	for name, test := range map[string]struct {
-		rows table.Rows
-		want table.Selection
-	}{"one row": {image, table.Selection{7}}, "all rows": {tensors, table.AllRows(tensors)}} {
+		rows rowset.Rows
+		want rowset.Selection
+	}{"one row": {image, rowset.Selection{7}}, "all rows": {tensors, rowset.AllRows(tensors)}} {
 		content := writeRows(t, test.rows)
 		b, _ := openBytes(t, content)
 		if got := findCandidates(t, b, textLookup(t, "zebrafish")); !slices.Equal(got, test.want) {
@@ -203,8 +204,8 @@ func TestRowsAfterAFullIndexAreScanned(t *testing.T) {
 	check(t, writer.Close())
 
 	b, _ := openBytes(t, file.Bytes())
-	for _, lookup := range []table.Lookup{textLookup(t, "zebrafish"), table.NewIDLookup("other")} {
-		if got := findCandidates(t, b, lookup); !slices.Equal(got, table.Selection{2, 3}) {
+	for _, lookup := range []rowset.Lookup{textLookup(t, "zebrafish"), rowset.NewIDLookup("other")} {
+		if got := findCandidates(t, b, lookup); !slices.Equal(got, rowset.Selection{2, 3}) {
 			t.Errorf("got the candidates %v, want the last two rows", got)
 		}
 		if got, _ := isRuledOut(t, file.Bytes(), lookup); got {
@@ -254,7 +255,7 @@ func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
 	index := b.tail[reader.locator.Offset:openParquet(t, b.tail).Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
 
 	id := rows[1].CorrelationID
-	lookups := []table.Lookup{textLookup(t, "ticket1x"), textLookup(t, id), table.NewIDLookup(id)}
+	lookups := []rowset.Lookup{textLookup(t, "ticket1x"), textLookup(t, id), rowset.NewIDLookup(id)}
 	for i := range index {
 		index[i] ^= 1
 		for _, lookup := range lookups {
@@ -271,7 +272,7 @@ func TestIndexReportsAnUnavailableBucket(t *testing.T) {
 	b, reader := openBytes(t, writeRows(t, numberedRows(maxGranuleRows)))
 	b.tail = b.tail[len(b.tail)-100:]
 	reader.err = table.ErrUnavailable
-	_, err := b.Indexed().Candidates(t.Context(), table.AllRows(b), table.NewIDLookup("other"))
+	_, err := b.Indexed().Candidates(t.Context(), rowset.AllRows(b), rowset.NewIDLookup("other"))
 	if !errors.Is(err, table.ErrUnavailable) {
 		t.Errorf("got %v, want the bucket's error", err)
 	}
@@ -282,14 +283,14 @@ func TestFileOfExpiredRowsHasNoIndex(t *testing.T) {
 	stored := &table.Exchange{Time: noon, CorrelationID: "a", Request: "question"}
 	for _, test := range []struct {
 		name      string
-		rows      table.Rows
+		rows      rowset.Rows
 		wantIndex bool
 	}{
-		{"expired", table.Rows{stored.WithExpiredBodies()}, false},
-		{"expired beside stored", table.Rows{stored.WithExpiredBodies(), stored}, true},
-		{"never stored", table.Rows{table.ShortColumns.Apply(stored)}, true},
+		{"expired", rowset.Rows{stored.WithExpiredBodies()}, false},
+		{"expired beside stored", rowset.Rows{stored.WithExpiredBodies(), stored}, true},
+		{"never stored", rowset.Rows{table.ShortColumns.Apply(stored)}, true},
 	} {
-		if hasIndex, _ := isRuledOut(t, writeRows(t, test.rows), table.NewIDLookup("other")); hasIndex != test.wantIndex {
+		if hasIndex, _ := isRuledOut(t, writeRows(t, test.rows), rowset.NewIDLookup("other")); hasIndex != test.wantIndex {
 			t.Errorf("%s: got an index: %t, want %t", test.name, hasIndex, test.wantIndex)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -120,10 +121,10 @@ func (w *indexWriter) cutWords() {
 func (w *indexWriter) cutIDs() {
 	for _, column := range table.IndexedColumns {
 		if w.setRows[column] > 0 {
-			w.ids = appendIDHash(w.ids, table.PresenceID(column, true))
+			w.ids = appendIDHash(w.ids, rowset.PresenceID(column, true))
 		}
 		if w.setRows[column] < w.numRows-w.firstIDRow {
-			w.ids = appendIDHash(w.ids, table.PresenceID(column, false))
+			w.ids = appendIDHash(w.ids, rowset.PresenceID(column, false))
 		}
 	}
 	if w.numRows > w.firstIDRow {

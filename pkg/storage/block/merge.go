@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // MaxSegments bounds the segments in one merged block. The block's footer takes 37 bytes for each.
@@ -71,7 +72,7 @@ func (m *Merge) Write(ctx context.Context, output io.Writer) error {
 	for i, segment := range m.segments {
 		texts[i] = segment.String()
 	}
-	return write(ctx, output, m.rows, table.AllRows(m.rows), strings.Join(texts, ","))
+	return write(ctx, output, m.rows, rowset.AllRows(m.rows), strings.Join(texts, ","))
 }
 
 // CompareSegments orders the IDs of segments by their age, oldest first, unless the clock has jumped between them.
@@ -224,8 +225,8 @@ func (b *Block) HasUnknownColumns() bool {
 	return len(b.file.Root().Columns()) > len(b.layout)
 }
 
-// concatenation is a [table.RowSet] with the rows of several sets, one set after the other.
-type concatenation []table.RowSet
+// concatenation is a [rowset.RowSet] with the rows of several sets, one set after the other.
+type concatenation []rowset.RowSet
 
 func (c concatenation) NumRows() int {
 	count := 0
@@ -236,24 +237,24 @@ func (c concatenation) NumRows() int {
 }
 
 func (c concatenation) Match(
-	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
-) (table.Selection, error) {
-	return table.MatchByScan(ctx, c, column, rows, predicate)
+	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
+) (rowset.Selection, error) {
+	return rowset.MatchByScan(ctx, c, column, rows, predicate)
 }
 
 func (c concatenation) Scan(
-	ctx context.Context, column *table.Column, rows table.Selection, visit func(int, table.Value),
+	ctx context.Context, column *table.Column, rows rowset.Selection, visit func(int, table.Value),
 ) error {
-	return c.eachSet(rows, func(set table.RowSet, rows table.Selection, firstRow int) error {
+	return c.eachSet(rows, func(set rowset.RowSet, rows rowset.Selection, firstRow int) error {
 		return set.Scan(ctx, column, rows, func(row int, value table.Value) { visit(firstRow+row, value) })
 	})
 }
 
 func (c concatenation) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
+	ctx context.Context, rows rowset.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
 	exchanges := make([]*table.Exchange, 0, len(rows))
-	err := c.eachSet(rows, func(set table.RowSet, rows table.Selection, _ int) error {
+	err := c.eachSet(rows, func(set rowset.RowSet, rows rowset.Selection, _ int) error {
 		part, err := set.Read(ctx, rows, projection)
 		exchanges = append(exchanges, part...)
 		return err
@@ -263,13 +264,13 @@ func (c concatenation) Read(
 
 // eachSet calls read for each set that contains some of the rows, with their row numbers within that set.
 func (c concatenation) eachSet(
-	rows table.Selection, read func(set table.RowSet, rows table.Selection, firstRow int) error,
+	rows rowset.Selection, read func(set rowset.RowSet, rows rowset.Selection, firstRow int) error,
 ) error {
 	firstRow := 0
 	for _, set := range c {
 		count, _ := slices.BinarySearch(rows, firstRow+set.NumRows())
 		if count > 0 {
-			own := make(table.Selection, count)
+			own := make(rowset.Selection, count)
 			for i, row := range rows[:count] {
 				own[i] = row - firstRow
 			}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func numberedSegment(number int) uuid.UUID {
@@ -40,7 +41,7 @@ func openNamed(t *testing.T, name Name, reader objstore.Reader) *Block {
 	return b
 }
 
-func flushedBlock(t *testing.T, number int, rows table.Rows) *Block {
+func flushedBlock(t *testing.T, number int, rows rowset.Rows) *Block {
 	return openNamed(t, segmentName(t, "models", number), &memoryReader{content: writeRows(t, rows)})
 }
 
@@ -71,9 +72,9 @@ func TestMergeKeepsConversationsTogether(t *testing.T) {
 		return &table.Exchange{Time: noon + microseconds, ConversationID: conversation}
 	}
 	merged := mergeBlocks(t,
-		flushedBlock(t, 1, table.Rows{turn("a", 1), turn("b", 2)}),
-		flushedBlock(t, 2, table.Rows{turn("b", 4)}),
-		flushedBlock(t, 3, table.Rows{turn("a", 3), turn("a", 5)}))
+		flushedBlock(t, 1, rowset.Rows{turn("a", 1), turn("b", 2)}),
+		flushedBlock(t, 2, rowset.Rows{turn("b", 4)}),
+		flushedBlock(t, 3, rowset.Rows{turn("a", 3), turn("a", 5)}))
 
 	var got []string
 	for _, x := range readAll(t, merged) {
@@ -85,7 +86,7 @@ func TestMergeKeepsConversationsTogether(t *testing.T) {
 }
 
 func TestMergedNameWithoutItsFooterIsUnreadable(t *testing.T) {
-	renamed := openNamed(t, segmentName(t, "models", 1, 2), &memoryReader{content: writeRows(t, table.Rows{{Time: noon}})})
+	renamed := openNamed(t, segmentName(t, "models", 1, 2), &memoryReader{content: writeRows(t, rowset.Rows{{Time: noon}})})
 	_, err := NewMerge([]*Block{renamed, flushedBlock(t, 3, nil)})
 	if _, isUnreadable := table.AsUnreadable(err); !isUnreadable {
 		t.Errorf("got error %v, want an unreadable file", err)
@@ -93,7 +94,7 @@ func TestMergedNameWithoutItsFooterIsUnreadable(t *testing.T) {
 }
 
 func TestHasUnknownColumns(t *testing.T) {
-	own, _ := openBytes(t, writeRows(t, table.Rows{{Time: noon}}))
+	own, _ := openBytes(t, writeRows(t, rowset.Rows{{Time: noon}}))
 	other, _ := openBytes(t, foreignFile(t, []olderRow{{Time: int64(noon)}}))
 	if own.HasUnknownColumns() || !other.HasUnknownColumns() {
 		t.Errorf("got %t for our file and %t for one with a further column", own.HasUnknownColumns(), other.HasUnknownColumns())

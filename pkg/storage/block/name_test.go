@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const segmentText = "019b4f2a-0000-7000-8000-000000000001"
@@ -194,11 +195,11 @@ func TestPlanFlush(t *testing.T) {
 		x.Time = at
 		return x
 	}
-	rows := table.Rows{
+	rows := rowset.Rows{
 		row(noon+5*second, "a", "x"), row(midnight+day, "a", "x"), row(noon, "a", "y"), row(midnight+day-1, "b", "x"),
 		row(noon-1, "a", "x"), {Time: noon},
 	}
-	tests := map[string]map[string]table.Selection{
+	tests := map[string]map[string]rowset.Selection{
 		"": {
 			"day=2026-12-21/a.115959-120005":                 {0, 2, 4},
 			"day=2026-12-21/b.235959-235959":                 {3},
@@ -216,7 +217,7 @@ func TestPlanFlush(t *testing.T) {
 	for teamBy, want := range tests {
 		plans, err := PlanFlush(t.Context(), rows, teamBy, segment)
 		check(t, err)
-		got := make(map[string]table.Selection)
+		got := make(map[string]rowset.Selection)
 		for _, plan := range plans {
 			got[strings.TrimSuffix(plan.Name.String(), "."+segmentText+".parquet")] = plan.Rows
 		}

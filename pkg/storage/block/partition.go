@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // Partition is what all rows of a flushed block have in common. It can be used as a map key.
@@ -29,13 +30,13 @@ type Partition struct {
 // Plan describes one block that a flush has to write.
 type Plan struct {
 	Name Name
-	Rows table.Selection
+	Rows rowset.Selection
 }
 
 // PlanFlush divides the rows of a head segment into one block for each partition, sorted by name. It reads only the
 // time, the namespace and the metadata.
-func PlanFlush(ctx context.Context, set table.RowSet, teamBy string, segment uuid.UUID) ([]Plan, error) {
-	rows := table.AllRows(set)
+func PlanFlush(ctx context.Context, set rowset.RowSet, teamBy string, segment uuid.UUID) ([]Plan, error) {
+	rows := rowset.AllRows(set)
 	times, err := scanTimes(ctx, set, rows)
 	if err != nil {
 		return nil, err
@@ -52,7 +53,7 @@ func PlanFlush(ctx context.Context, set table.RowSet, teamBy string, segment uui
 		}
 	}
 
-	selections := make(map[Partition]table.Selection)
+	selections := make(map[Partition]rowset.Selection)
 	for _, row := range rows {
 		partition := Partition{
 			Day:       truncate(times[row], day),
@@ -76,9 +77,9 @@ func PlanFlush(ctx context.Context, set table.RowSet, teamBy string, segment uui
 }
 
 // scanTimes returns the time of each of the given rows.
-func scanTimes(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Timestamp, error) {
+func scanTimes(ctx context.Context, set rowset.RowSet, rows rowset.Selection) ([]table.Timestamp, error) {
 	times := make([]table.Timestamp, len(rows))
-	err := table.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
+	err := rowset.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
 		times[i] = table.Timestamp(value.Int)
 	})
 	return times, err
@@ -86,11 +87,11 @@ func scanTimes(ctx context.Context, set table.RowSet, rows table.Selection) ([]t
 
 // scanStrings returns a column's value in each of the given rows, or "" for NULL. key selects an entry of a map.
 func scanStrings(
-	ctx context.Context, set table.RowSet, rows table.Selection, column *table.Column, key string,
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection, column *table.Column, key string,
 ) ([]string, error) {
 	texts := make([]string, len(rows))
 	previous := ""
-	err := table.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
+	err := rowset.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
 		if value.Key != key {
 			return
 		}

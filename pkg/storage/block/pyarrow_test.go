@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // generatedRow repeats the function row of testdata/generate.py.
@@ -37,7 +38,7 @@ func generatedRow(i int) *table.Exchange {
 
 // An erasure writes back the values that it reads, so each must be right. The files come from testdata/generate.py.
 func TestFilesOfPyArrow(t *testing.T) {
-	want := make(table.Rows, 300)
+	want := make(rowset.Rows, 300)
 	for i := range want {
 		want[i] = generatedRow(i)
 	}

@@ -14,10 +14,11 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // These limits keep a hostile file from exhausting memory in [Block.Read]. Callers size their batches by
-// [table.BodySizeColumns], which a file can understate. The texts and bodies of one call may therefore exceed the
+// [rowset.BodySizeColumns], which a file can understate. The texts and bodies of one call may therefore exceed the
 // recorded sizes only by this much. Some excess is normal, because redaction and derived columns enlarge a row.
 const (
 	maxUnrecordedBytes = 64 << 20
@@ -29,16 +30,16 @@ const (
 // scanBytesPerRow estimates the memory of a scan for each row: its number, and what the caller collects about it.
 const scanBytesPerRow = 32
 
-// NumRows implements [table.RowSet].
+// NumRows implements [rowset.RowSet].
 func (b *Block) NumRows() int {
 	return b.numRows
 }
 
-// Scan implements [table.RowSet]. It reads only the pages that have one of the rows. Strings are not sanitized.
+// Scan implements [rowset.RowSet]. It reads only the pages that have one of the rows. Strings are not sanitized.
 func (b *Block) Scan(
-	ctx context.Context, column *table.Column, rows table.Selection, visit func(row int, value table.Value),
+	ctx context.Context, column *table.Column, rows rowset.Selection, visit func(row int, value table.Value),
 ) error {
-	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows table.Selection) error {
+	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows rowset.Selection) error {
 		if reader.keys == nil {
 			return reader.each(rows, func(row int, at position) { visit(row, reader.value(at)) })
 		}
@@ -50,20 +51,20 @@ func (b *Block) Scan(
 	})
 }
 
-// ReadNumbers implements [table.NumberReader].
-func (b *Block) ReadNumbers(ctx context.Context, column *table.Column, rows table.Selection, numbers []int64) error {
-	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, selected table.Selection) error {
+// ReadNumbers implements [rowset.NumberReader].
+func (b *Block) ReadNumbers(ctx context.Context, column *table.Column, rows rowset.Selection, numbers []int64) error {
+	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, selected rowset.Selection) error {
 		first, _ := slices.BinarySearch(rows, selected[0])
 		return reader.readNumbers(selected, numbers[first:])
 	})
 }
 
-// Match implements [table.RowSet]. It skips a row group if nothing in the column's dictionary matches.
+// Match implements [rowset.RowSet]. It skips a row group if nothing in the column's dictionary matches.
 func (b *Block) Match(
-	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
-) (table.Selection, error) {
+	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
+) (rowset.Selection, error) {
 	matched := subselection{candidates: rows}
-	err := b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows table.Selection) error {
+	err := b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows rowset.Selection) error {
 		if mayMatch, err := reader.mayMatch(predicate, len(rows)); err != nil || !mayMatch {
 			return err
 		}
@@ -85,7 +86,7 @@ func (b *Block) Match(
 // subselection collects the matching rows of a selection. Often all rows match, so it shares the selection's memory
 // until a row is skipped.
 type subselection struct {
-	candidates, rows table.Selection
+	candidates, rows rowset.Selection
 }
 
 func (s *subselection) add(row int) {
@@ -101,10 +102,10 @@ func (s *subselection) add(row int) {
 	s.rows = append(s.rows, row)
 }
 
-// Read implements [table.RowSet]. It decompresses each page that it needs once, and a page can have 16 MiB, so one call
+// Read implements [rowset.RowSet]. It decompresses each page that it needs once, and a page can have 16 MiB, so one call
 // for many rows is much cheaper than a call for each.
 func (b *Block) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
+	ctx context.Context, rows rowset.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
 	exchanges := make([]*table.Exchange, len(rows))
 	for i := range exchanges {
@@ -117,7 +118,7 @@ func (b *Block) Read(
 
 	allowedBytes := int64(maxUnrecordedBytes)
 	for _, x := range exchanges {
-		for _, column := range table.BodySizeColumns {
+		for _, column := range rowset.BodySizeColumns {
 			size, _ := column.Get(x)
 			allowedBytes += maxGrowthFactor * min(max(size.Int, 0), maxReadBytes)
 		}
@@ -134,7 +135,7 @@ func (b *Block) Read(
 
 // readColumns sets some columns of the exchanges for rows. It copies at most maxBytes, and returns what is left.
 func (b *Block) readColumns(
-	ctx context.Context, rows table.Selection, exchanges []*table.Exchange, includes func(*table.Column) bool,
+	ctx context.Context, rows rowset.Selection, exchanges []*table.Exchange, includes func(*table.Column) bool,
 	maxBytes int64,
 ) (remainingBytes int64, err error) {
 	remainingBytes = maxBytes
@@ -143,7 +144,7 @@ func (b *Block) readColumns(
 			continue
 		}
 		var reserveErr error
-		err := table.ScanIndexed(ctx, b, column, rows, func(i int, value table.Value) {
+		err := rowset.ScanIndexed(ctx, b, column, rows, func(i int, value table.Value) {
 			size := int64(len(value.Key) + len(value.Text))
 			if column.Type == table.TypeMap {
 				size += table.MetadataEntryBytes
@@ -175,7 +176,7 @@ func (b *Block) readColumns(
 
 // eachRowGroup calls read for each row group that has some of the rows, unless the column is all NULL in it.
 func (b *Block) eachRowGroup(
-	ctx context.Context, column *table.Column, rows table.Selection, read func(*columnReader, table.Selection) error,
+	ctx context.Context, column *table.Column, rows rowset.Selection, read func(*columnReader, rowset.Selection) error,
 ) error {
 	if len(rows) > 0 && (rows[0] < 0 || rows[len(rows)-1] >= b.numRows) {
 		return fmt.Errorf("read %s: selection exceeds the block's %d rows", b.path, b.numRows)
@@ -238,8 +239,8 @@ func (r *columnReader) close() {
 	}
 }
 
-// readNumbers implements [table.ReadNumbers] for one row group.
-func (r *columnReader) readNumbers(rows table.Selection, numbers []int64) error {
+// readNumbers implements [rowset.ReadNumbers] for one row group.
+func (r *columnReader) readNumbers(rows rowset.Selection, numbers []int64) error {
 	values := r.values
 	for len(rows) > 0 {
 		if err := values.seek(rows[0]); err != nil {
@@ -257,7 +258,7 @@ func (r *columnReader) readNumbers(rows table.Selection, numbers []int64) error 
 }
 
 // each calls visit with the position of every value in the rows that is not NULL.
-func (r *columnReader) each(rows table.Selection, visit func(row int, at position)) error {
+func (r *columnReader) each(rows rowset.Selection, visit func(row int, at position)) error {
 	if r.keys != nil {
 		return r.eachEntry(rows, visit)
 	}
@@ -274,7 +275,7 @@ func (r *columnReader) each(rows table.Selection, visit func(row int, at positio
 	return nil
 }
 
-func (r *columnReader) eachEntry(rows table.Selection, visit func(row int, at position)) error {
+func (r *columnReader) eachEntry(rows rowset.Selection, visit func(row int, at position)) error {
 	for _, row := range rows {
 		size := 0
 		for !r.keys.hasFinished(row) || !r.values.hasFinished(row) {

@@ -17,6 +17,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func TestBlockAgreesWithRows(t *testing.T) {
@@ -45,15 +46,15 @@ func TestBlockAgreesWithRows(t *testing.T) {
 	}
 }
 
-// assertAgreement compares all methods of table.RowSet, for all columns and for selections of several densities.
-func assertAgreement(t *testing.T, random *rand.Rand, b *Block, rows table.Rows) {
+// assertAgreement compares all methods of rowset.RowSet, for all columns and for selections of several densities.
+func assertAgreement(t *testing.T, random *rand.Rand, b *Block, rows rowset.Rows) {
 	t.Helper()
 	if b.NumRows() != len(rows) {
 		t.Fatalf("got %d rows, want %d", b.NumRows(), len(rows))
 	}
 	projections := []table.Projection{table.AllColumns, table.WithoutBodies, table.ShortColumns}
 	for i, density := range []float64{1, 0.2, 0.01, 0.0004, 0} {
-		selection := slices.DeleteFunc(table.AllRows(rows), func(row int) bool {
+		selection := slices.DeleteFunc(rowset.AllRows(rows), func(row int) bool {
 			isLast := row == len(rows)-1
 			return random.Float64() >= density && !isLast
 		})
@@ -69,7 +70,7 @@ func assertAgreement(t *testing.T, random *rand.Rand, b *Block, rows table.Rows)
 			if column.Type == table.TypeInt || column.Type == table.TypeBool || column.Type == table.TypeTimestamp {
 				got, want := slices.Repeat([]int64{-1}, len(selection)), slices.Repeat([]int64{-1}, len(selection))
 				check(t, b.ReadNumbers(t.Context(), column, selection, got))
-				check(t, table.ReadNumbers(t.Context(), rows, column, selection, want))
+				check(t, rowset.ReadNumbers(t.Context(), rows, column, selection, want))
 				if !slices.Equal(got, want) {
 					t.Fatalf("ReadNumbers of %s in %d rows differs", column.Name, len(selection))
 				}
@@ -100,7 +101,7 @@ type cell struct {
 	value table.Value
 }
 
-func scanAll(t testing.TB, set table.RowSet, column *table.Column, rows table.Selection) []cell {
+func scanAll(t testing.TB, set rowset.RowSet, column *table.Column, rows rowset.Selection) []cell {
 	t.Helper()
 	var cells []cell
 	check(t, set.Scan(t.Context(), column, rows, func(row int, value table.Value) {
@@ -120,7 +121,7 @@ func scanAll(t testing.TB, set table.RowSet, column *table.Column, rows table.Se
 }
 
 func TestMatchUsesDictionaries(t *testing.T) {
-	rows := make(table.Rows, 1000)
+	rows := make(rowset.Rows, 1000)
 	for i := range rows {
 		label := fmt.Sprint("s", i%2)
 		rows[i] = &table.Exchange{Service: label, Metadata: map[string]string{"team": label}}
@@ -137,7 +138,7 @@ func TestMatchUsesDictionaries(t *testing.T) {
 	for _, column := range []*table.Column{table.MustColumn("service"), table.MetadataColumn} {
 		for _, test := range tests {
 			calls := 0
-			matched, err := b.Match(t.Context(), column, table.AllRows(b), func(value table.Value) bool {
+			matched, err := b.Match(t.Context(), column, rowset.AllRows(b), func(value table.Value) bool {
 				calls++
 				return value.Text == test.wanted
 			})
@@ -167,7 +168,7 @@ func TestMatchSkipsChunksByTheirDictionary(t *testing.T) {
 	columns := []*table.Column{table.MustColumn("service"), table.MetadataColumn}
 	for _, column := range columns {
 		for _, verdict := range []bool{false, true} {
-			_, err := b.Match(t.Context(), column, table.AllRows(b), func(table.Value) bool { return verdict })
+			_, err := b.Match(t.Context(), column, rowset.AllRows(b), func(table.Value) bool { return verdict })
 			if hasReadPage := err != nil; hasReadPage != verdict {
 				t.Errorf("%s with a predicate that is always %t: got error %v", column.Name, verdict, err)
 			}
@@ -177,7 +178,7 @@ func TestMatchSkipsChunksByTheirDictionary(t *testing.T) {
 
 func TestOnlyNeededPagesAreRead(t *testing.T) {
 	random := newRandom(1)
-	rows := make(table.Rows, 40)
+	rows := make(rowset.Rows, 40)
 	for i := range rows {
 		rows[i] = &table.Exchange{Request: randomText(random, 100<<10)}
 	}
@@ -186,18 +187,18 @@ func TestOnlyNeededPagesAreRead(t *testing.T) {
 		t.Errorf("opening took %d reads, want 1", reads)
 	}
 
-	scanAll(t, b, table.MustColumn("input"), table.AllRows(b))
+	scanAll(t, b, table.MustColumn("input"), rowset.AllRows(b))
 	if reads := reader.reads.Load(); reads != 0 {
 		t.Errorf("a column of NULLs took %d reads, want 0", reads)
 	}
 
 	tests := []struct {
-		rows     table.Selection
+		rows     rowset.Selection
 		maxBytes int64
 	}{
-		{table.Selection{30}, b.size / 8},
-		{table.Selection{0, 39}, b.size / 4},
-		{table.AllRows(b), b.size},
+		{rowset.Selection{30}, b.size / 8},
+		{rowset.Selection{0, 39}, b.size / 4},
+		{rowset.AllRows(b), b.size},
 	}
 	for _, test := range tests {
 		reader.bytesRead.Store(0)
@@ -212,8 +213,8 @@ func TestOnlyNeededPagesAreRead(t *testing.T) {
 }
 
 func TestSelectionOutsideBlockIsAnError(t *testing.T) {
-	b, _ := openBytes(t, writeRows(t, table.Rows{{Time: noon}}))
-	for _, rows := range []table.Selection{{-1}, {0, 1}} {
+	b, _ := openBytes(t, writeRows(t, rowset.Rows{{Time: noon}}))
+	for _, rows := range []rowset.Selection{{-1}, {0, 1}} {
 		_, err := b.Read(t.Context(), rows, table.AllColumns)
 		if _, isUnreadable := table.AsUnreadable(err); err == nil || isUnreadable {
 			t.Errorf("rows %v: got %v, want an error that does not blame the file", rows, err)
@@ -222,11 +223,11 @@ func TestSelectionOutsideBlockIsAnError(t *testing.T) {
 }
 
 func TestPanicOfCallerIsNotBlamedOnFile(t *testing.T) {
-	b, _ := openBytes(t, writeRows(t, table.Rows{{Time: noon}}))
+	b, _ := openBytes(t, writeRows(t, rowset.Rows{{Time: noon}}))
 	defer func() {
 		if got := recover(); got != "bug" {
 			t.Errorf("got panic %v, want the caller's", got)
 		}
 	}()
-	_ = b.Scan(t.Context(), table.TimeColumn, table.AllRows(b), func(int, table.Value) { panic("bug") })
+	_ = b.Scan(t.Context(), table.TimeColumn, rowset.AllRows(b), func(int, table.Value) { panic("bug") })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // These types describe a file as DuckDB and Polars write it: all that can be optional is.
@@ -36,7 +37,7 @@ func newOptionalRow(entries ...optionalEntry) optionalRow {
 
 func TestOptionalFields(t *testing.T) {
 	var rows []optionalRow
-	var want table.Rows
+	var want rowset.Rows
 	for i := range 300 {
 		x := &table.Exchange{Time: noon}
 		var entries []optionalEntry
@@ -55,9 +56,9 @@ func TestOptionalFields(t *testing.T) {
 		b, _ := openBytes(t, content)
 		assertRows(t, readAll(t, b), want)
 
-		last, err := b.Read(t.Context(), table.Selection{150, 299}, table.AllColumns)
+		last, err := b.Read(t.Context(), rowset.Selection{150, 299}, table.AllColumns)
 		check(t, err)
-		assertRows(t, last, table.Rows{want[150], want[299]})
+		assertRows(t, last, rowset.Rows{want[150], want[299]})
 
 		// An erasure rewrites the file like this.
 		rewritten, _ := openBytes(t, writeRows(t, b))
@@ -71,7 +72,7 @@ func TestRequiredFields(t *testing.T) {
 		Service string `parquet:"service"`
 	}
 	b, _ := openBytes(t, foreignFile(t, []requiredRow{{int64(noon), "a"}, {int64(noon), "b"}}))
-	assertRows(t, readAll(t, b), table.Rows{{Time: noon, Service: "a"}, {Time: noon, Service: "b"}})
+	assertRows(t, readAll(t, b), rowset.Rows{{Time: noon, Service: "a"}, {Time: noon, Service: "b"}})
 }
 
 func TestUnreadableNulls(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // longRow has a long column, and no recorded sizes.
@@ -98,7 +99,7 @@ func TestLargePagesAreReadOneAtATime(t *testing.T) {
 	small, _ := openBytes(t, largeFile(t, row))
 	column := table.Columns[slices.IndexFunc(table.Columns, func(c *table.Column) bool { return c.Name == "request" })]
 	scan := func(ctx context.Context, b *Block, visit func()) error {
-		return b.Scan(ctx, column, table.Selection{0}, func(int, table.Value) { visit() })
+		return b.Scan(ctx, column, rowset.Selection{0}, func(int, table.Value) { visit() })
 	}
 
 	check(t, scan(t.Context(), large, func() {

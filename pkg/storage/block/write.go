@@ -14,14 +14,15 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // Write writes the given rows of a set as one file.
 //
 // The file is in block order: conversations are contiguous and sorted by the time of their first row, and the rows of
 // each are sorted by time. A row without a conversation stands alone. Write reads whole rows in the batches of
-// [table.ReadEach]. If the set is a merged [Block], the file names the same inputs.
-func Write(ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection) error {
+// [rowset.ReadEach]. If the set is a merged [Block], the file names the same inputs.
+func Write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset.Selection) error {
 	segmentList := ""
 	if original, isBlock := set.(*Block); isBlock {
 		segmentList = original.segmentList()
@@ -30,19 +31,19 @@ func Write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 }
 
 // WriteExpired writes all rows of a block as [Write] does, the given ones [table.Exchange.WithExpiredBodies].
-func WriteExpired(ctx context.Context, output io.Writer, original *Block, expired table.Selection) error {
+func WriteExpired(ctx context.Context, output io.Writer, original *Block, expired rowset.Selection) error {
 	set := expiredRows{RowSet: original, expired: expired}
-	return write(ctx, output, set, table.AllRows(set), original.segmentList())
+	return write(ctx, output, set, rowset.AllRows(set), original.segmentList())
 }
 
 // expiredRows is a row set whose Read omits the bodies of the expired rows. Write gets bodies only through Read.
 type expiredRows struct {
-	table.RowSet
-	expired table.Selection
+	rowset.RowSet
+	expired rowset.Selection
 }
 
 func (e expiredRows) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
+	ctx context.Context, rows rowset.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
 	exchanges, err := e.RowSet.Read(ctx, rows, projection)
 	for i, x := range exchanges {
@@ -53,7 +54,7 @@ func (e expiredRows) Read(
 	return exchanges, err
 }
 
-func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection, segmentList string) error {
+func write(ctx context.Context, output io.Writer, set rowset.RowSet, rows rowset.Selection, segmentList string) error {
 	ordered, err := sortRows(ctx, set, rows)
 	if err != nil {
 		return err
@@ -64,7 +65,7 @@ func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 		writer.SetProperty(segmentsProperty, segmentList)
 	}
 	var hasExpiredBody, hasStoredBody bool
-	err = table.ReadEach(ctx, set, ordered, membudget.ThrottleRow, func(_ int, x *table.Exchange) error {
+	err = rowset.ReadEach(ctx, set, ordered, membudget.ThrottleRow, func(_ int, x *table.Exchange) error {
 		hasExpiredBody = hasExpiredBody || x.HasExpiredBody()
 		hasStoredBody = hasStoredBody || len(x.RequestBody().Data) > 0 || len(x.ResponseBody().Data) > 0
 		return writer.appendSanitized(x)
@@ -88,7 +89,7 @@ type sortedRow struct {
 }
 
 // sortRows returns the rows in the order of a block: grouped by conversation, and then by time.
-func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]int, error) {
+func sortRows(ctx context.Context, set rowset.RowSet, rows rowset.Selection) ([]int, error) {
 	times, err := scanTimes(ctx, set, rows)
 	if err != nil {
 		return nil, err
@@ -97,7 +98,7 @@ func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]in
 	const maxIDBytes = 64
 	conversationIDs := make([]string, len(rows))
 	previous := ""
-	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
+	err = rowset.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		if id := value.Text[:min(len(value.Text), maxIDBytes)]; id != previous {
 			previous = strings.Clone(id)
 		}

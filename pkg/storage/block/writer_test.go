@@ -18,6 +18,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // openParquet opens a file as another reader would.
@@ -63,13 +64,13 @@ func TestEveryColumnRoundTrips(t *testing.T) {
 			column.Set(zeros, table.Value{})
 		}
 	}
-	rows := table.Rows{fullRow(), {}, zeros, fullRow()}
+	rows := rowset.Rows{fullRow(), {}, zeros, fullRow()}
 	b, _ := openBytes(t, appendRows(t, rows, maxRowGroupBytes))
 	assertRows(t, readAll(t, b), rows)
 }
 
 func TestSchema(t *testing.T) {
-	file := openParquet(t, writeRows(t, table.Rows{{Time: noon}}))
+	file := openParquet(t, writeRows(t, rowset.Rows{{Time: noon}}))
 	columns := file.Root().Columns()
 	if len(columns) != len(table.Columns) {
 		t.Fatalf("got %d columns, want %d", len(columns), len(table.Columns))
@@ -94,7 +95,7 @@ func TestSchema(t *testing.T) {
 }
 
 func TestUnsetFieldsAreNull(t *testing.T) {
-	file := openParquet(t, writeRows(t, table.Rows{{Time: noon}}))
+	file := openParquet(t, writeRows(t, rowset.Rows{{Time: noon}}))
 	for i, path := range schema.Columns() {
 		value := readPages(t, file.RowGroups()[0].ColumnChunks()[i])[0][0]
 		if value.IsNull() == (path[0] == "time") {
@@ -105,7 +106,7 @@ func TestUnsetFieldsAreNull(t *testing.T) {
 
 func TestLongBodyIsStoredOnce(t *testing.T) {
 	body := randomText(newRandom(1), 1<<20)
-	if size := len(writeRows(t, table.Rows{{Request: body}})); size < len(body)*3/4 || size > len(body)*11/10 {
+	if size := len(writeRows(t, rowset.Rows{{Request: body}})); size < len(body)*3/4 || size > len(body)*11/10 {
 		t.Errorf("got %d bytes for a body of %d", size, len(body))
 	}
 }
@@ -152,7 +153,7 @@ func TestMetadataIsSortedByKey(t *testing.T) {
 		} `parquet:"metadata"`
 	}
 	x := &table.Exchange{Metadata: map[string]string{"team": "risk", "region": "eu", "project": "letters", "stage": ""}}
-	content := writeRows(t, slices.Repeat(table.Rows{x}, 9))
+	content := writeRows(t, slices.Repeat(rowset.Rows{x}, 9))
 
 	rows, err := parquet.Read[listRow](bytes.NewReader(content), int64(len(content)))
 	if err != nil || len(rows) != 9 {
@@ -168,8 +169,8 @@ func TestMetadataIsSortedByKey(t *testing.T) {
 
 func TestAppendSanitizesACopy(t *testing.T) {
 	x := &table.Exchange{Output: "a\xffb"}
-	b, _ := openBytes(t, appendRows(t, table.Rows{x}, maxRowGroupBytes))
-	cells := scanAll(t, b, table.MustColumn("output"), table.AllRows(b))
+	b, _ := openBytes(t, appendRows(t, rowset.Rows{x}, maxRowGroupBytes))
+	cells := scanAll(t, b, table.MustColumn("output"), rowset.AllRows(b))
 	if len(cells) != 1 || cells[0].value.Text != "a\uFFFDb" || x.Output != "a\xffb" {
 		t.Errorf("got %+v in the file and %q in the argument", cells, x.Output)
 	}
@@ -192,7 +193,7 @@ func TestLongFileIsWrittenInParts(t *testing.T) {
 			check(t, writer.Close())
 
 			b, _ := openBytes(t, file.Bytes())
-			assertRows(t, readAll(t, b), table.Rows{x, x, x})
+			assertRows(t, readAll(t, b), rowset.Rows{x, x, x})
 			if report, _ := b.file.Lookup(ReportProperty); report != "report" {
 				t.Errorf("got report %q", report)
 			}
@@ -222,17 +223,17 @@ func TestWriteSortsByConversation(t *testing.T) {
 	row := func(at table.Timestamp, conversation string) *table.Exchange {
 		return &table.Exchange{Time: noon + at, ConversationID: conversation}
 	}
-	rows := table.Rows{
+	rows := rowset.Rows{
 		row(9, "z"), row(0, "a"), row(5, ""), row(3, "b"), row(1, "z"),
 		row(8, "a"), row(2, ""), row(3, "a"), row(4, "b"),
 	}
 	// Without row 1, conversation a begins together with b.
-	selection := table.AllRows(rows).Without(table.Selection{1})
+	selection := rowset.AllRows(rows).Without(rowset.Selection{1})
 	var file bytes.Buffer
 	check(t, Write(t.Context(), &file, rows, selection))
 
 	b, _ := openBytes(t, file.Bytes())
-	assertRows(t, readAll(t, b), table.Rows{
+	assertRows(t, readAll(t, b), rowset.Rows{
 		row(1, "z"), row(9, "z"), row(2, ""), row(3, "a"), row(8, "a"), row(3, "b"), row(4, "b"), row(5, ""),
 	})
 	if version, _ := b.file.Lookup(versionProperty); version != "1" {
@@ -245,12 +246,12 @@ func TestWriteSortsByConversation(t *testing.T) {
 
 // batchRecorder records how many rows each Read asks for, and fails it with err.
 type batchRecorder struct {
-	table.Rows
+	rowset.Rows
 	lengths []int
 	err     error
 }
 
-func (r *batchRecorder) Read(ctx context.Context, rows table.Selection, p table.Projection) ([]*table.Exchange, error) {
+func (r *batchRecorder) Read(ctx context.Context, rows rowset.Selection, p table.Projection) ([]*table.Exchange, error) {
 	r.lengths = append(r.lengths, len(rows))
 	if r.err != nil {
 		return nil, r.err
@@ -259,14 +260,14 @@ func (r *batchRecorder) Read(ctx context.Context, rows table.Selection, p table.
 }
 
 func TestWriteReadsBoundedBatches(t *testing.T) {
-	repeat := func(x *table.Exchange, count int) table.Rows { return slices.Repeat(table.Rows{x}, count) }
+	repeat := func(x *table.Exchange, count int) rowset.Rows { return slices.Repeat(rowset.Rows{x}, count) }
 	small := &table.Exchange{RequestBytes: new(int64(-1))}
 	large := &table.Exchange{RequestBytes: new(int64(1 << 20)), ResponseBytes: new(int64(1 << 20))}
 	latest := &table.Exchange{Time: noon, RequestBytes: new(int64(2 << 20))}
 	long := strings.Repeat("x", 64<<10)
 
 	tests := map[string]struct {
-		rows table.Rows
+		rows rowset.Rows
 		want []int
 	}{
 		"bodies":           {slices.Concat(repeat(small, 4096), repeat(large, 3)), []int{4096, 2, 1}},
@@ -304,22 +305,22 @@ func (w *limitedWriter) Write(data []byte) (int, error) {
 
 func TestWritePassesOnErrors(t *testing.T) {
 	failure := errors.New("disk full")
-	rows := table.Rows{{Request: randomText(newRandom(1), 200<<10), ConversationID: "c"}}
+	rows := rowset.Rows{{Request: randomText(newRandom(1), 200<<10), ConversationID: "c"}}
 	size := len(writeRows(t, rows))
 	for _, limit := range []int{0, size / 2, size - 1} {
-		err := Write(t.Context(), &limitedWriter{remaining: limit, err: failure}, rows, table.AllRows(rows))
+		err := Write(t.Context(), &limitedWriter{remaining: limit, err: failure}, rows, rowset.AllRows(rows))
 		if !errors.Is(err, failure) {
 			t.Errorf("after %d of %d bytes: got %v, want the output's error", limit, size, err)
 		}
 	}
 	set := &batchRecorder{Rows: rows, err: failure}
-	if err := Write(t.Context(), io.Discard, set, table.AllRows(set)); !errors.Is(err, failure) {
+	if err := Write(t.Context(), io.Discard, set, rowset.AllRows(set)); !errors.Is(err, failure) {
 		t.Errorf("got %v, want the set's error", err)
 	}
 }
 
 // agentSessions returns interleaved conversations that resend their history, and the size of what is new in them.
-func agentSessions(numSessions, numTurns, turnBytes int) (rows table.Rows, newBytes int) {
+func agentSessions(numSessions, numTurns, turnBytes int) (rows rowset.Rows, newBytes int) {
 	random := newRandom(1)
 	histories := make([]string, numSessions)
 	for turn := range numTurns {
@@ -364,7 +365,7 @@ func TestPagesAreLargeOnlyIfBodiesRepeat(t *testing.T) {
 		{"interleaved bodies", 12, func(row int) string { return history[row%4<<16:][:1<<16] }, 1},
 	}
 	for _, test := range tests {
-		rows := make(table.Rows, test.numRows)
+		rows := make(rowset.Rows, test.numRows)
 		for i := range rows {
 			rows[i] = &table.Exchange{Request: test.body(i)}
 		}

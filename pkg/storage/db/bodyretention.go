@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // expireBodiesBefore removes the bodies of the rows from before a midnight, and purges their old copies. Every step
@@ -94,7 +95,7 @@ func (r *retentionEnforcer) expireBodiesInDirectory(
 		}
 	}
 	job := r.eraser.newJob(eraseTarget{matcher: period, directory: directory, onlyBodies: true})
-	job.selectRows = func(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+	job.selectRows = func(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
 		expired, err := isExpired.Select(ctx, set, rows)
 		if err != nil {
 			return nil, err
@@ -126,7 +127,7 @@ func (r *retentionEnforcer) purgeBodies(ctx context.Context, isExpired *rowfilte
 
 // hasLongValues reports whether any of the rows holds a text or a body. For a block with none, it reads only the
 // footer.
-func hasLongValues(ctx context.Context, set table.RowSet, rows table.Selection) (bool, error) {
+func hasLongValues(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (bool, error) {
 	for _, column := range table.Columns {
 		if column.IsShort() {
 			continue

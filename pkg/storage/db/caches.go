@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // These are the caches' shares of the memory for caches, which is 300 MiB by default. Each has its own share, so that the
@@ -89,7 +90,7 @@ type cachedBucket struct {
 
 // acquire returns an open block. The caller must call its Release method. Unless the block is cached, the lookups
 // can cause [block.ErrRuledOut].
-func (b cachedBucket) acquire(ctx context.Context, object objstore.Object, lookups ...table.Lookup) (*block.Block, error) {
+func (b cachedBucket) acquire(ctx context.Context, object objstore.Object, lookups ...rowset.Lookup) (*block.Block, error) {
 	blocks := b.caches.blocks
 	if cached, exists := blocks.Get(object); exists && cached.(*block.Block).Acquire() {
 		return cached.(*block.Block), nil
@@ -127,7 +128,7 @@ func (b cachedBucket) conversationFilter(ctx context.Context, object objstore.Ob
 }
 
 // rulesOut reports whether a copy of a file's index shows that no row matches. After a failure it returns false.
-func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, lookups []table.Lookup) bool {
+func (b cachedBucket) rulesOut(ctx context.Context, object objstore.Object, lookups []rowset.Lookup) bool {
 	if len(lookups) == 0 {
 		return false
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const (
@@ -58,7 +59,7 @@ type eraseTarget struct {
 	// matcher selects pending events, and rules out files by their names. selectRows picks the rows within a file, and
 	// defaults to matcher.Select.
 	matcher    *rowfilter.Matcher
-	selectRows func(context.Context, table.RowSet, table.Selection) (table.Selection, error)
+	selectRows func(context.Context, rowset.RowSet, rowset.Selection) (rowset.Selection, error)
 	// directory, if set, restricts the search to one directory, such as "day=2026-12-21/".
 	directory string
 	// onlyBodies keeps the matching rows, and removes only their bodies.
@@ -107,14 +108,14 @@ type eraseJob struct {
 // removal names a file, and the rows to remove from that file.
 type removal struct {
 	file file
-	rows table.Selection
+	rows rowset.Selection
 	// onlyBodies keeps the selected rows, and removes only their bodies.
 	onlyBodies bool
 }
 
 // finding is the result of the search of one file.
 type finding struct {
-	rows table.Selection
+	rows rowset.Selection
 	// opaqueBodies counts the unsearchable bodies among the rows that did not match.
 	opaqueBodies int
 	err          error
@@ -282,7 +283,7 @@ func (e *eraseJob) searchFile(ctx context.Context, f file, memory *semaphore.Wei
 	}
 	defer memory.Release(bytes)
 
-	all := table.AllRows(opened)
+	all := rowset.AllRows(opened)
 	rows, err := e.selectRows(ctx, opened, all)
 	if err != nil {
 		return finding{err: err}
@@ -339,7 +340,7 @@ func (e *eraseJob) inspectHead(ctx context.Context) (opaqueBodies int, err error
 	defer snapshot.Release()
 
 	for _, set := range append([]*head.RowSet{snapshot.Pending}, snapshot.Segments...) {
-		bodies, err := e.matcher.CountOpaqueBodies(ctx, set, table.AllRows(set))
+		bodies, err := e.matcher.CountOpaqueBodies(ctx, set, rowset.AllRows(set))
 		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			e.result.AddUnreadable(unreadable)
 		} else if err != nil {
@@ -361,7 +362,7 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 
 	if r.onlyBodies {
 		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.WriteExpired(ctx, w, opened, r.rows) })
-	} else if kept := table.AllRows(opened).Without(r.rows); len(kept) > 0 {
+	} else if kept := rowset.AllRows(opened).Without(r.rows); len(kept) > 0 {
 		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, opened, kept) })
 	} else {
 		err = files.delete(ctx, r.file)

@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // flushUsers flushes the exchanges with these numbers as one segment.
@@ -169,7 +170,7 @@ func createLongFiles(t *testing.T, bucket objstore.Bucket, count int) {
 	row := &table.Exchange{Time: table.NewTimestamp(noon), UserID: "even", RequestBinary: make([]byte, 200<<10)}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(row.RequestBinary)
 	var content bytes.Buffer
-	check(t, writeRows(table.Rows{row})(&content))
+	check(t, writeRows(rowset.Rows{row})(&content))
 	for i := range count {
 		name := fmt.Sprintf("day=2026-12-21/%d.parquet", i)
 		check(t, bucket.Create(t.Context(), name, objstoretest.WriteBytes(content.Bytes())))

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // flushEach writes one block for each exchange from 1 to count. Each is a conversation of its own.
@@ -37,7 +38,7 @@ func flushEach(t *testing.T, db *DB, count int) {
 func TestQueryListsOnlyItsPeriod(t *testing.T) {
 	dir := t.TempDir()
 	var content bytes.Buffer
-	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon)}})(&content))
+	check(t, writeRows(rowset.Rows{{Time: table.NewTimestamp(noon)}})(&content))
 	for _, directory := range []string{"2026-10-31", "2026-11-01", "2026-11-31", "2026-12-01", "2026-12-21"} {
 		check(t, os.MkdirAll(filepath.Join(dir, "requests", "day="+directory), 0o700))
 		check(t, os.WriteFile(filepath.Join(dir, "requests", "day="+directory, "copy.parquet"), content.Bytes(), 0o600))
@@ -77,7 +78,7 @@ func TestQueryListsOnlyItsPeriod(t *testing.T) {
 func TestFileOutsideTheDirectoriesIsListedOnce(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"day=a.parquet", "day=a.parquet.parquet"} {
-		check(t, faultyDirectory(dir).Create(t.Context(), name, writeRows(table.Rows{{Time: table.NewTimestamp(noon)}})))
+		check(t, faultyDirectory(dir).Create(t.Context(), name, writeRows(rowset.Rows{{Time: table.NewTimestamp(noon)}})))
 	}
 	total, err := table.Count(t.Context(), openReadOnly(t, dir, nil), table.Filter{Since: noon})
 	if err != nil || total.Exchanges != 2 {

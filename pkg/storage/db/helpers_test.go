@@ -28,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
@@ -45,7 +46,7 @@ func check(t testing.TB, err error) {
 
 // The shared zstd encoders for small and large pages have channels, so they must not be created inside a bubble.
 var createEncoders = sync.OnceValue(func() error {
-	return writeRows(table.Rows{{Time: table.NewTimestamp(noon), Request: strings.Repeat("-", 1<<20)}})(io.Discard)
+	return writeRows(rowset.Rows{{Time: table.NewTimestamp(noon), Request: strings.Repeat("-", 1<<20)}})(io.Discard)
 })
 
 // withSimulatedTime runs a test in a synctest bubble. It must not run in parallel with another test.
@@ -227,7 +228,7 @@ func readBucket(t testing.TB, bucket objstore.Bucket, prefix string) map[string]
 			continue
 		}
 		check(t, err)
-		files[object.Name], err = opened.Read(t.Context(), table.AllRows(opened), table.AllColumns)
+		files[object.Name], err = opened.Read(t.Context(), rowset.AllRows(opened), table.AllColumns)
 		check(t, err)
 		check(t, opened.Close())
 	}
@@ -267,9 +268,9 @@ func findOnDisk(t testing.TB, dir, text string) []string {
 	return paths
 }
 
-func writeRows(rows table.Rows) func(io.Writer) error {
+func writeRows(rows rowset.Rows) func(io.Writer) error {
 	return func(w io.Writer) error {
-		return block.Write(context.Background(), w, rows, table.AllRows(rows))
+		return block.Write(context.Background(), w, rows, rowset.AllRows(rows))
 	}
 }
 

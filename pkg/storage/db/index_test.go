@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const locatorBytes = 24
@@ -29,11 +30,11 @@ func locator(file []byte) []byte {
 }
 
 // forgeIndex returns a file with the first rows, and the index of the others, which must take as many bytes.
-func forgeIndex(t *testing.T, rows, claimed table.Rows) []byte {
+func forgeIndex(t *testing.T, rows, claimed rowset.Rows) []byte {
 	t.Helper()
 	var files [2]bytes.Buffer
 	var offsets [2]int
-	for i, set := range []table.Rows{rows, claimed} {
+	for i, set := range []rowset.Rows{rows, claimed} {
 		check(t, writeRows(set)(&files[i]))
 		offsets[i] = int(binary.LittleEndian.Uint64(locator(files[i].Bytes())))
 	}
@@ -65,8 +66,8 @@ func TestErasureDoesNotTrustTheIndex(t *testing.T) {
 	now := table.NewTimestamp(noon)
 	other := &table.Exchange{Time: now, CorrelationID: "other", RequestBinary: []byte{1, 0}}
 	forged := forgeIndex(t,
-		table.Rows{{Time: now, CorrelationID: "hidden", Request: "secret"}, other},
-		table.Rows{{Time: now, CorrelationID: "benign", Request: "public"}, other})
+		rowset.Rows{{Time: now, CorrelationID: "hidden", Request: "secret"}, other},
+		rowset.Rows{{Time: now, CorrelationID: "benign", Request: "public"}, other})
 
 	for name, filter := range map[string]table.Filter{
 		"text": {Text: "secret"},

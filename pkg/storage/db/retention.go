@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // retentionEnforcer deletes the days before a cutoff, or only their bodies. retentionScheduler chooses the day.
@@ -106,13 +107,13 @@ func (r *retentionEnforcer) deleteFiles(ctx context.Context, isExpired *rowfilte
 // selectExpired returns the expired rows of a file. It bypasses the cache, which may hold an older version.
 func (r *retentionEnforcer) selectExpired(
 	ctx context.Context, f file, isExpired *rowfilter.Matcher,
-) (table.Selection, error) {
+) (rowset.Selection, error) {
 	opened, err := r.files.openFresh(ctx, f)
 	if err != nil {
 		return nil, err
 	}
 	defer opened.Close()
-	return isExpired.Select(ctx, opened, table.AllRows(opened))
+	return isExpired.Select(ctx, opened, rowset.AllRows(opened))
 }
 
 func isVolumeFull(err error) bool {

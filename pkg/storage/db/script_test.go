@@ -33,6 +33,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // TestScripts runs the scripts in testdata. Time is simulated, and starts on 2026-12-21 at 12:00 UTC. A row is printed
@@ -431,7 +432,7 @@ func copyVolume(t *testing.T, from, to string) {
 // compact merges the blocks whose names contain part.
 func compact(t *testing.T, dir, part string) {
 	bucket := objstore.NewDirectory(dir, fsync.None{})
-	var rows table.Rows
+	var rows rowset.Rows
 	var location string
 	for name, exchanges := range readFiles(t, dir, block.DayPrefix) {
 		if strings.Contains(name, part) {

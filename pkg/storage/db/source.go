@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // source implements [query.Source].
@@ -65,7 +66,7 @@ func (s *source) Snapshot(ctx context.Context, matcher *rowfilter.Matcher) (quer
 			Name:      "the head",
 			Times:     rows.TimeRange,
 			IsPending: rows == v.head.Pending,
-			Open:      func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil },
+			Open:      func(context.Context) (rowset.RowSet, func(), error) { return rows, nil, nil },
 		})
 	}
 	return snapshot, nil
@@ -97,7 +98,7 @@ func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (
 
 // blockPartition describes a listed block. conversationIDs is nil unless the query names conversations.
 func (s *source) blockPartition(
-	f file, listed fileList, conversationIDs []string, lookups []table.Lookup,
+	f file, listed fileList, conversationIDs []string, lookups []rowset.Lookup,
 ) query.Partition {
 	namespace, teamBy, team := f.name.Tenant()
 	partition := query.Partition{
@@ -105,10 +106,10 @@ func (s *source) blockPartition(
 		Tenant:   query.Tenant{Namespace: namespace, TeamBy: teamBy, Team: team},
 		Times:    f.name.TimeRange(),
 		CacheKey: f.object.Name + "@" + f.object.Version,
-		Open: func(ctx context.Context) (table.RowSet, func(), error) {
+		Open: func(ctx context.Context) (rowset.RowSet, func(), error) {
 			if conversationIDs != nil {
 				if mayContain, err := s.mayContain(ctx, f, conversationIDs); !mayContain {
-					return table.Rows{}, nil, err
+					return rowset.Rows{}, nil, err
 				}
 			}
 			return s.openBlock(ctx, f, listed, lookups)
@@ -124,7 +125,7 @@ func (s *source) blockPartition(
 }
 
 // remotePartition lets a query download a block ahead of time, and not at all if a copy of its index rules the block out.
-func (s *source) remotePartition(partition query.Partition, f file, lookups []table.Lookup) query.Partition {
+func (s *source) remotePartition(partition query.Partition, f file, lookups []rowset.Lookup) query.Partition {
 	var askIndex sync.Once
 	var isRuledOut bool
 	mayMatch := func(ctx context.Context) bool {
@@ -133,9 +134,9 @@ func (s *source) remotePartition(partition query.Partition, f file, lookups []ta
 	}
 
 	remote := partition
-	remote.Open = func(ctx context.Context) (table.RowSet, func(), error) {
+	remote.Open = func(ctx context.Context) (rowset.RowSet, func(), error) {
 		if !mayMatch(ctx) {
-			return table.Rows{}, func() {}, nil
+			return rowset.Rows{}, func() {}, nil
 		}
 		return partition.Open(ctx)
 	}
@@ -161,22 +162,22 @@ func (s *source) remotePartition(partition query.Partition, f file, lookups []ta
 // isolate ignores the read errors of another team's file, so that they do not show in this team's query. The file is
 // still searched, because it can hold rows of this team from before the team attribute was changed.
 func isolate(partition query.Partition, matcher *rowfilter.Matcher) query.Partition {
-	open := func(ctx context.Context) (table.RowSet, func(), error) {
+	open := func(ctx context.Context) (rowset.RowSet, func(), error) {
 		rows, release, err := partition.Open(ctx)
 		if errors.Is(err, query.ErrMoved) {
 			return nil, nil, err
 		}
 		if err != nil {
-			return table.Rows{}, nil, ctx.Err()
+			return rowset.Rows{}, nil, ctx.Err()
 		}
-		matched, err := matcher.Select(ctx, rows, table.AllRows(rows))
+		matched, err := matcher.Select(ctx, rows, rowset.AllRows(rows))
 		if errors.Is(err, table.ErrBusy) {
 			release()
 			return nil, nil, err
 		}
 		// Do not hide that the file was deleted: the query's own read then fails too, and the query reopens the partition.
 		if isGone := errors.Is(err, table.ErrNotFound); !isGone && (err != nil || len(matched) == 0) {
-			return table.Rows{}, release, nil
+			return rowset.Rows{}, release, nil
 		}
 		return rows, release, nil
 	}
@@ -198,8 +199,8 @@ func (s *source) mayContain(ctx context.Context, f file, conversationIDs []strin
 // openBlock opens a listed block. If the block has been rewritten since, it opens the new version. If the block is
 // gone, it returns query.ErrMoved when a new merged file may hold matching rows, and otherwise no rows.
 func (s *source) openBlock(
-	ctx context.Context, f file, listed fileList, lookups []table.Lookup,
-) (table.RowSet, func(), error) {
+	ctx context.Context, f file, listed fileList, lookups []rowset.Lookup,
+) (rowset.RowSet, func(), error) {
 	rows, release, err := s.files.openRows(ctx, f, lookups)
 	if !errors.Is(err, table.ErrNotFound) {
 		return rows, release, err
@@ -221,14 +222,14 @@ func (s *source) openBlock(
 	if slices.ContainsFunc(blocks, mayHaveRows) {
 		return nil, nil, query.ErrMoved
 	}
-	return table.Rows{}, nil, nil
+	return rowset.Rows{}, nil, nil
 }
 
 // openRows opens a file for a query. The rows rely on the file's search index, so an erasure must not use them.
-func (s *fileStore) openRows(ctx context.Context, f file, lookups []table.Lookup) (table.RowSet, func(), error) {
+func (s *fileStore) openRows(ctx context.Context, f file, lookups []rowset.Lookup) (rowset.RowSet, func(), error) {
 	opened, err := s.cached.acquire(ctx, f.object, lookups...)
 	if errors.Is(err, block.ErrRuledOut) {
-		return table.Rows{}, func() {}, nil
+		return rowset.Rows{}, func() {}, nil
 	}
 	if err != nil {
 		return nil, nil, err

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const (
@@ -47,7 +48,7 @@ type partial[T any] interface {
 type aggregation[T partial[T]] struct {
 	// name identifies the aggregation in the cache key, so it must include every parameter of compute.
 	name    string
-	compute func(ctx context.Context, set table.RowSet, matching table.Selection) (T, error)
+	compute func(ctx context.Context, set rowset.RowSet, matching rowset.Selection) (T, error)
 	empty   func() T
 	// estimateBytes returns the memory of the result for a number of rows.
 	estimateBytes func(rows int) int
@@ -145,7 +146,7 @@ func (a aggregation[T]) withResult(
 		return err
 	}
 	defer release()
-	rows, err := matcher.Select(ctx, set, table.AllRows(set))
+	rows, err := matcher.Select(ctx, set, rowset.AllRows(set))
 	if err != nil {
 		return err
 	}
@@ -234,7 +235,7 @@ func (e *Executor) Aggregate(ctx context.Context, query table.AggregateQuery) (t
 func (e *Executor) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
 	total, _, err := aggregation[*nameSet]{
 		name: "metadata keys",
-		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*nameSet, error) {
+		compute: func(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*nameSet, error) {
 			names := newNameSet()
 			return names, set.Scan(ctx, table.MetadataColumn, rows, func(_ int, value table.Value) { names.add(value.Key) })
 		},

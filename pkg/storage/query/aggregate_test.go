@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const day = 24 * time.Hour
@@ -22,7 +23,7 @@ func TestAggregateBoundsForgedValues(t *testing.T) {
 	forge := func(user string, tokens, rate int64) *table.Exchange {
 		return &table.Exchange{UserID: user, InputTokens: &tokens, SampledRate: &rate}
 	}
-	rows := table.Rows{forge("huge", math.MaxInt64, 3), forge("many", 2, math.MaxInt64), forge("negative", -1, -1)}
+	rows := rowset.Rows{forge("huge", math.MaxInt64, 3), forge("many", 2, math.MaxInt64), forge("negative", -1, -1)}
 	_, executor := newStorage(t, rows, rows)
 	tokens := []string{"input_tokens"}
 	query := table.AggregateQuery{GroupBy: []string{"user_id"}, Sums: tokens, Histograms: tokens, IsWeighted: true}
@@ -33,7 +34,7 @@ func TestAggregateBoundsForgedValues(t *testing.T) {
 }
 
 func TestAggregateOrdersAnyValues(t *testing.T) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for _, team := range []string{"a\xff", "a\x00", "a\xfe", "a", "", "a\x01"} {
 		rows = append(rows, &table.Exchange{Status: 200, Metadata: map[string]string{"team": team}})
 	}
@@ -46,11 +47,11 @@ func TestAggregateOrdersAnyValues(t *testing.T) {
 }
 
 func TestLongValuesCountAgainstTheLimit(t *testing.T) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for i := range 200 {
 		rows = append(rows, &table.Exchange{UserID: fmt.Sprintf("%060000d", 99-i%100)})
 	}
-	for _, sets := range [][]table.Rows{{rows}, {rows[:30], rows[30:]}} {
+	for _, sets := range [][]rowset.Rows{{rows}, {rows[:30], rows[30:]}} {
 		_, executor := newStorage(t, sets...)
 		result := must(table.CountBy(t.Context(), executor, table.Filter{}, "user_id"))
 		expectEqual(t, "groups", len(result.Groups), 42)
@@ -63,9 +64,9 @@ func TestLongValuesCountAgainstTheLimit(t *testing.T) {
 
 func TestAggregateRefusesTooLargeAResult(t *testing.T) {
 	// Each file has the same 100 users, with one more bucket for each.
-	var files []table.Rows
+	var files []rowset.Rows
 	for duration := range int64(40) {
-		var rows table.Rows
+		var rows rowset.Rows
 		for user := range 100 {
 			rows = append(rows, &table.Exchange{UserID: fmt.Sprint(user), DurationMS: &duration})
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // maxCandidates bounds the conversations that are looked up in one scan of the partitions.
@@ -383,7 +384,7 @@ func (l *turnLookup) findListed(ctx context.Context, p *plan, partition *Partiti
 		return nil, err
 	}
 	isListed := make(map[string]bool)
-	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(_ int, value table.Value) {
+	err = rowset.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(_ int, value table.Value) {
 		isListed[strings.Clone(value.Text)] = true
 	})
 	return slices.Collect(maps.Keys(isListed)), err
@@ -406,7 +407,7 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 	// A corrupt file can skip a row in a scan although the row has just matched. Such a row is added to dummy totals,
 	// which are dropped.
 	totalsByRow := slices.Repeat([]*turnTotals{{}}, len(rows))
-	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
+	err = rowset.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		index := l.indexByID[value.Text]
 		if totals[index] == nil {
 			totals[index] = &turnTotals{Conversation: table.Conversation{Start: table.MaxTimestamp}, index: index}
@@ -418,7 +419,7 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 		return nil, err
 	}
 	for _, column := range turnColumns {
-		err := table.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
+		err := rowset.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
 			totalsByRow[i].addValue(column, value)
 		})
 		if err != nil {
@@ -433,10 +434,10 @@ func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Parti
 // readFirstInputs sets FirstInput in the totals of a partition. It reads the input of each conversation's first turn,
 // and later inputs only if that is empty, as after a warm-up. It reads none for a conversation of one turn.
 func (l *turnLookup) readFirstInputs(
-	ctx context.Context, set table.RowSet, rows table.Selection, totalsByRow []*turnTotals,
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection, totalsByRow []*turnTotals,
 ) error {
 	times := make([]table.Timestamp, len(rows))
-	err := table.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
+	err := rowset.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
 		times[i] = table.Timestamp(value.Int)
 	})
 	if err != nil {
@@ -444,7 +445,7 @@ func (l *turnLookup) readFirstInputs(
 	}
 
 	for _, wantsFirstTurns := range []bool{true, false} {
-		var selected table.Selection
+		var selected rowset.Selection
 		var indexes []int
 		for i, total := range totalsByRow {
 			isWanted := total.FirstInput == "" && (times[i] == total.Start) == wantsFirstTurns
@@ -453,7 +454,7 @@ func (l *turnLookup) readFirstInputs(
 				indexes = append(indexes, i)
 			}
 		}
-		err := table.ScanIndexed(ctx, set, inputColumn, selected, func(i int, value table.Value) {
+		err := rowset.ScanIndexed(ctx, set, inputColumn, selected, func(i int, value table.Value) {
 			totalsByRow[indexes[i]].addInput(times[indexes[i]], table.Excerpt(value.Text))
 		})
 		if err != nil {
@@ -465,9 +466,9 @@ func (l *turnLookup) readFirstInputs(
 
 // matchTurns selects rows by conversation ID first, and only then applies the filter, which may have to search bodies.
 func (l *turnLookup) matchTurns(
-	ctx context.Context, p *plan, partition *Partition, set table.RowSet,
-) (table.Selection, error) {
-	rows, err := set.Match(ctx, table.ConversationIDColumn, table.AllRows(set), func(value table.Value) bool {
+	ctx context.Context, p *plan, partition *Partition, set rowset.RowSet,
+) (rowset.Selection, error) {
+	rows, err := set.Match(ctx, table.ConversationIDColumn, rowset.AllRows(set), func(value table.Value) bool {
 		_, isCandidate := l.indexByID[value.Text]
 		return isCandidate
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // listPages returns the conversations of all pages. It calls betweenPages before each page but the first.
@@ -52,23 +53,23 @@ func formatPages(pages [][]table.Conversation) string {
 func TestConversationPages(t *testing.T) {
 	tests := []struct {
 		name string
-		rows table.Rows
+		rows rowset.Rows
 		want string
 	}{
 		{"empty table", nil, "|"},
-		{"exactly one page", table.Rows{turn("x", "a", 1), turn("y", "b", 2), turn("x", "c", 3)}, "c:2 b:1 |"},
-		{"rows without an ID", table.Rows{row("a", 1), row("b", 2), row("c", 3)}, "c:1 b:1 | a:1 |"},
+		{"exactly one page", rowset.Rows{turn("x", "a", 1), turn("y", "b", 2), turn("x", "c", 3)}, "c:2 b:1 |"},
+		{"rows without an ID", rowset.Rows{row("a", 1), row("b", 2), row("c", 3)}, "c:1 b:1 | a:1 |"},
 		{
 			"earlier turns of the first page",
-			table.Rows{turn("x", "a", 1), turn("z", "b", 2), turn("y", "c", 3), turn("y", "d", 4), turn("x", "e", 5)},
+			rowset.Rows{turn("x", "a", 1), turn("z", "b", 2), turn("y", "c", 3), turn("y", "d", 4), turn("x", "e", 5)},
 			"e:2 d:2 | b:1 |",
 		},
 		{
 			"equal times",
-			table.Rows{turn("x", "a", 1), turn("z", "b", 1), turn("y", "c", 1), turn("y", "d", 1), turn("x", "e", 1)},
+			rowset.Rows{turn("x", "a", 1), turn("z", "b", 1), turn("y", "c", 1), turn("y", "d", 1), turn("x", "e", 1)},
 			"e:2 d:2 | b:1 |",
 		},
-		{"equal keys", table.Rows{row("a", 1), turn("x", "b", 2), turn("y", "b", 2), row("c", 3)}, "c:1 b:1 b:1 | a:1 |"},
+		{"equal keys", rowset.Rows{row("a", 1), turn("x", "b", 2), turn("y", "b", 2), row("c", 3)}, "c:1 b:1 b:1 | a:1 |"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -79,7 +80,7 @@ func TestConversationPages(t *testing.T) {
 }
 
 func TestNewTurnsDoNotReorderPages(t *testing.T) {
-	s, executor := newStorage(t, table.Rows{turn("x", "a", 1), turn("z", "b", 2), turn("y", "c", 3), turn("x", "d", 4)})
+	s, executor := newStorage(t, rowset.Rows{turn("x", "a", 1), turn("z", "b", 2), turn("y", "c", 3), turn("x", "d", 4)})
 	pages := listPages(t, executor, table.ConversationQuery{Limit: 1}, func() {
 		s.add(turn("x", "new", 5), turn("y", "new", 6), turn("z", "new", 7), turn("w", "new", 8))
 	})
@@ -87,7 +88,7 @@ func TestNewTurnsDoNotReorderPages(t *testing.T) {
 }
 
 func TestLongConversationIsOneLine(t *testing.T) {
-	sets := make([]table.Rows, 20)
+	sets := make([]rowset.Rows, 20)
 	for i := range 200 {
 		x := turn("long", fmt.Sprint(i), i*daySeconds)
 		x.InputTokens, x.OutputTokens, x.Failed = new(int64(100)), new(int64(i)), new(i%50 == 0)
@@ -109,7 +110,7 @@ func TestLongConversationIsOneLine(t *testing.T) {
 func TestConversationsSaturateForgedTokens(t *testing.T) {
 	forged := turn("x", "a", 1)
 	forged.InputTokens, forged.OutputTokens = new(int64(math.MaxInt64)), new(int64(-5))
-	_, executor := newStorage(t, table.Rows{forged, forged}, table.Rows{forged})
+	_, executor := newStorage(t, rowset.Rows{forged, forged}, rowset.Rows{forged})
 	got := must(executor.Conversations(t.Context(), table.ConversationQuery{Limit: 1})).Conversations[0]
 	expectEqual(t, "tokens", []int64{got.InputTokens, got.OutputTokens}, []int64{math.MaxInt64, 0})
 }
@@ -162,7 +163,7 @@ func TestConversationsReadLittle(t *testing.T) {
 }
 
 func TestModelsOfAConversationAreBounded(t *testing.T) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for n, model := range []string{"f", "b", "e", "b", "d", "a", "g", "c"} {
 		rows = append(rows, &table.Exchange{Time: table.Timestamp(n + 1), ConversationID: "c", Model: model})
 	}

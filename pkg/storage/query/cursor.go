@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // A merged file holds a whole day, but a page needs only its last rows. So a cursor sorts about minSortedRows at first,
@@ -28,7 +29,7 @@ type timedRow struct {
 // cursor is an open partition. Each matching row passes three stages: not sorted yet, sorted, and queued in the merger.
 type cursor struct {
 	partition *Partition
-	set       table.RowSet
+	set       rowset.RowSet
 	release   func()
 	// isUnsorted marks, by row number, the matching rows that are not sorted yet. It is nil once none are left.
 	isUnsorted []bool
@@ -44,10 +45,10 @@ type cursor struct {
 }
 
 // sortNext sorts the rows that come first in the query's order into c.unmerged, and marks the others as unsorted.
-func (c *cursor) sortNext(ctx context.Context, order direction, rows table.Selection) error {
+func (c *cursor) sortNext(ctx context.Context, order direction, rows rowset.Selection) error {
 	c.isUnsorted = nil
 	times := make([]table.Timestamp, len(rows))
-	err := table.ScanIndexed(ctx, c.set, table.TimeColumn, rows, func(i int, value table.Value) {
+	err := rowset.ScanIndexed(ctx, c.set, table.TimeColumn, rows, func(i int, value table.Value) {
 		times[i] = table.Timestamp(value.Int)
 	})
 	if err != nil {
@@ -89,8 +90,8 @@ func estimateCutoff(times []table.Timestamp, order direction, count int) (table.
 	return sample[samplesUpToCutoff], true
 }
 
-func (c *cursor) unsortedRows() table.Selection {
-	var rows table.Selection
+func (c *cursor) unsortedRows() rowset.Selection {
+	var rows rowset.Selection
 	for row, isUnsorted := range c.isUnsorted {
 		if isUnsorted {
 			rows = append(rows, row)

@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package query answers queries of the inference table. [Executor] implements [table.Querier] once, against
-// [table.RowSet], so it treats the head and the blocks alike. It knows storage only as a [Source] of partitions.
+// [rowset.RowSet], so it treats the head and the blocks alike. It knows storage only as a [Source] of partitions.
 //
 // A planner (planner.go) divides a query's period into windows of days. Each window gets a plan (plan.go): a compiled
 // filter, and the partitions of a snapshot that overlap it. Ordered queries begin with a window of one day, so they

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // outcome is what all kinds of results have in common.
@@ -70,8 +71,8 @@ func allMethods() map[string]func(context.Context, *query.Executor, table.Filter
 }
 
 // wordRows returns rows for allMethods, which are in seven conversations and spread over some days.
-func wordRows(count, days int) table.Rows {
-	var rows table.Rows
+func wordRows(count, days int) rowset.Rows {
+	var rows rowset.Rows
 	for i := range count {
 		x := turn(fmt.Sprint(i%7), fmt.Sprint(i), i%days*daySeconds+i)
 		x.Input, x.InputTokens, x.Metadata = "word", new(int64(i)), map[string]string{fmt.Sprint("key", i): "set"}
@@ -105,9 +106,9 @@ var methods = map[string]func(context.Context, *query.Executor, table.Filter) (o
 // threeFiles has two exchanges in each file. File 1 has the latest turn of a conversation that is in all of them.
 func threeFiles(t *testing.T) (*storage, *query.Executor) {
 	return newStorage(t,
-		table.Rows{turn("long", "a", 1), turn("", "b", 2)},
-		table.Rows{turn("short", "c", 2), turn("long", "d", 9)},
-		table.Rows{turn("long", "e", 3), turn("other", "f", 4)})
+		rowset.Rows{turn("long", "a", 1), turn("", "b", 2)},
+		rowset.Rows{turn("short", "c", 2), turn("long", "d", 9)},
+		rowset.Rows{turn("long", "e", 3), turn("other", "f", 4)})
 }
 
 // failAtEachStep runs each method once for each of its operations on file 1. From that operation on, fail is called.
@@ -223,7 +224,7 @@ func TestSelectKeepsFinishedDaysAfterAMove(t *testing.T) {
 		oldestFirst     bool
 		finished, moved string
 	}{{false, "1", "0"}, {true, "0", "1"}} {
-		s, executor := newStorage(t, table.Rows{turn("", "a", 0)}, table.Rows{turn("", "b", daySeconds)})
+		s, executor := newStorage(t, rowset.Rows{turn("", "a", 0)}, rowset.Rows{turn("", "b", daySeconds)})
 		s.fail = func(f *file, _ string) error {
 			if f.name != test.moved {
 				return nil

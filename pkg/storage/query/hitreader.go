@@ -12,6 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var requestColumn = table.MustColumn("request")
@@ -51,7 +52,7 @@ func (r *hitReader) read(ctx context.Context, matches []*table.Exchange) ([]tabl
 	return alignHits(hits, matches), nil
 }
 
-func (r *hitReader) readRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Hit, error) {
+func (r *hitReader) readRows(ctx context.Context, set rowset.RowSet, rows rowset.Selection) ([]table.Hit, error) {
 	if r.projection.Includes(requestColumn) {
 		return r.readWithBodies(ctx, set, rows)
 	}
@@ -68,8 +69,8 @@ func (r *hitReader) readRows(ctx context.Context, set table.RowSet, rows table.S
 
 // readWithoutBodies returns the hits whose snippets need no bodies, and the remaining rows.
 func (r *hitReader) readWithoutBodies(
-	ctx context.Context, set table.RowSet, rows table.Selection,
-) (hits []table.Hit, remaining table.Selection, err error) {
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
+) (hits []table.Hit, remaining rowset.Selection, err error) {
 	exchanges, err := readAndReserve(ctx, set, rows, table.WithoutBodies)
 	if err != nil {
 		return nil, nil, err
@@ -87,7 +88,7 @@ func (r *hitReader) readWithoutBodies(
 
 // readWithBodies reads whole rows and returns their hits. It skips a row that lacks the search words: such a row only
 // shares its time and correlation ID with a match.
-func (r *hitReader) readWithBodies(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Hit, error) {
+func (r *hitReader) readWithBodies(ctx context.Context, set rowset.RowSet, rows rowset.Selection) ([]table.Hit, error) {
 	exchanges, err := readAndReserve(ctx, set, rows, table.AllColumns)
 	if err != nil {
 		return nil, err
@@ -111,7 +112,7 @@ func (r *hitReader) newHit(x *table.Exchange, snippets []table.Snippet) table.Hi
 
 // readAndReserve reads rows, and reserves the memory for working with them.
 func readAndReserve(
-	ctx context.Context, set table.RowSet, rows table.Selection, projection table.Projection,
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
 	exchanges, err := set.Read(ctx, rows, projection)
 	if err != nil {
@@ -133,15 +134,15 @@ func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
 
 // selectMatches finds the rows of known matches by their keys, without searching them again.
 func selectMatches(
-	ctx context.Context, matcher *rowfilter.Matcher, set table.RowSet, matches []*table.Exchange,
-) (table.Selection, error) {
+	ctx context.Context, matcher *rowfilter.Matcher, set rowset.RowSet, matches []*table.Exchange,
+) (rowset.Selection, error) {
 	times := make(map[int64]bool)
 	ids := make(map[string]bool)
 	for _, x := range matches {
 		times[int64(x.Time)] = true
 		ids[x.CorrelationID] = true
 	}
-	rows, err := set.Match(ctx, table.TimeColumn, table.AllRows(set), func(v table.Value) bool { return times[v.Int] })
+	rows, err := set.Match(ctx, table.TimeColumn, rowset.AllRows(set), func(v table.Value) bool { return times[v.Int] })
 	if err != nil {
 		return nil, err
 	}

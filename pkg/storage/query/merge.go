@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // direction is the order of a query. Multiplied with the result of a comparison, it is negative for what comes first.
@@ -189,8 +190,8 @@ func (m *merger) openCursor(ctx context.Context, partition *Partition) (*cursor,
 	return c, nil
 }
 
-func (m *merger) matchingRows(ctx context.Context, partition *Partition, set table.RowSet) (table.Selection, error) {
-	rows := table.AllRows(set)
+func (m *merger) matchingRows(ctx context.Context, partition *Partition, set rowset.RowSet) (rowset.Selection, error) {
+	rows := rowset.AllRows(set)
 	var err error
 	if m.after != nil {
 		isAfter := func(order int) bool { return int(m.direction)*order > 0 }
@@ -230,7 +231,7 @@ func (m *merger) sortTies(ctx context.Context, refs []reference) error {
 // references can be concurrent.
 func (m *merger) scan(ctx context.Context, refs []reference, column *table.Column, visit func(int, table.Value)) error {
 	return m.forEachGroup(ctx, refs, maxParallelScans, func(ctx context.Context, group *referenceGroup) error {
-		return table.ScanIndexed(ctx, group.cursor.set, column, group.rows, func(i int, value table.Value) {
+		return rowset.ScanIndexed(ctx, group.cursor.set, column, group.rows, func(i int, value table.Value) {
 			visit(group.indexes[i], value)
 		})
 	})
@@ -239,7 +240,7 @@ func (m *merger) scan(ctx context.Context, refs []reference, column *table.Colum
 // referenceGroup holds those rows of a batch that are in one partition.
 type referenceGroup struct {
 	cursor *cursor
-	rows   table.Selection
+	rows   rowset.Selection
 	// indexes holds each row's position in the list of references.
 	indexes []int
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const (
@@ -91,7 +92,7 @@ func (p *plan) matcherFor(partition *Partition) *rowfilter.Matcher {
 }
 
 // open is [Partition.open], but skips a partition that cannot have a conversation that the filter names.
-func (p *plan) open(ctx context.Context, partition *Partition) (table.RowSet, func(), error) {
+func (p *plan) open(ctx context.Context, partition *Partition) (rowset.RowSet, func(), error) {
 	if ids := p.matcher.Filter().Where[table.ConversationIDColumn.Name]; ids != nil {
 		return partition.openConversations(ctx, ids)
 	}
@@ -100,10 +101,10 @@ func (p *plan) open(ctx context.Context, partition *Partition) (table.RowSet, fu
 
 // selectRows narrows a selection to the rows of a partition that are in the sample and match.
 func (p *plan) selectRows(
-	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,
-) (table.Selection, error) {
+	ctx context.Context, partition *Partition, set rowset.RowSet, rows rowset.Selection,
+) (rowset.Selection, error) {
 	// Apply the sample first, because a filter with search words has to read bodies.
-	rows, err := p.sample.Select(ctx, set, rows)
+	rows, err := rowset.SelectSample(ctx, set, rows, p.sample)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +201,7 @@ func isReplaced(err error) bool {
 }
 
 // open is Open with a release function that is never nil.
-func (p *Partition) open(ctx context.Context) (set table.RowSet, release func(), err error) {
+func (p *Partition) open(ctx context.Context) (set rowset.RowSet, release func(), err error) {
 	set, release, err = p.Open(ctx)
 	if release == nil {
 		release = func() {}
@@ -209,7 +210,7 @@ func (p *Partition) open(ctx context.Context) (set table.RowSet, release func(),
 }
 
 // openConversations is like open, but returns no rows if the partition cannot have one of the conversations.
-func (p *Partition) openConversations(ctx context.Context, ids []string) (table.RowSet, func(), error) {
+func (p *Partition) openConversations(ctx context.Context, ids []string) (rowset.RowSet, func(), error) {
 	if p.MayContainConversations == nil {
 		return p.open(ctx)
 	}
@@ -218,14 +219,14 @@ func (p *Partition) openConversations(ctx context.Context, ids []string) (table.
 	if mayContain || isReplaced(err) {
 		return p.open(ctx)
 	}
-	return table.Rows{}, func() {}, err
+	return rowset.Rows{}, func() {}, err
 }
 
 // selectByKey returns the rows for which keep accepts the result of comparing their key with bound.
 func selectByKey(
-	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,
+	ctx context.Context, partition *Partition, set rowset.RowSet, rows rowset.Selection,
 	bound table.Key, keep func(order int) bool,
-) (table.Selection, error) {
+) (rowset.Selection, error) {
 	if partition.Times.Max < bound.Time || partition.Times.Min > bound.Time {
 		if keep(cmp.Compare(partition.Times.Min, bound.Time)) {
 			return rows, nil
@@ -233,7 +234,7 @@ func selectByKey(
 		return nil, nil
 	}
 
-	var kept, tied table.Selection
+	var kept, tied rowset.Selection
 	err := set.Scan(ctx, table.TimeColumn, rows, func(row int, value table.Value) {
 		order := cmp.Compare(table.Timestamp(value.Int), bound.Time)
 		if order == 0 {
@@ -248,7 +249,7 @@ func selectByKey(
 
 	// A scan skips NULL values, so each row starts with the order of an empty correlation ID.
 	orders := slices.Repeat([]int{strings.Compare("", bound.CorrelationID)}, len(tied))
-	err = table.ScanIndexed(ctx, set, table.CorrelationIDColumn, tied, func(i int, value table.Value) {
+	err = rowset.ScanIndexed(ctx, set, table.CorrelationIDColumn, tied, func(i int, value table.Value) {
 		orders[i] = strings.Compare(value.Text, bound.CorrelationID)
 	})
 	for i, row := range tied {

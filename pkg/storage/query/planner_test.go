@@ -14,14 +14,15 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // dailyFiles returns a file for each day. It has one turn of the conversation "long", and one of that day's own.
-func dailyFiles(days int) []table.Rows {
-	sets := make([]table.Rows, days)
+func dailyFiles(days int) []rowset.Rows {
+	sets := make([]rowset.Rows, days)
 	for i := range sets {
 		at := i * daySeconds
-		sets[i] = table.Rows{turn(fmt.Sprint("own", i), fmt.Sprint(2*i), at), turn("long", fmt.Sprint(2*i+1), at+1)}
+		sets[i] = rowset.Rows{turn(fmt.Sprint("own", i), fmt.Sprint(2*i), at), turn("long", fmt.Sprint(2*i+1), at+1)}
 	}
 	return sets
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // remoteSource is one remote partition without rows.
@@ -21,7 +22,7 @@ func (*remoteSource) Days(context.Context) ([]table.TimeRange, error) { return n
 func (s *remoteSource) Snapshot(context.Context, *rowfilter.Matcher) (Snapshot, error) {
 	return Snapshot{Partitions: []Partition{{
 		CacheKey: "file",
-		Open:     func(context.Context) (table.RowSet, func(), error) { return table.Rows{}, nil, nil },
+		Open:     func(context.Context) (rowset.RowSet, func(), error) { return rowset.Rows{}, nil, nil },
 		Download: &Download{Run: func(context.Context, []string) { s.downloads++ }},
 	}}}, nil
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // maxRankedRows bounds the rows that a sorted query finds in one scan of all partitions. A longer result takes more
@@ -104,7 +105,7 @@ func (r *ranker) rankPartition(ctx context.Context, partition *Partition, index 
 	}
 	defer release()
 
-	matching, err := r.plan.selectRows(ctx, partition, set, table.AllRows(set))
+	matching, err := r.plan.selectRows(ctx, partition, set, rowset.AllRows(set))
 	if err != nil {
 		return nil, err
 	}
@@ -129,21 +130,21 @@ func (r *ranker) rankPartition(ctx context.Context, partition *Partition, index 
 
 // scanValues returns the rows with their sort values and times. It does not read their correlation IDs.
 func (r *ranker) scanValues(
-	ctx context.Context, set table.RowSet, selection table.Selection, partition int,
+	ctx context.Context, set rowset.RowSet, selection rowset.Selection, partition int,
 ) ([]rankedRow, error) {
 	rows := make([]rankedRow, len(selection))
 	for i, row := range selection {
 		rows[i] = rankedRow{partition: partition, row: row, numRows: set.NumRows()}
 	}
 	for _, column := range r.sort.Columns() {
-		err := table.ScanIndexed(ctx, set, column, selection, func(i int, value table.Value) {
+		err := rowset.ScanIndexed(ctx, set, column, selection, func(i int, value table.Value) {
 			r.sort.Add(&rows[i].Position, value)
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	err := table.ScanIndexed(ctx, set, table.TimeColumn, selection, func(i int, value table.Value) {
+	err := rowset.ScanIndexed(ctx, set, table.TimeColumn, selection, func(i int, value table.Value) {
 		rows[i].Key.Time = table.Timestamp(value.Int)
 	})
 	return rows, err
@@ -170,12 +171,12 @@ func (r *ranker) shortlist(rows []rankedRow) []rankedRow {
 	return slices.DeleteFunc(rows, func(row rankedRow) bool { return r.compareRoughly(&row, &last) > 0 })
 }
 
-func scanCorrelationIDs(ctx context.Context, set table.RowSet, rows []rankedRow) error {
-	selection := make(table.Selection, len(rows))
+func scanCorrelationIDs(ctx context.Context, set rowset.RowSet, rows []rankedRow) error {
+	selection := make(rowset.Selection, len(rows))
 	for i, row := range rows {
 		selection[i] = row.row
 	}
-	return table.ScanIndexed(ctx, set, table.CorrelationIDColumn, selection, func(i int, value table.Value) {
+	return rowset.ScanIndexed(ctx, set, table.CorrelationIDColumn, selection, func(i int, value table.Value) {
 		rows[i].Key.CorrelationID = strings.Clone(value.Text)
 	})
 }
@@ -243,28 +244,28 @@ func (r reopenedRows) NumRows() int {
 }
 
 func (r reopenedRows) Match(
-	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
-) (table.Selection, error) {
-	return table.MatchByScan(ctx, r, column, rows, predicate)
+	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
+) (rowset.Selection, error) {
+	return rowset.MatchByScan(ctx, r, column, rows, predicate)
 }
 
 func (r reopenedRows) Scan(
-	ctx context.Context, column *table.Column, rows table.Selection, visit func(int, table.Value),
+	ctx context.Context, column *table.Column, rows rowset.Selection, visit func(int, table.Value),
 ) error {
-	return r.use(ctx, func(set table.RowSet) error { return set.Scan(ctx, column, rows, visit) })
+	return r.use(ctx, func(set rowset.RowSet) error { return set.Scan(ctx, column, rows, visit) })
 }
 
 func (r reopenedRows) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
+	ctx context.Context, rows rowset.Selection, projection table.Projection,
 ) (exchanges []*table.Exchange, err error) {
-	err = r.use(ctx, func(set table.RowSet) error {
+	err = r.use(ctx, func(set rowset.RowSet) error {
 		exchanges, err = set.Read(ctx, rows, projection)
 		return err
 	})
 	return exchanges, err
 }
 
-func (r reopenedRows) use(ctx context.Context, read func(table.RowSet) error) error {
+func (r reopenedRows) use(ctx context.Context, read func(rowset.RowSet) error) error {
 	set, release, err := r.partition.open(ctx)
 	if err != nil {
 		return err

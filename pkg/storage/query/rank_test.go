@@ -15,12 +15,13 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var slowestFirst = table.Sort{By: "duration_ms", IsDescending: true}
 
 // timedFiles is consecutiveFiles in which an earlier row took longer.
-func timedFiles(files, rowsPerFile int) []table.Rows {
+func timedFiles(files, rowsPerFile int) []rowset.Rows {
 	sets := consecutiveFiles(files, rowsPerFile)
 	for i, x := range slices.Concat(sets...) {
 		x.DurationMS = new(int64(files*rowsPerFile - i))
@@ -52,7 +53,7 @@ func TestSortReadsOnlyWhatItNeeds(t *testing.T) {
 func TestLongSortLosesNoRowBetweenPasses(t *testing.T) {
 	// More rows than a pass keeps have the same value and key.
 	const rows = 20_000
-	sets := make([]table.Rows, 2)
+	sets := make([]rowset.Rows, 2)
 	for i := range rows {
 		x := row("same", 0)
 		x.RequestSequence = int64(i + 1)
@@ -114,7 +115,7 @@ func TestTotalTokensDoNotOverflow(t *testing.T) {
 	forged, plain := row("forged", 1), row("plain", 2)
 	forged.InputTokens, forged.OutputTokens = new(int64(math.MaxInt64)), new(int64(5))
 	plain.OutputTokens = new(int64(5))
-	_, executor := newStorage(t, table.Rows{forged, plain})
+	_, executor := newStorage(t, rowset.Rows{forged, plain})
 	got := must(selectIDs(t.Context(), executor, table.Query{Sort: table.Sort{By: table.TotalTokens}}, nil))
 	expectEqual(t, "rows", got, "plain forged")
 }
@@ -123,7 +124,7 @@ func TestNegationOfAnUnknownAttributeIsRefused(t *testing.T) {
 	x, other := row("a", 1), row("b", 2)
 	x.Namespace, x.Metadata = "mine", map[string]string{"team": "risk"}
 	other.Namespace, other.Metadata = "theirs", map[string]string{"secret": "1"}
-	_, executor := newStorage(t, table.Rows{x, other})
+	_, executor := newStorage(t, rowset.Rows{x, other})
 
 	for _, name := range []string{"staus", "secret"} {
 		filter := table.Filter{

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // maxIndexedTurns is the size beyond which a turnIndex forgets the conversations of earlier batches.
@@ -157,7 +158,7 @@ func (f turnFinder) findTurns(ctx context.Context, p *plan, partition *Partition
 		table.CorrelationIDColumn:  func(i int, v table.Value) { turns[i].id.key.CorrelationID = strings.Clone(v.Text) },
 		table.ConversationIDColumn: func(i int, v table.Value) { turns[i].id.conversationID = strings.Clone(v.Text) },
 	} {
-		if err := table.ScanIndexed(ctx, set, column, rows, visit); err != nil {
+		if err := rowset.ScanIndexed(ctx, set, column, rows, visit); err != nil {
 			return nil, err
 		}
 	}
@@ -165,9 +166,9 @@ func (f turnFinder) findTurns(ctx context.Context, p *plan, partition *Partition
 }
 
 func (f turnFinder) selectTurns(
-	ctx context.Context, p *plan, partition *Partition, set table.RowSet,
-) (table.Selection, error) {
-	rows := table.AllRows(set)
+	ctx context.Context, p *plan, partition *Partition, set rowset.RowSet,
+) (rowset.Selection, error) {
+	rows := rowset.AllRows(set)
 	var err error
 	if f.matches != nil {
 		if rows, err = selectMatches(ctx, p.matcher, set, f.matches); err != nil || len(rows) == 0 {

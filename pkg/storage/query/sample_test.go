@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func TestSamplesDivideTheExchanges(t *testing.T) {
@@ -22,7 +23,7 @@ func TestSamplesDivideTheExchanges(t *testing.T) {
 		"one time": func(i int) *table.Exchange { return &table.Exchange{Time: 1, CorrelationID: fmt.Sprint(i)} },
 		"one ID":   func(i int) *table.Exchange { return &table.Exchange{Time: table.Timestamp(i + 1), CorrelationID: "a"} },
 	} {
-		var rows table.Rows
+		var rows rowset.Rows
 		for i := range count {
 			rows = append(rows, newExchange(i))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
@@ -67,7 +68,7 @@ func (b *scoreBatch) read(ctx context.Context, partition *Partition, index []tim
 
 	found, rows := sortByRow(found)
 	scores := make([]storedScore, len(rows))
-	scan := func(set table.RowSet) error { return b.scan(ctx, set, rows, scores) }
+	scan := func(set rowset.RowSet) error { return b.scan(ctx, set, rows, scores) }
 	if err := (reopenedRows{partition, len(index)}).use(ctx, scan); err != nil {
 		return err
 	}
@@ -83,10 +84,10 @@ func (b *scoreBatch) read(ctx context.Context, partition *Partition, index []tim
 }
 
 // sortByRow reorders a list and removes its repetitions. It also returns the numbers of its rows.
-func sortByRow(list []timedRow) ([]timedRow, table.Selection) {
+func sortByRow(list []timedRow) ([]timedRow, rowset.Selection) {
 	slices.SortFunc(list, func(a, b timedRow) int { return cmp.Compare(a.row, b.row) })
 	list = slices.Compact(list)
-	rows := make(table.Selection, len(list))
+	rows := make(rowset.Selection, len(list))
 	for i, entry := range list {
 		rows[i] = entry.row
 	}
@@ -94,7 +95,7 @@ func sortByRow(list []timedRow) ([]timedRow, table.Selection) {
 }
 
 // scan reads each of the given score rows into the corresponding element of scores.
-func (b *scoreBatch) scan(ctx context.Context, set table.RowSet, rows table.Selection, scores []storedScore) error {
+func (b *scoreBatch) scan(ctx context.Context, set rowset.RowSet, rows rowset.Selection, scores []storedScore) error {
 	var reserveErr error
 	keep := func(text string) string {
 		if len(text) > shortTextBytes && reserveErr == nil {
@@ -120,7 +121,7 @@ func (b *scoreBatch) scan(ctx context.Context, set table.RowSet, rows table.Sele
 		visitors[outputColumn] = func(i int, v table.Value) { scores[i].Explanation = keep(v.Text) }
 	}
 	for column, visit := range visitors {
-		if err := table.ScanIndexed(ctx, set, column, rows, visit); err != nil {
+		if err := rowset.ScanIndexed(ctx, set, column, rows, visit); err != nil {
 			return err
 		}
 	}
@@ -128,10 +129,10 @@ func (b *scoreBatch) scan(ctx context.Context, set table.RowSet, rows table.Sele
 }
 
 // match calls visit with the current scores of each exchange that has any, in the order of the rows.
-func (b *scoreBatch) match(ctx context.Context, set table.RowSet, visit func(row int, scores []table.Score)) error {
+func (b *scoreBatch) match(ctx context.Context, set rowset.RowSet, visit func(row int, scores []table.Score)) error {
 	candidates, rows := sortByRow(b.candidates)
 	matches := make([][]*storedScore, len(rows))
-	err := table.ScanIndexed(ctx, set, table.CorrelationIDColumn, rows, func(i int, v table.Value) {
+	err := rowset.ScanIndexed(ctx, set, table.CorrelationIDColumn, rows, func(i int, v table.Value) {
 		matches[i] = b.scores[table.Key{Time: candidates[i].time, CorrelationID: v.Text}]
 	})
 	if err == nil && b.checksTenants {
@@ -153,18 +154,18 @@ func (b *scoreBatch) match(ctx context.Context, set table.RowSet, visit func(row
 }
 
 // dropOtherTenants removes from each exchange's list of scores those of another namespace or team.
-func dropOtherTenants(ctx context.Context, set table.RowSet, rows table.Selection, matches [][]*storedScore) error {
+func dropOtherTenants(ctx context.Context, set rowset.RowSet, rows rowset.Selection, matches [][]*storedScore) error {
 	owners := make([]struct {
 		namespace string
 		teams     map[string]string
 	}, len(rows))
-	err := table.ScanIndexed(ctx, set, table.NamespaceColumn, rows, func(i int, v table.Value) {
+	err := rowset.ScanIndexed(ctx, set, table.NamespaceColumn, rows, func(i int, v table.Value) {
 		owners[i].namespace = strings.Clone(v.Text)
 	})
 	if err != nil {
 		return err
 	}
-	err = table.ScanIndexed(ctx, set, table.MetadataColumn, rows, func(i int, v table.Value) {
+	err = rowset.ScanIndexed(ctx, set, table.MetadataColumn, rows, func(i int, v table.Value) {
 		if slices.ContainsFunc(matches[i], func(s *storedScore) bool { return s.teamBy == v.Key }) {
 			if owners[i].teams == nil {
 				owners[i].teams = make(map[string]string)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // maxJoinedRows bounds the exchanges whose scores are in memory at once, while their column is built.
@@ -21,7 +22,7 @@ const maxJoinedRows = 16 << 10
 
 // scoredRows is an open partition of exchanges with [table.ScoresColumn].
 type scoredRows struct {
-	table.RowSet
+	rowset.RowSet
 	join     *scoreJoin
 	sources  []*scorePartition
 	cacheKey string
@@ -49,28 +50,28 @@ type scoreEntry struct {
 	row, value int32
 }
 
-func (r *scoredRows) Candidates(ctx context.Context, rows table.Selection, l table.Lookup) (table.Selection, error) {
-	if indexed, hasIndex := r.RowSet.(table.IndexedRowSet); hasIndex {
+func (r *scoredRows) Candidates(ctx context.Context, rows rowset.Selection, l rowset.Lookup) (rowset.Selection, error) {
+	if indexed, hasIndex := r.RowSet.(rowset.IndexedRowSet); hasIndex {
 		return indexed.Candidates(ctx, rows, l)
 	}
 	return rows, nil
 }
 
-func (r *scoredRows) ReadNumbers(ctx context.Context, column *table.Column, rows table.Selection, into []int64) error {
-	return table.ReadNumbers(ctx, r.RowSet, column, rows, into)
+func (r *scoredRows) ReadNumbers(ctx context.Context, column *table.Column, rows rowset.Selection, into []int64) error {
+	return rowset.ReadNumbers(ctx, r.RowSet, column, rows, into)
 }
 
 func (r *scoredRows) Match(
-	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
-) (table.Selection, error) {
+	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
+) (rowset.Selection, error) {
 	if column == table.ScoresColumn {
-		return table.MatchByScan(ctx, r, column, rows, predicate)
+		return rowset.MatchByScan(ctx, r, column, rows, predicate)
 	}
 	return r.RowSet.Match(ctx, column, rows, predicate)
 }
 
 func (r *scoredRows) Scan(
-	ctx context.Context, column *table.Column, rows table.Selection, visit func(int, table.Value),
+	ctx context.Context, column *table.Column, rows rowset.Selection, visit func(int, table.Value),
 ) error {
 	if column != table.ScoresColumn {
 		return r.RowSet.Scan(ctx, column, rows, visit)
@@ -90,14 +91,14 @@ func (r *scoredRows) Scan(
 }
 
 func (r *scoredRows) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
+	ctx context.Context, rows rowset.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
 	exchanges, err := r.RowSet.Read(ctx, rows, projection)
 	if err != nil || !r.join.fillsScores || len(r.sources) == 0 || len(rows) == 0 {
 		return exchanges, err
 	}
-	set := table.Rows(exchanges)
-	err = r.visitScores(ctx, set, table.AllRows(set), true, func(i int, scores []table.Score) {
+	set := rowset.Rows(exchanges)
+	err = r.visitScores(ctx, set, rowset.AllRows(set), true, func(i int, scores []table.Score) {
 		clipExplanations(scores)
 		set[i].Scores = scores
 	})
@@ -132,7 +133,7 @@ func (r *scoredRows) loadColumn(ctx context.Context) error {
 
 	column := &scoreColumn{numRows: r.NumRows()}
 	indexes := make(map[table.Value]int32)
-	for rows := range slices.Chunk(table.AllRows(r), maxJoinedRows) {
+	for rows := range slices.Chunk(rowset.AllRows(r), maxJoinedRows) {
 		ctx, memory := membudget.WithScope(ctx, math.MaxInt64)
 		err := r.visitScores(ctx, r.RowSet, rows, false, func(row int, scores []table.Score) {
 			column.add(row, scores, indexes)
@@ -169,7 +170,7 @@ func (c *scoreColumn) add(row int, scores []table.Score, indexes map[table.Value
 
 // visitScores calls visit with the current scores of each of the rows that has any, in the order of the rows.
 func (r *scoredRows) visitScores(
-	ctx context.Context, set table.RowSet, rows table.Selection, withExplanations bool, visit func(int, []table.Score),
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection, withExplanations bool, visit func(int, []table.Score),
 ) error {
 	exchanges, err := sortByTime(ctx, set, rows)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // severalDays is the key of scoreJoin.byDay for the partitions that are not within one day.
@@ -136,7 +137,7 @@ func (j *scoreJoin) join(exchanges Partition, sources []*scorePartition) Partiti
 	}
 	isOfOtherTenant := func(s *scorePartition) bool { return s.Tenant != exchanges.Tenant }
 	hasOneTenant := exchanges.Tenant != Tenant{} && !slices.ContainsFunc(sources, isOfOtherTenant)
-	joined.Open = func(ctx context.Context) (table.RowSet, func(), error) {
+	joined.Open = func(ctx context.Context) (rowset.RowSet, func(), error) {
 		set, release, err := exchanges.open(ctx)
 		if err != nil {
 			return nil, nil, err
@@ -176,7 +177,7 @@ func (j *scoreJoin) index(ctx context.Context, s *scorePartition) ([]timedRow, e
 		return nil, err
 	}
 	defer release()
-	index, err := sortByTime(ctx, set, table.AllRows(set))
+	index, err := sortByTime(ctx, set, rowset.AllRows(set))
 	switch {
 	case err != nil:
 		return nil, err
@@ -188,9 +189,9 @@ func (j *scoreJoin) index(ctx context.Context, s *scorePartition) ([]timedRow, e
 	return index, nil
 }
 
-func sortByTime(ctx context.Context, set table.RowSet, rows table.Selection) ([]timedRow, error) {
+func sortByTime(ctx context.Context, set rowset.RowSet, rows rowset.Selection) ([]timedRow, error) {
 	times := make([]int64, len(rows))
-	err := table.ReadNumbers(ctx, set, table.TimeColumn, rows, times)
+	err := rowset.ReadNumbers(ctx, set, table.TimeColumn, rows, times)
 	index := make([]timedRow, len(rows))
 	for i, row := range rows {
 		index[i] = timedRow{time: table.Timestamp(times[i]), row: row}

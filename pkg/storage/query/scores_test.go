@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
@@ -29,7 +30,7 @@ func thumb(x *table.Exchange, value float64) *table.Exchange {
 	return scoring.Row(x, score, "team")
 }
 
-func newScoredStorage(t *testing.T, sets ...table.Rows) (exchanges, scores *storage, executor *query.Executor) {
+func newScoredStorage(t *testing.T, sets ...rowset.Rows) (exchanges, scores *storage, executor *query.Executor) {
 	exchanges, executor = newStorage(t, sets...)
 	scores, _ = newStorage(t)
 	executor.Scores = scores
@@ -58,8 +59,8 @@ func expectUnhelpful(t *testing.T, executor *query.Executor, unreadable int, wan
 
 func TestExplanationsOfOneExchangeAreBounded(t *testing.T) {
 	x := row("a", 0)
-	_, scores, executor := newScoredStorage(t, table.Rows{x})
-	var versions table.Rows
+	_, scores, executor := newScoredStorage(t, rowset.Rows{x})
+	var versions rowset.Rows
 	explanation := strings.Repeat("x", table.MaxExplanationBytes)
 	for n := range 65 {
 		score := table.Score{Name: "helpful", ID: fmt.Sprintf("%02d", n), Value: new(0.0), Explanation: explanation}
@@ -76,7 +77,7 @@ func TestExplanationsOfOneExchangeAreBounded(t *testing.T) {
 }
 
 func TestScoreBelongsToOneTenant(t *testing.T) {
-	var twins table.Rows
+	var twins rowset.Rows
 	for _, namespace := range []string{"", "/shop"} {
 		for _, metadata := range []map[string]string{nil, {"team": "/a"}, {"team": "/b", "other": "/a"}} {
 			x := row("same", 0)
@@ -95,7 +96,7 @@ func TestCacheNoticesChangedScores(t *testing.T) {
 	for _, isHead := range []bool{false, true} {
 		t.Run(fmt.Sprint("head=", isHead), func(t *testing.T) {
 			a, b := row("a", 0), row("b", 1)
-			exchanges, scores, executor := newScoredStorage(t, table.Rows{a, b})
+			exchanges, scores, executor := newScoredStorage(t, rowset.Rows{a, b})
 			expectUnhelpful(t, executor, 0)
 			scores.add(thumb(a, 0), thumb(b, 0))
 			expectUnhelpful(t, executor, 0, "a", "b")
@@ -112,7 +113,7 @@ func TestCacheNoticesChangedScores(t *testing.T) {
 
 func TestUnreadableScoresAreReportedEachTime(t *testing.T) {
 	a, b := row("a", 0), row("b", 1)
-	_, scores, executor := newScoredStorage(t, table.Rows{a, b})
+	_, scores, executor := newScoredStorage(t, rowset.Rows{a, b})
 	scores.add(thumb(a, 0))
 	scores.add(thumb(b, 0))
 	scores.fail = func(f *file, _ string) error {
@@ -129,7 +130,7 @@ func TestUnreadableScoresAreReportedEachTime(t *testing.T) {
 
 func TestScoresThatMoveAreReadAgain(t *testing.T) {
 	a := row("a", 0)
-	_, scores, executor := newScoredStorage(t, table.Rows{a})
+	_, scores, executor := newScoredStorage(t, rowset.Rows{a})
 	scores.add(thumb(a, 0))
 	scores.files[0].isPending = true
 	scores.fail = func(*file, string) error {
@@ -143,7 +144,7 @@ func TestScoresThatMoveAreReadAgain(t *testing.T) {
 
 func TestOnlyQueriesAboutScoresPayForThem(t *testing.T) {
 	a, b, c := row("a", 0), row("b", daySeconds), row("c", 2*daySeconds)
-	exchanges, scores, executor := newScoredStorage(t, table.Rows{a}, table.Rows{b}, table.Rows{c})
+	exchanges, scores, executor := newScoredStorage(t, rowset.Rows{a}, rowset.Rows{b}, rowset.Rows{c})
 	if names, err := table.ScoreNames(t.Context(), executor, table.Filter{}); err != nil || len(names) > 0 {
 		t.Fatalf("got %v, %v, want no names", names, err)
 	}
@@ -169,7 +170,7 @@ func TestOnlyQueriesAboutScoresPayForThem(t *testing.T) {
 func TestScoresOfPartitionsWithTenants(t *testing.T) {
 	a, b := row("same", 0), row("same", 0)
 	a.Metadata, b.Metadata = map[string]string{"team": "/a"}, map[string]string{"team": "/b"}
-	source := func(sets map[query.Tenant]table.Rows) query.Source {
+	source := func(sets map[query.Tenant]rowset.Rows) query.Source {
 		var snapshot query.Snapshot
 		for tenant, rows := range sets {
 			partition := querytest.NewPartition(tenant.Team, rows)
@@ -182,14 +183,14 @@ func TestScoresOfPartitionsWithTenants(t *testing.T) {
 	}
 	teamA := query.Tenant{Namespace: "none", TeamBy: "team", Team: "a"}
 	teamB := query.Tenant{Namespace: "none", TeamBy: "team", Team: "b"}
-	for _, exchanges := range []map[query.Tenant]table.Rows{
+	for _, exchanges := range []map[query.Tenant]rowset.Rows{
 		{teamA: {a}, teamB: {b}},
 		{{Namespace: "none"}: {a, b}},
 		{{}: {a, b}},
 	} {
 		for _, tenant := range []query.Tenant{teamA, {}} {
 			executor := query.NewExecutor(source(exchanges))
-			executor.Scores = source(map[query.Tenant]table.Rows{tenant: {thumb(a, 0)}})
+			executor.Scores = source(map[query.Tenant]rowset.Rows{tenant: {thumb(a, 0)}})
 			expectUnhelpful(t, executor, 0, "same/a")
 		}
 	}

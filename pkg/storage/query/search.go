@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // maxSearchBatchRows bounds the matches whose conversations are looked up together.
@@ -221,7 +222,7 @@ func (s *searcher) clampToLimit(rows int) int {
 func countBatchRows(exchanges []*table.Exchange) int {
 	var total int64
 	for i, x := range exchanges {
-		for _, column := range table.BodySizeColumns {
+		for _, column := range rowset.BodySizeColumns {
 			size, _ := column.Get(x)
 			total += min(max(size.Int, 0), maxBatchBytes)
 		}

@@ -16,16 +16,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // newAgentRun returns 200 turns, each of which resends those before it. The partitions interleave.
-func newAgentRun() []table.Rows {
+func newAgentRun() []rowset.Rows {
 	results := map[int]string{100: "a parcel", 150: "the parcel again", 170: "lost", 180: "lost", 195: "a question"}
 	answers := map[int]string{170: "it is lost", 190: "refund"}
 
 	ours, theirs := map[string]string{"team": "ours"}, map[string]string{"team": "theirs"}
 
-	partitions := make([]table.Rows, 3)
+	partitions := make([]rowset.Rows, 3)
 	history := `{"role":"user","content":"question"}`
 	for turn := 1; turn <= 200; turn++ {
 		if turn > 1 {
@@ -98,7 +99,7 @@ func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
 }
 
 func TestSearchYieldsNothingThatWasErasedMeanwhile(t *testing.T) {
-	rows := table.Rows{{Time: 1, CorrelationID: "1", Input: "word"}, {Time: 2, CorrelationID: "2", Input: "word"}}
+	rows := rowset.Rows{{Time: 1, CorrelationID: "1", Input: "word"}, {Time: 2, CorrelationID: "2", Input: "word"}}
 	source := querytest.SourceFunc(func(ctx context.Context, m *rowfilter.Matcher) (query.Snapshot, error) {
 		return querytest.RowsSource(rows).Snapshot(ctx, m)
 	})

@@ -19,6 +19,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // Reading one row decompresses whole pages, so batches should be large. They start small for callers that stop early.
@@ -418,7 +419,7 @@ func (m *merger) readBatch(
 // estimateBatchRows returns how many of the first references fit into a batch by the recorded sizes of their bodies.
 func (m *merger) estimateBatchRows(ctx context.Context, refs []reference) (int, error) {
 	sizes := make([]int64, len(refs))
-	for _, column := range table.BodySizeColumns {
+	for _, column := range rowset.BodySizeColumns {
 		err := m.scan(ctx, refs, column, func(i int, value table.Value) {
 			sizes[i] += min(max(value.Int, 0), maxBatchBytes)
 		})

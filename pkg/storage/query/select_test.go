@@ -20,11 +20,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // consecutiveFiles returns files that do not overlap in time. The rows are one second apart, and named by that number.
-func consecutiveFiles(files, rowsPerFile int) []table.Rows {
-	sets := make([]table.Rows, files)
+func consecutiveFiles(files, rowsPerFile int) []rowset.Rows {
+	sets := make([]rowset.Rows, files)
 	for i := range files * rowsPerFile {
 		sets[i/rowsPerFile] = append(sets[i/rowsPerFile], row(fmt.Sprint(i), i))
 	}
@@ -79,7 +80,7 @@ func TestSelectBoundsTheBytesInMemory(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			// All files overlap, and their rows are interleaved.
-			sets := make([]table.Rows, files)
+			sets := make([]rowset.Rows, files)
 			var want []string
 			for i := range files * rowsPerFile {
 				x := row(fmt.Sprint(i), -i)
@@ -103,7 +104,7 @@ func TestSelectBoundsTheBytesInMemory(t *testing.T) {
 func TestSelectResumesAfterAnErasure(t *testing.T) {
 	for _, oldestFirst := range []bool{false, true} {
 		// Three rows have each time, so the query resumes in the middle of a tie.
-		var rows table.Rows
+		var rows rowset.Rows
 		for i := range 200 {
 			rows = append(rows, row(fmt.Sprintf("%03d", i), i/3))
 		}
@@ -119,7 +120,7 @@ func TestSelectResumesAfterAnErasure(t *testing.T) {
 func TestSelectResumesAfterAWholeKey(t *testing.T) {
 	for _, sort := range []table.Sort{{}, {By: "input_tokens"}} {
 		// Three rows have each key, which the size of the first batch is no multiple of.
-		var rows table.Rows
+		var rows rowset.Rows
 		for i := range 150 {
 			rows = append(rows, row(fmt.Sprint(i/3), i/3))
 		}
@@ -131,7 +132,7 @@ func TestSelectResumesAfterAWholeKey(t *testing.T) {
 }
 
 func TestSelectDoesNotResumeBetweenEqualKeys(t *testing.T) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for range 100 {
 		rows = append(rows, row("same", 0))
 	}
@@ -143,7 +144,7 @@ func TestSelectDoesNotResumeBetweenEqualKeys(t *testing.T) {
 }
 
 func TestPurgeRestartsASelectThatCanStillReadErasedRows(t *testing.T) {
-	s, executor := newStorage(t, table.Rows{row("a", 1), row("b", 2), row("c", 2), row("d", 3), row("e", 4)})
+	s, executor := newStorage(t, rowset.Rows{row("a", 1), row("b", 2), row("c", 2), row("d", 3), row("e", 4)})
 	erased := []string{"b", "d"}
 	got := must(selectIDs(t.Context(), executor, table.Query{OldestFirst: true}, func() {
 		if len(erased) > 0 {
@@ -156,7 +157,7 @@ func TestPurgeRestartsASelectThatCanStillReadErasedRows(t *testing.T) {
 }
 
 func TestPurgeDoesNotResumeBetweenEqualKeys(t *testing.T) {
-	_, executor := newStorage(t, table.Rows{row("same", 0), row("same", 0)})
+	_, executor := newStorage(t, rowset.Rows{row("same", 0), row("same", 0)})
 	if _, err := selectIDs(t.Context(), executor, table.Query{}, executor.Cache.Purge); !errors.Is(err, table.ErrConflict) {
 		t.Errorf("got %v, want a conflict", err)
 	}
@@ -175,7 +176,7 @@ func TestPurgeReleasesTheFilesOfAStalledSelect(t *testing.T) {
 }
 
 func TestResumedSelectDoesNotFollowNewRows(t *testing.T) {
-	s, executor := newStorage(t, table.Rows{row("a", 1), row("b", 2)})
+	s, executor := newStorage(t, rowset.Rows{row("a", 1), row("b", 2)})
 	got := must(selectIDs(t.Context(), executor, table.Query{OldestFirst: true, Limit: 10}, func() {
 		s.add(row("new", 2+len(s.files)))
 		executor.Cache.Purge()
@@ -186,7 +187,7 @@ func TestResumedSelectDoesNotFollowNewRows(t *testing.T) {
 // A cursor sorts a large file in parts.
 func TestSelectOrdersLargeFiles(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
-	sets := make([]table.Rows, 2)
+	sets := make([]rowset.Rows, 2)
 	for i := range 6000 {
 		sets[i%2] = append(sets[i%2], row(fmt.Sprint(i), random.IntN(2000)))
 	}
@@ -220,11 +221,11 @@ func TestSelectOrdersLargeFiles(t *testing.T) {
 
 // heavyRows takes 1 MiB for each row, although the recorded sizes are 0.
 type heavyRows struct {
-	table.Rows
+	rowset.Rows
 	largestRead *int
 }
 
-func (r heavyRows) Read(ctx context.Context, rows table.Selection, p table.Projection) ([]*table.Exchange, error) {
+func (r heavyRows) Read(ctx context.Context, rows rowset.Selection, p table.Projection) ([]*table.Exchange, error) {
 	if err := membudget.Reserve(ctx, int64(len(rows))<<20); err != nil {
 		return nil, err
 	}
@@ -235,7 +236,7 @@ func (r heavyRows) Read(ctx context.Context, rows table.Selection, p table.Proje
 func TestSelectShrinksBatchesThatExceedTheirRecordedSize(t *testing.T) {
 	rows := heavyRows{Rows: consecutiveFiles(1, 1000)[0], largestRead: new(int)}
 	partition := querytest.NewPartition("heavy", rows.Rows)
-	partition.Open = func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil }
+	partition.Open = func(context.Context) (rowset.RowSet, func(), error) { return rows, nil, nil }
 	executor := query.NewExecutor(querytest.SourceFunc(func(context.Context, *rowfilter.Matcher) (query.Snapshot, error) {
 		return query.Snapshot{Partitions: []query.Partition{partition}}, nil
 	}))

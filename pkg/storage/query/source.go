@@ -11,6 +11,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // ErrMoved means that compaction has moved the rows of a partition to one that the snapshot does not have. It matches
@@ -68,10 +69,10 @@ type Partition struct {
 	// Open returns the rows, and a function that the executor calls when it has finished with them, or nil.
 	//
 	// An erasure or retention can replace or delete a partition during a query. Open must then return its current rows,
-	// or an empty [table.Rows] if it is gone. A RowSet whose data has changed since it was opened must fail with
+	// or an empty [rowset.Rows] if it is gone. A RowSet whose data has changed since it was opened must fail with
 	// [table.ErrConflict] or [table.ErrNotFound], and the executor opens the partition again. If Open itself keeps
 	// failing like that, for example because the rows moved to another file, the executor takes a new snapshot.
-	Open func(ctx context.Context) (rows table.RowSet, release func(), err error)
+	Open func(ctx context.Context) (rows rowset.RowSet, release func(), err error)
 	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
 	// than reading the column. Nil stands for a function that returns true.
 	MayContainConversations func(ctx context.Context, ids []string) (bool, error)

@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
@@ -60,13 +61,13 @@ type storage struct {
 
 type file struct {
 	name      string
-	rows      table.Rows
+	rows      rowset.Rows
 	version   int
 	isPending bool
 }
 
 // newStorage returns files with the names 0, 1, 2 and so on.
-func newStorage(t *testing.T, sets ...table.Rows) (*storage, *query.Executor) {
+func newStorage(t *testing.T, sets ...rowset.Rows) (*storage, *query.Executor) {
 	s := &storage{t: t, operations: make(map[string]int)}
 	for _, rows := range sets {
 		s.add(rows...)
@@ -144,7 +145,7 @@ func (s *storage) Snapshot(_ context.Context, matcher *rowfilter.Matcher) (query
 		if !f.isPending {
 			partition.CacheKey = fmt.Sprint(f.name, "@", f.version)
 		}
-		partition.Open = func(context.Context) (table.RowSet, func(), error) { return s.open(f) }
+		partition.Open = func(context.Context) (rowset.RowSet, func(), error) { return s.open(f) }
 		partition.MayContainConversations = func(_ context.Context, ids []string) (bool, error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -161,7 +162,7 @@ func (s *storage) Snapshot(_ context.Context, matcher *rowfilter.Matcher) (query
 	return snapshot, nil
 }
 
-func (s *storage) open(f *file) (table.RowSet, func(), error) {
+func (s *storage) open(f *file) (rowset.RowSet, func(), error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.record(f, "open"); err != nil {
@@ -177,14 +178,14 @@ func (s *storage) open(f *file) (table.RowSet, func(), error) {
 
 // openFile is as strict as a block: it fails once its file is replaced, and reuses the memory of values.
 type openFile struct {
-	table.Rows
+	rowset.Rows
 	storage    *storage
 	file       *file
 	version    int
 	isReleased bool
 }
 
-func (o *openFile) begin(operation string, rows table.Selection) error {
+func (o *openFile) begin(operation string, rows rowset.Selection) error {
 	o.storage.mu.Lock()
 	defer o.storage.mu.Unlock()
 	if o.isReleased || !slices.IsSorted(rows) {
@@ -201,13 +202,13 @@ func (o *openFile) begin(operation string, rows table.Selection) error {
 }
 
 func (o *openFile) Match(
-	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
-) (table.Selection, error) {
-	return table.MatchByScan(ctx, o, column, rows, predicate)
+	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
+) (rowset.Selection, error) {
+	return rowset.MatchByScan(ctx, o, column, rows, predicate)
 }
 
 func (o *openFile) Scan(
-	ctx context.Context, column *table.Column, rows table.Selection, visit func(int, table.Value),
+	ctx context.Context, column *table.Column, rows rowset.Selection, visit func(int, table.Value),
 ) error {
 	if err := o.begin(column.Name, rows); err != nil {
 		return err
@@ -222,7 +223,7 @@ func (o *openFile) Scan(
 }
 
 func (o *openFile) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
+	ctx context.Context, rows rowset.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
 	if err := o.begin("read", rows); err != nil {
 		return nil, err

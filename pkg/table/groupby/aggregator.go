@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package groupby evaluates a [table.AggregateQuery]. An [Aggregator] reduces the rows of each [table.RowSet] to a
+// Package groupby evaluates a [table.AggregateQuery]. An [Aggregator] reduces the rows of each [rowset.RowSet] to a
 // [Partial], and partials merge exactly.
 package groupby
 
@@ -16,9 +16,10 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
-// nullNumber stands for NULL among the results of [table.ReadNumbers], which are never negative.
+// nullNumber stands for NULL among the results of [rowset.ReadNumbers], which are never negative.
 const nullNumber = -1
 
 // second is in the unit of a [table.Timestamp].
@@ -75,7 +76,7 @@ func (a *Aggregator) EstimateBytes(rows int) int {
 }
 
 // Aggregate returns the result for some rows that match the filter. Besides the groups, it takes a few MiB while it runs.
-func (a *Aggregator) Aggregate(ctx context.Context, set table.RowSet, rows table.Selection) (*Partial, error) {
+func (a *Aggregator) Aggregate(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
 	// A scan takes about 40 bytes for each row, and a query has many at once.
 	const maxScanRows = 1 << 16
 
@@ -95,7 +96,7 @@ func (a *Aggregator) Aggregate(ctx context.Context, set table.RowSet, rows table
 }
 
 // scan aggregates at least one row.
-func (a *Aggregator) scan(ctx context.Context, set table.RowSet, rows table.Selection) (*Partial, error) {
+func (a *Aggregator) scan(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (*Partial, error) {
 	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
 	s.numbers = make([]int64, len(rows))
 	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
@@ -126,8 +127,8 @@ func (a *Aggregator) scan(ctx context.Context, set table.RowSet, rows table.Sele
 // aggregateScan is the progress of one call of scan. All rows begin in one group, which is split field by field.
 type aggregateScan struct {
 	*Aggregator
-	set     table.RowSet
-	rows    table.Selection
+	set     rowset.RowSet
+	rows    rowset.Selection
 	partial *Partial
 	// These have an element for each of the rows. numbers has the column that was read last. weights is nil if the query
 	// has none.
@@ -157,7 +158,7 @@ func (s *aggregateScan) splitByField(ctx context.Context, field table.Field) err
 	}
 
 	column := field.Columns[0]
-	err := table.ScanIndexed(ctx, s.set, column, s.rows, func(i int, value table.Value) {
+	err := rowset.ScanIndexed(ctx, s.set, column, s.rows, func(i int, value table.Value) {
 		// A score can have a label after its number, and a foreign file can have a key twice in one map.
 		if value.Key != field.MetadataKey || i < next {
 			return
@@ -177,7 +178,7 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 	if len(s.steps) == 0 {
 		return nil
 	}
-	if err := table.ReadNumbers(ctx, s.set, table.TimeColumn, s.rows, s.numbers); err != nil {
+	if err := rowset.ReadNumbers(ctx, s.set, table.TimeColumn, s.rows, s.numbers); err != nil {
 		return err
 	}
 	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
@@ -206,7 +207,7 @@ func (s *aggregateScan) splitByStep(ctx context.Context) error {
 func (s *aggregateScan) count(ctx context.Context) error {
 	if s.query.IsWeighted {
 		s.weights = make([]int64, len(s.rows))
-		if err := table.ReadNumbers(ctx, s.set, sampledRateColumn, s.rows, s.weights); err != nil {
+		if err := rowset.ReadNumbers(ctx, s.set, sampledRateColumn, s.rows, s.weights); err != nil {
 			return err
 		}
 	}
@@ -242,7 +243,7 @@ func (s *aggregateScan) weight(i int) int64 {
 // sum computes the nth sum of each group.
 func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
 	if table.IsScore(name) {
-		return table.ScanIndexed(ctx, s.set, table.ScoresColumn, s.rows, func(i int, entry table.Value) {
+		return rowset.ScanIndexed(ctx, s.set, table.ScoresColumn, s.rows, func(i int, entry table.Value) {
 			if table.IsScoreNumber(entry, name) {
 				s.groups[i].totals.Sums[n].Add(weigh(entry.Int, s.weight(i)))
 			}
@@ -303,7 +304,7 @@ func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
 func (s *aggregateScan) readMeasure(ctx context.Context, name string) error {
 	if name != table.MissingTokens {
 		fillWithNull(s.numbers)
-		return table.ReadNumbers(ctx, s.set, table.MustColumn(name), s.rows, s.numbers)
+		return rowset.ReadNumbers(ctx, s.set, table.MustColumn(name), s.rows, s.numbers)
 	}
 	return s.readMissingTokens(ctx)
 }
@@ -319,7 +320,7 @@ func (s *aggregateScan) readMissingTokens(ctx context.Context) error {
 	hasCounts := make([]bool, len(s.rows))
 	for _, column := range table.TokenColumns {
 		clear(s.numbers)
-		if err := table.ReadNumbers(ctx, s.set, column, s.rows, s.numbers); err != nil {
+		if err := rowset.ReadNumbers(ctx, s.set, column, s.rows, s.numbers); err != nil {
 			return err
 		}
 		for i, count := range s.numbers {
@@ -327,7 +328,7 @@ func (s *aggregateScan) readMissingTokens(ctx context.Context) error {
 		}
 	}
 	fillWithNull(s.numbers)
-	return table.ScanIndexed(ctx, s.set, table.InferenceStatusColumn, s.rows, func(i int, status table.Value) {
+	return rowset.ScanIndexed(ctx, s.set, table.InferenceStatusColumn, s.rows, func(i int, status table.Value) {
 		if table.IsMissingTokens(status.Text, hasCounts[i]) {
 			s.numbers[i] = 1
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func TestQuantile(t *testing.T) {
@@ -20,11 +21,11 @@ func TestQuantile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var rows table.Rows
+	var rows rowset.Rows
 	for i := range 100 {
 		rows = append(rows, &table.Exchange{DurationMS: new(int64(math.Pow(1.5, float64(i))))})
 	}
-	partial, err := aggregator.Aggregate(t.Context(), rows, table.AllRows(rows))
+	partial, err := aggregator.Aggregate(t.Context(), rows, rowset.AllRows(rows))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,11 +43,11 @@ func TestHistogramHasTheDocumentedBuckets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := table.Rows{{}}
+	rows := rowset.Rows{{}}
 	for _, value := range []int64{math.MaxInt64, 132, 131, 128, 127, 66, 65, 64, 63, 1, 0, -1} {
 		rows = append(rows, &table.Exchange{DurationMS: &value})
 	}
-	partial, err := aggregator.Aggregate(t.Context(), rows, table.AllRows(rows))
+	partial, err := aggregator.Aggregate(t.Context(), rows, rowset.AllRows(rows))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,9 +66,9 @@ func TestAggregateLargeSet(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The last row displaces the group of all others.
-	rows := slices.Repeat(table.Rows{{Model: "b", InputTokens: new(int64(2))}}, 150_000)
+	rows := slices.Repeat(rowset.Rows{{Model: "b", InputTokens: new(int64(2))}}, 150_000)
 	rows = append(rows, &table.Exchange{Model: "a", InputTokens: new(int64(5))})
-	partial, err := aggregator.Aggregate(t.Context(), rows, table.AllRows(rows))
+	partial, err := aggregator.Aggregate(t.Context(), rows, rowset.AllRows(rows))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -51,13 +52,13 @@ func textCondition(c table.Comparison) (condition, error) {
 		compiled.unless = new(clauseCondition([]table.Comparison{hasErrorStatus}))
 	}
 	if !compiled.isNegated {
-		compiled.lookup = &table.Lookup{Terms: terms}
+		compiled.lookup = &rowset.Lookup{Terms: terms}
 	}
 	return compiled, nil
 }
 
 // clauseLookup returns what an index lists for each row that meets a clause on indexed columns, or nil.
-func clauseLookup(clause []table.Comparison) *table.Lookup {
+func clauseLookup(clause []table.Comparison) *rowset.Lookup {
 	var ids []string
 	for _, c := range clause {
 		switch {
@@ -68,11 +69,11 @@ func clauseLookup(clause []table.Comparison) *table.Lookup {
 		default:
 			// NULL is the only match of !=(any), and never a match of an order such as >.
 			for _, column := range c.ParsedField().Columns {
-				ids = append(ids, table.PresenceID(column, c.Operator.HasOrder()))
+				ids = append(ids, rowset.PresenceID(column, c.Operator.HasOrder()))
 			}
 		}
 	}
-	return new(table.NewIDLookup(ids...))
+	return new(rowset.NewIDLookup(ids...))
 }
 
 func comparisonPredicate(c table.Comparison) func(table.Value) bool {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode/utf32"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func TestSearchInOtherEncodings(t *testing.T) {
@@ -64,7 +65,7 @@ func TestSearchInOtherEncodings(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			rows := table.Rows{{Service: "fraud"}, {Service: "fraud"}, {Service: "other"}}
+			rows := rowset.Rows{{Service: "fraud"}, {Service: "fraud"}, {Service: "other"}}
 			rows[0].SetRequestBody([]byte(test.body))
 			rows[1].SetResponseBody([]byte(test.body))
 			rows[2].SetRequestBody([]byte(test.body))
@@ -78,7 +79,7 @@ func TestSearchInOtherEncodings(t *testing.T) {
 			if test.wantOpaque {
 				want = 2
 			}
-			if got, err := matcher.CountOpaqueBodies(t.Context(), rows, table.AllRows(rows)); got != want || err != nil {
+			if got, err := matcher.CountOpaqueBodies(t.Context(), rows, rowset.AllRows(rows)); got != want || err != nil {
 				t.Errorf("got %d opaque bodies and error %v, want %d", got, err, want)
 			}
 		})

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package rowfilter evaluates a [table.Filter]. A [Matcher] selects the matching rows of a [table.RowSet], a [Search]
+// Package rowfilter evaluates a [table.Filter]. A [Matcher] selects the matching rows of a [rowset.RowSet], a [Search]
 // shows where a row has the filter's words, and a [Tombstone] stands for a filter whose values must not be kept.
 package rowfilter
 
@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // Matcher is a compiled [table.Filter]. It is the only implementation of filtering, for the head and for blocks alike.
@@ -38,7 +39,7 @@ type condition struct {
 	// isNegated makes the condition hold for all other rows instead.
 	isNegated bool
 	// lookup is set if an index can rule out rows first.
-	lookup *table.Lookup
+	lookup *rowset.Lookup
 }
 
 // Compile validates a filter. The error matches [table.ErrInvalid].
@@ -96,8 +97,8 @@ func (m *Matcher) Filter() table.Filter {
 }
 
 // Lookups returns questions to an index. A row that one of them rules out does not match.
-func (m *Matcher) Lookups() []table.Lookup {
-	var lookups []table.Lookup
+func (m *Matcher) Lookups() []rowset.Lookup {
+	var lookups []rowset.Lookup
 	for _, c := range m.conditions {
 		if c.lookup != nil {
 			lookups = append(lookups, *c.lookup)
@@ -108,8 +109,8 @@ func (m *Matcher) Lookups() []table.Lookup {
 
 // SelectWithoutWords is Select for the conditions other than Text and Search.
 func (m *Matcher) SelectWithoutWords(
-	ctx context.Context, set table.RowSet, rows table.Selection,
-) (table.Selection, error) {
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
+) (rowset.Selection, error) {
 	others := Matcher{conditions: m.conditions[:len(m.conditions)-len(m.search.conditions())]}
 	return others.Select(ctx, set, rows)
 }
@@ -127,7 +128,7 @@ func (m *Matcher) TimeRange() table.TimeRange {
 }
 
 // Select narrows a selection to the rows that match.
-func (m *Matcher) Select(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+func (m *Matcher) Select(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
 	for _, condition := range m.conditions {
 		var err error
 		rows, err = condition.apply(ctx, set, rows)
@@ -141,10 +142,10 @@ func (m *Matcher) Select(ctx context.Context, set table.RowSet, rows table.Selec
 	return m.selectAccepted(ctx, set, rows)
 }
 
-func (m *Matcher) selectAccepted(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+func (m *Matcher) selectAccepted(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
 	const batchRows = 1024
 
-	var accepted table.Selection
+	var accepted rowset.Selection
 	for batch := range slices.Chunk(rows, batchRows) {
 		read, err := set.Read(ctx, batch, table.ShortColumns)
 		if err != nil {
@@ -162,13 +163,13 @@ func (m *Matcher) selectAccepted(ctx context.Context, set table.RowSet, rows tab
 // Matches reports whether one exchange matches.
 func (m *Matcher) Matches(x *table.Exchange) bool {
 	// Rows fails only if the context is done.
-	rows, _ := m.Select(context.Background(), table.Rows{x}, table.Selection{0})
+	rows, _ := m.Select(context.Background(), rowset.Rows{x}, rowset.Selection{0})
 	return len(rows) == 1
 }
 
 // apply reads each column only in the rows that the columns before it did not match.
-func (c condition) apply(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
-	if indexed, hasIndex := set.(table.IndexedRowSet); hasIndex && c.lookup != nil && len(rows) > 0 {
+func (c condition) apply(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
+	if indexed, hasIndex := set.(rowset.IndexedRowSet); hasIndex && c.lookup != nil && len(rows) > 0 {
 		var err error
 		if rows, err = indexed.Candidates(ctx, rows, *c.lookup); err != nil {
 			return nil, err
@@ -184,7 +185,7 @@ func (c condition) apply(ctx context.Context, set table.RowSet, rows table.Selec
 		rows = rows.Without(excluded)
 	}
 
-	var matched table.Selection
+	var matched rowset.Selection
 	for i, column := range c.columns {
 		if len(rows) == 0 {
 			break
@@ -209,7 +210,7 @@ func (c condition) apply(ctx context.Context, set table.RowSet, rows table.Selec
 }
 
 // unite returns the rows of two selections that have none in common.
-func unite(s, other table.Selection) table.Selection {
+func unite(s, other rowset.Selection) rowset.Selection {
 	switch {
 	case len(other) == 0:
 		return s
@@ -253,6 +254,6 @@ func idsCondition(ids []string, columns ...*table.Column) condition {
 	return condition{
 		columns:   columns,
 		predicate: func(v table.Value) bool { return isWanted[v.Text] },
-		lookup:    new(table.NewIDLookup(ids...)),
+		lookup:    new(rowset.NewIDLookup(ids...)),
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -25,14 +26,14 @@ var (
 //
 // For example, a user asks about a "refund" in turn 1, and says "thanks" in turn 2. Turn 2 matches "refund" as well as
 // "refund thanks", but is resent in both cases, because only its history has "refund".
-func (m *Matcher) SelectResent(ctx context.Context, set table.RowSet, rows table.Selection) (table.Selection, error) {
+func (m *Matcher) SelectResent(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (rowset.Selection, error) {
 	found := make(map[int]search.Set)
 	for _, column := range table.SearchedColumns {
 		// Throughout a loop of tool calls, the input is the same old message.
 		if column.Class == table.ClassBody || column == inputColumn || len(rows) == 0 {
 			continue
 		}
-		var complete table.Selection
+		var complete rowset.Selection
 		err := set.Scan(ctx, column, rows, func(row int, value table.Value) {
 			if found[row] == m.search.All() {
 				return
@@ -57,7 +58,7 @@ func (m *Matcher) SelectResent(ctx context.Context, set table.RowSet, rows table
 		return nil, nil
 	}
 
-	var resent table.Selection
+	var resent rowset.Selection
 	err := set.Scan(ctx, requestColumn, rows, func(row int, value table.Value) {
 		messages, hasHistory := payload.NewMessages(value.Text)
 		if hasHistory && m.search.AddRevealed(m.search.AddOccurring(found[row], messages), messages) != m.search.All() {

@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func inBase64(text string) string {
@@ -106,8 +107,8 @@ func TestBase64IsOpaqueUnlessItIsText(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rows := table.Rows{new(requestWith(body))}
-		if got, err := matcher.CountOpaqueBodies(t.Context(), rows, table.AllRows(rows)); got != want || err != nil {
+		rows := rowset.Rows{new(requestWith(body))}
+		if got, err := matcher.CountOpaqueBodies(t.Context(), rows, rowset.AllRows(rows)); got != want || err != nil {
 			t.Errorf("%q: got %d opaque bodies and error %v, want %d", body, got, err, want)
 		}
 	}
@@ -124,8 +125,8 @@ func TestSearchTextIsBoundedAndThenOpaque(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := table.Rows{&x}
-	got, err := matcher.CountOpaqueBodies(t.Context(), rows, table.AllRows(rows))
+	rows := rowset.Rows{&x}
+	got, err := matcher.CountOpaqueBodies(t.Context(), rows, rowset.AllRows(rows))
 	if got != 1 || err != nil || len(x.SearchText) > limit+4 {
 		t.Errorf("got %d opaque bodies, error %v, and %d bytes", got, err, len(x.SearchText))
 	}
@@ -134,7 +135,7 @@ func TestSearchTextIsBoundedAndThenOpaque(t *testing.T) {
 func TestEncodedWordIsResentOnlyInHistory(t *testing.T) {
 	const encoded, plain = `{"role":"user","content":"erika%40mail.test"}`, `{"role":"user","content":"Hi"}`
 	const answer = `,{"role":"assistant","content":"Yes"},`
-	rows := table.Rows{
+	rows := rowset.Rows{
 		{Request: `{"messages":[` + plain + answer + encoded + `]}`},
 		{Request: `{"messages":[` + encoded + answer + plain + `]}`},
 		{Request: `{"messages":[` + plain + answer + plain + `]}`, Output: "erika&#64;mail.test"},
@@ -143,7 +144,7 @@ func TestEncodedWordIsResentOnlyInHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := matcher.SelectResent(t.Context(), rows, table.AllRows(rows)); err != nil || len(got) != 1 || got[0] != 1 {
+	if got, err := matcher.SelectResent(t.Context(), rows, rowset.AllRows(rows)); err != nil || len(got) != 1 || got[0] != 1 {
 		t.Errorf("got the rows %v and error %v, want row 1", got, err)
 	}
 }

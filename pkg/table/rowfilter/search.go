@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -72,7 +73,7 @@ func (s *Search) conditions() []condition {
 		conditions = append(conditions, condition{columns: table.SearchedColumns, newPredicate: newPredicate})
 	}
 	// One pass over an index serves all terms.
-	conditions[0].lookup = &table.Lookup{Terms: s.Terms}
+	conditions[0].lookup = &rowset.Lookup{Terms: s.Terms}
 	return conditions
 }
 
@@ -85,7 +86,7 @@ var bodyColumns = []*table.Column{
 // those of the rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an
 // unknown encoding, also within base64. A row whose search_text was cut off counts as one. It returns 0 for a filter
 // without a text.
-func (m *Matcher) CountOpaqueBodies(ctx context.Context, set table.RowSet, rows table.Selection) (int, error) {
+func (m *Matcher) CountOpaqueBodies(ctx context.Context, set rowset.RowSet, rows rowset.Selection) (int, error) {
 	if m.search == nil {
 		return 0, nil
 	}

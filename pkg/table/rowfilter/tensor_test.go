@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 func TestBinaryTensorsAreOpaqueUnlessTheyAreText(t *testing.T) {
@@ -43,12 +44,12 @@ func TestBinaryTensorsAreOpaqueUnlessTheyAreText(t *testing.T) {
 		"contents without tensor": {grpc(review) + field(7, image), 1},
 		"an unknown field":        {grpc(review) + field(9, image), 1},
 	} {
-		rows := table.Rows{{RequestBinary: []byte(test.body)}}
+		rows := rowset.Rows{{RequestBinary: []byte(test.body)}}
 		matcher, err := rowfilter.Compile(table.Filter{Text: "Erika"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := matcher.CountOpaqueBodies(t.Context(), rows, table.AllRows(rows))
+		got, err := matcher.CountOpaqueBodies(t.Context(), rows, rowset.AllRows(rows))
 		if got != test.wantOpaque || err != nil {
 			t.Errorf("%s: got %d opaque bodies and error %v, want %d", name, got, err, test.wantOpaque)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // Matcher selects the scores that an erasure deletes. A target is an exchange, which stands for all its scores, or
@@ -63,8 +64,8 @@ func (m *Matcher) HasText(score table.Score) bool {
 
 // Select narrows a selection of score rows to those that match.
 func (m *Matcher) Select(
-	ctx context.Context, set table.RowSet, rows table.Selection,
-) (matched table.Selection, err error) {
+	ctx context.Context, set rowset.RowSet, rows rowset.Selection,
+) (matched rowset.Selection, err error) {
 	const batchRows = 1024
 
 	projection := table.ShortColumns

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
@@ -22,7 +23,7 @@ func TestScoreMatcherKeepsToTheTenant(t *testing.T) {
 	}
 	erased := newExchange("shop", "risk", 1)
 	score := table.Score{Exchange: "r", Name: "helpful", Label: "no", ID: "ui", Explanation: "Erika"}
-	var rows table.Rows
+	var rows rowset.Rows
 	for _, x := range []*table.Exchange{
 		erased, newExchange("bank", "risk", 1), newExchange("shop", "ads", 1), newExchange("shop", "", 1),
 		newExchange("shop", "risk", 2),
@@ -30,7 +31,7 @@ func TestScoreMatcherKeepsToTheTenant(t *testing.T) {
 		rows = append(rows, scoring.Row(x, score, "team"))
 	}
 	byExchange, _ := scoring.NewMatcher(table.Filter{}, []*table.Exchange{erased}, "team")
-	if got, err := byExchange.Select(t.Context(), rows, table.AllRows(rows)); len(got) != 1 || got[0] != 0 {
+	if got, err := byExchange.Select(t.Context(), rows, rowset.AllRows(rows)); len(got) != 1 || got[0] != 0 {
 		t.Errorf("got the rows %v and the error %v, want only the first", got, err)
 	}
 

@@ -14,13 +14,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/split"
 )
 
 var midnight = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 
 // parse reads rows with one ID. Each is q (request), r (response) or x (both), and the minutes since midnight.
-func parse(t *testing.T, text, agent string) (rows table.Rows) {
+func parse(t *testing.T, text, agent string) (rows rowset.Rows) {
 	for name := range strings.FieldsSeq(text) {
 		var kind rune
 		var minutes time.Duration

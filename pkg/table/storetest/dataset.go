@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cloudevent"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // TeamAttribute is the metadata attribute that most exchanges of a dataset have. Its values are Teams.
@@ -86,7 +87,7 @@ func (d Dataset) AppendTo(t *testing.T, appender interface {
 }
 
 // Rows returns the exchanges of the records, for an implementation that takes no events.
-func (d Dataset) Rows() (complete, pending table.Rows) {
+func (d Dataset) Rows() (complete, pending rowset.Rows) {
 	for _, record := range d {
 		if record.IsPending {
 			pending = append(pending, record.Exchange)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
@@ -47,8 +48,8 @@ func (g *generator) addScores() {
 }
 
 // ScoreRows returns the stored form of the scores, for an implementation that takes no events.
-func (d Dataset) ScoreRows() table.Rows {
-	var rows table.Rows
+func (d Dataset) ScoreRows() rowset.Rows {
+	var rows rowset.Rows
 	for _, record := range d {
 		for _, score := range record.scores {
 			rows = append(rows, scoring.Row(record.Exchange, score, TeamAttribute))

@@ -14,6 +14,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 	"github.com/sidenote-dev/sidenote/pkg/table/union"
@@ -55,8 +56,8 @@ func TestUnionHasTheScoresOfAllServers(t *testing.T) {
 	other.ID = "b"
 	var servers []table.Querier
 	for _, score := range []table.Score{old, newer, other} {
-		engine := query.NewExecutor(querytest.RowsSource(table.Rows{x}))
-		engine.Scores = querytest.RowsSource(table.Rows{scoring.Row(x, score, "")})
+		engine := query.NewExecutor(querytest.RowsSource(rowset.Rows{x}))
+		engine.Scores = querytest.RowsSource(rowset.Rows{scoring.Row(x, score, "")})
 		servers = append(servers, engine)
 	}
 

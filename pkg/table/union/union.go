@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
@@ -64,10 +65,10 @@ func (q querier) Aggregate(ctx context.Context, query table.AggregateQuery) (tab
 		return table.Aggregation{}, err
 	}
 	total := aggregator.NewPartial()
-	var batch table.Rows
+	var batch rowset.Rows
 	var batchBytes int64
 	mergeBatch := func() error {
-		partial, err := aggregator.Aggregate(ctx, batch, table.AllRows(batch))
+		partial, err := aggregator.Aggregate(ctx, batch, rowset.AllRows(batch))
 		if err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const inferenceTableGuide = "../../../docs/guides/sql.md"
@@ -160,7 +161,7 @@ func writeReplayResults(t *testing.T, source table.Querier) string {
 	t.Helper()
 	const replayOutput = "Hi"
 	filter := table.Filter{Where: map[string][]string{"service": {"my-model"}, "status": {"2xx"}}}
-	var results table.Rows
+	var results rowset.Rows
 	for row, err := range source.Select(t.Context(), table.Query{Filter: filter, OldestFirst: true}) {
 		if err != nil {
 			t.Fatal(err)
@@ -174,7 +175,7 @@ func writeReplayResults(t *testing.T, source table.Querier) string {
 	}
 
 	var content bytes.Buffer
-	if err := block.Write(t.Context(), &content, results, table.AllRows(results)); err != nil {
+	if err := block.Write(t.Context(), &content, results, rowset.AllRows(results)); err != nil {
 		t.Fatalf("encode replay results: %v", err)
 	}
 	dir := t.TempDir()

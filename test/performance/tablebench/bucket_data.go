@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
@@ -105,7 +106,7 @@ func (s *bucketSuite) writeMonth(ctx context.Context, dir string) error {
 		}
 		return x.Time.Time().Truncate(day)
 	}
-	var rows table.Rows
+	var rows rowset.Rows
 	for x := range s.month.Exchanges(s.corpus) {
 		if len(rows) > 0 && periodStart(x).After(periodStart(rows[0])) {
 			if err := writeDay(ctx, dir, rows); err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
@@ -54,7 +54,7 @@ func (b *bench) measureCurve(ctx context.Context) (figures, error) {
 
 // writeDay writes one file for each team, as a compaction leaves them. It saves the head and the merges, which no
 // query of a past day reads, and holds all rows in memory instead.
-func writeDay(ctx context.Context, dir string, rows table.Rows) error {
+func writeDay(ctx context.Context, dir string, rows rowset.Rows) error {
 	plans, err := block.PlanFlush(ctx, rows, traffic.TeamBy, uuid.Must(uuid.NewV7()))
 	if err != nil {
 		return err

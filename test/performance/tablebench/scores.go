@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
@@ -84,9 +85,9 @@ func (b *bench) measureScores(ctx context.Context) (figures, error) {
 }
 
 // writeScores gives a tenth of the exchanges of a day one to five stars.
-func writeScores(ctx context.Context, dir string, rows table.Rows) error {
+func writeScores(ctx context.Context, dir string, rows rowset.Rows) error {
 	random := rand.New(rand.NewPCG(uint64(rows[0].Time), 0))
-	var scores table.Rows
+	var scores rowset.Rows
 	for _, i := range random.Perm(len(rows))[:len(rows)/10] {
 		x := rows[i]
 		x.ReasoningTokens = new(1 + random.Int64N(5))

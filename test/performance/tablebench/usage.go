@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
@@ -99,7 +99,7 @@ func checkUsage(report string, want [][]string) error {
 // ensureMonth returns the directory of a month with the rows of one busy day. Unless it is nil, prepare is called with
 // the rows of each day before they are written.
 func (b *bench) ensureMonth(
-	ctx context.Context, name string, prepare func(ctx context.Context, dir string, rows table.Rows) error,
+	ctx context.Context, name string, prepare func(ctx context.Context, dir string, rows rowset.Rows) error,
 ) (string, error) {
 	dir := filepath.Join(b.dir, name)
 	if exists(dir) {
@@ -117,7 +117,7 @@ func (b *bench) ensureMonth(
 			Interval: day / time.Duration(count),
 			Teams:    traffic.MaxTeams,
 		}
-		var rows table.Rows
+		var rows rowset.Rows
 		for x := range chats.Exchanges(b.corpus) {
 			// A report reads no bodies, and they would take most of the time to write.
 			x.Request, x.Response, x.Output = "", "", ""

@@ -18,19 +18,20 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // BenchmarkErase erases nothing from a day of 100 teams that is not compacted, in a bucket with 30 ms of latency, while
 // one flush follows the other. Use -benchtime=1x, because later runs find some files in the cache.
 func BenchmarkErase(b *testing.B) {
 	const files, rowsPerFile = 1231, 8
-	var rows table.Rows
+	var rows rowset.Rows
 	for i := range rowsPerFile {
 		request := fmt.Sprintf("%x", randomBytes(500+i))
 		rows = append(rows, &table.Exchange{Time: table.NewTimestamp(rowTime), UserID: fmt.Sprint(i), Request: request})
 	}
 	var content bytes.Buffer
-	must(b, block.Write(b.Context(), &content, rows, table.AllRows(rows)))
+	must(b, block.Write(b.Context(), &content, rows, rowset.AllRows(rows)))
 
 	for by, filter := range map[string]table.Filter{
 		"user": {Where: map[string][]string{"user_id": {"absent"}}},

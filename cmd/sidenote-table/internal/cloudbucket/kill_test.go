@@ -36,6 +36,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const (
@@ -251,7 +252,7 @@ func (k *killTest) countInVersions() map[string]int {
 		k.hasMerged = k.hasMerged || name.Kind() == block.KindMerged
 		opened, err := block.OpenReader(k.t.Context(), key, memoryFile{bytes.NewReader(content)})
 		must(k.t, err)
-		rows, err := opened.Read(k.t.Context(), table.AllRows(opened), table.AllColumns)
+		rows, err := opened.Read(k.t.Context(), rowset.AllRows(opened), table.AllColumns)
 		must(k.t, errors.Join(err, opened.Close()))
 		for _, x := range rows {
 			counts[x.CorrelationID]++

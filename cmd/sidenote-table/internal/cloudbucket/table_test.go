@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // A request takes about 30 ms, so a query may make only two for each file: for its footer, and for the columns
@@ -28,14 +29,14 @@ func TestQueryMakesFewRequests(t *testing.T) {
 	const files = 5
 	server := s3test.Start(t)
 	bucket := openBucket(t, server.URL())
-	rows := table.Rows{{
+	rows := rowset.Rows{{
 		Time:          table.NewTimestamp(time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)),
 		Metadata:      map[string]string{"team": "risk"},
 		RequestBinary: randomBytes(5 << 20),
 	}}
 	for n := range files {
 		must(t, bucket.Create(t.Context(), fmt.Sprintf("day=2026-12-21/%d.parquet", n), func(w io.Writer) error {
-			return block.Write(t.Context(), w, rows, table.AllRows(rows))
+			return block.Write(t.Context(), w, rows, rowset.AllRows(rows))
 		}))
 	}
 

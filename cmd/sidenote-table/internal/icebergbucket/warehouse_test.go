@@ -34,6 +34,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var (
@@ -303,7 +304,7 @@ func blockName(n int) string {
 // blockContent returns a block with one row for each request. The request is also its user ID and a metadata value.
 func blockContent(t testing.TB, requests ...string) []byte {
 	t.Helper()
-	var rows table.Rows
+	var rows rowset.Rows
 	for _, request := range requests {
 		rows = append(rows, &table.Exchange{
 			Time:      table.NewTimestamp(noon),
@@ -314,7 +315,7 @@ func blockContent(t testing.TB, requests ...string) []byte {
 		})
 	}
 	var content bytes.Buffer
-	must(t, block.Write(t.Context(), &content, rows, table.AllRows(rows)))
+	must(t, block.Write(t.Context(), &content, rows, rowset.AllRows(rows)))
 	return content.Bytes()
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/test/performance/tablebench/traffic"
 )
 
@@ -69,7 +70,7 @@ func BenchmarkMonth(b *testing.B) {
 func writeMonth(b *testing.B, count int) string {
 	corpus, err := traffic.ReadCorpus(b.Context())
 	check(b, err)
-	teams := map[string]table.Rows{}
+	teams := map[string]rowset.Rows{}
 	interval := monthDays * 24 * time.Hour / time.Duration(count)
 	chats := traffic.Chats{Count: count, Start: monthStart, Interval: interval, Teams: traffic.MaxTeams}
 	for x := range chats.Exchanges(corpus) {

@@ -33,6 +33,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
@@ -48,7 +49,7 @@ type fixture struct {
 	exchanges, scores [][]string
 }
 
-func newFixture(t *testing.T, exchanges, scores table.Rows) *fixture {
+func newFixture(t *testing.T, exchanges, scores rowset.Rows) *fixture {
 	t.Helper()
 	namespace := newNamespace()
 	bucket := openBucket(t, namespace)
@@ -63,7 +64,7 @@ func newFixture(t *testing.T, exchanges, scores table.Rows) *fixture {
 }
 
 // flush returns the table of each file that it writes.
-func flush(t testing.TB, bucket objstore.Bucket, namespace string, rows table.Rows) (tables [][]string) {
+func flush(t testing.TB, bucket objstore.Bucket, namespace string, rows rowset.Rows) (tables [][]string) {
 	t.Helper()
 	plans, err := block.PlanFlush(t.Context(), rows, storetest.TeamAttribute, uuid.Must(uuid.NewV7()))
 	check(t, err)
@@ -155,7 +156,7 @@ func newScoreRow(x *table.Exchange, id string, value float64, teamBy string) *ta
 func TestManyTeamsAcrossClockChange(t *testing.T) {
 	const teams = 200
 
-	var exchanges, scores table.Rows
+	var exchanges, scores rowset.Rows
 	for i := range 3 * teams {
 		x := newExchange(i, fmt.Sprint("team-", i%teams))
 		// These are the last microsecond of an hour and the first of the next, until after the next midnight in Berlin.
@@ -188,7 +189,7 @@ func TestValuesAreNotSQL(t *testing.T) {
 		"a\nb", "%", "\ufffd", "\uffff", "😀", "\u2019", "X-Trino-User", strings.Repeat("'", table.MaxShortBytes),
 	}
 	attribute := func(value string) string { return fmt.Sprintf("a%.20sz", value) }
-	var exchanges table.Rows
+	var exchanges rowset.Rows
 	for i, value := range values {
 		x := newExchange(i, "risk")
 		x.UserID, x.RequestID, x.Metadata[attribute(value)] = value, value, value
@@ -216,7 +217,7 @@ func TestValuesAreNotSQL(t *testing.T) {
 }
 
 func TestExtremes(t *testing.T) {
-	var exchanges, scores table.Rows
+	var exchanges, scores rowset.Rows
 	for i, number := range []int64{math.MaxInt64, math.MaxInt64, 1<<60 - 1, 1<<53 + 1, 64, 63, 0, -1, math.MinInt64} {
 		x := newExchange(i, "risk")
 		x.InputTokens, x.SampledRate = &number, &number
@@ -296,7 +297,7 @@ func newProxy(t *testing.T) (proxy *httputil.ReverseProxy, catalogPath string) {
 func TestPasswordOverTLS(t *testing.T) {
 	const password = "p@ss:/?#% ü"
 
-	f := newFixture(t, table.Rows{newExchange(0, "risk")}, nil)
+	f := newFixture(t, rowset.Rows{newExchange(0, "risk")}, nil)
 	proxy, catalogPath := newProxy(t)
 	address := serveTLS(t, func(w http.ResponseWriter, r *http.Request) {
 		if user, got, _ := r.BasicAuth(); user != "sidenote" || got != password {
@@ -316,7 +317,7 @@ func TestPasswordOverTLS(t *testing.T) {
 }
 
 func TestCallerCancelsStatement(t *testing.T) {
-	f := newFixture(t, table.Rows{newExchange(0, "risk")}, nil)
+	f := newFixture(t, rowset.Rows{newExchange(0, "risk")}, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	proxy, catalogPath := newProxy(t)

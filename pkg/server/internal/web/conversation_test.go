@@ -20,6 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const (
@@ -46,9 +47,9 @@ func TestConversationShowsTurnsInOrder(t *testing.T) {
 }
 
 // newRun returns the turns of an agent that calls a tool in each. They take 400 ms, and begin a second apart.
-func newRun(results ...string) table.Rows {
+func newRun(results ...string) rowset.Rows {
 	history := `{"role":"user","content":"Refund it"}`
-	var rows table.Rows
+	var rows rowset.Rows
 	for n := range len(results) + 1 {
 		message := fmt.Sprintf(`{"role":"assistant","reasoning_content":"Thought %d","tool_calls":`+
 			`[{"id":"%[1]d","function":{"name":"look","arguments":"{\"n\":%[1]d}"}}]}`, n+1)

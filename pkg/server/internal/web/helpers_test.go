@@ -32,6 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const chatPath = "/v1/chat/completions"
@@ -50,7 +51,7 @@ type memoryStore struct {
 	// These are nil: test/integration/table gives thumbs to the real table, and the web UI must not erase.
 	table.Scorer
 	nilEraser
-	rows       table.Rows
+	rows       rowset.Rows
 	unreadable []*table.UnreadableError
 	// err fails every query.
 	err      error

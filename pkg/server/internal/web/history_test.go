@@ -9,12 +9,12 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // newStoredRun returns a warm-up, a question, and a turn that refers to its answer from another conversation.
-func newStoredRun() table.Rows {
-	rows := table.Rows{
+func newStoredRun() rowset.Rows {
+	rows := rowset.Rows{
 		newExchange(1, "/v1/responses", `{"type":"response.create","generate":false,"input":[]}`,
 			`{"id":"resp_1","output":[]}`),
 		newExchange(2, "/v1/responses", `{"previous_response_id":"resp_1","input":"Price?"}`,

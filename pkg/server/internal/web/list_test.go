@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const summaryPattern = `class="row-summary">([^<]*)`
@@ -340,7 +341,7 @@ func TestUnreadableFilesAreNamed(t *testing.T) {
 }
 
 func TestRowNamesEachModelOfAConversation(t *testing.T) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for n, model := range []string{"small", "", "small", "large"} {
 		x := newTurn(n, "c", "Question", "Answer of "+model)
 		x.Model = model

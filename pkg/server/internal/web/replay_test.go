@@ -19,12 +19,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // newReplayStore has one replay, in which the first output changed and 60 are the same.
 func newReplayStore(t *testing.T) *memoryStore {
 	store := newStore()
-	var results table.Rows
+	var results rowset.Rows
 	for n := range 61 {
 		store.rows = append(store.rows, newChat(n, fmt.Sprint(n), "It is blue"))
 		result := newChat(n, fmt.Sprint(n), "It is blue")
@@ -323,7 +324,7 @@ func TestExchangeThatWasNotReplayed(t *testing.T) {
 }
 
 func TestCompareFormOffersEachRecordedModel(t *testing.T) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for n, model := range []string{"small", "small", "large"} {
 		x := newExchange(n, chatPath, `{"model":"`+model+`","messages":[]}`, chatResponse("A"))
 		x.Model = model

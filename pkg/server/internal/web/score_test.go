@@ -15,12 +15,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
 // setScores gives the scores to the last exchange.
 func (s *memoryStore) setScores(scores ...table.Score) {
-	var rows table.Rows
+	var rows rowset.Rows
 	for _, score := range scores {
 		score.Time = now
 		rows = append(rows, scoring.Row(s.rows[len(s.rows)-1], score, ""))

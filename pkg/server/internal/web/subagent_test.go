@@ -11,10 +11,11 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // inSession puts exchanges into a conversation whose session has the same ID.
-func inSession(id, parentID string, rows ...*table.Exchange) table.Rows {
+func inSession(id, parentID string, rows ...*table.Exchange) rowset.Rows {
 	for _, x := range rows {
 		x.SessionID, x.ConversationID, x.ParentConversationID = id, id, parentID
 		x.CorrelationID += id
@@ -29,14 +30,14 @@ func TestHeadingIsTheFirstQuestion(t *testing.T) {
 	warmUp.ConversationID = "c"
 	long := newTurn(1, "c", strings.Repeat("é", 200), "")
 	for name, test := range map[string]struct {
-		rows table.Rows
+		rows rowset.Rows
 		want string
 	}{
-		"one turn":           {table.Rows{newTurn(1, "c", "2*3\n<b>", "6")}, "2*3 <b>"},
-		"several":            {table.Rows{warmUp, newTurn(2, "c", "A", ""), newTurn(3, "c", "B", "")}, "A"},
-		"long":               {table.Rows{long}, strings.Repeat("é", 60) + " … " + strings.Repeat("é", 87)},
-		"no question":        {table.Rows{warmUp}, "Conversation"},
-		"name of a page":     {table.Rows{newTurn(1, "c", "Features", "")}, "Features"},
+		"one turn":           {rowset.Rows{newTurn(1, "c", "2*3\n<b>", "6")}, "2*3 <b>"},
+		"several":            {rowset.Rows{warmUp, newTurn(2, "c", "A", ""), newTurn(3, "c", "B", "")}, "A"},
+		"long":               {rowset.Rows{long}, strings.Repeat("é", 60) + " … " + strings.Repeat("é", 87)},
+		"no question":        {rowset.Rows{warmUp}, "Conversation"},
+		"name of a page":     {rowset.Rows{newTurn(1, "c", "Features", "")}, "Features"},
 		"continued":          {inSession("c", "", append(newRun("Sent"), title())...), "Refund it"},
 		"with tools":         {inSession("c", "", title(), withTools), "Refund it"},
 		"unrelated requests": {inSession("c", "", newChat(1, "A", ""), newChat(2, "B", "")), "A"},
@@ -60,7 +61,7 @@ func TestSubAgentIsBelowItsCaller(t *testing.T) {
 	grandchild := inSession("3", "2", newChat(3, "Ask", "No"))
 	caller[0].TraceID, first[0].TraceID = "t", "t"
 	store := newStore()
-	for _, rows := range []table.Rows{caller, first, second, grandchild} {
+	for _, rows := range []rowset.Rows{caller, first, second, grandchild} {
 		store.rows = append(store.rows, rows...)
 	}
 	c := newClient(t, store)

@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 const (
@@ -146,11 +147,11 @@ func TestUsageReadsEachFileOnce(t *testing.T) {
 		} else if age <= 10 {
 			x.Revision = "new"
 		}
-		file := querytest.NewPartition(x.CorrelationID, table.Rows{x})
+		file := querytest.NewPartition(x.CorrelationID, rowset.Rows{x})
 		file.CacheKey = file.Name
-		file.Open = func(context.Context) (table.RowSet, func(), error) {
+		file.Open = func(context.Context) (rowset.RowSet, func(), error) {
 			opens[age].Add(1)
-			return table.Rows{x}, nil, nil
+			return rowset.Rows{x}, nil, nil
 		}
 		files = append(files, file)
 	}

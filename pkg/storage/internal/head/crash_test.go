@@ -27,6 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // workload passes through every kind of record and every step in the life of a segment.
@@ -417,7 +418,7 @@ func TestCorruptLastRowIsNoGapAfterAKill(t *testing.T) {
 	h := openHead(t, head.Options{Dir: dir})
 	appendEvents(t, h, exchangeEvents(1)...)
 	corruptText(t, dir, "response-c1")
-	if _, err := takeSnapshot(t, h).Segments[0].Read(t.Context(), table.Selection{0}, table.AllColumns); err == nil {
+	if _, err := takeSnapshot(t, h).Segments[0].Read(t.Context(), rowset.Selection{0}, table.AllColumns); err == nil {
 		t.Fatal("the corrupt row was read")
 	}
 	check(t, os.CopyFS(killed, os.DirFS(dir)))

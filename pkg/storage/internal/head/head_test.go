@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // filledEvent returns a request in which about two thirds of the columns have a value, depending on n.
@@ -39,7 +40,7 @@ func filledEvent(n int) *table.Event {
 	return event
 }
 
-func scanColumn(t *testing.T, set table.RowSet, column *table.Column, rows table.Selection) map[string]table.Value {
+func scanColumn(t *testing.T, set rowset.RowSet, column *table.Column, rows rowset.Selection) map[string]table.Value {
 	t.Helper()
 	values := make(map[string]table.Value)
 	check(t, set.Scan(t.Context(), column, rows, func(row int, value table.Value) {
@@ -50,12 +51,12 @@ func scanColumn(t *testing.T, set table.RowSet, column *table.Column, rows table
 	return values
 }
 
-func requireSameRowSet(t *testing.T, want table.Rows, got *head.RowSet, isPending bool) {
+func requireSameRowSet(t *testing.T, want rowset.Rows, got *head.RowSet, isPending bool) {
 	t.Helper()
 	if got.NumRows() != len(want) {
 		t.Fatalf("got %d rows, want %d", got.NumRows(), len(want))
 	}
-	rows := table.Selection{0, 1, 2, len(want) / 2, len(want) - 1}
+	rows := rowset.Selection{0, 1, 2, len(want) / 2, len(want) - 1}
 	for _, column := range table.Columns {
 		if diff := cmp.Diff(scanColumn(t, want, column, rows), scanColumn(t, got, column, rows)); diff != "" {
 			t.Fatalf("column %s (-want, +got): %s", column.Name, diff)
@@ -80,7 +81,7 @@ func requireSameRowSet(t *testing.T, want table.Rows, got *head.RowSet, isPendin
 func TestRowSetsBehaveLikeRowsInMemory(t *testing.T) {
 	dir := t.TempDir()
 	h := openHead(t, head.Options{Dir: dir})
-	var want table.Rows
+	var want rowset.Rows
 	// The first round caches a chunk that the second extends, and the third needs several chunks.
 	for _, count := range []int{6, 12, 1200} {
 		for n := len(want); n < count; n++ {
@@ -165,7 +166,7 @@ func TestSnapshotOutlivesChanges(t *testing.T) {
 		t.Errorf("%d rows (-want, +got): %s", len(want), diff)
 	}
 	snapshot.Release()
-	_, err = snapshot.Pending.Read(t.Context(), table.Selection{0}, table.AllColumns)
+	_, err = snapshot.Pending.Read(t.Context(), rowset.Selection{0}, table.AllColumns)
 	if !errors.Is(err, fs.ErrClosed) {
 		t.Errorf("got %v after the release, want a closed file", err)
 	}
@@ -179,12 +180,12 @@ func TestScanReportsCorruption(t *testing.T) {
 		corruptText(t, dir, text)
 
 		column := table.MustColumn(name)
-		err := takeSnapshot(t, h).Pending.Scan(t.Context(), column, table.Selection{0, 1}, func(int, table.Value) {})
+		err := takeSnapshot(t, h).Pending.Scan(t.Context(), column, rowset.Selection{0, 1}, func(int, table.Value) {})
 		if _, isUnreadable := table.AsUnreadable(err); !isUnreadable {
 			t.Errorf("%s: got %v, want an UnreadableError", name, err)
 		}
 		pending := takeSnapshot(t, h).Pending
-		if values := scanColumn(t, pending, column, table.AllRows(pending)); len(values) != 1 {
+		if values := scanColumn(t, pending, column, rowset.AllRows(pending)); len(values) != 1 {
 			t.Errorf("%s: got %v from the next snapshot, want the other event", name, values)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
@@ -142,7 +143,7 @@ func readRows(t testing.TB, sets ...*head.RowSet) []*table.Exchange {
 	t.Helper()
 	var rows []*table.Exchange
 	for _, set := range sets {
-		some, err := set.Read(t.Context(), table.AllRows(set), table.AllColumns)
+		some, err := set.Read(t.Context(), rowset.AllRows(set), table.AllColumns)
 		check(t, err)
 		rows = append(rows, some...)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // decodeShortSection adds the checksum, which a fuzzer would never guess.
@@ -72,7 +73,7 @@ func FuzzRecord(f *testing.F) {
 			}
 		}
 		// Reading a row from memory turns empty values into NULL, as encoding does.
-		normalized, err := table.Rows{wantRow}.Read(t.Context(), table.Selection{0}, table.AllColumns)
+		normalized, err := rowset.Rows{wantRow}.Read(t.Context(), rowset.Selection{0}, table.AllColumns)
 		if err != nil || !reflect.DeepEqual(gotRow, normalized[0]) {
 			t.Fatalf("got %+v and error %v, want %+v", gotRow, err, wantRow)
 		}

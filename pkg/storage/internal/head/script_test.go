@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // TestScripts runs the files in testdata/scripts. The clock starts at noon. The commands are:
@@ -182,7 +183,7 @@ func (s *script) show(t *testing.T, isReadOnly bool) {
 }
 
 func (s *script) printRows(t *testing.T, label string, set *head.RowSet) {
-	rows, err := set.Read(t.Context(), table.AllRows(set), table.AllColumns)
+	rows, err := set.Read(t.Context(), rowset.AllRows(set), table.AllColumns)
 	s.printError(err)
 	for _, x := range rows {
 		if !set.TimeRange.Contains(table.TimeRange{Min: x.Time, Max: x.Time}) {

@@ -17,6 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // Snapshot is the durable content of the head at one moment. Appends, flushes and erasures do not change it.
@@ -92,7 +93,7 @@ func (h *Head) pendingRows() *RowSet {
 	return set
 }
 
-// RowSet is a [table.RowSet] of the rows of one segment, or of the pending events. Reading a corrupt record returns a
+// RowSet is a [rowset.RowSet] of the rows of one segment, or of the pending events. Reading a corrupt record returns a
 // [table.UnreadableError]. Later snapshots omit that record, and list it as unreadable.
 type RowSet struct {
 	// ID is the segment's UUIDv7, with the checksum of these rows: see block.WithChecksum. It is zero for the pending
@@ -110,23 +111,23 @@ type RowSet struct {
 	notes   []note
 }
 
-var _ table.RowSet = (*RowSet)(nil)
+var _ rowset.RowSet = (*RowSet)(nil)
 
-// NumRows implements [table.RowSet].
+// NumRows implements [rowset.RowSet].
 func (r *RowSet) NumRows() int {
 	return len(r.rows)
 }
 
-// Match implements [table.RowSet].
+// Match implements [rowset.RowSet].
 func (r *RowSet) Match(
-	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
-) (table.Selection, error) {
-	return table.MatchByScan(ctx, r, column, rows, predicate)
+	ctx context.Context, column *table.Column, rows rowset.Selection, predicate func(table.Value) bool,
+) (rowset.Selection, error) {
+	return rowset.MatchByScan(ctx, r, column, rows, predicate)
 }
 
-// Scan implements [table.RowSet].
+// Scan implements [rowset.RowSet].
 func (r *RowSet) Scan(
-	ctx context.Context, column *table.Column, rows table.Selection, visit func(row int, value table.Value),
+	ctx context.Context, column *table.Column, rows rowset.Selection, visit func(row int, value table.Value),
 ) error {
 	readValues := (&longColumnReader{column: column}).values
 	if column.IsShort() {
@@ -158,9 +159,9 @@ func (r *RowSet) Scan(
 	return ctx.Err()
 }
 
-// Read implements [table.RowSet].
+// Read implements [rowset.RowSet].
 func (r *RowSet) Read(
-	ctx context.Context, rows table.Selection, projection table.Projection,
+	ctx context.Context, rows rowset.Selection, projection table.Projection,
 ) ([]*table.Exchange, error) {
 	lastSection := shortSection
 	for _, column := range table.Columns {

@@ -14,11 +14,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
 
 // NewPartition returns a partition of rows in memory, which must not be modified afterwards.
-func NewPartition(name string, rows table.Rows) query.Partition {
+func NewPartition(name string, rows rowset.Rows) query.Partition {
 	times := table.TimeRange{Min: math.MaxInt64, Max: math.MinInt64}
 	for _, x := range rows {
 		times.Min = min(times.Min, x.Time)
@@ -27,7 +28,7 @@ func NewPartition(name string, rows table.Rows) query.Partition {
 	return query.Partition{
 		Name:  name,
 		Times: times,
-		Open:  func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil },
+		Open:  func(context.Context) (rowset.RowSet, func(), error) { return rows, nil, nil },
 	}
 }
 
@@ -45,7 +46,7 @@ func (SourceFunc) Days(context.Context) ([]table.TimeRange, error) {
 }
 
 // RowsSource returns a source with one partition for each set of rows, which must not be modified afterwards.
-func RowsSource(sets ...table.Rows) query.Source {
+func RowsSource(sets ...rowset.Rows) query.Source {
 	var partitions []query.Partition
 	for i, rows := range sets {
 		partitions = append(partitions, NewPartition("rows-"+strconv.Itoa(i), rows))

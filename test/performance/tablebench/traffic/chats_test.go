@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 type memoryFile struct {
@@ -31,10 +31,10 @@ func TestExpiredChatsTakeAFifth(t *testing.T) {
 	}
 	start := time.Date(2026, time.November, 1, 0, 0, 0, 0, time.UTC)
 	chats := Chats{Count: 1000, Start: start, Interval: time.Minute, Teams: 1}
-	rows := table.Rows(slices.Collect(chats.Exchanges(corpus)))
+	rows := rowset.Rows(slices.Collect(chats.Exchanges(corpus)))
 
 	var whole, expired bytes.Buffer
-	if err := block.Write(t.Context(), &whole, rows, table.AllRows(rows)); err != nil {
+	if err := block.Write(t.Context(), &whole, rows, rowset.AllRows(rows)); err != nil {
 		t.Fatal(err)
 	}
 	opened, err := block.OpenReader(t.Context(), "chats.parquet", memoryFile{bytes.NewReader(whole.Bytes())})
@@ -42,7 +42,7 @@ func TestExpiredChatsTakeAFifth(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer opened.Close()
-	if err := block.WriteExpired(t.Context(), &expired, opened, table.AllRows(opened)); err != nil {
+	if err := block.WriteExpired(t.Context(), &expired, opened, rowset.AllRows(opened)); err != nil {
 		t.Fatal(err)
 	}
 	if 5*expired.Len() > whole.Len() {

@@ -1,0 +1,53 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rowset
+
+import (
+	"context"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
+)
+
+// IndexedRowSet is a [RowSet] with an index, which rowfilter.Matcher.Select uses to read fewer rows.
+type IndexedRowSet interface {
+	RowSet
+	// Candidates narrows a selection to the rows that the index cannot rule out.
+	Candidates(ctx context.Context, rows Selection, lookup Lookup) (Selection, error)
+}
+
+// Lookup is a question to an index. One of its fields is set.
+type Lookup struct {
+	// Terms must each occur in one of [table.SearchedColumns].
+	Terms search.Terms
+	// IDHashes must have the [HashID] of the value of one of [table.IndexedColumns], or of its [PresenceID].
+	IDHashes map[uint32]bool
+}
+
+// NewIDLookup returns the lookup for any of some IDs. It hashes them once, however many indexes are asked.
+func NewIDLookup(ids ...string) Lookup {
+	hashes := make(map[uint32]bool, len(ids))
+	for _, id := range ids {
+		hashes[HashID(id)] = true
+	}
+	return Lookup{IDHashes: hashes}
+}
+
+// PresenceID returns the ID that an index lists for rows in which a column is set, or for rows in which it is NULL. A
+// real ID with the same text only causes a needless scan.
+func PresenceID(column *table.Column, isSet bool) string {
+	if isSet {
+		return column.Name + " is set"
+	}
+	return column.Name + " is null"
+}
+
+// HashID returns what an index stores of an ID, so a change needs a new index version.
+func HashID(id string) uint32 {
+	return uint32(xxhash.Sum64String(id))
+}
