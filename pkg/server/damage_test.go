@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 func TestDayOfDamagedFileIsNotComplete(t *testing.T) {
@@ -30,7 +31,7 @@ func TestDayOfDamagedFileIsNotComplete(t *testing.T) {
 		t.Helper()
 		verdicts, err := s.Database.Completeness(t.Context(), time.Now().Add(-time.Hour))
 		mustSucceed(t, err)
-		isDamaged := func(verdict table.Completeness) bool { return verdict.Limit == table.LimitDamaged }
+		isDamaged := func(verdict completeness.Summary) bool { return verdict.Limit == completeness.LimitDamaged }
 		if got := slices.ContainsFunc(verdicts, isDamaged); got != want {
 			t.Errorf("%s: got the verdicts %q, want a damaged day: %t", when, verdicts, want)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 const kserveType = "org.kubeflow.serving.inference."
@@ -55,7 +56,7 @@ func (e binaryEvent) echo() binaryEvent {
 }
 
 // storeEvents returns what a new table server makes of some events.
-func storeEvents(t *testing.T, events ...binaryEvent) ([]*table.Exchange, []table.Completeness) {
+func storeEvents(t *testing.T, events ...binaryEvent) ([]*table.Exchange, []completeness.Summary) {
 	t.Helper()
 	s := startServer(t, t.TempDir())
 	defer s.shutdown()

@@ -16,8 +16,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 const (
@@ -45,10 +46,10 @@ var (
 		"1 if the server has failed to count the missing events, and has logged why. Otherwise 0.", nil, nil)
 )
 
-// missingCollector exports [table.Completeness.Missing] and [table.Completeness.SilentAgents]. Each day has its own
+// missingCollector exports [completeness.Summary.Missing] and [completeness.Summary.SilentAgents]. Each day has its own
 // series, so that no value falls at midnight and hides a new loss. It is safe for concurrent use.
 type missingCollector struct {
-	store  table.Store
+	store  store.Store
 	budget *membudget.Budget
 	now    func() time.Time
 	logger *zap.Logger
@@ -92,8 +93,8 @@ func (c *missingCollector) count(now time.Time) []prometheus.Metric {
 		return []prometheus.Metric{prometheus.MustNewConstMetric(missingUnknownDesc, prometheus.GaugeValue, 1)}
 	}
 
-	totals := make(map[[3]string]table.Completeness)
-	slices.SortStableFunc(verdicts, func(a, b table.Completeness) int {
+	totals := make(map[[3]string]completeness.Summary)
+	slices.SortStableFunc(verdicts, func(a, b completeness.Summary) int {
 		return cmp.Or(cmp.Compare(b.Missing, a.Missing), cmp.Compare(b.SilentAgents, a.SilentAgents))
 	})
 	for _, verdict := range verdicts {

@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 // scrapeSeries returns the labels and the value of each series of a metric.
@@ -72,7 +73,7 @@ func TestMissingEventsMetric(t *testing.T) {
 	expect("without a gap", first+"0")
 	appendReport(t, s, "chat", 5, now)
 	sentAt := now
-	now = now.Add(table.WatermarkDelay - time.Minute)
+	now = now.Add(completeness.WatermarkDelay - time.Minute)
 	expect("while the events may be on their way", first+"0")
 	now = now.Add(3 * time.Minute)
 	expect("with a gap below the watermark", first+"3")
@@ -85,7 +86,7 @@ func TestMissingEventsMetric(t *testing.T) {
 	expect("after a restart", first+"2")
 
 	now = now.Add(2 * time.Hour)
-	appendReport(t, s, "chat", 7, now.Add(-2*table.WatermarkDelay))
+	appendReport(t, s, "chat", 7, now.Add(-2*completeness.WatermarkDelay))
 	expect("after midnight", first+"2", second+"1")
 	now = now.Add(24 * time.Hour)
 	expect("a day later", second+"1")
@@ -103,7 +104,7 @@ func TestSilentAgentsMetric(t *testing.T) {
 	}
 
 	appendReport(t, s, "chat", 1, now)
-	now = now.Add(table.WatermarkDelay + time.Minute)
+	now = now.Add(completeness.WatermarkDelay + time.Minute)
 	expect("while the next report may be on its way", "0")
 	now = now.Add(5 * time.Minute)
 	expect("while the Broker delivers nothing", "1")
@@ -113,7 +114,7 @@ func TestSilentAgentsMetric(t *testing.T) {
 
 func TestMissingEventsMetricIsBounded(t *testing.T) {
 	s, _ := openIdleServer(t, db.Options{Dir: t.TempDir()})
-	now := time.Now().Add(-2 * table.WatermarkDelay)
+	now := time.Now().Add(-2 * completeness.WatermarkDelay)
 	for i := range 2010 {
 		appendReport(t, s, strconv.Itoa(i), 1, now)
 	}

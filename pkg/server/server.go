@@ -39,8 +39,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 // DefaultMemoryLimit is the GOMEMLIMIT for which a server plans if it has none. It fits a container of 1 GiB.
@@ -51,7 +51,7 @@ const maxReplayBytes = 64 << 20
 
 // Database stores and queries the rows of a [Server].
 type Database interface {
-	erasure.Store
+	store.Erasable
 	table.Appender
 	// LatestTime returns the last reading of the clock, or the trusted time if that is later. It is zero for a new table.
 	LatestTime() time.Time

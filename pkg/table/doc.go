@@ -3,12 +3,20 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package table defines the domain of the inference table, without any I/O: the row ([Exchange]), its columns
-// ([Column]), filters ([Filter]), and the interfaces [Querier] and [Store].
+// Package table defines the rows of the inference table ([Exchange], [Column]), and the queries for them ([Filter],
+// [Querier]). The packages below it build on these types:
 //
-// The packages below it do the work: rowfilter selects rows, groupby aggregates them, union merges the answers of
-// several servers, scoring has the rules for scores, and decode derives columns from bodies.
+//   - decode derives columns from bodies.
+//   - search parses and matches the words of a search.
+//   - rowset reads stored rows by column, rowfilter selects rows, and groupby aggregates them.
+//   - union merges the answers of several servers, and split finds the other half of an exchange that was not joined.
+//   - scoring holds the rules for scores.
+//   - hop links the rows that a gateway and its model have logged for one request.
+//   - completeness describes missing events.
+//   - erasure finds the rows that are linked to an erasure's matches, and tells each server to delete them.
+//   - membudget divides a server's memory among requests and caches.
+//   - store joins the interfaces into a whole table, and storetest tests their implementations.
 //
-// It knows no backend: pkg/storage implements the interfaces, pkg/server serves them over HTTP, and pkg/analysis reads
-// them. See docs/architecture/inference-table.md.
+// None of them knows a backend: pkg/storage implements the interfaces, pkg/server serves them over HTTP, and
+// pkg/analysis reads them. See docs/architecture/inference-table.md.
 package table

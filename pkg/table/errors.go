@@ -12,7 +12,7 @@ import (
 	"slices"
 )
 
-// Every implementation of [Store] wraps these errors, so callers can test for them with errors.Is.
+// Every implementation of [Querier] wraps these errors, so callers can test for them with errors.Is.
 var (
 	// ErrInvalid means that the caller's input is wrong. The message names the field and the remedy.
 	ErrInvalid = errors.New("invalid argument")

@@ -22,6 +22,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
@@ -139,7 +140,7 @@ func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
 			t.Errorf("the page is unchanged after forged events: %s", tableBody)
 		}
 
-		var total table.Completeness
+		var total completeness.Summary
 		h.callAPI("Completeness", func(ctx context.Context) error {
 			verdicts, err := h.api.Completeness(ctx, h.startDay)
 			for _, verdict := range verdicts {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 const oneDay = 24 * time.Hour
@@ -26,8 +27,8 @@ func (r *Report) LostEvents() (count uint64, isKnown bool) {
 	if c == nil {
 		return 0, false
 	}
-	count = table.SaturatingAdd(c.Missing, c.Losses.Rows())
-	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || r.signOfLoss != table.LimitNone
+	count = completeness.SaturatingAdd(c.Missing, c.Losses.Rows())
+	mayHideLoss := c.Unnumbered || c.Unsplit || c.MissingAtStart > 0 || r.signOfLoss != completeness.LimitNone
 	provesNoLoss := !mayHideLoss && r.uncounted == ""
 	return count, count > 0 || provesNoLoss
 }
@@ -38,13 +39,13 @@ func (r *Report) CountedUntil() time.Time {
 	if r.Completeness == nil {
 		return time.Time{}
 	}
-	return CountedUntil([]table.Completeness{*r.Completeness}).In(r.zone)
+	return CountedUntil([]completeness.Summary{*r.Completeness}).In(r.zone)
 }
 
 // CountedUntil returns the time up to which some verdicts have counted missing events, in whole seconds. It is zero if
 // the table has no watermark, because a server has never published its flush watermark.
-func CountedUntil(verdicts []table.Completeness) time.Time {
-	var total table.Completeness
+func CountedUntil(verdicts []completeness.Summary) time.Time {
+	var total completeness.Summary
 	for _, verdict := range verdicts {
 		total.Merge(verdict)
 	}
@@ -56,14 +57,14 @@ func CountedUntil(verdicts []table.Completeness) time.Time {
 
 // unweightedLosses returns Completeness without the shed events, which the totals include by their weights, and
 // without omitted bodies, whose events still have their token counts.
-func (r *Report) unweightedLosses() *table.Completeness {
+func (r *Report) unweightedLosses() *completeness.Summary {
 	if r.Completeness == nil {
 		return nil
 	}
 	c := *r.Completeness
 	c.Missing -= c.Shed
 	c.Shed = 0
-	c.Losses = table.Losses{}.With(table.LossStorage, c.Losses.Rows())
+	c.Losses = completeness.Losses{}.With(completeness.LossStorage, c.Losses.Rows())
 	return &c
 }
 
@@ -82,7 +83,7 @@ func (r *Report) completenessWarnings() []string {
 	if hasFindings {
 		warn("The report may be too low. Events on these days, of all teams: %s.", strings.Join(c.Findings(), ", "))
 	}
-	if r.unsettled != table.LimitNone && r.uncounted == "" {
+	if r.unsettled != completeness.LimitNone && r.uncounted == "" {
 		warn("Missing events are counted only up to %s: %s.", r.CountedUntil().Format(time.RFC3339), r.unsettled)
 	}
 	switch {
@@ -95,7 +96,7 @@ func (r *Report) completenessWarnings() []string {
 	case c == nil || hasFindings:
 	case c.Unnumbered:
 		warn("Whether events were lost is unknown: KServe's logger does not number its events.")
-	case r.signOfLoss != table.LimitNone:
+	case r.signOfLoss != completeness.LimitNone:
 		warn("Whether events were lost is unknown: %s.", r.signOfLoss)
 	}
 	return warnings
@@ -131,15 +132,15 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	}
 	r.Removals = removals.Between(r.Filter.Since, r.Filter.Until)
 	if days := r.Removals[table.RemovedWithVolume]; len(days) > 0 {
-		r.uncounted = fmt.Sprintf("%s, which concerns %s", table.LimitVolume, describeDays(days))
+		r.uncounted = fmt.Sprintf("%s, which concerns %s", completeness.LimitVolume, describeDays(days))
 	}
 }
 
 // ListVerdicts returns the verdicts of the UTC days that a filter touches, the latest day first. Of its conditions, only
-// those for namespace and service apply. There are none for a team, or if the querier is not a [table.Store].
-func ListVerdicts(ctx context.Context, querier table.Querier, filter table.Filter) ([]table.Completeness, error) {
+// those for namespace and service apply. There are none for a team, or if the querier is not a [store.Store].
+func ListVerdicts(ctx context.Context, querier table.Querier, filter table.Filter) ([]completeness.Summary, error) {
 	store, isStore := querier.(interface {
-		Completeness(context.Context, time.Time) ([]table.Completeness, error)
+		Completeness(context.Context, time.Time) ([]completeness.Summary, error)
 	})
 	// The verdicts cover all teams.
 	if !isStore || filter.Scope != nil {
@@ -149,31 +150,31 @@ func ListVerdicts(ctx context.Context, querier table.Querier, filter table.Filte
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Clone(verdicts), func(verdict table.Completeness) bool {
+	return slices.DeleteFunc(slices.Clone(verdicts), func(verdict completeness.Summary) bool {
 		isInPeriod := filter.Until.IsZero() || verdict.Day.Before(filter.Until)
 		return !isInPeriod || !filter.Admits("namespace", verdict.Namespace) || !filter.Admits("service", verdict.Service)
 	}), nil
 }
 
 // sumVerdicts looks at the limit of each verdict, because their sum keeps only the earliest, which may be harmless.
-func (r *Report) sumVerdicts(verdicts []table.Completeness) {
-	r.Completeness = new(table.Completeness)
+func (r *Report) sumVerdicts(verdicts []completeness.Summary) {
+	r.Completeness = new(completeness.Summary)
 	for _, verdict := range verdicts {
 		r.Completeness.Merge(verdict)
 		endsTooEarly := r.Filter.Until.IsZero() || verdict.CountedUntil.Before(r.Filter.Until)
 		switch {
-		case verdict.Limit == table.LimitVolume:
+		case verdict.Limit == completeness.LimitVolume:
 			r.uncounted = verdict.Limit.String()
-		case (table.Completeness{Limit: verdict.Limit}).NeedsAttention():
+		case (completeness.Summary{Limit: verdict.Limit}).NeedsAttention():
 			r.signOfLoss = verdict.Limit
-		case verdict.Limit == table.LimitOtherServers && endsTooEarly:
-			r.unsettled = table.LimitOtherServers
+		case verdict.Limit == completeness.LimitOtherServers && endsTooEarly:
+			r.unsettled = completeness.LimitOtherServers
 		case verdict.InFlight > 0 && endsTooEarly:
-			r.unsettled = cmp.Or(r.unsettled, table.LimitInFlight)
+			r.unsettled = cmp.Or(r.unsettled, completeness.LimitInFlight)
 		}
 	}
 	isPeriodCounted := r.CountedUntil().After(r.Filter.Since)
-	if r.unsettled != table.LimitNone && !isPeriodCounted {
+	if r.unsettled != completeness.LimitNone && !isPeriodCounted {
 		r.uncounted = cmp.Or(r.uncounted, r.unsettled.String())
 	}
 }
@@ -181,7 +182,7 @@ func (r *Report) sumVerdicts(verdicts []table.Completeness) {
 // hasRowsWithoutVerdict searches the parts of the period before, between and after the days of the verdicts. It returns
 // true unless it can rule such a row out.
 func hasRowsWithoutVerdict(
-	ctx context.Context, querier table.Querier, filter table.Filter, verdicts []table.Completeness,
+	ctx context.Context, querier table.Querier, filter table.Filter, verdicts []completeness.Summary,
 ) bool {
 	mayHaveRows := func(since, until time.Time) bool {
 		if !until.IsZero() && !since.Before(until) {
@@ -197,7 +198,7 @@ func hasRowsWithoutVerdict(
 		return false
 	}
 
-	byDay := func(a, b table.Completeness) int { return a.Day.Compare(b.Day) }
+	byDay := func(a, b completeness.Summary) int { return a.Day.Compare(b.Day) }
 	since := filter.Since
 	for _, verdict := range slices.SortedFunc(slices.Values(verdicts), byDay) {
 		if mayHaveRows(since, verdict.Day) {

@@ -16,17 +16,18 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
 // countingTable knows of lost events and removed rows.
 type countingTable struct {
 	table.Querier
-	verdicts []table.Completeness
+	verdicts []completeness.Summary
 	removals table.Removals
 }
 
-func (c countingTable) Completeness(context.Context, time.Time) ([]table.Completeness, error) {
+func (c countingTable) Completeness(context.Context, time.Time) ([]completeness.Summary, error) {
 	return c.verdicts, nil
 }
 
@@ -39,24 +40,24 @@ func december(day, hour int) time.Time {
 }
 
 func TestReportSaysWhatItLacks(t *testing.T) {
-	complete := func(day int) table.Completeness {
-		return table.Completeness{Day: december(day, 0), CountedUntil: december(day+1, 0), ProvenUntil: december(day+1, 0)}
+	complete := func(day int) completeness.Summary {
+		return completeness.Summary{Day: december(day, 0), CountedUntil: december(day+1, 0), ProvenUntil: december(day+1, 0)}
 	}
-	limited := func(hour int, limit table.ProofLimit) table.Completeness {
+	limited := func(hour int, limit completeness.ProofLimit) completeness.Summary {
 		until := december(14, hour)
-		return table.Completeness{Day: december(14, 0), CountedUntil: until, ProvenUntil: until, Limit: limit}
+		return completeness.Summary{Day: december(14, 0), CountedUntil: until, ProvenUntil: until, Limit: limit}
 	}
-	inFlight := func(hour int) table.Completeness {
-		verdict := limited(hour, table.LimitRunning)
+	inFlight := func(hour int) completeness.Summary {
+		verdict := limited(hour, completeness.LimitRunning)
 		verdict.InFlight = 3
 		return verdict
 	}
-	lossWithVolume := limited(11, table.LimitVolume)
+	lossWithVolume := limited(11, completeness.LimitVolume)
 	lossWithVolume.Missing = 50
-	withoutWatermark := func(day int) table.Completeness {
-		return table.Completeness{Day: december(day, 0), CountedUntil: table.MinPlausibleTime, Limit: table.LimitOtherServers}
+	withoutWatermark := func(day int) completeness.Summary {
+		return completeness.Summary{Day: december(day, 0), CountedUntil: table.MinPlausibleTime, Limit: completeness.LimitOtherServers}
 	}
-	type verdicts = []table.Completeness
+	type verdicts = []completeness.Summary
 	all := verdicts{complete(14), complete(12), complete(10)}
 	removals := table.Removals{table.RemovedByRetention: {"2026-12-08", "2026-12-09"}, table.RemovedByErasure: {"2026-12-12"}}
 
@@ -72,7 +73,7 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 		"middle day uncounted": {verdicts: verdicts{complete(14), complete(10)}, lost: "unknown", warnings: "no count"},
 		"last day uncounted":   {verdicts: all[1:], lost: "unknown", warnings: "no count"},
 		"other server is behind": {
-			verdicts: append(verdicts{limited(11, table.LimitOtherServers)}, all[1:]...),
+			verdicts: append(verdicts{limited(11, completeness.LimitOtherServers)}, all[1:]...),
 			lost:     "0", warnings: "counted only up to 2026-12-14T11:00:00Z: another table server",
 		},
 		"other server has never published": {
@@ -88,9 +89,9 @@ func TestReportSaysWhatItLacks(t *testing.T) {
 			verdicts: append(verdicts{lossWithVolume}, all[1:]...),
 			lost:     "50", warnings: "50 missing|Whether more events were lost is unknown",
 		},
-		"other server has flushed": {verdicts: append(verdicts{limited(12, table.LimitOtherServers)}, all[1:]...), lost: "0"},
+		"other server has flushed": {verdicts: append(verdicts{limited(12, completeness.LimitOtherServers)}, all[1:]...), lost: "0"},
 		"silent beside running": {
-			verdicts: append(verdicts{limited(1, table.LimitRunning), limited(2, table.LimitSilent)}, all[1:]...),
+			verdicts: append(verdicts{limited(1, completeness.LimitRunning), limited(2, completeness.LimitSilent)}, all[1:]...),
 			lost:     "unknown", warnings: "went silent",
 		},
 		"volume": {

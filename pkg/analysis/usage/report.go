@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
@@ -54,7 +55,7 @@ type Report struct {
 	Revisions []table.Group
 	// Completeness sums up the UTC days that the period touches. Of the other conditions of the filter, only those for
 	// one namespace or service apply. It is nil if it is unknown.
-	Completeness *table.Completeness
+	Completeness *completeness.Summary
 	// Removals has the UTC days of the period from which the table has removed rows, of any team.
 	Removals table.Removals
 	// Unreadable lists the files whose rows the report lacks.
@@ -64,10 +65,10 @@ type Report struct {
 
 	// uncounted says why Completeness may lack a day or a server. It is empty if it lacks none.
 	uncounted string
-	// signOfLoss is the limit of a verdict that may hide a loss, or table.LimitNone.
-	signOfLoss table.ProofLimit
-	// unsettled says why events of the period may be absent above the watermark, or is table.LimitNone.
-	unsettled table.ProofLimit
+	// signOfLoss is the limit of a verdict that may hide a loss, or completeness.LimitNone.
+	signOfLoss completeness.ProofLimit
+	// unsettled says why events of the period may be absent above the watermark, or is completeness.LimitNone.
+	unsettled completeness.ProofLimit
 
 	// scores has the names of the scores that are summed up, and omittedScores the other names.
 	scores        []string
@@ -99,7 +100,7 @@ type Row struct {
 }
 
 // NewReport computes a report of the inferences that match. It also asks for lost events and removed rows, if the
-// querier has these methods of [table.Store].
+// querier has these methods of [store.Store].
 //
 // The error matches [table.ErrInvalid] if the query is invalid or has too many rows.
 func NewReport(ctx context.Context, querier table.Querier, query Query) (*Report, error) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 const (
@@ -36,7 +37,7 @@ type Service struct {
 	// passes a transformer and a predictor would count twice.
 	Components []Component
 	// Verdicts has the UTC days that the period touches. It is empty if the querier cannot tell.
-	Verdicts []table.Completeness
+	Verdicts []completeness.Summary
 }
 
 // Component is a part of a KServe InferenceService. Any other service has one, without a name.
@@ -111,7 +112,7 @@ func (s *Service) IsSilent() bool {
 
 // HasLosses reports whether events, bodies or rows are missing, or may be.
 func (s *Service) HasLosses() bool {
-	return slices.ContainsFunc(s.Verdicts, table.Completeness.NeedsAttention)
+	return slices.ContainsFunc(s.Verdicts, completeness.Summary.NeedsAttention)
 }
 
 // rank is lower for a worse problem.

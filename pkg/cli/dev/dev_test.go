@@ -33,6 +33,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 	"github.com/sidenote-dev/sidenote/test/lib/freeport"
 )
@@ -481,7 +482,7 @@ func TestSavedExchangesSurviveRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reopened.Close()
-	hasMissing := func(c table.Completeness) bool { return c.Missing+c.MissingAtStart+c.InFlight > 0 }
+	hasMissing := func(c completeness.Summary) bool { return c.Missing+c.MissingAtStart+c.InFlight > 0 }
 	completeness, err := reopened.Completeness(t.Context(), time.Time{})
 	if err != nil || len(completeness) == 0 || slices.ContainsFunc(completeness, hasMissing) {
 		t.Fatalf("got completeness %v and error %v, want nothing missing", completeness, err)

@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 var cli = clitest.CLI{NewCommand}
@@ -82,7 +82,7 @@ func TestGuide(t *testing.T) {
 	tt := clitest.NewTable(t)
 	server := httptest.NewServer(api.NewServer(tt.DB, nil, nil).WithPrices(prices))
 	defer server.Close()
-	at := time.Now().UTC().Add(-table.WatermarkDelay - time.Minute)
+	at := time.Now().UTC().Add(-completeness.WatermarkDelay - time.Minute)
 	addResponses(tt, at, chat+"team=risk agentinstance=a agentsequence=1", chat+"team=search sampledrate=10",
 		stream+"team=support agentinstance=a agentsequence=4")
 
@@ -137,7 +137,7 @@ func TestShedEvents(t *testing.T) {
 func TestRecentGapsAreNotLost(t *testing.T) {
 	const agent = "agentinstance=a agentsequence="
 	tt := clitest.NewTable(t)
-	before := time.Now().Add(-table.WatermarkDelay).Truncate(time.Second)
+	before := time.Now().Add(-completeness.WatermarkDelay).Truncate(time.Second)
 	addResponses(tt, time.Now(), chat+agent+"1", chat+agent+"6")
 
 	clitest.CheckResult(t, cli.Run(t, "usage --from "+tt.URL), 0, "lost: 0, counted up to 20", "still be on their way")
@@ -147,7 +147,7 @@ func TestRecentGapsAreNotLost(t *testing.T) {
 	if err := json.Unmarshal([]byte(cli.Run(t, "usage -o json --from "+tt.URL).Stdout), &report); err != nil {
 		t.Fatal(err)
 	}
-	if got := report.CountedUntil; got.Before(before) || time.Since(got) < table.WatermarkDelay {
+	if got := report.CountedUntil; got.Before(before) || time.Since(got) < completeness.WatermarkDelay {
 		t.Errorf("got a count up to %v, want the watermark, about %v", got, before)
 	}
 }

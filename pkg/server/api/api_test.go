@@ -26,9 +26,11 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 var (
@@ -149,10 +151,10 @@ func (f *fakeStore) MetadataKeys(_ context.Context, filter table.Filter) ([]stri
 	return []string{"team"}, f.record(filter)
 }
 
-func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
-	return []table.Completeness{{
+func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]completeness.Summary, error) {
+	return []completeness.Summary{{
 		Day: noon, Namespace: "default", Service: "my-model", Missing: 1, MissingAtStart: 2, Conflicts: 3,
-		Unnumbered: true, ProvenUntil: noon, Limit: table.LimitSilent, Losses: table.Losses{table.LossMemory: 4},
+		Unnumbered: true, ProvenUntil: noon, Limit: completeness.LimitSilent, Losses: completeness.Losses{completeness.LossMemory: 4},
 	}}, f.record(since)
 }
 
@@ -207,7 +209,7 @@ func collect(stream iter.Seq2[*table.Exchange, error]) ([]any, error) {
 }
 
 type fullStore interface {
-	erasure.Store
+	store.Erasable
 	ReplaySaver
 }
 

@@ -25,8 +25,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/groupby"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 // maxResponseBytes bounds a response that is not a stream. The largest is an aggregation with histograms.
@@ -35,7 +36,7 @@ const maxResponseBytes = 320 << 20
 // ErrUnreachable means that no table server answered.
 var ErrUnreachable = errors.New("cannot connect to a table server")
 
-// Client is a [erasure.Store] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An erasure or
+// Client is a [store.Erasable] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An erasure or
 // a search can take hours, so the caller's context is the only deadline of a call.
 type Client struct {
 	// baseURL has no credentials, because errors quote it.
@@ -47,8 +48,8 @@ type Client struct {
 }
 
 var (
-	_ erasure.Store = (*Client)(nil)
-	_ ReplaySaver   = (*Client)(nil)
+	_ store.Erasable = (*Client)(nil)
+	_ ReplaySaver    = (*Client)(nil)
 )
 
 // NewClient returns a client for the server whose web UI is at serverURL. The URL may have the token as a parameter, and
@@ -134,8 +135,8 @@ func (c *Client) MetadataKeys(ctx context.Context, filter table.Filter) ([]strin
 	return response.Keys, err
 }
 
-// Completeness implements [table.Store].
-func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+// Completeness implements [store.Store].
+func (c *Client) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	// A filter has no way to say "since the zero time".
 	if since.Before(table.MinPlausibleTime) {
 		since = table.MinPlausibleTime
@@ -144,7 +145,7 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 	return response.Verdicts, err
 }
 
-// Removals implements [table.Store].
+// Removals implements [store.Store].
 func (c *Client) Removals(ctx context.Context) (table.Removals, error) {
 	return callJSON[table.Removals](ctx, c, request{path: "/removals"})
 }
@@ -162,7 +163,7 @@ func (c *Client) Prices(ctx context.Context) (*usage.Prices, error) {
 	return prices, nil
 }
 
-// ServerInfo implements [table.Store].
+// ServerInfo implements [store.Store].
 func (c *Client) ServerInfo(ctx context.Context) (table.ServerInfo, error) {
 	return callJSON[table.ServerInfo](ctx, c, request{path: "/server"})
 }
@@ -202,7 +203,7 @@ func writeReplay(w io.Writer, results iter.Seq2[*table.Exchange, error], report 
 	return encoder.Encode(record{End: true, Report: string(report())})
 }
 
-// Models implements [table.Store].
+// Models implements [store.Store].
 func (c *Client) Models(ctx context.Context) ([]table.Model, error) {
 	response, err := callJSON[modelsResponse](ctx, c, request{path: "/models"})
 	return response.Models, err

@@ -24,8 +24,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 //go:embed openapi.yaml
@@ -50,7 +50,7 @@ type ReplaySaver interface {
 
 // Server is the HTTP handler of the API.
 type Server struct {
-	store   erasure.Store
+	store   store.Erasable
 	replays ReplaySaver
 	logger  *zap.Logger
 	mux     *http.ServeMux
@@ -74,7 +74,7 @@ type route struct {
 type handlerFunc func(http.ResponseWriter, *http.Request, parameters) error
 
 // NewServer returns a handler for all paths under [Prefix] and [InternalPrefix].
-func NewServer(store erasure.Store, replays ReplaySaver, logger *zap.Logger) *Server {
+func NewServer(store store.Erasable, replays ReplaySaver, logger *zap.Logger) *Server {
 	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
 	s.register(Prefix, s.routes())
 	s.register(InternalPrefix, s.internalRoutes())

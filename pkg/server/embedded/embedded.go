@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 // damageLifetime is how long a file counts as damaged after a query has last skipped it. Nothing reports its repair.
@@ -123,9 +123,9 @@ func openDatabase(options Options, given server.DatabaseOptions) (database, erro
 	return database{DB: opened, unreadable: unreadable, now: storage.Now}, nil
 }
 
-// Completeness implements [table.Store]. The database counts what has arrived, so this withdraws the proof of each day
+// Completeness implements [store.Store]. The database counts what has arrived, so this withdraws the proof of each day
 // whose files may no longer have it.
-func (d database) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+func (d database) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	verdicts, err := d.DB.Completeness(ctx, since)
 	directories := make(map[string]bool)
 	for _, file := range d.damagedFiles() {
@@ -136,7 +136,7 @@ func (d database) Completeness(ctx context.Context, since time.Time) ([]table.Co
 	for i, verdict := range verdicts {
 		if directories[block.DayPrefix+verdict.Day.Format(time.DateOnly)] {
 			verdicts[i].ProvenUntil = verdict.Day
-			verdicts[i].Limit = table.LimitDamaged
+			verdicts[i].Limit = completeness.LimitDamaged
 		}
 	}
 	return verdicts, err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -27,7 +28,7 @@ const verdictsDir = "verdicts/"
 // have imported the same receipts by then.
 type foldedDay struct {
 	journalHeader
-	Verdicts []table.Completeness `json:"verdicts"`
+	Verdicts []completeness.Summary `json:"verdicts"`
 }
 
 func foldedDayName(day time.Time) string {
@@ -75,7 +76,7 @@ func (c *lossCounter) ensureLoaded(ctx context.Context) error {
 // watermark returns the time up to which missing events are counted, or false if that is unknown.
 func (c *lossCounter) watermark() (_ time.Time, isKnown bool) {
 	now := c.options.Now()
-	watermark := table.Watermark(now, c.servers.othersWatermark(now))
+	watermark := completeness.Watermark(now, c.servers.othersWatermark(now))
 	return watermark, c.isLoaded.Load() && watermark.After(table.MinPlausibleTime)
 }
 
@@ -88,7 +89,7 @@ func (c *lossCounter) retainedSince(today time.Time) time.Time {
 }
 
 // count implements [DB.Completeness].
-func (c *lossCounter) count(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+func (c *lossCounter) count(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	if err := c.ensureLoaded(ctx); err != nil {
 		return nil, err
 	}
@@ -110,13 +111,13 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]table.Compl
 	lostDays := c.removals.known()[table.RemovedWithVolume]
 	for i := range verdicts {
 		if verdict := &verdicts[i]; slices.Contains(lostDays, formatDay(verdict.Day)) {
-			verdict.ProvenUntil, verdict.Limit = verdict.Day, table.LimitVolume
+			verdict.ProvenUntil, verdict.Limit = verdict.Day, completeness.LimitVolume
 		}
 	}
 	return verdicts, nil
 }
 
-func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	// decodedCopies is the memory for decoding and merging an object, in multiples of the object's size.
 	const decodedCopies = 4
 
@@ -131,7 +132,7 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]table.
 		}
 	}
 
-	days := make([][]table.Completeness, len(objects))
+	days := make([][]completeness.Summary, len(objects))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelFiles)
 	for i, object := range objects {
@@ -149,19 +150,19 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]table.
 // mergeVerdicts returns one sorted verdict for each service and day. A final verdict from the journal replaces the
 // head's verdict, because the head may have forgotten some of that day's events. Only the count of rows lost in storage
 // can rise: a server knows only its own lost rows, and another server may have stored the final verdict.
-func mergeVerdicts(folded, fromHead []table.Completeness) []table.Completeness {
-	slices.SortFunc(folded, table.CompareVerdicts)
-	var added []table.Completeness
+func mergeVerdicts(folded, fromHead []completeness.Summary) []completeness.Summary {
+	slices.SortFunc(folded, completeness.Compare)
+	var added []completeness.Summary
 	for _, verdict := range fromHead {
-		i, isFolded := slices.BinarySearchFunc(folded, verdict, table.CompareVerdicts)
+		i, isFolded := slices.BinarySearchFunc(folded, verdict, completeness.Compare)
 		if !isFolded {
 			added = append(added, verdict)
 		} else if rows := verdict.Losses.Rows(); rows > folded[i].Losses.Rows() {
-			folded[i].Losses = folded[i].Losses.With(table.LossStorage, rows)
+			folded[i].Losses = folded[i].Losses.With(completeness.LossStorage, rows)
 		}
 	}
 	merged := append(folded, added...)
-	slices.SortFunc(merged, table.CompareVerdicts)
+	slices.SortFunc(merged, completeness.Compare)
 	return merged
 }
 
@@ -185,7 +186,7 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 	if err != nil {
 		return err
 	}
-	byDay := make(map[string][]table.Completeness)
+	byDay := make(map[string][]completeness.Summary)
 	for _, verdict := range verdicts {
 		if name := foldedDayName(verdict.Day); verdict.Day.Before(cutoff) {
 			byDay[name] = append(byDay[name], verdict)
@@ -204,7 +205,7 @@ func (c *lossCounter) fold(ctx context.Context, today time.Time) error {
 }
 
 // foldDay stores a day's final verdicts in the journal. It adds only the services that the day's object lacks.
-func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []table.Completeness) error {
+func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []completeness.Summary) error {
 	var stored foldedDay
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {
 		return err

@@ -17,8 +17,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 // closeTimeout bounds the last flush. It must fit in terminationGracePeriodSeconds of config/table.
@@ -48,7 +50,7 @@ type DB struct {
 }
 
 var (
-	_ erasure.Store  = (*DB)(nil)
+	_ store.Erasable = (*DB)(nil)
 	_ table.Appender = (*DB)(nil)
 )
 
@@ -223,7 +225,7 @@ func (db *DB) Compact(ctx context.Context) error {
 	return errors.Join(db.exchanges.compactor.compactAll(ctx), db.scores.ifOpen(compactScores))
 }
 
-// Erase implements [erasure.Store]. The events of an erased exchange are still known as duplicates, so a redelivery
+// Erase implements [store.Erasable]. The events of an erased exchange are still known as duplicates, so a redelivery
 // does not restore it. After an error, the result counts what is known to be erased, and the caller must repeat it.
 func (db *DB) Erase(ctx context.Context, request erasure.Request) (erasure.Result, error) {
 	if err := request.Validate(); err != nil {
@@ -346,7 +348,7 @@ func (db *DB) purgeCaches() {
 	db.caches.purge()
 }
 
-// ServerInfo implements [table.Store].
+// ServerInfo implements [store.Store].
 func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
 	owner := db.exchanges.state.get().Owner
 	return table.ServerInfo{
@@ -354,8 +356,8 @@ func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
 	}, nil
 }
 
-// Completeness implements [table.Store].
-func (db *DB) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+// Completeness implements [store.Store].
+func (db *DB) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	verdicts, err := db.losses.count(ctx, since)
 	if err != nil {
 		return nil, fmt.Errorf("check completeness: %w", err)
@@ -363,7 +365,7 @@ func (db *DB) Completeness(ctx context.Context, since time.Time) ([]table.Comple
 	return verdicts, nil
 }
 
-// Removals implements [table.Store].
+// Removals implements [store.Store].
 func (db *DB) Removals(ctx context.Context) (table.Removals, error) {
 	if err := db.losses.ensureLoaded(ctx); err != nil {
 		return nil, err

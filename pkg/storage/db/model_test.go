@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
@@ -532,7 +533,7 @@ func (s *simulation) checkMissing() {
 
 	verdicts, err := s.db.Completeness(s.t.Context(), time.Time{})
 	check(s.t, err)
-	var total table.Completeness
+	var total completeness.Summary
 	for _, verdict := range verdicts {
 		total.Merge(verdict)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 // BenchmarkNewVolume reads a journal of 24 flushes with 2,000 exchanges each.
@@ -34,7 +34,7 @@ func BenchmarkNewVolume(b *testing.B) {
 	for b.Loop() {
 		next := openTable(b, Options{Bucket: bucket, Now: atNoon})
 		verdicts, err := next.Completeness(b.Context(), time.Time{})
-		if len(verdicts) != 1 || verdicts[0].Missing > 0 || verdicts[0].Limit == table.LimitGap || err != nil {
+		if len(verdicts) != 1 || verdicts[0].Missing > 0 || verdicts[0].Limit == completeness.LimitGap || err != nil {
 			b.Fatalf("got %v, %v, want one day without a gap", verdicts, err)
 		}
 	}

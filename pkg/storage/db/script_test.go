@@ -32,6 +32,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
@@ -227,7 +228,7 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 		s.printLines("", findOnDisk(t, s.dir, scanString(t, d, "text")))
 	case "completeness":
 		// The watermark has to pass the latest events.
-		const wait = table.WatermarkDelay + 90*time.Second
+		const wait = completeness.WatermarkDelay + 90*time.Second
 		s.clockError.Add(int64(wait))
 		defer s.clockError.Add(-int64(wait))
 		verdicts, err := s.db.Completeness(ctx, s.scanFilter(t, d).Since)

@@ -22,7 +22,7 @@ import (
 // maxReasonBytes bounds Request.Reason.
 const maxReasonBytes = 1024
 
-// Request is the argument of [Store.Erase].
+// Request is the argument of store.Erasable.Erase.
 type Request struct {
 	// Filter selects the exchanges. It must have a condition, and one value for each field. It cannot have a condition
 	// with [table.NotEqual].

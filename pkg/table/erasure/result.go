@@ -12,7 +12,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Result is the result of [Store.Erase].
+// Result is the result of store.Erasable.Erase.
 type Result struct {
 	// Exchanges is the number of deleted exchanges, and Files the number of their files that were rewritten or deleted.
 	Exchanges int `json:"exchanges"`

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package erasure defines an erasure ([Request], [Result], [Store]). [Table] erases what goes with its matches:
+// Package erasure defines an erasure ([Request], [Result]). [Table] erases what goes with its matches:
 //
 //   - their scores;
 //   - the other half of each whose events were not joined;

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 // model is the naive implementation: a slice that is filtered and sorted. It follows the doc comments of package table,
@@ -382,8 +383,8 @@ func excerpt(text string) string {
 	return string(line)
 }
 
-// completeness returns the verdicts for a dataset, in which each agent runs within one day and has long ended.
-func completeness(data Dataset, since time.Time) []table.Completeness {
+// wantCompleteness returns the verdicts for a dataset, in which each agent runs within one day and has long ended.
+func wantCompleteness(data Dataset, since time.Time) []completeness.Summary {
 	type serviceDay struct {
 		day                time.Time
 		namespace, service string
@@ -399,7 +400,7 @@ func completeness(data Dataset, since time.Time) []table.Completeness {
 		}
 	}
 
-	var verdicts []table.Completeness
+	var verdicts []completeness.Summary
 	for key, byAgent := range events {
 		if key.day.Add(24 * time.Hour).After(since) {
 			verdict := judgeAgents(byAgent)
@@ -413,18 +414,18 @@ func completeness(data Dataset, since time.Time) []table.Completeness {
 			verdicts = append(verdicts, verdict)
 		}
 	}
-	slices.SortFunc(verdicts, func(a, b table.Completeness) int {
+	slices.SortFunc(verdicts, func(a, b completeness.Summary) int {
 		return cmp.Or(b.Day.Compare(a.Day), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Service, b.Service))
 	})
 	return verdicts
 }
 
 // judgeAgents returns the verdict for the events of one service and day.
-func judgeAgents(byAgent map[string][]table.Event) table.Completeness {
+func judgeAgents(byAgent map[string][]table.Event) completeness.Summary {
 	if byAgent[""] != nil {
-		return table.Completeness{Unnumbered: true}
+		return completeness.Summary{Unnumbered: true}
 	}
-	var verdict table.Completeness
+	var verdict completeness.Summary
 	var stopped, silent []time.Time
 	for _, events := range byAgent {
 		var arrived []uint64
@@ -444,9 +445,9 @@ func judgeAgents(byAgent map[string][]table.Event) table.Completeness {
 	}
 	verdict.SilentAgents = uint64(len(silent))
 	if len(silent) > 0 {
-		verdict.Limit, verdict.ProvenUntil = table.LimitSilent, slices.MinFunc(silent, time.Time.Compare)
+		verdict.Limit, verdict.ProvenUntil = completeness.LimitSilent, slices.MinFunc(silent, time.Time.Compare)
 	} else {
-		verdict.Limit, verdict.ProvenUntil = table.LimitStopped, slices.MaxFunc(stopped, time.Time.Compare)
+		verdict.Limit, verdict.ProvenUntil = completeness.LimitStopped, slices.MaxFunc(stopped, time.Time.Compare)
 	}
 	return verdict
 }

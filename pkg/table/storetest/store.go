@@ -12,16 +12,18 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
-func (s *suite) store() erasure.Store {
-	return s.querier.(erasure.Store)
+func (s *suite) store() store.Erasable {
+	return s.querier.(store.Erasable)
 }
 
 func (s *suite) checkServerInfo() error {
 	var infos []table.ServerInfo
-	for _, store := range []erasure.Store{s.store(), s.store(), s.backend.Open(s.t, nil).(erasure.Store)} {
+	for _, store := range []store.Erasable{s.store(), s.store(), s.backend.Open(s.t, nil).(store.Erasable)} {
 		info, err := store.ServerInfo(s.t.Context())
 		if err != nil {
 			return err
@@ -41,11 +43,11 @@ func (s *suite) checkServerInfo() error {
 func (s *suite) checkCompleteness() error {
 	secondDay := firstNoon.Add(12 * time.Hour)
 	for _, since := range []time.Time{{}, secondDay.Add(-time.Second), secondDay, secondDay.Add(23 * time.Hour), Now} {
-		want := completeness(s.data, since)
+		want := wantCompleteness(s.data, since)
 		for _, verdict := range want {
 			s.cover("a gap", verdict.Missing > 0)
-			s.cover("a silent agent", verdict.Limit == table.LimitSilent)
-			s.cover("stopped agents", verdict.Limit == table.LimitStopped)
+			s.cover("a silent agent", verdict.Limit == completeness.LimitSilent)
+			s.cover("stopped agents", verdict.Limit == completeness.LimitStopped)
 			s.cover("unnumbered events", verdict.Unnumbered)
 		}
 		if err := s.compareVerdicts(since, want); err != nil {
@@ -55,7 +57,7 @@ func (s *suite) checkCompleteness() error {
 	return s.checkCoverage()
 }
 
-func (s *suite) compareVerdicts(since time.Time, want []table.Completeness) error {
+func (s *suite) compareVerdicts(since time.Time, want []completeness.Summary) error {
 	got, err := s.store().Completeness(s.t.Context(), since)
 	if err != nil {
 		return err
@@ -92,7 +94,7 @@ func (s *suite) checkErase() error {
 
 	if s.backend.supports("Completeness") {
 		// An erased event is not a lost one.
-		if err := s.compareVerdicts(time.Time{}, completeness(s.data, time.Time{})); err != nil {
+		if err := s.compareVerdicts(time.Time{}, wantCompleteness(s.data, time.Time{})); err != nil {
 			return fmt.Errorf("after the erasures: %w", err)
 		}
 	}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package storetest is the conformance suite for implementations of [table.Querier] and [erasure.Store]. It loads a
+// Package storetest is the conformance suite for implementations of [table.Querier] and [store.Erasable]. It loads a
 // random [Dataset] into a [Backend], and compares the answers to random queries with a naive model.
 //
 // Everything derives from a seed, which is in the name of each subtest. To try more seeds, or to repeat one:
@@ -26,12 +26,12 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 var seeds = flag.Uint64("storetest.seeds", 2, "number of random datasets that the conformance suite tries")
 
-// Feature is a method of [erasure.Store], by its name, or [FilterScope].
+// Feature is a method of [store.Erasable], by its name, or [FilterScope].
 type Feature string
 
 // FilterScope is [table.Filter.Scope].
@@ -39,7 +39,7 @@ const FilterScope Feature = "Filter.Scope"
 
 // Backend describes an implementation.
 type Backend struct {
-	// Open returns the implementation with a dataset in it. If that is a [erasure.Store], its methods are tested too, and
+	// Open returns the implementation with a dataset in it. If that is a [store.Erasable], its methods are tested too, and
 	// its clock must show [Now].
 	Open func(t *testing.T, data Dataset) table.Querier
 	// View is the teams that the implementation shows. Nil means the whole dataset.
@@ -87,7 +87,7 @@ func Run(t *testing.T, backend Backend) {
 func runSeed(t *testing.T, backend Backend, seed uint64) {
 	querier := backend.Open(t, newDataset(seed))
 	checks := querierChecks
-	if _, isStore := querier.(erasure.Store); isStore {
+	if _, isStore := querier.(store.Erasable); isStore {
 		checks = slices.Concat(querierChecks, storeChecks)
 	}
 

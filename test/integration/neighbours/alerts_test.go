@@ -22,7 +22,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
@@ -59,7 +59,7 @@ func TestAlertsOnMissingEvents(t *testing.T) {
 	startServer(1)
 
 	// The events begin below the watermark, which passes over them while the test runs.
-	start := time.Now().Add(-table.WatermarkDelay - 5*time.Minute)
+	start := time.Now().Add(-completeness.WatermarkDelay - 5*time.Minute)
 	sendReport(t, addresses[0], "killed", 1, start)
 	sendReport(t, addresses[0], "lossy", 1, start)
 	sendReport(t, addresses[0], "lossy", 52, start)
@@ -105,7 +105,7 @@ func TestAlertsOnMissingEvents(t *testing.T) {
 		"sum(" + dashboardExpression(t, "Missing events", 0) + ")":       50,
 		`min(sidenote_table_missing_events{service="lossy"} > 0)`:        50,
 		`sum(sidenote_table_missing_events{service="lossy"})`:            2 * 50,
-		"min(" + dashboardExpression(t, "Age of the watermark", 0) + ")": table.WatermarkDelay.Seconds(),
+		"min(" + dashboardExpression(t, "Age of the watermark", 0) + ")": completeness.WatermarkDelay.Seconds(),
 	} {
 		// The watermark ages between two scrapes.
 		if got := query(expression); len(got) != 1 || math.Abs(got[0].Get("value.1").Float()-want) >= want/50 {

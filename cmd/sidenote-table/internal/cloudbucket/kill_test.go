@@ -37,6 +37,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 const (
@@ -181,14 +182,14 @@ func (k *killTest) runUntilKilled(child *tableProcess, requests int64) {
 	defer child.kill()
 
 	for !child.isKilled.Load() {
-		operation := []func(erasure.Store) error{k.query, k.erase}[rand.IntN(2)]
+		operation := []func(store.Erasable) error{k.query, k.erase}[rand.IntN(2)]
 		if err := operation(api.NewClient(child.url)); !k.server.Down.Load() && !child.isKilled.Load() {
 			must(k.t, err)
 		}
 	}
 }
 
-func (k *killTest) query(store erasure.Store) error {
+func (k *killTest) query(store store.Erasable) error {
 	kept := k.keptIDs()
 	counts := make(map[string]int)
 	for x, err := range store.Select(k.t.Context(), table.Query{}) {
@@ -202,7 +203,7 @@ func (k *killTest) query(store erasure.Store) error {
 }
 
 // erase erases the victim's next exchange, if there is one.
-func (k *killTest) erase(store erasure.Store) error {
+func (k *killTest) erase(store store.Erasable) error {
 	if k.erased == k.victim.acknowledged.Load()/2 {
 		return nil
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 )
 
@@ -75,7 +76,7 @@ func TestModel(t *testing.T) {
 			s.sendExchange(1, 0)
 			s.restart(1)
 			s.ledger[len(s.ledger)-2].isDelivered = false
-			s.now = s.now.Add(table.WatermarkDelay)
+			s.now = s.now.Add(completeness.WatermarkDelay)
 			s.checkCounts()
 			s.servers[0].erase("nobody", 0, 1)
 		})
@@ -307,8 +308,8 @@ func (s *simulation) settle() {
 			s.t.Fatalf("%s was never flushed", event.body())
 		}
 	}
-	s.now = s.now.Add(table.WatermarkDelay + 2*time.Minute)
-	if watermark := s.checkCounts(); s.now.Sub(watermark) > table.WatermarkDelay {
+	s.now = s.now.Add(completeness.WatermarkDelay + 2*time.Minute)
+	if watermark := s.checkCounts(); s.now.Sub(watermark) > completeness.WatermarkDelay {
 		s.t.Fatalf("the watermark is %s at %s, although all servers have flushed", watermark, s.now)
 	}
 }
@@ -341,7 +342,7 @@ func (s *simulation) checkCounts() (oldest time.Time) {
 	for shard, server := range s.servers {
 		verdicts, err := server.Completeness(s.t.Context(), time.Time{})
 		must(s.t, err)
-		var total table.Completeness
+		var total completeness.Summary
 		for _, verdict := range verdicts {
 			total.Merge(verdict)
 		}

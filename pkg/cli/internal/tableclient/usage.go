@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 // Prices returns the prices of the table's first server. They are nil if it has none, and without a server.
@@ -40,13 +41,13 @@ func (t *Table) Removals(ctx context.Context) (table.Removals, error) {
 	return all, nil
 }
 
-// Completeness returns one verdict for each service and day: see [table.Store]. A shared table gives only those for the
+// Completeness returns one verdict for each service and day: see [store.Store]. A shared table gives only those for the
 // selected namespace.
-func (t *Table) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completeness.Summary, error) {
 	if len(t.servers) == 0 {
 		return nil, errors.New("only a table server counts lost events")
 	}
-	var all []table.Completeness
+	var all []completeness.Summary
 	for _, server := range t.servers {
 		verdicts, err := server.Completeness(ctx, since)
 		if err != nil {
@@ -55,26 +56,26 @@ func (t *Table) Completeness(ctx context.Context, since time.Time) ([]table.Comp
 		all = append(all, verdicts...)
 	}
 	if t.Cluster != nil && t.Cluster.IsShared() {
-		all = slices.DeleteFunc(all, func(c table.Completeness) bool { return c.Namespace != t.Cluster.Namespace })
+		all = slices.DeleteFunc(all, func(c completeness.Summary) bool { return c.Namespace != t.Cluster.Namespace })
 	}
 	return chooseVerdicts(all), nil
 }
 
 // chooseVerdicts keeps, for each service and day, the verdict with the latest watermark. A server knows all events
 // below its watermark, so a sum would count a loss several times.
-func chooseVerdicts(verdicts []table.Completeness) []table.Completeness {
-	slices.SortStableFunc(verdicts, func(a, b table.Completeness) int {
+func chooseVerdicts(verdicts []completeness.Summary) []completeness.Summary {
+	slices.SortStableFunc(verdicts, func(a, b completeness.Summary) int {
 		return cmp.Or(
-			table.CompareVerdicts(a, b),
+			completeness.Compare(a, b),
 			b.CountedUntil.Compare(a.CountedUntil),
 			// Of two servers that have counted the whole day, only one may know of a late event yet.
 			cmp.Compare(a.Missing, b.Missing),
 		)
 	})
 
-	var chosen []table.Completeness
+	var chosen []completeness.Summary
 	for _, verdict := range verdicts {
-		if last := len(chosen) - 1; last >= 0 && table.CompareVerdicts(chosen[last], verdict) == 0 {
+		if last := len(chosen) - 1; last >= 0 && completeness.Compare(chosen[last], verdict) == 0 {
 			addUnflushedFindings(&chosen[last], verdict)
 		} else {
 			chosen = append(chosen, verdict)
@@ -85,7 +86,7 @@ func chooseVerdicts(verdicts []table.Completeness) []table.Completeness {
 
 // addUnflushedFindings adds the findings that do not wait for the watermark, such as lost bodies. Until a server
 // flushes, no other server knows of them. Afterwards all servers do, so the higher count wins.
-func addUnflushedFindings(chosen *table.Completeness, other table.Completeness) {
+func addUnflushedFindings(chosen *completeness.Summary, other completeness.Summary) {
 	chosen.Conflicts = max(chosen.Conflicts, other.Conflicts)
 	chosen.RequestsWhileOff = max(chosen.RequestsWhileOff, other.RequestsWhileOff)
 	chosen.Unnumbered = chosen.Unnumbered || other.Unnumbered

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 func getExchange(t *testing.T, x *table.Exchange, suffix string) page {
@@ -102,7 +103,7 @@ func TestUnsplitExchangeHasItsRemedy(t *testing.T) {
 		x := newExchange(1, "/ws", "", "")
 		x.Unsplit = reason
 		store := newStore(x, newExchange(2, "/other", "", ""))
-		store.verdicts = []table.Completeness{{Day: now.AddDate(0, 0, -1), Service: x.Service, Unsplit: true}}
+		store.verdicts = []completeness.Summary{{Day: now.AddDate(0, 0, -1), Service: x.Service, Unsplit: true}}
 		c := newClient(t, store)
 
 		list := c.get(c.get("/models/losses").find(`href="([^"]*)">Show why`))

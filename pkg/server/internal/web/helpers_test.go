@@ -29,6 +29,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 	"github.com/sidenote-dev/sidenote/pkg/table/erasure"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
@@ -55,7 +56,7 @@ type memoryStore struct {
 	unreadable []*table.UnreadableError
 	// err fails every query.
 	err      error
-	verdicts []table.Completeness
+	verdicts []completeness.Summary
 	removals table.Removals
 	models   []table.Model
 	replays  *replaycache.Cache
@@ -77,8 +78,8 @@ func (s *memoryStore) Select(ctx context.Context, q table.Query) iter.Seq2[*tabl
 	return s.Executor.Select(ctx, q)
 }
 
-func (s *memoryStore) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
-	isEarlier := func(c table.Completeness) bool { return !c.Day.AddDate(0, 0, 1).After(since) }
+func (s *memoryStore) Completeness(_ context.Context, since time.Time) ([]completeness.Summary, error) {
+	isEarlier := func(c completeness.Summary) bool { return !c.Day.AddDate(0, 0, 1).After(since) }
 	return slices.DeleteFunc(slices.Clone(s.verdicts), isEarlier), s.err
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/usage"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 func (s *Server) registerLossRoutes() {
@@ -29,7 +30,7 @@ type lossesView struct {
 	CountedUntil time.Time
 	// Service is empty for all services.
 	Service  string
-	Verdicts []table.Completeness
+	Verdicts []completeness.Summary
 	// VolumeDays may lack events of services that have no verdict.
 	VolumeDays            []string
 	ModelsURL, AllTimeURL string
@@ -77,7 +78,7 @@ func (s *Server) lossesLink(r *request) link {
 	}
 	result.Label = summarizeLosses(verdicts, r.now.Location())
 	// The days can be longer than the range, so a count names those that it comes from.
-	verdicts = slices.DeleteFunc(verdicts, func(c table.Completeness) bool { return len(c.Findings()) == 0 })
+	verdicts = slices.DeleteFunc(verdicts, func(c completeness.Summary) bool { return len(c.Findings()) == 0 })
 	switch last := len(verdicts) - 1; {
 	case last < 0:
 	case verdicts[0].Day.Equal(verdicts[last].Day):
@@ -105,12 +106,12 @@ func (s *Server) lostBodies(r *request) []link {
 			s.logError(fmt.Errorf("count lost bodies: %w", err))
 			return nil
 		}
-		lost := slices.DeleteFunc(counts.Groups, func(g table.Group) bool { return table.BodyLoss(g.Values[0]) == "" })
+		lost := slices.DeleteFunc(counts.Groups, func(g table.Group) bool { return completeness.BodyLoss(g.Values[0]) == "" })
 		for _, group := range lost[:min(len(lost), maxReasons)] {
 			omitted := group.Values[0]
 			count := strutil.Count(group.Exchanges, noun)
 			links = append(links, link{
-				Label: fmt.Sprintf("%s without a body (%s)", count, table.BodyLoss(omitted)),
+				Label: fmt.Sprintf("%s without a body (%s)", count, completeness.BodyLoss(omitted)),
 				URL:   r.filter.withoutConditions().url("/", column, omitted),
 			})
 		}
@@ -120,12 +121,12 @@ func (s *Server) lostBodies(r *request) []link {
 
 // summarizeLosses returns the most serious finding in some verdicts, or else the time up to which all of them are
 // proven. It returns "" if there is no finding and no proof.
-func summarizeLosses(verdicts []table.Completeness, zone *time.Location) string {
+func summarizeLosses(verdicts []completeness.Summary, zone *time.Location) string {
 	const timeFormat = "2 Jan 15:04:05"
 
 	// A sum keeps only the earliest limit, which may be harmless.
-	needsAttention := slices.ContainsFunc(verdicts, table.Completeness.NeedsAttention)
-	var total table.Completeness
+	needsAttention := slices.ContainsFunc(verdicts, completeness.Summary.NeedsAttention)
+	var total completeness.Summary
 	for _, verdict := range verdicts {
 		if verdict.NeedsAttention() == needsAttention {
 			total.Merge(verdict)

@@ -11,80 +11,80 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 func TestLosses(t *testing.T) {
 	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
 	noon := day.Add(12 * time.Hour)
-	running := table.Completeness{ProvenUntil: noon.Add(9 * time.Minute), Limit: table.LimitRunning}
-	stopped := table.Completeness{ProvenUntil: noon.Add(time.Minute), Limit: table.LimitStopped}
-	silent := table.Completeness{ProvenUntil: noon.Add(5 * time.Minute), Limit: table.LimitSilent}
+	running := completeness.Summary{ProvenUntil: noon.Add(9 * time.Minute), Limit: completeness.LimitRunning}
+	stopped := completeness.Summary{ProvenUntil: noon.Add(time.Minute), Limit: completeness.LimitStopped}
+	silent := completeness.Summary{ProvenUntil: noon.Add(5 * time.Minute), Limit: completeness.LimitSilent}
 
 	tests := map[string]struct {
-		verdicts        []table.Completeness
+		verdicts        []completeness.Summary
 		wantLink        string
 		wantHighlighted []int
 	}{
 		"nothing has arrived": {},
 		"young table": {
-			verdicts: []table.Completeness{running, stopped},
+			verdicts: []completeness.Summary{running, stopped},
 			wantLink: "No missing events found up to 21 Dec 12:09:00",
 		},
 		"earlier loss": {
-			verdicts:        []table.Completeness{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
+			verdicts:        []completeness.Summary{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
 			wantLink:        "No missing events found up to 21 Dec 12:09:00",
 			wantHighlighted: []int{1},
 		},
-		"nothing recent": {verdicts: []table.Completeness{{Day: day.AddDate(0, 0, -2)}}},
+		"nothing recent": {verdicts: []completeness.Summary{{Day: day.AddDate(0, 0, -2)}}},
 		"silent agent": {
-			verdicts:        []table.Completeness{running, silent},
+			verdicts:        []completeness.Summary{running, silent},
 			wantLink:        "Events may be missing after 21 Dec 12:05:00",
 			wantHighlighted: []int{1},
 		},
 		"missing at the start": {
-			verdicts:        []table.Completeness{{MissingAtStart: 40}, silent},
+			verdicts:        []completeness.Summary{{MissingAtStart: 40}, silent},
 			wantLink:        "40 events lost, or older than the table on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"gaps": {
-			verdicts:        []table.Completeness{{Missing: 4, MissingAtStart: 40}, {Missing: 2}},
+			verdicts:        []completeness.Summary{{Missing: 4, MissingAtStart: 40}, {Missing: 2}},
 			wantLink:        "6 events missing on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"gaps on two days": {
-			verdicts:        []table.Completeness{{Missing: 4}, {Day: day.AddDate(0, 0, -1), Missing: 2}},
+			verdicts:        []completeness.Summary{{Missing: 4}, {Day: day.AddDate(0, 0, -1), Missing: 2}},
 			wantLink:        "6 events missing from 20 Dec to 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"lost bodies": {
-			verdicts: []table.Completeness{
-				{Losses: table.Losses{table.LossMemory: 490, table.LossSize: 1}}, {Losses: table.Losses{table.LossSize: 3}},
+			verdicts: []completeness.Summary{
+				{Losses: completeness.Losses{completeness.LossMemory: 490, completeness.LossSize: 1}}, {Losses: completeness.Losses{completeness.LossSize: 3}},
 			},
 			wantLink:        "494 events without a body on 21 Dec (UTC)",
 			wantHighlighted: []int{0, 1},
 		},
 		"lost row": {
-			verdicts:        []table.Completeness{{Missing: 4, Losses: table.Losses{table.LossStorage: 1}}},
+			verdicts:        []completeness.Summary{{Missing: 4, Losses: completeness.Losses{completeness.LossStorage: 1}}},
 			wantLink:        "1 row lost in storage on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"logging was off": {
-			verdicts:        []table.Completeness{{RequestsWhileOff: 20}, running},
+			verdicts:        []completeness.Summary{{RequestsWhileOff: 20}, running},
 			wantLink:        "Logging was off for 20 requests on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"unsplit connection": {
-			verdicts:        []table.Completeness{{Unsplit: true}, running},
+			verdicts:        []completeness.Summary{{Unsplit: true}, running},
 			wantLink:        "Some messages were not logged one by one on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
 		"conflicts": {
-			verdicts:        []table.Completeness{{Conflicts: 1, Missing: 4}},
+			verdicts:        []completeness.Summary{{Conflicts: 1, Missing: 4}},
 			wantLink:        "1 event may be forged on 21 Dec (UTC)",
 			wantHighlighted: []int{0},
 		},
-		"events without sequence numbers": {verdicts: []table.Completeness{running, {Unnumbered: true}}},
+		"events without sequence numbers": {verdicts: []completeness.Summary{running, {Unnumbered: true}}},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestLosses(t *testing.T) {
 
 func TestListShowsTheProofInTheUsersTimeZone(t *testing.T) {
 	store := newStore()
-	store.verdicts = []table.Completeness{{Day: now.UTC().Truncate(oneDay), Service: "chat", ProvenUntil: now}}
+	store.verdicts = []completeness.Summary{{Day: now.UTC().Truncate(oneDay), Service: "chat", ProvenUntil: now}}
 
 	c := newClient(t, store).inZone("Europe/Berlin")
 	c.get("/").assertContains("No missing events found up to 21 Dec 13:10:30")
@@ -121,7 +121,7 @@ func TestListShowsTheProofInTheUsersTimeZone(t *testing.T) {
 func TestListCountsTheLossesOfItsRange(t *testing.T) {
 	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
 	store := newStore()
-	store.verdicts = []table.Completeness{
+	store.verdicts = []completeness.Summary{
 		{Day: day, Service: "chat", Missing: 1},
 		{Day: day.AddDate(0, 0, -10), Service: "chat", Missing: 20},
 		{Day: day.AddDate(0, 0, -10), Service: "other", Missing: 300},
@@ -141,9 +141,9 @@ func TestLostBodiesLeadToTheirExchanges(t *testing.T) {
 	deliberate.ResponseOmitted = "policy"
 	foreign.RequestOmitted, foreign.Namespace = "size", "other"
 	store := newStore(lost, deliberate, foreign)
-	store.verdicts = []table.Completeness{{
+	store.verdicts = []completeness.Summary{{
 		Day: now.UTC().Truncate(oneDay), Namespace: lost.Namespace, Service: lost.Service,
-		Losses: table.Losses{table.LossMemory: 1},
+		Losses: completeness.Losses{completeness.LossMemory: 1},
 	}}
 
 	operator := newClient(t, store)

@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 func (s *Server) registerModelRoutes() {
@@ -213,15 +214,15 @@ func newOutageLink(affected urlFilter, outage usage.Outage, noun string) link {
 }
 
 // describeMissing returns the sum of the metric sidenote_table_missing_events. It says 0 only if a gap could be seen.
-func describeMissing(verdicts []table.Completeness) string {
-	var total table.Completeness
+func describeMissing(verdicts []completeness.Summary) string {
+	var total completeness.Summary
 	mayHideGap := usage.CountedUntil(verdicts).IsZero()
 	awaitsEvents := false
 	for _, verdict := range verdicts {
 		total.Merge(verdict)
-		hasSignOfLoss := table.Completeness{MissingAtStart: verdict.MissingAtStart, Limit: verdict.Limit}.NeedsAttention()
+		hasSignOfLoss := completeness.Summary{MissingAtStart: verdict.MissingAtStart, Limit: verdict.Limit}.NeedsAttention()
 		mayHideGap = mayHideGap || hasSignOfLoss || verdict.Unnumbered
-		awaitsEvents = awaitsEvents || verdict.InFlight > 0 || verdict.Limit == table.LimitOtherServers
+		awaitsEvents = awaitsEvents || verdict.InFlight > 0 || verdict.Limit == completeness.LimitOtherServers
 	}
 	switch {
 	case total.Missing > 0:

@@ -16,6 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
 const oneDay = 24 * time.Hour
@@ -61,11 +62,11 @@ func newModelsStore() *memoryStore {
 	store.addRequests("secret", 21*oneDay, 1, 0)[0].Metadata["team"] = "sales"
 
 	today := now.UTC().Truncate(oneDay)
-	store.verdicts = []table.Completeness{{Day: today, Namespace: "default", Service: "no-rows", Missing: 76}}
+	store.verdicts = []completeness.Summary{{Day: today, Namespace: "default", Service: "no-rows", Missing: 76}}
 	for _, x := range store.rows {
-		store.verdicts = append(store.verdicts, table.Completeness{
+		store.verdicts = append(store.verdicts, completeness.Summary{
 			Day: x.Time.Time().Truncate(oneDay), Namespace: x.Namespace, Service: x.Service, LastEvent: x.Time.Time(),
-			CountedUntil: now.Add(-table.WatermarkDelay),
+			CountedUntil: now.Add(-completeness.WatermarkDelay),
 		})
 	}
 	return store
@@ -173,15 +174,15 @@ func TestModelsLeadToTheRequestsThatTheyCount(t *testing.T) {
 }
 
 func TestModelsClaimNoMissingEventsOnlyWithProof(t *testing.T) {
-	for want, verdicts := range map[string][]table.Completeness{
-		"0":        {{Limit: table.LimitRunning}, {Losses: table.Losses{table.LossSize: 1}}},
-		"0 so far": {{Limit: table.LimitOtherServers}, {InFlight: 2, Limit: table.LimitInFlight}, {InFlight: 2}},
-		"unknown":  {{Unnumbered: true}, {MissingAtStart: 3}, {Limit: table.LimitSilent}, {Limit: table.LimitVolume}},
+	for want, verdicts := range map[string][]completeness.Summary{
+		"0":        {{Limit: completeness.LimitRunning}, {Losses: completeness.Losses{completeness.LossSize: 1}}},
+		"0 so far": {{Limit: completeness.LimitOtherServers}, {InFlight: 2, Limit: completeness.LimitInFlight}, {InFlight: 2}},
+		"unknown":  {{Unnumbered: true}, {MissingAtStart: 3}, {Limit: completeness.LimitSilent}, {Limit: completeness.LimitVolume}},
 	} {
 		for _, verdict := range verdicts {
 			store := newStore()
-			verdict.Day, verdict.CountedUntil = now.UTC().Truncate(oneDay), now.Add(-table.WatermarkDelay)
-			store.verdicts = []table.Completeness{verdict}
+			verdict.Day, verdict.CountedUntil = now.UTC().Truncate(oneDay), now.Add(-completeness.WatermarkDelay)
+			store.verdicts = []completeness.Summary{verdict}
 			assertEqual(t, verdict.String(), newClient(t, store).get("/models").find(`<td><a href="/models[^>]*>([^<]*)`), want)
 		}
 	}
@@ -189,10 +190,10 @@ func TestModelsClaimNoMissingEventsOnlyWithProof(t *testing.T) {
 
 func TestModelsSayUpToWhenTheyCounted(t *testing.T) {
 	store := newStore()
-	watermark := now.Add(-table.WatermarkDelay)
-	store.verdicts = []table.Completeness{{
+	watermark := now.Add(-completeness.WatermarkDelay)
+	store.verdicts = []completeness.Summary{{
 		Day: now.UTC().Truncate(oneDay), Service: "chat", CountedUntil: watermark,
-		InFlight: 7, ProvenUntil: watermark, Limit: table.LimitInFlight,
+		InFlight: 7, ProvenUntil: watermark, Limit: completeness.LimitInFlight,
 	}}
 	c := newClient(t, store)
 

@@ -38,7 +38,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/admission"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
+	"github.com/sidenote-dev/sidenote/pkg/table/store"
 )
 
 // static/htmx.js is dist/htmx.min.js of htmx.org 4.0.1 (0BSD). It polls for new exchanges, and merges them into the
@@ -53,7 +55,7 @@ var assets embed.FS
 // Options configures the operator's UI.
 type Options struct {
 	// Store and Replays are required.
-	Store   table.Store
+	Store   store.Store
 	Replays *replaycache.Cache
 	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
 	TeamBy string
@@ -96,7 +98,7 @@ type Server struct {
 	drift func() []monitor.Verdict
 
 	// These are set only in the operator's UI.
-	store         table.Store
+	store         store.Store
 	replays       *replaycache.Cache
 	allowLoopback bool
 	notice        string
@@ -293,7 +295,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"status":      newStatusBadge,
 		"unsplit":     table.ExplainUnsplit,
 		"omission":    describeOmission,
-		"bodyLoss":    table.BodyLoss,
+		"bodyLoss":    completeness.BodyLoss,
 
 		"isDownload":  func() bool { return false },
 		"inlineStyle": loadInlineStyle,

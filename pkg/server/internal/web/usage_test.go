@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowfilter"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
@@ -226,7 +227,7 @@ func TestUsageMarksNewRevisions(t *testing.T) {
 	store.addUsage("risk", 2*day).Revision = "new"
 	store.addUsage("risk", day).Revision = "new"
 	store.addUsage("risk", day).Revision = "old"
-	store.verdicts = []table.Completeness{{Day: now.Add(-day), Missing: 77}}
+	store.verdicts = []completeness.Summary{{Day: now.Add(-day), Missing: 77}}
 
 	c := newClient(t, store)
 	c.get("/usage?since=7d").assertContains("secret", "77 ")

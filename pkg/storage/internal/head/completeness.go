@@ -16,6 +16,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/membudget"
 )
 
@@ -30,7 +31,7 @@ var errTooManyVerdicts = errors.New("too many services have sent events: " +
 //
 // othersWatermark is the oldest flush watermark of the other servers, or now if there are no other servers. The head
 // must have imported all receipts below that watermark.
-func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now time.Time) ([]table.Completeness, error) {
+func (h *Head) Completeness(ctx context.Context, since, othersWatermark, now time.Time) ([]completeness.Summary, error) {
 	if err := membudget.Reserve(ctx, h.estimateCountBytes()); err != nil {
 		return nil, err
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
@@ -430,7 +431,7 @@ func TestCorruptLastRowIsNoGapAfterAKill(t *testing.T) {
 	}
 }
 
-func totalCompleteness(t *testing.T, h *head.Head) (total table.Completeness) {
+func totalCompleteness(t *testing.T, h *head.Head) (total completeness.Summary) {
 	all, err := h.Completeness(t.Context(), time.Time{}, noon.Add(time.Hour), noon.Add(time.Hour))
 	check(t, err)
 	for _, verdict := range all {

@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 	"github.com/sidenote-dev/sidenote/pkg/table/rowset"
 )
 
@@ -125,7 +126,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) error {
 	case "stats":
 		s.printStats()
 	case "completeness":
-		s.printf("%s", cmp.Or(strings.Join(verdicts(t, s.head, s.now.Add(table.WatermarkDelay+90*time.Second)), "\n"), "none"))
+		s.printf("%s", cmp.Or(strings.Join(verdicts(t, s.head, s.now.Add(completeness.WatermarkDelay+90*time.Second)), "\n"), "none"))
 	default:
 		d.Fatalf(t, "unknown command %q", d.Cmd)
 	}

@@ -32,19 +32,6 @@ type Querier interface {
 	MetadataKeys(ctx context.Context, filter Filter) ([]string, error)
 }
 
-// Store is a whole inference table, as its operator sees it. erasure.Store adds the methods that delete.
-type Store interface {
-	Querier
-	Scorer
-	RemovalLister
-	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
-	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
-	// ServerInfo says which server this is, and how many an erasure has to reach.
-	ServerInfo(ctx context.Context) (ServerInfo, error)
-	// Models returns the models whose URLs the table knows. These are the ones that "sidenote dev" has run.
-	Models(ctx context.Context) ([]Model, error)
-}
-
 // Query is the argument of [Querier.Select].
 type Query struct {
 	Filter Filter

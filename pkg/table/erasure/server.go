@@ -12,15 +12,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Store is an inference table that can erase.
-type Store interface {
-	table.Store
-	Server
-	// Erase permanently deletes the matching exchanges, and what goes with them on this server: see [Table.Erase].
-	// The filter must have a condition. After an error or a crash, the same call finishes the work.
-	Erase(ctx context.Context, request Request) (Result, error)
-}
-
 // Server is the part that one table server has in [Table.Erase]. Its methods take the short columns of exchanges that
 // the caller has found, perhaps on another server, within [table.MaxScoreTargetBytes].
 type Server interface {

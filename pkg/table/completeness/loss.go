@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package completeness
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/format"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // LossReason is why the table lacks something of an event that has arrived.
@@ -19,7 +20,7 @@ type LossReason string
 
 // Values of LossReason. All but LossStorage mean that the event came without its body.
 const (
-	LossSize       LossReason = OmittedSize
+	LossSize       LossReason = table.OmittedSize
 	LossMemory     LossReason = "memory"
 	LossEncoding   LossReason = "encoding"
 	LossIncomplete LossReason = "incomplete"
@@ -33,7 +34,7 @@ const (
 // if no body is omitted, if a body or its media is omitted on purpose, and for the handshake of an upgrade.
 func BodyLoss(omitted string) LossReason {
 	switch reason := LossReason(omitted); reason {
-	case "", "policy", OmittedMedia, OmittedRedaction, OmittedExpired, "upgrade":
+	case "", "policy", table.OmittedMedia, table.OmittedRedaction, table.OmittedExpired, "upgrade":
 		return ""
 	case LossSize, LossMemory, LossEncoding, LossIncomplete:
 		return reason
@@ -105,32 +106,32 @@ func (l Losses) Bodies() (total uint64) {
 }
 
 // Findings returns a phrase such as "494 without a body (memory)" for each thing that is known to be wrong.
-func (c Completeness) Findings() []string {
+func (s Summary) Findings() []string {
 	var findings []string
 	switch {
-	case c.Shed > 0:
-		findings = append(findings, format.Count(c.Missing)+" missing ("+format.Count(c.Shed)+" shed under overload)")
-	case c.Missing > 0:
-		findings = append(findings, format.Count(c.Missing)+" missing")
+	case s.Shed > 0:
+		findings = append(findings, format.Count(s.Missing)+" missing ("+format.Count(s.Shed)+" shed under overload)")
+	case s.Missing > 0:
+		findings = append(findings, format.Count(s.Missing)+" missing")
 	}
-	if c.MissingAtStart > 0 {
+	if s.MissingAtStart > 0 {
 		const finding = " missing before an agent's first stored event (lost, or older than the table)"
-		findings = append(findings, format.Count(c.MissingAtStart)+finding)
+		findings = append(findings, format.Count(s.MissingAtStart)+finding)
 	}
-	if c.Conflicts > 0 {
-		findings = append(findings, format.Count(c.Conflicts)+" may be forged (conflicting sequence numbers)")
+	if s.Conflicts > 0 {
+		findings = append(findings, format.Count(s.Conflicts)+" may be forged (conflicting sequence numbers)")
 	}
-	for _, reason := range slices.Sorted(maps.Keys(c.Losses)) {
+	for _, reason := range slices.Sorted(maps.Keys(s.Losses)) {
 		if reason == LossStorage {
-			findings = append(findings, format.Count(c.Losses[reason])+" lost in storage")
+			findings = append(findings, format.Count(s.Losses[reason])+" lost in storage")
 		} else {
-			findings = append(findings, fmt.Sprintf("%s without a body (%s)", format.Count(c.Losses[reason]), reason))
+			findings = append(findings, fmt.Sprintf("%s without a body (%s)", format.Count(s.Losses[reason]), reason))
 		}
 	}
-	if c.RequestsWhileOff > 0 {
-		findings = append(findings, "logging was off for "+strutil.Count(c.RequestsWhileOff, "request"))
+	if s.RequestsWhileOff > 0 {
+		findings = append(findings, "logging was off for "+strutil.Count(s.RequestsWhileOff, "request"))
 	}
-	if c.Unsplit {
+	if s.Unsplit {
 		findings = append(findings, "messages of a WebSocket or gRPC stream were not logged one by one")
 	}
 	return findings

@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+// Package completeness describes whether the inference table has stored every event of a service, and what was lost.
+package completeness
 
 import (
 	"cmp"
@@ -35,7 +36,7 @@ const (
 	LimitStopped ProofLimit = "stopped"
 	// LimitRunning means that an agent's next report is not overdue yet.
 	LimitRunning ProofLimit = "running"
-	// LimitInFlight means that events above the watermark are absent: see [Completeness.InFlight].
+	// LimitInFlight means that events above the watermark are absent: see [Summary.InFlight].
 	LimitInFlight ProofLimit = "in_flight"
 	// LimitSilent means that an agent sent no final report. It was killed, or its events no longer arrive.
 	LimitSilent ProofLimit = "silent"
@@ -47,7 +48,7 @@ const (
 	LimitDamaged ProofLimit = "damaged"
 	// LimitOtherServers means that another table server has not flushed its events of the period yet.
 	LimitOtherServers ProofLimit = "other_servers"
-	// LimitVolume is the limit of the days in [RemovedWithVolume].
+	// LimitVolume is the limit of the days in [table.RemovedWithVolume].
 	LimitVolume ProofLimit = "volume"
 )
 
@@ -77,14 +78,14 @@ func (l ProofLimit) String() string {
 	}
 }
 
-// Completeness says whether the table has every event that the known agents of a service created on one UTC day. An
+// Summary says whether the table has every event that the known agents of a service created on one UTC day. An
 // agent assigns a sequence number before an event can be lost, so an event proves how many preceded it. Nothing is
 // known about an agent from which no event and no report has arrived.
 //
 // An event is missing if it is absent below the watermark. The watermark is [WatermarkDelay] ago, or the oldest flush
 // watermark of the other table servers if that is earlier. An absent event has no known time, so it is below the
 // watermark once an event with a higher sequence number is. A late event lowers the count, for 14 days.
-type Completeness struct {
+type Summary struct {
 	Day       time.Time `json:"day"`
 	Namespace string    `json:"namespace"`
 	Service   string    `json:"service"`
@@ -125,57 +126,57 @@ type Completeness struct {
 	Limit ProofLimit `json:"limit"`
 }
 
-// CompareVerdicts orders verdicts with the latest day first, and then by namespace and service.
-func CompareVerdicts(a, b Completeness) int {
+// Compare orders summaries with the latest day first, and then by namespace and service.
+func Compare(a, b Summary) int {
 	return cmp.Or(b.Day.Compare(a.Day), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Service, b.Service))
 }
 
 // NeedsAttention reports whether anything is known to be wrong, or whether there are signs of an uncounted loss.
-func (c Completeness) NeedsAttention() bool {
+func (s Summary) NeedsAttention() bool {
 	signsOfLoss := []ProofLimit{LimitSilent, LimitGap, LimitCorrupt, LimitDamaged, LimitVolume}
-	return len(c.Findings()) > 0 || slices.Contains(signsOfLoss, c.Limit)
+	return len(s.Findings()) > 0 || slices.Contains(signsOfLoss, s.Limit)
 }
 
-// String returns the verdict in words, with times in UTC. It says "complete" only for the period that is proven.
-func (c Completeness) String() string {
-	parts := c.Findings()
+// String returns the summary in words, with times in UTC. It says "complete" only for the period that is proven.
+func (s Summary) String() string {
+	parts := s.Findings()
 	isClean := len(parts) == 0
-	provenUntil := c.ProvenUntil.UTC().Format(time.TimeOnly)
+	provenUntil := s.ProvenUntil.UTC().Format(time.TimeOnly)
 	switch {
-	case c.Unnumbered && c.Limit != LimitDamaged:
+	case s.Unnumbered && s.Limit != LimitDamaged:
 		parts = append(parts, "unknown: KServe's logger does not number its events")
-	case c.Limit == LimitNone && isClean:
+	case s.Limit == LimitNone && isClean:
 		parts = append(parts, "complete")
-	case c.Limit == LimitNone:
-	case !c.ProvenUntil.After(c.Day):
-		parts = append(parts, "unknown for the whole day: "+c.Limit.String())
+	case s.Limit == LimitNone:
+	case !s.ProvenUntil.After(s.Day):
+		parts = append(parts, "unknown for the whole day: "+s.Limit.String())
 	case isClean:
-		parts = append(parts, "complete up to "+provenUntil, "unknown after that: "+c.Limit.String())
+		parts = append(parts, "complete up to "+provenUntil, "unknown after that: "+s.Limit.String())
 	default:
-		parts = append(parts, "unknown after "+provenUntil+": "+c.Limit.String())
+		parts = append(parts, "unknown after "+provenUntil+": "+s.Limit.String())
 	}
 	return strings.Join(parts, "; ")
 }
 
-// Merge adds the counts and the proof of another verdict to c, for a total over several services or days.
-func (c *Completeness) Merge(other Completeness) {
-	if other.LastEvent.After(c.LastEvent) {
-		c.LastEvent = other.LastEvent
+// Merge adds the counts and the proof of another summary to s, for a total over several services or days.
+func (s *Summary) Merge(other Summary) {
+	if other.LastEvent.After(s.LastEvent) {
+		s.LastEvent = other.LastEvent
 	}
-	if other.CountedUntil.After(c.CountedUntil) {
-		c.CountedUntil = other.CountedUntil
+	if other.CountedUntil.After(s.CountedUntil) {
+		s.CountedUntil = other.CountedUntil
 	}
-	c.Missing = SaturatingAdd(c.Missing, other.Missing)
-	c.InFlight = SaturatingAdd(c.InFlight, other.InFlight)
-	c.Shed = SaturatingAdd(c.Shed, other.Shed)
-	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)
-	c.RequestsWhileOff = SaturatingAdd(c.RequestsWhileOff, other.RequestsWhileOff)
-	c.SilentAgents += other.SilentAgents
-	c.Conflicts += other.Conflicts
-	c.Unnumbered = c.Unnumbered || other.Unnumbered
-	c.Unsplit = c.Unsplit || other.Unsplit
-	c.Losses = c.Losses.Plus(other.Losses)
-	c.AddProof(other.ProvenUntil, other.Limit)
+	s.Missing = SaturatingAdd(s.Missing, other.Missing)
+	s.InFlight = SaturatingAdd(s.InFlight, other.InFlight)
+	s.Shed = SaturatingAdd(s.Shed, other.Shed)
+	s.MissingAtStart = SaturatingAdd(s.MissingAtStart, other.MissingAtStart)
+	s.RequestsWhileOff = SaturatingAdd(s.RequestsWhileOff, other.RequestsWhileOff)
+	s.SilentAgents += other.SilentAgents
+	s.Conflicts += other.Conflicts
+	s.Unnumbered = s.Unnumbered || other.Unnumbered
+	s.Unsplit = s.Unsplit || other.Unsplit
+	s.Losses = s.Losses.Plus(other.Losses)
+	s.AddProof(other.ProvenUntil, other.Limit)
 }
 
 // AddProof records that one agent's events are accounted for until a time. An agent that may have sent more events
@@ -183,21 +184,21 @@ func (c *Completeness) Merge(other Completeness) {
 //
 // For example, agents that stopped at 10:00 and 14:00 prove the day until 14:00. If the first went silent instead, the
 // day is proven only until 10:00.
-func (c *Completeness) AddProof(until time.Time, limit ProofLimit) {
+func (s *Summary) AddProof(until time.Time, limit ProofLimit) {
 	isCap := func(l ProofLimit) bool { return l != LimitNone && l != LimitStopped }
 
 	var replaces bool
 	switch {
-	case isCap(limit) != isCap(c.Limit):
+	case isCap(limit) != isCap(s.Limit):
 		replaces = isCap(limit)
 	case isCap(limit):
-		replaces = until.Before(c.ProvenUntil)
+		replaces = until.Before(s.ProvenUntil)
 	default:
-		replaces = until.After(c.ProvenUntil)
+		replaces = until.After(s.ProvenUntil)
 	}
 	if replaces {
-		c.ProvenUntil = until
-		c.Limit = limit
+		s.ProvenUntil = until
+		s.Limit = limit
 	}
 }
 
