@@ -314,7 +314,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		Store:         s.Database,
 		Replays:       s.replays,
 		Notice:        s.options.Notice,
-		Drift:         s.Drift.Verdicts,
+		Drift:         s.Drift.Checks,
 		Refusal:       s.Ingest.Refusal,
 		Prices:        s.options.Prices,
 		TeamBy:        s.options.TeamBy,
@@ -331,7 +331,7 @@ func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
 	return web.NewForTeams(s.Database, web.TeamOptions{
 		TeamBy:      s.options.TeamBy,
 		Prices:      s.options.Prices,
-		Drift:       s.Drift.Verdicts,
+		Drift:       s.Drift.Checks,
 		Proxy:       listeners.TeamProxy,
 		Hosts:       listeners.UIGuard.Hosts,
 		PlainGroups: listeners.PlainGroups,

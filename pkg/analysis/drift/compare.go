@@ -102,7 +102,7 @@ func allColumns(summaries []*Summary) (columns []Column, omitted bool) {
 
 // conclude sets the verdict and the notes.
 func (r *Report) conclude(columns int) {
-	verdicts := map[Verdict]int{}
+	verdicts := map[Status]int{}
 	for _, finding := range r.Findings {
 		verdicts[finding.Verdict]++
 	}

@@ -204,7 +204,7 @@ func TestCompareLearnsFromHistory(t *testing.T) {
 	tests := map[string]struct {
 		history []*drift.Summary
 		current *drift.Summary
-		want    drift.Verdict
+		want    drift.Status
 		known   bool
 	}{
 		"weekly pattern":            {slices.Repeat(week, 4), weekend, drift.Usual, true},
@@ -311,7 +311,7 @@ func TestCompareJudgesRareClasses(t *testing.T) {
 		for _, test := range []struct {
 			usual, current float64
 			rows           int
-			want           drift.Verdict
+			want           drift.Status
 		}{
 			{0.04, 0, 2000, drift.Drifted},
 			{0.004, 0.045, 2000, drift.Drifted},
@@ -385,7 +385,7 @@ func TestCompareTellsLastingFaultFromPattern(t *testing.T) {
 		'2': summarizeColumn(500, 1, always(2)),
 	}
 	// The last day is judged.
-	for days, want := range map[string]drift.Verdict{
+	for days, want := range map[string]drift.Status{
 		"..X":                           drift.Drifted,
 		"....XXXXX":                     drift.Drifted,
 		"........../XXXXXXXXXXXXXXXXXX": drift.Drifted,
@@ -428,7 +428,7 @@ func TestCompareDiscountsAlikeRowsOfRequest(t *testing.T) {
 	}
 	tests := map[string]struct {
 		usual, current generator
-		want           drift.Verdict
+		want           drift.Status
 	}{
 		"independent rows": {ordinary, spread(4.4, 6.4), drift.Drifted},
 		"alike rows":       {perRequest(ordinary), perRequest(spread(4.4, 6.4)), drift.TooFewRows},

@@ -219,7 +219,7 @@ func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 }
 
 // verdictsBySeverity is in ascending order. A report takes the more severe verdict of its features and its outputs.
-var verdictsBySeverity = []Verdict{Usual, Partial, TooFewRows, Drifted}
+var verdictsBySeverity = []Status{Usual, Partial, TooFewRows, Drifted}
 
 // addNotes adds notes on the requests, columns and files that were not read or not matched. omitted is sampler.omitted
 // for the current period.

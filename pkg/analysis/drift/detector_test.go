@@ -522,7 +522,7 @@ func TestUnnamedFailuresBelongToOnlyModel(t *testing.T) {
 
 func TestDetectorJudgesOmittedColumns(t *testing.T) {
 	const plain, odd = `{"instances":[{"age":41,"tags":"a"}]}`, `{"instances":[{"age":41,"tags":[{}]}]}`
-	for before, want := range map[string]drift.Verdict{plain: drift.Drifted, odd: drift.Partial} {
+	for before, want := range map[string]drift.Status{plain: drift.Drifted, odd: drift.Partial} {
 		today, yesterday := dayOfTraffic(0, 200, 1, calmRow), dayOfTraffic(1, 200, 1, calmRow)
 		for i := range today {
 			today[i].Request, yesterday[i].Request = odd, before
@@ -556,7 +556,7 @@ func TestVerdictSaysWhatWasNotCompared(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		instance, prediction part
-		want                 drift.Verdict
+		want                 drift.Status
 		wantNote             string
 	}{
 		"images":             {image, label, drift.Usual, "Only outputs were compared"},

@@ -7,22 +7,22 @@ package drift
 
 import "slices"
 
-// Verdict is the result of a comparison.
-type Verdict string
+// Status says whether a column, or a whole model, has drifted.
+type Status string
 
 const (
 	// Drifted means that the values are unusual.
-	Drifted Verdict = "drifted"
+	Drifted Status = "drifted"
 	// Usual means that the values were compared, and that no change stands out.
-	Usual Verdict = "usual"
+	Usual Status = "usual"
 	// TooFewRows means that sampling noise could hide even a large change. It does not rule out drift.
-	TooFewRows Verdict = "too_few_rows"
+	TooFewRows Status = "too_few_rows"
 	// Partial means that some columns or rows were not compared, and that the rest is usual. Report.Notes names what was
 	// skipped. It does not rule out drift.
-	Partial Verdict = "partial"
+	Partial Status = "partial"
 	// NotCompared is the verdict on an output whose values say nothing about the model, such as IDs or a constant. It
 	// applies only to a Finding, never to a Report.
-	NotCompared Verdict = "not_compared"
+	NotCompared Status = "not_compared"
 )
 
 // Reason says how a column drifted. It contains nothing from a payload.
@@ -41,7 +41,7 @@ const (
 type Report struct {
 	// Verdict is Drifted if any finding drifted. Otherwise it is TooFewRows if any finding is TooFewRows or either sample
 	// is empty, Partial if IsPartial is true, and else Usual.
-	Verdict Verdict `json:"verdict"`
+	Verdict Status `json:"verdict"`
 	// Rows and ReferenceRows are the sizes of the samples.
 	Rows          int `json:"rows"`
 	ReferenceRows int `json:"reference_rows"`
@@ -75,7 +75,7 @@ func (r *Report) skip(note string) {
 // Finding is the result for one feature or output.
 type Finding struct {
 	Column
-	Verdict Verdict `json:"verdict"`
+	Verdict Status `json:"verdict"`
 	// Reason is set if the verdict is Drifted.
 	Reason Reason `json:"reason,omitempty"`
 	// Sentence is always set, for example to "missing in 60 % of rows, usually 0 %". It may quote untrusted values.

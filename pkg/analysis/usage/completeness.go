@@ -113,8 +113,8 @@ func describeDays(days []string) string {
 // checkCompleteness records what the querier knows of lost events and removed rows. If it cannot tell, a report is
 // still useful, and says so.
 func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
-	if verdicts, _ := ListVerdicts(ctx, querier, r.Filter); len(verdicts) > 0 {
-		r.sumVerdicts(verdicts)
+	if verdicts, _ := ListCompleteness(ctx, querier, r.Filter); len(verdicts) > 0 {
+		r.sumCompleteness(verdicts)
 		if hasRowsWithoutVerdict(ctx, querier, r.Filter, verdicts) {
 			r.uncounted = "the table has no count of the events of a day with requests"
 		}
@@ -136,9 +136,9 @@ func (r *Report) checkCompleteness(ctx context.Context, querier table.Querier) {
 	}
 }
 
-// ListVerdicts returns the verdicts of the UTC days that a filter touches, the latest day first. Of its conditions, only
+// ListCompleteness returns the verdicts of the UTC days that a filter touches, the latest day first. Of its conditions, only
 // those for namespace and service apply. There are none for a team, or if the querier is not a [store.Store].
-func ListVerdicts(ctx context.Context, querier table.Querier, filter table.Filter) ([]completeness.Summary, error) {
+func ListCompleteness(ctx context.Context, querier table.Querier, filter table.Filter) ([]completeness.Summary, error) {
 	store, isStore := querier.(interface {
 		Completeness(context.Context, time.Time) ([]completeness.Summary, error)
 	})
@@ -156,8 +156,8 @@ func ListVerdicts(ctx context.Context, querier table.Querier, filter table.Filte
 	}), nil
 }
 
-// sumVerdicts looks at the limit of each verdict, because their sum keeps only the earliest, which may be harmless.
-func (r *Report) sumVerdicts(verdicts []completeness.Summary) {
+// sumCompleteness looks at the limit of each verdict, because their sum keeps only the earliest, which may be harmless.
+func (r *Report) sumCompleteness(verdicts []completeness.Summary) {
 	r.Completeness = new(completeness.Summary)
 	for _, verdict := range verdicts {
 		r.Completeness.Merge(verdict)

@@ -196,7 +196,7 @@ func (set serviceSet) addHistory(
 		history.Since = firstDay.AddDate(0, 0, -SilentDays)
 	}
 	// After an error, the report warns that losses are unknown.
-	verdicts, _ := ListVerdicts(ctx, querier, history)
+	verdicts, _ := ListCompleteness(ctx, querier, history)
 	for _, verdict := range verdicts {
 		service := set.add(verdict.Namespace, verdict.Service, 0)
 		switch {

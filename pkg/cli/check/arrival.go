@@ -146,7 +146,7 @@ func (t receivingTable) getsAllExchanges() bool {
 			Varying: slices.DeleteFunc(slices.Clone(set.Varying), func(name string) bool { return name == shardKey }),
 		}
 		matches := func(trigger *triggerMatch) bool {
-			return trigger.compiled.Explain(events).Verdict == triggerfilter.Always
+			return trigger.compiled.Explain(events).Match == triggerfilter.Always
 		}
 		for _, digit := range "0123456789abcdef" {
 			// KServe's format lacks the attribute.

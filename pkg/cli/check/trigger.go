@@ -209,7 +209,7 @@ type triggerMatch struct {
 	// err is why the filter cannot be evaluated.
 	err error
 	// verdict is the best one among the events of exchanges, and kinds are those that have it.
-	verdict triggerfilter.Verdict
+	verdict triggerfilter.Match
 	kinds   []string
 	// sets are the events of exchanges.
 	sets []filteredSet
@@ -227,10 +227,10 @@ func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) 
 	for _, set := range exchanges {
 		explanation := filter.Explain(set.Events)
 		match.sets = append(match.sets, filteredSet{set, explanation})
-		match.verdict = max(match.verdict, explanation.Verdict)
+		match.verdict = max(match.verdict, explanation.Match)
 	}
 	for _, set := range match.sets {
-		if set.explanation.Verdict == match.verdict {
+		if set.explanation.Match == match.verdict {
 			match.kinds = append(match.kinds, set.kind)
 		}
 	}
@@ -243,7 +243,7 @@ func matchTrigger(trigger *Trigger, class string, exchanges, others []eventSet) 
 		return match
 	}
 	for _, set := range others {
-		if filter.Explain(set.Events).Verdict != triggerfilter.Never {
+		if filter.Explain(set.Events).Match != triggerfilter.Never {
 			match.otherKinds = append(match.otherKinds, set.kind)
 		}
 	}
@@ -371,7 +371,7 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 func (t *triggerMatch) varyingNames() []string {
 	var names []string
 	for _, set := range t.sets {
-		if set.explanation.Verdict == triggerfilter.Depends {
+		if set.explanation.Match == triggerfilter.Depends {
 			names = append(names, set.explanation.Attributes...)
 		}
 	}

@@ -105,7 +105,7 @@ func (c *lossCounter) count(ctx context.Context, since time.Time) ([]completenes
 		if err != nil {
 			return nil, err
 		}
-		verdicts = mergeVerdicts(folded, verdicts)
+		verdicts = mergeSummaries(folded, verdicts)
 	}
 
 	lostDays := c.removals.known()[table.RemovedWithVolume]
@@ -147,10 +147,10 @@ func (c *lossCounter) readFolded(ctx context.Context, since time.Time) ([]comple
 	return slices.Concat(days...), err
 }
 
-// mergeVerdicts returns one sorted verdict for each service and day. A final verdict from the journal replaces the
+// mergeSummaries returns one sorted verdict for each service and day. A final verdict from the journal replaces the
 // head's verdict, because the head may have forgotten some of that day's events. Only the count of rows lost in storage
 // can rise: a server knows only its own lost rows, and another server may have stored the final verdict.
-func mergeVerdicts(folded, fromHead []completeness.Summary) []completeness.Summary {
+func mergeSummaries(folded, fromHead []completeness.Summary) []completeness.Summary {
 	slices.SortFunc(folded, completeness.Compare)
 	var added []completeness.Summary
 	for _, verdict := range fromHead {
@@ -210,7 +210,7 @@ func (c *lossCounter) foldDay(ctx context.Context, name string, verdicts []compl
 	if err := c.journal.getJSON(ctx, name, &stored); err != nil {
 		return err
 	}
-	merged := mergeVerdicts(stored.Verdicts, verdicts)
+	merged := mergeSummaries(stored.Verdicts, verdicts)
 	if len(merged) == len(stored.Verdicts) {
 		return nil
 	}

@@ -50,14 +50,14 @@ func (s *suite) checkCompleteness() error {
 			s.cover("stopped agents", verdict.Limit == completeness.LimitStopped)
 			s.cover("unnumbered events", verdict.Unnumbered)
 		}
-		if err := s.compareVerdicts(since, want); err != nil {
+		if err := s.compareCompleteness(since, want); err != nil {
 			return fmt.Errorf("since %s: %w", since, err)
 		}
 	}
 	return s.checkCoverage()
 }
 
-func (s *suite) compareVerdicts(since time.Time, want []completeness.Summary) error {
+func (s *suite) compareCompleteness(since time.Time, want []completeness.Summary) error {
 	got, err := s.store().Completeness(s.t.Context(), since)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (s *suite) checkErase() error {
 
 	if s.backend.supports("Completeness") {
 		// An erased event is not a lost one.
-		if err := s.compareVerdicts(time.Time{}, wantCompleteness(s.data, time.Time{})); err != nil {
+		if err := s.compareCompleteness(time.Time{}, wantCompleteness(s.data, time.Time{})); err != nil {
 			return fmt.Errorf("after the erasures: %w", err)
 		}
 	}

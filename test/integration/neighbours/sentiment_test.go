@@ -147,7 +147,7 @@ func (r *guideReader) assertExportedReviews(
 }
 
 // assertLabelVerdict runs "sidenote drift", whose exit status must follow the verdict on the output with the labels.
-func (r *guideReader) assertLabelVerdict(t *testing.T, column string, want drift.Verdict, args ...string) {
+func (r *guideReader) assertLabelVerdict(t *testing.T, column string, want drift.Status, args ...string) {
 	t.Helper()
 	wantStatus := 0
 	if want == drift.Drifted {

@@ -68,7 +68,7 @@ type round struct {
 	// isComplete is true if all models were listed.
 	isComplete bool
 	services   map[serviceLabels]*serviceResults
-	verdicts   []Verdict
+	checks     []Check
 }
 
 // serviceLabels omits the team and the model, because clients can choose them, and could create unlimited series.

@@ -169,7 +169,7 @@ func (m *Monitor) checkAll(ctx context.Context, pause func(worked time.Duration)
 		}
 		results.add(service, result, err)
 		if result != nil && result.Rows > 0 {
-			results.verdicts = append(results.verdicts, Verdict{service, today, len(result.Drifted())})
+			results.checks = append(results.checks, Check{service, today, len(result.Drifted())})
 		}
 		pause(m.options.Now().Sub(checkedAt))
 	}
@@ -178,18 +178,18 @@ func (m *Monitor) checkAll(ctx context.Context, pause func(worked time.Duration)
 	}
 }
 
-// Verdict is the result of the check of one model. It contains no names or values of features.
-type Verdict struct {
+// Check is the result of the check of one model. It contains no names or values of features.
+type Check struct {
 	Service drift.Service
 	Period  drift.Period
 	// Drifted counts the features and outputs that drift. A count of 0 does not imply that all were compared.
 	Drifted int
 }
 
-// Verdicts returns a Verdict for each model, of any team, for which the last round found rows. The result is empty
+// Checks returns a Check for each model, of any team, for which the last round found rows. The result is empty
 // before the first round. The caller must not change it.
-func (m *Monitor) Verdicts() []Verdict {
-	return m.metrics.lastRound.Load().verdicts
+func (m *Monitor) Checks() []Check {
+	return m.metrics.lastRound.Load().checks
 }
 
 // guard runs work with a timeout and a memory budget, and recovers from a panic, so that one model cannot stop the

@@ -58,12 +58,12 @@ func (t *Table) Completeness(ctx context.Context, since time.Time) ([]completene
 	if t.Cluster != nil && t.Cluster.IsShared() {
 		all = slices.DeleteFunc(all, func(c completeness.Summary) bool { return c.Namespace != t.Cluster.Namespace })
 	}
-	return chooseVerdicts(all), nil
+	return chooseSummaries(all), nil
 }
 
-// chooseVerdicts keeps, for each service and day, the verdict with the latest watermark. A server knows all events
+// chooseSummaries keeps, for each service and day, the verdict with the latest watermark. A server knows all events
 // below its watermark, so a sum would count a loss several times.
-func chooseVerdicts(verdicts []completeness.Summary) []completeness.Summary {
+func chooseSummaries(verdicts []completeness.Summary) []completeness.Summary {
 	slices.SortStableFunc(verdicts, func(a, b completeness.Summary) int {
 		return cmp.Or(
 			completeness.Compare(a, b),

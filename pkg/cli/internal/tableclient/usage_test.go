@@ -21,7 +21,7 @@ func TestVerdictsOfServersAreNotAddedUp(t *testing.T) {
 			Day: day, Service: service, Missing: missing, CountedUntil: day.Add(hours * time.Hour), Losses: losses,
 		}
 	}
-	got := chooseVerdicts([]completeness.Summary{
+	got := chooseSummaries([]completeness.Summary{
 		// The loss is below only one watermark.
 		verdict("a", 0, 8, nil), verdict("a", 6, 9, nil),
 		// The server with the later watermark has received late events.

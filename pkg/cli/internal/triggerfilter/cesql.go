@@ -46,11 +46,11 @@ type analysis struct {
 }
 
 func (a analysis) explanation() Explanation {
-	verdict := verdictFor(a.canBeTrue)
+	verdict := certainMatch(a.canBeTrue)
 	if a.canBeTrue && (a.canBeFalse || a.canFail) {
 		verdict = Depends
 	}
-	return Explanation{Verdict: verdict, Attributes: a.attributes}
+	return Explanation{Match: verdict, Attributes: a.attributes}
 }
 
 // analyzer analyzes one expression for a set of events.
@@ -129,7 +129,7 @@ func combine(operator string, left, right analysis) analysis {
 		result.canFail = result.canFail || right.canFail
 		operands = append(operands, right.explanation())
 	}
-	result.attributes = decidedBy(result.explanation().Verdict, operands).Attributes
+	result.attributes = decidedBy(result.explanation().Match, operands).Attributes
 	return result
 }
 

@@ -14,13 +14,13 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 )
 
-// Verdict is the result of a filter for a set of events. The values are ordered from Never to Always.
-type Verdict int
+// Match is the result of a filter for a set of events. The values are ordered from Never to Always.
+type Match int
 
-// The values of Verdict. Never and Always are certain. Depends also stands for a contradiction or a tautology among
+// The values of Match. Never and Always are certain. Depends also stands for a contradiction or a tautology among
 // varying attributes, which is not detected.
 const (
-	Never Verdict = iota
+	Never Match = iota
 	Depends
 	Always
 )
@@ -63,9 +63,9 @@ func (e Events) Value(name string) string {
 	return attributeValue(e.sample(), name)
 }
 
-// Explanation is a Verdict with the attributes that decide it.
+// Explanation is a Match with the attributes that decide it.
 type Explanation struct {
-	Verdict Verdict
+	Match Match
 	// Attributes are the sorted names of the attributes that decide the verdict. They vary if the verdict is Depends,
 	// and are fixed or absent otherwise. For team = 'ads' AND statuscode >= 500, they are team if the events have
 	// another team (Never), and statuscode if they have this one (Depends).
@@ -76,14 +76,14 @@ type Explanation struct {
 func (f *Filter) Explain(events Events) Explanation {
 	explanation := f.root.explain(events)
 	sample := events.sample()
-	if explanation.Verdict == Always && !f.Matches(&sample) {
+	if explanation.Match == Always && !f.Matches(&sample) {
 		// An expression panics, which "not" does not turn into a match.
-		explanation.Verdict = Never
+		explanation.Match = Never
 	}
 
 	names := slices.Compact(slices.Sorted(slices.Values(explanation.Attributes)))
 	explanation.Attributes = slices.DeleteFunc(names, func(name string) bool {
-		return events.varies(name) != (explanation.Verdict == Depends)
+		return events.varies(name) != (explanation.Match == Depends)
 	})
 	return explanation
 }
@@ -92,7 +92,7 @@ func (f *Filter) Explain(events Events) Explanation {
 func explainAll(operands []Explanation) Explanation {
 	verdict := Always
 	for _, operand := range operands {
-		verdict = min(verdict, operand.Verdict)
+		verdict = min(verdict, operand.Match)
 	}
 	return decidedBy(verdict, operands)
 }
@@ -101,16 +101,16 @@ func explainAll(operands []Explanation) Explanation {
 func explainAny(operands []Explanation) Explanation {
 	verdict := Never
 	for _, operand := range operands {
-		verdict = max(verdict, operand.Verdict)
+		verdict = max(verdict, operand.Match)
 	}
 	return decidedBy(verdict, operands)
 }
 
 // decidedBy returns a verdict with the attributes of the operands that share it.
-func decidedBy(verdict Verdict, operands []Explanation) Explanation {
-	explanation := Explanation{Verdict: verdict}
+func decidedBy(verdict Match, operands []Explanation) Explanation {
+	explanation := Explanation{Match: verdict}
 	for _, operand := range operands {
-		if operand.Verdict == verdict {
+		if operand.Match == verdict {
 			explanation.Attributes = append(explanation.Attributes, operand.Attributes...)
 		}
 	}
@@ -119,10 +119,10 @@ func decidedBy(verdict Verdict, operands []Explanation) Explanation {
 
 // negate is the three-valued NOT.
 func (e Explanation) negate() Explanation {
-	return Explanation{Verdict: Always - e.Verdict, Attributes: e.Attributes}
+	return Explanation{Match: Always - e.Match, Attributes: e.Attributes}
 }
 
-func verdictFor(matches bool) Verdict {
+func certainMatch(matches bool) Match {
 	if matches {
 		return Always
 	}

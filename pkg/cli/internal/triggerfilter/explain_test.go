@@ -23,8 +23,8 @@ var responses = triggerfilter.Events{
 }
 
 func describe(explanation triggerfilter.Explanation) string {
-	verdict := []string{"never", "depends", "always"}[explanation.Verdict]
-	if explanation.Verdict == triggerfilter.Always {
+	verdict := []string{"never", "depends", "always"}[explanation.Match]
+	if explanation.Match == triggerfilter.Always {
 		return verdict
 	}
 	return verdict + ": " + strings.Join(explanation.Attributes, ", ")
@@ -98,7 +98,7 @@ func TestExplainAgreesWithMatches(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		verdict := filter.Explain(responses).Verdict
+		verdict := filter.Explain(responses).Match
 		if verdict == triggerfilter.Depends {
 			if !strings.Contains(expression, "statuscode") {
 				t.Errorf("%s: got Depends without a varying attribute", expression)

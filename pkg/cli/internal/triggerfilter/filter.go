@@ -177,9 +177,9 @@ func newComparison(name, expected string, compare comparator) *node {
 		explain: func(events Events) Explanation {
 			verdict := Depends
 			if !events.varies(name) {
-				verdict = verdictFor(compare(events.Value(name), expected))
+				verdict = certainMatch(compare(events.Value(name), expected))
 			}
-			return Explanation{Verdict: verdict, Attributes: []string{name}}
+			return Explanation{Match: verdict, Attributes: []string{name}}
 		},
 	}
 }

@@ -38,7 +38,7 @@ type lossesView struct {
 
 func (s *Server) handleLosses(w http.ResponseWriter, r *request) error {
 	r.filter.page = lossesPath
-	verdicts, err := usage.ListVerdicts(r.Context(), s.store, r.filter.Filter)
+	verdicts, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
 		return fmt.Errorf("check completeness: %w", err)
 	}
@@ -63,7 +63,7 @@ func (s *Server) lossesLink(r *request) link {
 	const layout = "2 Jan"
 
 	result := link{URL: r.filter.url(lossesPath)}
-	verdicts, err := usage.ListVerdicts(r.Context(), s.store, r.filter.Filter)
+	verdicts, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
 		s.logError(fmt.Errorf("check completeness: %w", err))
 		result.Label = "Whether events are missing is unknown"

@@ -20,7 +20,7 @@ type serviceKey struct{ namespace, name string }
 // serviceAnalyses says what the pages about features and Revisions have to show for each service.
 type serviceAnalyses struct {
 	hasFeatures, hasRevisions map[serviceKey]bool
-	drifted                   map[serviceKey][]monitor.Verdict
+	drifted                   map[serviceKey][]monitor.Check
 }
 
 // findAnalyses reads no body. It takes a verdict only if the querier has requests of the verdict's team to that
@@ -35,7 +35,7 @@ func (s *Server) findAnalyses(ctx context.Context, querier table.Querier, period
 		team string
 	}
 
-	found := serviceAnalyses{map[serviceKey]bool{}, map[serviceKey]bool{}, map[serviceKey][]monitor.Verdict{}}
+	found := serviceAnalyses{map[serviceKey]bool{}, map[serviceKey]bool{}, map[serviceKey][]monitor.Check{}}
 	query := table.AggregateQuery{Filter: period, GroupBy: []string{"namespace", "service", "path"}, Limit: table.MaxGroups}
 	paths, err := querier.Aggregate(ctx, query)
 	if err != nil {
@@ -96,7 +96,7 @@ type driftLabel struct {
 }
 
 // newDriftLabel links to the comparison that gave the verdict.
-func newDriftLabel(verdict monitor.Verdict) driftLabel {
+func newDriftLabel(verdict monitor.Check) driftLabel {
 	service, period := verdict.Service, verdict.Period
 	// A whole second is easier to read in links and commands.
 	period.Until = period.Until.Truncate(time.Second).Add(time.Second)

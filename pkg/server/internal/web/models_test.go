@@ -231,14 +231,14 @@ func TestModelsLinkOnlyToAnalysesThatHaveSomethingToShow(t *testing.T) {
 
 func TestModelsMarkDriftOnlyForTheTeamOfTheVerdict(t *testing.T) {
 	store := newModelsStore()
-	var verdicts []monitor.Verdict
-	latest := func() []monitor.Verdict { return verdicts }
+	var verdicts []monitor.Check
+	latest := func() []monitor.Check { return verdicts }
 	operator := client{t: t, handler: web.New(web.Options{Store: store, TeamBy: "team", Drift: latest, Now: fixedClock})}
 	options := web.TeamOptions{Proxy: testProxy, TeamBy: "team", Drift: latest}
 	operator.get("/models").assertLacks("Drifted")
 
 	today := drift.Today(now.UTC())
-	verdicts = []monitor.Verdict{
+	verdicts = []monitor.Check{
 		{Service: drift.Service{Namespace: "default", Team: "risk", Name: "a-well"}, Period: today, Drifted: 2},
 		{Service: drift.Service{Namespace: "default", Team: "risk", Name: "recovered"}, Period: today},
 	}

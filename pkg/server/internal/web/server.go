@@ -62,7 +62,7 @@ type Options struct {
 	// Prices can be nil. Without them no page shows a cost.
 	Prices *usage.Prices
 	// Drift optionally returns the latest verdicts on the models of all teams.
-	Drift func() []monitor.Verdict
+	Drift func() []monitor.Check
 	// Notice is shown at the top of each page.
 	Notice string
 	// Refusal optionally says why the table refuses all events. It returns "" if the table does not.
@@ -95,7 +95,7 @@ type Server struct {
 	prices    *usage.Prices
 	budget    *membudget.Budget
 	// drift can be nil. Its result covers all teams.
-	drift func() []monitor.Verdict
+	drift func() []monitor.Check
 
 	// These are set only in the operator's UI.
 	store         store.Store

@@ -35,7 +35,7 @@ type TeamOptions struct {
 	// Prices can be nil. Without them no page shows a cost.
 	Prices *usage.Prices
 	// Drift optionally returns the latest verdicts on the models of all teams.
-	Drift func() []monitor.Verdict
+	Drift func() []monitor.Check
 	// Proxy contains the addresses of the authenticating proxy. Requests from all other addresses are rejected.
 	Proxy netip.Prefix
 	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses.
