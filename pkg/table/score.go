@@ -46,7 +46,7 @@ var scoreNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]{0,62}$`)
 type Score struct {
 	// Exchange is the correlation ID, the response ID or the request ID of the exchange.
 	Exchange string `json:"exchange,omitempty"`
-	// Name is what was judged, such as helpful: a letter, and up to 62 letters, digits, dots, dashes and underscores.
+	// Name is what was scored, such as helpful: a letter, and up to 62 letters, digits, dots, dashes and underscores.
 	Name string `json:"name"`
 	// A score has a Value, a Label of up to 256 bytes, or both.
 	Value *float64 `json:"value,omitempty"`
@@ -55,7 +55,7 @@ type Score struct {
 	Explanation string `json:"explanation,omitempty"`
 	// Source is optional.
 	Source ScoreSource `json:"source,omitempty"`
-	// ID is chosen by the sender, and has up to 256 bytes. Two people who judge one exchange use different IDs.
+	// ID is chosen by the sender, and has up to 256 bytes. Two people who score one exchange use different IDs.
 	ID string `json:"id"`
 	// Time is when the score was given. It orders the versions.
 	Time time.Time `json:"time,omitzero"`

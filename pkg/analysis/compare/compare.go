@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package compare judges on live traffic whether one Revision, or one value of any field, is worse than another.
+// Package compare evaluates on live traffic whether one Revision, or one value of any field, is worse than another.
 package compare
 
 import (
@@ -34,7 +34,7 @@ var serviceFields = []string{"namespace", "service", "component"}
 type Comparison struct {
 	// Field is the column or attribute whose values are compared.
 	Field string
-	// Pairs lists the worse candidates first, and then the pairs that cannot be judged.
+	// Pairs lists the worse candidates first, and then the pairs that cannot be evaluated.
 	Pairs []Pair
 	// Report is the usage in the whole period of the query. Its warnings apply to the comparison.
 	Report *usage.Report
@@ -71,7 +71,7 @@ type Pair struct {
 // Side is the baseline or the candidate of a [Pair].
 type Side struct {
 	Value string
-	// Filter selects the requests that were judged.
+	// Filter selects the requests that were evaluated.
 	Filter table.Filter
 
 	// whole is the usage in the whole period of the query.
@@ -91,7 +91,7 @@ type scope struct {
 	sides  []*Side
 }
 
-// match is a pair that has yet to be judged.
+// match is a pair that has yet to be evaluated.
 type match struct {
 	scope               []string
 	baseline, candidate *Side
@@ -100,7 +100,7 @@ type match struct {
 // New compares the values of the last field of query.By, among the requests that agree in the other fields, and in
 // namespace, service and component. It ignores query.Step. If baseline and candidate are empty, it compares each
 // Revision with the oldest one, and each value of another field with the one that has the most requests.
-// Each pair is judged in its own [Period], without the requests that a replay or a judge has sent.
+// Each pair is evaluated in its own [Period], without the requests that a replay or a judge has sent.
 // The error matches [table.ErrInvalid] for a bad query.
 func New(
 	ctx context.Context, querier table.Querier, query usage.Query, baseline, candidate string, now time.Time,
@@ -215,7 +215,7 @@ func (c *Comparison) findNamed(s *scope, baseline, candidate string) (*Side, []*
 	return before, []*Side{after}
 }
 
-// newPair judges a match. pairs is the number of matches in the comparison.
+// newPair evaluates a match. pairs is the number of matches in the comparison.
 func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match, pairs int) (Pair, error) {
 	if err := c.findSpans(ctx, querier, m.baseline, m.candidate); err != nil {
 		return Pair{}, err
@@ -233,7 +233,7 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 	if err != nil {
 		return Pair{}, err
 	}
-	pair.Verdict, pair.Measures = judge(baseline, candidate, pairs)
+	pair.Verdict, pair.Measures = evaluate(baseline, candidate, pairs)
 	if pair.Verdict != Worse {
 		if pair.silence, err = findSilence(ctx, querier, m); err != nil {
 			return Pair{}, err
@@ -251,8 +251,8 @@ func (c *Comparison) newPair(ctx context.Context, querier table.Querier, m match
 	return pair, nil
 }
 
-// judge returns the measures of two samples, and the verdict that takes precedence among them.
-func judge(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
+// evaluate returns the measures of two samples, and the verdict that takes precedence among them.
+func evaluate(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
 	// Bonferroni's correction keeps more services from giving more false alarms.
 	strictness := float64(pairs)
 	if min(baseline.totals.Logged, candidate.totals.Logged) < plannedRequests {
@@ -263,8 +263,8 @@ func judge(baseline, candidate *sample, pairs int) (Verdict, []Measure) {
 	for _, m := range measures {
 		measure := Measure{Name: m.name, Label: m.label, Unit: m.unit, noun: m.noun, tolerance: m.tolerance}
 		measure.Baseline, measure.Candidate = m.value(baseline), m.value(candidate)
-		if m.judge != nil {
-			measure.Verdict = m.judge(baseline, candidate, strictness)
+		if m.evaluate != nil {
+			measure.Verdict = m.evaluate(baseline, candidate, strictness)
 		}
 		if measure.Verdict != "" {
 			verdict = slices.MinFunc([]Verdict{verdict, measure.Verdict}, comparePrecedence)
@@ -292,7 +292,7 @@ func (c *Comparison) summarize(pair Pair) string {
 	}
 	switch pair.Verdict {
 	case Silent:
-		return fmt.Sprintf("The %s cannot be judged: %s.", subject, pair.silence)
+		return fmt.Sprintf("The %s cannot be evaluated: %s.", subject, pair.silence)
 	case TooFewRequests:
 		return fmt.Sprintf("There are too few requests with a response to compare the %s with %q.",
 			subject, pair.Baseline.Value)
@@ -379,7 +379,7 @@ func (c *Comparison) services() []string {
 	return slices.Compact(services)
 }
 
-// missingEvidence says why a pair cannot be judged, and what to do about it.
+// missingEvidence says why a pair cannot be evaluated, and what to do about it.
 func (p Pair) missingEvidence() error {
 	switch {
 	case p.silence != nil:

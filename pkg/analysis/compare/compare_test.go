@@ -128,7 +128,7 @@ func TestSimulatedComparisons(t *testing.T) {
 		r := rand.New(rand.NewPCG(1, 2))
 		verdicts := map[Verdict]int{}
 		for range 1000 {
-			verdict, _ := judge(simulate(r, test.baseline...), simulate(r, test.candidate...), 1)
+			verdict, _ := evaluate(simulate(r, test.baseline...), simulate(r, test.candidate...), 1)
 			verdicts[verdict]++
 		}
 		t.Logf("%s: %v", name, verdicts)
@@ -149,7 +149,7 @@ func TestSmallDifferencesAreNoneInAMillionRequests(t *testing.T) {
 		Worse:        {{1e6, 0.015, narrow, 0}, {1e6, 0.01, latency(narrow).times(1.15), 0}},
 	} {
 		for i, candidate := range candidates {
-			if got, _ := judge(baseline, simulate(r, candidate), 1); got != want {
+			if got, _ := evaluate(baseline, simulate(r, candidate), 1); got != want {
 				t.Errorf("candidate %d: got %q, want %q", i, got, want)
 			}
 		}

@@ -165,7 +165,7 @@ func (s *sample) cancellations() share {
 	return share{bad: s.cancelled, good: s.failed.plus(s.succeeded)}
 }
 
-// measures has the figures of a pair in the order in which they are shown. A judge divides its significance level by
+// measures has the figures of a pair in the order in which they are shown. Each evaluation divides its significance level by
 // the strictness.
 var measures = []struct {
 	name, label string
@@ -173,7 +173,7 @@ var measures = []struct {
 	noun        string
 	tolerance   float64
 	value       func(*sample) *float64
-	judge       func(baseline, candidate *sample, strictness float64) Verdict
+	evaluate    func(baseline, candidate *sample, strictness float64) Verdict
 }{
 	{
 		name: "requests", label: "Requests", unit: Number,
@@ -184,18 +184,18 @@ var measures = []struct {
 	}, {
 		name: "failure_rate", label: "Failure rate", unit: Ratio,
 		noun: "failure rate", tolerance: failureTolerance,
-		value: func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
-		judge: judgeFailures,
+		value:    func(s *sample) *float64 { return divide(s.failed.weight, s.failed.weight+s.succeeded.weight) },
+		evaluate: evaluateFailures,
 	}, {
 		name: "cancelled_share", label: "Cancelled", unit: Ratio,
 		noun: "cancellations", tolerance: failureTolerance,
 		value: func(s *sample) *float64 { return divide(s.cancelled.weight, s.requests()-s.unanswered.weight) },
-		judge: func(baseline, candidate *sample, strictness float64) Verdict {
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
 			if baseline.cancelled.weight+candidate.cancelled.weight == 0 {
 				return ""
 			}
 			before, after := baseline.cancellations(), candidate.cancellations()
-			return judgeShares(before, after, cancelledAlpha/strictness, failureTolerance)
+			return evaluateShares(before, after, cancelledAlpha/strictness, failureTolerance)
 		},
 	}, {
 		name: "cut_off_rate", label: "Cut-off or empty answers", unit: Ratio,
@@ -203,35 +203,35 @@ var measures = []struct {
 		value: func(s *sample) *float64 {
 			return divide(s.answers.bad.weight, s.answers.bad.weight+s.answers.good.weight)
 		},
-		judge: func(baseline, candidate *sample, strictness float64) Verdict {
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
 			if baseline.answers == (share{}) && candidate.answers == (share{}) {
 				return "" // It is no language model.
 			}
-			return judgeShares(baseline.answers, candidate.answers, cutOffAlpha/strictness, cutOffTolerance)
+			return evaluateShares(baseline.answers, candidate.answers, cutOffAlpha/strictness, cutOffTolerance)
 		},
 	}, {
 		name: "duration_p50_ms", label: "Latency, median", unit: Milliseconds,
 		noun: "median latency", tolerance: latencyTolerance,
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.5) },
-		judge: func(baseline, candidate *sample, strictness float64) Verdict {
-			return judgeLatency(baseline.durations, candidate.durations, latencyAlpha/strictness)
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+			return evaluateLatency(baseline.durations, candidate.durations, latencyAlpha/strictness)
 		},
 	}, {
 		name: "duration_p95_ms", label: "Latency, p95", unit: Milliseconds,
 		noun:  "p95 latency",
 		value: func(s *sample) *float64 { return quantile(s.durations.histogram, 0.95) },
-		judge: func(baseline, candidate *sample, strictness float64) Verdict {
-			return judgeTail(baseline.durations, candidate.durations, tailAlpha/strictness)
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
+			return evaluateTail(baseline.durations, candidate.durations, tailAlpha/strictness)
 		},
 	}, {
 		name: "first_token_p50_ms", label: "Time to first token, median", unit: Milliseconds,
 		noun: "time to first token", tolerance: latencyTolerance,
 		value: func(s *sample) *float64 { return quantile(s.firstTokens.histogram, 0.5) },
-		judge: func(baseline, candidate *sample, strictness float64) Verdict {
+		evaluate: func(baseline, candidate *sample, strictness float64) Verdict {
 			if max(baseline.firstTokens.size(), candidate.firstTokens.size()) < minDurations {
 				return "" // Clients hardly stream, so waiting would not help.
 			}
-			return judgeLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha/strictness)
+			return evaluateLatency(baseline.firstTokens, candidate.firstTokens, firstTokenAlpha/strictness)
 		},
 	}, {
 		name: "input_tokens_per_request", label: "Input tokens per request", unit: Number,
@@ -266,14 +266,14 @@ func scoreMeasures(baseline, candidate usage.Totals) []Measure {
 	return result
 }
 
-// judgeFailures does not know whether an unanswered request will fail. So a candidate passes only if it does both
+// evaluateFailures does not know whether an unanswered request will fail. So a candidate passes only if it does both
 // with and without counting those as failures.
-func judgeFailures(baseline, candidate *sample, strictness float64) Verdict {
+func evaluateFailures(baseline, candidate *sample, strictness float64) Verdict {
 	answered := func(s *sample) share { return share{bad: s.failed, good: s.succeeded} }
 	all := func(s *sample) share { return share{bad: s.failed.plus(s.unanswered), good: s.succeeded} }
 
-	verdict := judgeShares(answered(baseline), answered(candidate), failureAlpha/strictness, failureTolerance)
-	ifAllFail := judgeShares(all(baseline), all(candidate), failureAlpha/strictness, failureTolerance)
+	verdict := evaluateShares(answered(baseline), answered(candidate), failureAlpha/strictness, failureTolerance)
+	ifAllFail := evaluateShares(all(baseline), all(candidate), failureAlpha/strictness, failureTolerance)
 	if verdict != Worse && (ifAllFail == Worse || ifAllFail == TooFewRequests) {
 		return TooFewRequests
 	}

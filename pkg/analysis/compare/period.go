@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Period is when the judged requests of a [Pair] began.
+// Period is when the evaluated requests of a [Pair] began.
 type Period struct {
 	// Since is the first request of the later side, so that an outage or a busy hour affects both sides or neither.
 	Since time.Time `json:"since"`
@@ -31,7 +31,7 @@ type Period struct {
 // String describes the period in whole sentences.
 func (p Period) String() string {
 	if p.isEmpty() {
-		return "No request is old enough to be judged."
+		return "No request is old enough to be evaluated."
 	}
 	text := fmt.Sprintf("The period is %s to %s.", p.Since.Format(time.RFC3339), p.Until.Format(time.RFC3339))
 	if p.IsSequential {

@@ -108,7 +108,7 @@ func toleratedIncrease(baseline, tolerance float64) float64 {
 	return max(tolerance, baseline/2)
 }
 
-func judgeShares(baseline, candidate share, alpha, tolerance float64) Verdict {
+func evaluateShares(baseline, candidate share, alpha, tolerance float64) Verdict {
 	before, varianceBefore := baseline.smoothed(candidate)
 	after, varianceAfter := candidate.smoothed(baseline)
 	maxIncrease := after - before + confidenceZ*math.Sqrt(varianceBefore+varianceAfter)
@@ -170,8 +170,8 @@ func (d durations) exceeds(other durations, alpha float64) bool {
 	return isNotable && math.Erfc(rankTest(d, other, 1)/math.Sqrt2)/2 < alpha
 }
 
-// judgeLatency judges the typical request.
-func judgeLatency(baseline, candidate durations, alpha float64) Verdict {
+// evaluateLatency evaluates the typical request.
+func evaluateLatency(baseline, candidate durations, alpha float64) Verdict {
 	switch {
 	case min(baseline.size(), candidate.size()) < minDurations:
 		return TooFewRequests
@@ -200,14 +200,14 @@ func (d durations) slowerThan(limit int64) share {
 	return share{bad: count{slow, slow * meanWeight}, good: count{fast, fast * meanWeight}}
 }
 
-// judgeTail judges the slowest requests, which hardly move the ranks: it compares the shares beyond the lower p95.
-func judgeTail(baseline, candidate durations, alpha float64) Verdict {
+// evaluateTail evaluates the slowest requests, which hardly move the ranks: it compares the shares beyond the lower p95.
+func evaluateTail(baseline, candidate durations, alpha float64) Verdict {
 	if min(baseline.size(), candidate.size()) < minDurations {
 		return TooFewRequests
 	}
 	before, after := baseline.histogram.Quantile(0.95), candidate.histogram.Quantile(0.95)
 	low, high := min(before, after), max(before, after)
-	verdict := judgeShares(baseline.slowerThan(low), candidate.slowerThan(low), alpha, slowTolerance)
+	verdict := evaluateShares(baseline.slowerThan(low), candidate.slowerThan(low), alpha, slowTolerance)
 	// Rounding alone can make a difference of one millisecond.
 	isNotable := float64(high) > float64(low)*(1+minRelativeChange)+1
 	if !isNotable && verdict != TooFewRequests {

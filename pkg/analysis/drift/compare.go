@@ -22,7 +22,7 @@ const (
 	maxFindings = 2 * (MaxColumns + maxOutputs)
 )
 
-// Compare judges the current period against the reference: one summary for each preceding day, or a single one for a
+// Compare evaluates the current period against the reference: one summary for each preceding day, or a single one for a
 // file or another window. Summaries without rows are ignored.
 //
 // Compare like with like. If the current period is a part of a day, such as midnight to 09:00, each day of the
@@ -60,7 +60,7 @@ func Compare(current *Summary, reference []*Summary) *Report {
 			}
 			continue
 		}
-		finding := newComparison(current.distribution(column), days, len(columns)).judge()
+		finding := newComparison(current.distribution(column), days, len(columns)).evaluate()
 		finding.Column = column
 		report.Findings = append(report.Findings, finding)
 	}

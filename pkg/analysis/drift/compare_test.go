@@ -384,7 +384,7 @@ func TestCompareTellsLastingFaultFromPattern(t *testing.T) {
 		'1': summarizeColumn(500, 1, always(1)),
 		'2': summarizeColumn(500, 1, always(2)),
 	}
-	// The last day is judged.
+	// The last day is evaluated.
 	for days, want := range map[string]drift.Status{
 		"..X":                           drift.Drifted,
 		"....XXXXX":                     drift.Drifted,

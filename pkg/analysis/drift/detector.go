@@ -34,7 +34,7 @@ type Detector struct {
 type Query struct {
 	// Service must come from [Detector.Services].
 	Service Service
-	// Current is the period to judge, such as [Today].
+	// Current is the period to evaluate, such as [Today].
 	Current Period
 	// Baseline lists the periods to compare with, such as another window of the same day. Nil means Current.History().
 	Baseline []Period
@@ -66,7 +66,7 @@ type Result struct {
 // sampleBytes is the memory that a comparison reserves for its samples.
 const sampleBytes = 64 << 20
 
-// Compare samples up to MaxRows rows of each period, and judges the current period. The result is deterministic. The
+// Compare samples up to MaxRows rows of each period, and evaluates the current period. The result is deterministic. The
 // error matches [table.ErrInvalid] if a period does not start before it ends, and is a [*MismatchError] if no column of
 // the reference matches a feature.
 func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
@@ -99,7 +99,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 
 	result.Problems, result.Unreadable = s.problems, s.unreadable
 	result.compareFeatures(features, outputs, len(current.rows))
-	// With logger.mode request, no responses are logged, so there are no outputs to judge.
+	// With logger.mode request, no responses are logged, so there are no outputs to evaluate.
 	if result.Rows > 0 && result.ReferenceRows > 0 && s.responses > 0 {
 		result.addOutputs(outputs, rowsWithoutOutput)
 	}
@@ -186,7 +186,7 @@ func (r *Result) noteIgnoredContent() {
 func (r *Result) addOutputs(outputs sides, rowsWithoutOutput int) {
 	if unknown := r.Rows - outputs.current.Rows(); float64(unknown) > minChange*float64(r.Rows) {
 		r.skip(fmt.Sprintf(
-			"The outputs of %s rows are unknown, because their responses are not stored, or are only receipts.",
+			"The outputs of %s rows are unknown, because their responses are not stored, or only acknowledge a job.",
 			format.Part(unknown, r.Rows)))
 	}
 	other := Compare(outputs.current, outputs.reference)

@@ -73,7 +73,7 @@ func (c *comparison) driftedSince(earlierDays int, m measure, found change) Find
 	return finding
 }
 
-// fault pairs a condition whose growing share means a broken column, such as IsMissing, with the measure that judges
+// fault pairs a condition whose growing share means a broken column, such as IsMissing, with the measure that evaluates
 // the growth.
 type fault struct {
 	measure
@@ -89,7 +89,7 @@ func (c *comparison) possibleFaults() []fault {
 	for _, value := range commonValues(c.current) {
 		faults = append(faults, fault{stuckMeasure, value})
 		if c.current.count(value) == c.current.present() {
-			// The value fills the column. The vanished values may have been rare, so also judge the value as a class, to
+			// The value fills the column. The vanished values may have been rare, so also evaluate the value as a class, to
 			// which minChange does not apply.
 			only := []Condition{value}
 			faults = append(faults, fault{measure{reason: ReasonStuck, conditions: only, classes: only}, value})

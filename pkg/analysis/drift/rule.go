@@ -30,11 +30,11 @@ const (
 	grossChange = 0.3
 )
 
-// comparison judges one column.
+// comparison evaluates one column.
 type comparison struct {
 	current   *distribution
 	reference pool
-	// columns is the number of columns that are judged, for the Bonferroni correction of falseAlarmRate.
+	// columns is the number of columns that are evaluated, for the Bonferroni correction of falseAlarmRate.
 	columns int
 	// quantiles are the reference's quantiles at 0, 1, ... 100 %.
 	quantiles []float64
@@ -107,7 +107,7 @@ type change struct {
 	condition Condition
 }
 
-func (c *comparison) judge() Finding {
+func (c *comparison) evaluate() Finding {
 	if len(c.reference) == 0 {
 		return Finding{Verdict: TooFewRows, Sentence: "nothing to compare with", Histogram: c.histogram()}
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// maxRedactedShare is the share of a column's rows that may be redacted before the column is no longer judged. Fewer
+// maxRedactedShare is the share of a column's rows that may be redacted before the column is no longer evaluated. Fewer
 // redacted values count as missing, which cannot cause a finding by itself.
 const maxRedactedShare = minChange
 

@@ -148,7 +148,7 @@ func (r *rowExport) add(x *table.Exchange) error {
 	return nil
 }
 
-// newScoreFrame returns the columns score.NAME of an exchange. A score judges all rows of a batch.
+// newScoreFrame returns the columns score.NAME of an exchange. A score applies to all rows of a batch.
 func newScoreFrame(scores []table.Score, rowCount int) rows.Frame {
 	var frame rows.Frame
 	values := scoring.Values(scores)

@@ -121,9 +121,9 @@ func (r *Replayer) evaluate(result *Result, resampled *table.Exchange) {
 		r.discountNoise(result, resampled)
 	}
 
-	isReceipt := result.Recorded.Status == http.StatusAccepted
+	isJobAccepted := result.Recorded.Status == http.StatusAccepted
 	switch {
-	case result.Difference.Share == 0 && (result.Difference.IsRedacted || isReceipt):
+	case result.Difference.Share == 0 && (result.Difference.IsRedacted || isJobAccepted):
 		result.Replayed.Outcome = OutcomeNew
 	case result.Difference.Share == 0:
 		result.Replayed.Outcome = OutcomeSame

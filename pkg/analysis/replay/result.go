@@ -21,7 +21,7 @@ const (
 	// OutcomeFailedBefore is a request that failed both times.
 	OutcomeFailedBefore = "failed before"
 	// OutcomeNew is a successful request without a recorded response to compare with, or with one that can differ only
-	// where it was redacted. A receipt with status 202 is no response to compare with.
+	// where it was redacted. A job acknowledgement with status 202 is no response to compare with.
 	OutcomeNew = "new"
 )
 

@@ -37,7 +37,7 @@ func (r *driftRun) explainNoService(ctx context.Context) error {
 		return err
 	}
 	day := drift.Today(latest.Local()).Since
-	return fmt.Errorf("%s. To judge the last day with requests to %s, run:\n\n  %s", problem, earlier.Services[0],
+	return fmt.Errorf("%s. To evaluate the last day with requests to %s, run:\n\n  %s", problem, earlier.Services[0],
 		r.commandWith("--since", day.Format(time.DateOnly), "--until", day.AddDate(0, 0, 1).Format(time.DateOnly)))
 }
 

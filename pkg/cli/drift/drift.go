@@ -97,7 +97,7 @@ rows or no history, or because a column or a file could not be read.`,
 		"comma-separated `names` of the features that requests do not name. "+
 			"By default they come from the metadata attribute featurenames, or are positions")
 	flags.StringVar(&options.teamBy, "team-by", "",
-		"metadata `attribute` whose values are teams, as for sidenote table. Each team's traffic is judged on its own")
+		"metadata `attribute` whose values are teams, as for sidenote table. Each team's traffic is evaluated on its own")
 	options.output.AddTo(command, "each model is printed as one line")
 	return command
 }
@@ -157,7 +157,7 @@ func (o *driftOptions) parsePeriods(filter table.Filter, now time.Time) (drift.Q
 	case hasWindow && o.reference != "":
 		return drift.Query{}, errors.New("set either --reference or --reference-since")
 	case hasWindow && filter.Since.IsZero() && window.Until.IsZero():
-		return drift.Query{}, errors.New("--reference-since needs --since, where the period to judge starts")
+		return drift.Query{}, errors.New("--reference-since needs --since, where the period to evaluate starts")
 	}
 
 	current := drift.Today(now)
@@ -233,7 +233,7 @@ func (r *driftRun) compareAll(ctx context.Context) error {
 	}
 
 	if len(unreadable) > 0 {
-		// errors.New drops the exit status 1, because rows that could not be judged are no finding.
+		// errors.New drops the exit status 1, because rows that could not be evaluated are no finding.
 		failures = append(failures, errors.New(tableclient.UnreadableFilesError(unreadable).Error()))
 	}
 	err = errors.Join(failures...)

@@ -92,7 +92,7 @@ func TestDrift(t *testing.T) {
 
 	t.Run("the advice leads to the fault", func(t *testing.T) {
 		result := cli.Run(t, named)
-		for _, advice := range []string{"To judge the last day", "no earlier days to compare with"} {
+		for _, advice := range []string{"To evaluate the last day", "no earlier days to compare with"} {
 			next := regexp.MustCompile(`(?m)^  sidenote (drift .*)$`).FindStringSubmatch(result.Stderr)
 			if result.Status() != exitstatus.Failure || !strings.Contains(result.Stderr, advice) || next == nil {
 				t.Fatalf("want status 2, %q and a command, got %s", advice, result)

@@ -173,7 +173,7 @@ func (l replayLimits) check(report *replay.Report) error {
 	}
 	switch passes := len(exceeded) == 0; {
 	case passes && report.Constant > 0:
-		errs = append(errs, errors.New("cannot judge the model: --ignore leaves the same output for every request to a "+
+		errs = append(errs, errors.New("cannot evaluate the model: --ignore leaves the same output for every request to a "+
 			"path. Ignore fewer fields, or replay more varied requests. If the path only starts jobs, filter it out"))
 	case passes && report.ChangedShare()+report.UntestedShare() > l.maxChanged:
 		errs = append(errs, fmt.Errorf("too few requests to tell a change from the baseline's variation: "+

@@ -101,7 +101,7 @@ func (o *usageOptions) runComparison(command *cobra.Command, querier table.Queri
 	isIncomplete := len(comparison.Pairs) == 0 || len(comparison.Report.Unreadable) > 0
 	switch {
 	case err != nil && (o.compare.failIfWorse || isIncomplete):
-		return fmt.Errorf("cannot judge: %w", err)
+		return fmt.Errorf("cannot evaluate: %w", err)
 	case isWorse && o.compare.failIfWorse:
 		return exitstatus.Found(errors.New("a candidate is worse than its baseline"))
 	default:

@@ -59,7 +59,7 @@ func TestCompare(t *testing.T) {
 		{"usage --compare --fail-if-worse", 1, `to compare the revision "shop-00003"`},
 		{"usage --compare=shop-00002,shop-00001 --fail-if-worse", 0, `better than "shop-00002" in: median latency, p95`},
 		{"usage --compare=shop-00001,shop-00004 --fail-if-worse", 2, `"shop-00004" has logged no request yet`},
-		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot judge"},
+		{"usage --compare --where version=v1 --fail-if-worse", 2, "cannot evaluate"},
 		{csvSince2020, 0, ",v1,v2,duration_p50_ms,40,60,worse," + since},
 		{csvSince2020, 0, ",v1,'=v3,cost_per_success,,,," + since},
 		{"usage --compare --by vresion", 2, "use version"},

@@ -150,7 +150,7 @@ func (r *ranker) scanValues(
 	return rows, err
 }
 
-// shortlist keeps, in order, the rows that can be among the next r.passRows results, judged without correlation IDs.
+// shortlist keeps, in order, the rows that can be among the next r.passRows results, evaluated without correlation IDs.
 func (r *ranker) shortlist(rows []rankedRow) []rankedRow {
 	// r.after is the last row already returned. A row with the same sort value and time may have been returned too, so
 	// only the strictly later rows count toward r.passRows, the number of rows that one scan of the files selects.

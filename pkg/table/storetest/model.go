@@ -403,7 +403,7 @@ func wantCompleteness(data Dataset, since time.Time) []completeness.Summary {
 	var verdicts []completeness.Summary
 	for key, byAgent := range events {
 		if key.day.Add(24 * time.Hour).After(since) {
-			verdict := judgeAgents(byAgent)
+			verdict := evaluateAgents(byAgent)
 			verdict.Day, verdict.Namespace, verdict.Service = key.day, key.namespace, key.service
 			verdict.CountedUntil = key.day.Add(24 * time.Hour)
 			for _, event := range slices.Concat(slices.Collect(maps.Values(byAgent))...) {
@@ -420,8 +420,8 @@ func wantCompleteness(data Dataset, since time.Time) []completeness.Summary {
 	return verdicts
 }
 
-// judgeAgents returns the verdict for the events of one service and day.
-func judgeAgents(byAgent map[string][]table.Event) completeness.Summary {
+// evaluateAgents returns the verdict for the events of one service and day.
+func evaluateAgents(byAgent map[string][]table.Event) completeness.Summary {
 	if byAgent[""] != nil {
 		return completeness.Summary{Unnumbered: true}
 	}

@@ -102,7 +102,7 @@ func runSeed(t *testing.T, backend Backend, seed uint64) {
 				// A stream for each check gives it the same queries when it runs alone.
 				random: rand.New(rand.NewPCG(seed, uint64(i+1))),
 			}
-			if err := backend.judge(c.feature, c.run(s)); err != nil {
+			if err := backend.evaluate(c.feature, c.run(s)); err != nil {
 				t.Errorf("seed %d: %v", seed, err)
 			}
 		})
@@ -113,8 +113,8 @@ func (b Backend) supports(feature Feature) bool {
 	return !slices.Contains(b.Unsupported, feature)
 }
 
-// judge returns nil if a check has ended as the backend has declared.
-func (b Backend) judge(feature Feature, result error) error {
+// evaluate returns nil if a check has ended as the backend has declared.
+func (b Backend) evaluate(feature Feature, result error) error {
 	refusal := errors.ErrUnsupported
 	if feature == FilterScope {
 		refusal = table.ErrInvalid

@@ -132,7 +132,7 @@ func (x *exchange) decodeLocked(chunk []byte, isLast bool) {
 			return
 		}
 	}
-	// A truncated body is judged by its frames, as if it were not compressed.
+	// A truncated body is evaluated by its frames, as if it were not compressed.
 	if err := decoder.decompressor.Err(); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 		decoder.stop()
 	}
@@ -156,7 +156,7 @@ func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	}
 	hasEvents := body.IsEventStream() || bytes.HasPrefix(start, []byte("data:"))
 	if !hasMetadata && !hasEvents {
-		// The shape is judged once, by all that fits.
+		// The shape is evaluated once, by all that fits.
 		isWhole := body.Size == int64(len(body.Data))
 		return isWhole && !body.makeRoom(len(chunk)) && x.isWorthDecodingLocked(body.head(chunk))
 	}

@@ -35,7 +35,7 @@ type EventData struct {
 	// Model distinguishes the models of one service. It is cut to 256 bytes, and is empty if the exchanges name no model.
 	Model  string       `json:"model"`
 	Reason drift.Reason `json:"reason"`
-	// Day is the UTC day that was judged, such as 2026-12-26.
+	// Day is the UTC day that was evaluated, such as 2026-12-26.
 	Day string `json:"day"`
 	// VariationKnown is false with fewer than seven days of history.
 	VariationKnown bool `json:"variationKnown"`
