@@ -56,7 +56,8 @@ func TestOperateGuide(t *testing.T) {
 	o.run("sidenote erase -n team-a --yes --where user_id=ada --reason 'ticket 4711'")
 	o.run("sidenote erase -n team-a --yes --where user_id=eve")
 	o.wantOutput(o.follow("List the erasures"), `"ticket 4711","outcome":{"exchanges":1,"scores":0,"complete":true}`)
-	o.wantOutput(o.follow("Close a month")+o.run("cat 2026-11.csv"), `(?s)An erasure has removed.*team-a,[^,]*,2,`)
+	o.wantOutput(o.follow("Save a monthly usage report")+o.run("cat 2026-11.csv"),
+		`(?s)An erasure has removed.*team-a,[^,]*,2,`)
 	o.send("kim")
 	o.kill()
 

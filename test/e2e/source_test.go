@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/lib/agenttest"
 )
 
-// TestSource follows "Discover the events" in docs/guides/brokers.md, and compares what is announced with real events.
+// TestSource follows "Discover event types" in docs/guides/brokers.md, and compares those types with real events.
 func TestSource(t *testing.T) {
 	t.Parallel()
 	in := newInstallation(t)

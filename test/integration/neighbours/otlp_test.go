@@ -93,7 +93,7 @@ func TestOTLPExport(t *testing.T) {
 			allTags + `#(key="error").value`:                      "true",
 		})
 
-		// docs/guides/brokers.md relies on this: a search finds failures by status code, but not by the error tag.
+		// Before Jaeger 2.17, a search finds failures by status code, but not by the error tag.
 		wantCounts := map[string]int64{"error:true": 0, "http.response.status_code:400": 1}
 		for tag, want := range wantCounts {
 			if got := countResults(t, queryURL+"&tag="+tag); got != want {
