@@ -70,7 +70,7 @@ race-cloud: ## Do the same for cmd/sidenote-table, which has the cloud buckets, 
 	$(call go-test,cmd/sidenote-table) -p=4 -race -short $(call with-tests,cmd/sidenote-table,./...)
 
 .PHONY: faults
-faults: ## Inject faults into the agent's clients, model, sink and disk, and into the table server.
+faults: ## Inject faults into the sidecar's clients, model, sink and disk, and into the table server.
 	@# The scenarios mostly wait, so six run at a time.
 	$(call go-test,test/faults) -tags=faults -count=1 -parallel=6 -timeout=20m
 
@@ -91,7 +91,7 @@ table: ## Query the inference table with DuckDB, and test its web UI. Needs a C+
 	CGO_ENABLED=1 $(call go-test,test/integration/table) -count=1 -skip='^TestScreenshots$$'
 
 .PHONY: screenshots
-screenshots: ## Renew the screenshots of the web UI in docs/images. Needs what the target table needs, and the font Inter.
+screenshots: ## Regenerate the screenshots in docs/images. Needs the tools of make table, and the font Inter.
 	CGO_ENABLED=1 go -C test/integration/table test -count=1 -run TestScreenshots . -screenshots=$(CURDIR)/docs/images
 
 .PHONY: control-plane
@@ -121,7 +121,7 @@ stores: ## Test with MinIO, Garage and Iceberg's REST fixture. Needs Linux, Java
 		-exec='./run.sh $(CURDIR)/bin/stores' . -installed=$(CURDIR)/bin/stores
 
 .PHONY: llminferenceservice
-llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
+llminferenceservice: ## Test the sidecar in pods that KServe's LLMInferenceService controller renders.
 	$(call go-test,test/integration/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
 .PHONY: fuzz

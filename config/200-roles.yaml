@@ -17,7 +17,7 @@ rules:
 - apiGroups: ["bindings.sidenote.dev"]
   resources: ["loggerbindings/status", "clusterloggerbindings/status"]
   verbs: ["get", "update"]
-# The agent is injected only if its resources fit the namespace's LimitRanges and ResourceQuotas.
+# The sidecar is injected only if its resources fit the namespace's LimitRanges and ResourceQuotas.
 - apiGroups: [""]
   resources: ["limitranges", "resourcequotas"]
   verbs: ["list", "watch"]
@@ -25,15 +25,15 @@ rules:
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["get", "list", "watch"]
-# To inject the agent into the Knative Services that a binding selects.
+# To inject the sidecar into the Knative Services that a binding selects.
 - apiGroups: ["serving.knative.dev"]
   resources: ["services"]
   verbs: ["get", "list", "watch", "update"]
-# To see which agent serves the traffic that goes to an older Revision.
+# To see which sidecar serves the traffic that goes to an older Revision.
 - apiGroups: ["serving.knative.dev"]
   resources: ["revisions"]
   verbs: ["get"]
-# Injecting the agent into a new Knative Service supersedes its first Revision, which the controller
+# Injecting the sidecar into a new Knative Service supersedes its first Revision, which the controller
 # then deletes. The ValidatingAdmissionPolicy sidenote-controller-revisions restricts this to first
 # Revisions that are not ready.
 - apiGroups: ["serving.knative.dev"]
@@ -96,7 +96,7 @@ rules:
 - apiGroups: ["bindings.sidenote.dev"]
   resources: ["loggerbindings", "clusterloggerbindings"]
   verbs: ["list", "watch"]
-# The agent is injected only if its resources fit the namespace's LimitRanges and ResourceQuotas.
+# The sidecar is injected only if its resources fit the namespace's LimitRanges and ResourceQuotas.
 - apiGroups: [""]
   resources: ["limitranges", "resourcequotas"]
   verbs: ["list", "watch"]

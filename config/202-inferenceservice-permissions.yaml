@@ -37,11 +37,11 @@ rules:
 - apiGroups: ["serving.knative.dev"]
   resources: ["services"]
   verbs: ["get", "list", "watch", "create", "update", "delete"]
-# To see which agent serves the traffic that goes to an older Revision.
+# To see which sidecar serves the traffic that goes to an older Revision.
 - apiGroups: ["serving.knative.dev"]
   resources: ["revisions"]
   verbs: ["get"]
-# The agent's resources must fit the namespace's LimitRanges. The shared binding cache also watches
+# The sidecar's resources must fit the namespace's LimitRanges. The shared binding cache also watches
 # ResourceQuotas.
 - apiGroups: [""]
   resources: ["limitranges", "resourcequotas"]

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Injecting the agent into a new Knative Service supersedes its first Revision, which the controller
+# Injecting the sidecar into a new Knative Service supersedes its first Revision, which the controller
 # then deletes. RBAC can only grant permission to delete all Revisions, so this policy restricts the
 # controller to first Revisions that are not ready.
 apiVersion: admissionregistration.k8s.io/v1

@@ -4,7 +4,7 @@
 # RBAC cannot restrict access by field, so this policy limits the controller to updating the
 # template of a Knative Service. It also limits the controller to Knative Services that pass through
 # webhook.sidenote.dev, because that webhook writes the template itself when it injects or removes
-# the agent.
+# the sidecar.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -150,14 +150,14 @@ spec:
                             type: string
                         type: object
                       format:
-                        description: Format is not supported. The agent chooses the
-                          encoding.
+                        description: Format is not supported. The sidecar chooses
+                          the encoding.
                         type: string
                       retry:
                         description: Retry is the maximum number of retries after
                           the first attempt, from 0 to 1000. If it is not set, the
-                          limit is 10, and a failure counts only while the sink is
-                          accepting other events.
+                          limit is 10, and failures do not count while the sink accepts
+                          no events at all.
                         format: int32
                         type: integer
                       retryAfterMax:
@@ -173,10 +173,11 @@ spec:
                     type: object
                   maxPayloadBytes:
                     description: 'MaxPayloadBytes is the maximum size of a body in
-                      an event, in bytes. A larger body loses its media or is omitted,
-                      as the attribute "omitted" says. Must be between 1 and 16777216,
-                      and at most one eighth of the agent''s memory limit. Default:
-                      max-payload-bytes in the ConfigMap config-agent (716800).'
+                      an event, in bytes. A larger body is sent without its embedded
+                      media, or not at all, and the attribute "omitted" says which.
+                      Must be between 1 and 16777216, and at most one eighth of the
+                      sidecar''s memory limit. Default: max-payload-bytes in the ConfigMap
+                      config-agent (716800).'
                     format: int64
                     maximum: 16777216
                     minimum: 1
@@ -203,7 +204,7 @@ spec:
                           description: 'Header is the case-insensitive name of a request
                             header. If the request has the header, its value is added
                             to both the request and the response event. Header values
-                            share what the other attributes leave of the 4 KiB limit.
+                            count toward the 4 KiB limit, after all other attributes.
                             Headers that carry credentials are rejected: Authorization,
                             Proxy-Authorization, Cookie, Set-Cookie, and any that
                             match the cluster''s deny list.'
@@ -228,7 +229,7 @@ spec:
                       name is the part of the key after the last slash, lowercased
                       and stripped of characters other than a-z and 0-9; it must match
                       ^[a-z][a-z0-9]{0,19}$. A pattern such as example.com/* selects
-                      all keys with that prefix. Running agents pick up a changed
+                      all keys with that prefix. Running sidecars pick up a changed
                       value in about ten seconds. Limits, shared with metadata: 32
                       attributes, 1 KiB per value, 4 KiB in total. Default: none.'
                     items:
@@ -280,7 +281,7 @@ spec:
                     - kserve
                     type: string
                   resources:
-                    description: Resources sets the agent container's requests and
+                    description: Resources sets the sidecar container's requests and
                       limits for cpu, memory and ephemeral-storage. Each quantity
                       overrides the corresponding default in the config-agent ConfigMap.
                       Buffered events can use up to a quarter of the memory limit.
@@ -311,7 +312,7 @@ spec:
                           - type: string
                           pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                           x-kubernetes-int-or-string: true
-                        description: Limits sets the agent container's limits for
+                        description: Limits sets the sidecar container's limits for
                           cpu, memory and ephemeral-storage.
                         type: object
                       requests:
@@ -321,7 +322,7 @@ spec:
                           - type: string
                           pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                           x-kubernetes-int-or-string: true
-                        description: Requests sets the agent container's requests
+                        description: Requests sets the sidecar container's requests
                           for cpu, memory and ephemeral-storage.
                         type: object
                     type: object
@@ -331,12 +332,12 @@ spec:
                       every exchange is logged.'
                     properties:
                       by:
-                        description: 'By names an attribute that comes from a request
-                          header, such as sessionid, requestid or one of metadata.
+                        description: By names an attribute that comes from a request
+                          header, such as sessionid, requestid or an entry of metadata.
                           Requests with the same value are sampled together, by all
-                          pods and services. A client that chooses the value can avoid
-                          the log. Default: each request is sampled at random, as
-                          is one without a value.'
+                          pods and services. A client that chooses the value can evade
+                          logging. If by is not set, or a request has no value, sampling
+                          is random.
                         type: string
                       percent:
                         description: 'Percent is the percentage of exchanges to log:
@@ -401,7 +402,7 @@ spec:
                         type: string
                     type: object
                   spool:
-                    description: Spool adds a volume where the agent buffers events
+                    description: Spool adds a volume where the sidecar buffers events
                       while the sink is slow or unavailable. By default, events are
                       buffered only in memory. When that memory is nearly full, new
                       exchanges are shed and counted as lost.
@@ -481,13 +482,13 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               rollout:
-                description: Rollout controls when the agent is injected into existing
+                description: Rollout controls when the sidecar is injected into existing
                   Knative Services. OnNextChange waits for the next change to the
                   template, which creates a Revision anyway. Now creates new Revisions,
                   a few at a time, and waits for them to become ready; status.newRevisions
                   previews which Knative Services are affected. Switching back to
-                  OnNextChange pauses the rollout. The same applies to replacing an
-                  agent that lacks the current root key or the token for the sink.
+                  OnNextChange pauses the rollout. The same applies to replacing a
+                  sidecar that lacks the current root key or the token for the sink.
                   Defaults to OnNextChange.
                 enum:
                 - OnNextChange
@@ -563,7 +564,7 @@ spec:
                 type: object
               bound:
                 description: Bound is the number of selected Knative Services that
-                  are running with the agent.
+                  are running with the sidecar.
                 format: int32
                 type: integer
               conditions:
@@ -641,9 +642,9 @@ spec:
                 format: int64
                 type: integer
               omittedProblemTypes:
-                description: OmittedProblemTypes lists the types of the problems of
-                  those Knative Services that do not fit into subjects. An outdated
-                  agent image does not count, because it needs no action.
+                description: OmittedProblemTypes lists the problem types of the Knative
+                  Services that were truncated from status.subjects. An outdated sidecar
+                  image does not count, because it needs no action.
                 items:
                   description: ConditionType is a camel-cased condition type.
                   type: string
@@ -658,11 +659,11 @@ spec:
                     reason TooManyProblems.
                   properties:
                     message:
-                      description: Message describes the cause for people. It is truncated
-                        after 1,000 bytes.
+                      description: Message is a human-readable description of the
+                        cause. It is truncated after 1,000 bytes.
                       type: string
                     reason:
-                      description: Reason identifies the cause for programs, in CamelCase.
+                      description: Reason is the machine-readable cause, in CamelCase.
                       type: string
                     remedy:
                       description: Remedy says what to do, if that is known. It is
@@ -713,7 +714,7 @@ spec:
                     message:
                       description: Message explains why the state is not Bound and
                         how to fix it. For a bound Knative Service in a cluster that
-                        uses Sidenote's queue-proxy, it describes where the agent
+                        uses Sidenote's queue-proxy, it describes where the sidecar
                         runs.
                       type: string
                     name:
@@ -732,12 +733,12 @@ spec:
                           with the reason TooManyProblems.
                         properties:
                           message:
-                            description: Message describes the cause for people. It
-                              is truncated after 1,000 bytes.
+                            description: Message is a human-readable description of
+                              the cause. It is truncated after 1,000 bytes.
                             type: string
                           reason:
-                            description: Reason identifies the cause for programs,
-                              in CamelCase.
+                            description: Reason is the machine-readable cause, in
+                              CamelCase.
                             type: string
                           remedy:
                             description: Remedy says what to do, if that is known.
@@ -766,8 +767,8 @@ spec:
                 x-kubernetes-list-type: atomic
               waiting:
                 description: Waiting is the number of selected Knative Services that
-                  need a new Revision to get the agent, or to apply a change to the
-                  agent's resources or spool. It includes those that are RollingOut.
+                  need a new Revision to get the sidecar, or to apply a change to
+                  the sidecar's resources or spool. It includes those that are RollingOut.
                 format: int32
                 type: integer
             required:

@@ -894,11 +894,10 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   logger:
-                    description: Logger enables payload logging. It injects a sidecar,
-                      the agent, which sends requests and responses as CloudEvents,
-                      and configures which events are sent, their attributes and their
-                      sink. If it is not set, no agent is injected and nothing is
-                      logged.
+                    description: Logger enables payload logging. A sidecar sends requests
+                      and responses as CloudEvents, and this field selects which events
+                      are sent, their attributes and their sink. If it is not set,
+                      no sidecar is injected and nothing is logged.
                     properties:
                       delivery:
                         description: Delivery configures retries, backoff, the request
@@ -973,14 +972,14 @@ spec:
                                 type: string
                             type: object
                           format:
-                            description: Format is not supported. The agent chooses
+                            description: Format is not supported. The sidecar chooses
                               the encoding.
                             type: string
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
-                              the limit is 10, and a failure counts only while the
-                              sink is accepting other events.
+                              the limit is 10, and failures do not count while the
+                              sink accepts no events at all.
                             format: int32
                             type: integer
                           retryAfterMax:
@@ -997,11 +996,11 @@ spec:
                         type: object
                       maxPayloadBytes:
                         description: 'MaxPayloadBytes is the maximum size of a body
-                          in an event, in bytes. A larger body loses its media or
-                          is omitted, as the attribute "omitted" says. Must be between
-                          1 and 16777216, and at most one eighth of the agent''s memory
-                          limit. Default: max-payload-bytes in the ConfigMap config-agent
-                          (716800).'
+                          in an event, in bytes. A larger body is sent without its
+                          embedded media, or not at all, and the attribute "omitted"
+                          says which. Must be between 1 and 16777216, and at most
+                          one eighth of the sidecar''s memory limit. Default: max-payload-bytes
+                          in the ConfigMap config-agent (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
@@ -1029,8 +1028,8 @@ spec:
                               description: 'Header is the case-insensitive name of
                                 a request header. If the request has the header, its
                                 value is added to both the request and the response
-                                event. Header values share what the other attributes
-                                leave of the 4 KiB limit. Headers that carry credentials
+                                event. Header values count toward the 4 KiB limit,
+                                after all other attributes. Headers that carry credentials
                                 are rejected: Authorization, Proxy-Authorization,
                                 Cookie, Set-Cookie, and any that match the cluster''s
                                 deny list.'
@@ -1056,7 +1055,7 @@ spec:
                           slash, lowercased and stripped of characters other than
                           a-z and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A pattern
                           such as example.com/* selects all keys with that prefix.
-                          Running agents pick up a changed value in about ten seconds.
+                          Running sidecars pick up a changed value in about ten seconds.
                           Limits, shared with metadata: 32 attributes, 1 KiB per value,
                           4 KiB in total. Default: none.'
                         items:
@@ -1108,7 +1107,7 @@ spec:
                         - kserve
                         type: string
                       resources:
-                        description: Resources sets the agent container's requests
+                        description: Resources sets the sidecar container's requests
                           and limits for cpu, memory and ephemeral-storage. Each quantity
                           overrides the corresponding default in the config-agent
                           ConfigMap. Buffered events can use up to a quarter of the
@@ -1140,7 +1139,7 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: Limits sets the agent container's limits
+                            description: Limits sets the sidecar container's limits
                               for cpu, memory and ephemeral-storage.
                             type: object
                           requests:
@@ -1150,7 +1149,7 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: Requests sets the agent container's requests
+                            description: Requests sets the sidecar container's requests
                               for cpu, memory and ephemeral-storage.
                             type: object
                         type: object
@@ -1160,12 +1159,12 @@ spec:
                           every exchange is logged.'
                         properties:
                           by:
-                            description: 'By names an attribute that comes from a
-                              request header, such as sessionid, requestid or one
-                              of metadata. Requests with the same value are sampled
-                              together, by all pods and services. A client that chooses
-                              the value can avoid the log. Default: each request is
-                              sampled at random, as is one without a value.'
+                            description: By names an attribute that comes from a request
+                              header, such as sessionid, requestid or an entry of
+                              metadata. Requests with the same value are sampled together,
+                              by all pods and services. A client that chooses the
+                              value can evade logging. If by is not set, or a request
+                              has no value, sampling is random.
                             type: string
                           percent:
                             description: 'Percent is the percentage of exchanges to
@@ -1231,10 +1230,10 @@ spec:
                             type: string
                         type: object
                       spool:
-                        description: Spool adds a volume where the agent buffers events
-                          while the sink is slow or unavailable. By default, events
-                          are buffered only in memory. When that memory is nearly
-                          full, new exchanges are shed and counted as lost.
+                        description: Spool adds a volume where the sidecar buffers
+                          events while the sink is slow or unavailable. By default,
+                          events are buffered only in memory. When that memory is
+                          nearly full, new exchanges are shed and counted as lost.
                         properties:
                           sizeLimit:
                             anyOf:
@@ -3521,11 +3520,10 @@ spec:
                       type: object
                     type: array
                   logger:
-                    description: Logger enables payload logging. It injects a sidecar,
-                      the agent, which sends requests and responses as CloudEvents,
-                      and configures which events are sent, their attributes and their
-                      sink. If it is not set, no agent is injected and nothing is
-                      logged.
+                    description: Logger enables payload logging. A sidecar sends requests
+                      and responses as CloudEvents, and this field selects which events
+                      are sent, their attributes and their sink. If it is not set,
+                      no sidecar is injected and nothing is logged.
                     properties:
                       delivery:
                         description: Delivery configures retries, backoff, the request
@@ -3600,14 +3598,14 @@ spec:
                                 type: string
                             type: object
                           format:
-                            description: Format is not supported. The agent chooses
+                            description: Format is not supported. The sidecar chooses
                               the encoding.
                             type: string
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
-                              the limit is 10, and a failure counts only while the
-                              sink is accepting other events.
+                              the limit is 10, and failures do not count while the
+                              sink accepts no events at all.
                             format: int32
                             type: integer
                           retryAfterMax:
@@ -3624,11 +3622,11 @@ spec:
                         type: object
                       maxPayloadBytes:
                         description: 'MaxPayloadBytes is the maximum size of a body
-                          in an event, in bytes. A larger body loses its media or
-                          is omitted, as the attribute "omitted" says. Must be between
-                          1 and 16777216, and at most one eighth of the agent''s memory
-                          limit. Default: max-payload-bytes in the ConfigMap config-agent
-                          (716800).'
+                          in an event, in bytes. A larger body is sent without its
+                          embedded media, or not at all, and the attribute "omitted"
+                          says which. Must be between 1 and 16777216, and at most
+                          one eighth of the sidecar''s memory limit. Default: max-payload-bytes
+                          in the ConfigMap config-agent (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
@@ -3656,8 +3654,8 @@ spec:
                               description: 'Header is the case-insensitive name of
                                 a request header. If the request has the header, its
                                 value is added to both the request and the response
-                                event. Header values share what the other attributes
-                                leave of the 4 KiB limit. Headers that carry credentials
+                                event. Header values count toward the 4 KiB limit,
+                                after all other attributes. Headers that carry credentials
                                 are rejected: Authorization, Proxy-Authorization,
                                 Cookie, Set-Cookie, and any that match the cluster''s
                                 deny list.'
@@ -3683,7 +3681,7 @@ spec:
                           slash, lowercased and stripped of characters other than
                           a-z and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A pattern
                           such as example.com/* selects all keys with that prefix.
-                          Running agents pick up a changed value in about ten seconds.
+                          Running sidecars pick up a changed value in about ten seconds.
                           Limits, shared with metadata: 32 attributes, 1 KiB per value,
                           4 KiB in total. Default: none.'
                         items:
@@ -3735,7 +3733,7 @@ spec:
                         - kserve
                         type: string
                       resources:
-                        description: Resources sets the agent container's requests
+                        description: Resources sets the sidecar container's requests
                           and limits for cpu, memory and ephemeral-storage. Each quantity
                           overrides the corresponding default in the config-agent
                           ConfigMap. Buffered events can use up to a quarter of the
@@ -3767,7 +3765,7 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: Limits sets the agent container's limits
+                            description: Limits sets the sidecar container's limits
                               for cpu, memory and ephemeral-storage.
                             type: object
                           requests:
@@ -3777,7 +3775,7 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: Requests sets the agent container's requests
+                            description: Requests sets the sidecar container's requests
                               for cpu, memory and ephemeral-storage.
                             type: object
                         type: object
@@ -3787,12 +3785,12 @@ spec:
                           every exchange is logged.'
                         properties:
                           by:
-                            description: 'By names an attribute that comes from a
-                              request header, such as sessionid, requestid or one
-                              of metadata. Requests with the same value are sampled
-                              together, by all pods and services. A client that chooses
-                              the value can avoid the log. Default: each request is
-                              sampled at random, as is one without a value.'
+                            description: By names an attribute that comes from a request
+                              header, such as sessionid, requestid or an entry of
+                              metadata. Requests with the same value are sampled together,
+                              by all pods and services. A client that chooses the
+                              value can evade logging. If by is not set, or a request
+                              has no value, sampling is random.
                             type: string
                           percent:
                             description: 'Percent is the percentage of exchanges to
@@ -3858,10 +3856,10 @@ spec:
                             type: string
                         type: object
                       spool:
-                        description: Spool adds a volume where the agent buffers events
-                          while the sink is slow or unavailable. By default, events
-                          are buffered only in memory. When that memory is nearly
-                          full, new exchanges are shed and counted as lost.
+                        description: Spool adds a volume where the sidecar buffers
+                          events while the sink is slow or unavailable. By default,
+                          events are buffered only in memory. When that memory is
+                          nearly full, new exchanges are shed and counted as lost.
                         properties:
                           sizeLimit:
                             anyOf:
@@ -5816,11 +5814,10 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   logger:
-                    description: Logger enables payload logging. It injects a sidecar,
-                      the agent, which sends requests and responses as CloudEvents,
-                      and configures which events are sent, their attributes and their
-                      sink. If it is not set, no agent is injected and nothing is
-                      logged.
+                    description: Logger enables payload logging. A sidecar sends requests
+                      and responses as CloudEvents, and this field selects which events
+                      are sent, their attributes and their sink. If it is not set,
+                      no sidecar is injected and nothing is logged.
                     properties:
                       delivery:
                         description: Delivery configures retries, backoff, the request
@@ -5895,14 +5892,14 @@ spec:
                                 type: string
                             type: object
                           format:
-                            description: Format is not supported. The agent chooses
+                            description: Format is not supported. The sidecar chooses
                               the encoding.
                             type: string
                           retry:
                             description: Retry is the maximum number of retries after
                               the first attempt, from 0 to 1000. If it is not set,
-                              the limit is 10, and a failure counts only while the
-                              sink is accepting other events.
+                              the limit is 10, and failures do not count while the
+                              sink accepts no events at all.
                             format: int32
                             type: integer
                           retryAfterMax:
@@ -5919,11 +5916,11 @@ spec:
                         type: object
                       maxPayloadBytes:
                         description: 'MaxPayloadBytes is the maximum size of a body
-                          in an event, in bytes. A larger body loses its media or
-                          is omitted, as the attribute "omitted" says. Must be between
-                          1 and 16777216, and at most one eighth of the agent''s memory
-                          limit. Default: max-payload-bytes in the ConfigMap config-agent
-                          (716800).'
+                          in an event, in bytes. A larger body is sent without its
+                          embedded media, or not at all, and the attribute "omitted"
+                          says which. Must be between 1 and 16777216, and at most
+                          one eighth of the sidecar''s memory limit. Default: max-payload-bytes
+                          in the ConfigMap config-agent (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
@@ -5951,8 +5948,8 @@ spec:
                               description: 'Header is the case-insensitive name of
                                 a request header. If the request has the header, its
                                 value is added to both the request and the response
-                                event. Header values share what the other attributes
-                                leave of the 4 KiB limit. Headers that carry credentials
+                                event. Header values count toward the 4 KiB limit,
+                                after all other attributes. Headers that carry credentials
                                 are rejected: Authorization, Proxy-Authorization,
                                 Cookie, Set-Cookie, and any that match the cluster''s
                                 deny list.'
@@ -5978,7 +5975,7 @@ spec:
                           slash, lowercased and stripped of characters other than
                           a-z and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A pattern
                           such as example.com/* selects all keys with that prefix.
-                          Running agents pick up a changed value in about ten seconds.
+                          Running sidecars pick up a changed value in about ten seconds.
                           Limits, shared with metadata: 32 attributes, 1 KiB per value,
                           4 KiB in total. Default: none.'
                         items:
@@ -6030,7 +6027,7 @@ spec:
                         - kserve
                         type: string
                       resources:
-                        description: Resources sets the agent container's requests
+                        description: Resources sets the sidecar container's requests
                           and limits for cpu, memory and ephemeral-storage. Each quantity
                           overrides the corresponding default in the config-agent
                           ConfigMap. Buffered events can use up to a quarter of the
@@ -6062,7 +6059,7 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: Limits sets the agent container's limits
+                            description: Limits sets the sidecar container's limits
                               for cpu, memory and ephemeral-storage.
                             type: object
                           requests:
@@ -6072,7 +6069,7 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: Requests sets the agent container's requests
+                            description: Requests sets the sidecar container's requests
                               for cpu, memory and ephemeral-storage.
                             type: object
                         type: object
@@ -6082,12 +6079,12 @@ spec:
                           every exchange is logged.'
                         properties:
                           by:
-                            description: 'By names an attribute that comes from a
-                              request header, such as sessionid, requestid or one
-                              of metadata. Requests with the same value are sampled
-                              together, by all pods and services. A client that chooses
-                              the value can avoid the log. Default: each request is
-                              sampled at random, as is one without a value.'
+                            description: By names an attribute that comes from a request
+                              header, such as sessionid, requestid or an entry of
+                              metadata. Requests with the same value are sampled together,
+                              by all pods and services. A client that chooses the
+                              value can evade logging. If by is not set, or a request
+                              has no value, sampling is random.
                             type: string
                           percent:
                             description: 'Percent is the percentage of exchanges to
@@ -6153,10 +6150,10 @@ spec:
                             type: string
                         type: object
                       spool:
-                        description: Spool adds a volume where the agent buffers events
-                          while the sink is slow or unavailable. By default, events
-                          are buffered only in memory. When that memory is nearly
-                          full, new exchanges are shed and counted as lost.
+                        description: Spool adds a volume where the sidecar buffers
+                          events while the sink is slow or unavailable. By default,
+                          events are buffered only in memory. When that memory is
+                          nearly full, new exchanges are shed and counted as lost.
                         properties:
                           sizeLimit:
                             anyOf:
@@ -6578,14 +6575,14 @@ spec:
                         or explainer's logger. For the predictor, see status.logger.
                       properties:
                         agentImage:
-                          description: AgentImage is the image of the agent container
+                          description: AgentImage is the image of the sidecar container
                             in the current template.
                           type: string
                         agentPlace:
-                          description: AgentPlace describes whether the agent runs
+                          description: AgentPlace describes whether the sidecar runs
                             in its own container or inside queue-proxy, and why. It
                             is set only if Knative Serving uses Sidenote's queue-proxy.
-                            Otherwise, the agent always runs in its own container.
+                            Otherwise, the sidecar always runs in its own container.
                           type: string
                         attributes:
                           description: Attributes lists the names of the metadata
@@ -6639,11 +6636,11 @@ spec:
                               one with the reason TooManyProblems.
                             properties:
                               message:
-                                description: Message describes the cause for people.
-                                  It is truncated after 1,000 bytes.
+                                description: Message is a human-readable description
+                                  of the cause. It is truncated after 1,000 bytes.
                                 type: string
                               reason:
-                                description: Reason identifies the cause for programs,
+                                description: Reason is the machine-readable cause,
                                   in CamelCase.
                                 type: string
                               remedy:
@@ -6798,17 +6795,17 @@ spec:
                 type: array
               logger:
                 description: Logger reports the effective settings of the predictor's
-                  logger. It is not set if the predictor has no agent.
+                  logger. It is not set if the predictor has no sidecar.
                 properties:
                   agentImage:
-                    description: AgentImage is the image of the agent container in
-                      the current template.
+                    description: AgentImage is the image of the sidecar container
+                      in the current template.
                     type: string
                   agentPlace:
-                    description: AgentPlace describes whether the agent runs in its
-                      own container or inside queue-proxy, and why. It is set only
-                      if Knative Serving uses Sidenote's queue-proxy. Otherwise, the
-                      agent always runs in its own container.
+                    description: AgentPlace describes whether the sidecar runs in
+                      its own container or inside queue-proxy, and why. It is set
+                      only if Knative Serving uses Sidenote's queue-proxy. Otherwise,
+                      the sidecar always runs in its own container.
                     type: string
                   attributes:
                     description: Attributes lists the names of the metadata attributes
@@ -6861,12 +6858,11 @@ spec:
                         the reason TooManyProblems.
                       properties:
                         message:
-                          description: Message describes the cause for people. It
-                            is truncated after 1,000 bytes.
+                          description: Message is a human-readable description of
+                            the cause. It is truncated after 1,000 bytes.
                           type: string
                         reason:
-                          description: Reason identifies the cause for programs, in
-                            CamelCase.
+                          description: Reason is the machine-readable cause, in CamelCase.
                           type: string
                         remedy:
                           description: Remedy says what to do, if that is known. It

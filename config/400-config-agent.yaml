@@ -11,9 +11,9 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "8dc5e10d"
+    knative.dev/example-checksum: "376785ad"
 data:
-  # The container image of the agent sidecar.
+  # The container image of the sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
   # The image of Sidenote's queue-proxy. See docs/install/queue-proxy.md.
   queue-proxy-image: ko://github.com/sidenote-dev/sidenote/cmd/queue-proxy
@@ -28,23 +28,23 @@ data:
     # and their defaults. To change an option, copy it out of this block and
     # unindent it into the data block.
 
-    # Running agents pick up a change to max-payload-bytes. All other options apply
+    # Running sidecars pick up a change to max-payload-bytes. All other options apply
     # to a service the next time its template is changed. Editing this ConfigMap
     # never restarts a model.
 
-    # image is the container image of the agent sidecar. It is required.
+    # image is the container image of the sidecar. It is required.
     image: registry.example.com/sidenote/agent:v0.1.0
 
-    # queue-proxy-image is a build of Knative's queue-proxy that embeds the agent.
+    # queue-proxy-image is a build of Knative's queue-proxy that embeds the sidecar.
     # If queue-sidecar-image in Knative Serving's config-deployment ConfigMap is
-    # from the same image repository, most models need no separate agent container.
+    # from the same image repository, most models need no separate sidecar container.
     queue-proxy-image: registry.example.com/sidenote/queue-proxy:v0.1.0
 
     # cpu-request, cpu-limit, memory-request and memory-limit set the resources of
-    # the agent container. A logger can override them in its resources field.
+    # the sidecar container. A logger can override them in its resources field.
     #
     # There is no default cpu-limit, because throttling pauses a container for up to
-    # 100 ms and every request passes through the agent.
+    # 100 ms and every request passes through the sidecar.
     #
     # Buffered events can use up to a quarter of memory-limit, and a single body up
     # to an eighth.

@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: logger
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "81836657"
+    knative.dev/example-checksum: "6c490826"
 data:
   _example: |
     ################################
@@ -24,7 +24,7 @@ data:
     # and their defaults. To change an option, copy it out of this block and
     # unindent it into the data block.
     #
-    # Running agents pick up changes within about ten seconds.
+    # Running sidecars pick up changes within about ten seconds.
 
     # default-sink receives the events of loggers that specify no sink. It is a
     # Knative Destination with a ref or a uri. A ref without a namespace is resolved

@@ -110,7 +110,7 @@ spec:
             path: /health
             port: probes
 ---
-# The settings server, which agents poll for their dynamic settings.
+# The settings server, which sidecars poll for their dynamic settings.
 apiVersion: v1
 kind: Service
 metadata:

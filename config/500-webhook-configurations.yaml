@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: devel
 ---
-# Injects the agent into the Knative Services that a binding selects. The API server calls mutating
+# Injects the sidecar into the Knative Services that a binding selects. The API server calls mutating
 # webhooks in the alphabetical order of their configurations, so this name must sort after Knative
 # Serving's defaulting webhook, webhook.serving.knative.dev.
 apiVersion: admissionregistration.k8s.io/v1
@@ -41,8 +41,8 @@ webhooks:
   namespaceSelector:
     matchLabels:
       bindings.sidenote.dev/include: "true"
-  # If the webhook were skipped, a client that submits its template without the agent, as KServe
-  # does, would remove the agent and create a Revision. The webhook itself rejects only unauthorized
+  # If the webhook were skipped, a client that submits its template without the sidecar, as KServe
+  # does, would remove the sidecar and create a Revision. The webhook itself rejects only unauthorized
   # changes by Sidenote's controller.
   failurePolicy: Fail
   sideEffects: None
@@ -63,9 +63,9 @@ webhooks:
       object == null || !has(object.metadata.ownerReferences) ||
       !object.metadata.ownerReferences.exists(owner, has(owner.controller) && owner.controller &&
       owner.kind == "InferenceService" && owner.apiVersion.startsWith("serving.kubeflow.org/"))
-# Removes a leftover agent from a template in a namespace that has not opted in, for example after
+# Removes a leftover sidecar from a template in a namespace that has not opted in, for example after
 # the namespace opted out or the Knative Service was copied from another one. Otherwise, applying
-# the user's manifest would replace the containers but leave the agent's volume unmounted, which
+# the user's manifest would replace the containers but leave the sidecar's volume unmounted, which
 # Knative Serving rejects.
 - name: leave.webhook.sidenote.dev
   admissionReviewVersions: ["v1"]

@@ -8,7 +8,7 @@ kubernetesMinVersion: ""
 # The repository to pull the images from if you have mirrored them, such as your.registry/sidenote.
 repository: ""
 
-# Image pull secrets for the controllers and the webhook, such as [{name: my-secret}]. The agent
+# Image pull secrets for the controllers and the webhook, such as [{name: my-secret}]. The sidecar
 # image is pulled with the image pull secrets of each model's pod.
 imagePullSecrets: []
 
@@ -27,7 +27,7 @@ replicas: {}
 logger: {}
 #  payload: None
 
-# Defaults for all agents, such as resources. See the _example block of the config-agent ConfigMap.
+# Defaults for all sidecars, such as resources. See the _example block of the config-agent ConfigMap.
 agent: {}
 #  memory-limit: 256Mi
 

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Adds the agent in front of each KServe LLMInferenceService that references this config:
+# Adds the sidecar in front of each KServe LLMInferenceService that references this config:
 #   spec: {baseRefs: [{name: sidenote}]}
 # KServe evaluates the Go template actions for each model. See docs/install/llminferenceservice.md.
 apiVersion: serving.kserve.io/v1alpha2
@@ -14,7 +14,7 @@ spec:
   template:
     containers:
       - name: main
-        # The agent takes over vLLM's port, so vLLM moves to 8002. The port is set twice, because a
+        # The sidecar takes over vLLM's port, so vLLM moves to 8002. The port is set twice, because a
         # model may override either args or this variable.
         args: [--port=8002]
         env: [{name: VLLM_ADDITIONAL_ARGS, value: --port=8002}]
@@ -24,7 +24,7 @@ spec:
         restartPolicy: Always
         args:
           - --listen=
-          # With disaggregated prefill, the agent listens on 8001, behind llm-d's routing sidecar.
+          # With disaggregated prefill, Sidenote listens on 8001, behind llm-d's routing sidecar.
           # .Spec is the model's own spec, so a model that inherits prefill must also set prefill: {}.
           - --port={{ if .Spec.Prefill }}8001{{ else }}8000{{ end }}
           - --target={{ if .GlobalConfig.EnableTLS }}https{{ else }}http{{ end }}://127.0.0.1:8002

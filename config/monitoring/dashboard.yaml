@@ -15,7 +15,7 @@ data:
     {
       "uid": "sidenote",
       "title": "Sidenote",
-      "description": "Event delivery by Sidenote's agents, the health of its controllers and table servers, and the usage of models. The metrics are described in docs/reference/metrics.md.",
+      "description": "Event delivery by Sidenote's sidecars, the health of its controllers and table servers, and the usage of models. The metrics are described in docs/reference/metrics.md.",
       "tags": ["sidenote"],
       "annotations": {"list": []},
       "schemaVersion": 39,
@@ -109,7 +109,7 @@ data:
         },
         {
           "id": 6, "title": "Event buffer utilization", "type": "timeseries", "gridPos": {"x": 0, "y": 24, "w": 12, "h": 8},
-          "description": "Memory and spool utilization of each service's fullest agent. When either is nearly full, exchanges are shed.",
+          "description": "Memory and spool utilization of each service's fullest sidecar. When either is nearly full, exchanges are shed.",
           "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "targets": [
             {"refId": "A", "legendFormat": "{{namespace}}/{{service}}: memory", "expr": "max by (namespace, service) (sidenote_memory_used_bytes{namespace=~\"$namespace\", service=~\"$service\"} / sidenote_memory_limit_bytes) > 0"},

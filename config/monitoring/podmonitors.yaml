@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Scrapes the agents in all namespaces.
+# Scrapes the sidecars in all namespaces.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -15,7 +15,7 @@ spec:
   selector: {}
   podMetricsEndpoints:
   # Knative allows only one container port per pod, so the metrics port is not declared and cannot
-  # be selected by name. Instead, keep the target of the agent container's serving port, and rewrite
+  # be selected by name. Instead, keep the target of the sidecar container's serving port, and rewrite
   # its address to the metrics port.
   - relabelings:
     # Also keep the "agent" container that KServe injects, if it runs Sidenote's image.

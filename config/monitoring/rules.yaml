@@ -55,7 +55,7 @@ spec:
         summary: Event delivery from {{ $labels.namespace }}/{{ $labels.service }} is failing.
         description: >-
           The sink has not accepted any events for {{ $value | humanizeDuration }}. Events are buffered, and
-          exchanges are shed once the agent's memory or spool is nearly full.
+          exchanges are shed once the sidecar's memory or spool is nearly full.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfailing
     - alert: SidenoteControlPlaneDown
       # Only components that were seen in the last day count, because not every cluster runs all of
@@ -82,16 +82,16 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: Sidenote's {{ $labels.component }} is failing to reconcile.
-        description: Reconciliation has been failing or stuck for 30 minutes. Agents keep their last settings.
+        description: Reconciliation has been failing or stuck for 30 minutes. Sidecars keep their last settings.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcileerrors
     - alert: SidenoteSettingsFrozen
       expr: max by (namespace) (sidenote_settings_frozen_services) > 0
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: The agents of {{ $value }} services no longer accept changes to their settings.
+        summary: The sidecars of {{ $value }} services no longer accept changes to their settings.
         description: >-
-          The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Agents keep their last settings.
+          The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Sidecars keep their last settings.
           Restore the Secret, or create a new Revision of each service whose condition AgentCurrent is false.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsfrozen
     - alert: SidenoteSettingsUnreachable
@@ -110,9 +110,9 @@ spec:
       for: 15m
       labels: {severity: warning}
       annotations:
-        summary: Sidenote's {{ $labels.component }} is withholding settings from agents.
+        summary: Sidenote's {{ $labels.component }} is withholding settings from sidecars.
         description: >-
-          The API server does not confirm what a replica has cached. Running agents keep their last settings,
+          The API server does not confirm what a replica has cached. Running sidecars keep their last settings,
           and new pods use the settings from when their Revision was created.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingswithheld
   - name: sidenote-table

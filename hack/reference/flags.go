@@ -18,11 +18,11 @@ import (
 )
 
 func renderAgentFlags(out *bytes.Buffer) error {
-	out.WriteString("# Agent flags\n\n" +
-		"The control plane sets these flags when it injects the agent. " +
-		"You need them only to run the agent yourself, " +
+	out.WriteString("# Sidecar flags\n\n" +
+		"The control plane sets these flags when it injects the sidecar. " +
+		"You need them only to run the sidecar yourself, " +
 		"as [the LLMInferenceService config](../install/llminferenceservice.md) does.\n\n" +
-		"The agent never refuses to start because of an invalid flag. It logs the error, counts it in " +
+		"The sidecar never refuses to start because of an invalid flag. It logs the error, counts it in " +
 		"`sidenote_settings_errors_total`, and uses the default. `--settings` has [its own page](settings.md).\n\n" +
 		"When it [replaces KServe's agent](../install/kserve.md), it accepts KServe's flags instead.\n\n" +
 		"With `--version` as its only argument, it prints its version. Each line of its log has the version too.\n\n")

@@ -33,8 +33,8 @@ func renderMetrics(out *bytes.Buffer) error {
 		"[Monitoring and alerts](../guides/monitoring.md) explains how to scrape these metrics, " +
 		"and when to act on them. Counters restart at 0 with each container.\n\n")
 
-	out.WriteString("## Agent\n\n" +
-		"The agent serves these at `:9082/metrics`. " +
+	out.WriteString("## Sidecar\n\n" +
+		"The sidecar serves these at `:9082/metrics`. " +
 		"[Inside queue-proxy](../install/queue-proxy.md#differences-from-the-sidecar), " +
 		"they are exported with Knative's request metrics, except for `sidenote_requests_limit` " +
 		"and `sidenote_admin_connections_dropped_total`. " +
@@ -47,12 +47,11 @@ func renderMetrics(out *bytes.Buffer) error {
 	}
 	agentRows.writeTo(out)
 
-	out.WriteString("\n## Table server\n\n" +
-		"The table server serves these at `:8080/metrics`, together with the standard metrics of a Go process. " +
-		"A label of `sidenote_table_model_*` becomes `_OTHER` if it exceeds 128 bytes, or names a model without a " +
-		"successful request, or a sixth alias of one model. " +
-		"It also does if it would make over 20 combinations for a team within a service, " +
-		"500 for a service, 1000 for a namespace, or 2000 in all.\n\n")
+	out.WriteString("\n## Table server\n\nThe table server serves these at `:8080/metrics`, together with the standard " +
+		"metrics of a Go process. A label of `sidenote_table_model_*` is replaced by `_OTHER` to limit cardinality. This " +
+		"applies to a value of over 128 bytes, to a model without a successful request, and to a model's aliases after the " +
+		"fifth. It also applies beyond 20 label combinations per team within a service, 500 per service, 1000 per " +
+		"namespace, or 2000 in all.\n\n")
 	families, err := gatherTableMetrics()
 	if err != nil {
 		return fmt.Errorf("gather the metrics of the table server: %w", err)
@@ -79,9 +78,9 @@ func renderMetrics(out *bytes.Buffer) error {
 		{code("sidenote_settings_connections_dropped_total"), "counter",
 			"Number of connections that the settings port closed because too many were open."},
 		{code("sidenote_settings_frozen_services"), "gauge",
-			"Number of Knative Services whose agents accept no settings, for lack of their root key."},
+			"Number of Knative Services whose sidecars reject new settings because their root key was lost."},
 		{code("sidenote_settings_withheld_total"), "counter",
-			"Number of polls that got no settings, because the API server did not confirm them."},
+			"Number of polls refused because the API server did not confirm the cached settings."},
 		{code("kn_workqueue_depth"), "gauge", "Number of objects waiting to be reconciled."},
 		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
 	}.writeTo(out)

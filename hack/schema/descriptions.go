@@ -22,8 +22,8 @@ const (
 
 // loggerDescriptions is keyed by the path relative to a logger.
 var loggerDescriptions = map[string]string{
-	"delivery.retry": "Retry is the maximum number of retries after the first attempt, from 0 to 1000. " +
-		"If it is not set, the limit is 10, and a failure counts only while the sink is accepting other events.",
+	"delivery.retry": "Retry is the maximum number of retries after the first attempt, from 0 to 1000. If it is not " +
+		"set, the limit is 10, and failures do not count while the sink accepts no events at all.",
 	"delivery.backoffPolicy": "BackoffPolicy determines the delay before the nth retry: backoffDelay * 2^(n-1) for " +
 		"exponential, or backoffDelay * n for linear. Defaults to exponential.",
 	"delivery.backoffDelay": "BackoffDelay is the delay before the first retry, as an ISO 8601 duration such as " +
@@ -34,10 +34,10 @@ var loggerDescriptions = map[string]string{
 		"Retry-After, as an ISO 8601 duration. PT0S ignores the header. Defaults to PT20S.",
 	"delivery.deadLetterSink": "DeadLetterSink receives the events that could not be delivered to the sink. " +
 		"If it is not set, those events are lost.",
-	"delivery.format":    "Format is not supported. The agent chooses the encoding.",
+	"delivery.format":    "Format is not supported. The sidecar chooses the encoding.",
 	"resources.claims":   "Claims is not supported.",
-	"resources.limits":   "Limits sets the agent container's limits for cpu, memory and ephemeral-storage.",
-	"resources.requests": "Requests sets the agent container's requests for cpu, memory and ephemeral-storage.",
+	"resources.limits":   "Limits sets the sidecar container's limits for cpu, memory and ephemeral-storage.",
+	"resources.requests": "Requests sets the sidecar container's requests for cpu, memory and ephemeral-storage.",
 }
 
 // destinationDescriptions is keyed by the path relative to a sink or a dead letter sink.

@@ -48,7 +48,7 @@ const eventTypes = `[
   },
   {
     "type": "io.kubeflow.serving.inference.report",
-    "description": "An agent's counts of sent, lost and filtered events"
+    "description": "A sidecar's counts of sent, lost and filtered events"
   }
 ]
 `

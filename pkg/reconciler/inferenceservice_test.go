@@ -283,9 +283,9 @@ func TestOutdatedAgentIsReportedWithoutRevision(t *testing.T) {
 		wantCurrent     string
 		wantLoggerReady string
 	}{{
-		name:            "new agent image",
+		name:            "new sidecar image",
 		changeCluster:   func(c *fakeCluster) { c.config.Agent.Image = "agent:v2" },
-		wantInMessage:   "agent image",
+		wantInMessage:   "sidecar image",
 		wantCurrent:     "False/Behind",
 		wantLoggerReady: "True",
 	}, {
@@ -363,7 +363,7 @@ func TestAgentResourcesRespectLimitRange(t *testing.T) {
 		c.updateISVC(step.isvcPatch)
 
 		requests := c.agentContainer().Resources.Requests
-		c.assertEqual("agent CPU request", requests.Cpu().String(), step.wantRequest)
+		c.assertEqual("sidecar CPU request", requests.Cpu().String(), step.wantRequest)
 	}
 }
 
@@ -394,7 +394,7 @@ func TestAgentPlacementInQueueProxyIsReported(t *testing.T) {
 	}{
 		{name: "default port", modelPort: 8080, wantInMessage: "queue-sidecar-image: " + sidenoteQueueProxyImage},
 		// The model may use the agent container's port as long as the agent runs in queue-proxy.
-		{name: "agent port", modelPort: 9081, wantInMessage: "9081"},
+		{name: "sidecar port", modelPort: 9081, wantInMessage: "9081"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -608,7 +608,7 @@ func TestCACertsChangeWithoutRevision(t *testing.T) {
 
 	// Certificates can be too large for a command line.
 	if args := strings.Join(c.agentContainer().Args, " "); strings.Contains(args, "CERTIFICATE") {
-		t.Errorf("got agent arguments %s, want no certificate in them", args)
+		t.Errorf("got sidecar arguments %s, want no certificate in them", args)
 	}
 }
 

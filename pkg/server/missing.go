@@ -34,16 +34,16 @@ const (
 // Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
 var (
 	missingDesc = prometheus.NewDesc("sidenote_table_missing_events",
-		"Number of a service's events that are absent below the watermark, for today and yesterday in UTC. "+
-			"A late event lowers it. Servers that share a table count the same events, so take their maximum. "+
-			"Beyond 2000 series, the services with the fewest are summed up as _OTHER.",
+		"Number of a service's overdue events, counted from gaps in sequence numbers, for today and yesterday in UTC. A "+
+			"late event lowers it. Servers that share a table count the same events, so take their maximum. Beyond 2000 "+
+			"series, the services with the fewest are summed up as _OTHER.",
 		[]string{"day", "model_namespace", "service"}, nil)
 	silentDesc = prometheus.NewDesc("sidenote_table_silent_agents",
-		"Number of a service's agents whose last event is two minutes older than the watermark, and is no final report. "+
-			"They were killed, or all their events are lost. The day is when their last event was sent.",
+		"Number of a service's sidecars that stopped sending without a final report, at least two minutes before the "+
+			"watermark. They were killed, or their events are being lost. The day is the date of their last event.",
 		[]string{"day", "model_namespace", "service"}, nil)
 	missingUnknownDesc = prometheus.NewDesc("sidenote_table_missing_events_unknown",
-		"1 if the server has failed to count the missing events, and has logged why. Otherwise 0.", nil, nil)
+		"1 if counting the missing events failed, otherwise 0. The server's log has the error.", nil, nil)
 )
 
 // missingCollector exports [completeness.Summary.Missing] and [completeness.Summary.SilentAgents]. Each day has its own

@@ -14,7 +14,7 @@ import "strconv"
 // integer or boolean field are stored as NULL. If only one event of an exchange arrives, for example because of
 // logger.mode, the columns that come from the other event are NULL.
 type Exchange struct {
-	// Time is when the agent received the request, in UTC with microsecond precision. For KServe's logger it is when the
+	// Time is when the sidecar received the request, in UTC with microsecond precision. For KServe's logger it is when the
 	// event was sent. If the sender's clock is implausible, the arrival time at the table server is used. Never NULL.
 	Time Timestamp `json:"time" column:"1,scalar"`
 	// DurationMS is the time from the start of the request to the end of the response, in milliseconds. NULL without a
@@ -34,14 +34,14 @@ type Exchange struct {
 	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
 	// body with status 200. It is also true if the client cancelled. NULL without a response or failure event.
 	Failed *bool `json:"failed,omitempty" column:"6,scalar"`
-	// Cancelled is when the client abandoned the request: before_output or during_output. Failure rates leave out
-	// such rows. NULL if the client stayed.
+	// Cancelled is when the client abandoned the request: before_output or during_output. Failure rates exclude such rows.
+	// NULL if the client did not cancel.
 	Cancelled string `json:"cancelled,omitempty" column:"70,label"`
 	// Method is the HTTP method of the request. NULL without a request event, and for KServe's logger.
 	Method string `json:"method,omitempty" column:"7,label"`
 	// Path is the URL path of the request, without the query. NULL for KServe's logger.
 	Path string `json:"path,omitempty" column:"8,label"`
-	// Query is the part of the request's query string that the agent logs: a fixed list of parameters that cannot be
+	// Query is the part of the request's query string that the sidecar logs: a fixed list of parameters that cannot be
 	// secrets, such as api-version. NULL if the request has none of them, or if they were redacted.
 	Query string `json:"query,omitempty" column:"9,label"`
 	// QueryPartial is true if the request had query parameters that are not in the column query. NULL otherwise.
@@ -60,18 +60,17 @@ type Exchange struct {
 	// Revision is the Knative Revision that served the request. NULL outside Knative Serving, and for KServe's logger.
 	Revision string `json:"revision,omitempty" column:"15,label"`
 	// UserID is the end user's ID, from the metadata attribute userid, or else from the field user, safety_identifier or
-	// metadata.user_id of an LLM request, or user of a form. A value from the body is the client's claim. NULL if there
-	// is none.
+	// metadata.user_id of an LLM request, or user of a form. A value from the body is not verified. NULL if there is none.
 	UserID string `json:"user_id,omitempty" column:"16,label" attribute:"userid"`
 	// SessionID is the ID of the user's session, from the metadata attribute sessionid or threadid, or else from A2A's
-	// contextId. A value from the body is the client's claim. NULL if there is none.
+	// contextId. A value from the body is not verified. NULL if there is none.
 	SessionID string `json:"session_id,omitempty" column:"17,label" attribute:"sessionid"`
-	// ConversationID is a hash that all turns of one conversation share. It derives from the namespace, the team, the
-	// user, and the session or else the opening turn with its answer. A turn that refers to another one takes its hash.
-	// NULL for an exchange without a session that is not a chat, and for one that has derived_from.
+	// ConversationID is a hash that all turns of one conversation share. It is computed from the namespace, team, user and
+	// session. Without a session, the first turn and its answer are used. A turn that refers to an earlier one inherits
+	// its hash. NULL if the exchange is neither a chat nor in a session, or if derived_from is set.
 	ConversationID string `json:"conversation_id,omitempty" column:"18,scalar"`
-	// ParentConversationID is the conversation_id of the caller of a sub-agent, as the client names it. The caller has
-	// the same namespace, team and user, but may have no rows. NULL if the exchange names no caller.
+	// ParentConversationID is the conversation_id of the AI agent that called this sub-agent, as reported by the client.
+	// The caller has the same namespace, team and user, but may have no rows. NULL if the exchange names no caller.
 	ParentConversationID string `json:"parent_conversation_id,omitempty" column:"63,label"`
 
 	// Model is the model that the client asked for, in the body or the path. If the request names none, it is the name
@@ -95,28 +94,28 @@ type Exchange struct {
 	// separated by commas. NULL if the response has no choices.
 	FinishReason string `json:"finish_reason,omitempty" column:"26,label"`
 	// CalledTools is the names of the tools that the model calls in the response, sorted and separated by commas. Each
-	// name occurs once. For an MCP call it is the tool that the request names. Otherwise NULL if the response calls no
-	// tool, and if its body never arrived.
+	// name occurs once. For an MCP call it is the tool that the request names. NULL if no tool is called, or if an LLM's
+	// response body never arrived.
 	CalledTools string `json:"called_tools,omitempty" column:"68,label"`
 	// ErrorType is the type or code of an error in the response body, which can occur with status 200. It is
 	// _OTHER for an error without a type. NULL if the response contains no error.
 	ErrorType string `json:"error_type,omitempty" column:"27,label"`
-	// InferenceStatus is auxiliary for a call that only tokenizes, renders or counts, and so is no inference. Otherwise it
-	// says how the generation of an LLM ended: finished, cut_off by a limit or a filter, empty, interrupted before its
-	// final token counts, or unanswered without a response event. NULL for other failures, and for other models.
+	// InferenceStatus is how an LLM's generation ended: finished, cut_off (by a limit or a filter), empty, interrupted
+	// (before the final token counts) or unanswered (no response event). It is auxiliary for a call that only tokenizes,
+	// renders or counts. NULL for other failures, and for other models.
 	InferenceStatus string `json:"inference_status,omitempty" column:"67,label"`
 
 	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
-	// a known client inserted, or the last of a request's messages if all are system messages. For other models it is
-	// the first 64 KiB of the body, with binary tensors decoded. NULL if the body is not stored or has nothing readable.
+	// a known client inserted. If there are only system messages, it is the last one. For other models it is the first 64
+	// KiB of the body, with binary tensors decoded. NULL if the body is not stored or has nothing readable.
 	Input string `json:"input,omitempty" column:"28,text"`
 	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
-	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. Sound and pictures in
-	// base64 are left out. NULL if the body is not stored or has nothing readable.
+	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. Base64 audio and
+	// images are omitted. NULL if the body is not stored or has nothing readable.
 	Output string `json:"output,omitempty" column:"29,text"`
 	// Reasoning is the reasoning that an LLM returned in a field, or in tags before its output. NULL if there is none.
 	Reasoning string `json:"reasoning,omitempty" column:"30,text"`
-	// SearchText is the strings that a search of the other columns could miss, one per line: those in binary tensors,
+	// SearchText is extra text for full-text search, one string per line. It holds the strings in binary tensors,
 	// multipart forms and other binary bodies, texts that are split into parts, and the decoded form of percent escapes,
 	// character references and base64. NULL if there are none.
 	SearchText string `json:"search_text,omitempty" column:"31,body"`
@@ -127,11 +126,11 @@ type Exchange struct {
 	RequestBinary []byte `json:"request_binary,omitempty" column:"33,body"`
 	// RequestType is the content type of the request body. NULL if the request event has no body.
 	RequestType string `json:"request_type,omitempty" column:"34,label"`
-	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. An omitted body
-	// keeps its size, which may be the compressed one. NULL without a request event, and if the size is unknown.
+	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. For an omitted body, it
+	// may be the compressed size. NULL without a request event, and if the size is unknown.
 	RequestBytes *int64 `json:"request_bytes,omitempty" column:"35,scalar"`
 	// RequestOmitted is why the request body is not stored: size, memory, encoding, policy, incomplete, redaction or
-	// expired. It is media if the body is stored without its media. NULL if nothing was omitted.
+	// expired. The value media means that only embedded media, such as images, were removed. NULL if nothing was omitted.
 	RequestOmitted string `json:"request_omitted,omitempty" column:"36,label"`
 	// RequestJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference Protocol
 	// request, from the header Inference-Header-Content-Length. NULL without that header.
@@ -145,11 +144,12 @@ type Exchange struct {
 	// ResponseType is the content type of the response body, or application/octet-stream for a partial body. NULL if
 	// the response event has no body.
 	ResponseType string `json:"response_type,omitempty" column:"40,label"`
-	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. An omitted
-	// or truncated body keeps its size as it was sent. NULL without a response event, and if the size is unknown.
+	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. For an omitted or
+	// truncated body, it is the size as sent. NULL without a response event, and if the size is unknown.
 	ResponseBytes *int64 `json:"response_bytes,omitempty" column:"41,scalar"`
 	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket),
-	// redaction or expired. It is media if the body is stored without its media. NULL if nothing was omitted.
+	// redaction or expired. The value media means that only embedded media, such as images, were removed. NULL if nothing
+	// was omitted.
 	ResponseOmitted string `json:"response_omitted,omitempty" column:"42,label"`
 	// ResponseJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference
 	// Protocol response, from the header Inference-Header-Content-Length. NULL without that header.
@@ -177,7 +177,7 @@ type Exchange struct {
 	// this ID, and the Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `json:"response_id,omitempty" column:"47,scalar"`
 	// DerivedFrom is the correlation_id of the exchange that this one replays or judges, from the header
-	// X-Sidenote-Derived-From. It is the client's claim. NULL if the client sent no valid one.
+	// X-Sidenote-Derived-From. The value is not verified. NULL without a valid header.
 	DerivedFrom string `json:"derived_from,omitempty" column:"66,scalar"`
 	// TraceID is the trace ID from the request's W3C traceparent header, or else from the trace context in an MCP
 	// request, in hexadecimal. NULL if there is none.
@@ -185,16 +185,16 @@ type Exchange struct {
 	// SpanID is the ID of the client's span from the same traceparent, in hexadecimal. NULL without a trace ID, and
 	// if the trace is not sampled.
 	SpanID string `json:"span_id,omitempty" column:"49,scalar"`
-	// SampledRate is the number of exchanges that this row represents, to be used as a weight in totals. It comes from
-	// sampling, which failures bypass, and from shedding under overload. NULL without either.
+	// SampledRate is the sampling weight: the number of exchanges that this row represents in totals. It results from
+	// sampling, which failures bypass, and from load shedding. NULL, which counts as 1, if neither applied.
 	SampledRate *int64 `json:"sampled_rate,omitempty" column:"50,label"`
-	// Agent is the ID of the agent process that logged the exchange. It changes when the agent restarts. NULL for
+	// Agent is the ID of the sidecar process that logged the exchange. It changes when the sidecar restarts. NULL for
 	// KServe's logger.
 	Agent string `json:"agent,omitempty" column:"51,label"`
-	// RequestSequence is the sequence number of the request event among all events of its agent, starting at 1. NULL
+	// RequestSequence is the sequence number of the request event among all events of its sidecar, starting at 1. NULL
 	// without a request event, and for KServe's logger.
 	RequestSequence int64 `json:"request_sequence,omitempty" column:"52,scalar"`
-	// ResponseSequence is the sequence number of the response or failure event among all events of its agent. NULL
+	// ResponseSequence is the sequence number of the response or failure event among all events of its sidecar. NULL
 	// without such an event, and for KServe's logger.
 	ResponseSequence int64 `json:"response_sequence,omitempty" column:"53,scalar"`
 
@@ -204,11 +204,11 @@ type Exchange struct {
 	// ChangeKind is the most severe change in a replayed response: binary, wording, number, label or "tool call".
 	// NULL except for a changed response in the files that sidenote replay writes.
 	ChangeKind string `json:"change_kind,omitempty" column:"59,label"`
-	// ChangePPM is how much of a replayed response changed, in parts per million. NULL where change_kind is.
+	// ChangePPM is how much of a replayed response changed, in parts per million. NULL if change_kind is NULL.
 	ChangePPM int64 `json:"change_ppm,omitempty" column:"60,scalar"`
 
-	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and
-	// genaitool, and omittedattributes if the agent omitted any. The headers that KServe's logger sends have names such
+	// Metadata is a map of the user-defined event attributes, such as team. MCP calls add mcpmethod and genaitool. The key
+	// omittedattributes is set if the sidecar omitted attributes. The headers that KServe's logger sends have names such
 	// as header.x_tenant. Never NULL, but empty if there are no such attributes.
 	Metadata map[string]string `json:"metadata,omitempty" column:"55,label"`
 

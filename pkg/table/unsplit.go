@@ -16,11 +16,11 @@ func ExplainUnsplit(reason string) string {
 	case "":
 		return ""
 	case "protocol":
-		return prefix + ", because the agent does not know their protocol. Let the client use HTTP or unary gRPC calls."
+		return prefix + ", because the sidecar does not know their protocol. Let the client use HTTP or unary gRPC calls."
 	case "memory":
-		return prefix + " after the agent's buffer was full. Give the agent more memory, and let the client reconnect."
+		return prefix + " after the sidecar's buffer was full. Give the sidecar more memory, and let the client reconnect."
 	case "frame":
-		return prefix + " after a frame that the agent could not read. Let the client reconnect."
+		return prefix + " after a frame that the sidecar could not read. Let the client reconnect."
 	case "pairing":
 		return prefix + ", because it is not certain which response belongs to which request. Give each request an ID."
 	default:

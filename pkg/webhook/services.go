@@ -254,7 +254,7 @@ func (s *sidecarInjector) rolloutTemplate(
 	recordMatches := template.Annotations[bindings.RecordAnnotationKey] == submittedRecord
 	isUnchanged := equality.Semantic.DeepEqual(template, &oldService.Spec.Template)
 	if !recordMatches || isUnchanged {
-		return nil, errors.New("the controller may only inject the agent that a binding specifies")
+		return nil, errors.New("the controller may only inject the sidecar that a binding specifies")
 	}
 	return template, nil
 }

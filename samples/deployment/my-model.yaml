@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# A model server with the agent as a native sidecar. It needs Kubernetes 1.33, but no KServe, Knative or controller.
+# A model server with Sidenote as a native sidecar. It needs Kubernetes 1.33, but no KServe, Knative or controller.
 # See docs/install/deployment.md.
 apiVersion: apps/v1
 kind: Deployment
@@ -13,10 +13,10 @@ spec:
   template:
     metadata:
       labels: {app: my-model}
-      # The agent reads the annotations of its pod, not the Deployment's annotations.
+      # The sidecar reads the annotations of its pod, not the Deployment's annotations.
       annotations: {team: risk}
     spec:
-      # The model's preStop sleep, plus the longest request, plus 300 s for the agent to wait for a sink that is down.
+      # The model's preStop sleep, plus the longest request, plus 300 s for the sidecar to wait for a sink that is down.
       terminationGracePeriodSeconds: 430
       securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       initContainers:
@@ -42,7 +42,7 @@ spec:
         - name: model
           image: ko://github.com/sidenote-dev/sidenote/test/test_images/model
           env: [{name: PORT, value: "8000"}]
-          # This port must not be named "http", or the Service would bypass the agent.
+          # This port must not be named "http", or the Service would bypass the sidecar.
           ports: [{name: model, containerPort: 8000}]
           readinessProbe: {httpGet: {path: /v2/health/ready, port: model}, periodSeconds: 2}
           # Keeps serving until the Service has stopped sending requests to this pod.

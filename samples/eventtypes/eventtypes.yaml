@@ -108,7 +108,7 @@ metadata:
 spec:
   reference: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}
   description: >-
-    An agent's counts of sent, lost and filtered events. Attributes: inferenceservicename,
+    A sidecar's counts of sent, lost and filtered events. Attributes: inferenceservicename,
     namespace, component, revision, agentinstance, agentsequence.
   attributes:
   - {name: type, required: true, value: io.kubeflow.serving.inference.report}

@@ -133,9 +133,9 @@ func TestCheckRevision(t *testing.T) {
 			in.kubectl("label", "ksvc/older", "logged=yes")
 			in.waitForState("older", "Waiting")
 		},
-		want: cause{step: "agent", message: []string{"Revision has no agent"}, remedy: []string{"rollout: Now"}},
+		want: cause{step: "agent", message: []string{"Revision has no sidecar"}, remedy: []string{"rollout: Now"}},
 	}, fault{
-		name: "rollback to a Revision without the agent",
+		name: "rollback to a Revision without the sidecar",
 		inject: func(in *installation) {
 			in.deployUnbound("pinned")
 			in.kubectl("label", "ksvc/pinned", "logged=yes")
@@ -146,9 +146,9 @@ func TestCheckRevision(t *testing.T) {
 			in.kubectl("wait", "ksvc/pinned", "--for=jsonpath={.status.traffic[0].revisionName}=pinned-00001",
 				"--timeout=4m")
 		},
-		want: cause{step: "agent", message: []string{"without the agent: pinned-00001"}, remedy: []string{"again"}},
+		want: cause{step: "agent", message: []string{"without the sidecar: pinned-00001"}, remedy: []string{"again"}},
 	}, fault{
-		name: "quota that the agent does not meet",
+		name: "quota that the sidecar does not meet",
 		inject: func(in *installation) {
 			in.deployUnbound("limited")
 			in.kubectl("create", "quota", "compute", "--hard=limits.cpu=10")

@@ -78,7 +78,7 @@ func TestDeploymentSample(t *testing.T) {
 
 	ns.waitForReport(func(r *checkReport) error { return r.expectDirectDelivery("attribute team") })
 	ns.kubectl("patch", "service/my-model", "--patch", "spec: {ports: [{port: 80, targetPort: model}]}")
-	ns.waitForReport(cause{step: "agent", message: []string{"Service my-model bypasses the agent"}}.verify)
+	ns.waitForReport(cause{step: "agent", message: []string{"Service my-model bypasses the sidecar"}}.verify)
 }
 
 // expectDirectDelivery returns an error unless the report shows an agent that sends to a Service, with the attributes.
@@ -152,7 +152,7 @@ func (ns *testNamespace) startSlowPrediction(pod, requestID string) (finish func
 		result <- ns.predictThroughProxy("pods", pod+":9081", requestID, body)
 	}()
 
-	ns.waitFor("the slow request to reach the agent", func() error {
+	ns.waitFor("the slow request to reach the sidecar", func() error {
 		body, err := ns.getFromPod(pod, 9082, "/status")
 		if err != nil {
 			return err

@@ -77,7 +77,7 @@ spec: {prefill: {replicas: 1}}
 			model:       "bypassed",
 			brokenSpec:  "baseRefs: [{name: sidenote}], " + fmt.Sprintf(ownArgs, "--enforce-eager"),
 			remedy:      fmt.Sprintf(ownArgs, "--enforce-eager, --port=8002"),
-			wantFailure: "requests bypass the agent",
+			wantFailure: "requests bypass the sidecar",
 		},
 		{
 			model:       "inherits-prefill",
@@ -154,7 +154,7 @@ func (s llmService) waitForEvent() {
 		log, err := runCommand("", "kubectl", "--namespace="+s.name, "logs", "deployment/"+s.model+"-kserve",
 			"--container=sidenote-agent")
 		if err == nil && !strings.Contains(log, "io.kubeflow.serving.inference.response") {
-			return fmt.Errorf("the agent has printed only:\n%s", log)
+			return fmt.Errorf("the sidecar has printed only:\n%s", log)
 		}
 		return err
 	})

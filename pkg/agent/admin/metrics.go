@@ -154,13 +154,13 @@ var Metrics = []Metric{
 	{
 		Name: "sidenote_settings_errors_total",
 		Type: TypeCounter,
-		Help: "Total number of invalid arguments, and of invalid or untrusted dynamic settings, that the agent ignored.",
+		Help: "Total number of invalid arguments, and of invalid or untrusted dynamic settings, that the sidecar ignored.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.SettingsErrors) },
 	},
 	{
 		Name: "sidenote_settings_failed_polls",
 		Type: TypeGauge,
-		Help: "Number of polls for settings that have failed in a row. It is 0 for a file that has never existed.",
+		Help: "Number of consecutive failed polls for settings. A settings file that has never existed does not count.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.Settings.failedPolls()) },
 	},
 	{

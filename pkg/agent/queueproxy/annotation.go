@@ -17,7 +17,7 @@ import (
 )
 
 // errInvalidAnnotation replaces the errors of the decoders, which may quote a secret from the annotation.
-var errInvalidAnnotation = fmt.Errorf("invalid annotation %s: must be a JSON array of agent arguments",
+var errInvalidAnnotation = fmt.Errorf("invalid annotation %s: must be a JSON array of sidecar arguments",
 	bindings.AgentAnnotationKey)
 
 // readAgentArgs returns the agent arguments from the pod's annotations. path is a Downward API file, which has one

@@ -33,7 +33,7 @@ func (r *Report) Warnings() []string {
 	const keyCaveat = " With sampling.by, the figure of one user or session is no estimate: it is multiplied or missing."
 	switch c := r.Completeness; {
 	case c != nil && c.Shed > 0:
-		warn("Totals are estimates: %s of about %s requests were logged. Overloaded agents shed %s on these days, "+
+		warn("Totals are estimates: %s of about %s requests were logged. Overloaded sidecars shed %s on these days, "+
 			"of all teams. The weights of logged requests already count them, unless those requests were erased."+keyCaveat,
 			format.Count(r.Total.Logged), format.Count(r.Total.Requests), strutil.Count(c.Shed, "event"))
 	case r.Total.IsEstimate():

@@ -80,7 +80,7 @@ func defaultAgent() *Agent {
 
 func (a *Agent) validate() error {
 	if a.Image == "" {
-		return errors.New("image is required: set it to the agent's container image")
+		return errors.New("image is required: set it to the sidecar's container image")
 	}
 	if a.MaxPayloadBytes < 1 {
 		return fmt.Errorf("invalid max-payload-bytes %d: must be at least 1", a.MaxPayloadBytes)

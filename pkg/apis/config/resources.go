@@ -83,7 +83,7 @@ func validateResourceList(list corev1.ResourceList, listPath string) *apis.Field
 		switch {
 		case !slices.Contains(supportedResources, name):
 			errs = errs.Also(&apis.FieldError{
-				Message: "unsupported resource for the agent",
+				Message: "unsupported resource for the sidecar",
 				Paths:   []string{path},
 				Details: "must be cpu, memory or ephemeral-storage: set the model's resources on the model container",
 			})

@@ -177,13 +177,13 @@ func confirmNotLogged(model *Model, result Result) Result {
 
 	switch {
 	case frozen != nil:
-		return failuref("%s, but its agent cannot get new settings, and still logs %s",
+		return failuref("%s, but its sidecar cannot get new settings, and still logs %s",
 			result.Message, describeSettings(frozen.Mode, frozen.Payload, nil)).
-			withRemedy("Deploy the model again from a changed manifest without the agent.")
+			withRemedy("Deploy the model again from a changed manifest without the sidecar.")
 	case slices.ContainsFunc(reported, isLogging):
-		result.Message += ", but its agent has not stopped logging yet"
+		result.Message += ", but its sidecar has not stopped logging yet"
 	case model.deploysAgent && !haveAllAnswered:
-		result.Message += ", but an agent remains, and may still log"
+		result.Message += ", but a sidecar remains, and may still log"
 	default:
 		result.Message = "not logged: " + result.Message
 	}

@@ -279,7 +279,7 @@ func (c *collector) readPod(pod *corev1.Pod, port int, path string) ([]byte, err
 }
 
 // errNoAdminPort is the error of an agent that cannot be asked.
-var errNoAdminPort = errors.New("the agent has no status port")
+var errNoAdminPort = errors.New("the sidecar has no status port")
 
 // askAgents starts to read the status of up to limit agents: one of each model, then a second, and so on.
 func (c *collector) askAgents(models []*Model, limit int) {

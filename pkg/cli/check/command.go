@@ -29,12 +29,12 @@ import (
 // maxPodResponseBytes bounds the status or the metrics of a pod.
 const maxPodResponseBytes = 4 << 20
 
-const checkLong = `Follow the path of an event through a cluster, from the installation to the inference table, and
-print one line per step. The first failure is the cause, and has a remedy and a link.
+const checkLong = `Troubleshoot missing events. The command checks each step from the installation to
+the inference table. Start with the first failure, which comes with a fix.
 
-NAME is a model: an InferenceService, a Knative Service or a Deployment. Without it, all models of
-the namespace are checked. The command changes nothing, and never wakes a model that is scaled to
-zero. A step that needs a right that you lack is skipped.
+NAME is a model: an InferenceService, a Knative Service or a Deployment. The
+default is all models of the namespace. The command is read-only, and never wakes
+a model that is scaled to zero. Steps are skipped if you lack the RBAC permission.
 
 The exit status is 1 if a step failed, 2 if the cluster could not be read, and otherwise 0.`
 
@@ -76,9 +76,9 @@ func NewCommand() *cobra.Command {
 	kube.AddFlags(cmd, &cluster)
 	format.AddTo(cmd, "the report is printed as JSON")
 	cmd.Flags().StringArrayVar(&options.Triggers, "trigger", nil,
-		"`name` of a Trigger that must match. Can be repeated")
+		"`name` of a Trigger whose filter must match the model's events. Can be repeated")
 	cmd.Flags().IntVar(&options.MaxPods, "max-pods", DefaultMaxPods,
-		"maximum `number` of pods whose agent is asked for its counts, each through a port forward")
+		"maximum `number` of pods whose sidecar status is read, each through a port forward")
 	return cmd
 }
 

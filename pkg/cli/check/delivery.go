@@ -68,7 +68,7 @@ func checkDelivery(s *Snapshot, m *Model) []Result {
 
 func describeUnasked(agent *Agent) Result {
 	if errors.Is(agent.Err, errNoAdminPort) {
-		return skippedf("the agent in %s has no status port", agent.Container).
+		return skippedf("the sidecar in %s has no status port", agent.Container).
 			withRemedy("Its errors are in the log of that container, and its counts in the metrics.")
 	}
 	result := unread(agent.Err)
@@ -100,15 +100,15 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	case status.Events.FailingSeconds > 0:
 		// The circuit breaker is open, although an attempt from before it opened has succeeded since.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
-			withRemedy("The agent's log has the status:\n%s", readLog)
+			withRemedy("The sidecar's log has the status:\n%s", readLog)
 	case status.Shedding:
 		pending := strutil.Count(status.Events.Pending, "event")
-		return new(warningf("the sink does not keep up, so the agent sheds requests; %s pending", pending).
+		return new(warningf("the sink does not keep up, so the sidecar sheds requests; %s pending", pending).
 			withRemedy("Make the sink faster, or log less with sampling."))
 	case status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent:
 		pending := strutil.Count(status.Events.Pending, "event")
-		return new(warningf("the agent's buffer is nearly full, with %s pending", pending).
-			withRemedy("Make the sink faster, or give the agent more memory or a spool."))
+		return new(warningf("the sidecar's buffer is nearly full, with %s pending", pending).
+			withRemedy("Make the sink faster, or give the sidecar more memory or a spool."))
 	default:
 		return nil
 	}
@@ -153,7 +153,7 @@ func describeFailing(agent *Agent) Result {
 		result.Message += "; it has accepted only reports since, so send a request and check again"
 	case age >= staleErrorAge:
 		result.Status = Warning
-		result.Message += "; the agent has had nothing to send since"
+		result.Message += "; the sidecar has had nothing to send since"
 	case isAboutContent && sinceSuccess < staleErrorAge, isOverloaded && sinceSuccess < hangingAge:
 		result.Status = Warning
 		result.Message += ", but accepts other events"
@@ -177,13 +177,13 @@ func describeFailure(failure egress.Failure) string {
 	case egress.ReasonDNS:
 		return "the sink's host name did not resolve"
 	case egress.ReasonNoAddress:
-		return "the agent knows no address for the sink"
+		return "the sidecar knows no address for the sink"
 	case egress.ReasonRefused:
 		return "the sink refused the connection"
 	case egress.ReasonTLS:
 		return "TLS with the sink failed"
 	case egress.ReasonForbidden:
-		return "the sink has an address that the agent never connects to"
+		return "the sink has an address that the sidecar never connects to"
 	default:
 		return "the connection to the sink failed"
 	}
@@ -248,19 +248,19 @@ func deliveryRemedy(s *Snapshot, m *Model, failure egress.Failure, readLog strin
 	case failure.Status == http.StatusRequestEntityTooLarge:
 		return "Lower maxPayloadBytes in " + m.Logger + ", or raise the sink's limit."
 	case failure.Status/100 == 3:
-		return "The agent follows only one 307 or 308, to the same scheme, host and port. " +
+		return "The sidecar follows only one 307 or 308, to the same scheme, host and port. " +
 			"Set the sink in " + m.Logger + " to the final URL."
 	case failure.Reason == egress.ReasonStatus:
 		return "Read the log of " + s.describe(sink) + "."
 	case failure.Reason == egress.ReasonNoAddress:
-		return "Create the sink. The agent learns its address within ten seconds."
+		return "Create the sink. The sidecar learns its address within ten seconds."
 	case failure.Reason == egress.ReasonTLS:
 		return "Check that the sink serves https under this name, and add its CA to CACerts or a trust bundle."
 	case failure.Reason == egress.ReasonDNS, failure.Reason == egress.ReasonForbidden:
 		return "Correct the host of the sink in " + m.Logger + ". A NetworkPolicy for egress must also allow DNS."
 	case failure.Reason == egress.ReasonOther:
 		return "Check that the sink speaks HTTP/1.1 on this port. " +
-			"With --log-level=debug, the agent logs the error:\n" + readLog
+			"With --log-level=debug, the sidecar logs the error:\n" + readLog
 	default:
 		return "Check that the sink listens on this port, and that no NetworkPolicy blocks the way."
 	}

@@ -248,15 +248,15 @@ func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
 		return results
 	}
 
-	place := "as a sidecar"
+	place, sidecar := "as a sidecar", "the sidecar"
 	if m.routes[0].container == queueProxyContainer {
-		place = "in queue-proxy"
+		place, sidecar = "in queue-proxy", "the sidecar in queue-proxy"
 	}
 	switch {
 	case len(m.pods) == 0:
-		return []Result{infof("scaled to zero; the Revision has the agent %s", place)}
+		return []Result{infof("scaled to zero; the Revision has %s", sidecar)}
 	case !slices.ContainsFunc(m.Agents, (*Agent).isReady):
-		return []Result{infof("starting; the Revision has the agent %s", place)}
+		return []Result{infof("starting; the Revision has %s", sidecar)}
 	default:
 		return []Result{okf("runs %s", place)}
 	}
@@ -317,17 +317,17 @@ func (m *managedModel) checkTraffic(s *Snapshot) []Result {
 	}
 
 	if container, _ := findAgent(&m.service.Spec.Template); container == "" {
-		result := failuref("the running Revision has no agent")
+		result := failuref("the running Revision has no sidecar")
 		result.Remedy = sentence(cmp.Or(m.agentDelay,
-			"deploy the model again, so that its next Revision gets the agent"))
+			"deploy the model again, so that its next Revision gets the sidecar"))
 		return []Result{result}
 	}
-	result := failuref("%d%% of the traffic goes to a Revision without the agent: %s",
+	result := failuref("%d%% of the traffic goes to a Revision without the sidecar: %s",
 		percent, strings.Join(without, ", "))
 	if m.service.Status.Condition("ConfigurationsReady").IsTrue() {
 		return []Result{result.withRemedy(redeployRemedy)}
 	}
-	return []Result{result.withRemedy("The Revision with the agent is not ready. Wait for it, or see why:\n"+
+	return []Result{result.withRemedy("The Revision with the sidecar is not ready. Wait for it, or see why:\n"+
 		"kubectl -n %s describe ksvc %s", s.Namespace, workloadName)}
 }
 
@@ -339,7 +339,7 @@ func (m *managedModel) checkQueueProxy(*Snapshot) []Result {
 		return nil
 	}
 	return []Result{
-		skippedf("the agent needs Sidenote's queue-proxy, and no readable status says that Knative runs it"),
+		skippedf("the sidecar needs Sidenote's queue-proxy, and no readable status says that Knative runs it"),
 	}
 }
 
@@ -400,14 +400,14 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 		case settings.Polling && settings.Polls.LastSuccess.IsZero() && settings.Source == admin.SourceArguments:
 			continue // The agent has just started.
 		case settings.Invalid:
-			return warningf("the agent rejects its latest settings, and keeps its last ones").
+			return warningf("the sidecar rejects its latest settings, and keeps its last ones").
 				withRemedy("Its log says why:\n%s", readLog)
 		case settings.Off && findProblem(m.problems, "SinkResolved") != nil:
 			// The next step names the cause.
 			return infof("logging is off, because the controller refuses the sink")
 		case settings.Off:
-			return failuref("logging is off in the agent").
-				withRemedy("A change takes ten seconds to arrive. After that, read the agent's log:\n%s", readLog)
+			return failuref("logging is off in the sidecar").
+				withRemedy("A change takes ten seconds to arrive. After that, read the sidecar's log:\n%s", readLog)
 		}
 		result = okf("logs %s", describeSettings(settings.Mode, settings.Payload,
 			slices.Concat(settings.Metadata, settings.Headers)))
@@ -455,21 +455,21 @@ func (m *Model) explainFailedPoll(s *Snapshot, settings admin.SettingsStatus, re
 	if failure.Reason == egress.ReasonStatus {
 		reason = fmt.Sprintf("HTTP %d", failure.Status)
 	}
-	result := warningf("the agent cannot get its settings (%s), and keeps its last ones", reason)
+	result := warningf("the sidecar cannot get its settings (%s), and keeps its last ones", reason)
 	if settings.Off {
-		result = failuref("the agent cannot get its settings (%s), and logs nothing", reason)
+		result = failuref("the sidecar cannot get its settings (%s), and logs nothing", reason)
 	} else if ban := m.findIgnoredBan(s, settings); ban != "" {
-		result = failuref("the agent cannot get its settings (%s), and still sends bodies despite %s", reason, ban)
+		result = failuref("the sidecar cannot get its settings (%s), and still sends bodies despite %s", reason, ban)
 	}
 	if m.controller == "" {
-		return result.withRemedy("Check the agent's --settings-url. Its log has the error:\n%s", readLog)
+		return result.withRemedy("Check the sidecar's --settings-url. Its log has the error:\n%s", readLog)
 	}
 	if failure.Reason == egress.ReasonUntrusted {
 		return result.withRemedy("Restore the Secret settings-root in %s, or create a new Revision.",
 			s.systemNamespace())
 	}
 	return result.withRemedy("See whether Deployment %s in %s runs, and allow egress to its port 8081 in your "+
-		"NetworkPolicies. The agent's log has the error:\n%s", m.controller, s.systemNamespace(), readLog)
+		"NetworkPolicies. The sidecar's log has the error:\n%s", m.controller, s.systemNamespace(), readLog)
 }
 
 // describeEvents returns a suffix with the format of the events and the requests that get none, such as

@@ -218,13 +218,13 @@ func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 		result = failuref("KServe cannot merge the model's configs: %s", merged.Message).
 			withRemedy("Correct spec.baseRefs, or the config that the message names.")
 	case m.spec != nil && !m.hasAgent():
-		result = failuref("the config %s has not added the agent", llmConfigName).
+		result = failuref("the config %s has not added the sidecar", llmConfigName).
 			withRemedy("A config with that name in the model's namespace hides the one in KServe's. Delete it, or add "+
-				"the agent to it:\nkubectl -n %s get llminferenceserviceconfig %s", s.Namespace, llmConfigName)
+				"the sidecar to it:\nkubectl -n %s get llminferenceserviceconfig %s", s.Namespace, llmConfigName)
 	case isNamed:
 		result = okf("baseRefs names the config %s", llmConfigName)
 	default:
-		result = okf("the model's spec or one of its configs adds the agent")
+		result = okf("the model's spec or one of its configs adds the sidecar")
 	}
 	return []Result{result}
 }
@@ -271,7 +271,7 @@ func (m *llmModel) checkPort(s *Snapshot) []Result {
 		return nil
 	}
 	return []Result{
-		failuref("the agent and llm-d's routing sidecar both need port %d", llmServingPort).
+		failuref("Sidenote's sidecar and llm-d's routing sidecar both need port %d", llmServingPort).
 			withRemedy("The config finds prefill only in the model's own spec. An empty one is enough:\n"+
 				`kubectl -n %s patch llmisvc %s --type=merge -p '{"spec":{"prefill":{}}}'`, s.Namespace, workloadName),
 	}
@@ -296,7 +296,7 @@ func (m *llmModel) explainNoPods(s *Snapshot) Result {
 	case s.Deployments.Err != nil:
 		return unread(s.Deployments.Err).conclude()
 	case m.deployment != nil:
-		return explainNoPods(s, deploymentWorkload(m.deployment), m.Resource, "the pod template has the agent")
+		return explainNoPods(s, deploymentWorkload(m.deployment), m.Resource, "the pod template has the sidecar")
 	case workloads.IsFalse() && workloads.Reason == "Stopped":
 		return infof("the model is stopped").conclude()
 	}
@@ -318,7 +318,7 @@ func (m *llmModel) checkProxy(*Snapshot) []Result {
 		switch {
 		case agent.Status != nil && agent.Status.LacksCertificate:
 			return []Result{
-				failuref("the agent has no valid certificate and key, so its port is closed").
+				failuref("the sidecar has no valid certificate and key, so its port is closed").
 					withRemedy("Its log says why:\n%s", agent.logCommand()),
 			}
 		case vllm == nil || !vllm.Ready:
@@ -329,7 +329,7 @@ func (m *llmModel) checkProxy(*Snapshot) []Result {
 		default:
 			port := m.config.Target.Port()
 			return []Result{
-				failuref("vLLM has not moved to port %s, so requests bypass the agent", port).
+				failuref("vLLM has not moved to port %s, so requests bypass the sidecar", port).
 					withRemedy("The model overrides both args and VLLM_ADDITIONAL_ARGS of the container %s. "+
 						"Add --port=%s to one of them.", vllmContainer, port),
 			}
@@ -342,7 +342,7 @@ func (m *llmModel) checkProxy(*Snapshot) []Result {
 	case unasked != nil:
 		return []Result{unread(unasked)}
 	default:
-		return []Result{infof("starting; the pods have the agent")}
+		return []Result{infof("starting; the pods have the sidecar")}
 	}
 }
 
@@ -351,7 +351,7 @@ func (m *llmModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	var results []Result
 	for _, err := range m.argErrs {
 		results = append(results, warningf("%s", singleLine(err)).
-			withRemedy("Correct the agent's arguments in LLMInferenceServiceConfig %s.", llmConfigName))
+			withRemedy("Correct the sidecar's arguments in LLMInferenceServiceConfig %s.", llmConfigName))
 	}
 	if m.settingsErr == nil { // That error names the unknown fields too.
 		results = append(results, m.checkUnknownFields()...)
@@ -444,7 +444,7 @@ func (m *llmModel) checkApplied(s *Snapshot, configMap *corev1.ConfigMap, report
 			}
 		case differs:
 			return []Result{
-				failuref("the agent does not follow ConfigMap %s", llmConfigName).
+				failuref("the sidecar does not follow ConfigMap %s", llmConfigName).
 					withRemedy("Its log may say why:\nkubectl -n %s logs -l %s=%s -c %s",
 						s.Namespace, nameLabelKey, workloadName, sidecarContainer),
 			}

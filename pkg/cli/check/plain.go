@@ -72,7 +72,7 @@ func findPlainModels(s *Snapshot, models []*Model) []*Model {
 	for _, model := range withoutAgent {
 		if model.hasName(s.Name) && !isNameTaken {
 			model.rules = []rule{always(StepLogger, notLoggedf("its pods have no container %s", sidecarContainer).
-				withRemedy("Add the agent under that name, as in samples/deployment."))}
+				withRemedy("Add the sidecar under that name, as in samples/deployment."))}
 			models = append(models, model)
 		}
 	}
@@ -120,7 +120,7 @@ func newPlainModel(
 	model.Settings = m.config.SettingsFor("", nil)
 	// An attribute without a value is not sent.
 	maps.DeleteFunc(model.Settings.Metadata, func(_, value string) bool { return value == "" })
-	model.Logger = "the agent's arguments"
+	model.Logger = "the sidecar's arguments"
 	model.rules = []rule{
 		{step: StepLogger, run: m.checkArguments},
 		{step: StepAgent, run: m.checkAgent},
@@ -145,9 +145,9 @@ func (m *plainModel) checkArguments(s *Snapshot, _ *Model) []Result {
 	mayHaveSink := m.config.SettingsURL != "" || m.args.hides("sink", "settings", "settings-url")
 	switch {
 	case m.config.Settings.Sink.URL == "" && !mayHaveSink && len(problems) == 0:
-		return []Result{failuref("the agent has no --sink").withRemedy("%s", edit)}
+		return []Result{failuref("the sidecar has no --sink").withRemedy("%s", edit)}
 	case m.config.Settings.Sink.URL == "" && !mayHaveSink:
-		return []Result{failuref("the agent has no sink: %s", strings.Join(problems, "; ")).withRemedy("%s", edit)}
+		return []Result{failuref("the sidecar has no sink: %s", strings.Join(problems, "; ")).withRemedy("%s", edit)}
 	case len(problems) > 0:
 		return []Result{warningf("%s", strings.Join(problems, "; ")).withRemedy("%s", edit)}
 	case len(m.args.hidden) > 0:
@@ -174,7 +174,7 @@ func (m *plainModel) checkAgent(s *Snapshot, _ *Model) []Result {
 
 	var results []Result
 	if len(m.pods) == 0 {
-		results = []Result{explainNoPods(s, m.owner, m.Resource, "the pod template has the agent")}
+		results = []Result{explainNoPods(s, m.owner, m.Resource, "the pod template has the sidecar")}
 	} else if results = m.checkStarted(); results == nil {
 		results = []Result{okf("runs as a sidecar")}
 	}
@@ -200,12 +200,12 @@ func (m *plainModel) checkStartOrder() []Result {
 		return nil
 	case agent.RestartPolicy == nil || *agent.RestartPolicy != corev1.ContainerRestartPolicyAlways:
 		return []Result{
-			failuref("the model server never starts, because it waits for the agent to exit").
+			failuref("the model server never starts, because it waits for the sidecar to exit").
 				withRemedy("Set restartPolicy: Always on the init container %s.", sidecarContainer),
 		}
 	case agent.StartupProbe != nil && m.needsModel(agent.StartupProbe):
 		return []Result{
-			failuref("the model server never starts, because the agent's startupProbe waits for it").
+			failuref("the model server never starts, because the sidecar's startupProbe waits for it").
 				withRemedy("Remove the startupProbe of %s, or make it a readinessProbe.", sidecarContainer),
 		}
 	default:
@@ -230,7 +230,7 @@ func (m *plainModel) needsModel(probe *corev1.Probe) bool {
 func (m *plainModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	results := append(m.checkUnknownFields(), m.checkFollowed(s))
 	for _, missing := range m.args.missing {
-		result := warningf("the pod has no %s %s, which the agent's arguments refer to", missing.kind, missing.key)
+		result := warningf("the pod has no %s %s, which the sidecar's arguments refer to", missing.kind, missing.key)
 		switch {
 		case m.owner == nil:
 			result = result.withRemedy("Create the pod again, with that %s.", missing.kind)

@@ -88,7 +88,7 @@ func (m *podModel) checkInjected(remedy string) []Result {
 	if without == 0 {
 		return nil
 	}
-	return []Result{failuref("the agent is missing in %s", m.countPods(without)).withRemedy("%s", remedy)}
+	return []Result{failuref("the sidecar is missing in %s", m.countPods(without)).withRemedy("%s", remedy)}
 }
 
 // countPods returns a phrase such as "1 of 3 pods".
@@ -140,12 +140,12 @@ func (m *podModel) checkStarted() []Result {
 		case status == nil || status.Ready:
 		case status.LacksCertificate:
 			return []Result{
-				failuref("the agent has no valid certificate and key").
+				failuref("the sidecar has no valid certificate and key").
 					withRemedy("Mount tls.crt and tls.key at --tls-dir."),
 			}
 		case !isServing && m.isModelReady(agent.Pod):
 			return []Result{
-				failuref("nothing listens on %s, where the agent expects the model server", status.Model).
+				failuref("nothing listens on %s, where the sidecar expects the model server", status.Model).
 					withRemedy("If the model has finished loading, %s.", m.targetRemedy()),
 			}
 		default:
@@ -155,7 +155,7 @@ func (m *podModel) checkStarted() []Result {
 
 	switch {
 	case !isServing:
-		return []Result{infof("starting; the agent waits for the model server on %s", m.config.Target.Host)}
+		return []Result{infof("starting; the sidecar waits for the model server on %s", m.config.Target.Host)}
 	case waiting != nil:
 		return []Result{
 			infof("other pods serve, but nothing listens on %s in %s; if that model has finished loading, %s",
@@ -170,7 +170,7 @@ func (m *podModel) targetRemedy() string {
 	if m.container == kserveAgentContainer {
 		return "make its port the first containerPort of its container"
 	}
-	return "set the agent's --target to its port"
+	return "set the sidecar's --target to its port"
 }
 
 // isModelReady reports whether the containers other than the agent are ready. queue-proxy waits for the agent.
@@ -208,7 +208,7 @@ func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Res
 	switch {
 	case len(served) > 0 && m.config.ListensOnLoopback():
 		return []Result{
-			failuref("the agent listens only on %s, where no Service reaches it", m.config.Listen).
+			failuref("the sidecar listens only on %s, where no Service reaches it", m.config.Listen).
 				withRemedy("Add --listen=0.0.0.0 to its arguments."),
 		}
 	case len(served) > 0:
@@ -221,23 +221,23 @@ func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Res
 		return problems
 	default:
 		return []Result{
-			infof("no Service targets the agent; only requests to the pod's port %d are logged", m.config.Port),
+			infof("no Service targets the sidecar; only requests to the pod's port %d are logged", m.config.Port),
 		}
 	}
 }
 
 func (m *podModel) explainBypass(service *corev1.Service, targetPort intstr.IntOrString) Result {
-	result := failuref("Service %s bypasses the agent: it targets the model's port %d", service.Name, m.modelPort()).
+	result := failuref("Service %s bypasses the sidecar: it targets the model's port %d", service.Name, m.modelPort()).
 		about(service.Name)
 	if targetPort.Type == intstr.String {
-		return result.withRemedy("Rename the model's port %q, and give that name to the agent's port %d.",
+		return result.withRemedy("Rename the model's port %q, and give that name to the sidecar's port %d.",
 			targetPort.StrVal, m.config.Port)
 	}
 	return result.withRemedy("%s", m.targetPortRemedy())
 }
 
 func (m *podModel) targetPortRemedy() string {
-	return fmt.Sprintf("Set its targetPort to %d, the agent's port.", m.config.Port)
+	return fmt.Sprintf("Set its targetPort to %d, the sidecar's port.", m.config.Port)
 }
 
 // modelPort returns the port of the model server, or -1 if that runs in another pod.
@@ -277,7 +277,7 @@ func (m *podModel) checkUnknownFields() []Result {
 	var results []Result
 	for _, field := range slices.Compact(fields) {
 		if !slices.Contains(m.config.Settings.UnknownFields, field) {
-			results = append(results, warningf("the agent's settings have the %s", field).
+			results = append(results, warningf("the sidecar's settings have the %s", field).
 				withRemedy("Correct it in the ConfigMap, file or variable. Until then, bodies are omitted."))
 		}
 	}

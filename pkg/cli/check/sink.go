@@ -35,7 +35,7 @@ func needsSink(run func(*Snapshot, *Model) []Result) func(*Snapshot, *Model) []R
 // steps.
 func checkSink(s *Snapshot, m *Model) []Result {
 	if m.Settings.Sink.URL == agentconfig.Stdout {
-		return []Result{okf("the agent's log (stdout)")}
+		return []Result{okf("the sidecar's log (stdout)")}
 	}
 
 	sink := s.sinkDestination(m)

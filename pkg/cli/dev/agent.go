@@ -86,7 +86,7 @@ func startAgent(ctx context.Context, m *model, brokerURL string, options Options
 		defer close(a.done)
 		a.err = a.Run(ctx)
 		if a.err != nil {
-			fmt.Fprintf(options.Stderr, "The agent for %s has stopped: %v\n", m.Name, a.err)
+			fmt.Fprintf(options.Stderr, "The sidecar for %s has stopped: %v\n", m.Name, a.err)
 		}
 	}()
 	return a, nil
@@ -128,11 +128,11 @@ func (a *localAgent) lossError() error {
 			explanation = "the shutdown was interrupted"
 		}
 		lost := strutil.Count(status.Events.Lost[reason], "event")
-		errs = append(errs, fmt.Errorf("the agent for %s lost %s: %s", a.modelName, lost, explanation))
+		errs = append(errs, fmt.Errorf("the sidecar for %s lost %s: %s", a.modelName, lost, explanation))
 	}
 	if count := status.Omitted[event.OmittedMemory]; count > 0 {
 		omitted := strutil.Count(count, "body")
-		errs = append(errs, fmt.Errorf("the agent for %s omitted %s: %s", a.modelName, omitted, bufferFull))
+		errs = append(errs, fmt.Errorf("the sidecar for %s omitted %s: %s", a.modelName, omitted, bufferFull))
 	}
 	return errors.Join(errs...)
 }

@@ -24,8 +24,8 @@ import (
 // defaultAgentPort is the port that "sidenote dev" tries first for its agents.
 const defaultAgentPort = 9081
 
-const devLong = `Run the agent in front of a model server, together with an in-memory Broker, your
-Triggers and an inference table, all in one process.
+const devLong = `Log the requests to a model server without a cluster. One process runs the
+sidecar, an in-memory Broker, your Triggers and an inference table.
 
 Send requests to the URL that is printed at startup. Each request is printed to
 the terminal and can be searched in the web UI.
@@ -96,7 +96,7 @@ func NewCommand() *cobra.Command {
 	flags.StringArrayVarP(&options.Files, "filename", "f", nil,
 		"`file` or directory with InferenceService and Trigger manifests. Can be repeated")
 	flags.IntVar(&options.Port, "port", defaultAgentPort,
-		"`port` that the agent listens on. If it is in use, the next free port is used")
+		"`port` that the sidecar listens on. If it is in use, the next free port is used")
 	flags.IntVar(&options.UIPort, "ui-port", access.DefaultPort,
 		"`port` of the web UI. If it is in use, the next free port is used")
 	flags.StringVar(&options.SaveDir, "save", "",
@@ -104,7 +104,7 @@ func NewCommand() *cobra.Command {
 	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
 	flags.BoolVar(&options.ExchangeEvents, "exchange-events", false,
-		"also send each request to the Broker as one event, together with its response, for a judge")
+		"also send each request to the Broker as one event, together with its response, for evaluators such as an LLM judge")
 	options.Redact.AddFlags(flags)
 	pricesflag.AddTo(cmd, &options.Prices, pricesflag.ServerHelp)
 	flags.BoolVar(&options.Full, "full", false,

@@ -399,7 +399,7 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 }
 
 func TestUnsplitConnectionIsVisible(t *testing.T) {
-	const warning = "Messages were not logged one by one, because the agent does not know their protocol. Let the client"
+	const warning = "Messages were not logged one by one, because the sidecar does not know their protocol. Let the client"
 	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			agenttest.EchoTunnel(w, r)

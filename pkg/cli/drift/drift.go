@@ -47,18 +47,17 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options driftOptions
 	command := &cobra.Command{
 		Use:   "drift [CONDITION | WORD]...",
-		Short: "Find unusual features and outputs of predictive models",
-		Long: `Compare today's requests to each predictive model with the same hours of the 28
-days before, and print a line for each feature and output. Up to 10000 rows of
-each day are sampled, the same ones each time.
+		Short: "Detect data drift in predictive models",
+		Long: `Detect data drift in the features and outputs of predictive models. The command
+compares today's requests with the same hours of the previous 28 days. It uses a
+deterministic sample of up to 10000 rows per day.
 
---since and --until choose another period than today. To compare that period with
-something else than the preceding days, name a file with --reference, or a time
-window with --reference-since. The other filters apply to both sides.
+To check another period, use --since and --until. To choose another baseline, name
+a file with --reference, or a time window with --reference-since. The other
+filters apply to both the period and the baseline.
 
-A feature that has become stuck, missing or of another type is reported for up to
-28 days. If you made that change on purpose, for example by no longer sending a
-feature, compare with a file or a time window from after the change.
+If a feature becomes constant, disappears or changes its type, it is reported for
+up to 28 days. If the change was intended, choose a baseline from after it.
 
 The exit status is 0 if everything was compared and nothing drifted. It is 1 if
 something drifted. Otherwise it is 2, for example because a model has too few
@@ -94,10 +93,10 @@ rows or no history, or because a column or a file could not be read.`,
 	flags.StringVar(&options.referenceUntil, "reference-until", "",
 		"end `time` of the window to compare with. By default it ends at --since")
 	flags.StringVar(&options.featureNames, "feature-names", "",
-		"comma-separated `names` of the features that requests do not name. "+
-			"By default they come from the metadata attribute featurenames, or are positions")
+		"comma-separated `names` for features that have only positions in the request. By default they come from the "+
+			"metadata attribute featurenames, or are positions")
 	flags.StringVar(&options.teamBy, "team-by", "",
-		"metadata `attribute` whose values are teams, as for sidenote table. Each team's traffic is evaluated on its own")
+		"metadata `attribute` that holds the team of a request, as for sidenote table. Each team is checked separately")
 	options.output.AddTo(command, "each model is printed as one line")
 	return command
 }

@@ -54,16 +54,15 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "export [CONDITION | WORD]... --output FILE",
 		Short: "Write requests to a file for analysis, training or evaluation",
-		Long: `Write the requests that match the filters and contain all words to a file.
-The file appears only when it is complete, and only you can read it.
-It is a copy that sidenote erase does not reach.
+		Long: `Export logged requests as a dataset. Conditions and words select them, as in
+sidenote find. The file appears when it is complete, and only you can read it.
+Erasing requests later does not remove them from the file.
 
---format rows is for a predictive model: flat Parquet with one row per instance.
-Its columns are time, correlation_id, request_id, row, revision and sampled_rate,
-and then the features, the outputs, the scores and the labels. --format chats is for
-training an LLM: JSON lines with one chat each, which TRL and datasets load as they
-are. --format evals is for evaluating one: JSON lines with one test case for each
-request, which Inspect AI and promptfoo load as they are.
+--format rows writes Parquet for predictive models, with one row per instance. The
+columns are time, correlation_id, request_id, row, revision and sampled_rate, and
+then the features, outputs, scores and labels. The formats for LLMs are JSON
+lines: chats has one chat per line, for fine-tuning with TRL. evals has one test
+case per request, for Inspect AI and promptfoo.
 
 The exit status is 1 if files of the table were unreadable or no label matched,
 and 2 if no file was written.`,
@@ -88,8 +87,8 @@ and 2 if no file was written.`,
 		"`format` of the file: rows, chats or evals. The default is chats for a name such as NAME.jsonl, and otherwise rows")
 	command.Flags().StringVar(&options.output, "output", "", "`file` to write. An existing file is replaced")
 	command.Flags().StringVar(&options.labelsPath, "labels", "",
-		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id, "+
-			"features, or several of these), for batches the column row, and one or more labels")
+		"CSV `file` of ground truth to add to the rows. It needs one or more label columns and key columns (request_id, "+
+			"response_id, correlation_id or features). For batch requests, add the column row")
 	command.Flags().StringVar(&options.featureNames, "feature-names", "",
 		"comma-separated `names` for features that have only positions in the request. "+
 			"By default they come from the metadata attribute featurenames")

@@ -43,18 +43,14 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "find [CONDITION | WORD]...",
 		Short: "Search the logged requests",
-		Long: `Print the requests that match the filters and contain all words, newest first,
-with the words marked. Case and the order of the words do not matter. Quotes make
-a phrase. A condition such as team=risk means what it does in the search box.
-Each request begins with an ID for sidenote show.
+		Long: `Search the logged requests and responses, and print the matches, newest first. A
+match meets the conditions, such as team=risk, and contains all words, in any case
+and order. Put a phrase in quotes. Repeat a field to match any of its values. To
+see a match in full, pass the ID at the start of its line to sidenote show.
 
-A chat resends its history with each turn. A word is shown at the turn that
-introduced it, with the number of later turns that resent it. --limit counts the
-printed requests, and the total in the last line counts all.
-
-By default, the command queries a running sidenote dev or sidenote table. With
---from, it can also read a table's directory, including the requests that have
-not been flushed yet.`,
+A chat resends its history with each turn. Only the turn that introduced a word is
+printed, with the number of later turns that resent it. Those later turns count
+toward the total in the last line, but not toward --limit.`,
 		Example: `  # Find requests and responses that mention an invoice:
   sidenote find invoice
 
@@ -92,9 +88,8 @@ not been flushed yet.`,
 	command.Flags().BoolVar(&options.includesResent, "include-resent", false, filterflag.IncludeResentUsage)
 	options.output.AllowsCSV = true
 	options.output.AddTo(command,
-		"each request is printed as one line with all its columns, "+
-			"and for a search with the fields snippets and resent. "+
-			"With csv, each match is a line with the columns of the web UI's list. With both, --limit defaults to 0")
+		"each request is printed as one line with all its columns, and for a search with the fields snippets and resent. "+
+			"With csv, each match is a line with the columns of the web UI's list. With either, --limit defaults to 0")
 	return command
 }
 

@@ -111,8 +111,8 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 	flags.StringVar(&f.rate, "rate", "",
 		"`rate` in requests per second, or \"recorded\" for the original timing. By default only --concurrency limits it")
 	flags.StringVar(&f.concurrency, "concurrency", recordedValue, fmt.Sprintf(
-		"maximum `number` of requests in flight. With \"recorded\" it is %d, and without --rate, requests overlap only "+
-			"as they did when they were recorded, so that the latency is comparable", maxRecordedConcurrency))
+		"maximum `number` of requests in flight. \"recorded\" allows up to %d. Unless --rate is set, it also "+
+			"keeps the original overlap of requests, so that latency is comparable", maxRecordedConcurrency))
 	flags.DurationVar(&f.timeout, "timeout", replay.DefaultTimeout,
 		"timeout for each request, such as 30s, including its retries (see --max-wait)")
 	flags.DurationVar(&f.maxWait, "max-wait", replay.DefaultMaxRetryWait,
@@ -123,7 +123,7 @@ func (f *replayFlags) addTo(command *cobra.Command, cluster tableclient.Cluster)
 		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction. "+
 			"For embeddings it is the cosine distance, and at least 0.1%")
 	flags.Float64Var(&f.absoluteTolerance, "absolute-tolerance", replay.DefaultAbsoluteTolerance,
-		"`difference` up to which floating-point results count as equal too. Whole numbers have no tolerance")
+		"absolute `difference` up to which floating-point results count as equal. Whole numbers have no tolerance")
 	flags.StringSliceVar(&f.ignoredFields, "ignore", nil,
 		"comma-separated JSON `fields` of the responses to exclude from the comparison, such as request.id,request.time")
 	flags.StringVar(&f.maxChanged, "max-changed", "0%",

@@ -41,9 +41,9 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "replay [CONDITION | WORD]...",
 		Short: "Send logged requests to another model and compare the answers",
-		Long: `Send the recorded requests that find shows for the same words and filters to
-another model, oldest first. Then report how its outputs, failures, latency and
-token usage differ from the recorded ones.
+		Long: `Test a new model on logged traffic. The command resends requests, oldest first,
+and reports how the outputs, failures, latency and token usage differ. Conditions
+and words select the requests, as in sidenote find.
 
 Only POST requests are sent, to the inference paths of known APIs and to those
 that --path names. The report counts the other requests by reason.

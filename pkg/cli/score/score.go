@@ -41,23 +41,23 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	var options scoreOptions
 	command := &cobra.Command{
 		Use:   "score {ID NAME=VALUE... | --file FILE}",
-		Short: "Record how good an answer was",
-		Long: `Record how good an answer was, in a running table server.
+		Short: "Attach feedback or an evaluation score to a request",
+		Long: `Attach a score to a logged request, such as user feedback or an evaluation result.
 
 ID is the first word that find prints for a request, or the request's correlation,
 response or request ID. VALUE is a number (helpful=0.5), true or false, which are
 stored as 1 and 0, or a label (tone=rude). Scoring the same request and name again
 replaces the earlier score, unless you give another --id.
 
-A file is CSV with a header, or JSON lines. Its fields are exchange, name, and value
-or label. exchange is a correlation, response or request ID. The fields explanation,
-source, id and time are optional, and take precedence over the flags. Nothing is
-sent unless the whole file is valid.
+--file reads CSV with a header, or JSON lines. Its fields are exchange, name, and
+value or label. exchange is a correlation, response or request ID. The fields
+explanation, source, id and time are optional, and take precedence over the flags.
+Nothing is sent unless the whole file is valid.
 
-The exit status is 1 if an ID matches no request, or several. The server keeps such
-a score hidden for up to 14 days, in case its request still arrives. With several
-table servers, a score by a response or request ID also stays hidden until its
-request is older than the flush interval.`,
+The exit status is 1 if an ID matches no request, or several. The server keeps
+such a score hidden for up to 14 days, in case its request still arrives. With
+several table servers, a score that uses a response or request ID also stays
+hidden until its request is older than the flush interval.`,
 		Example: `  # Mark an answer as bad:
   sidenote score chatcmpl-17 helpful=0 --source human --explanation "Wrong address"
 
@@ -79,8 +79,8 @@ request is older than the flush interval.`,
 	}
 	options.from.AddTo(command, backends.Cluster)
 	flags := command.Flags()
-	flags.Lookup("from").Usage = "`URL` of the table's web UI. For one of another user or machine, " +
-		"use the URL with the token that it printed at startup"
+	flags.Lookup("from").Usage = "`URL` of the table's web UI. If another user or machine runs the server, use the URL " +
+		"with the access token that the server printed at startup"
 	flags.StringVarP(&options.file, "file", "f", "", "CSV or JSON lines `file` with scores, or - for standard input")
 	flags.StringArrayVar(&options.where, "where", nil,
 		"score only a request with this `NAME=VALUE`, such as component=predictor, if several have the ID. "+

@@ -82,9 +82,9 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "table",
 		Short: "Store events in an inference table and serve its web UI",
-		Long: `Receive CloudEvents from Sidenote agents or from KServe's logger, and store each
-request with its response as a row in Parquet files. A web UI lets you search the
-requests, and its port also serves an API under /api/v1.
+		Long: `Run the table server. It receives CloudEvents from Sidenote's sidecars or KServe's
+logger, and stores each request with its response as a row in Parquet files. It
+serves a web UI for searching them, and an API under /api/v1 on the same port.
 
 The port that receives events also serves /metrics and /healthz.`,
 		Example: `  # Run locally. Point a Trigger, or the url of KServe's logger, at port 8080:
@@ -117,8 +117,8 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 		"`directory` for the Parquet files, and for the head, which holds the rows that have not been flushed yet")
 	if backends.OpenBucket != nil {
 		flags.StringVar(&o.bucketURL, "bucket", "",
-			"`URL` of a bucket in which to store the Parquet files instead of --dir: "+
-				"s3://NAME/PATH?region=REGION, gs://NAME/PATH or azblob://NAME/PATH. The servers of a --catalog share one")
+			"`URL` of a bucket in which to store the Parquet files instead of --dir: s3://NAME/PATH?region=REGION, "+
+				"gs://NAME/PATH or azblob://NAME/PATH. Servers that share a --catalog must share the bucket")
 	}
 	if backends.OpenCatalog != nil {
 		flags.StringVar(&o.catalogURL, "catalog", "",
@@ -127,16 +127,16 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 	}
 	if backends.OpenTrino != nil {
 		flags.StringVar(&o.trinoURL, "trino", "",
-			"`URL` of a Trino that answers charts and reports over many rows: https://[USER@]HOST:PORT/CATALOG, "+
-				"where CATALOG is Trino's name for --catalog. Set TRINO_PASSWORD or TRINO_TOKEN to authenticate, "+
-				"and TRINO_CA_CERTS to the PEM of a private CA")
+			"`URL` of a Trino server that computes large charts and reports: https://[USER@]HOST:PORT/CATALOG, where CATALOG "+
+				"is Trino's name for --catalog. Set TRINO_PASSWORD or TRINO_TOKEN to authenticate, and TRINO_CA_CERTS to the PEM "+
+				"of a private CA")
 		flags.Int64Var(&o.server.DB.TrinoMinBytes, "trino-min-bytes", db.DefaultTrinoMinBytes, "for tests with few rows")
 		flags.Lookup("trino-min-bytes").Hidden = true
 	}
 	flags.IntVar(&o.server.DB.Servers, "tables", 1,
 		"`number` of table servers that share the catalog. An erasure has to reach all of them")
 	flags.IntVar(&o.server.DB.Shard, "shard", 0,
-		"`index` of this server among those of --tables, from 0. Each server must have its own")
+		"`index` of this server, from 0 to --tables minus 1. It must be unique")
 	flags.StringVar(&o.server.DB.TeamBy, "team-by", "",
 		"metadata `attribute` whose value is the team of a request. By default each namespace is a team")
 	flags.DurationVar(&o.server.DB.FlushInterval, "flush-interval", db.DefaultFlushInterval,
@@ -145,17 +145,17 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tablecli
 	flags.StringVar(&o.retention, "retention", "",
 		"number of `days` after which requests are deleted, such as 30d. By default they are retained forever")
 	flags.StringVar(&o.bodyRetention, "body-retention", "",
-		"number of `days` after which requests lose their bodies, and scores their explanations, such as 30d. "+
-			"Usage reports stay the same. It must be shorter than --retention")
+		"number of `days` after which bodies and the explanations of scores are deleted, such as 30d. Usage reports stay "+
+			"the same. It must be shorter than --retention")
 }
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&o.eventAddress, "listen", ":8080", "`host:port` on which to receive events")
 	flags.StringVar(&o.routesPath, "routes", "",
-		"`file` with lines of the form NAME /SECRET NAMESPACES. Events are accepted only at these paths, and only for "+
-			"their namespaces: a list with commas, or *. "+
-			"Without --routes or --sender, any sender can claim any namespace")
+		"`file` that authenticates senders by secret URL paths, with lines of the form NAME /SECRET NAMESPACES. A path "+
+			"accepts only the events of its NAMESPACES, which are comma-separated, or *. Without --routes or --sender, any "+
+			"sender can claim any namespace")
 	flags.StringVar(&o.senders.Issuer, "issuer", "",
 		"https `URL` of the cluster's OIDC issuer, which is used to verify the tokens of senders. Requires --sender")
 	flags.StringArrayVar(&o.senders.Subjects, "sender", nil,
@@ -171,13 +171,12 @@ func (o *tableOptions) addEventFlags(command *cobra.Command) {
 func (o *tableOptions) addSinkFlags(command *cobra.Command) {
 	flags := command.Flags()
 	flags.DurationVar(&o.server.DriftInterval, "drift-interval", time.Hour,
-		"how often the features of predictive models are checked for drift, for the metrics and for --sink. "+
-			"With 0, they are not")
+		"how often predictive models are checked for data drift, for the metrics and for --sink. 0 disables the checks")
 	flags.StringVar(&o.sinkURL, "sink", "",
 		"`URL` that receives drift events and exchange events, such as a Broker. "+
 			"{namespace} in it stands for the namespace of the model. Defaults to $"+sinkVariable)
 	flags.BoolVar(&o.server.ExchangeEvents, "exchange-events", false,
-		"send each request to --sink as one CloudEvent, together with its response, for a judge. "+
+		"send each request to --sink as one CloudEvent, together with its response, for evaluators such as an LLM judge. "+
 			"Unless the URL has {namespace}, the sink gets the payloads of all namespaces")
 }
 
@@ -196,8 +195,8 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 	flags.StringVar(&o.teamProxy, "team-proxy", "",
 		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
 	flags.BoolVar(&o.plainGroups, "team-plain-groups", false,
-		"expect plain names in X-Forwarded-Groups. "+
-			"Safe only if no group's name can contain a comma, or begin or end with white space")
+		"expect unencoded group names in X-Forwarded-Groups. Safe only if no group's name can contain a comma, or begin or "+
+			"end with white space")
 	pricesflag.AddTo(command, &o.server.Prices, pricesflag.ServerHelp)
 	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
 }

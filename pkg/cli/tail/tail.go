@@ -53,9 +53,8 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "tail [CONDITION | WORD]...",
 		Short: "Print requests as they complete",
-		Long: `Print each request that matches the filters and contains all words, as soon as
-the table server has its request and its response. The filters and the output are
-those of sidenote find. Ctrl-C ends the command.
+		Long: `Follow live traffic, and print each request as soon as its response is logged.
+Filters and output work as in sidenote find. Press Ctrl-C to stop.
 
 If the connection is lost, the command reconnects. It then prints the requests
 that completed in between, up to 10000, and says on stderr how far back it looked.`,
@@ -78,8 +77,8 @@ that completed in between, up to 10000, and says on stderr how far back it looke
 	options.filter.AddTo(command)
 	options.from.AddTo(command, backends.Cluster)
 	flags := command.Flags()
-	flags.Lookup("from").Usage = "`URL` of the table's web UI. For one of another user or machine, " +
-		"use the URL with the token that it printed at startup"
+	flags.Lookup("from").Usage = "`URL` of the table's web UI. If another user or machine runs the server, use the URL " +
+		"with the access token that the server printed at startup"
 	// They remain only to be refused with a remedy.
 	flags.Lookup("since").Hidden = true
 	flags.Lookup("until").Hidden = true

@@ -48,8 +48,8 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 		Use:   "ui",
 		Short: "Open the web UI of the inference table in a cluster",
 		Long: `Serve the web UI of a namespace's table on this machine, and open it in a browser.
-The address has a token, which keeps other users and web sites out. It stays valid
-when the table server restarts, and cannot erase. Ctrl-C ends the command.`,
+The URL contains an access token, which stays valid when the table server
+restarts. The token does not permit erasure. Press Ctrl-C to stop.`,
 		Example: `  # Open the table of the namespace team-a:
   sidenote ui -n team-a
 

@@ -38,11 +38,11 @@ type compareFlags struct {
 
 func (f *compareFlags) addTo(command *cobra.Command) {
 	flags := command.Flags()
-	flags.StringVar(&f.values, "compare", "", "compare the values `OLD,NEW` of the last field of --by, "+
-		"which then defaults to revision. Without them, the baseline is the oldest Revision, or else the busiest value")
+	flags.StringVar(&f.values, "compare", "", "compare two Revisions, or two values of the last --by column, given as "+
+		"`OLD,NEW`. Without a value, the baseline is the oldest Revision, or else the group with the most requests")
 	flags.Lookup("compare").NoOptDefVal = allValues
 	flags.BoolVar(&f.failIfWorse, "fail-if-worse", false,
-		"with --compare, exit with 1 if a candidate is worse, and with 2 if the requests cannot tell")
+		"with --compare, exit with 1 if a candidate is worse, and with 2 if the result is inconclusive")
 	command.MarkFlagsMutuallyExclusive("compare", "step")
 
 	// pflag does not record where a flag stood, but it normalizes each name when it reaches it.

@@ -40,12 +40,12 @@ func NewCommand(backends tableclient.Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "usage [CONDITION | WORD]...",
 		Short: "Report requests, tokens, latency and cost",
-		Long: `Sum up the requests that match the filters and contain all words, by any columns
-or attributes. Latency is the median and the 95th percentile of the requests
-that have not failed.
+		Long: `Report requests, token usage, latency and cost, grouped by columns or attributes.
+Conditions and words select the requests, as in sidenote find. Latency is the
+median and the 95th percentile of the requests that did not fail.
 
-A dash is an unknown value, and ~ marks an estimate after sampling or shedding.
-Warnings on stderr say what the report lacks, or may count twice.`,
+A dash is an unknown value, and ~ marks an estimate from sampling weights.
+Warnings on stderr say which requests are missing, or may be counted twice.`,
 		Example: `  # Tokens and cost per team, model and day:
   sidenote usage --by team,model --step day --since 30d
 

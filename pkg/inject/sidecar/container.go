@@ -139,7 +139,7 @@ func (a *Agent) effectiveConfig() (*config.Agent, error) {
 
 	adjustedConfig, err := requestedConfig.WithResources(a.Limits.limitRangeOverrides(requestedConfig.Resources))
 	if err != nil {
-		return requestedConfig, fmt.Errorf("a LimitRange in the namespace is too restrictive for the agent: %s",
+		return requestedConfig, fmt.Errorf("a LimitRange in the namespace is too restrictive for the sidecar: %s",
 			singleLine(err.Error()))
 	}
 	return adjustedConfig, nil

@@ -124,7 +124,7 @@ func HasAgent(template *Template) bool {
 // and refers to the agent's Knative Service or Revision by the given name.
 func FindMismatch(name string, injected *ContainerOptions, desired *Agent) *v1beta1.Problem {
 	mismatch := func(reason, predicate string) *v1beta1.Problem {
-		return &v1beta1.Problem{Reason: reason, Message: "the agents of " + name + " " + predicate}
+		return &v1beta1.Problem{Reason: reason, Message: "the sidecars of " + name + " " + predicate}
 	}
 	firstInvalid := slices.IndexFunc(desired.Problems, func(problem loggerspec.Problem) bool {
 		return problem.Reason == loggerspec.Invalid
@@ -165,11 +165,11 @@ func ReportProblems(template *Template, desired *Agent, problems v1beta1.Problem
 	}
 	if !current.InQueueProxy && current.Image != desired.Image {
 		problems.Add(v1beta1.AgentCurrent, v1beta1.ReasonBehind,
-			"the template has an outdated agent image: it is updated with the next Revision")
+			"the template has an outdated sidecar image: it is updated with the next Revision")
 	}
 
 	for _, probe := range DisabledProbes(template) {
-		message := fmt.Sprintf("the template has a probe that is disabled while the agent is injected (%s); "+
+		message := fmt.Sprintf("the template has a probe that is disabled while the sidecar is injected (%s); "+
 			"to fix: set multi-container-probing: enabled in Knative Serving's ConfigMap config-features", probe)
 		problems.Add(v1beta1.LoggerValid, "Ignored", message)
 	}

@@ -188,7 +188,7 @@ func (c *capacityCheck) requireFit(
 	}
 	if fits(c.withoutAgent) && !fits(c.withAgent) {
 		c.violations = append(c.violations, fmt.Sprintf(
-			"injecting the agent would exceed %s (%s); to fix: raise it, or lower the logger's resources",
+			"injecting the sidecar would exceed %s (%s); to fix: raise it, or lower the logger's resources",
 			constraint, name))
 	}
 }

@@ -70,7 +70,7 @@ func ValidateInjected(ctx context.Context, template *Template) error {
 	template = template.DeepCopy()
 	template.SetDefaults(ctx)
 	if errs := template.Validate(ctx).Filter(apis.ErrorLevel); errs != nil {
-		return fmt.Errorf("with the agent injected, Knative Serving would reject the template "+
+		return fmt.Errorf("with the sidecar injected, Knative Serving would reject the template "+
 			"(a feature flag in its ConfigMap config-features may allow it): %s", singleLine(errs.Error()))
 	}
 	return nil
@@ -80,7 +80,7 @@ func ValidateInjected(ctx context.Context, template *Template) error {
 func CheckPortConflict(containers []corev1.Container) error {
 	_, port := ServingContainer(containers)
 	if port.ContainerPort == v1beta1.AgentPort || port.ContainerPort == v1beta1.AgentAdminPort {
-		return fmt.Errorf("the model listens on port %d, which is reserved for the agent; to fix: use a different port",
+		return fmt.Errorf("the model listens on port %d, which is reserved for the sidecar; to fix: use a different port",
 			port.ContainerPort)
 	}
 	return nil
@@ -111,7 +111,7 @@ func checkKServeAgentConflict(userTemplate *Template) error {
 
 func checkNameConflict(userTemplate *Template) error {
 	if HasAgent(userTemplate) || slices.ContainsFunc(userTemplate.Spec.Volumes, isAgentVolume) {
-		return fmt.Errorf("a container or volume name is reserved for the agent; to fix: "+
+		return fmt.Errorf("a container or volume name is reserved for the sidecar; to fix: "+
 			"rename those that start with %s", v1beta1.ReservedNamePrefix)
 	}
 	return nil
@@ -122,7 +122,7 @@ func checkDisabledProbes(template *Template) error {
 	if len(probes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("with the agent injected, Knative Serving rejects the %s; to fix: "+
+	return fmt.Errorf("with the sidecar injected, Knative Serving rejects the %s; to fix: "+
 		"set multi-container-probing: enabled in its ConfigMap config-features, "+
 		`or annotate the template with %s: "true" to run without these probes`,
 		strings.Join(probes, " and the "), bindings.WithoutProbesAnnotationKey)

@@ -124,7 +124,7 @@ func (c *Config) reportUnknownFields(settings Settings) error {
 	}
 	effect := "bodies are omitted until that is corrected"
 	if c.HasController() {
-		effect = "the controller may be newer than this agent"
+		effect = "the controller may be newer than this sidecar"
 	}
 	return errors.New(strings.Join(settings.UnknownFields, "; ") + "; " + effect)
 }

@@ -50,7 +50,7 @@ func FlagSet() *flag.FlagSet {
 
 // Usage writes the agent's help text to w.
 func Usage(w io.Writer) {
-	fmt.Fprint(w, "The Sidenote agent is a sidecar proxy that logs the requests and responses of a model server "+
+	fmt.Fprint(w, "Sidenote's sidecar is a proxy that logs the requests and responses of a model server "+
 		"as CloudEvents.\n\n")
 	flags := FlagSet()
 	flags.SetOutput(w)
@@ -73,7 +73,7 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 		"The `URL` to poll for dynamic settings, which replace --settings. "+
 			"Can be a file URL, such as file:///etc/sidenote/settings.")
 	flags.StringVar(&c.SettingsRoot, "settings-root", c.SettingsRoot,
-		"The controller's public root `key`. Settings from an http or https --settings-url must be signed under it.")
+		"The controller's public root `key`. Settings from an http or https --settings-url are verified with this key.")
 
 	flags.Var(funcValue{set: c.SetTarget, get: func() string { return c.Target.String() }}, "target",
 		"The `URL` of the model server. An https URL must have a loopback address.")

@@ -53,7 +53,7 @@ func NewSettingsStore(config Config, revision, service string) (*SettingsStore, 
 		store.current.Off = true
 		store.config.SettingsURL = ""
 		return store, fmt.Errorf("logging is disabled because --settings-url does not belong to Knative Service %q: "+
-			"remove the agent container from the template", service)
+			"remove the sidecar from the template", service)
 	}
 	return store, nil
 }

@@ -33,7 +33,7 @@ func (r *resolver) resolveDelivery() {
 	delivery := &r.settings.Delivery
 
 	if spec.Format != nil {
-		r.reject(Ignored, "delivery.format is not supported, because the agent selects the encoding",
+		r.reject(Ignored, "delivery.format is not supported, because the sidecar selects the encoding",
 			"remove the field", "delivery.format")
 	}
 

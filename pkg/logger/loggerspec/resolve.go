@@ -144,7 +144,7 @@ func (r *resolver) resolvePayload() {
 		r.settings.MaxPayloadBytes = r.policy.DefaultMaxPayloadBytes
 	case limit > 0 && *r.spec.MaxPayloadBytes > limit:
 		r.settings.MaxPayloadBytes = limit
-		message := fmt.Sprintf("maxPayloadBytes exceeds the %d bytes that the agent's memory limit allows", limit)
+		message := fmt.Sprintf("maxPayloadBytes exceeds the %d bytes that the sidecar's memory limit allows", limit)
 		remedy := fmt.Sprintf("lower it, or raise %s.resources.limits.memory", r.spec.FieldPath)
 		r.reject(Ignored, message, remedy, "maxPayloadBytes")
 	default:

@@ -3,16 +3,16 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package loggerspec defines the logger field of Sidenote's APIs and translates it into agent settings.
+// Package loggerspec defines the logger field of Sidenote's APIs and translates it into sidecar settings.
 //
-// Admission, status conditions, sidenote dev and the agent's KServe-compatible mode all interpret a logger through
+// Admission, status conditions, sidenote dev and the sidecar's KServe-compatible mode all interpret a logger through
 // Resolve, so they cannot disagree about it. The package does no I/O and no logging.
 package loggerspec
 
 import "github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 
 // Spec is the part of a logger that does not depend on Kubernetes or Knative types. The cluster API has additional
-// fields, such as the resources of the agent container.
+// fields, such as the resources of the sidecar container.
 type Spec struct {
 	// FieldPath is the path of the logger within its object, such as "spec.predictor.logger". It prefixes the field
 	// paths in each Problem.
@@ -48,7 +48,7 @@ type EventSpec struct {
 	// attribute. The attribute name is the part of the key after the last slash,
 	// lowercased and stripped of characters other than a-z and 0-9; it must match
 	// ^[a-z][a-z0-9]{0,19}$. A pattern such as example.com/* selects all keys with
-	// that prefix. Running agents pick up a changed value in about ten seconds.
+	// that prefix. Running sidecars pick up a changed value in about ten seconds.
 	// Limits, shared with metadata: 32 attributes, 1 KiB per value, 4 KiB in total.
 	// Default: none.
 	// +optional
@@ -78,9 +78,9 @@ type EventSpec struct {
 	// were None. Default: callers cannot opt out.
 	// +optional
 	PayloadOptOutHeader string `json:"payloadOptOutHeader,omitempty"`
-	// MaxPayloadBytes is the maximum size of a body in an event, in bytes. A larger
-	// body loses its media or is omitted, as the attribute "omitted" says. Must be
-	// between 1 and 16777216, and at most one eighth of the agent's memory limit.
+	// MaxPayloadBytes is the maximum size of a body in an event, in bytes. A larger body is sent without its embedded
+	// media, or not at all, and the attribute "omitted" says which. Must be between 1 and 16777216, and at most one eighth
+	// of the sidecar's memory limit.
 	// Default: max-payload-bytes in the ConfigMap config-agent (716800).
 	// +optional
 	// +kubebuilder:validation:Minimum=1
@@ -108,10 +108,9 @@ type Sampling struct {
 	// and at most 100, with up to four decimal places, such as "1" or "0.5". Required.
 	// +kubebuilder:validation:Pattern=`^[0-9]{1,3}(\.[0-9]{1,4})?$`
 	Percent string `json:"percent"`
-	// By names an attribute that comes from a request header, such as sessionid,
-	// requestid or one of metadata. Requests with the same value are sampled
-	// together, by all pods and services. A client that chooses the value can avoid
-	// the log. Default: each request is sampled at random, as is one without a value.
+	// By names an attribute that comes from a request header, such as sessionid, requestid or an entry of metadata.
+	// Requests with the same value are sampled together, by all pods and services. A client that chooses the value can
+	// evade logging. If by is not set, or a request has no value, sampling is random.
 	// +optional
 	By string `json:"by,omitempty"`
 }
@@ -133,11 +132,10 @@ type MetadataSource struct {
 	// Service.
 	// +optional
 	Label string `json:"label,omitempty"`
-	// Header is the case-insensitive name of a request header. If the request has the
-	// header, its value is added to both the request and the response event. Header
-	// values share what the other attributes leave of the 4 KiB limit. Headers that
-	// carry credentials are rejected: Authorization, Proxy-Authorization, Cookie,
-	// Set-Cookie, and any that match the cluster's deny list.
+	// Header is the case-insensitive name of a request header. If the request has the header, its value is added to both
+	// the request and the response event. Header values count toward the 4 KiB limit, after all other attributes. Headers
+	// that carry credentials are rejected: Authorization, Proxy-Authorization, Cookie, Set-Cookie, and any that match the
+	// cluster's deny list.
 	// +optional
 	Header string `json:"header,omitempty"`
 	// Value is a literal value: a single line of at most 1 KiB.

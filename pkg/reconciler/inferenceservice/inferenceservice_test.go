@@ -88,7 +88,7 @@ func TestReconcile(t *testing.T) {
 		invalidValue = `an attribute is omitted from events: owner: attribute "owner": value contains the control ` +
 			"character U+000A: must be one line of printable characters; to fix: " +
 			"change the value, or remove the entry from the logger"
-		portConflict = "the model listens on port 9081, which is reserved for the agent; to fix: use a different port; " +
+		portConflict = "the model listens on port 9081, which is reserved for the sidecar; to fix: use a different port; " +
 			"no events are sent until this is fixed"
 		// The percent sign checks that the message is not used as a format string.
 		denial = "admission webhook denied the request: 100% invalid"
@@ -107,7 +107,7 @@ spec:
       metadataAnnotations: [team, owner]`)
 
 	table := TableTest{{
-		Name:    "listed annotations become arguments of the agent",
+		Name:    "listed annotations become arguments of the sidecar",
 		Key:     key,
 		Objects: []runtime.Object{namespace, broker, isvc(annotated)},
 		WantCreates: []runtime.Object{predictor(WithAgent(
@@ -145,7 +145,7 @@ spec:
 		},
 	}, {
 		// The objects in this row and the next three rows have bypassed the webhook.
-		Name:    "invalid mode leaves the agents' settings unchanged",
+		Name:    "invalid mode leaves the sidecars' settings unchanged",
 		Key:     key,
 		Objects: []runtime.Object{namespace, broker, readyPredictor, readyISVC(withLogger("mode: everything"))},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
@@ -182,7 +182,7 @@ spec:
 		}},
 		WantEvents: []string{WarningEvent("AttributeMissing", invalidValue)},
 	}, {
-		Name:    "model on the agent's port is served without the agent",
+		Name:    "model on the sidecar's port is served without the sidecar",
 		Key:     key,
 		Objects: []runtime.Object{namespace, broker, readyPredictor, readyISVC(withAgentPort)},
 		WantUpdates: []clientgotesting.UpdateActionImpl{{
@@ -563,8 +563,8 @@ func wantSettings(isExpected func(*agentconfig.Settings) bool) func(*testing.T, 
 
 // The prefixes of the messages about an invalid logger.
 const (
-	keptSettings    = "agents keep their last settings: "
-	refusedSettings = "the agents of the template accept no invalid settings: "
+	keptSettings    = "sidecars keep their last settings: "
+	refusedSettings = "the sidecars of the template accept no invalid settings: "
 )
 
 func withInvalidLogger(problem string) Option[v1beta1.InferenceService] {

@@ -270,11 +270,11 @@ func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, batch []*s
 	var errs []error
 	for _, s := range batch {
 		if err := r.injectAgent(ctx, s); err != nil {
-			errs = append(errs, fmt.Errorf("inject the agent into Knative Service %q: %w", s.service.Name, err))
+			errs = append(errs, fmt.Errorf("inject the sidecar into Knative Service %q: %w", s.service.Name, err))
 			continue
 		}
 		controller.GetEventRecorder(ctx).Eventf(b.object, corev1.EventTypeNormal, "AgentAdded",
-			"Injected the agent into Knative Service %s/%s", s.service.Namespace, s.service.Name)
+			"Injected the sidecar into Knative Service %s/%s", s.service.Namespace, s.service.Name)
 	}
 	return errors.Join(errs...)
 }

@@ -55,7 +55,7 @@ maxPayloadBytes: 716800
 `
 
 	// Messages in status.subjects.
-	onNextChange = "the agent will be injected on the next template change"
+	onNextChange = "the sidecar will be injected on the next template change"
 	needsRollout = onNextChange + "; to create a Revision now, set rollout: Now in the binding"
 	queued       = "queued for the rollout, which updates 3 Knative Services at a time"
 	notReady     = "the latest Revision is not ready"
@@ -69,7 +69,7 @@ var (
 	withAgent = withBoundAgent("LoggerBinding payloads", settingsURLArg, "--metadata=team=ai", settingsArg)
 	boundIris = iris(withAgent, WithReadyRevision(2))
 
-	agentAdded = Eventf(corev1.EventTypeNormal, "AgentAdded", "Injected the agent into Knative Service models/iris")
+	agentAdded = Eventf(corev1.EventTypeNormal, "AgentAdded", "Injected the sidecar into Knative Service models/iris")
 )
 
 func newTestReconciler(ctx context.Context, listers Listers) *Reconciler {
@@ -105,7 +105,7 @@ func TestReconcile(t *testing.T) {
 	withDeadLoop := withLogger("delivery: {deadLetterSink: {uri: http://iris.models}}")
 
 	table := TableTest{{
-		Name:    "listed annotations become arguments of the agent",
+		Name:    "listed annotations become arguments of the sidecar",
 		Key:     key,
 		Objects: []runtime.Object{namespace, broker, iris(annotated), loggerBinding(listed, rolloutNow, observed)},
 		WantUpdates: []clientgotesting.UpdateActionImpl{{
@@ -142,7 +142,7 @@ func TestReconcile(t *testing.T) {
 				})),
 		}},
 	}, {
-		Name: "subject is bound once it serves with the agent",
+		Name: "subject is bound once it serves with the sidecar",
 		Key:  key,
 		Objects: []runtime.Object{
 			namespace, broker, boundIris,
@@ -238,7 +238,7 @@ spec: {template: {metadata: {annotations: {team: ai}}}}`)),
 				withSubject(v1alpha1.SubjectWaiting, "no Revision is created without a root key: no Secret")),
 		}},
 	}, {
-		Name: "outdated agent is reported although the latest Revision has failed",
+		Name: "outdated sidecar is reported although the latest Revision has failed",
 		Key:  key,
 		Ctx:  NewContext("agent:v2"),
 		Objects: []runtime.Object{
@@ -252,7 +252,7 @@ status:
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(observed, withSubject(v1alpha1.SubjectWaiting, notReady+": no such image"),
 				withSubjectProblem(v1beta1.AgentCurrent, "Behind",
-					"the template has an outdated agent image: it is updated with the next Revision")),
+					"the template has an outdated sidecar image: it is updated with the next Revision")),
 		}},
 	}, {
 		Name:    "subject is its own dead letter sink",
@@ -316,8 +316,8 @@ func TestReconcileBlockedSubject(t *testing.T) {
 		waiting("traffic is pinned to a Revision",
 			"spec.traffic routes no traffic to the latest Revision: "+onNextChange,
 			iris(WithServicePatch("spec: {traffic: [{revisionName: iris-00001, percent: 100}]}"))),
-		waiting("traffic goes to the Revision without the agent",
-			"100% of the traffic goes to Revision iris-00001, which runs no agent: "+
+		waiting("traffic goes to the Revision without the sidecar",
+			"100% of the traffic goes to Revision iris-00001, which runs no sidecar: "+
 				"deploy that version of the model again, and give its traffic to the copy",
 			Patched(boundIris, "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")),
 
@@ -327,15 +327,15 @@ func TestReconcileBlockedSubject(t *testing.T) {
 				"from the KServe InferenceService",
 			b, iris(WithServicePatch(
 				`spec: {template: {metadata: {annotations: {internal.serving.kserve.io/logger: "true"}}}}`))),
-		notBound("port conflicts with the agent", "NoAgent",
-			"the model listens on port 9081, which is reserved for the agent; to fix: use a different port",
+		notBound("port conflicts with the sidecar", "NoAgent",
+			"the model listens on port 9081, which is reserved for the sidecar; to fix: use a different port",
 			b, iris(WithServicePatch(
 				"spec: {template: {spec: {containers: [{image: m, ports: [{containerPort: 9081}]}]}}}"))),
 		notBound("older binding takes precedence", "OlderBindingApplies",
 			`the older LoggerBinding "older" takes precedence; to fix: change spec.subject in one of the two bindings`,
 			b, iris(), NewLoggerBinding("older", "metadata: {creationTimestamp: 2020-01-01T00:00:00Z}")),
 		notBound("quota is too small", "NoAgent",
-			"injecting the agent would exceed ResourceQuota small (requests.memory); to fix: "+
+			"injecting the sidecar would exceed ResourceQuota small (requests.memory); to fix: "+
 				"raise it, or lower the logger's resources",
 			b, iris(), memoryQuota("1Mi")),
 		notBound("subject is its own sink", "SinkIsSelf",
@@ -371,7 +371,7 @@ func TestReconcileNewService(t *testing.T) {
 		WantUpdates: []clientgotesting.UpdateActionImpl{{Object: iris(recent, starting, withAgent)}},
 		WantStatusUpdates: []clientgotesting.UpdateActionImpl{{
 			Object: loggerBinding(observed, withSubject(v1alpha1.SubjectRollingOut,
-				"the agent will be injected immediately, because the Knative Service is not serving yet")),
+				"the sidecar will be injected immediately, because the Knative Service is not serving yet")),
 		}},
 		WantEvents: []string{agentAdded},
 	}, {
@@ -486,7 +486,7 @@ func TestReconcileClusterBinding(t *testing.T) {
 	}
 
 	table := TableTest{{
-		Name:    "listed annotations become arguments of the agent",
+		Name:    "listed annotations become arguments of the sidecar",
 		Key:     bindingName,
 		Objects: []runtime.Object{namespace, broker, iris(annotated), clusterBinding(listed, rolloutNow, observed)},
 		WantUpdates: []clientgotesting.UpdateActionImpl{{

@@ -145,7 +145,7 @@ func (p *rolloutPlan) addSubject(ctx context.Context, b bindingView, s *subject,
 func (p *rolloutPlan) markPendingRollingOut() {
 	message := fmt.Sprintf("queued for the rollout, which updates %d Knative Services at a time", p.concurrency())
 	if p.failedService != "" {
-		message = fmt.Sprintf("the rollout is halted because %s did not become ready with the agent: "+
+		message = fmt.Sprintf("the rollout is halted because %s did not become ready with the sidecar: "+
 			"fix that Knative Service to resume", p.failedService)
 	}
 

@@ -173,7 +173,7 @@ func (s *subject) evaluateServing() evaluation {
 	for _, revision := range s.olderRevisions {
 		runsAgent := revision.Agent != nil && (!revision.Agent.InQueueProxy || s.desiredAgent.QueueProxyAvailable)
 		if percent := ptr.Int64Value(revision.Percent); percent > 0 && !runsAgent {
-			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which runs no agent: %s",
+			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which runs no sidecar: %s",
 				percent, revision.RevisionName, redeployRemedy))
 		}
 	}
@@ -197,9 +197,9 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 		return notBound("NoAgent", err.Error())
 	}
 
-	action := "the agent will be injected"
+	action := "the sidecar will be injected"
 	if sidecar.HasAgent(&service.Spec.Template) {
-		action = "the agent will be replaced"
+		action = "the sidecar will be replaced"
 	}
 	onNextChange := action + " on the next template change"
 

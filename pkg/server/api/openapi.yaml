@@ -57,7 +57,7 @@ paths:
           schema: {type: string}
         - name: _allow_opaque_bodies
           in: query
-          description: Lets the list of erasures call this erasure complete despite `opaque_bodies`.
+          description: Record the erasure as complete even if `opaque_bodies` remain.
           schema: {type: boolean}
         - $ref: '#/components/parameters/Reason'
       responses:
@@ -155,11 +155,11 @@ paths:
           schema: {type: string}
         - name: _weighted
           in: query
-          description: Count each exchange as often as its `sampled_rate` says, and at least once.
+          description: Weight each exchange by its sampling weight, `sampled_rate`, or by 1 if it has none.
           schema: {type: boolean, default: false}
         - name: _limit
           in: query
-          description: The maximum number of groups. One with long values counts once more for each 256 bytes.
+          description: The maximum number of groups. Every 256 bytes of values count as one more group.
           schema: {type: integer, minimum: 0, maximum: 50000, default: 10000}
       responses:
         '200':
@@ -513,7 +513,7 @@ components:
     OldestFirst:
       name: _oldest_first
       in: query
-      description: Reverses the order of the exchanges that `_sort` does not order.
+      description: Reverses the order by time, which also breaks the ties of `_sort`.
       schema: {type: boolean, default: false}
     Projection:
       name: _projection
@@ -553,7 +553,7 @@ components:
     SkipPending:
       name: _skip_pending
       in: query
-      description: Omit the events that still wait for the other event of their exchange.
+      description: Omit the request and response events that are still waiting to be paired.
       schema: {type: boolean, default: false}
 
   responses:
@@ -636,7 +636,7 @@ components:
         label: {type: string}
         explanation: {type: string}
         source: {enum: [human, code, llm]}
-        id: {type: string, description: 'Of the scores with one exchange, name and id, the newest counts.'}
+        id: {type: string, description: 'A newer score with the same exchange, name and id replaces this one.'}
         time: {type: string, format: date-time}
     Snippet:
       type: object
@@ -708,7 +708,7 @@ components:
           description: One for each name in `_group_by`. NULL is the empty string.
           items: {type: string}
         start: {type: string, format: date-time, description: The beginning of the step.}
-        last: {type: string, format: date-time, description: 'The second of the latest exchange, if there are steps.'}
+        last: {type: string, format: date-time, description: 'With `_step`, the latest time, to the second.'}
         exchanges: {type: integer, description: It is never weighted.}
         weight: {type: integer, description: 'The same with weights, if the query has them.'}
         sums:
@@ -749,22 +749,22 @@ components:
           description: >-
             The watermark, or the end of the day if that is earlier. The watermark is ten minutes ago, or the oldest
             flush watermark of the other table servers if that is earlier.
-        missing: {type: integer, description: 'The gaps below the watermark, between the sequence numbers that have arrived.'}
-        in_flight: {type: integer, description: 'The gaps above the watermark, which are not missing yet. Absent if it is 0.'}
+        missing: {type: integer, description: 'The events missing before the watermark: gaps in sequence numbers.'}
+        in_flight: {type: integer, description: 'The gaps after the watermark, which may still close. Absent if 0.'}
         shed:
           type: integer
           description: >-
-            How many of the missing events an overloaded agent has shed, and has added to the `sampled_rate` of an
+            How many of the missing events an overloaded sidecar has shed, and has added to the `sampled_rate` of an
             exchange that has arrived. Absent if it is 0.
         missing_at_start: {type: integer, description: The sequence numbers below the lowest that has arrived.}
         requests_while_off:
           type: integer
-          description: The requests that agents have served while logging was off. Absent if it is 0.
+          description: The requests that sidecars have served while logging was off. Absent if it is 0.
         silent_agents:
           type: integer
-          description: The agents whose events have ended on this day without a final report. Absent if it is 0.
+          description: The sidecars whose events have ended on this day without a final report. Absent if it is 0.
         conflicts: {type: integer, description: The events that have the sequence number of another event.}
-        unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}
+        unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so completeness is unknown.'}
         unsplit: {type: boolean, description: Messages of a WebSocket or gRPC stream were not logged one by one.}
         losses:
           type: object
@@ -775,7 +775,7 @@ components:
           additionalProperties: {type: integer}
         proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}
         limit:
-          description: Why the proof ends before the day does. Empty if it does not.
+          description: Why completeness is known for only a part of the day. Otherwise empty.
           enum: ['', stopped, running, in_flight, silent, gap, corrupt, damaged, other_servers, volume]
     Erasure:
       description: What was deleted, and where copies may remain.

@@ -29,10 +29,10 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 		"comma-separated `names` of fields, columns and tensors whose values the inference table stores as ***, "+
 			"such as password,card_number. In text, the value after NAME: or NAME= is replaced")
 	flags.StringSliceVar(&o.Values, "redact-values", nil,
-		"comma-separated `kinds` of values that the inference table finds in text, and stores as their type: "+
+		"comma-separated `kinds` of personal data (PII) and secrets to redact in stored text: "+
 			strings.Join(values.Kinds(), ", "))
 	flags.StringArrayVar(&o.Patterns, "redact-pattern", nil,
-		"kind of value of your own, as `NAME=REGEXP` in RE2 syntax. A match is stored as <NAME>. Can be repeated")
+		"custom pattern to redact, as `NAME=REGEXP` in RE2 syntax. A match is stored as <NAME>. Can be repeated")
 }
 
 // IsEnabled reports whether anything is redacted besides credentials.

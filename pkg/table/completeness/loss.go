@@ -50,9 +50,9 @@ func (r LossReason) Explain() string {
 		return "The body exceeded the limit of the logger or of the sink. To record larger bodies, raise maxPayloadBytes " +
 			"in the model's logger, and check that the Broker accepts events of that size."
 	case LossMemory:
-		return "The agent's buffer was full. Check that the sink keeps up, or give the agent more memory or a spool."
+		return "The sidecar's buffer was full. Check that the sink keeps up, or give the sidecar more memory or a spool."
 	case LossEncoding:
-		return "The agent could not decode the body. Let the client and the model use gzip, deflate, br or zstd."
+		return "The sidecar could not decode the body. Let the client and the model use gzip, deflate, br or zstd."
 	case LossIncomplete:
 		return "The client aborted the request, or the model responded before it had read all of it."
 	case LossStorage:
@@ -115,7 +115,7 @@ func (s Summary) Findings() []string {
 		findings = append(findings, format.Count(s.Missing)+" missing")
 	}
 	if s.MissingAtStart > 0 {
-		const finding = " missing before an agent's first stored event (lost, or older than the table)"
+		const finding = " missing before a sidecar's first stored event (lost, or older than the table)"
 		findings = append(findings, format.Count(s.MissingAtStart)+finding)
 	}
 	if s.Conflicts > 0 {

@@ -32,7 +32,7 @@ type ProofLimit string
 const (
 	// LimitNone means that the whole day is accounted for.
 	LimitNone ProofLimit = ""
-	// LimitStopped means that every known agent has sent its final report.
+	// LimitStopped means that every known sidecar has sent its final report.
 	LimitStopped ProofLimit = "stopped"
 	// LimitRunning means that an agent's next report is not overdue yet.
 	LimitRunning ProofLimit = "running"
@@ -56,13 +56,13 @@ const (
 func (l ProofLimit) String() string {
 	switch l {
 	case LimitStopped:
-		return "every known agent has stopped"
+		return "every known sidecar has stopped"
 	case LimitRunning:
 		return "waiting for the next report"
 	case LimitInFlight:
 		return "some events have not arrived yet, and may still be on their way"
 	case LimitSilent:
-		return "an agent went silent without a final report"
+		return "a sidecar went silent without a final report"
 	case LimitGap:
 		return "events that are counted as missing on another day may belong to this one"
 	case LimitCorrupt:

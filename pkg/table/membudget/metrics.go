@@ -20,7 +20,7 @@ func newMetrics(registerer prometheus.Registerer, sizeBytes int64, cachedBytes f
 	factory := promauto.With(registerer)
 	factory.NewGauge(prometheus.GaugeOpts{
 		Name: "sidenote_table_memory_budget_bytes",
-		Help: "Memory that events, pages, queries and caches share: half of GOMEMLIMIT.",
+		Help: "Memory budget for ingestion, the web UI, queries and caches: half of GOMEMLIMIT.",
 	}).Set(float64(sizeBytes))
 	factory.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "sidenote_table_memory_cached_bytes",

@@ -36,8 +36,8 @@ type ServiceMetric struct {
 var (
 	featuresMetric = ServiceMetric{
 		Name: "sidenote_table_drift_features",
-		Help: "Number of a service's features and outputs that drift today. It is absent, and not 0, " +
-			"if nothing was found and one of its models was not compared in full.",
+		Help: "Number of a service's features and outputs that drift today. The series is absent if no drift was found but " +
+			"a model could not be checked completely.",
 		Labels: []string{"model_namespace", "service"},
 	}
 	modelsMetric = ServiceMetric{
@@ -55,11 +55,11 @@ var (
 	modelsDesc   = prometheus.NewDesc(modelsMetric.Name, modelsMetric.Help, modelsMetric.Labels, nil)
 
 	timestampDesc = prometheus.NewDesc("sidenote_table_drift_timestamp_seconds",
-		"Start of the last finished round of checks for drift, in seconds since the Unix epoch. "+
-			"It is 0 before the first, and on a server that makes none.", nil, nil)
+		"Start time of the last completed drift check, in seconds since the Unix epoch. It is 0 if this server has not "+
+			"completed one.", nil, nil)
 	incompleteDesc = prometheus.NewDesc("sidenote_table_drift_incomplete",
-		"1 if the last round of checks for drift could not list all models, "+
-			"because of an error, an unreadable file, or their number. Otherwise 0.", nil, nil)
+		"1 if the last drift check could not list all models, because of an error, an unreadable file, or too many models. "+
+			"Otherwise 0.", nil, nil)
 )
 
 // round holds the results of one round of checks. It covers at most drift.MaxServices services.
@@ -137,8 +137,8 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 	factory := promauto.With(registerer)
 	dropped := factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "sidenote_table_drift_events_dropped_total",
-		Help: "Total number of drift events that were dropped, by reason: limit or erasure. " +
-			"The next check makes them again if the feature still drifts.",
+		Help: "Total number of drift events that were dropped, by reason: limit or erasure. The next check recreates them " +
+			"if the feature still drifts.",
 	}, []string{"reason"})
 	m := &metrics{
 		pending: factory.NewGauge(prometheus.GaugeOpts{

@@ -21,9 +21,9 @@ import (
 // Bindings have this condition in addition to v1beta1.LoggerConditions. Together with SinkResolved, it determines
 // Ready.
 const (
-	// SubjectsBound: every selected Knative Service is running with the agent or, depending on rollout, is waiting for
-	// the next change to its template. status.waiting counts the latter. It is false while an agent cannot apply the
-	// binding, for example because the agent lacks the current root key or the token for the sink.
+	// SubjectsBound: every selected Knative Service is running with the sidecar or, depending on rollout, is waiting for
+	// the next change to its template. status.waiting counts the latter. It is false while a sidecar cannot apply the
+	// binding, for example because the sidecar lacks the current root key or the token for the sink.
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 

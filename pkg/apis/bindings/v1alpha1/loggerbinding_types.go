@@ -18,8 +18,7 @@ import (
 )
 
 // LoggerBinding enables payload logging for Knative Services in its namespace, whether they are managed by a user, a
-// GitOps tool or KServe. It injects a sidecar, the agent, which sends each request and response to a sink as a
-// CloudEvent.
+// GitOps tool or KServe. It injects a sidecar that sends each request and response to a sink as a CloudEvent.
 //
 // +genclient
 // +genreconciler
@@ -80,24 +79,24 @@ type CommonSpec struct {
 	// a Sidenote InferenceService. Annotations are read from the Knative Service. If KServe manages the Knative
 	// Service, they are read from its template, where KServe copies the annotations of its InferenceService. Required.
 	Logger *v1beta1.LoggerSpec `json:"logger"`
-	// Rollout controls when the agent is injected into existing Knative Services. OnNextChange waits for the next
+	// Rollout controls when the sidecar is injected into existing Knative Services. OnNextChange waits for the next
 	// change to the template, which creates a Revision anyway. Now creates new Revisions, a few at a time, and waits
 	// for them to become ready; status.newRevisions previews which Knative Services are affected. Switching back to
-	// OnNextChange pauses the rollout. The same applies to replacing an agent that lacks the current root key or the
+	// OnNextChange pauses the rollout. The same applies to replacing a sidecar that lacks the current root key or the
 	// token for the sink. Defaults to OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
 }
 
-// Rollout is the strategy for injecting the agent into existing Knative Services.
+// Rollout is the strategy for injecting the sidecar into existing Knative Services.
 //
 // +kubebuilder:validation:Enum=OnNextChange;Now
 type Rollout string
 
 const (
-	// RolloutOnNextChange injects the agent the next time that the user changes the template.
+	// RolloutOnNextChange injects the sidecar the next time that the user changes the template.
 	RolloutOnNextChange Rollout = "OnNextChange"
-	// RolloutNow injects the agent without waiting for a change, a few Knative Services at a time.
+	// RolloutNow injects the sidecar without waiting for a change, a few Knative Services at a time.
 	RolloutNow Rollout = "Now"
 )
 
@@ -161,10 +160,10 @@ type ClusterLoggerBindingSpec struct {
 type LoggerBindingStatus struct {
 	duckv1.Status `json:",inline"`
 
-	// Bound is the number of selected Knative Services that are running with the agent.
+	// Bound is the number of selected Knative Services that are running with the sidecar.
 	Bound int32 `json:"bound"`
-	// Waiting is the number of selected Knative Services that need a new Revision to get the agent, or to apply a
-	// change to the agent's resources or spool. It includes those that are RollingOut.
+	// Waiting is the number of selected Knative Services that need a new Revision to get the sidecar, or to apply a
+	// change to the sidecar's resources or spool. It includes those that are RollingOut.
 	Waiting int32 `json:"waiting"`
 	// NotBound is the number of selected Knative Services that the binding cannot be applied to.
 	NotBound int32 `json:"notBound"`
@@ -178,8 +177,8 @@ type LoggerBindingStatus struct {
 	// +optional
 	// +listType=atomic
 	Subjects []SubjectStatus `json:"subjects,omitempty"`
-	// OmittedProblemTypes lists the types of the problems of those Knative Services that do not fit into subjects. An
-	// outdated agent image does not count, because it needs no action.
+	// OmittedProblemTypes lists the problem types of the Knative Services that were truncated from status.subjects. An
+	// outdated sidecar image does not count, because it needs no action.
 	// +optional
 	// +listType=atomic
 	OmittedProblemTypes []apis.ConditionType `json:"omittedProblemTypes,omitempty"`
@@ -208,12 +207,12 @@ type SubjectState string
 
 // The states of a subject.
 const (
-	// SubjectBound means that the Knative Service is running with the agent.
+	// SubjectBound means that the Knative Service is running with the sidecar.
 	SubjectBound SubjectState = "Bound"
 	// SubjectRollingOut means that the Knative Service is part of a rollout (rollout: Now), and no Revision with the
-	// agent is ready yet.
+	// sidecar is ready yet.
 	SubjectRollingOut SubjectState = "RollingOut"
-	// SubjectWaiting means that the Knative Service needs a new Revision to get the agent, or to apply a change to it.
+	// SubjectWaiting means that the Knative Service needs a new Revision to get the sidecar, or to apply a change to it.
 	// The message explains when that happens.
 	SubjectWaiting SubjectState = "Waiting"
 	// SubjectNotBound means that the binding cannot be applied. The message has the cause and the remedy.
@@ -230,7 +229,7 @@ type SubjectStatus struct {
 	// State is one of Bound, RollingOut, Waiting and NotBound.
 	State SubjectState `json:"state"`
 	// Message explains why the state is not Bound and how to fix it. For a bound Knative Service in a cluster that uses
-	// Sidenote's queue-proxy, it describes where the agent runs.
+	// Sidenote's queue-proxy, it describes where the sidecar runs.
 	// +optional
 	Message string `json:"message,omitempty"`
 	// Problems lists what is wrong with the logging of this Knative Service, in addition to status.problems.

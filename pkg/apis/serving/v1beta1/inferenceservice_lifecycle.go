@@ -19,7 +19,7 @@ const (
 	TransformerReady apis.ConditionType = "TransformerReady"
 	// ExplainerReady: the explainer's Knative Service is ready. Present only if there is an explainer.
 	ExplainerReady apis.ConditionType = "ExplainerReady"
-	// LoggerReady: the agent is injected, can apply the logger, and has an address for the sink.
+	// LoggerReady: the sidecar is injected, can apply the logger's settings, and has an address for the sink.
 	LoggerReady apis.ConditionType = "LoggerReady"
 )
 

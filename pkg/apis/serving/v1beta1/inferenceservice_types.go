@@ -126,9 +126,8 @@ type PredictorSpec struct {
 	// +kubebuilder:validation:Maximum=100
 	CanaryTrafficPercent *int64 `json:"canaryTrafficPercent,omitempty"`
 
-	// Logger enables payload logging. It injects a sidecar, the agent, which sends requests and responses as
-	// CloudEvents, and configures which events are sent, their attributes and their sink. If it is not set, no agent is
-	// injected and nothing is logged.
+	// Logger enables payload logging. A sidecar sends requests and responses as CloudEvents, and this field selects which
+	// events are sent, their attributes and their sink. If it is not set, no sidecar is injected and nothing is logged.
 	// +optional
 	Logger *LoggerSpec `json:"logger,omitempty"`
 }
@@ -151,7 +150,7 @@ type InferenceServiceStatus struct {
 	// Components holds the status of each component's Knative Service, keyed by predictor, transformer or explainer.
 	// +optional
 	Components map[ComponentType]ComponentStatus `json:"components,omitempty"`
-	// Logger reports the effective settings of the predictor's logger. It is not set if the predictor has no agent.
+	// Logger reports the effective settings of the predictor's logger. It is not set if the predictor has no sidecar.
 	// +optional
 	Logger *LoggerStatus `json:"logger,omitempty"`
 }

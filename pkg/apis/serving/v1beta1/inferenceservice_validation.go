@@ -151,7 +151,7 @@ func validatePortsNotReserved(ports []corev1.ContainerPort) *apis.FieldError {
 	for i, port := range ports {
 		if port.ContainerPort == AgentPort || port.ContainerPort == AgentAdminPort {
 			portErr := apis.ErrInvalidValue(port.ContainerPort, "containerPort",
-				"the port is reserved for the Sidenote agent: use another port")
+				"the port is reserved for Sidenote's sidecar: use another port")
 			errs = errs.Also(portErr.ViaFieldIndex("ports", i))
 		}
 	}

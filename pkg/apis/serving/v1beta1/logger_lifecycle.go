@@ -20,14 +20,14 @@ import (
 
 // The conditions of a logger. The model keeps serving regardless of them.
 const (
-	// SinkResolved: the sink has an address, and agents may request the OIDC token that it requires.
+	// SinkResolved: the sink has an address, and sidecars may request the OIDC token that it requires.
 	SinkResolved apis.ConditionType = "SinkResolved"
 	// MetadataReady: every metadata attribute that the logger lists is added to events.
 	MetadataReady apis.ConditionType = "MetadataReady"
-	// LoggerValid: all other logger settings, such as the dead letter sink, are in effect, and the agent disables
+	// LoggerValid: all other logger settings, such as the dead letter sink, are in effect, and the sidecar disables
 	// none of the model's probes without the user's consent.
 	LoggerValid apis.ConditionType = "LoggerValid"
-	// AgentCurrent: running agents can apply the current settings, and have the same image as a newly injected agent
+	// AgentCurrent: running sidecars can apply the current settings, and have the same image as a newly injected sidecar
 	// would.
 	AgentCurrent apis.ConditionType = "AgentCurrent"
 	// SinkShareable: the URLs of the sink and the dead letter sink have no query string. Any pod can read these URLs,
@@ -41,7 +41,7 @@ const ReasonNotResolved = "NotResolved"
 // ReasonSinkNotAllowed is the condition reason for a sink that the cluster's policy forbids.
 const ReasonSinkNotAllowed = "SinkNotAllowed"
 
-// ReasonBehind is the condition reason for an agent that works, but differs from a newly injected one.
+// ReasonBehind is the condition reason for a sidecar that works, but differs from a newly injected one.
 const ReasonBehind = "Behind"
 
 // SinkLoopMessage completes a condition message about a sink that points to the logged service itself. The caller
@@ -123,7 +123,7 @@ func (p Problems) AddLoggerProblems(problems []loggerspec.Problem) {
 		case loggerspec.AttributeMissing:
 			p.Add(MetadataReady, string(problem.Reason), "an attribute is omitted from events: "+message)
 		case loggerspec.Invalid:
-			p.Add(LoggerValid, string(loggerspec.Ignored), "agents keep their last settings: "+message)
+			p.Add(LoggerValid, string(loggerspec.Ignored), "sidecars keep their last settings: "+message)
 		case loggerspec.Ignored:
 			p.Add(LoggerValid, string(problem.Reason), message)
 		}

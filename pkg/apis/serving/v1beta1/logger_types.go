@@ -34,20 +34,20 @@ type LoggerSpec struct {
 	// +optional
 	Delivery *eventingduckv1.DeliverySpec `json:"delivery,omitempty"`
 
-	// Spool adds a volume where the agent buffers events while the sink is slow or unavailable. By default, events are
+	// Spool adds a volume where the sidecar buffers events while the sink is slow or unavailable. By default, events are
 	// buffered only in memory. When that memory is nearly full, new exchanges are shed and counted as lost.
 	// +optional
 	Spool *SpoolSpec `json:"spool,omitempty"`
 
-	// Resources sets the agent container's requests and limits for cpu, memory and ephemeral-storage. Each quantity
+	// Resources sets the sidecar container's requests and limits for cpu, memory and ephemeral-storage. Each quantity
 	// overrides the corresponding default in the config-agent ConfigMap. Buffered events can use up to a quarter of the
 	// memory limit.
 	// +optional
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
 }
 
-// SpoolSpec configures the spool, the agent's on-disk event buffer. Its emptyDir volume survives a crash of the agent,
-// but is deleted with the pod. When the spool is nearly full, new exchanges are shed.
+// SpoolSpec configures the spool, the sidecar's on-disk event buffer. Its emptyDir volume survives a crash of the
+// sidecar, but is deleted with the pod. When the spool is nearly full, new exchanges are shed.
 type SpoolSpec struct {
 	// SizeLimit is the size of the volume, from 16Mi to 1Ti. The spool uses at most three quarters of it, because the
 	// kubelet evicts a pod that exceeds the limit. Required.
@@ -55,7 +55,7 @@ type SpoolSpec struct {
 	SizeLimit *resource.Quantity `json:"sizeLimit,omitempty"`
 }
 
-// LoggerStatus reports the effective settings of a logger's agents.
+// LoggerStatus reports the effective settings of a logger's sidecars.
 type LoggerStatus struct {
 	// Mode reports whether requests, responses or both are logged: request, response or all.
 	// +kubebuilder:validation:Enum=all;request;response
@@ -77,11 +77,11 @@ type LoggerStatus struct {
 	// +optional
 	// +listType=atomic
 	HeaderAttributes []string `json:"headerAttributes,omitempty"`
-	// AgentImage is the image of the agent container in the current template.
+	// AgentImage is the image of the sidecar container in the current template.
 	// +optional
 	AgentImage string `json:"agentImage,omitempty"`
-	// AgentPlace describes whether the agent runs in its own container or inside queue-proxy, and why. It is set only
-	// if Knative Serving uses Sidenote's queue-proxy. Otherwise, the agent always runs in its own container.
+	// AgentPlace describes whether the sidecar runs in its own container or inside queue-proxy, and why. It is set only
+	// if Knative Serving uses Sidenote's queue-proxy. Otherwise, the sidecar always runs in its own container.
 	// +optional
 	AgentPlace string `json:"agentPlace,omitempty"`
 	// Problems lists what is wrong with this component's logger.
@@ -95,9 +95,9 @@ type LoggerStatus struct {
 type ProblemStatus struct {
 	// Type is the condition that the problem makes false.
 	Type apis.ConditionType `json:"type"`
-	// Reason identifies the cause for programs, in CamelCase.
+	// Reason is the machine-readable cause, in CamelCase.
 	Reason string `json:"reason"`
-	// Message describes the cause for people. It is truncated after 1,000 bytes.
+	// Message is a human-readable description of the cause. It is truncated after 1,000 bytes.
 	Message string `json:"message"`
 	// Remedy says what to do, if that is known. It is truncated after 1,000 bytes.
 	// +optional

@@ -40,8 +40,8 @@ func (f *Flags) AddTo(command *cobra.Command) {
 	flags := command.Flags()
 	f.FlagSet, f.command = flags, command
 	flags.StringArrayVar(&f.Where, "where", nil,
-		"`condition` on a column or an attribute, such as team=risk or 'duration_ms>2000'. "+
-			"An argument can be a condition too. Repeat a name to match any of its values")
+		"`condition` on a column or an attribute, such as team=risk or 'duration_ms>2000'. Conditions can also be "+
+			"arguments. Can be repeated")
 	flags.StringVar(&f.since, "since", "",
 		"start `time`, inclusive, in the local time zone: 24h, 7d, today, 14:00, 'yesterday 14:00', 2026-12-21, "+
 			"'2026-12-21 14:00' or an RFC 3339 timestamp. By default there is no lower bound")

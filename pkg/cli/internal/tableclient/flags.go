@@ -86,9 +86,9 @@ func (f *Flags) AddTo(command *cobra.Command, cluster Cluster) {
 	f.Location.AddTo(command)
 	f.ClusterFlags.AddTo(command, cluster)
 	if cluster != nil {
-		command.Long += "\n\n" + `By default, the command uses the server that runs on this machine, or else the table
-of kubectl's current namespace. To choose a table, use --from, or -n, --context or
---kubeconfig for one in a cluster.`
+		command.Long += "\n\n" + `The command uses the table server on this machine if one is running, and otherwise
+the table in kubectl's current namespace. To choose another table, use --from. For
+a table in a cluster, use -n, --context or --kubeconfig.`
 	}
 }
 

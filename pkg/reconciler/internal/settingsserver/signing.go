@@ -60,13 +60,13 @@ func (s *Server) registerMetrics() error {
 	meter := otel.Meter("sidenote")
 	_, frozenErr := meter.Int64ObservableGauge("sidenote.settings.frozen_services",
 		metric.WithDescription(
-			"Number of Knative Services whose agents accept no settings, for lack of their root key."),
+			"Number of Knative Services whose sidecars reject new settings because their root key was lost."),
 		metric.WithInt64Callback(func(ctx context.Context, observer metric.Int64Observer) error {
 			observer.Observe(s.FrozenServices(ctx))
 			return nil
 		}))
 	_, withheldErr := meter.Int64ObservableCounter("sidenote.settings.withheld",
-		metric.WithDescription("Number of polls that got no settings, because the API server did not confirm them."),
+		metric.WithDescription("Number of polls refused because the API server did not confirm the cached settings."),
 		metric.WithInt64Callback(func(_ context.Context, observer metric.Int64Observer) error {
 			observer.Observe(s.withheld.Load())
 			return nil

@@ -45,12 +45,12 @@ func agentEvent(line string) string {
 
 func TestCompleteness(t *testing.T) {
 	const (
-		stopped  = ": every known agent has stopped"
+		stopped  = ": every known sidecar has stopped"
 		running  = ": waiting for the next report"
-		silent   = ": an agent went silent without a final report"
+		silent   = ": a sidecar went silent without a final report"
 		gap      = ": events that are counted as missing on another day may belong to this one"
 		inFlight = ": some events have not arrived yet, and may still be on their way"
-		atStart  = " missing before an agent's first stored event (lost, or older than the table)"
+		atStart  = " missing before a sidecar's first stored event (lost, or older than the table)"
 	)
 	tests := map[string]struct {
 		events []string
