@@ -25,7 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The tests in this file follow "Backup and restore" in docs/reference/table-format.md.
+// The tests in this file follow "Back up" in docs/guides/operate.md.
 
 func TestRestoreFromBackup(t *testing.T) {
 	everything := []string{"flushed: whole", "unflushed: whole", "pending: whole"}
