@@ -60,6 +60,12 @@ func TestInputIsTheUsersOwnWords(t *testing.T) {
 		"only system messages": {
 			chatPath, `{"messages":[{"role":"system","content":"Be brief."},{"role":"developer","content":"Why?"}]}`, "Why?",
 		},
+		"system message and tools": {
+			chatPath,
+			`{"messages":[{"role":"system","content":"Why?"}],` +
+				`"tools":[{"type":"function","function":{"name":"f","description":"Finds."}}]}`,
+			"Why?",
+		},
 		"warm-up": {"/v1/responses", `{"type":"response.create","generate":false,"instructions":"Be brief.","input":[]}`, ""},
 		"instructions beside a result": {
 			"/v1/responses", `{"instructions":"Be brief.","input":[{"type":"function_call_output","output":"1"}]}`, "",

@@ -206,9 +206,7 @@ type Payload struct {
 // it returns the last. Otherwise it returns Text.
 func (p Payload) Input() string {
 	var lastMessage string
-	hasOnlySystem := len(p.Messages) > 0
 	for i, message := range slices.Backward(p.Messages) {
-		hasOnlySystem = hasOnlySystem && (message.Role == llm.RoleSystem || message.Role == "developer")
 		if message.Role != llm.RoleUser {
 			continue
 		}
@@ -220,10 +218,24 @@ func (p Payload) Input() string {
 		}
 	}
 	// A warm-up precedes the question, and a continuation follows it.
-	if hasOnlySystem && !p.IsWarmUp && p.PreviousResponseID == "" {
-		lastMessage = p.Messages[len(p.Messages)-1].Text()
+	if lastMessage == "" && !p.IsWarmUp && p.PreviousResponseID == "" {
+		lastMessage = loneInstruction(p.Messages)
 	}
 	return cmp.Or(lastMessage, p.Text)
+}
+
+// loneInstruction returns the last system message of a request without any turns. Tools and documents are not turns.
+func loneInstruction(messages []llm.Message) string {
+	var last llm.Message
+	for _, message := range messages {
+		switch message.Role {
+		case llm.RoleSystem, "developer":
+			last = message
+		case llm.RoleUser, llm.RoleAssistant, llm.RoleTool:
+			return ""
+		}
+	}
+	return last.Text()
 }
 
 // withQuestion prepends the other user messages of the turn to words that begin with a tag, because an unknown client
