@@ -98,14 +98,9 @@ func (c *conversations) observeRequest(x *table.Exchange, request payload.Payloa
 	scope := c.scope(x)
 	if id, exists := c.findPredecessor(scope, link); exists {
 		x.ConversationID = formatID(id)
-	} else if defaultID := combine(scope, link.digest); c.identifiesConversation(link.kind, defaultID) {
-		x.ConversationID = formatID(defaultID)
+	} else if link.kind == linkComplete {
+		x.ConversationID = formatID(combine(scope, link.digest))
 	}
-}
-
-// identifiesConversation reports whether the scoped digest of a link is its ID in the absence of evidence.
-func (c *conversations) identifiesConversation(kind linkKind, digest table.Digest) bool {
-	return kind == linkComplete || kind == linkHistory && c.index.get(digest).state == evidenceUnknown
 }
 
 // observeResponse takes a response or failure event, after redaction, with its decoded body.
@@ -244,8 +239,10 @@ func (c *conversations) identify(t *chatTurn) table.Digest {
 		return id
 	}
 
-	isAmbiguous := c.index.get(defaultID).state == evidenceAmbiguous
-	if c.identifiesConversation(t.kind, defaultID) || t.kind == linkPrevious && !isAmbiguous {
+	switch state := c.index.get(defaultID).state; {
+	case t.kind == linkComplete,
+		t.kind == linkHistory && state == evidenceUnknown,
+		t.kind == linkPrevious && state != evidenceAmbiguous:
 		return defaultID
 	}
 	return ownID

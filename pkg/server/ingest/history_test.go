@@ -142,6 +142,9 @@ func TestConcurrentRequestsWithOneExampleStayApart(t *testing.T) {
 	}
 	var ids []string
 	for _, row := range rows {
+		if row.ConversationID != "" {
+			t.Errorf("a pending request has the ID %s, want none", row.ConversationID)
+		}
 		f.pipeline.FinalizeRow(row)
 		ids = append(ids, row.ConversationID)
 	}
