@@ -136,7 +136,14 @@ func (c *conversations) assign(x *table.Exchange) {
 		id = c.assignThread(x)
 	case decoder.Operation() == payload.OperationChat:
 		link := c.decodeLink(x)
-		t.complete(link, c.decodeAnswer(x, link))
+		answer := c.decodeAnswer(x, link)
+		if x.HasFailed() {
+			answer = answer.interrupted()
+		}
+		t.complete(link, answer)
+		if link.history.endsWithQuestion && answer.exists {
+			c.index.recordAnswer(combine(t.scope, link.history.prefixes[0]), answer.digest)
+		}
 		id = c.index.resolve(c.identify(&t))
 		x.ConversationID = formatID(id)
 	default:
@@ -187,9 +194,6 @@ type chatTurn struct {
 }
 
 func (t *chatTurn) complete(link link, answer answer) {
-	if t.HasFailed() {
-		answer = answer.interrupted()
-	}
 	t.link, t.hasPrefill = link, link.kind == linkPrefill
 	if link.kind == linkNone {
 		// A chat without messages may fetch a response that was generated earlier.
@@ -254,7 +258,7 @@ func (c *conversations) findPredecessor(scope table.Digest, link link) (id table
 			return entry.conversation, true
 		}
 	}
-	for _, resent := range slices.Concat(link.history.opening, link.history.prefixes) {
+	for _, resent := range slices.Concat(link.history.opening, link.history.answeredPrefixes()) {
 		if entry := c.index.get(combine(scope, resent)); entry.state == evidenceOffered {
 			return entry.conversation, true
 		}
@@ -262,12 +266,14 @@ func (c *conversations) findPredecessor(scope table.Digest, link link) (id table
 	return table.Digest{}, false
 }
 
+// findSuccessor finds a later turn that has overtaken this one, or another attempt or hop of the same turn.
 func (c *conversations) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 	for _, offer := range slices.Concat(t.offers, t.asked, t.answered) {
 		entry := c.index.get(combine(t.scope, offer))
 		// An answer that was resent before this turn began is a canned one.
 		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
-		if entry.state == evidenceAwaited && !isCanned {
+		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer)
+		if isRepeated || entry.state == evidenceAwaited && !isCanned {
 			return entry.conversation, true
 		}
 	}

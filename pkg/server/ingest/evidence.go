@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// maxEvidence bounds the evidence of all tenants. A first turn leaves about four entries, and a later turn two,
+	// maxEvidence bounds the evidence of all tenants. A first turn leaves about four entries, and a later turn three,
 	// and one for each ID in its response.
 	maxEvidence = 200_000
 	// recentPeriod is how long a quote counts, and how long evidence is ambiguous after two conversations have had it.
@@ -115,6 +115,16 @@ func (i evidenceIndex) claim(key, conversation table.Digest, state evidenceState
 	}
 	if state > earlier.state {
 		i.entries.Add(key, evidence{conversation: conversation, time: now, state: state})
+	}
+}
+
+// recordAnswer makes a question ambiguous once it has received two different answers. Its requests may differ in what
+// no digest covers, such as the picture after "Which animal is this?".
+func (i evidenceIndex) recordAnswer(question, answer table.Digest) {
+	key := table.NewDigest("answer", string(question[:]))
+	i.claim(key, answer, evidenceOffered, 0)
+	if i.get(key).state == evidenceAmbiguous {
+		i.entries.Add(question, evidence{state: evidenceAmbiguous})
 	}
 }
 

@@ -29,6 +29,8 @@ type history struct {
 	// prefixes identify the opening turn with the user's words up to each later message, the longest first. A request
 	// offers its longest prefix, which the later turns of its chat have too.
 	prefixes []table.Digest
+	// endsWithQuestion is false in a loop of tool calls, whose steps all have the same prefixes.
+	endsWithQuestion bool
 	// answers identify the long answers and the calls with random IDs, whatever became of their questions.
 	answers []table.Digest
 }
@@ -48,14 +50,16 @@ func newHistory(request payload.Payload, first opening, openingDigest table.Dige
 			answer = append(answer, answerParts(request.Protocol, message)...)
 		} else if len(answer) > 0 {
 			answers = append(answers, answer)
-			answer = nil
+			answer, result.endsWithQuestion = nil, false
 		}
 		if message.Role != llm.RoleUser {
 			continue
 		}
-		if words := llm.NormalForm(llm.RoleUser, llm.Part{Text: media.CutText(message.OwnWords())}); words != "" {
+		words := llm.NormalForm(llm.RoleUser, llm.Part{Text: media.CutText(message.OwnWords())})
+		if words != "" || message.Parts[0].Inexact == llm.Media {
 			prefix = table.NewDigest(string(prefix[:]), words)
 			prefixes = append(prefixes, prefix)
+			result.endsWithQuestion = true
 		}
 	}
 
@@ -85,6 +89,14 @@ func isLongAnswer(parts []llm.Part) bool {
 		}
 	}
 	return size >= minLongAnswerBytes
+}
+
+// answeredPrefixes returns the prefixes that an answer follows in the history.
+func (h history) answeredPrefixes() []table.Digest {
+	if h.endsWithQuestion {
+		return h.prefixes[1:]
+	}
+	return h.prefixes
 }
 
 // resends reports whether the history contains a call or an answer.

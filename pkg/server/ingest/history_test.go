@@ -51,6 +51,9 @@ func TestResentHistories(t *testing.T) {
 	chinese := assistant("渡轮六点从北码头出发，提前二十分钟开始登船。")
 	spoken := assistant("Ferry 1 leaves from the north pier, and boarding begins")
 	thoughtful := assistant("<think>The user asks about the ferry, so I should look at the timetable first.</think>Yes.")
+	const image = `{"type":"image_url","image_url":{"url":"data:image/png;base64,AAAA"}}`
+	picture := `{"role":"user","content":` + list(image) + `}`
+	captioned := `{"role":"user","content":` + list(textPart("Which ferry?"), image) + `}`
 	counted := toolCalls(lookUp("call_0", 1))
 	call := func(n int) string { return toolCalls(lookUp(randomID("call", n), 1)) }
 
@@ -82,11 +85,24 @@ func TestResentHistories(t *testing.T) {
 		"example with a call": {"ab", []turn{
 			chat(question, counted, lookUpResult, a, counted), chat(question, counted, lookUpResult, b, counted),
 		}},
+		"pictures after examples": {"abc", []turn{
+			fewShot(1, picture, reply), fewShot(1, picture, shortAnswer(1)), fewShot(1, a, reply),
+		}},
+		"pictures with one caption": {"abc", []turn{
+			fewShot(6, captioned, reply), fewShot(6, captioned, shortAnswer(1)), fewShot(6, captioned, reply),
+		}},
+		"examples from two logged requests": {"abcd", []turn{
+			chat(a, longAnswer(1)), chat(b, longAnswer(2)), fewShot(2, a, reply), fewShot(2, b, reply),
+		}},
 		"chats after examples": {"abba", []turn{
 			fewShot(6, a, reply), fewShot(6, b, reply), fewShot(6, b, reply, c, reply), fewShot(6, a, reply, c, reply),
 		}},
 
-		"unlogged first turn":    {"aaaa", []turn{terse(2), terse(3), terse(3), terse(9)}},
+		"unlogged first turn": {"aaaa", []turn{terse(2), terse(3), terse(3), terse(9)}},
+		"unlogged, retried":   {"aaa", []turn{{request: terse(2).request, hasFailed: true}, terse(2), terse(3)}},
+		"unlogged, regenerated": {"aaaa", []turn{
+			terse(2), terse(3), {request: terse(3).request, response: first.response}, terse(4),
+		}},
 		"unlogged, out of order": {"aaaa", []turn{terse(7), terse(2), terse(9), terse(4)}},
 		"unlogged, with a changing last message": {"aa", []turn{
 			chat(question, call(1), lookUpResult, a, call(2)),
