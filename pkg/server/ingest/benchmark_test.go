@@ -85,6 +85,13 @@ func BenchmarkExchange(b *testing.B) {
 	b.Run("redact", func(b *testing.B) { benchmarkHandler(b, redacting("password", "card_number"), chat) })
 }
 
+// BenchmarkLongChat measures a turn that resends 200 questions, and their answers of 1 KB.
+func BenchmarkLongChat(b *testing.B) {
+	pair := user("When is the invoice due?") + "," + assistant(strings.Repeat("The invoice is due.\n", 50)) + ","
+	request := messages(strings.Repeat(pair, 200) + user("Why?"))
+	benchmarkHandler(b, PipelineOptions{}, newExchange(1, chatPath, request, `{"choices":[]}`))
+}
+
 func BenchmarkSessions(b *testing.B) {
 	if *sessionsFile == "" {
 		b.Skip("needs -sessions")

@@ -43,15 +43,18 @@ func newHistory(request payload.Payload, first opening, openingDigest table.Dige
 
 	prefix := table.NewDigest("prefix", string(openingDigest[:]))
 	prefixes := []table.Digest{prefix}
-	var answers [][]llm.Part
-	answer := first.answer
-	for _, message := range first.later {
+	// Most answers of a long chat are too old to serve, so their parts are not read.
+	var answers [][]llm.Message
+	start := 0
+	for i, message := range first.later {
 		if message.Role == llm.RoleAssistant {
-			answer = append(answer, answerParts(request.Protocol, message)...)
-		} else if len(answer) > 0 {
-			answers = append(answers, answer)
-			answer, result.endsWithQuestion = nil, false
+			continue
 		}
+		if start < i {
+			answers = append(answers, first.later[start:i])
+			result.endsWithQuestion = false
+		}
+		start = i + 1
 		if message.Role != llm.RoleUser {
 			continue
 		}
@@ -64,14 +67,21 @@ func newHistory(request payload.Payload, first opening, openingDigest table.Dige
 	}
 
 	result.prefixes = latestTurns(prefixes)
-	for _, parts := range latestTurns(answers) {
-		if calls := findCalls(parts); len(calls) > 0 && calls[0].hasRandomID {
-			result.answers = append(result.answers, calls[0].digest)
-		} else if isLongAnswer(parts) {
-			result.answers = append(result.answers, digestAnswer(parts))
-		}
+	for _, messages := range latestTurns(answers) {
+		result.addAnswer(answerParts(request.Protocol, messages...))
+	}
+	if len(answers) < maxLinkedTurns {
+		result.addAnswer(first.answer)
 	}
 	return result
+}
+
+func (h *history) addAnswer(parts []llm.Part) {
+	if calls := findCalls(parts); len(calls) > 0 && calls[0].hasRandomID {
+		h.answers = append(h.answers, calls[0].digest)
+	} else if isLongAnswer(parts) {
+		h.answers = append(h.answers, digestAnswer(parts))
+	}
 }
 
 // latestTurns returns a copy of the last maxLinkedTurns elements, in reverse order.

@@ -242,17 +242,19 @@ func (o opening) continuation(question table.Digest) []string {
 	return firstWords(maxContinuationWords, slices.Concat(laterParts, texts(o.answer))...)
 }
 
-// answerParts returns the parts of a message that every client sends back: its texts and its tool calls.
-func answerParts(protocol payload.Protocol, message llm.Message) []llm.Part {
+// answerParts returns the parts of an answer that every client sends back: its texts and its tool calls.
+func answerParts(protocol payload.Protocol, messages ...llm.Message) []llm.Part {
 	var parts []llm.Part
-	for _, part := range message.Parts {
-		if !protocol.AssignsCallIDs() {
-			part.ToolCallID = ""
-		}
-		part.Text = media.CutText(part.Text)
-		isText := part.Kind == llm.PartText && llm.NormalForm(llm.RoleAssistant, part) != ""
-		if isText || part.Kind == llm.PartToolCall {
-			parts = append(parts, part)
+	for _, message := range messages {
+		for _, part := range message.Parts {
+			if !protocol.AssignsCallIDs() {
+				part.ToolCallID = ""
+			}
+			part.Text = media.CutText(part.Text)
+			isText := part.Kind == llm.PartText && llm.NormalForm(llm.RoleAssistant, part) != ""
+			if isText || part.Kind == llm.PartToolCall {
+				parts = append(parts, part)
+			}
 		}
 	}
 	return parts
