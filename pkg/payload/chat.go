@@ -18,9 +18,9 @@ import (
 )
 
 var (
-	contentTypes = mergeMaps(chatProtocols, chatProtocol.contentTypes)
-	hiddenInputs = mergeMaps(chatProtocols, chatProtocol.hiddenInputs)
-	naturalEnds  = concatLists(chatProtocols, chatProtocol.naturalEnds)
+	contentTypes = mergeMaps(func(t *traits) map[string]contentType { return t.contentTypes })
+	hiddenInputs = mergeMaps(func(t *traits) map[string]llm.Inexactness { return t.hiddenInputs })
+	naturalEnds  = concatLists(chatProtocols, func(t *traits) []string { return t.naturalEnds })
 )
 
 // DecodeChat is DecodeRequest for a reader who needs exactly what the model was given. It keeps what DecodeRequest

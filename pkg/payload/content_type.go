@@ -51,8 +51,9 @@ var (
 
 // textFields are read in an object without an entry in contentTypes, such as a citation or the result of a built-in
 // tool. "resource" and "uri" belong to MCP.
-var textFields = slices.Concat(concatLists(chatProtocols, chatProtocol.textFields), schemaFields,
-	[]string{"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri"})
+var textFields = slices.Concat(concatLists(chatProtocols, func(t *traits) []string { return t.textFields }),
+	[]string{"text", "content", "name", "description", "title", "url", "filename", "document", "resource", "uri"},
+	schemaFields)
 
 // schemaFields are the names of a tool's JSON schema in all APIs.
 var schemaFields = []string{"parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema"}

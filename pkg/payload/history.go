@@ -54,7 +54,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 		return d.DecodeRequest(body)
 	}
 	text := view(body.Data)
-	request := &cachedRequest{decoder: d, chat: chat, head: h.findHead(d, chat.historyField(), text)}
+	request := &cachedRequest{decoder: d, chat: chat, head: h.findHead(d, chat.name().traits().historyField, text)}
 	if request.head == "" {
 		return d.DecodeRequest(body)
 	}

@@ -18,7 +18,7 @@ var modelField, modelFieldNames = compileModelMarkers()
 
 func compileModelMarkers() (field *regexp.Regexp, names []string) {
 	var alternatives []string
-	for _, marker := range concatLists(chatProtocols, chatProtocol.modelMarkers) {
+	for _, marker := range concatLists(chatProtocols, func(t *traits) []string { return t.modelMarkers }) {
 		name, value, _ := strings.Cut(marker, ":")
 		alternatives = append(alternatives, regexp.QuoteMeta(name)+`\s*:\s*`+regexp.QuoteMeta(value))
 		if !slices.Contains(names, name) {

@@ -46,8 +46,6 @@ var (
 type openAIStyle struct{}
 
 func (openAIStyle) family() Family                  { return FamilyLLM }
-func (openAIStyle) hasWholeFrames() bool            { return false }
-func (openAIStyle) streamsAsArray() bool            { return false }
 func (openAIStyle) allowsTemplate(*summary) bool    { return false }
 func (openAIStyle) fetchesResponse(string) bool     { return false }
 func (openAIStyle) merge(_ gjson.Result, m *merger) { m.fail(ErrNotMergeable) }

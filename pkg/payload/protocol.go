@@ -7,11 +7,8 @@ package payload
 
 import (
 	"iter"
-	"maps"
 
 	"github.com/tidwall/gjson"
-
-	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // A decoder is in exactly one of these lists, whose type makes the compiler ask it for all that it must know. Decoders
@@ -27,19 +24,16 @@ var (
 //
 // Only decodeRequest and decodeResponse work on a copy of the body. The other methods get a view of the caller's
 // buffer, and must clone each string that they keep.
-//
-// A field pattern is a path of JSON field names separated by dots, in which * is any field or array element, as in
-// "choices.*.message".
 type protocol interface {
 	name() Protocol
 	family() Family
+	// describe is called once. Use Protocol.traits to read the result.
+	describe() traits
 
 	// matchPath reports whether the path belongs to the protocol.
 	matchPath(path string) (Operation, bool)
 	// matchResponse reports whether a response, or a frame of one, has the protocol's shape.
 	matchResponse(frame gjson.Result) bool
-	// routes returns the requests of the protocol that are not inference.
-	routes() []Route
 
 	readRequestMetadata(d Decoder, body Body, metadata *Metadata)
 	readClaims(request gjson.Result) Claims
@@ -49,27 +43,8 @@ type protocol interface {
 	decodeRequest(d Decoder, body Body, p *Payload)
 	decodeResponse(d Decoder, body Body, p *Payload)
 
-	// credentials returns the patterns of the fields that the API defines as secrets. An MCP server's secrets can
-	// occur anywhere: see findRemoteTools.
-	credentials() []string
-	// structure returns the patterns of the fields that have no data of a user, and without which the rest is unusable,
-	// such as roles, token counts and the definitions of tools.
-	structure() []string
-	// outputRepeats returns the patterns of the response fields that repeat the output in a form that redaction cannot
-	// read, such as speech. Tokens need no pattern.
-	outputRepeats() []string
-	// partLists returns, by the name of their field, how to read the lists over which a text can be split.
-	partLists() map[string]partListReader
-	// hasWholeFrames reports that no text continues from one frame of a stream to the next.
-	hasWholeFrames() bool
-
-	// inferencePaths returns the paths at which a POST only asks a model for an answer. A * matches one segment. They
-	// are all that replay sends by default, so a path at which a request can change the server must not be among them.
-	inferencePaths() []string
 	// replayBlocker returns why a request must not be sent again, or ReplaySafe.
 	replayBlocker(d Decoder, request gjson.Result) ReplayBlocker
-	// volatileFields returns the patterns of the response fields that differ between two equal answers.
-	volatileFields() []string
 }
 
 // nonLLMProtocol is a protocol outside FamilyLLM.
@@ -93,16 +68,12 @@ type llmProtocol interface {
 	mergeRule(name string) mergeRule
 	// continuesText reports whether an element of a list that has a text, and no index, continues the last item.
 	continuesText(item *node, element gjson.Result) bool
-	// streamsAsArray reports whether a response that is a JSON array is a stream.
-	streamsAsArray() bool
 	// allowsTemplate reports whether a frame that repeats the previous one with another text would add nothing to the
 	// summary. Such a frame is then not parsed. It is always safe to return false.
 	allowsTemplate(s *summary) bool
 
 	// fetchesResponse reports whether a request only fetches an earlier response, whose usage was counted then.
 	fetchesResponse(path string) bool
-	// settingAliases maps the names of settings to OpenAI's, which Settings.readField knows, or to settingGroup.
-	settingAliases() map[string]string
 }
 
 // textLister is an llmProtocol in whose streams a string can continue a field that began as a list.
@@ -115,27 +86,10 @@ type textLister interface {
 type chatProtocol interface {
 	llmProtocol
 
-	// historyField returns the name of the request's list of turns.
-	historyField() string
-	// collectTurn adds an element of that list to p. It may leave a turn of the model in c, to be continued.
+	// collectTurn adds an element of the history to p. It may leave a turn of the model in c, to be continued.
 	collectTurn(c *collector, turn gjson.Result, p *Payload)
 	// collectAnswers yields the finish reason of each choice of a whole response, after adding its messages to p.
 	collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string]
-	// modelMarkers returns the JSON fields, without white space, that identify a turn as the model's.
-	modelMarkers() []string
-
-	// contentTypes describes the objects in a message, by their field "type".
-	contentTypes() map[string]contentType
-	// textFields returns the names of the fields that a person reads in all other objects. Nothing else is shown.
-	textFields() []string
-	// hiddenInputs returns the fields of a request that give the model more than the messages and tools.
-	hiddenInputs() map[string]llm.Inexactness
-	// naturalEnds returns the finish reasons, in lower case, with which the model itself ends an answer.
-	naturalEnds() []string
-
-	// assignsCallIDs and storesResponses are described at the methods of [Protocol].
-	assignsCallIDs() bool
-	storesResponses() bool
 }
 
 // implementation returns the decoder with the name. An unknown name is ProtocolGeneric.
@@ -155,41 +109,31 @@ func (p Protocol) Family() Family {
 
 // HasWholeFrames reports that each frame of a stream is a whole message, so that no text is split between two.
 func (p Protocol) HasWholeFrames() bool {
-	return p.implementation().hasWholeFrames()
+	return p.traits().hasWholeFrames
 }
 
 // AssignsCallIDs reports whether the server gives each tool call an ID that the client must send back. Where the ID is
 // optional, clients invent or drop it, and a history does not show whose it is.
 func (p Protocol) AssignsCallIDs() bool {
-	chat, isChat := p.implementation().(chatProtocol)
-	return isChat && chat.assignsCallIDs()
+	return p.traits().assignsCallIDs
 }
 
 // StoresResponses reports whether a request can continue an earlier response by its ID, instead of sending a history.
 func (p Protocol) StoresResponses() bool {
-	chat, isChat := p.implementation().(chatProtocol)
-	return isChat && chat.storesResponses()
+	return p.traits().storesResponses
 }
 
-// baseProtocol has the answers for a protocol outside FamilyLLM that has no messages and no secrets.
+// baseProtocol has the answers for a protocol outside FamilyLLM that has no messages.
 type baseProtocol struct{}
 
 func (baseProtocol) matchPath(string) (Operation, bool)                { return OperationNone, false }
 func (baseProtocol) matchResponse(gjson.Result) bool                   { return false }
-func (baseProtocol) routes() []Route                                   { return nil }
 func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata)      {}
 func (baseProtocol) readClaims(gjson.Result) Claims                    { return Claims{} }
 func (baseProtocol) readSettings(Decoder, gjson.Result, *Settings)     {}
 func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
 func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
-func (baseProtocol) credentials() []string                             { return nil }
-func (baseProtocol) structure() []string                               { return nil }
-func (baseProtocol) outputRepeats() []string                           { return nil }
-func (baseProtocol) partLists() map[string]partListReader              { return nil }
-func (baseProtocol) hasWholeFrames() bool                              { return false }
-func (baseProtocol) inferencePaths() []string                          { return nil }
 func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
-func (baseProtocol) volatileFields() []string                          { return nil }
 
 // observeLLMFrame reports whether a frame has the shape of an LLM API, which many other APIs imitate, and reads it.
 func observeLLMFrame(frame gjson.Result, s *summary) bool {
@@ -212,24 +156,6 @@ func (baseProtocol) observe(frame gjson.Result, s *summary) {
 	if value := frame.Get("error"); value.Type != gjson.Number {
 		s.observeError(value)
 	}
-}
-
-// concatLists returns the lists of some protocols as one.
-func concatLists[P, E any](protocols []P, list func(P) []E) []E {
-	var all []E
-	for _, p := range protocols {
-		all = append(all, list(p)...)
-	}
-	return all
-}
-
-// mergeMaps returns the maps of some protocols as one. A key must mean the same in all that have it.
-func mergeMaps[P, V any](protocols []P, entries func(P) map[string]V) map[string]V {
-	all := map[string]V{}
-	for _, p := range protocols {
-		maps.Copy(all, entries(p))
-	}
-	return all
 }
 
 // extend returns the decoders of a list followed by more. Specific must include the methods of General.

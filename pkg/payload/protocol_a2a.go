@@ -24,27 +24,28 @@ type a2a struct {
 }
 
 func (a2a) name() Protocol { return ProtocolA2A }
-func (a2a) partLists() map[string]partListReader {
-	return map[string]partListReader{"parts": joinParts}
-}
 
-// credentials are in the places of a push notification configuration.
-func (a2a) credentials() []string {
-	return expandPatterns(
-		[]string{
-			"params.configuration.pushNotificationConfig", "params.configuration.taskPushNotificationConfig",
-			"configuration.pushNotificationConfig", "configuration.taskPushNotificationConfig",
-			"params.pushNotificationConfig", "result.pushNotificationConfig", "result.*.pushNotificationConfig",
-			"result.configs.*", "pushNotificationConfig", "config.pushNotificationConfig",
+func (a2a) describe() traits {
+	return traits{
+		routes: []Route{
+			{"A2A", RouteDiscovery, http.MethodGet, []string{"/.well-known/agent-card.json", "/.well-known/agent.json"}},
 		},
-		[]string{"token", "authentication.credentials"},
-		"params.authentication.credentials", "result.authentication.credentials",
-	)
-}
-
-func (a2a) routes() []Route {
-	return []Route{
-		{"A2A", RouteDiscovery, http.MethodGet, []string{"/.well-known/agent-card.json", "/.well-known/agent.json"}},
+		// credentials are in the places of a push notification configuration.
+		credentials: expandPatterns(
+			[]string{
+				"params.configuration.pushNotificationConfig", "params.configuration.taskPushNotificationConfig",
+				"configuration.pushNotificationConfig", "configuration.taskPushNotificationConfig",
+				"params.pushNotificationConfig", "result.pushNotificationConfig", "result.*.pushNotificationConfig",
+				"result.configs.*", "pushNotificationConfig", "config.pushNotificationConfig",
+			},
+			[]string{"token", "authentication.credentials"},
+			"params.authentication.credentials", "result.authentication.credentials",
+		),
+		structure: expandPatterns(
+			[]string{"params.message", "message", "result", "result.status.message", "result.history.*"},
+			[]string{"role", "kind", "messageId", "contextId", "taskId", "parts.*.kind"}, "id", "method"),
+		partLists:      map[string]partListReader{"parts": joinParts},
+		volatileFields: []string{"id"},
 	}
 }
 
@@ -73,11 +74,6 @@ func expandPatterns(parents, children []string, extra ...string) []string {
 var a2aMethods = []string{
 	"SendMessage", "SendStreamingMessage", "GetTask", "ListTasks", "CancelTask", "SubscribeToTask",
 	"GetExtendedAgentCard", "message/send", "message/stream", "tasks/resubscribe",
-}
-
-func (a2a) structure() []string {
-	return expandPatterns([]string{"params.message", "message", "result", "result.status.message", "result.history.*"},
-		[]string{"role", "kind", "messageId", "contextId", "taskId", "parts.*.kind"}, "id", "method")
 }
 
 func (a2a) matchPath(path string) (Operation, bool) {

@@ -23,35 +23,44 @@ type anthropic struct {
 	openAIStyle
 }
 
-func (anthropic) name() Protocol           { return ProtocolAnthropic }
-func (anthropic) routes() []Route          { return nil }
-func (anthropic) outputRepeats() []string  { return nil }
-func (anthropic) volatileFields() []string { return []string{"content.*.signature"} }
-func (anthropic) credentials() []string    { return nil }
+func (anthropic) name() Protocol { return ProtocolAnthropic }
 
-func (anthropic) partLists() map[string]partListReader {
-	return map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts}
-}
-
-func (anthropic) settingAliases() map[string]string {
-	return map[string]string{
-		"output_config": settingGroup,
-		"effort":        "reasoning_effort", "stop_sequences": "stop", "output_format": "response_format",
+func (anthropic) describe() traits {
+	thinking := contentType{content: [][]string{{"thinking"}}}
+	return traits{
+		inferencePaths: []string{"/v1/messages"},
+		credentials:    noCredentials,
+		structure: expandPatterns([]string{"messages.*.content.*", "content.*", "content_block"},
+			[]string{"type", "id", "name", "tool_use_id"}, "type", "role", "delta.type", "message.usage", "thinking",
+			"thread", "message.id"),
+		partLists:      map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts},
+		volatileFields: []string{"content.*.signature"},
+		settingAliases: map[string]string{
+			"output_config": settingGroup,
+			"effort":        "reasoning_effort", "stop_sequences": "stop", "output_format": "response_format",
+		},
+		historyField:    "messages",
+		modelMarkers:    []string{`"role":"assistant"`},
+		naturalEnds:     []string{"end_turn", "stop_sequence", "tool_use"},
+		assignsCallIDs:  true,
+		storesResponses: true,
+		textFields: []string{
+			"cited_text", "document_title", "source", "lines", "tool_references", "tool_name", "error_code", "error_message",
+		},
+		contentTypes: map[string]contentType{
+			"message": messageType,
+			"text":    textType, "text_delta": textType,
+			"thinking": thinking, "thinking_delta": thinking, "redacted_thinking": {},
+			"tool_use": {}, "input_json_delta": {}, "citations_delta": textType,
+			"tool_result": {isResult: true, content: [][]string{{"content"}}},
+			"image":       mediaType, "document": mediaType,
+			"compaction": compactionType,
+		},
 	}
-}
-
-func (anthropic) structure() []string {
-	return expandPatterns([]string{"messages.*.content.*", "content.*", "content_block"},
-		[]string{"type", "id", "name", "tool_use_id"}, "type", "role", "delta.type", "message.usage", "thinking",
-		"thread", "message.id")
 }
 
 func (anthropic) matchPath(path string) (Operation, bool) {
 	return OperationChat, strings.HasSuffix(path, "/v1/messages")
-}
-
-func (anthropic) inferencePaths() []string {
-	return []string{"/v1/messages"}
 }
 
 func (anthropic) matchResponse(frame gjson.Result) bool {
@@ -240,37 +249,7 @@ func previousMessageID(thread gjson.Result) string {
 	return label(thread.Get("previous_message_id"))
 }
 
-func (anthropic) historyField() string   { return "messages" }
-func (anthropic) modelMarkers() []string { return []string{`"role":"assistant"`} }
-func (anthropic) assignsCallIDs() bool   { return true }
-func (anthropic) storesResponses() bool  { return true }
-
-func (anthropic) naturalEnds() []string {
-	return []string{"end_turn", "stop_sequence", "tool_use"}
-}
-
-func (anthropic) textFields() []string {
-	return []string{
-		"cited_text", "document_title", "source", "lines", "tool_references", "tool_name", "error_code", "error_message",
-	}
-}
-
 func (anthropic) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	collectMessageAs(c, cursor{}, llm.RoleAssistant, response, p)
 	return slices.Values([]string{response.Get("stop_reason").Str})
 }
-
-func (anthropic) contentTypes() map[string]contentType {
-	thinking := contentType{content: [][]string{{"thinking"}}}
-	return map[string]contentType{
-		"message": messageType,
-		"text":    textType, "text_delta": textType,
-		"thinking": thinking, "thinking_delta": thinking, "redacted_thinking": {},
-		"tool_use": {}, "input_json_delta": {}, "citations_delta": textType,
-		"tool_result": {isResult: true, content: [][]string{{"content"}}},
-		"image":       mediaType, "document": mediaType,
-		"compaction": compactionType,
-	}
-}
-
-func (anthropic) hiddenInputs() map[string]llm.Inexactness { return nil }

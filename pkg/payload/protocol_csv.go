@@ -24,6 +24,10 @@ type csvTable struct {
 func (csvTable) name() Protocol { return ProtocolCSV }
 func (csvTable) family() Family { return FamilyPredictive }
 
+func (csvTable) describe() traits {
+	return traits{credentials: noCredentials}
+}
+
 func (csvTable) matchRequest(request Request) bool {
 	return request.Body.IsCSV()
 }

@@ -25,55 +25,51 @@ type gemini struct{}
 func (gemini) name() Protocol { return ProtocolGemini }
 func (gemini) family() Family { return FamilyLLM }
 
-func (gemini) routes() []Route {
-	return []Route{
-		{"Gemini", RouteDiscovery, http.MethodGet, []string{"/v1beta/models", "/v1beta/models/*"}},
+func (gemini) describe() traits {
+	models := []string{"/v1/models/*", "/v1beta/models/*", "/publishers/*/models/*"}
+	return traits{
+		inferencePaths: joinPaths(models,
+			":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents"),
+		routes: []Route{
+			{"Gemini", RouteDiscovery, http.MethodGet, []string{"/v1beta/models", "/v1beta/models/*"}},
+		},
+		credentials: []string{
+			"tools.*.retrieval.externalApi.authConfig.apiKeyConfig.apiKeyString",
+			"tools.*.retrieval.externalApi.apiAuth.apiKeyConfig.apiKeyString",
+		},
+		structure: expandPatterns([]string{"contents.*", "candidates.*.content"},
+			[]string{"role", "parts.*.functionCall.name", "parts.*.functionResponse.name"},
+			"toolConfig", "generationConfig", "usageMetadata"),
+		outputRepeats: []string{"candidates.*.groundingMetadata.groundingSupports"},
+		partLists:     map[string]partListReader{"parts": joinParts, "contents": joinGeminiTurns},
+		volatileFields: []string{
+			"responseId", "modelVersion", "createTime", "usageMetadata", "candidates.*.content.parts.*.thoughtSignature",
+		},
+		streamsAsArray: true,
+		settingAliases: map[string]string{
+			"generationConfig": settingGroup, "generation_config": settingGroup,
+			"thinkingConfig": settingGroup, "thinking_config": settingGroup,
+			"thinkingLevel": "reasoning_effort", "thinking_level": "reasoning_effort",
+			"responseMimeType": "response_format", "response_mime_type": "response_format",
+			"responseSchema": "response_schema", "responseJsonSchema": "response_schema",
+			"response_json_schema": "response_schema", "thinkingBudget": "thinking_budget",
+			"toolConfig": "tool_choice", "tool_config": "tool_choice",
+			"candidateCount": "n", "candidate_count": "n",
+			"maxOutputTokens": "max_tokens", "max_output_tokens": "max_tokens",
+			"responseLogprobs": "logprobs", "response_logprobs": "logprobs",
+			"stopSequences": "stop", "stop_sequences": "stop",
+			"frequencyPenalty": "frequency_penalty", "presencePenalty": "presence_penalty",
+			"topP": "top_p", "topK": "top_k", "outputDimensionality": "dimensions",
+		},
+		historyField: "contents",
+		modelMarkers: []string{`"role":"model"`},
+		naturalEnds:  []string{"stop"},
+		textFields:   []string{"functionDeclarations", "function_declarations"},
+		hiddenInputs: map[string]llm.Inexactness{
+			"cachedContent": llm.ServerState, "cached_content": llm.ServerState,
+			"continuationToken": llm.ServerState, "continuation_token": llm.ServerState,
+		},
 	}
-}
-
-func (gemini) credentials() []string {
-	return []string{
-		"tools.*.retrieval.externalApi.authConfig.apiKeyConfig.apiKeyString",
-		"tools.*.retrieval.externalApi.apiAuth.apiKeyConfig.apiKeyString",
-	}
-}
-
-func (gemini) outputRepeats() []string {
-	return []string{"candidates.*.groundingMetadata.groundingSupports"}
-}
-
-func (gemini) partLists() map[string]partListReader {
-	return map[string]partListReader{"parts": joinParts, "contents": joinGeminiTurns}
-}
-
-func (gemini) volatileFields() []string {
-	return []string{
-		"responseId", "modelVersion", "createTime", "usageMetadata", "candidates.*.content.parts.*.thoughtSignature",
-	}
-}
-
-func (gemini) settingAliases() map[string]string {
-	return map[string]string{
-		"generationConfig": settingGroup, "generation_config": settingGroup,
-		"thinkingConfig": settingGroup, "thinking_config": settingGroup,
-		"thinkingLevel": "reasoning_effort", "thinking_level": "reasoning_effort",
-		"responseMimeType": "response_format", "response_mime_type": "response_format",
-		"responseSchema": "response_schema", "responseJsonSchema": "response_schema",
-		"response_json_schema": "response_schema", "thinkingBudget": "thinking_budget",
-		"toolConfig": "tool_choice", "tool_config": "tool_choice",
-		"candidateCount": "n", "candidate_count": "n",
-		"maxOutputTokens": "max_tokens", "max_output_tokens": "max_tokens",
-		"responseLogprobs": "logprobs", "response_logprobs": "logprobs",
-		"stopSequences": "stop", "stop_sequences": "stop",
-		"frequencyPenalty": "frequency_penalty", "presencePenalty": "presence_penalty",
-		"topP": "top_p", "topK": "top_k", "outputDimensionality": "dimensions",
-	}
-}
-
-func (gemini) structure() []string {
-	return expandPatterns([]string{"contents.*", "candidates.*.content"},
-		[]string{"role", "parts.*.functionCall.name", "parts.*.functionResponse.name"},
-		"toolConfig", "generationConfig", "usageMetadata")
 }
 
 func (gemini) matchPath(path string) (Operation, bool) {
@@ -81,11 +77,6 @@ func (gemini) matchPath(path string) (Operation, bool) {
 		return OperationChat, true
 	}
 	return OperationEmbeddings, hasAnySuffix(path, ":embedContent", ":batchEmbedContents")
-}
-
-func (gemini) inferencePaths() []string {
-	models := []string{"/v1/models/*", "/v1beta/models/*", "/publishers/*/models/*"}
-	return joinPaths(models, ":generateContent", ":streamGenerateContent", ":embedContent", ":batchEmbedContents")
 }
 
 func (gemini) matchResponse(frame gjson.Result) bool {
@@ -134,8 +125,6 @@ func (gemini) observe(frame gjson.Result, s *summary) {
 	}
 }
 
-func (gemini) hasWholeFrames() bool         { return false }
-func (gemini) streamsAsArray() bool         { return true }
 func (gemini) allowsTemplate(*summary) bool { return false }
 func (gemini) fetchesResponse(string) bool  { return false }
 
@@ -207,16 +196,6 @@ func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 	p.sortParameters()
 }
 
-func (gemini) historyField() string   { return "contents" }
-func (gemini) modelMarkers() []string { return []string{`"role":"model"`} }
-func (gemini) assignsCallIDs() bool   { return false }
-func (gemini) storesResponses() bool  { return false }
-func (gemini) naturalEnds() []string  { return []string{"stop"} }
-
-func (gemini) textFields() []string {
-	return []string{"functionDeclarations", "function_declarations"}
-}
-
 // collectTurn joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.
 func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 	if turn.Get("role").Str == "model" {
@@ -237,16 +216,6 @@ func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) it
 				return
 			}
 		}
-	}
-}
-
-// contentTypes is empty, because the name of a part's field is its type.
-func (gemini) contentTypes() map[string]contentType { return nil }
-
-func (gemini) hiddenInputs() map[string]llm.Inexactness {
-	return map[string]llm.Inexactness{
-		"cachedContent": llm.ServerState, "cached_content": llm.ServerState,
-		"continuationToken": llm.ServerState, "continuation_token": llm.ServerState,
 	}
 }
 
@@ -321,7 +290,7 @@ func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 }
 
 func (g gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
-	hidden := g.hiddenInputs()
+	hidden := g.name().traits().hiddenInputs
 	for name, value := range fields(request) {
 		if hidden[name] == llm.ServerState && !isEmpty(value) {
 			return ReplayServerState

@@ -45,11 +45,14 @@ type generic struct {
 func (generic) name() Protocol { return ProtocolGeneric }
 func (generic) family() Family { return FamilyGeneric }
 
-// inferencePaths has the routes of vLLM and TorchServe that belong to no protocol.
-func (generic) inferencePaths() []string {
-	return []string{
-		"/v1/chat/completions/batch", "/inference/v1/generate", "/generative_scoring", "/pooling", "/classify", "/score",
-		"/v1/score", "/predictions/*", "/explanations/*",
+func (generic) describe() traits {
+	return traits{
+		// inferencePaths has the routes of vLLM and TorchServe that belong to no protocol.
+		inferencePaths: []string{
+			"/v1/chat/completions/batch", "/inference/v1/generate", "/generative_scoring", "/pooling", "/classify", "/score",
+			"/v1/score", "/predictions/*", "/explanations/*",
+		},
+		credentials: noCredentials,
 	}
 }
 

@@ -19,9 +19,12 @@ type jsonRPC struct {
 	baseProtocol
 }
 
-func (jsonRPC) name() Protocol           { return ProtocolJSONRPC }
-func (jsonRPC) family() Family           { return FamilyAgent }
-func (jsonRPC) volatileFields() []string { return []string{"id"} }
+func (jsonRPC) name() Protocol { return ProtocolJSONRPC }
+func (jsonRPC) family() Family { return FamilyAgent }
+
+func (jsonRPC) describe() traits {
+	return traits{credentials: noCredentials, volatileFields: []string{"id"}}
+}
 
 func (jsonRPC) matchRequest(request Request) bool {
 	return rpcMethod(request.Body.Data) != ""

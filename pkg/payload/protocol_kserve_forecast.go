@@ -25,10 +25,16 @@ type kserveForecast struct {
 	openAIEmbeddings
 }
 
-func (kserveForecast) name() Protocol           { return ProtocolKServeForecast }
-func (kserveForecast) inferencePaths() []string { return []string{forecastPath} }
-func (kserveForecast) structure() []string      { return []string{"outputs.*.type"} }
-func (kserveForecast) volatileFields() []string { return []string{"outputs.*.id"} }
+func (kserveForecast) name() Protocol { return ProtocolKServeForecast }
+
+func (kserveForecast) describe() traits {
+	return traits{
+		inferencePaths: []string{forecastPath},
+		credentials:    noCredentials,
+		structure:      []string{"outputs.*.type"},
+		volatileFields: []string{"outputs.*.id"},
+	}
+}
 
 func (kserveForecast) matchPath(path string) (Operation, bool) {
 	return OperationNone, strings.HasSuffix(path, forecastPath)

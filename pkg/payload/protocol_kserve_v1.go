@@ -22,13 +22,16 @@ type kserveV1 struct {
 func (kserveV1) name() Protocol { return ProtocolKServeV1 }
 func (kserveV1) family() Family { return FamilyPredictive }
 
-func (kserveV1) matchPath(path string) (Operation, bool) {
-	return OperationNone, hasAnySuffix(path, ":predict", ":explain") && strings.Contains(path, "/models/")
+func (kserveV1) describe() traits {
+	models := []string{"/v1/models/*", "/v1/models/*/versions/*", "/v1/models/*/labels/*"}
+	return traits{
+		inferencePaths: joinPaths(models, ":predict", ":explain", ":classify", ":regress"),
+		credentials:    noCredentials,
+	}
 }
 
-func (kserveV1) inferencePaths() []string {
-	models := []string{"/v1/models/*", "/v1/models/*/versions/*", "/v1/models/*/labels/*"}
-	return joinPaths(models, ":predict", ":explain", ":classify", ":regress")
+func (kserveV1) matchPath(path string) (Operation, bool) {
+	return OperationNone, hasAnySuffix(path, ":predict", ":explain") && strings.Contains(path, "/models/")
 }
 
 func (kserveV1) matchRequest(request Request) bool {

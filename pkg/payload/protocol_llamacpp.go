@@ -19,32 +19,27 @@ type llamaCpp struct {
 	openAIStyle
 }
 
-func (llamaCpp) name() Protocol                       { return ProtocolLlamaCpp }
-func (llamaCpp) credentials() []string                { return nil }
-func (llamaCpp) outputRepeats() []string              { return nil }
-func (llamaCpp) partLists() map[string]partListReader { return nil }
-func (llamaCpp) settingAliases() map[string]string {
-	return map[string]string{"n_predict": "max_tokens", "n_probs": "logprobs"}
-}
+func (llamaCpp) name() Protocol { return ProtocolLlamaCpp }
 
-func (llamaCpp) routes() []Route {
-	return []Route{
-		{"llama.cpp", RouteManagement, http.MethodPost, []string{
-			"/props", "/slots/*", "/lora-adapters", "/models/load", "/models/unload",
-		}},
-		{"llama.cpp", RouteDiscovery, http.MethodGet, []string{
-			"/props", "/slots", "/lora-adapters", "/models", "/tools", "/cors-proxy",
-		}},
-		{"llama.cpp", RouteStatic, http.MethodGet, []string{"/bundle.js", "/bundle.css", "/loading.html", "/_app/**"}},
+func (llamaCpp) describe() traits {
+	return traits{
+		inferencePaths: []string{"/completion", "/infill", "/embedding"},
+		routes: []Route{
+			{"llama.cpp", RouteManagement, http.MethodPost, []string{
+				"/props", "/slots/*", "/lora-adapters", "/models/load", "/models/unload",
+			}},
+			{"llama.cpp", RouteDiscovery, http.MethodGet, []string{
+				"/props", "/slots", "/lora-adapters", "/models", "/tools", "/cors-proxy",
+			}},
+			{"llama.cpp", RouteStatic, http.MethodGet, []string{"/bundle.js", "/bundle.css", "/loading.html", "/_app/**"}},
+		},
+		credentials: noCredentials,
+		structure:   []string{"timings", "tokens_cached", "tokens_evaluated", "tokens_predicted", "json_schema"},
+		volatileFields: []string{
+			"timings", "id_slot", "tokens_cached", "tokens_evaluated", "generation_settings", "__verbose",
+		},
+		settingAliases: map[string]string{"n_predict": "max_tokens", "n_probs": "logprobs"},
 	}
-}
-
-func (llamaCpp) volatileFields() []string {
-	return []string{"timings", "id_slot", "tokens_cached", "tokens_evaluated", "generation_settings", "__verbose"}
-}
-
-func (llamaCpp) structure() []string {
-	return []string{"timings", "tokens_cached", "tokens_evaluated", "tokens_predicted", "json_schema"}
 }
 
 func (llamaCpp) matchPath(path string) (Operation, bool) {
@@ -52,10 +47,6 @@ func (llamaCpp) matchPath(path string) (Operation, bool) {
 		return OperationTextCompletion, true
 	}
 	return OperationEmbeddings, path == "/embedding"
-}
-
-func (llamaCpp) inferencePaths() []string {
-	return []string{"/completion", "/infill", "/embedding"}
 }
 
 func (llamaCpp) matchResponse(frame gjson.Result) bool {

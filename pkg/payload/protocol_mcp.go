@@ -24,25 +24,23 @@ type mcp struct {
 	jsonRPC
 }
 
-func (mcp) name() Protocol       { return ProtocolMCP }
-func (mcp) hasWholeFrames() bool { return true }
+func (mcp) name() Protocol { return ProtocolMCP }
 
-func (mcp) routes() []Route {
-	return []Route{
-		{"MCP", RouteDiscovery, http.MethodGet, []string{
-			"/.well-known/oauth-protected-resource", "/.well-known/oauth-protected-resource/**",
-			"/.well-known/oauth-authorization-server", "/.well-known/oauth-authorization-server/**",
-			"/.well-known/openid-configuration",
-		}},
+func (mcp) describe() traits {
+	return traits{
+		routes: []Route{
+			{"MCP", RouteDiscovery, http.MethodGet, []string{
+				"/.well-known/oauth-protected-resource", "/.well-known/oauth-protected-resource/**",
+				"/.well-known/oauth-authorization-server", "/.well-known/oauth-authorization-server/**",
+				"/.well-known/openid-configuration",
+			}},
+		},
+		credentials:    noCredentials,
+		structure:      []string{"id", "method", "params.name", "result.tools", "result.content.*.type"},
+		partLists:      map[string]partListReader{"content": joinNestedParts},
+		hasWholeFrames: true,
+		volatileFields: []string{"id"},
 	}
-}
-
-func (mcp) partLists() map[string]partListReader {
-	return map[string]partListReader{"content": joinNestedParts}
-}
-
-func (mcp) structure() []string {
-	return []string{"id", "method", "params.name", "result.tools", "result.content.*.type"}
 }
 
 func (mcp) matchPath(path string) (Operation, bool) {

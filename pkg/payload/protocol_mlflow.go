@@ -18,8 +18,8 @@ type mlflow struct {
 func (mlflow) name() Protocol { return ProtocolMLflow }
 func (mlflow) family() Family { return FamilyPredictive }
 
-func (mlflow) inferencePaths() []string {
-	return []string{"/invocations"}
+func (mlflow) describe() traits {
+	return traits{inferencePaths: []string{"/invocations"}, credentials: noCredentials}
 }
 
 // matchRequest has the path too, because SageMaker containers serve any protocol at /invocations.

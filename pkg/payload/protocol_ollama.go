@@ -24,41 +24,36 @@ type ollama struct {
 	openAIStyle
 }
 
-func (ollama) name() Protocol                       { return ProtocolOllama }
-func (ollama) credentials() []string                { return nil }
-func (ollama) outputRepeats() []string              { return nil }
-func (ollama) partLists() map[string]partListReader { return nil }
+func (ollama) name() Protocol { return ProtocolOllama }
 
-func (ollama) routes() []Route {
-	return []Route{
-		{"Ollama", RouteManagement, http.MethodPost, []string{
-			"/api/copy", "/api/create", "/api/pull", "/api/push", "/api/blobs/*", "/api/signout",
-		}},
-		{"Ollama", RouteManagement, http.MethodDelete, []string{"/api/delete", "/api/user/keys/*"}},
-		{"Ollama", RouteDiscovery, http.MethodGet, []string{
-			"/api/tags", "/api/ps", "/api/version", "/api/status", "/api/blobs/*",
-			"/api/experimental/model-recommendations",
-		}},
-		{"Ollama", RouteDiscovery, http.MethodPost, []string{"/api/show", "/api/me"}},
+func (ollama) describe() traits {
+	return traits{
+		inferencePaths: []string{"/api/chat", "/api/generate", "/api/embed", "/api/embeddings"},
+		routes: []Route{
+			{"Ollama", RouteManagement, http.MethodPost, []string{
+				"/api/copy", "/api/create", "/api/pull", "/api/push", "/api/blobs/*", "/api/signout",
+			}},
+			{"Ollama", RouteManagement, http.MethodDelete, []string{"/api/delete", "/api/user/keys/*"}},
+			{"Ollama", RouteDiscovery, http.MethodGet, []string{
+				"/api/tags", "/api/ps", "/api/version", "/api/status", "/api/blobs/*",
+				"/api/experimental/model-recommendations",
+			}},
+			{"Ollama", RouteDiscovery, http.MethodPost, []string{"/api/show", "/api/me"}},
+		},
+		credentials: noCredentials,
+		structure:   []string{"format", "messages.*.tool_name", "message.role", "message.tool_calls.*.function.name"},
+		volatileFields: []string{
+			"context", "total_duration", "load_duration", "prompt_eval_duration", "eval_duration", "prompt_eval_count",
+			"prompt_eval_cached_count", "eval_count",
+		},
+		settingAliases: map[string]string{
+			"options":     settingGroup,
+			"num_predict": "max_tokens", "think": "reasoning_effort", "format": "response_format",
+		},
+		historyField: "messages",
+		modelMarkers: []string{`"role":"assistant"`},
+		naturalEnds:  []string{"stop"},
 	}
-}
-
-func (ollama) volatileFields() []string {
-	return []string{
-		"context", "total_duration", "load_duration", "prompt_eval_duration", "eval_duration", "prompt_eval_count",
-		"prompt_eval_cached_count", "eval_count",
-	}
-}
-
-func (ollama) settingAliases() map[string]string {
-	return map[string]string{
-		"options":     settingGroup,
-		"num_predict": "max_tokens", "think": "reasoning_effort", "format": "response_format",
-	}
-}
-
-func (ollama) structure() []string {
-	return []string{"format", "messages.*.tool_name", "message.role", "message.tool_calls.*.function.name"}
 }
 
 func (ollama) matchPath(path string) (Operation, bool) {
@@ -69,10 +64,6 @@ func (ollama) matchPath(path string) (Operation, bool) {
 		return OperationTextCompletion, true
 	}
 	return OperationEmbeddings, hasAnySuffix(path, "/api/embed", "/api/embeddings")
-}
-
-func (ollama) inferencePaths() []string {
-	return []string{"/api/chat", "/api/generate", "/api/embed", "/api/embeddings"}
 }
 
 func (ollama) matchResponse(frame gjson.Result) bool {
@@ -127,17 +118,7 @@ func (ollama) replayBlocker(d Decoder, request gjson.Result) ReplayBlocker {
 	return ReplaySafe
 }
 
-func (ollama) historyField() string   { return "messages" }
-func (ollama) modelMarkers() []string { return []string{`"role":"assistant"`} }
-func (ollama) assignsCallIDs() bool   { return false }
-func (ollama) storesResponses() bool  { return false }
-func (ollama) naturalEnds() []string  { return []string{"stop"} }
-func (ollama) textFields() []string   { return nil }
-
 func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	collectMessageAs(c, cursor{}, llm.RoleAssistant, response.Get("message"), p)
 	return slices.Values([]string{response.Get("done_reason").Str})
 }
-
-func (ollama) contentTypes() map[string]contentType     { return nil }
-func (ollama) hiddenInputs() map[string]llm.Inexactness { return nil }

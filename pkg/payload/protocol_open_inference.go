@@ -32,27 +32,29 @@ type openInference struct {
 	baseProtocol
 }
 
-func (openInference) name() Protocol           { return ProtocolOpenInference }
-func (openInference) family() Family           { return FamilyPredictive }
-func (openInference) volatileFields() []string { return []string{"id", "model_name", "model_version"} }
+func (openInference) name() Protocol { return ProtocolOpenInference }
+func (openInference) family() Family { return FamilyPredictive }
 
-func (openInference) structure() []string {
-	return []string{"model_name", "model_version", "outputs.*.name", "*.*.parameters.binary_data_size"}
-}
-
-func (openInference) routes() []Route {
-	return []Route{
-		{"Open Inference Protocol", RouteManagement, http.MethodPost, []string{
-			"/v2/repository/models/*/load", "/v2/repository/models/*/unload",
-			"/inference.GRPCInferenceService/RepositoryModelLoad",
-			"/inference.GRPCInferenceService/RepositoryModelUnload",
-		}},
-		{"Open Inference Protocol", RouteDiscovery, http.MethodPost, []string{
-			"/v2/repository/index", "/inference.GRPCInferenceService/RepositoryIndex",
-			"/inference.GRPCInferenceService/ModelConfig", "/inference.GRPCInferenceService/ModelStatistics",
-			"/inference.GRPCInferenceService/SystemSharedMemoryStatus",
-			"/inference.GRPCInferenceService/CudaSharedMemoryStatus",
-		}},
+func (openInference) describe() traits {
+	models := []string{"/v2/models/*", "/v2/models/*/versions/*"}
+	return traits{
+		inferencePaths: joinPaths(models, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream"),
+		routes: []Route{
+			{"Open Inference Protocol", RouteManagement, http.MethodPost, []string{
+				"/v2/repository/models/*/load", "/v2/repository/models/*/unload",
+				"/inference.GRPCInferenceService/RepositoryModelLoad",
+				"/inference.GRPCInferenceService/RepositoryModelUnload",
+			}},
+			{"Open Inference Protocol", RouteDiscovery, http.MethodPost, []string{
+				"/v2/repository/index", "/inference.GRPCInferenceService/RepositoryIndex",
+				"/inference.GRPCInferenceService/ModelConfig", "/inference.GRPCInferenceService/ModelStatistics",
+				"/inference.GRPCInferenceService/SystemSharedMemoryStatus",
+				"/inference.GRPCInferenceService/CudaSharedMemoryStatus",
+			}},
+		},
+		credentials:    noCredentials,
+		structure:      []string{"model_name", "model_version", "outputs.*.name", "*.*.parameters.binary_data_size"},
+		volatileFields: []string{"id", "model_name", "model_version"},
 	}
 }
 
@@ -80,11 +82,6 @@ func (openInference) matchPath(path string) (Operation, bool) {
 	isHTTP := strings.Contains(path, "/v2/models/") &&
 		hasAnySuffix(path, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream")
 	return OperationNone, isHTTP || hasAnySuffix(path, grpcInferMethod, grpcStreamInferMethod)
-}
-
-func (openInference) inferencePaths() []string {
-	models := []string{"/v2/models/*", "/v2/models/*/versions/*"}
-	return joinPaths(models, "/infer", "/explain", "/generate", "/generate_stream", "/infer_stream")
 }
 
 // replayBlocker recognises Triton's shared-memory extension, in which a tensor is in the memory of the server.
@@ -189,7 +186,8 @@ func decodeGenerated(body Body, p *Payload) {
 	})
 	if !hasText && p.IsStream {
 		p.Messages, p.ErrorMessage = nil, ""
-		p.Text = joinFrames(Replace(body.Data, findPatterns(body.Data, openInference{}.volatileFields()), "null"))
+		volatile := findPatterns(body.Data, ProtocolOpenInference.traits().volatileFields)
+		p.Text = joinFrames(Replace(body.Data, volatile, "null"))
 	}
 }
 

@@ -21,24 +21,21 @@ type openAIAudio struct {
 	openAIStyle
 }
 
-func (openAIAudio) name() Protocol                       { return ProtocolOpenAIAudio }
-func (openAIAudio) routes() []Route                      { return nil }
-func (openAIAudio) credentials() []string                { return nil }
-func (openAIAudio) structure() []string                  { return nil }
-func (openAIAudio) outputRepeats() []string              { return []string{"segments", "words"} }
-func (openAIAudio) partLists() map[string]partListReader { return nil }
-func (openAIAudio) volatileFields() []string             { return nil }
-func (openAIAudio) settingAliases() map[string]string    { return nil }
+func (openAIAudio) name() Protocol { return ProtocolOpenAIAudio }
+
+func (openAIAudio) describe() traits {
+	return traits{
+		inferencePaths: joinPaths(openAIBasePaths, "/audio/transcriptions", "/audio/translations", "/audio/speech"),
+		credentials:    noCredentials,
+		outputRepeats:  []string{"segments", "words"},
+	}
+}
 
 func (openAIAudio) matchPath(path string) (Operation, bool) {
 	if hasAnySuffix(path, "/audio/transcriptions", "/audio/translations") {
 		return OperationTranscription, true
 	}
 	return OperationNone, strings.HasSuffix(path, "/audio/speech")
-}
-
-func (openAIAudio) inferencePaths() []string {
-	return joinPaths(openAIBasePaths, "/audio/transcriptions", "/audio/translations", "/audio/speech")
 }
 
 func (openAIAudio) matchResponse(frame gjson.Result) bool {

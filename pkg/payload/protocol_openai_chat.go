@@ -22,46 +22,49 @@ type openAIChat struct {
 	openAIStyle
 }
 
-func (openAIChat) name() Protocol  { return ProtocolOpenAIChat }
-func (openAIChat) routes() []Route { return nil }
+func (openAIChat) name() Protocol { return ProtocolOpenAIChat }
 
-func (openAIChat) settingAliases() map[string]string {
-	return map[string]string{"function_call": "tool_choice", "enabled": "enable_thinking"} // OpenRouter's reasoning
-}
-
-func (openAIChat) credentials() []string {
-	return []string{
-		// Azure OpenAI
-		"data_sources.*.parameters.authentication.key",
-		"data_sources.*.parameters.authentication.connection_string",
-		"data_sources.*.parameters.authentication.access_token",
-		"data_sources.*.parameters.authentication.encoded_api_key",
-		"data_sources.*.parameters.embedding_dependency.authentication.key",
-		// LiteLLM
-		"api_key", "aws_secret_access_key", "aws_session_token", "vertex_credentials",
+func (openAIChat) describe() traits {
+	return traits{
+		inferencePaths: joinPaths(openAIBasePaths, "/chat/completions", "/completions"),
+		credentials: []string{
+			// Azure OpenAI
+			"data_sources.*.parameters.authentication.key",
+			"data_sources.*.parameters.authentication.connection_string",
+			"data_sources.*.parameters.authentication.access_token",
+			"data_sources.*.parameters.authentication.encoded_api_key",
+			"data_sources.*.parameters.embedding_dependency.authentication.key",
+			// LiteLLM
+			"api_key", "aws_secret_access_key", "aws_session_token", "vertex_credentials",
+		},
+		structure: expandPatterns([]string{"messages.*", "choices.*.message", "choices.*.delta"},
+			[]string{"role", "tool_call_id", "tool_calls.*.id", "tool_calls.*.type", "tool_calls.*.function.name"},
+			"id", "model", "usage", "max_tokens", "max_completion_tokens", "tools", "tool_choice", "functions",
+			"response_format", "choices.*.usage", "x_groq.usage"),
+		outputRepeats: []string{"choices.*.message.audio.data", "choices.*.delta.audio.data"},
+		partLists:     map[string]partListReader{"content": joinNestedParts},
+		volatileFields: []string{
+			"id", "model", "created", "system_fingerprint", "service_tier", "usage", "obfuscation", "choices.*.usage",
+			"x_groq", "provider", "p", // Groq, OpenRouter and Mistral
+		},
+		settingAliases: map[string]string{
+			"function_call": "tool_choice", "enabled": "enable_thinking", // OpenRouter's reasoning
+		},
+		historyField:   "messages",
+		modelMarkers:   []string{`"role":"assistant"`},
+		naturalEnds:    []string{"stop", "tool_calls", "function_call", "eos", "eos_token"},
+		assignsCallIDs: true,
+		textFields:     []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"},
+		contentTypes: map[string]contentType{
+			"text": textType, "refusal": textType,
+			"image_url": mediaType, "input_audio": mediaType, "file": mediaType,
+			"audio_url": mediaType, "video_url": mediaType, "input_video": mediaType, "audio": mediaType, "video": mediaType,
+			"document_url": mediaType, "file_url": mediaType,
+		},
+		hiddenInputs: map[string]llm.Inexactness{
+			"documents": llm.Unsupported, "data_sources": llm.Unsupported, // vLLM and Azure
+		},
 	}
-}
-
-func (openAIChat) outputRepeats() []string {
-	return []string{"choices.*.message.audio.data", "choices.*.delta.audio.data"}
-}
-
-func (openAIChat) partLists() map[string]partListReader {
-	return map[string]partListReader{"content": joinNestedParts}
-}
-
-func (openAIChat) volatileFields() []string {
-	return []string{
-		"id", "model", "created", "system_fingerprint", "service_tier", "usage", "obfuscation", "choices.*.usage",
-		"x_groq", "provider", "p", // Groq, OpenRouter and Mistral
-	}
-}
-
-func (openAIChat) structure() []string {
-	return expandPatterns([]string{"messages.*", "choices.*.message", "choices.*.delta"},
-		[]string{"role", "tool_call_id", "tool_calls.*.id", "tool_calls.*.type", "tool_calls.*.function.name"},
-		"id", "model", "usage", "max_tokens", "max_completion_tokens", "tools", "tool_choice", "functions",
-		"response_format", "choices.*.usage", "x_groq.usage")
 }
 
 func (openAIChat) matchPath(path string) (Operation, bool) {
@@ -69,10 +72,6 @@ func (openAIChat) matchPath(path string) (Operation, bool) {
 		return OperationChat, true
 	}
 	return OperationTextCompletion, strings.HasSuffix(path, "/completions")
-}
-
-func (openAIChat) inferencePaths() []string {
-	return joinPaths(openAIBasePaths, "/chat/completions", "/completions")
 }
 
 func (openAIChat) matchResponse(frame gjson.Result) bool {
@@ -252,19 +251,6 @@ func collectToolCall(c *collector, at cursor, call gjson.Result) {
 
 func (openAIChat) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
 
-func (openAIChat) historyField() string   { return "messages" }
-func (openAIChat) modelMarkers() []string { return []string{`"role":"assistant"`} }
-func (openAIChat) assignsCallIDs() bool   { return true }
-func (openAIChat) storesResponses() bool  { return false }
-
-func (openAIChat) naturalEnds() []string {
-	return []string{"stop", "tool_calls", "function_call", "eos", "eos_token"}
-}
-
-func (openAIChat) textFields() []string {
-	return []string{"function", "custom", "url_citation", "transcript", "filepath", "search_results"}
-}
-
 func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, choice := range elements(response.Get("choices")) {
@@ -279,17 +265,4 @@ func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload
 			}
 		}
 	}
-}
-
-func (openAIChat) contentTypes() map[string]contentType {
-	return map[string]contentType{
-		"text": textType, "refusal": textType,
-		"image_url": mediaType, "input_audio": mediaType, "file": mediaType,
-		"audio_url": mediaType, "video_url": mediaType, "input_video": mediaType, "audio": mediaType, "video": mediaType,
-		"document_url": mediaType, "file_url": mediaType,
-	}
-}
-
-func (openAIChat) hiddenInputs() map[string]llm.Inexactness {
-	return map[string]llm.Inexactness{"documents": llm.Unsupported, "data_sources": llm.Unsupported} // vLLM and Azure
 }

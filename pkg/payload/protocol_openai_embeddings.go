@@ -16,24 +16,22 @@ type openAIEmbeddings struct {
 	openAIStyle
 }
 
-func (openAIEmbeddings) name() Protocol                       { return ProtocolOpenAIEmbeddings }
-func (openAIEmbeddings) routes() []Route                      { return nil }
-func (openAIEmbeddings) credentials() []string                { return nil }
-func (openAIEmbeddings) structure() []string                  { return []string{"meta.tokens", "meta.billed_units"} }
-func (openAIEmbeddings) outputRepeats() []string              { return nil }
-func (openAIEmbeddings) partLists() map[string]partListReader { return nil }
-func (openAIEmbeddings) volatileFields() []string             { return []string{"meta"} }
-func (openAIEmbeddings) settingAliases() map[string]string    { return nil }
+func (openAIEmbeddings) name() Protocol { return ProtocolOpenAIEmbeddings }
+
+func (openAIEmbeddings) describe() traits {
+	return traits{
+		inferencePaths: append(joinPaths(openAIBasePaths, "/embeddings", "/rerank", "/reranking"), "/v2/embed", "/v2/rerank"),
+		credentials:    noCredentials,
+		structure:      []string{"meta.tokens", "meta.billed_units"},
+		volatileFields: []string{"meta"},
+	}
+}
 
 func (openAIEmbeddings) matchPath(path string) (Operation, bool) {
 	if hasAnySuffix(path, "/rerank", "/reranking") {
 		return OperationRerank, true
 	}
 	return OperationEmbeddings, hasAnySuffix(path, "/embeddings", "/v2/embed") // Cohere's answer has no model.
-}
-
-func (openAIEmbeddings) inferencePaths() []string {
-	return append(joinPaths(openAIBasePaths, "/embeddings", "/rerank", "/reranking"), "/v2/embed", "/v2/rerank")
 }
 
 func (openAIEmbeddings) matchResponse(frame gjson.Result) bool {

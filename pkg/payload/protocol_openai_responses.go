@@ -29,24 +29,60 @@ type openAIResponses struct {
 	openAIStyle
 }
 
-func (openAIResponses) name() Protocol  { return ProtocolOpenAIResponses }
-func (openAIResponses) routes() []Route { return nil }
+func (openAIResponses) name() Protocol { return ProtocolOpenAIResponses }
 
-func (openAIResponses) credentials() []string   { return nil }
-func (openAIResponses) outputRepeats() []string { return nil }
+func (openAIResponses) describe() traits {
+	clientTool := contentType{inexact: llm.Unsupported, action: []string{"action", "actions", "operation"}}
+	result := contentType{inexact: llm.Unsupported, isResult: true, annotations: []string{"output"}}
+	output := contentType{isItem: true, isResult: true, content: [][]string{{"output"}}}
+	program := contentType{inexact: llm.Unsupported, annotations: []string{"code", "outputs"}}
+	return traits{
+		inferencePaths: joinPaths(openAIBasePaths, "/responses", "/responses/compact"),
+		credentials:    noCredentials,
+		structure: expandPatterns([]string{"input.*", "output.*", "response.output.*", "item"},
+			[]string{"type", "role", "id", "call_id", "name", "content.*.type"},
+			"previous_response_id", "max_output_tokens", "text.format", "response.id", "response.tools", "response.usage",
+			"response.max_output_tokens", "response.text.format"),
+		partLists:      map[string]partListReader{"content": joinNestedParts, "output": joinNestedParts},
+		volatileFields: []string{"created_at", "completed_at", "output.*.id", "output.*.encrypted_content"},
+		settingAliases: map[string]string{
+			"reasoning": settingGroup, "text": settingGroup,
+			"max_output_tokens": "max_tokens", "effort": "reasoning_effort", "format": "response_format",
+		},
+		historyField: "input",
+		// modelMarkers has the calls, which are items without a role.
+		modelMarkers: []string{
+			`"role":"assistant"`, `"type":"function_call"`, `"type":"custom_tool_call"`, `"type":"computer_call"`,
+			`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`, `"type":"item_reference"`,
+		},
+		naturalEnds:     []string{"completed"},
+		assignsCallIDs:  true,
+		storesResponses: true,
+		textFields: []string{
+			"tools", "arguments", "summary", "image_url", "error", "message", "reason",
+			"action", "query", "queries", "pattern", "sources", "results", "snippet", "caption", // Searches
+			"output", "result", "logs", "stdout", "stderr",
+		},
+		contentTypes: map[string]contentType{
+			"message":    messageType,
+			"input_text": textType, "output_text": textType, "summary_text": textType, "reasoning_text": textType,
+			"input_image": mediaType, "input_file": mediaType,
 
-func (openAIResponses) partLists() map[string]partListReader {
-	return map[string]partListReader{"content": joinNestedParts, "output": joinNestedParts}
-}
+			"reasoning":     {isItem: true, content: [][]string{{"content", "summary"}}},
+			"function_call": {isItem: true}, "function_call_output": output,
+			"custom_tool_call": {isItem: true}, "custom_tool_call_output": output,
+			"agent_message":  {isItem: true, content: [][]string{{"content"}}},
+			"item_reference": {inexact: llm.ServerState},
+			"compaction":     compactionType,
 
-func (openAIResponses) volatileFields() []string {
-	return []string{"created_at", "completed_at", "output.*.id", "output.*.encrypted_content"}
-}
-
-func (openAIResponses) settingAliases() map[string]string {
-	return map[string]string{
-		"reasoning": settingGroup, "text": settingGroup,
-		"max_output_tokens": "max_tokens", "effort": "reasoning_effort", "format": "response_format",
+			"computer_call": clientTool, "local_shell_call": clientTool, "shell_call": clientTool,
+			"apply_patch_call":     clientTool,
+			"computer_call_output": result, "local_shell_call_output": result, "shell_call_output": result,
+			"apply_patch_call_output": result,
+			"code_interpreter_call":   program, "program": program,
+			"image_generation_call": {inexact: llm.Unsupported, annotations: []string{"revised_prompt", "error"}},
+		},
+		hiddenInputs: map[string]llm.Inexactness{"conversation": llm.ServerState, "prompt": llm.ServerState},
 	}
 }
 
@@ -54,20 +90,9 @@ func (r openAIResponses) matchPath(path string) (Operation, bool) {
 	return OperationChat, hasAnySuffix(path, "/responses", "/responses/compact") || r.fetchesResponse(path)
 }
 
-func (openAIResponses) inferencePaths() []string {
-	return joinPaths(openAIBasePaths, "/responses", "/responses/compact")
-}
-
 func (openAIResponses) fetchesResponse(path string) bool {
 	last := strings.LastIndexByte(path, '/') + 1
 	return strings.HasPrefix(path[last:], "resp_") && strings.HasSuffix(path[:last], "/responses/")
-}
-
-func (openAIResponses) structure() []string {
-	return expandPatterns([]string{"input.*", "output.*", "response.output.*", "item"},
-		[]string{"type", "role", "id", "call_id", "name", "content.*.type"},
-		"previous_response_id", "max_output_tokens", "text.format", "response.id", "response.tools", "response.usage",
-		"response.max_output_tokens", "response.text.format")
 }
 
 func (openAIResponses) matchResponse(frame gjson.Result) bool {
@@ -255,27 +280,6 @@ func HTTPBody(body []byte) []byte {
 	return append(openObject(request, "type", "stream_id", "generate", "stream"), `"stream":true}`...)
 }
 
-func (openAIResponses) historyField() string  { return "input" }
-func (openAIResponses) assignsCallIDs() bool  { return true }
-func (openAIResponses) storesResponses() bool { return true }
-func (openAIResponses) naturalEnds() []string { return []string{"completed"} }
-
-func (openAIResponses) textFields() []string {
-	return []string{
-		"tools", "arguments", "summary", "image_url", "error", "message", "reason",
-		"action", "query", "queries", "pattern", "sources", "results", "snippet", "caption", // Searches
-		"output", "result", "logs", "stdout", "stderr",
-	}
-}
-
-// modelMarkers has the calls, which are items without a role.
-func (openAIResponses) modelMarkers() []string {
-	return []string{
-		`"role":"assistant"`, `"type":"function_call"`, `"type":"custom_tool_call"`, `"type":"computer_call"`,
-		`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`, `"type":"item_reference"`,
-	}
-}
-
 func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	status := response.Get("status").Str
 	for _, item := range elements(response.Get("output")) {
@@ -285,34 +289,4 @@ func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Pa
 		}
 	}
 	return slices.Values([]string{status})
-}
-
-func (openAIResponses) contentTypes() map[string]contentType {
-	clientTool := contentType{inexact: llm.Unsupported, action: []string{"action", "actions", "operation"}}
-	result := contentType{inexact: llm.Unsupported, isResult: true, annotations: []string{"output"}}
-	output := contentType{isItem: true, isResult: true, content: [][]string{{"output"}}}
-	program := contentType{inexact: llm.Unsupported, annotations: []string{"code", "outputs"}}
-	return map[string]contentType{
-		"message":    messageType,
-		"input_text": textType, "output_text": textType, "summary_text": textType, "reasoning_text": textType,
-		"input_image": mediaType, "input_file": mediaType,
-
-		"reasoning":     {isItem: true, content: [][]string{{"content", "summary"}}},
-		"function_call": {isItem: true}, "function_call_output": output,
-		"custom_tool_call": {isItem: true}, "custom_tool_call_output": output,
-		"agent_message":  {isItem: true, content: [][]string{{"content"}}},
-		"item_reference": {inexact: llm.ServerState},
-		"compaction":     compactionType,
-
-		"computer_call": clientTool, "local_shell_call": clientTool, "shell_call": clientTool,
-		"apply_patch_call":     clientTool,
-		"computer_call_output": result, "local_shell_call_output": result, "shell_call_output": result,
-		"apply_patch_call_output": result,
-		"code_interpreter_call":   program, "program": program,
-		"image_generation_call": {inexact: llm.Unsupported, annotations: []string{"revised_prompt", "error"}},
-	}
-}
-
-func (openAIResponses) hiddenInputs() map[string]llm.Inexactness {
-	return map[string]llm.Inexactness{"conversation": llm.ServerState, "prompt": llm.ServerState}
 }

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 func TestEachProtocolHasTestData(t *testing.T) {
@@ -20,19 +22,35 @@ func TestEachProtocolHasTestData(t *testing.T) {
 	}
 }
 
-// TestProtocolsAgreeOnSharedNames keeps a new decoder from changing how the others read a name.
-func TestProtocolsAgreeOnSharedNames(t *testing.T) {
-	checkAgreement(t, protocols, protocol.partLists)
-	checkAgreement(t, llmProtocols, llmProtocol.settingAliases)
-	checkAgreement(t, chatProtocols, chatProtocol.contentTypes)
-	checkAgreement(t, chatProtocols, chatProtocol.hiddenInputs)
+func TestEachProtocolStatesItsTraits(t *testing.T) {
+	for name, stated := range traitsByProtocol {
+		if stated.credentials == nil {
+			t.Errorf("%s: set credentials to the API's secret fields, or to noCredentials", name)
+		}
+		// Go does not order the initialization of variables by what the methods of an interface read.
+		if fmt.Sprint(*stated) != fmt.Sprint(name.implementation().describe()) {
+			t.Errorf("%s: describe reads a variable that is initialized after traitsByProtocol", name)
+		}
+		_, isChat := name.implementation().(chatProtocol)
+		if isChat && (stated.historyField == "" || stated.modelMarkers == nil || stated.naturalEnds == nil) {
+			t.Errorf("%s: set historyField, modelMarkers and naturalEnds", name)
+		}
+	}
 }
 
-func checkAgreement[P protocol, V any](t *testing.T, list []P, entries func(P) map[string]V) {
+// TestProtocolsAgreeOnSharedNames keeps a new decoder from changing how the others read a name.
+func TestProtocolsAgreeOnSharedNames(t *testing.T) {
+	checkAgreement(t, func(t *traits) map[string]partListReader { return t.partLists })
+	checkAgreement(t, func(t *traits) map[string]string { return t.settingAliases })
+	checkAgreement(t, func(t *traits) map[string]contentType { return t.contentTypes })
+	checkAgreement(t, func(t *traits) map[string]llm.Inexactness { return t.hiddenInputs })
+}
+
+func checkAgreement[V any](t *testing.T, entries func(*traits) map[string]V) {
 	t.Helper()
-	merged := mergeMaps(list, entries)
-	for _, p := range list {
-		for name, value := range entries(p) {
+	merged := mergeMaps(entries)
+	for _, p := range protocols {
+		for name, value := range entries(p.name().traits()) {
 			if fmt.Sprint(value) != fmt.Sprint(merged[name]) {
 				t.Errorf("%q means something else in %s than in a later protocol", name, p.name())
 			}

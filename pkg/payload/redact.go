@@ -121,7 +121,7 @@ func formFieldName(header string) string {
 }
 
 var credentialPatterns = sync.OnceValue(func() []string {
-	patterns := concatLists(protocols, protocol.credentials)
+	patterns := concatLists(protocols, func(t *traits) []string { return t.credentials })
 	// FastAPI repeats a request that lacks a field in its validation error.
 	return expandPatterns([]string{"detail.*.input"}, patterns, slices.Clone(patterns)...)
 })
@@ -137,17 +137,15 @@ func (d Decoder) Structure(data []byte) []Span {
 // of a transcript. Remove them if a text of the response was redacted. The fields of all protocols are searched,
 // because only its path identifies a transcript, and KServe's logger sends none.
 func OutputRepeats(response []byte) []Span {
-	return findPatterns(response, concatLists(protocols, protocol.outputRepeats))
+	return findPatterns(response, concatLists(protocols, func(t *traits) []string { return t.outputRepeats }))
 }
 
 // structurePatterns returns the patterns of the protocol. An LLM has the patterns of all LLM APIs, which servers mix.
 func (d Decoder) structurePatterns() []string {
-	return concatLists(protocols, func(p protocol) []string {
-		if p.name() == d.Protocol() || p.family() == FamilyLLM && d.Family() == FamilyLLM {
-			return p.structure()
-		}
-		return nil
-	})
+	if d.Family() == FamilyLLM {
+		return concatLists(llmProtocols, func(t *traits) []string { return t.structure })
+	}
+	return d.Protocol().traits().structure
 }
 
 // SplitText is a text that an SDK has split over consecutive parts of a message, or that a server returns as a
@@ -187,7 +185,7 @@ func SplitTexts(data []byte) []SplitText {
 // partListReader appends the texts that are split over the elements of a list. It descends at most depth levels.
 type partListReader func(texts []SplitText, list gjson.Result, depth int) []SplitText
 
-var partLists = mergeMaps(protocols, protocol.partLists)
+var partLists = mergeMaps(func(t *traits) map[string]partListReader { return t.partLists })
 
 func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitText {
 	if value.Type != gjson.JSON || depth <= 0 || !mayHaveSplitText(value.Raw) {

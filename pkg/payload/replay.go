@@ -29,7 +29,8 @@ const (
 	ReplayWebhook      ReplayBlocker = "names a webhook"
 )
 
-var inferencePaths = append(concatLists(protocols, protocol.inferencePaths), generic{}.inferencePaths()...)
+var inferencePaths = append(concatLists(protocols, func(t *traits) []string { return t.inferencePaths }),
+	ProtocolGeneric.traits().inferencePaths...)
 
 // openAIBasePaths precede the endpoints of OpenAI's API. The last two are KServe's and Azure's.
 var openAIBasePaths = []string{"", "/v1", "/openai/v1", "/openai/deployments/*"}

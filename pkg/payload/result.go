@@ -15,7 +15,7 @@ import (
 )
 
 // llmVolatileFields are the patterns of the fields of an LLM response that differ between equal answers.
-var llmVolatileFields = concatLists(llmProtocols, llmProtocol.volatileFields)
+var llmVolatileFields = concatLists(llmProtocols, func(t *traits) []string { return t.volatileFields })
 
 // Generated returns the texts and the tool calls that an LLM has generated, without the IDs of the calls. It is empty
 // for any other response, and if the LLM generated neither.
@@ -90,7 +90,7 @@ func (p *ValueParser) frameValues(text string) (frames []any, isStream bool) {
 }
 
 func (d Decoder) deleteVolatileFields(response any) {
-	patterns := d.protocol.volatileFields()
+	patterns := d.Protocol().traits().volatileFields
 	if d.Family() == FamilyLLM {
 		patterns = slices.Concat(patterns, llmVolatileFields)
 	}

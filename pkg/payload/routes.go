@@ -34,7 +34,7 @@ type Route struct {
 	Paths []string
 }
 
-var routes = slices.Concat(concatLists(protocols, protocol.routes), serverRoutes)
+var routes = slices.Concat(concatLists(protocols, func(t *traits) []Route { return t.routes }), serverRoutes)
 
 // serverRoutes belong to servers that have no protocol of their own.
 var serverRoutes = []Route{
@@ -92,7 +92,8 @@ var auxiliarySuffixes = []string{
 func IsAuxiliary(requestPath string) bool {
 	// The last segment of such a path can be the name of a model.
 	matches := func(pattern string) bool { return matchRoute(pattern, requestPath) }
-	return hasAnySuffix(requestPath, auxiliarySuffixes...) && !slices.ContainsFunc(generic{}.inferencePaths(), matches)
+	return hasAnySuffix(requestPath, auxiliarySuffixes...) &&
+		!slices.ContainsFunc(ProtocolGeneric.traits().inferencePaths, matches)
 }
 
 func matchRoute(pattern, requestPath string) bool {

@@ -23,7 +23,7 @@ const (
 	maxSettingDepth = 2
 )
 
-var settingAliases = mergeMaps(llmProtocols, llmProtocol.settingAliases)
+var settingAliases = mergeMaps(func(t *traits) map[string]string { return t.settingAliases })
 
 // Settings are the parameters of a request that have the same meaning in every API. A field is zero if the request
 // lacks it, or has a value of another type.

@@ -207,7 +207,7 @@ func (s *Stream) isStream() bool {
 	case s.splitter.hasEvents:
 		return true
 	case s.splitter.isArray:
-		return s.merger.protocol != nil && s.merger.protocol.streamsAsArray()
+		return s.merger.protocol != nil && s.merger.protocol.name().traits().streamsAsArray
 	case s.frameCount > 1:
 		return true
 	case s.frameCount == 1 && !s.summary.expectsMore:

@@ -1,0 +1,93 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"maps"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+)
+
+// traits are the constant facts of a protocol.
+//
+// A field pattern is a path of JSON field names separated by dots, in which * is any field or array element, as in
+// "choices.*.message".
+type traits struct {
+	// inferencePaths are the paths at which a POST only asks a model for an answer. A * matches one segment. They are
+	// all that replay sends by default, so a path at which a request can change the server must not be among them.
+	inferencePaths []string
+	// routes are the requests that are not inference.
+	routes []Route
+	// credentials are the patterns of the fields that the API defines as secrets, or noCredentials. An MCP server's
+	// secrets can occur anywhere: see findRemoteTools.
+	credentials []string
+	// structure lists the patterns of the fields that contain no data of a user, and without which the rest is
+	// unusable, such as roles, token counts and the definitions of tools.
+	structure []string
+	// outputRepeats are the patterns of the response fields that repeat the output in a form that redaction cannot
+	// read, such as speech. Tokens need no pattern.
+	outputRepeats []string
+	// partLists says, by the name of their field, how to read the lists over which a text can be split.
+	partLists map[string]partListReader
+	// volatileFields are the patterns of the response fields that differ between two equal answers.
+	volatileFields []string
+	// These are described at the methods of [Protocol].
+	hasWholeFrames, assignsCallIDs, storesResponses bool
+
+	// streamsAsArray reports whether an LLM's response that is a JSON array is a stream.
+	streamsAsArray bool
+	// settingAliases maps the names of an LLM's settings to OpenAI's (see Settings.readField), or to settingGroup.
+	settingAliases map[string]string
+
+	// historyField names the request's list of turns. Only a chatProtocol sets this field and the following ones.
+	historyField string
+	// modelMarkers are the JSON fields, without white space, that identify a turn as the model's.
+	modelMarkers []string
+	// naturalEnds are the finish reasons, in lower case, with which the model itself ends an answer.
+	naturalEnds []string
+	// contentTypes describes the objects in a message, by their field "type".
+	contentTypes map[string]contentType
+	// textFields names the fields that a person reads in all other objects. Nothing else is shown.
+	textFields []string
+	// hiddenInputs are the fields of a request that give the model more than the messages and tools.
+	hiddenInputs map[string]llm.Inexactness
+}
+
+// noCredentials states that an API defines no secrets. A test rejects nil, so that no protocol omits them by mistake.
+var noCredentials = []string{}
+
+var traitsByProtocol = func() map[Protocol]*traits {
+	all := map[Protocol]*traits{}
+	for _, p := range append([]protocol{generic{}}, protocols...) {
+		described := p.describe()
+		all[p.name()] = &described
+	}
+	return all
+}()
+
+// traits returns the facts of the protocol, which must not be modified. An unknown name is ProtocolGeneric.
+func (p Protocol) traits() *traits {
+	return cmp.Or(traitsByProtocol[p], traitsByProtocol[ProtocolGeneric])
+}
+
+// concatLists returns the lists of some protocols as one.
+func concatLists[P protocol, E any](protocols []P, list func(*traits) []E) []E {
+	var all []E
+	for _, p := range protocols {
+		all = append(all, list(p.name().traits())...)
+	}
+	return all
+}
+
+// mergeMaps returns the maps of all protocols as one. A key must mean the same in all that have it.
+func mergeMaps[V any](entries func(*traits) map[string]V) map[string]V {
+	all := map[string]V{}
+	for _, p := range protocols {
+		maps.Copy(all, entries(p.name().traits()))
+	}
+	return all
+}
