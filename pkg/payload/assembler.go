@@ -46,6 +46,8 @@ type fragment struct {
 	// id, name and namespace identify a call, or the call to which a result belongs.
 	id, name, namespace string
 	text                []byte
+	// customInput is the JSON string that the call of a custom tool contains in place of arguments.
+	customInput string
 	// result is the number of the latest result of a tool. One result can consist of several fragments.
 	result  int
 	inexact llm.Inexactness

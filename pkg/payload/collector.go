@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"bytes"
 	"cmp"
 	"hash/maphash"
 	"math"
@@ -18,8 +17,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// collector reads the JSON of LLM requests and responses, and turns it into messages. It walks a message with a cursor,
-// and reads only the fields that contentType names. Its assembler joins the texts that a stream divides.
+// collector reads the JSON of LLM requests and responses into fragments. It walks a message with a cursor, and reads
+// only the fields that contentType names. Its assembler joins the texts that a stream divides. renderReadable or
+// renderVerbatim then turns the fragments into messages.
 type collector struct {
 	assembler
 	// errors receives the texts of a response's errors.
@@ -29,7 +29,7 @@ type collector struct {
 
 	// isStream reports that the values passed to read are the frames of a stream.
 	isStream bool
-	// isVerbatim keeps fragments without text, and leaves texts as they are. See [Decoder.DecodeChat].
+	// isVerbatim also collects what no person reads, such as empty parts and data URLs. See [Decoder.DecodeChat].
 	isVerbatim bool
 	// participant and isOutsideHistory go into the message that flushMessage adds.
 	participant      string
@@ -194,14 +194,11 @@ func (c *collector) readCallField(at cursor, object *typedObject, name string, v
 		call := c.fragmentAt(at)
 		call.name = cmp.Or(value.Str, call.name)
 	case "namespace":
-		if !c.isVerbatim {
-			return false
-		}
 		c.fragmentAt(at).namespace = label(value)
+		return false // Readable messages omit the namespace, so a search treats it as an unknown field.
 	case "arguments", "input", "partial_json":
-		isCustomInput := name == "input" && value.Type == gjson.String && object.typeName != "tool_use"
-		if isCustomInput && c.isVerbatim {
-			value = gjson.Parse(`{"input":` + value.Raw + `}`) // See customToolSchema.
+		if name == "input" && value.Type == gjson.String && object.typeName != "tool_use" {
+			c.fragmentAt(at).customInput = value.Raw
 		}
 		c.addArguments(at, value)
 	default:
@@ -311,152 +308,4 @@ func (c *collector) addArguments(at cursor, arguments gjson.Result) {
 	if text != "{}" && text != "null" { // A streamed call begins with one of these.
 		call.text = append(call.text, text...)
 	}
-}
-
-// takeFragments returns the fragments in order, without the empty ones unless the collector is verbatim. Some servers
-// send the reasoning in two fields, so an immediate repetition of the reasoning is dropped.
-func (c *collector) takeFragments() []fragment {
-	fragments := c.take()
-	var previousReasoning *fragment
-	kept := fragments[:0]
-	for _, f := range fragments {
-		if f.isEmpty() && !c.isVerbatim {
-			continue
-		}
-		isReasoning := !f.isAnswer() && f.section != sectionResult && len(f.text) > 0
-		if isReasoning && previousReasoning != nil && bytes.Equal(f.text, previousReasoning.text) {
-			if f.inexact == llm.Exact {
-				previousReasoning.inexact = llm.Exact
-			}
-			continue
-		}
-		kept = append(kept, f)
-		if isReasoning {
-			previousReasoning = &kept[len(kept)-1]
-		}
-	}
-	return kept
-}
-
-// toPart converts a fragment of a message with the given role.
-func (c *collector) toPart(f fragment, role string) llm.Part {
-	if f.isCall {
-		return c.toCall(f)
-	}
-	part := llm.Part{Kind: llm.PartText, Inexact: f.inexact, Text: validUTF8(string(f.text))}
-	if !c.isVerbatim {
-		part.Text = readable(part.Text)
-	}
-	switch {
-	case f.section == sectionResult, role == llm.RoleTool:
-		part.Kind, part.ToolCallID, part.ToolName = llm.PartToolResult, validUTF8(f.id), validUTF8(f.name)
-	case f.section == sectionThought, role == llm.RoleAssistant && !f.isAnswer():
-		part.Kind = llm.PartReasoning
-	}
-	isThought := f.section == sectionThought || f.section == sectionMessage && f.field != "" && !f.isAnswer()
-	if isThought && role != llm.RoleAssistant {
-		part.Inexact = cmp.Or(part.Inexact, llm.Unsupported)
-	}
-	return part
-}
-
-func (c *collector) toCall(f fragment) llm.Part {
-	call := newToolCall(f.id, f.name, string(f.text))
-	call.Inexact, call.Namespace = f.inexact, f.namespace
-	switch {
-	case f.section != sectionMessage:
-		return llm.Part{Kind: llm.PartReasoning, Inexact: cmp.Or(f.inexact, llm.Unsupported), Text: call.String()}
-	case c.isVerbatim:
-		arguments, isValid := portableObject(cmp.Or(string(f.text), "{}"), false)
-		if isValid && f.name != "" {
-			call.Text = arguments
-		} else {
-			call.Inexact = cmp.Or(call.Inexact, llm.InvalidArguments)
-		}
-	}
-	return call
-}
-
-func newToolCall(id, name, arguments string) llm.Part {
-	return llm.Part{
-		Kind:       llm.PartToolCall,
-		ToolName:   validUTF8(name),
-		ToolCallID: validUTF8(id),
-		Text:       cmp.Or(readable(compact(arguments)), "{}"),
-	}
-}
-
-// flushMessage appends the fragments to p as a message of a request. The results and the thoughts in a user message
-// become a tool message before it.
-func (c *collector) flushMessage(role string, p *Payload) {
-	var parts, asides []llm.Part
-	result := 0
-	for _, f := range c.takeFragments() {
-		if role != llm.RoleUser || f.section == sectionMessage {
-			parts = append(parts, c.toPart(f, role))
-			continue
-		}
-		if c.isVerbatim && f.result != result {
-			p.addMessage(llm.RoleTool, asides...)
-			asides, result = nil, f.result
-		}
-		asides = append(asides, c.toPart(f, llm.RoleTool))
-	}
-	p.addMessage(llm.RoleTool, asides...)
-	if role == llm.RoleUser {
-		// A picture without a text is a turn too. Otherwise, its answer would look like the assistant's greeting.
-		if c.hasMedia && len(parts)+len(asides) == 0 {
-			parts = []llm.Part{{Inexact: llm.Media}}
-		}
-		c.hasMedia = false
-	}
-
-	isContent := func(part llm.Part) bool { return part.Inexact != llm.Annotation }
-	hasOnlyResults := c.isVerbatim && len(asides) > 0 && !slices.ContainsFunc(parts, isContent)
-	if len(parts) > 0 && !hasOnlyResults {
-		p.addMessage(role, parts...)
-		added := &p.Messages[len(p.Messages)-1]
-		added.Name, added.IsOutsideHistory = c.participant, c.isOutsideHistory
-	}
-	c.participant = ""
-}
-
-// flushResponse appends one message per choice to p, and sets its error message.
-func (c *collector) flushResponse(p *Payload) {
-	var parts []llm.Part
-	choice := 0
-	for _, f := range c.takeFragments() {
-		if f.choice != choice {
-			p.addMessage(llm.RoleAssistant, parts...)
-			parts, choice = nil, f.choice
-		}
-		parts = append(parts, c.toPart(f, llm.RoleAssistant))
-	}
-	p.addMessage(llm.RoleAssistant, parts...)
-
-	var errorLines []string
-	for _, f := range c.errors.take() {
-		if !f.isEmpty() {
-			errorLines = append(errorLines, c.toPart(f, llm.RoleAssistant).String())
-		}
-	}
-	p.ErrorMessage = strings.Join(errorLines, "\n")
-	p.HasMedia = c.hasMedia
-}
-
-// maxMessages limits a conversation. Of a longer one, the first messages and the latest ones are kept.
-const maxMessages = 1 << 14
-
-func (p *Payload) addMessage(role string, parts ...llm.Part) {
-	if len(parts) == 0 {
-		return
-	}
-	if len(p.Messages) == maxMessages {
-		p.Messages = slices.Delete(p.Messages, maxMessages/16, maxMessages/2)
-		p.Truncated = true
-	}
-	if role == llm.RoleAssistant {
-		parts = llm.SeparateThoughts(parts)
-	}
-	p.Messages = append(p.Messages, llm.Message{Role: role, Parts: parts})
 }
