@@ -13,7 +13,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -41,8 +42,8 @@ func (d Decoder) DecodeChat(body Body) Payload {
 	if p.Truncated {
 		return Payload{Messages: placeholder(llm.Unreadable)}
 	}
-	for name, value := range fields(request) {
-		if inexact, isHidden := hiddenInputs[name]; isHidden && !isEmpty(value) {
+	for name, value := range jsonview.Fields(request) {
+		if inexact, isHidden := hiddenInputs[name]; isHidden && !jsonview.IsEmpty(value) {
 			p.Messages = append(p.Messages, placeholder(inexact)...)
 			break
 		}
@@ -109,8 +110,8 @@ func IsTokenLimit(finishReason string) bool {
 
 // parseWhole parses a copy of a body that must not be truncated.
 func parseWhole(data []byte) (value gjson.Result, isValid bool) {
-	text := strings.TrimLeft(string(data), leadingSpace)
-	return gjson.Parse(text), isValidJSON(text)
+	text := strings.TrimLeft(string(data), jsonview.LeadingSpace)
+	return gjson.Parse(text), jsonview.IsValid(text)
 }
 
 // placeholder returns a message that stands for what could not be decoded.
@@ -122,20 +123,20 @@ func placeholder(inexact llm.Inexactness) []llm.Message {
 var upperCaseTypes = []string{"OBJECT", "ARRAY", "STRING", "NUMBER", "INTEGER", "BOOLEAN", "NULL"}
 
 // portableObject encodes a JSON object again, in the same order, with valid UTF-8 and without needless escapes. It
-// rejects what many parsers cannot read: more than maxDepth levels, and in arguments, numbers beyond 64 bits.
+// rejects what many parsers cannot read: more than jsonview.MaxDepth levels, and in arguments, numbers beyond 64 bits.
 func portableObject(text string, isSchema bool) (object string, isValid bool) {
 	value := gjson.Parse(text)
-	if !isValidJSON(text) || !value.IsObject() {
+	if !jsonview.IsValid(text) || !value.IsObject() {
 		return "", false
 	}
-	encoded, isValid := appendPortable(nil, value, isSchema, maxDepth)
+	encoded, isValid := appendPortable(nil, value, isSchema, jsonview.MaxDepth)
 	return string(encoded), isValid
 }
 
 func appendPortable(target []byte, value gjson.Result, isSchema bool, depth int) (_ []byte, isValid bool) {
 	switch {
 	case value.Type == gjson.String:
-		return rawjson.AppendQuoted(target, validUTF8(value.Str)), true
+		return jsonview.AppendQuoted(target, strutil.ValidUTF8(value.Str)), true
 	case value.Type == gjson.Number:
 		return append(target, value.Raw...), isSchema || isPortableNumber(value.Raw)
 	case value.Type != gjson.JSON:
@@ -156,7 +157,7 @@ func appendPortable(target []byte, value gjson.Result, isSchema bool, depth int)
 			target = append(target, ',')
 		}
 		if isObject {
-			target = append(rawjson.AppendQuoted(target, validUTF8(key.Str)), ':')
+			target = append(jsonview.AppendQuoted(target, strutil.ValidUTF8(key.Str)), ':')
 		}
 		if isSchema && key.Str == "type" && slices.Contains(upperCaseTypes, element.Str) {
 			element.Str = strings.ToLower(element.Str)

@@ -11,7 +11,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // Claims are the user and the session that a request names. Their values are those of [Identity].
@@ -25,7 +26,7 @@ type Claim struct {
 }
 
 func newClaim(field, value string) Claim {
-	if value == "" || value == rawjson.Ellipsis {
+	if value == "" || value == jsonview.Ellipsis {
 		return Claim{}
 	}
 	return Claim{Field: field, Value: value}
@@ -37,9 +38,9 @@ func (d Decoder) RequestClaims(body Body) Claims {
 		return Claims{User: newClaim("user", formLabel(body.Data, "user"))}
 	}
 	if d.isImageRequest() {
-		return openAIStyle{}.readClaims(parseView(body.Data))
+		return openAIStyle{}.readClaims(jsonview.Parse(body.Data))
 	}
-	return d.protocol.readClaims(parseView(body.Data))
+	return d.protocol.readClaims(jsonview.Parse(body.Data))
 }
 
 // isImageRequest recognises OpenAI's Images API. Its model is optional, so the shape of a request does not tell.
@@ -55,11 +56,11 @@ type userFields struct {
 func (u *userFields) read(name string, value gjson.Result) {
 	switch name {
 	case "user":
-		u.user = newClaim("user", label(value))
+		u.user = newClaim("user", jsonview.Label(value))
 	case "safety_identifier":
-		u.safetyIdentifier = newClaim("safety_identifier", label(value))
+		u.safetyIdentifier = newClaim("safety_identifier", jsonview.Label(value))
 	case "metadata":
-		u.inMetadata = newClaim("metadata.user_id", label(value.Get("user_id")))
+		u.inMetadata = newClaim("metadata.user_id", jsonview.Label(value.Get("user_id")))
 	}
 }
 
@@ -73,8 +74,8 @@ func formLabel(form []byte, name string) string {
 		value := form[part.Content.Start:part.Content.End]
 		isFile := bytes.Contains(form[part.Header.Start:part.Header.End], []byte("filename"))
 		isWhole := part.Content.End < len(form)
-		if part.Name == name && !isFile && isWhole && len(value) <= maxLabelBytes {
-			return validUTF8(string(value))
+		if part.Name == name && !isFile && isWhole && len(value) <= jsonview.MaxLabelBytes {
+			return strutil.ValidUTF8(string(value))
 		}
 	}
 	return ""

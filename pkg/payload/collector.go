@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -75,7 +76,7 @@ func (c *collector) readError(value gjson.Result) {
 
 // replace reads a whole value in place of the pieces that preceded it: one item, or all items if at names none.
 func (c *collector) replace(at cursor, value gjson.Result) {
-	if c.isStream && !isValidJSON(value.Raw) {
+	if c.isStream && !jsonview.IsValid(value.Raw) {
 		return // The value is truncated, so the pieces contain more.
 	}
 	c.discard(func(f fragment) bool { return f.choice == 0 && (!at.hasItem || f.item == at.item) })
@@ -88,10 +89,10 @@ func (c *collector) readValue(at cursor, value gjson.Result) {
 	case value.Type == gjson.String:
 		c.addText(at, value.Str)
 	case value.Type != gjson.JSON:
-	case at.depth >= maxDepth:
+	case at.depth >= jsonview.MaxDepth:
 		c.addText(at, value.Raw)
 	case value.IsArray():
-		for i, element := range elements(value) {
+		for i, element := range jsonview.Elements(value) {
 			c.readElement(at, i, element)
 		}
 	default:
@@ -126,9 +127,9 @@ func (c *collector) readObject(at cursor, value gjson.Result) {
 	at = c.enterObject(at, &object)
 
 	fragmentsBefore := len(c.fragments)
-	for name, field := range fields(value) {
+	for name, field := range jsonview.Fields(value) {
 		if isMessage && name == "name" {
-			c.participant = label(field)
+			c.participant = jsonview.Label(field)
 		}
 		c.readField(at, &object, name, field)
 	}
@@ -145,7 +146,7 @@ func (c *collector) enterObject(at cursor, object *typedObject) cursor {
 	switch {
 	case hasAnySuffix(object.typeName, "_result", "_output"):
 		at.section = sectionResult
-		at.resultID = cmp.Or(label(firstField(object.value, "tool_use_id", "call_id")), at.resultID)
+		at.resultID = cmp.Or(jsonview.Label(jsonview.FirstField(object.value, "tool_use_id", "call_id")), at.resultID)
 		if at.inexact == llm.Exact {
 			c.results++
 		}
@@ -159,7 +160,7 @@ func (c *collector) enterObject(at cursor, object *typedObject) cursor {
 }
 
 func (c *collector) readField(at cursor, object *typedObject, name string, value gjson.Result) {
-	if slices.Contains(object.media, name) && !isEmpty(value) {
+	if slices.Contains(object.media, name) && !jsonview.IsEmpty(value) {
 		at = c.markInexact(at, llm.Media)
 	}
 	if at.isCall && c.readCallField(at, object, name, value) {
@@ -176,7 +177,7 @@ func (c *collector) readField(at cursor, object *typedObject, name string, value
 		// Neither speech in base64 nor the name of a type is a piece of a text.
 	case c.unknown != nil && at.isPiece:
 		at.field = name
-		c.unknown.add(int(maphash.Comparable(c.unknown.seed, at.position)), value, maxDepth-at.depth)
+		c.unknown.add(int(maphash.Comparable(c.unknown.seed, at.position)), value, jsonview.MaxDepth-at.depth)
 	}
 }
 
@@ -194,7 +195,7 @@ func (c *collector) readCallField(at cursor, object *typedObject, name string, v
 		call := c.fragmentAt(at)
 		call.name = cmp.Or(value.Str, call.name)
 	case "namespace":
-		c.fragmentAt(at).namespace = label(value)
+		c.fragmentAt(at).namespace = jsonview.Label(value)
 		return false // Readable messages omit the namespace, so a search treats it as an unknown field.
 	case "arguments", "input", "partial_json":
 		if name == "input" && value.Type == gjson.String && object.typeName != "tool_use" {
@@ -215,7 +216,7 @@ func (c *collector) readCallField(at cursor, object *typedObject, name string, v
 func (c *collector) readTextField(at cursor, object *typedObject, name string, value gjson.Result) {
 	if at.isCall { // The call of a server-side tool also contains what the tool returned.
 		at.isCall, at.section = false, sectionResult
-		at.resultID = label(firstField(object.value, "call_id", "id"))
+		at.resultID = jsonview.Label(jsonview.FirstField(object.value, "call_id", "id"))
 	}
 	at.field = name
 	at.isFreeForm = at.isFreeForm || name == "variables" || slices.Contains(schemaFields, name)
@@ -239,13 +240,13 @@ func (c *collector) readContent(at cursor, value gjson.Result) {
 	isResult := at.section == sectionResult
 	isOtherJSON := value.Type != gjson.String && value.Type != gjson.Null && !value.IsArray()
 	if isResult && value.IsArray() {
-		isOtherJSON = value.Get("0").IsObject() && !hasAnyField(value.Get("0"), "type", "text")
+		isOtherJSON = value.Get("0").IsObject() && !jsonview.HasAnyField(value.Get("0"), "type", "text")
 	}
 	switch {
 	case !isOtherJSON:
 		c.readValue(at, value)
 	case isResult, c.isVerbatim && at.field == "content":
-		c.addText(at, compact(value.Raw))
+		c.addText(at, jsonview.Compact(value.Raw))
 	default:
 		c.readValue(c.markInexact(at, llm.Annotation), value)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -75,7 +76,7 @@ type typedObject struct {
 func (o *typedObject) isContent(field string) bool {
 	for _, group := range o.content {
 		if i := slices.Index(group, field); i >= 0 {
-			return !firstField(o.value, group[:i]...).Exists()
+			return !jsonview.FirstField(o.value, group[:i]...).Exists()
 		}
 	}
 	return false

@@ -26,6 +26,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // Request is what Detect knows about a request. Every field is optional.
@@ -101,16 +103,16 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 
 	// Another method fetches or changes a stored response, whose tokens have been counted.
 	isPost := d.method == http.MethodPost || d.method == ""
-	key := firstKey(body.Data)
+	key := jsonview.FirstKey(body.Data)
 	hasFeatures := key == "instances" || strings.HasPrefix(key, "dataframe_") || d.Protocol() == ProtocolOpenInference
 	d.fallback = d.protocol
 	d.isTentative = isPost && !hasFeatures && d.Family() != FamilyLLM && d.Family() != FamilyAgent
-	mayBeResponseCreate := d.Family() == FamilyLLM && strings.Contains(view(body.Data), `.create"`)
+	mayBeResponseCreate := d.Family() == FamilyLLM && strings.Contains(jsonview.View(body.Data), `.create"`)
 	if !d.isTentative && !mayBeResponseCreate {
 		return d
 	}
 
-	request := readShape(view(body.Data))
+	request := readShape(jsonview.View(body.Data))
 	switch {
 	case request.isResponseCreate():
 		d.protocol, d.operation, d.isTentative = openAIResponses{}, OperationChat, false
@@ -126,12 +128,12 @@ func (d Decoder) ForRequest(header http.Header, body Body) Decoder {
 // counts or OpenAI's error, makes the exchange LLM traffic. Any other JSON that is no error shows that it is none, as
 // when a server only counts the tokens of a chat. A2A, which is served at any path, is recognised too.
 func (d Decoder) ForResponse(body Body) Decoder {
-	text := view(body.Data)
+	text := jsonview.View(body.Data)
 	mayBeA2A := d.Family() == FamilyGeneric && strings.Contains(text, `"jsonrpc"`)
 	if !mayBeA2A && !(d.isTentative && d.MayDecode(body.Data)) {
 		return d
 	}
-	isEvent := !startsWithJSON(text)
+	isEvent := !jsonview.StartsWithContainer(text)
 	for frame := range jsonFrames(text) {
 		if mayBeA2A && (jsonRPC{}).matchResponse(frame) && (a2a{}).matchResponse(frame) {
 			d.protocol, d.isTentative = a2a{}, false
@@ -156,7 +158,7 @@ func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 	case response.hasTokenUsage(), d.Family() != FamilyLLM && response.isOpenAIError():
 		d.isClassifier = !isEvent && response.isClassification(d.operation)
 		d.protocol, d.operation = openAIEmbeddings{}, OperationNone
-	case d.Family() == FamilyLLM && !isErrorResponse(frame) && isValidJSON(frame.Raw):
+	case d.Family() == FamilyLLM && !isErrorResponse(frame) && jsonview.IsValid(frame.Raw):
 		d.protocol, d.operation = d.fallback, OperationNone
 	}
 	return d
@@ -164,7 +166,7 @@ func (d Decoder) forFrame(frame gjson.Result, isEvent bool) Decoder {
 
 // isErrorResponse recognises the errors of OpenAI's API, of FastAPI, and of gateways.
 func isErrorResponse(frame gjson.Result) bool {
-	return firstField(frame, "error", "detail").Exists() || frame.Get("message").Type == gjson.String
+	return jsonview.FirstField(frame, "error", "detail").Exists() || frame.Get("message").Type == gjson.String
 }
 
 // IsTentative reports whether ForResponse can still change the protocol.
@@ -273,11 +275,11 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 // topLevelID returns the field id of a JSON object, or of the first frame of a stream that has one.
 func topLevelID(data []byte, isStream bool) (id string) {
 	if !isStream {
-		setID(&id, parseView(data), "id")
+		jsonview.SetID(&id, jsonview.Parse(data), "id")
 		return id
 	}
-	for frame := range jsonFrames(view(data)) {
-		setID(&id, frame, "id")
+	for frame := range jsonFrames(jsonview.View(data)) {
+		jsonview.SetID(&id, frame, "id")
 		if id != "" {
 			break
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // ReportsError reports whether a JSON object is an error, if its protocol defines no errors with status 200. That takes
@@ -26,7 +28,7 @@ func reportsError(object gjson.Result, isAbridged bool) bool {
 	}
 	var details, status, success gjson.Result
 	hasResult := false
-	for name, value := range fields(object) {
+	for name, value := range jsonview.Fields(object) {
 		switch name {
 		case "error":
 			details = value
@@ -36,7 +38,7 @@ func reportsError(object gjson.Result, isAbridged bool) bool {
 		case "success":
 			success = value
 		}
-		isBlank := isEmpty(value)
+		isBlank := jsonview.IsEmpty(value)
 		if value.Type == gjson.JSON {
 			isBlank = !isAbridged && isEmptyContainer(value)
 		}
@@ -53,13 +55,13 @@ func isEmptyContainer(value gjson.Result) bool {
 // MayReportError rules out most responses for ReportsError, without parsing them. data may be the beginning of a JSON
 // object or of JSON lines.
 func MayReportError(data []byte) bool {
-	return mayReportError(view(data))
+	return mayReportError(jsonview.View(data))
 }
 
 // mayReportError reads the field names at any depth. It finds them by their colons, which skips
 // long strings and tensors at the speed of memory.
 func mayReportError(text string) bool {
-	if !strings.HasPrefix(strings.TrimLeft(text, leadingSpace), "{") {
+	if !strings.HasPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), "{") {
 		return false
 	}
 	for {

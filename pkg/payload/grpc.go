@@ -10,7 +10,9 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // gRPC-Web has a call's trailer at the end of the body, in a frame with this flag
@@ -43,11 +45,11 @@ func CutGRPCError(data []byte) (frames []byte, message string) {
 	if decoded, err := url.PathUnescape(message); err == nil {
 		message = decoded
 	}
-	return data[:len(data)-len(lastFrame)], strings.Clone(validUTF8(message))
+	return data[:len(data)-len(lastFrame)], strings.Clone(strutil.ValidUTF8(message))
 }
 
 func trailerField(trailer []byte, name string) string {
-	for line := range strings.Lines(view(trailer)) {
+	for line := range strings.Lines(jsonview.View(trailer)) {
 		if value, found := strings.CutPrefix(line, name+":"); found {
 			return strings.TrimSpace(value)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -53,7 +53,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 	if !isChat || d.operation != OperationChat || d.isBrief {
 		return d.DecodeRequest(body)
 	}
-	text := view(body.Data)
+	text := jsonview.View(body.Data)
 	request := &cachedRequest{decoder: d, chat: chat, head: h.findHead(d, chat.name().traits().historyField, text)}
 	if request.head == "" {
 		return d.DecodeRequest(body)
@@ -90,7 +90,7 @@ func (h *HistoryCache) findHead(d Decoder, historyField, text string) string {
 	if !strings.HasPrefix(text, "{") {
 		return ""
 	}
-	for name, value := range fields(gjson.Parse(text)) {
+	for name, value := range jsonview.Fields(gjson.Parse(text)) {
 		if value.IsArray() && name == historyField {
 			return text[:value.Index+1]
 		}
@@ -128,7 +128,7 @@ func (r *cachedRequest) decodeElements(text string) bool {
 		if !strings.HasPrefix(rest, "{") {
 			break
 		}
-		var scanner rawjson.ValueScanner
+		var scanner jsonview.ValueScanner
 		length, hasEnded := scanner.Scan(rest)
 		if !hasEnded || rest[length-1] != '}' {
 			return false

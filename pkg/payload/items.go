@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // Item is an element of the input or the output in OpenAI's Responses API. It shares no memory with its body.
@@ -27,9 +27,9 @@ type Item struct {
 }
 
 func newItem(value gjson.Result) Item {
-	item := Item{ID: label(value.Get("id")), IsReference: isItemReference(value)}
+	item := Item{ID: jsonview.Label(value.Get("id")), IsReference: isItemReference(value)}
 	// The items of built-in tools are not valid without their ID.
-	hasOptionalID := hasAnyField(value, "role", "call_id") || value.Get("type").Str == "reasoning"
+	hasOptionalID := jsonview.HasAnyField(value, "role", "call_id") || value.Get("type").Str == "reasoning"
 	if item.ID == "" || item.IsReference || !hasOptionalID {
 		item.JSON = strings.Clone(value.Raw)
 		return item
@@ -41,9 +41,9 @@ func newItem(value gjson.Result) Item {
 // openObject returns an object without the named fields. It has a comma after each field, and no closing brace.
 func openObject(object gjson.Result, omitted ...string) []byte {
 	result := append(make([]byte, 0, len(object.Raw)), '{')
-	for name, value := range fields(object) {
+	for name, value := range jsonview.Fields(object) {
 		if !slices.Contains(omitted, name) {
-			result = fmt.Appendf(rawjson.AppendQuoted(result, name), ":%s,", value.Raw)
+			result = fmt.Appendf(jsonview.AppendQuoted(result, name), ":%s,", value.Raw)
 		}
 	}
 	return result
@@ -51,15 +51,15 @@ func openObject(object gjson.Result, omitted ...string) []byte {
 
 // RefersToResponses reports whether a request to the Responses API has a previous_response_id or an item reference.
 func RefersToResponses(request Body) bool {
-	return !isEmpty(parseView(request.Data).Get("previous_response_id")) || FirstItemReference(request) != ""
+	return !jsonview.IsEmpty(jsonview.Parse(request.Data).Get("previous_response_id")) || FirstItemReference(request) != ""
 }
 
 // FirstItemReference returns the ID of the first stored item to which a request refers, or "". Only the Responses API
 // has such references.
 func FirstItemReference(request Body) string {
-	for _, item := range elements(parseView(request.Data).Get("input")) {
+	for _, item := range jsonview.Elements(jsonview.Parse(request.Data).Get("input")) {
 		if isItemReference(item) {
-			return label(item.Get("id"))
+			return jsonview.Label(item.Get("id"))
 		}
 	}
 	return ""
@@ -75,21 +75,21 @@ func isItemReference(item gjson.Result) bool {
 // These are all that a later request inherits: instructions and tools do not carry over. isWhole is false if the body
 // is not valid, or continues a conversation that the server keeps.
 func InputItems(request Body) (items []Item, previousID string, isWhole bool) {
-	value := parseView(request.Data)
-	if !value.IsObject() || !isValidJSON(value.Raw) {
+	value := jsonview.Parse(request.Data)
+	if !value.IsObject() || !jsonview.IsValid(value.Raw) {
 		return nil, "", false
 	}
-	for name, field := range fields(value) {
+	for name, field := range jsonview.Fields(value) {
 		switch {
-		case isEmpty(field):
+		case jsonview.IsEmpty(field):
 		case name == "previous_response_id":
-			if previousID = label(field); previousID == "" {
+			if previousID = jsonview.Label(field); previousID == "" {
 				return nil, "", false
 			}
 		case name == "input" && field.Type == gjson.String:
 			items = append(items, Item{JSON: `{"role":"user","content":` + field.Raw + "}"})
 		case name == "input" && field.IsArray():
-			for _, element := range elements(field) {
+			for _, element := range jsonview.Elements(field) {
 				items = append(items, newItem(element))
 			}
 		case name == "input", name == "conversation":
@@ -103,7 +103,7 @@ func InputItems(request Body) (items []Item, previousID string, isWhole bool) {
 // server has finished the response. A warm-up is whole, and has no items.
 func OutputItems(response Body) (items []Item, isWhole bool) {
 	var output []gjson.Result
-	for frame := range jsonFrames(view(response.Data)) {
+	for frame := range jsonFrames(jsonview.View(response.Data)) {
 		switch frame.Get("type").Str {
 		case "response.output_item.done":
 			output = append(output, frame.Get("item"))
@@ -115,14 +115,14 @@ func OutputItems(response Body) (items []Item, isWhole bool) {
 			continue
 		}
 		status := frame.Get("status").Str
-		isWhole = (status == "" || status == "completed" || status == "incomplete") && isValidJSON(frame.Raw)
+		isWhole = (status == "" || status == "completed" || status == "incomplete") && jsonview.IsValid(frame.Raw)
 		// Some servers do not repeat the items in the final event.
-		if final := frame.Get("output"); !isEmpty(final) {
+		if final := frame.Get("output"); !jsonview.IsEmpty(final) {
 			output = final.Array()
 		}
 	}
 	for _, value := range output {
-		if !value.IsObject() || !isValidJSON(value.Raw) {
+		if !value.IsObject() || !jsonview.IsValid(value.Raw) {
 			return nil, false
 		}
 		items = append(items, newItem(value))
@@ -132,7 +132,7 @@ func OutputItems(response Body) (items []Item, isWhole bool) {
 
 // WithInput returns a valid request to the Responses API with another input, and without its previous_response_id.
 func WithInput(request Body, items []Item) []byte {
-	body := openObject(parseView(request.Data), "input", "previous_response_id")
+	body := openObject(jsonview.Parse(request.Data), "input", "previous_response_id")
 	body = append(body, `"input":[`...)
 	for i, item := range items {
 		if i > 0 {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -66,7 +66,7 @@ func (n *node) text() string {
 	if n == nil {
 		return ""
 	}
-	return view(n.data)
+	return jsonview.View(n.data)
 }
 
 func (n *node) isNull() bool {
@@ -167,7 +167,7 @@ func (m *merger) newNode(kind nodeKind, data string) *node {
 	case nodeString:
 		n.data = []byte(data)
 	case nodeRaw:
-		n.data = appendCompact(nil, data)
+		n.data = jsonview.AppendCompact(nil, data)
 	}
 	m.overheadBytes += nodeBytes
 	m.contentBytes += int64(len(n.data))
@@ -221,11 +221,11 @@ func (m *merger) mergeByTemplate(frame string) bool {
 
 // mergeFrame merges the fields of an object into the top level.
 func (m *merger) mergeFrame(frame gjson.Result) {
-	m.mergeObject(m.root, frame, false, maxDepth)
+	m.mergeObject(m.root, frame, false, jsonview.MaxDepth)
 }
 
 func (m *merger) mergeObject(target *node, object gjson.Result, isDelta bool, depth int) {
-	for name, value := range fields(object) {
+	for name, value := range jsonview.Fields(object) {
 		if !m.checkLimits() {
 			return
 		}
@@ -314,7 +314,7 @@ func (m *merger) array(target *node, name string) *node {
 func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDelta bool, depth int) {
 	array := m.array(target, name)
 	rule := m.protocol.mergeRule(name)
-	for _, element := range elements(value) {
+	for _, element := range jsonview.Elements(value) {
 		if !m.checkLimits() {
 			return
 		}
@@ -344,7 +344,7 @@ func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDel
 // extendArray appends an object or the elements of a list, without those that only repeat earlier frames. Gemini sends
 // each search result once, whereas Perplexity sends all that it has so far in each frame.
 func (m *merger) extendArray(array *node, value gjson.Result) {
-	added := view(appendCompact(nil, value.Raw))
+	added := jsonview.View(jsonview.AppendCompact(nil, value.Raw))
 	if value.IsArray() {
 		added = added[1 : len(added)-1]
 	}
@@ -385,7 +385,7 @@ func (m *merger) appendRaw(array *node, raw string) {
 	m.template.recordChange()
 	last := array.items[len(array.items)-1]
 	previousBytes := len(last.data)
-	last.data = appendCompact(append(last.data, ','), raw)
+	last.data = jsonview.AppendCompact(append(last.data, ','), raw)
 	m.contentBytes += int64(len(last.data) - previousBytes)
 }
 
@@ -400,7 +400,7 @@ type itemKey struct {
 
 func parseItemKey(element gjson.Result, isDelta bool) itemKey {
 	key := itemKey{index: noIndex}
-	for name, value := range fields(element) {
+	for name, value := range jsonview.Fields(element) {
 		switch name {
 		case "index":
 			key.index = parseIndex(value)
@@ -470,7 +470,7 @@ func (m *merger) encode() ([]byte, error) {
 func appendNode(target []byte, n *node) []byte {
 	switch n.kind {
 	case nodeString:
-		return rawjson.AppendQuoted(target, n.text())
+		return jsonview.AppendQuoted(target, n.text())
 	case nodeArray:
 		target = append(target, '[')
 		for i, item := range n.items {
@@ -486,7 +486,7 @@ func appendNode(target []byte, n *node) []byte {
 			if i > 0 {
 				target = append(target, ',')
 			}
-			target = append(rawjson.AppendQuoted(target, name), ':')
+			target = append(jsonview.AppendQuoted(target, name), ':')
 			target = appendNode(target, n.fields[name])
 		}
 		return append(target, '}')

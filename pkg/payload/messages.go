@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -73,7 +75,7 @@ func readableParts(fragments []fragment, role string) []llm.Part {
 		f.namespace = ""
 		part := f.toPart(role)
 		if !f.isCall {
-			part.Text = readable(part.Text)
+			part.Text = jsonview.Readable(part.Text)
 		}
 		parts = append(parts, part)
 	}
@@ -169,10 +171,10 @@ func (f *fragment) toPart(role string) llm.Part {
 		}
 		return call
 	}
-	part := llm.Part{Kind: llm.PartText, Inexact: f.inexact, Text: validUTF8(string(f.text))}
+	part := llm.Part{Kind: llm.PartText, Inexact: f.inexact, Text: strutil.ValidUTF8(string(f.text))}
 	switch {
 	case f.section == sectionResult, role == llm.RoleTool:
-		part.Kind, part.ToolCallID, part.ToolName = llm.PartToolResult, validUTF8(f.id), validUTF8(f.name)
+		part.Kind, part.ToolCallID, part.ToolName = llm.PartToolResult, strutil.ValidUTF8(f.id), strutil.ValidUTF8(f.name)
 	case f.section == sectionThought, role == llm.RoleAssistant && !f.isAnswer():
 		part.Kind = llm.PartReasoning
 	}
@@ -186,9 +188,9 @@ func (f *fragment) toPart(role string) llm.Part {
 func newToolCall(id, name, arguments string) llm.Part {
 	return llm.Part{
 		Kind:       llm.PartToolCall,
-		ToolName:   validUTF8(name),
-		ToolCallID: validUTF8(id),
-		Text:       cmp.Or(readable(compact(arguments)), "{}"),
+		ToolName:   strutil.ValidUTF8(name),
+		ToolCallID: strutil.ValidUTF8(id),
+		Text:       cmp.Or(jsonview.Readable(jsonview.Compact(arguments)), "{}"),
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // modelField matches a field that identifies a turn as the model's. It begins with one of modelFieldNames, in quotes.
@@ -46,7 +46,7 @@ func NewMessages(request string) (raw string, hasHistory bool) {
 			continue
 		}
 
-		message, list := rawjson.ValueScanner{Depth: 1}, rawjson.ValueScanner{Depth: 1}
+		message, list := jsonview.ValueScanner{Depth: 1}, jsonview.ValueScanner{Depth: 1}
 		start, _ := message.Scan(rest)
 		if strings.HasPrefix(strings.TrimLeft(rest[start:], " \t\r\n"), "]") && !hasPrefill {
 			hasPrefill = true

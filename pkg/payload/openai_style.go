@@ -13,7 +13,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -75,20 +76,20 @@ func (openAIStyle) readSettings(_ Decoder, request gjson.Result, s *Settings) {
 
 func (openAIStyle) readClaims(request gjson.Result) Claims {
 	var user userFields
-	for name, value := range fields(request) {
+	for name, value := range jsonview.Fields(request) {
 		user.read(name, value)
 	}
 	return Claims{User: user.claim()}
 }
 
 func (openAIStyle) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
-	if request := parseView(body.Data); request.IsObject() {
-		metadata.RequestModel = label(request.Get("model"))
+	if request := jsonview.Parse(body.Data); request.IsObject() {
+		metadata.RequestModel = jsonview.Label(request.Get("model"))
 	}
 }
 
 func (openAIStyle) observe(frame gjson.Result, s *summary) {
-	for name, value := range fields(frame) {
+	for name, value := range jsonview.Fields(frame) {
 		s.observeCommon(name, value)
 	}
 }
@@ -125,17 +126,17 @@ func RerankInputs(request gjson.Result) (query, documents gjson.Result) {
 func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 	var values [len(promptFields)]gjson.Result
 	var user userFields
-	for name, value := range fields(parseCopy(body.Data)) {
+	for name, value := range jsonview.Fields(jsonview.ParseCopy(body.Data)) {
 		user.read(name, value)
 		switch name {
 		case "model":
 			continue
 		case "previous_response_id":
-			p.PreviousResponseID = label(value)
+			p.PreviousResponseID = jsonview.Label(value)
 		case "thread":
 			p.PreviousResponseID = cmp.Or(previousMessageID(value), p.PreviousResponseID)
 		case "conversation":
-			p.ServerConversationID = cmp.Or(label(value), label(value.Get("id")))
+			p.ServerConversationID = cmp.Or(jsonview.Label(value), jsonview.Label(value.Get("id")))
 		case "tools", "functions":
 			if !d.isBrief {
 				p.addTools(value, gjson.Result{})
@@ -171,7 +172,7 @@ func (s openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 		case d.isBrief:
 			collectBriefHistory(&c, value, p)
 		default:
-			for _, message := range elements(value) {
+			for _, message := range jsonview.Elements(value) {
 				s.collectTurn(&c, message, p)
 			}
 		}
@@ -188,9 +189,9 @@ func (openAIStyle) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 
 // collectMessage reads an element of a history: a message with a role, or an item of the Responses API.
 func collectMessage(c *collector, message gjson.Result, p *Payload) {
-	role := label(message.Get("role"))
+	role := jsonview.Label(message.Get("role"))
 	hasRole := role != ""
-	at := cursor{resultID: label(message.Get("tool_call_id"))}
+	at := cursor{resultID: jsonview.Label(message.Get("tool_call_id"))}
 	if !hasRole {
 		role = messageRole(message)
 		if itemType := lookupContentType(message.Get("type").Str); !itemType.isItem {
@@ -220,9 +221,9 @@ func collectToolMessage(c *collector, at cursor, message gjson.Result) {
 	at.section, at.depth = sectionResult, 1
 	object := typedObject{value: message, contentType: toolMessageType}
 	var toolName string
-	for name, value := range fields(message) {
+	for name, value := range jsonview.Fields(message) {
 		if name == "name" || name == "tool_name" {
-			toolName = label(value)
+			toolName = jsonview.Label(value)
 		} else {
 			c.readField(at, &object, name, value)
 		}
@@ -242,7 +243,7 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 
 	var lastAnswer gjson.Result
 	turns, wasAssistant := 0, false
-	for _, message := range elements(messages) {
+	for _, message := range jsonview.Elements(messages) {
 		role := messageRole(message)
 		switch {
 		case turns < briefTurns:
@@ -266,7 +267,7 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 // hasOnlyToolResults recognises the user messages in which Anthropic's API carries the results of tools.
 func hasOnlyToolResults(message gjson.Result) bool {
 	hasResult := false
-	for _, part := range elements(message.Get("content")) {
+	for _, part := range jsonview.Elements(message.Get("content")) {
 		if part.Get("type").Str != "tool_result" {
 			return false
 		}
@@ -277,7 +278,7 @@ func hasOnlyToolResults(message gjson.Result) bool {
 
 // messageRole returns the role of a message, or of an input item of the Responses API.
 func messageRole(message gjson.Result) string {
-	if role := label(message.Get("role")); role != "" {
+	if role := jsonview.Label(message.Get("role")); role != "" {
 		return role
 	}
 	switch itemType := message.Get("type").Str; {
@@ -296,8 +297,9 @@ var schemaPaths = append([]string{"function.parameters"}, schemaFields...)
 
 // addTools adds the elements of a list of tools. namespace is the object that contains the list, or zero.
 func (p *Payload) addTools(tools, namespace gjson.Result) {
-	namespaceName, namespaceDescription := label(namespace.Get("name")), validUTF8(namespace.Get("description").Str)
-	for _, definition := range elements(tools) {
+	namespaceName := jsonview.Label(namespace.Get("name"))
+	namespaceDescription := strutil.ValidUTF8(namespace.Get("description").Str)
+	for _, definition := range jsonview.Elements(tools) {
 		if definition.Get("type").Str == "namespace" && !namespace.Exists() {
 			p.addTools(definition.Get("tools"), definition)
 			continue
@@ -306,20 +308,22 @@ func (p *Payload) addTools(tools, namespace gjson.Result) {
 			p.Truncated = true
 			return
 		}
-		definition = gjson.Parse(validUTF8(compact(definition.Raw)))
+		definition = gjson.Parse(strutil.ValidUTF8(jsonview.Compact(definition.Raw)))
 		tool := llm.Tool{
-			Name:        label(firstField(definition, "function.name", "custom.name", "name", "type")),
-			Description: validUTF8(firstField(definition, "function.description", "custom.description", "description").Str),
-			Type:        cmp.Or(label(definition.Get("type")), "function"),
-			Definition:  definition.Raw,
-			Namespace:   namespaceName, NamespaceDescription: namespaceDescription,
+			Name: jsonview.Label(jsonview.FirstField(definition, "function.name", "custom.name", "name", "type")),
+			Description: strutil.ValidUTF8(
+				jsonview.FirstField(definition, "function.description", "custom.description", "description").Str),
+			Type:       cmp.Or(jsonview.Label(definition.Get("type")), "function"),
+			Definition: definition.Raw,
+			Namespace:  namespaceName, NamespaceDescription: namespaceDescription,
 		}
 		namespaceDescription = ""
-		schema := firstField(definition, schemaPaths...)
-		if schema.IsObject() && isValidJSON(schema.Raw) {
+		schema := jsonview.FirstField(definition, schemaPaths...)
+		if schema.IsObject() && jsonview.IsValid(schema.Raw) {
 			tool.Schema = schema.Raw
 		}
-		isFunction := tool.Type == "function" && tool.Name != "" || hasAnyField(definition, "function", "input_schema")
+		isFunction := tool.Type == "function" && tool.Name != "" ||
+			jsonview.HasAnyField(definition, "function", "input_schema")
 		switch {
 		case tool.Type == "custom" && !isFunction:
 			tool.Schema = customToolSchema(definition)
@@ -335,9 +339,9 @@ func (p *Payload) addTools(tools, namespace gjson.Result) {
 // customToolSchema describes a tool that takes any text as a function of one string, which is all that chat templates
 // know. The string's description is the grammar of the text.
 func customToolSchema(tool gjson.Result) string {
-	grammar := firstField(tool, "format.definition", "custom.format.grammar.definition").Str
+	grammar := jsonview.FirstField(tool, "format.definition", "custom.format.grammar.definition").Str
 	return fmt.Sprintf(`{"type":"object","properties":{"input":{"type":"string","description":%s}},"required":["input"]}`,
-		rawjson.AppendQuoted(nil, validUTF8(grammar)))
+		jsonview.AppendQuoted(nil, strutil.ValidUTF8(grammar)))
 }
 
 func (p *Payload) addParameter(name string, value gjson.Result) {
@@ -347,9 +351,9 @@ func (p *Payload) addParameter(name string, value gjson.Result) {
 	}
 	text := value.Str
 	if value.Type != gjson.String {
-		text = compact(value.Raw)
+		text = jsonview.Compact(value.Raw)
 	}
-	p.Parameters = append(p.Parameters, llm.Parameter{Name: validUTF8(name), Value: validUTF8(text)})
+	p.Parameters = append(p.Parameters, llm.Parameter{Name: strutil.ValidUTF8(name), Value: strutil.ValidUTF8(text)})
 }
 
 func (p *Payload) sortParameters() {
@@ -363,7 +367,7 @@ func (openAIStyle) decodeResponse(_ Decoder, body Body, p *Payload) {
 // collectResponse decodes a response by calling collect for each frame.
 func collectResponse(body Body, p *Payload, collect func(c *collector, frame gjson.Result)) {
 	c := collector{isStream: p.IsStream, unknown: newFrameJoiner()}
-	for frame := range jsonFrames(terminated(body.Data)) {
+	for frame := range jsonFrames(jsonview.Terminated(body.Data)) {
 		collect(&c, frame)
 	}
 	c.flushResponse(p)
@@ -376,7 +380,7 @@ func collectFrame(c *collector, frame gjson.Result) {
 	if index := frame.Get("index"); index.Exists() {
 		at.item, at.hasItem = int(index.Int()), true
 	}
-	for name, value := range fields(frame) {
+	for name, value := range jsonview.Fields(frame) {
 		switch name {
 		case "choices":
 			collectChoices(c, value)
@@ -388,7 +392,7 @@ func collectFrame(c *collector, frame gjson.Result) {
 			c.readError(value)
 		case "message", "response", "content", "text", "thinking", "results", "content_block", "delta", "stop_details":
 			// Beside a list of outputs, these are settings or a gateway's status.
-			if !firstField(frame, "choices", "output").Exists() {
+			if !jsonview.FirstField(frame, "choices", "output").Exists() {
 				at.field = name
 				c.read(at, value)
 			}
@@ -401,8 +405,9 @@ func collectFrame(c *collector, frame gjson.Result) {
 func ErrorMessage(body []byte) string {
 	p := Payload{}
 	collectResponse(Body{Data: body}, &p, collectFrame)
-	if message := p.Output(); message != "" || startsWithJSON(view(body)) || !isText(body) {
+	isPlainText := !jsonview.StartsWithContainer(jsonview.View(body)) && jsonview.IsText(body)
+	if message := p.Output(); message != "" || !isPlainText {
 		return message
 	}
-	return validUTF8(string(body))
+	return strutil.ValidUTF8(string(body))
 }

@@ -11,7 +11,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // maxPredictionValues limits the elements that Prediction shows of each list.
@@ -27,13 +28,13 @@ func Prediction(text string) string {
 	if !strings.HasPrefix(text, "{") {
 		return ""
 	}
-	outputs := firstField(gjson.Parse(text), "predictions", "outputs")
+	outputs := jsonview.FirstField(gjson.Parse(text), "predictions", "outputs")
 	if !outputs.Get("0.datatype").Exists() && !outputs.Get("0.shape").Exists() {
 		return formatPrediction(outputs, false, maxPredictionDepth)
 	}
 
 	var parts []string
-	for _, tensor := range elements(outputs) {
+	for _, tensor := range jsonview.Elements(outputs) {
 		values := formatPrediction(tensor.Get("data"), false, maxPredictionDepth)
 		if shape := tensor.Get("shape").Array(); len(shape) > 1 && shape[1].Int() > 1 {
 			values = formatTensorRows(tensor.Get("data"), int(shape[1].Int()), values)
@@ -42,7 +43,7 @@ func Prediction(text string) string {
 			parts = append(parts, tensor.Get("name").Str+": "+values)
 		}
 	}
-	return validUTF8(strings.Join(parts, "; "))
+	return strutil.ValidUTF8(strings.Join(parts, "; "))
 }
 
 // formatTensorRows puts brackets around the rows of flat data, if a row is short. Otherwise it returns flat.
@@ -63,7 +64,7 @@ func formatTensorRows(data gjson.Result, width int, flat string) string {
 
 // leadingValues returns the first elements of an array, without a scalar in which the text ends.
 func leadingValues(array gjson.Result, limit int) (values []gjson.Result, isCut bool) {
-	for _, value := range elements(array) {
+	for _, value := range jsonview.Elements(array) {
 		if len(values) == limit {
 			return values, true
 		}
@@ -79,7 +80,7 @@ func leadingValues(array gjson.Result, limit int) (values []gjson.Result, isCut 
 }
 
 func isCutOff(container gjson.Result) bool {
-	var scanner rawjson.ValueScanner
+	var scanner jsonview.ValueScanner
 	_, hasEnded := scanner.Scan(container.Raw)
 	return !hasEnded
 }
@@ -101,9 +102,9 @@ func formatPrediction(value gjson.Result, isNested bool, depth int) string {
 	case value.Type == gjson.Number && strings.Contains(value.Raw, "."):
 		return RoundPrediction(value.Num)
 	case value.Type == gjson.String:
-		return validUTF8(value.Str)
+		return strutil.ValidUTF8(value.Str)
 	case value.Type != gjson.JSON:
-		return validUTF8(value.Raw)
+		return strutil.ValidUTF8(value.Raw)
 	case depth == 0:
 		return "…"
 	case value.IsArray():
@@ -124,8 +125,8 @@ func formatPrediction(value gjson.Result, isNested bool, depth int) string {
 func formatFields(object gjson.Result, depth int) string {
 	var parts []string
 	endsInScalar := false
-	for name, value := range fields(object) {
-		parts = append(parts, validUTF8(name)+": "+formatPrediction(value, true, depth))
+	for name, value := range jsonview.Fields(object) {
+		parts = append(parts, strutil.ValidUTF8(name)+": "+formatPrediction(value, true, depth))
 		endsInScalar = value.Type != gjson.JSON
 	}
 	if endsInScalar && isCutOff(object) {

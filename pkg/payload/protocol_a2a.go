@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -55,10 +56,10 @@ var flatPushCredentials = []string{"token", "authentication.credentials", "param
 // hasFlatPushConfig reports whether a body, its parameters or its result is a push notification configuration, as in
 // version 1.0.
 func hasFlatPushConfig(body gjson.Result) bool {
-	if inner := firstField(body, "params", "result"); inner.IsObject() {
+	if inner := jsonview.FirstField(body, "params", "result"); inner.IsObject() {
 		body = inner
 	}
-	return body.Get("url").Exists() && hasAnyField(body, "taskId", "task_id")
+	return body.Get("url").Exists() && jsonview.HasAnyField(body, "taskId", "task_id")
 }
 
 // expandPatterns returns each parent with each child, and the extra patterns.
@@ -87,13 +88,13 @@ func (a2a) matchRequest(request Request) bool {
 	method := rpcMethod(request.Body.Data)
 	if method == "tasks/get" || method == "tasks/cancel" {
 		// MCP has the same methods, with a taskId.
-		return parseView(request.Body.Data).Get("params.id").Exists()
+		return jsonview.Parse(request.Body.Data).Get("params.id").Exists()
 	}
 	return slices.Contains(a2aMethods, method) || strings.Contains(method, "ushNotificationConfig")
 }
 
 func (a2a) matchResponse(frame gjson.Result) bool {
-	return hasAnyField(a2aEvent(frame), "contextId", "messageId")
+	return jsonview.HasAnyField(a2aEvent(frame), "contextId", "messageId")
 }
 
 // a2aEvent returns the task, message or update in a response.
@@ -101,7 +102,7 @@ func a2aEvent(frame gjson.Result) gjson.Result {
 	if result := frame.Get("result"); result.Exists() {
 		frame = result
 	}
-	if event := firstField(frame, "task", "statusUpdate", "artifactUpdate", "message"); event.IsObject() {
+	if event := jsonview.FirstField(frame, "task", "statusUpdate", "artifactUpdate", "message"); event.IsObject() {
 		return event
 	}
 	return frame
@@ -127,13 +128,13 @@ func (a2a) observe(frame gjson.Result, s *summary) {
 }
 
 func (a2a) readClaims(request gjson.Result) Claims {
-	message := firstField(request, "params.message", "message")
-	return Claims{Session: newClaim("contextId", label(message.Get("contextId")))}
+	message := jsonview.FirstField(request, "params.message", "message")
+	return Claims{Session: newClaim("contextId", jsonview.Label(message.Get("contextId")))}
 }
 
 func (a a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
-	request := parseCopy(body.Data)
-	message := firstField(request, "params.message", "message")
+	request := jsonview.ParseCopy(body.Data)
+	message := jsonview.FirstField(request, "params.message", "message")
 	p.Session = a.readClaims(request).Session.Value
 	var c collector
 	collectA2AParts(&c, cursor{}, message)
@@ -152,17 +153,17 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 		collectA2AParts(&c, cursor{position: position{item: items[id]}}, artifact)
 	}
 
-	for frame := range jsonFrames(terminated(body.Data)) {
+	for frame := range jsonFrames(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		event := a2aEvent(frame)
-		setLabel(&p.Session, event.Get("contextId"))
+		jsonview.SetLabel(&p.Session, event.Get("contextId"))
 		collectA2AParts(&c, cursor{}, event)
 		// Some agents stream their answer as status messages, so these form one text too.
 		collectA2AParts(&c, cursor{}, event.Get("status.message"))
 		if artifact := event.Get("artifact"); artifact.Exists() {
 			collectArtifact(artifact)
 		}
-		for _, artifact := range elements(event.Get("artifacts")) {
+		for _, artifact := range jsonview.Elements(event.Get("artifacts")) {
 			collectArtifact(artifact)
 		}
 	}
@@ -173,7 +174,7 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 // each streamed chunk as a part, even inside a word.
 func collectA2AParts(c *collector, at cursor, holder gjson.Result) {
 	at.field, at.isPiece = "text", true
-	for _, part := range elements(holder.Get("parts")) {
+	for _, part := range jsonview.Elements(holder.Get("parts")) {
 		if text := part.Get("text"); text.Exists() {
 			c.addText(at, text.Str)
 			continue
@@ -181,9 +182,9 @@ func collectA2AParts(c *collector, at cursor, holder gjson.Result) {
 		ownAt := at
 		ownAt.part = len(c.fragments) + 1
 		if data := part.Get("data"); data.Exists() {
-			c.addText(ownAt, compact(data.Raw))
+			c.addText(ownAt, jsonview.Compact(data.Raw))
 		} else {
-			c.addText(ownAt, firstField(part, "filename", "url", "file.name", "file.uri").Str)
+			c.addText(ownAt, jsonview.FirstField(part, "filename", "url", "file.name", "file.uri").Str)
 		}
 	}
 }

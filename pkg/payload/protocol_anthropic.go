@@ -12,6 +12,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -73,7 +75,7 @@ func (anthropic) observe(frame gjson.Result, s *summary) {
 	switch frame.Get("type").Str {
 	case "content_block_delta", "content_block_stop", "ping":
 	case "content_block_start":
-		setLabel(&s.model, fallbackModel(frame))
+		jsonview.SetLabel(&s.model, fallbackModel(frame))
 	case "message_start":
 		observeAnthropicMessage(frame.Get("message"), s)
 	case "message_delta":
@@ -108,7 +110,7 @@ func withdrawsBlock(frame gjson.Result) bool {
 }
 
 func observeAnthropicMessage(message gjson.Result, s *summary) {
-	for name, value := range fields(message) {
+	for name, value := range jsonview.Fields(message) {
 		if name == "stop_reason" && value.Str != "" {
 			s.observeChoice(0, value.Str)
 		}
@@ -120,13 +122,13 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 	switch frame.Get("type").Str {
 	case "content_block_delta":
 		block := contentBlock(m, frame)
-		for name, value := range fields(frame.Get("delta")) {
+		for name, value := range jsonview.Fields(frame.Get("delta")) {
 			switch name {
 			case "type":
 			case "citation":
 				m.appendRaw(m.array(block, "citations"), value.Raw)
 			default:
-				m.mergeField(block, name, value, true, maxDepth)
+				m.mergeField(block, name, value, true, jsonview.MaxDepth)
 			}
 		}
 	case "content_block_start":
@@ -136,9 +138,9 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 		}
 		// A block is whole at its start, except for the strings and citations that deltas extend.
 		block := m.appendItem(m.array(m.root, "content"), nodeObject, "", parseIndex(frame.Get("index")))
-		for name, value := range fields(frame.Get("content_block")) {
+		for name, value := range jsonview.Fields(frame.Get("content_block")) {
 			if name == "citations" || value.Type == gjson.String {
-				m.mergeField(block, name, value, true, maxDepth)
+				m.mergeField(block, name, value, true, jsonview.MaxDepth)
 			} else if m.checkLimits() {
 				m.set(block, name, nodeRaw, value.Raw)
 			}
@@ -153,9 +155,9 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 			m.remove(m.root.field("usage"), "input_tokens") // At first, vLLM includes the cached tokens in it.
 		}
 		m.mergeFrame(frame.Get("delta"))
-		for name, value := range fields(frame) {
+		for name, value := range jsonview.Fields(frame) {
 			if name != "type" && name != "delta" {
-				m.mergeField(m.root, name, value, false, maxDepth)
+				m.mergeField(m.root, name, value, false, jsonview.MaxDepth)
 			}
 		}
 	case "content_block_stop":
@@ -202,7 +204,7 @@ func (anthropic) finishMerge(m *merger, _ *summary) {
 		m.remove(block, "partial_json")
 		switch {
 		case input == "":
-		case isValidJSON(input):
+		case jsonview.IsValid(input):
 			m.set(block, "input", nodeRaw, input)
 		default:
 			m.fail(ErrNotMergeable)
@@ -215,7 +217,7 @@ func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 	var withdrawn []string
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
 		if p.ResponseID == "" {
-			setID(&p.ResponseID, frame.Get("message"), "id") // The event message_start has it.
+			jsonview.SetID(&p.ResponseID, frame.Get("message"), "id") // The event message_start has it.
 		}
 		if !withdrawsBlock(frame) {
 			collectFrame(c, frame)
@@ -225,7 +227,7 @@ func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 		c.discard(func(f fragment) bool {
 			isWithdrawn := f.hasItem && f.item == index
 			if isWithdrawn {
-				withdrawn = append(withdrawn, readable(validUTF8(string(f.text))))
+				withdrawn = append(withdrawn, jsonview.Readable(strutil.ValidUTF8(string(f.text))))
 			}
 			return isWithdrawn
 		})
@@ -236,7 +238,7 @@ func (anthropic) decodeResponse(_ Decoder, body Body, p *Payload) {
 func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	container := request.Get("container")
 	reusesContainer := container.Str != "" || container.Get("id").Str != ""
-	resumesTurn := !isEmpty(request.Get("resumption.token"))
+	resumesTurn := !jsonview.IsEmpty(request.Get("resumption.token"))
 	if reusesContainer || resumesTurn || previousMessageID(request.Get("thread")) != "" {
 		return ReplayServerState
 	}
@@ -246,7 +248,7 @@ func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 // previousMessageID returns the response that the field "thread" of a request continues, or "". The server keeps the
 // thread's history, system prompt and tools, so such a request contains only the new turn.
 func previousMessageID(thread gjson.Result) string {
-	return label(thread.Get("previous_message_id"))
+	return jsonview.Label(thread.Get("previous_message_id"))
 }
 
 func (anthropic) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -80,7 +81,7 @@ func (gemini) matchPath(path string) (Operation, bool) {
 }
 
 func (gemini) matchResponse(frame gjson.Result) bool {
-	return frame.Get("candidates.0").IsObject() || hasAnyField(frame, "usageMetadata", "promptFeedback")
+	return frame.Get("candidates.0").IsObject() || jsonview.HasAnyField(frame, "usageMetadata", "promptFeedback")
 }
 
 func (gemini) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
@@ -93,12 +94,12 @@ func (gemini) readSettings(d Decoder, request gjson.Result, s *Settings) {
 }
 
 func (gemini) observe(frame gjson.Result, s *summary) {
-	for name, value := range fields(frame) {
+	for name, value := range jsonview.Fields(frame) {
 		switch name {
 		case "responseId":
-			setLabel(&s.responseID, value)
+			jsonview.SetLabel(&s.responseID, value)
 		case "modelVersion":
-			setLabel(&s.model, value)
+			jsonview.SetLabel(&s.model, value)
 		case "usageMetadata":
 			thoughts := tokenCount(value.Get("thoughtsTokenCount"))
 			toolResults := tokenCount(value.Get("toolUsePromptTokenCount"))
@@ -109,7 +110,7 @@ func (gemini) observe(frame gjson.Result, s *summary) {
 				ReasoningTokens: thoughts,
 			})
 		case "candidates":
-			for _, candidate := range elements(value) {
+			for _, candidate := range jsonview.Elements(value) {
 				s.observeChoice(candidate.Get("index").Int(), candidate.Get("finishReason").Str)
 			}
 		case "promptFeedback":
@@ -117,7 +118,7 @@ func (gemini) observe(frame gjson.Result, s *summary) {
 				s.observeChoice(0, reason)
 			}
 		case "error":
-			if status := label(value.Get("status")); status != "" {
+			if status := jsonview.Label(value.Get("status")); status != "" {
 				s.setError(status)
 			}
 			s.observeError(value)
@@ -158,25 +159,25 @@ func (gemini) finishMerge(m *merger, _ *summary) {
 func (gemini) readClaims(gjson.Result) Claims { return Claims{} }
 
 func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
-	request := parseCopy(body.Data)
+	request := jsonview.ParseCopy(body.Data)
 	c := collector{isVerbatim: d.isVerbatim, isOutsideHistory: true}
-	collectGeminiParts(&c, 0, firstField(request, "systemInstruction", "system_instruction"), llm.RoleSystem)
+	collectGeminiParts(&c, 0, jsonview.FirstField(request, "systemInstruction", "system_instruction"), llm.RoleSystem)
 	c.flushMessage(llm.RoleSystem, p)
 
 	tools := request.Get("tools")
-	for _, tool := range elements(tools) {
-		functions := firstField(tool, "functionDeclarations", "function_declarations")
+	for _, tool := range jsonview.Elements(tools) {
+		functions := jsonview.FirstField(tool, "functionDeclarations", "function_declarations")
 		p.addTools(functions, gjson.Result{})
 	}
 	toolTexts := collector{isOutsideHistory: true}
 	toolTexts.read(cursor{inexact: llm.Annotation}, tools)
 	toolTexts.flushMessage("tools", p)
 
-	for name, value := range fields(request) {
+	for name, value := range jsonview.Fields(request) {
 		c.isOutsideHistory = name != "contents"
 		switch name {
 		case "contents":
-			for _, turn := range elements(value) {
+			for _, turn := range jsonview.Elements(value) {
 				g.collectTurn(&c, turn, p)
 			}
 			c.flushMessage(llm.RoleAssistant, p)
@@ -184,7 +185,7 @@ func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 			collectGeminiParts(&c, 0, value, llm.RoleUser)
 			c.flushMessage(llm.RoleUser, p)
 		case "requests":
-			for i, embedding := range elements(value) {
+			for i, embedding := range jsonview.Elements(value) {
 				collectGeminiParts(&c, i, embedding.Get("content"), llm.RoleUser)
 			}
 			c.flushMessage(llm.RoleUser, p)
@@ -209,7 +210,7 @@ func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 
 func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for _, candidate := range elements(response.Get("candidates")) {
+		for _, candidate := range jsonview.Elements(response.Get("candidates")) {
 			collectGeminiParts(c, 0, candidate.Get("content"), llm.RoleAssistant)
 			c.flushMessage(llm.RoleAssistant, p)
 			if !yield(cmp.Or(candidate.Get("finishReason").Str, ErrorTypeIncomplete)) {
@@ -222,7 +223,7 @@ func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) it
 // collectGeminiParts reads the parts of a content. The model's text parts form one text, because they may end inside
 // a word.
 func collectGeminiParts(c *collector, choice int, content gjson.Result, role string) {
-	for i, part := range elements(content.Get("parts")) {
+	for i, part := range jsonview.Elements(content.Get("parts")) {
 		at := cursor{position: position{choice: choice}, isPiece: true}
 		textAt := at
 		textAt.field = "text"
@@ -234,7 +235,7 @@ func collectGeminiParts(c *collector, choice int, content gjson.Result, role str
 		if !part.IsObject() {
 			c.markInexact(textAt, llm.Unsupported)
 		}
-		for name, value := range fields(part) {
+		for name, value := range jsonview.Fields(part) {
 			switch {
 			case value.Type == gjson.Null:
 			case name == "text":
@@ -258,18 +259,18 @@ func collectGeminiField(c *collector, at cursor, name string, value gjson.Result
 		call.id, call.name = value.Get("id").Str, value.Get("name").Str
 		c.addArguments(at, value.Get("args"))
 	case "functionresponse":
-		if !isEmpty(value.Get("parts")) {
+		if !jsonview.IsEmpty(value.Get("parts")) {
 			at = c.markInexact(at, llm.Media)
 		}
 		at.section = sectionResult
 		c.results++
 		result := c.fragmentAt(at)
-		result.id, result.name = label(value.Get("id")), label(value.Get("name"))
-		c.addText(at, compact(value.Get("response").Raw))
+		result.id, result.name = jsonview.Label(value.Get("id")), jsonview.Label(value.Get("name"))
+		c.addText(at, jsonview.Compact(value.Get("response").Raw))
 	case "inlinedata", "filedata":
 		at = c.markInexact(at, llm.Media)
 		at.field = "text"
-		c.addText(at, firstField(value, "fileUri", "file_uri").Str)
+		c.addText(at, jsonview.FirstField(value, "fileUri", "file_uri").Str)
 	case "executablecode", "codeexecutionresult":
 		at = c.markInexact(at, llm.Unsupported)
 		at.section = sectionThought
@@ -281,8 +282,8 @@ func collectGeminiField(c *collector, at cursor, name string, value gjson.Result
 
 func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
-		setID(&p.ResponseID, frame, "responseId")
-		for _, candidate := range elements(frame.Get("candidates")) {
+		jsonview.SetID(&p.ResponseID, frame, "responseId")
+		for _, candidate := range jsonview.Elements(frame.Get("candidates")) {
 			collectGeminiParts(c, int(candidate.Get("index").Int()), candidate.Get("content"), llm.RoleAssistant)
 		}
 		c.readError(frame.Get("error.message"))
@@ -291,8 +292,8 @@ func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 
 func (g gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	hidden := g.name().traits().hiddenInputs
-	for name, value := range fields(request) {
-		if hidden[name] == llm.ServerState && !isEmpty(value) {
+	for name, value := range jsonview.Fields(request) {
+		if hidden[name] == llm.ServerState && !jsonview.IsEmpty(value) {
 			return ReplayServerState
 		}
 	}
@@ -302,7 +303,7 @@ func (g gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 // joinGeminiTurns is the partListReader of a history. The SDK resends each streamed chunk as a turn of the model.
 func joinGeminiTurns(texts []SplitText, turns gjson.Result, depth int) []SplitText {
 	var joiner partJoiner
-	for _, turn := range elements(turns) {
+	for _, turn := range jsonview.Elements(turns) {
 		if turn.Get("role").Str == "model" {
 			joiner.add(turn.Get("parts"))
 			continue

@@ -20,7 +20,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
 
@@ -80,7 +80,7 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 			return
 		}
 	}
-	if !isText(body.Data) || body.IsProtobuf() {
+	if !jsonview.IsText(body.Data) || body.IsProtobuf() {
 		p.SearchText = embeddedStrings(body.Data)
 		return
 	}
@@ -90,10 +90,10 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 
 // withoutMedia returns a body with an ellipsis in place of the sound and pictures in its JSON strings.
 func withoutMedia(body Body) Body {
-	if body.IsProtobuf() || !isText(body.Data) {
+	if body.IsProtobuf() || !jsonview.IsText(body.Data) {
 		return body
 	}
-	text := view(body.Data)
+	text := jsonview.View(body.Data)
 	var result []byte
 	var previous gjson.Result
 	for copied, end := 0, 0; ; {
@@ -112,7 +112,7 @@ func withoutMedia(body Body) Body {
 			key = previous.Str
 		}
 		if short := elideMedia(key, value.Str); short != value.Str {
-			result = rawjson.AppendQuoted(append(result, text[copied:start]...), short)
+			result = jsonview.AppendQuoted(append(result, text[copied:start]...), short)
 			copied = end
 		}
 		previous = value
@@ -130,7 +130,7 @@ func elideMedia(key, value string) string {
 	if len(media) == 0 {
 		return value
 	}
-	return string(Replace(rawjson.Bytes(value), media, "…"))
+	return string(Replace(jsonview.Bytes(value), media, "…"))
 }
 
 func (p *Payload) setText(text string) {
@@ -157,12 +157,12 @@ func unescapeJSON(text string) string {
 
 // isJSONLines reports whether one JSON object is followed by another.
 func isJSONLines(data []byte) bool {
-	if firstKey(data) == "" {
+	if jsonview.FirstKey(data) == "" {
 		return false
 	}
-	var scanner rawjson.ValueScanner
-	n, _ := scanner.Scan(view(data))
-	return firstKey(data[n:]) != ""
+	var scanner jsonview.ValueScanner
+	n, _ := scanner.Scan(jsonview.View(data))
+	return jsonview.FirstKey(data[n:]) != ""
 }
 
 // joinFrames returns the strings in the frames of a stream of any API, one text per line. Strings at the same place in
@@ -172,9 +172,9 @@ func joinFrames(data []byte) string {
 	joiner := newFrameJoiner()
 	text := string(data)
 	for frame := range jsonFrames(text + `"`) {
-		joiner.add(0, frame, maxDepth)
+		joiner.add(0, frame, jsonview.MaxDepth)
 	}
-	if !startsWithJSON(text) {
+	if !jsonview.StartsWithContainer(text) {
 		for line := range strings.Lines(text) {
 			joiner.addTextEvent(line)
 		}
@@ -187,7 +187,7 @@ func joinFrames(data []byte) string {
 			lines[i] = f.id
 		}
 	}
-	return validUTF8(strings.Join(lines, "\n"))
+	return strutil.ValidUTF8(strings.Join(lines, "\n"))
 }
 
 // frameJoiner joins strings by the hash of their JSON path. The ID of a fragment is its first string.
@@ -209,7 +209,7 @@ func (j *frameJoiner) splitTexts() string {
 	var lines []string
 	for _, f := range j.fragments {
 		if text := string(f.text); !isRepetition(text, f.id) {
-			lines = append(lines, validUTF8(text))
+			lines = append(lines, strutil.ValidUTF8(text))
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -230,7 +230,7 @@ func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
 	}
 	// The frames of several choices are interleaved, and differ only in their index.
 	index := 0
-	if value.IsObject() && depth < maxDepth {
+	if value.IsObject() && depth < jsonview.MaxDepth {
 		index = int(value.Get("index").Int())
 	}
 	for key, child := range value.ForEach {
@@ -248,8 +248,8 @@ func (j *frameJoiner) addTextEvent(line string) {
 	trimmed := strings.TrimSpace(data)
 	switch {
 	case !isData, trimmed == "[DONE]", strings.HasPrefix(trimmed, "{"):
-	case hasAnyPrefix(trimmed, `"`, "[") && isValidJSON(trimmed):
-		j.add(0, gjson.Parse(trimmed), maxDepth)
+	case hasAnyPrefix(trimmed, `"`, "[") && jsonview.IsValid(trimmed):
+		j.add(0, gjson.Parse(trimmed), jsonview.MaxDepth)
 	default:
 		j.addString(0, strings.TrimPrefix(data, " "))
 	}
@@ -311,7 +311,7 @@ func formFields(form []byte) iter.Seq[formField] {
 			if err != nil {
 				return
 			}
-			field := formField{name: validUTF8(part.FormName()), text: validUTF8(part.FileName()), file: part}
+			field := formField{name: strutil.ValidUTF8(part.FormName()), text: strutil.ValidUTF8(part.FileName()), file: part}
 			if field.text == "" {
 				field.text, field.file = readText(part), nil
 			}
@@ -325,23 +325,23 @@ func formFields(form []byte) iter.Seq[formField] {
 // readText returns what is available of a part: its text, or the strings within binary data.
 func readText(part io.Reader) string {
 	content, _ := io.ReadAll(part) // A truncated part is still worth reading.
-	if !isText(content) {
+	if !jsonview.IsText(content) {
 		return embeddedStrings(content)
 	}
-	return validUTF8(string(content))
+	return strutil.ValidUTF8(string(content))
 }
 
 // formText returns a line "name: text" per field. The content of a file follows if it is text.
 func formText(form []byte) string {
 	var lines []string
 	for field := range formFields(form) {
-		lines = append(lines, field.name+": "+readable(field.text))
+		lines = append(lines, field.name+": "+jsonview.Readable(field.text))
 		if field.file == nil {
 			continue
 		}
 		content, _ := io.ReadAll(field.file) // A truncated part is still worth reading.
-		if len(content) > 0 && isText(content) {
-			lines = append(lines, readable(string(content)))
+		if len(content) > 0 && jsonview.IsText(content) {
+			lines = append(lines, jsonview.Readable(string(content)))
 		}
 	}
 	if len(lines) >= maxFormFields {

@@ -9,6 +9,9 @@ import (
 	"cmp"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // ProtocolJSONRPC is JSON-RPC that is neither MCP nor A2A.
@@ -37,16 +40,16 @@ func (jsonRPC) matchResponse(frame gjson.Result) bool {
 // rpcMethod returns a view of the method of a JSON-RPC request, or of the first one in a batch. It rejects most other
 // bodies by their first field.
 func rpcMethod(data []byte) string {
-	request := parseView(data)
+	request := jsonview.Parse(data)
 	if request.IsArray() {
 		data = data[request.Index+1:]
 	}
-	switch firstKey(data) {
+	switch jsonview.FirstKey(data) {
 	case "jsonrpc", "id", "method", "params":
 	default:
 		return ""
 	}
-	request = parseView(data)
+	request = jsonview.Parse(data)
 	method := request.Get("method").Str
 	if method == "" || request.Get("jsonrpc").Str != "2.0" {
 		return ""
@@ -60,19 +63,19 @@ func (jsonRPC) observe(frame gjson.Result, s *summary) {
 }
 
 func observeRPCError(frame gjson.Result, s *summary) {
-	if rpcError := frame.Get("error"); !isEmpty(rpcError) {
+	if rpcError := frame.Get("error"); !jsonview.IsEmpty(rpcError) {
 		s.hasFinalEvent = true
 		s.setError(errorCode(rpcError.Get("code")))
 	}
 }
 
 func (jsonRPC) decodeResponse(_ Decoder, body Body, p *Payload) {
-	for frame := range jsonFrames(terminated(body.Data)) {
+	for frame := range jsonFrames(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 	}
 }
 
 func decodeRPCError(frame gjson.Result, p *Payload) {
 	rpcError := frame.Get("error")
-	p.ErrorMessage = cmp.Or(p.ErrorMessage, validUTF8(cmp.Or(rpcError.Get("message").Str, rpcError.Str)))
+	p.ErrorMessage = cmp.Or(p.ErrorMessage, strutil.ValidUTF8(cmp.Or(rpcError.Get("message").Str, rpcError.Str)))
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // ProtocolKServeV1 is KServe's V1 protocol.
@@ -35,7 +37,7 @@ func (kserveV1) matchPath(path string) (Operation, bool) {
 }
 
 func (kserveV1) matchRequest(request Request) bool {
-	return request.Path == "" && firstKey(request.Body.Data) == "instances"
+	return request.Path == "" && jsonview.FirstKey(request.Body.Data) == "instances"
 }
 
 func (kserveV1) matchResponse(frame gjson.Result) bool {

@@ -9,6 +9,8 @@ import (
 	"net/http"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // ProtocolLlamaCpp is the native API of llama.cpp's server.
@@ -58,7 +60,7 @@ func (llamaCpp) observe(frame gjson.Result, s *summary) {
 	var index int64
 	var stopType string
 	hasStopped := false
-	for name, value := range fields(frame) {
+	for name, value := range jsonview.Fields(frame) {
 		switch name {
 		case "index":
 			index = value.Int()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -60,32 +61,33 @@ func (mcp) matchRequest(request Request) bool {
 }
 
 func (m mcp) matchResponse(frame gjson.Result) bool {
-	return m.jsonRPC.matchResponse(frame) && hasAnyField(frame, "result", "method")
+	return m.jsonRPC.matchResponse(frame) && jsonview.HasAnyField(frame, "result", "method")
 }
 
 func (mcp) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
-	request := parseView(body.Data)
-	metadata.MCPMethod = label(request.Get("method"))
+	request := jsonview.Parse(body.Data)
+	metadata.MCPMethod = jsonview.Label(request.Get("method"))
 	// With other methods, params.name is the name of a prompt.
 	if metadata.MCPMethod == "tools/call" {
-		metadata.ToolName = label(request.Get("params.name"))
+		metadata.ToolName = jsonview.Label(request.Get("params.name"))
 	}
 }
 
 func (mcp) readSettings(_ Decoder, request gjson.Result, s *Settings) {
 	id := request.Get("id")
-	s.CallNumber, s.Content.CallID = wholeNumber(id), label(id)
+	s.CallNumber, s.Content.CallID = wholeNumber(id), jsonview.Label(id)
 
 	params := request.Get("params")
-	version := label(firstField(params, `_meta.io\.modelcontextprotocol/protocolVersion`, "protocolVersion"))
+	version := jsonview.Label(
+		jsonview.FirstField(params, `_meta.io\.modelcontextprotocol/protocolVersion`, "protocolVersion"))
 	if _, err := time.Parse(time.DateOnly, version); err == nil {
 		s.MCPVersion = version
 	}
 	switch method := request.Get("method").Str; {
 	case method == "prompts/get":
-		s.PromptName = label(params.Get("name"))
+		s.PromptName = jsonview.Label(params.Get("name"))
 	case strings.HasPrefix(method, "resources/"):
-		s.Content.ResourceURI = label(params.Get("uri"))
+		s.Content.ResourceURI = jsonview.Label(params.Get("uri"))
 	}
 }
 
@@ -103,7 +105,7 @@ func (m mcp) observe(frame gjson.Result, s *summary) {
 }
 
 func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
-	params := parseCopy(body.Data).Get("params")
+	params := jsonview.ParseCopy(body.Data).Get("params")
 	p.TraceID, p.SpanID = parseTraceParent(params.Get("_meta.traceparent").Str)
 	if p.ToolName != "" {
 		p.addMessage(llm.RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
@@ -126,20 +128,20 @@ func parseTraceParent(value string) (traceID, spanID string) {
 
 func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
 	var c collector
-	for frame := range jsonFrames(terminated(body.Data)) {
+	for frame := range jsonFrames(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		result := frame.Get("result")
-		c.read(cursor{}, firstField(result, "content", "contents", "messages"))
-		for _, request := range fields(result.Get("inputRequests")) {
+		c.read(cursor{}, jsonview.FirstField(result, "content", "contents", "messages"))
+		for _, request := range jsonview.Fields(result.Get("inputRequests")) {
 			c.read(cursor{}, request.Get("params.message"))
 		}
-		if structured := result.Get("structuredContent"); len(c.fragments) == 0 && !isEmpty(structured) {
-			c.addText(cursor{}, compact(structured.Raw))
+		if structured := result.Get("structuredContent"); len(c.fragments) == 0 && !jsonview.IsEmpty(structured) {
+			c.addText(cursor{}, jsonview.Compact(structured.Raw))
 		}
 	}
 	var parts []llm.Part
 	for _, f := range c.fragments {
-		parts = append(parts, llm.Part{Text: readable(string(f.text))})
+		parts = append(parts, llm.Part{Text: jsonview.Readable(string(f.text))})
 	}
 	p.addMessage(llm.RoleTool, parts...)
 }

@@ -5,7 +5,11 @@ SPDX-License-Identifier: Apache-2.0
 
 package payload
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+)
 
 // ProtocolMLflow is MLflow's scoring protocol.
 const ProtocolMLflow Protocol = "mlflow"
@@ -24,6 +28,6 @@ func (mlflow) describe() traits {
 
 // matchRequest has the path too, because SageMaker containers serve any protocol at /invocations.
 func (mlflow) matchRequest(request Request) bool {
-	isDataFrame := strings.HasPrefix(firstKey(request.Body.Data), "dataframe_")
+	isDataFrame := strings.HasPrefix(jsonview.FirstKey(request.Body.Data), "dataframe_")
 	return isDataFrame || strings.HasSuffix(request.Path, "/invocations")
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -67,13 +68,13 @@ func (ollama) matchPath(path string) (Operation, bool) {
 }
 
 func (ollama) matchResponse(frame gjson.Result) bool {
-	return frame.Get("done").IsBool() && hasAnyField(frame, "model", "done_reason")
+	return frame.Get("done").IsBool() && jsonview.HasAnyField(frame, "model", "done_reason")
 }
 
 func (ollama) observe(frame gjson.Result, s *summary) {
 	var usage Usage
 	s.expectsMore = false
-	for name, value := range fields(frame) {
+	for name, value := range jsonview.Fields(frame) {
 		switch name {
 		case "done":
 			s.expectsMore = value.Type == gjson.False
@@ -111,7 +112,7 @@ func (ollama) merge(frame gjson.Result, m *merger) {
 
 // replayBlocker recognises a request without input, which loads or unloads a model, as "ollama stop" does.
 func (ollama) replayBlocker(d Decoder, request gjson.Result) ReplayBlocker {
-	hasInput := firstField(request, "prompt", "messages", "input", "images", "suffix").Exists()
+	hasInput := jsonview.FirstField(request, "prompt", "messages", "input", "images", "suffix").Exists()
 	if !hasInput && d.operation != OperationEmbeddings && request.Get("model").Exists() {
 		return ReplayManagement
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
@@ -87,7 +88,7 @@ func (openInference) matchPath(path string) (Operation, bool) {
 // replayBlocker recognises Triton's shared-memory extension, in which a tensor is in the memory of the server.
 func (openInference) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	for _, list := range [...]string{"inputs", "outputs"} {
-		for _, tensor := range elements(request.Get(list)) {
+		for _, tensor := range jsonview.Elements(request.Get(list)) {
 			if tensor.Get("parameters.shared_memory_region").Exists() {
 				return ReplaySharedMemory
 			}
@@ -100,7 +101,7 @@ func (openInference) matchRequest(request Request) bool {
 	if request.Body.JSONBytes > 0 {
 		return true
 	}
-	return request.Path == "" && parseView(request.Body.Data).Get("inputs.0.datatype").Exists()
+	return request.Path == "" && jsonview.Parse(request.Body.Data).Get("inputs.0.datatype").Exists()
 }
 
 func (openInference) matchResponse(frame gjson.Result) bool {
@@ -122,12 +123,12 @@ func modelFromPath(path string) string {
 }
 
 func clipLabel(text string) string {
-	return strings.Clone(strutil.Clip(text, maxLabelBytes))
+	return strings.Clone(strutil.Clip(text, jsonview.MaxLabelBytes))
 }
 
 func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
 	if d.isGenerate() {
-		p.setText(validUTF8(parseCopy(body.Data).Get("text_input").Str))
+		p.setText(strutil.ValidUTF8(jsonview.ParseCopy(body.Data).Get("text_input").Str))
 	}
 	message := parseInferenceMessage(d, body, true)
 	p.RequestModel = cmp.Or(p.RequestModel, message.Model) // Servers route by the path.
@@ -156,7 +157,7 @@ func decodeStreamResponses(body Body, p *Payload) {
 	for response := range tensor.StreamResponses(body.Data) {
 		model, id = cmp.Or(model, response.Model), cmp.Or(id, response.ID)
 		if response.Error != "" {
-			errorLines.WriteString(validUTF8(response.Error) + "\n")
+			errorLines.WriteString(strutil.ValidUTF8(response.Error) + "\n")
 		}
 		for piece := range response.Tensors() {
 			writeTensorStrings(&pieces, piece)
@@ -178,7 +179,7 @@ func decodeStreamResponses(body Body, p *Payload) {
 func decodeGenerated(body Body, p *Payload) {
 	hasText := false
 	collectResponse(body, p, func(c *collector, frame gjson.Result) {
-		setLabel(&p.ResponseModel, frame.Get("model_name"))
+		jsonview.SetLabel(&p.ResponseModel, frame.Get("model_name"))
 		text := frame.Get("text_output")
 		hasText = hasText || text.Exists()
 		c.read(cursor{position: position{field: "text"}}, text)
@@ -227,11 +228,11 @@ func parseInferenceMessage(d Decoder, body Body, isRequest bool) inferenceMessag
 		tensors = message.Tensors()
 	} else {
 		header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
-		document := parseCopy(header)
+		document := jsonview.ParseCopy(header)
 		if !document.IsObject() {
 			return m
 		}
-		m.Model, m.ID = label(document.Get("model_name")), label(document.Get("id"))
+		m.Model, m.ID = jsonview.Label(document.Get("model_name")), jsonview.Label(document.Get("id"))
 		field := "outputs"
 		if isRequest {
 			field = "inputs"
@@ -287,13 +288,13 @@ func (m *inferenceMessage) describe(body Body, p *Payload) {
 func readableElements(t tensor.Tensor) []any {
 	data := []any{}
 	if !t.IsBinary {
-		return appendJSONElements(data, t.JSON, maxDepth)
+		return appendJSONElements(data, t.JSON, jsonview.MaxDepth)
 	}
 	for value := range t.Values() {
 		if len(data) > maxTensorElements {
 			break
 		}
-		if value.Kind == tensor.Bytes && !isText(value.Bytes) {
+		if value.Kind == tensor.Bytes && !jsonview.IsText(value.Bytes) {
 			data = append(data, fmt.Sprintf("(%d bytes)", len(value.Bytes)))
 		} else {
 			data = append(data, encodable(value.Any(), value.Float))
@@ -308,7 +309,7 @@ func appendJSONElements(data []any, value gjson.Result, depth int) []any {
 	case !value.Exists():
 		return data
 	case value.IsArray() && depth > 0:
-		for _, element := range elements(value) {
+		for _, element := range jsonview.Elements(value) {
 			if len(data) > maxTensorElements {
 				break
 			}
@@ -316,7 +317,7 @@ func appendJSONElements(data []any, value gjson.Result, depth int) []any {
 		}
 		return data
 	case value.Type == gjson.JSON:
-		return append(data, validUTF8(value.Raw))
+		return append(data, strutil.ValidUTF8(value.Raw))
 	}
 	if integer, err := strconv.ParseInt(value.Raw, 10, 64); err == nil {
 		return append(data, integer)
@@ -331,7 +332,7 @@ func encodable(element any, number float64) any {
 		return strconv.FormatFloat(number, 'g', -1, 64)
 	}
 	if text, isString := element.(string); isString {
-		return validUTF8(text)
+		return strutil.ValidUTF8(text)
 	}
 	return element
 }
@@ -351,8 +352,8 @@ func writeTensorStrings(lines *strings.Builder, t tensor.Tensor) {
 		if value.Kind != tensor.Bytes {
 			continue
 		}
-		if isText(value.Bytes) {
-			lines.WriteString(validUTF8(view(value.Bytes)) + "\n")
+		if jsonview.IsText(value.Bytes) {
+			lines.WriteString(strutil.ValidUTF8(jsonview.View(value.Bytes)) + "\n")
 		} else if embedded := embeddedStrings(value.Bytes); embedded != "" {
 			lines.WriteString(embedded + "\n")
 		}
@@ -381,7 +382,7 @@ func (p *ValueParser) binaryTensorsValue(body Body) (value any, ok bool) {
 		delete(parameters, "binary_data_size")
 		data = data[size:]
 	}
-	return value, ok && len(strings.TrimSpace(view(data))) == 0
+	return value, ok && len(strings.TrimSpace(jsonview.View(data))) == 0
 }
 
 func (p *ValueParser) binaryValues(datatype string, data []byte) any {
@@ -421,7 +422,7 @@ func (p *ValueParser) parseTensorTexts(response any) {
 func (p *ValueParser) parseTexts(data any) {
 	list, _ := data.([]any)
 	for i, element := range list {
-		if text, _ := element.(string); !startsWithJSON(text) {
+		if text, _ := element.(string); !jsonview.StartsWithContainer(text) {
 			p.parseTexts(element)
 		} else if value, isJSON := p.ParseJSON(text); isJSON {
 			list[i] = value
@@ -433,7 +434,7 @@ func (p *ValueParser) parseTexts(data any) {
 // all text: each binary element is UTF-8, and isReadable accepts it and the text around the tensors. Numbers are no
 // text, because they may be tokens or pixels.
 func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string) bool) bool {
-	if firstKey(body) == "" {
+	if jsonview.FirstKey(body) == "" {
 		message := tensor.ParseProtobuf(body, isRequest)
 		if message.IsMalformed || !message.HasTensors() || message.HasUnknownData() {
 			return false
@@ -447,8 +448,8 @@ func HasOnlyTextTensors(body []byte, isRequest bool, isReadable func(text string
 		field = "inputs"
 	}
 	header, binary := tensor.SplitBinary(body, 0)
-	size, areTexts := measureTexts(tensor.FromJSON(parseView(header).Get(field), binary), isReadable)
-	return areTexts && size > 0 && size == len(binary) && isReadable(view(header))
+	size, areTexts := measureTexts(tensor.FromJSON(jsonview.Parse(header).Get(field), binary), isReadable)
+	return areTexts && size > 0 && size == len(binary) && isReadable(jsonview.View(header))
 }
 
 // measureTexts returns the size of the binary tensors in their raw encoding, if they have only readable texts.
@@ -459,8 +460,8 @@ func measureTexts(tensors iter.Seq[tensor.Tensor], isReadable func(string) bool)
 			return 0, false
 		}
 		for value := range t.Values() {
-			isUTF8 := value.Kind == tensor.Bytes && isText(value.Bytes) && utf8.Valid(value.Bytes)
-			if !isUTF8 || !isReadable(view(value.Bytes)) {
+			isUTF8 := value.Kind == tensor.Bytes && jsonview.IsText(value.Bytes) && utf8.Valid(value.Bytes)
+			if !isUTF8 || !isReadable(jsonview.View(value.Bytes)) {
 				return 0, false
 			}
 			size += lengthBytes + len(value.Bytes)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -81,9 +83,10 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 		}
 	})
 	// The formats text, srt and vtt.
-	isPlainText := !p.IsStream && len(body.Data) > 0 && isText(body.Data) && !isValidJSON(view(body.Data))
+	isPlainText := !p.IsStream && len(body.Data) > 0 &&
+		jsonview.IsText(body.Data) && !jsonview.IsValid(jsonview.View(body.Data))
 	if isPlainText && len(p.Messages) == 0 && p.ErrorMessage == "" {
-		p.addMessage(llm.RoleAssistant, llm.Part{Text: validUTF8(string(body.Data))})
+		p.addMessage(llm.RoleAssistant, llm.Part{Text: strutil.ValidUTF8(string(body.Data))})
 	}
 }
 

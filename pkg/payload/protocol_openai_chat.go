@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -81,7 +82,7 @@ func (openAIChat) matchResponse(frame gjson.Result) bool {
 func (openAIChat) observe(frame gjson.Result, s *summary) {
 	var usage, timings gjson.Result
 	isRunning := false
-	for name, value := range fields(frame) {
+	for name, value := range jsonview.Fields(frame) {
 		switch name {
 		case "choices":
 			isRunning = observeChoices(value, s)
@@ -112,12 +113,12 @@ func (openAIChat) observe(frame gjson.Result, s *summary) {
 
 // observeChoices reports whether one of the choices is unfinished.
 func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
-	for i, choice := range elements(choices) {
+	for i, choice := range jsonview.Elements(choices) {
 		if i == maxChoices {
 			break
 		}
 		index, reason := int64(i), ""
-		for name, value := range fields(choice) {
+		for name, value := range jsonview.Fields(choice) {
 			switch name {
 			case "index":
 				index = max(parseIndex(value), 0)
@@ -205,7 +206,7 @@ func finishChoice(m *merger, choice *node) {
 }
 
 func collectChoices(c *collector, choices gjson.Result) {
-	for i, choice := range elements(choices) {
+	for i, choice := range jsonview.Elements(choices) {
 		at := cursor{position: position{choice: i, field: "text"}}
 		if index := choice.Get("index"); index.Exists() {
 			at.choice = int(index.Int())
@@ -214,7 +215,7 @@ func collectChoices(c *collector, choices gjson.Result) {
 		c.read(at, message)
 		c.read(at, delta)
 		// Together repeats the content of a chat in the field of a text completion.
-		if isEmpty(message) && isEmpty(delta) {
+		if jsonview.IsEmpty(message) && jsonview.IsEmpty(delta) {
 			c.read(at, choice.Get("text"))
 		}
 	}
@@ -224,16 +225,16 @@ func collectChoices(c *collector, choices gjson.Result) {
 func collectToolCalls(c *collector, at cursor, calls gjson.Result) {
 	switch {
 	case calls.IsArray():
-		for _, call := range elements(calls) {
+		for _, call := range jsonview.Elements(calls) {
 			collectToolCall(c, at, call)
 		}
-	case !isEmpty(calls):
+	case !jsonview.IsEmpty(calls):
 		collectToolCall(c, at, calls) // TGI sends one call without a list.
 	}
 }
 
 func collectToolCall(c *collector, at cursor, call gjson.Result) {
-	if !at.isPiece && !firstField(call, "function", "custom").IsObject() {
+	if !at.isPiece && !jsonview.FirstField(call, "function", "custom").IsObject() {
 		at = c.markInexact(at, llm.Unsupported)
 	}
 	if !call.IsObject() {
@@ -253,10 +254,10 @@ func (openAIChat) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return Re
 
 func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for _, choice := range elements(response.Get("choices")) {
+		for _, choice := range jsonview.Elements(response.Get("choices")) {
 			collectMessageAs(c, cursor{}, llm.RoleAssistant, choice.Get("message"), p)
 			// vLLM's stop_reason is the text that ended the answer, so finish_reason comes first.
-			reason := firstField(choice, "finish_reason", "stop_reason").Str
+			reason := jsonview.FirstField(choice, "finish_reason", "stop_reason").Str
 			if reason == "" && choice.Get("finish_reason").Exists() {
 				reason = ErrorTypeIncomplete // A gateway sends [DONE] also after a stream that broke off.
 			}

@@ -5,7 +5,11 @@ SPDX-License-Identifier: Apache-2.0
 
 package payload
 
-import "github.com/tidwall/gjson"
+import (
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
+)
 
 // ProtocolOpenAIEmbeddings is embeddings and reranking.
 const ProtocolOpenAIEmbeddings Protocol = "openai-embeddings"
@@ -39,13 +43,13 @@ func (openAIEmbeddings) matchResponse(frame gjson.Result) bool {
 }
 
 func (openAIEmbeddings) observe(frame gjson.Result, s *summary) {
-	for name, value := range fields(frame) {
+	for name, value := range jsonview.Fields(frame) {
 		if name == "meta" { // Cohere
 			s.observeUsage(value)
 		}
 		if name == "interaction" { // The last event of a stream of Google's Interactions API.
 			s.observeUsage(value.Get("usage"))
-			setLabel(&s.model, value.Get("model"))
+			jsonview.SetLabel(&s.model, value.Get("model"))
 		}
 		s.observeCommon(name, value)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -124,11 +124,11 @@ func observeResponseObject(response gjson.Result, s *summary) {
 	var id gjson.Result
 	var status, incompleteReason string
 	isBackground := false
-	for name, value := range fields(response) {
+	for name, value := range jsonview.Fields(response) {
 		switch name {
 		case "id":
 			id = value
-			setLabel(&s.responseID, value)
+			jsonview.SetLabel(&s.responseID, value)
 		case "status":
 			status = value.Str
 		case "incomplete_details":
@@ -140,7 +140,7 @@ func observeResponseObject(response gjson.Result, s *summary) {
 		}
 	}
 	if isBackground {
-		setLabel(&s.backgroundID, id)
+		jsonview.SetLabel(&s.backgroundID, id)
 	}
 	if status == "completed" || status == "incomplete" || status == "failed" {
 		s.observeChoice(0, cmp.Or(incompleteReason, status))
@@ -172,7 +172,7 @@ func (openAIResponses) merge(frame gjson.Result, m *merger) {
 		if eventType != "keepalive" && eventType != "ping" {
 			m.fail(ErrNotMergeable)
 		}
-	case !hasAnyField(frame, "item_id", "output_index", "item", "response"):
+	case !jsonview.HasAnyField(frame, "item_id", "output_index", "item", "response"):
 		m.fail(ErrNotMergeable)
 	}
 }
@@ -231,15 +231,15 @@ func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
 }
 
 func (p *Payload) addStoredIDs(response gjson.Result) {
-	setID(&p.ResponseID, response, "id")
-	for _, item := range elements(response.Get("output")) {
+	jsonview.SetID(&p.ResponseID, response, "id")
+	for _, item := range jsonview.Elements(response.Get("output")) {
 		p.addItemID(item)
 	}
 }
 
 func (p *Payload) addItemID(item gjson.Result) {
 	const maxItemIDs = 16
-	id := label(item.Get("id"))
+	id := jsonview.Label(item.Get("id"))
 	if id != "" && len(p.ItemIDs) < maxItemIDs && !slices.Contains(p.ItemIDs, id) {
 		p.ItemIDs = append(p.ItemIDs, id)
 	}
@@ -262,7 +262,8 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 	if request.Get("generate").Raw == "false" && request.Get("type").Str == responseCreate {
 		return ReplayWarmUp
 	}
-	hasStoredHistory := RefersToResponses(Body{Data: rawjson.Bytes(request.Raw)}) || !isEmpty(request.Get("conversation"))
+	hasStoredHistory := RefersToResponses(Body{Data: jsonview.Bytes(request.Raw)}) ||
+		!jsonview.IsEmpty(request.Get("conversation"))
 	// A background request only returns an ID, and leaves a job running.
 	if hasStoredHistory || request.Get("background").Bool() {
 		return ReplayServerState
@@ -273,8 +274,8 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 // HTTPBody returns the body with which a request is sent over HTTP. A WebSocket message loses the fields that
 // only a WebSocket has, and asks for a stream. Any other body is returned as it is.
 func HTTPBody(body []byte) []byte {
-	request := parseView(body)
-	if request.Get("type").Str != responseCreate || !isValidJSON(view(body)) {
+	request := jsonview.Parse(body)
+	if request.Get("type").Str != responseCreate || !jsonview.IsValid(jsonview.View(body)) {
 		return body
 	}
 	return append(openObject(request, "type", "stream_id", "generate", "stream"), `"stream":true}`...)
@@ -282,7 +283,7 @@ func HTTPBody(body []byte) []byte {
 
 func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	status := response.Get("status").Str
-	for _, item := range elements(response.Get("output")) {
+	for _, item := range jsonview.Elements(response.Get("output")) {
 		collectMessage(c, item, p)
 		if item.Get("status").Str == "incomplete" {
 			status = "incomplete"

@@ -16,6 +16,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // Mask replaces a value that is redacted.
@@ -45,7 +47,7 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 func Credentials(data []byte) []Span {
 	// Most bodies have neither kind, and are then scanned only once.
 	spans := findPatterns(data, credentialAndFlatPushPatterns())
-	if len(spans) > 0 && !hasFlatPushConfig(parseView(data)) {
+	if len(spans) > 0 && !hasFlatPushConfig(jsonview.Parse(data)) {
 		spans = findPatterns(data, credentialPatterns())
 	}
 	inTools, _ := findRemoteTools(data)
@@ -85,7 +87,7 @@ type FormPart struct {
 // FormParts yields the parts of a multipart form, which may be truncated, and nothing for another body.
 func FormParts(data []byte) iter.Seq[FormPart] {
 	return func(yield func(FormPart) bool) {
-		form := strings.TrimLeft(view(data), "\r\n")
+		form := strings.TrimLeft(jsonview.View(data), "\r\n")
 		firstLine, rest, found := strings.Cut(form, "\r\n")
 		if !found || !strings.HasPrefix(firstLine, "--") {
 			return
@@ -164,16 +166,16 @@ type SplitText struct {
 // be divided between two parts, so redaction must check the joined text. The spans of different texts never overlap,
 // but may be interleaved.
 func SplitTexts(data []byte) []SplitText {
-	if !mayHaveSplitText(view(data)) {
+	if !mayHaveSplitText(jsonview.View(data)) {
 		return nil
 	}
 	var texts []SplitText
-	frames := jsonFrames(view(data))
-	if whole := parseView(data); isPieceList(whole) { // Only objects are frames.
+	frames := jsonFrames(jsonview.View(data))
+	if whole := jsonview.Parse(data); isPieceList(whole) { // Only objects are frames.
 		frames = slices.Values([]gjson.Result{whole})
 	}
 	for frame := range frames {
-		texts = appendSplitTexts(texts, frame, maxDepth)
+		texts = appendSplitTexts(texts, frame, jsonview.MaxDepth)
 	}
 	for _, text := range texts {
 		last := &text.Spans[len(text.Spans)-1]
@@ -230,7 +232,7 @@ func isPieceList(value gjson.Result) bool {
 	}
 	hasContinuation := false
 	var last rune
-	for i, element := range elements(value) {
+	for i, element := range jsonview.Elements(value) {
 		if element.Type != gjson.String || i == maxPieces {
 			return false
 		}
@@ -250,7 +252,7 @@ func continuesText(r rune) bool {
 
 func joinPieces(texts []SplitText, pieces gjson.Result) []SplitText {
 	joiner := partJoiner{isList: true}
-	for _, piece := range elements(pieces) {
+	for _, piece := range jsonview.Elements(pieces) {
 		joiner.addString(piece)
 	}
 	return joiner.flush(texts)
@@ -279,7 +281,7 @@ type partJoiner struct {
 }
 
 func (j *partJoiner) add(parts gjson.Result) {
-	for _, part := range elements(parts) {
+	for _, part := range jsonview.Elements(parts) {
 		if text := part.Get("text"); text.Type == gjson.String {
 			j.addString(text)
 		}
@@ -309,7 +311,7 @@ func findPatterns(data []byte, patterns []string) []Span {
 		return nil
 	}
 	var spans []Span
-	for frame := range jsonFrames(terminated(data)) {
+	for frame := range jsonFrames(jsonview.Terminated(data)) {
 		spans = appendMatches(spans, frame, patterns)
 	}
 	return orderSpans(spans, len(data))
@@ -351,7 +353,7 @@ func appendMatches(spans []Span, value gjson.Result, patterns []string) []Span {
 			}
 		}
 		switch {
-		case isMatch && !isEmpty(child):
+		case isMatch && !jsonview.IsEmpty(child):
 			spans = append(spans, spanOfValue(child))
 		case len(remainders) > 0:
 			spans = appendMatches(spans, child, remainders)

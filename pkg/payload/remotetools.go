@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // mcpCredentials are the patterns of the secrets within the definition of an MCP server. OpenAI's agents and Gemini
@@ -26,17 +28,17 @@ func isMCPServer(list string, object gjson.Result) bool {
 		return true
 	case objectType == "mcp", objectType == "mcp_server": // OpenAI, and Gemini's Interactions API
 		// The type alone may be a feature of a predictive model.
-		return hasAnyField(object, "server_label", "server_url", "url", "transport", "authorization", "headers")
+		return jsonview.HasAnyField(object, "server_label", "server_url", "url", "transport", "authorization", "headers")
 	default:
 		// A truncated tool may lack its type.
-		return list == "tools" && firstField(object, "authorization", "headers").Exists()
+		return list == "tools" && jsonview.FirstField(object, "authorization", "headers").Exists()
 	}
 }
 
 // findRemoteTools returns the credentials in the definitions of tools, and whether one defines an MCP server. APIs take
 // and repeat such definitions in many places, such as input items, sessions and batches, so only the shape counts.
 func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
-	if !mayHaveRemoteTool(view(data)) {
+	if !mayHaveRemoteTool(jsonview.View(data)) {
 		return nil, false
 	}
 	var visit func(list string, value gjson.Result, depth int)
@@ -63,8 +65,8 @@ func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 			}
 		}
 	}
-	for frame := range jsonFrames(terminated(data)) {
-		visit("", frame, maxDepth)
+	for frame := range jsonFrames(jsonview.Terminated(data)) {
+		visit("", frame, jsonview.MaxDepth)
 	}
 	return orderSpans(credentials, len(data)), hasMCPServer
 }

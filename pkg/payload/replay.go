@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // ReplayBlocker is the reason why a request must not be sent again. Its value is a phrase for a report.
@@ -80,13 +80,13 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 		return ReplayAgentCall
 	}
 	// The target would call the recorded receiver again.
-	if webhook := parseView(request.Data).Get("webhook"); webhook.Str != "" || webhook.IsObject() {
+	if webhook := jsonview.Parse(request.Data).Get("webhook"); webhook.Str != "" || webhook.IsObject() {
 		return ReplayWebhook
 	}
 	// A shape can add a reason, and never removes one.
 	byPath := Detect(Request{Method: d.method, Path: d.rawPath})
 	for _, reading := range [...]Decoder{byPath, byPath.ForRequest(nil, request), d} {
-		if blocker := reading.protocol.replayBlocker(reading, parseView(request.Data)); blocker != ReplaySafe {
+		if blocker := reading.protocol.replayBlocker(reading, jsonview.Parse(request.Data)); blocker != ReplaySafe {
 			return blocker
 		}
 	}
@@ -109,9 +109,9 @@ func WithModel(path string, body []byte, model string) (string, []byte) {
 		}
 		return path, body
 	}
-	field := parseView(body).Get("model")
-	if !field.Exists() || !isValidJSON(view(body)) {
+	field := jsonview.Parse(body).Get("model")
+	if !field.Exists() || !jsonview.IsValid(jsonview.View(body)) {
 		return path, body
 	}
-	return path, Replace(body, []Span{spanOfValue(field)}, string(rawjson.AppendQuoted(nil, model)))
+	return path, Replace(body, []Span{spanOfValue(field)}, string(jsonview.AppendQuoted(nil, model)))
 }

@@ -9,7 +9,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -27,7 +27,7 @@ type RequestScanner struct {
 	decoder     Decoder
 	contentType string
 	// abridger shortens a JSON object. form holds a shortened form, or the beginning of any other body.
-	abridger *rawjson.Abridger
+	abridger *jsonview.Abridger
 	form     []byte
 	// partStart is where the current part begins in form.
 	partStart int
@@ -41,13 +41,13 @@ func (d Decoder) NewRequestScanner(contentType string) *RequestScanner {
 // Write scans the next chunk, which it does not retain.
 func (s *RequestScanner) Write(chunk []byte) {
 	if s.abridger == nil && len(s.form) == 0 {
-		chunk = bytes.TrimLeft(chunk, leadingSpace)
+		chunk = bytes.TrimLeft(chunk, jsonview.LeadingSpace)
 		if bytes.HasPrefix(chunk, []byte("{")) {
-			s.abridger = &rawjson.Abridger{}
+			s.abridger = &jsonview.Abridger{}
 		}
 	}
 	if s.abridger != nil {
-		s.abridger.Write(view(chunk))
+		s.abridger.Write(jsonview.View(chunk))
 		return
 	}
 

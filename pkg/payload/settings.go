@@ -14,6 +14,9 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -76,7 +79,7 @@ type SettingsContent struct {
 // RequestSettings returns the settings of an LLM or MCP request. It does not copy or retain the body.
 func (d Decoder) RequestSettings(body Body) Settings {
 	var s Settings
-	d.protocol.readSettings(d, parseView(body.Data), &s)
+	d.protocol.readSettings(d, jsonview.Parse(body.Data), &s)
 	return s
 }
 
@@ -93,9 +96,9 @@ var taskSettings = []string{
 // and tool_choice. A name is OpenAI's if it has the setting. A value is compact JSON, in the form of the request's API.
 func TaskSettings(body Body) map[string]json.RawMessage {
 	settings := map[string]json.RawMessage{}
-	walkSettings(parseView(body.Data), maxSettingDepth, func(name string, value gjson.Result) {
-		if slices.Contains(taskSettings, name) && !isEmpty(value) && json.Valid([]byte(value.Raw)) {
-			settings[strings.Clone(name)] = appendCompact(nil, validUTF8(value.Raw))
+	walkSettings(jsonview.Parse(body.Data), maxSettingDepth, func(name string, value gjson.Result) {
+		if slices.Contains(taskSettings, name) && !jsonview.IsEmpty(value) && json.Valid([]byte(value.Raw)) {
+			settings[strings.Clone(name)] = jsonview.AppendCompact(nil, strutil.ValidUTF8(value.Raw))
 		}
 	})
 	return settings
@@ -103,7 +106,7 @@ func TaskSettings(body Body) map[string]json.RawMessage {
 
 // walkSettings visits the fields of an LLM request under OpenAI's names, and its groups of settings down to a depth.
 func walkSettings(object gjson.Result, depth int, visit func(name string, value gjson.Result)) {
-	for name, value := range fields(object) {
+	for name, value := range jsonview.Fields(object) {
 		name = cmp.Or(settingAliases[name], name)
 		if name == settingGroup && depth > 0 {
 			walkSettings(value, depth-1, visit)
@@ -193,14 +196,14 @@ func outputType(format gjson.Result) string {
 
 func stopSequences(value gjson.Result) []string {
 	var sequences []string
-	if sequence := label(value); sequence != "" {
+	if sequence := jsonview.Label(value); sequence != "" {
 		return append(sequences, sequence)
 	}
-	for i, element := range elements(value) {
+	for i, element := range jsonview.Elements(value) {
 		if i == maxStopSequences {
 			break
 		}
-		if sequence := label(element); sequence != "" {
+		if sequence := jsonview.Label(element); sequence != "" {
 			sequences = append(sequences, sequence)
 		}
 	}

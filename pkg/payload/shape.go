@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -21,8 +23,8 @@ const (
 // mayBeLLM rules out most bodies of predictive models, without parsing them. data may be the beginning of a request, of
 // a response or of a stream.
 func mayBeLLM(data []byte) bool {
-	text := strings.TrimLeft(view(data), leadingSpace)
-	if startsWithJSON(text) {
+	text := strings.TrimLeft(jsonview.View(data), jsonview.LeadingSpace)
+	if jsonview.StartsWithContainer(text) {
 		return mayHaveLLMShape(text)
 	}
 	return hasAnyPrefix(text, "data:", "event:", "id:", "retry:", ":")
@@ -60,7 +62,7 @@ func mentionsLLMField(text string) bool {
 			"billed_units", "param":
 			return true
 		case "type":
-			if hasAnyPrefix(strings.TrimLeft(text, leadingSpace), `"response.`, `"message`) {
+			if hasAnyPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), `"response.`, `"message`) {
 				return true
 			}
 		case "input":
@@ -76,12 +78,12 @@ type shape map[string]gjson.Result
 
 // readShape returns nil for what is not an object, or is certainly no LLM traffic. text may be truncated.
 func readShape(text string) shape {
-	text = strings.TrimLeft(text, leadingSpace)
+	text = strings.TrimLeft(text, jsonview.LeadingSpace)
 	if !strings.HasPrefix(text, "{") || !mayHaveLLMShape(text) {
 		return nil
 	}
 	s := shape{}
-	for name, value := range fields(gjson.Parse(text)) {
+	for name, value := range jsonview.Fields(gjson.Parse(text)) {
 		if len(s) == maxShapeFields {
 			break
 		}

@@ -6,9 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"iter"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // frameState says how a frame was received.
@@ -50,10 +53,10 @@ type splitter struct {
 	maxFrameBytes int
 
 	framing framing
-	scanner rawjson.ValueScanner
+	scanner jsonview.ValueScanner
 	// pending has the beginning of the current frame. Once that exceeds maxFrameBytes, abridger has it instead.
 	pending  []byte
-	abridger *rawjson.Abridger
+	abridger *jsonview.Abridger
 
 	// What the body had besides frames.
 	hasEvents, hasErrorEvent, hasRetry, hasOtherText bool
@@ -61,7 +64,7 @@ type splitter struct {
 }
 
 func (s *splitter) write(chunk []byte, isLast bool) {
-	text := view(chunk)
+	text := jsonview.View(chunk)
 	if s.framing == framingUndecided {
 		text = s.decideFraming(text)
 	}
@@ -83,7 +86,7 @@ func (s *splitter) write(chunk []byte, isLast bool) {
 }
 
 func (s *splitter) decideFraming(text string) (rest string) {
-	for text != "" && strings.IndexByte(leadingSpace, text[0]) >= 0 {
+	for text != "" && strings.IndexByte(jsonview.LeadingSpace, text[0]) >= 0 {
 		text = text[1:]
 	}
 	if text == "" {
@@ -146,8 +149,8 @@ func (s *splitter) skipDelimiter(c byte) {
 
 func (s *splitter) buffer(text string) {
 	if s.abridger == nil && len(text) > s.maxFrameBytes-len(s.pending) {
-		s.abridger = &rawjson.Abridger{}
-		s.abridger.Write(view(s.pending))
+		s.abridger = &jsonview.Abridger{}
+		s.abridger.Write(jsonview.View(s.pending))
 		s.pending = nil
 	}
 	if s.abridger != nil {
@@ -167,10 +170,10 @@ func (s *splitter) lowerLimit(maxFrameBytes int) {
 func (s *splitter) endFrame(text string, state frameState) {
 	if len(s.pending) > 0 || s.abridger != nil || len(text) > s.maxFrameBytes {
 		s.buffer(text)
-		text = view(s.pending)
+		text = jsonview.View(s.pending)
 	}
 	if s.abridger != nil {
-		text, state = view(s.abridger.Bytes()), frameAbridged
+		text, state = jsonview.View(s.abridger.Bytes()), frameAbridged
 	}
 
 	if s.framing == framingLines {
@@ -245,7 +248,7 @@ const errorPrefix = `{"error":`
 
 // parseLine parses a line of server-sent events. data is empty unless the line is a frame.
 func parseLine(line string) (kind lineKind, data string) {
-	line = strings.TrimPrefix(line, byteOrderMark)
+	line = strings.TrimPrefix(line, jsonview.ByteOrderMark)
 	if strings.HasPrefix(line, "{") {
 		return lineJSON, strings.TrimSpace(line)
 	}
@@ -269,4 +272,51 @@ func parseLine(line string) (kind lineKind, data string) {
 		return lineIgnored, ""
 	}
 	return lineOther, ""
+}
+
+// jsonFrames yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
+// server-sent events. Their Index is their position in text. They are not validated.
+func jsonFrames(text string) iter.Seq[gjson.Result] {
+	return func(yield func(gjson.Result) bool) {
+		if !jsonview.StartsWithContainer(text) {
+			yieldEventData(text, yield)
+			return
+		}
+		for position := 0; ; {
+			offset := strings.IndexByte(text[position:], '{')
+			if offset < 0 {
+				return
+			}
+			position += offset
+			var scanner jsonview.ValueScanner
+			n, _ := scanner.Scan(text[position:])
+			if !yield(gjson.Result{Type: gjson.JSON, Raw: text[position : position+n], Index: position}) {
+				return
+			}
+			position += n
+		}
+	}
+}
+
+func yieldEventData(text string, yield func(gjson.Result) bool) {
+	end := 0
+	for line := range strings.Lines(text) {
+		end += len(line)
+		kind, data := parseLine(line)
+		if kind == lineOther || !strings.HasPrefix(data, "{") {
+			continue
+		}
+		frame := gjson.Result{Type: gjson.JSON, Raw: data, Index: end - len(line) + strings.IndexByte(line, '{')}
+		if !strings.HasSuffix(data, "}") {
+			frame.Raw += `"` // It ends a truncated string.
+		}
+		if kind == lineError {
+			// Only the position of the inner object is right, which is enough for the spans within it.
+			frame.Raw = errorPrefix + data + "}"
+			frame.Index -= len(errorPrefix)
+		}
+		if !yield(frame) {
+			return
+		}
+	}
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // The reasons why a stream has no merged form.
@@ -265,7 +267,7 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 		s.limitFrameBytes()
 		return
 	}
-	if data == "" || data[0] != '{' || !isValidJSON(data) {
+	if data == "" || data[0] != '{' || !jsonview.IsValid(data) {
 		s.mayHideChoice = s.mayHideChoice || strings.Contains(data, `"choices"`) // Python writes NaN.
 		s.hasForeignFrame = s.hasForeignFrame || state != frameUnterminated
 		s.merger.fail(ErrNotMergeable)

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -99,7 +100,7 @@ func (c *tokenCounts) lookup(name string) *int64 {
 
 // read reads a usage object and its details. Counts are running totals, so they replace earlier ones.
 func (c *tokenCounts) read(usage gjson.Result, depth int) {
-	for name, value := range fields(usage) {
+	for name, value := range jsonview.Fields(usage) {
 		if count := c.lookup(name); count != nil && value.Type == gjson.Number {
 			*count = tokenCount(value)
 		} else if depth > 1 {
@@ -111,8 +112,8 @@ func (c *tokenCounts) read(usage gjson.Result, depth int) {
 // readIterations replaces Anthropic's totals, which lack compaction, advisor calls and declined attempts.
 func (c *tokenCounts) readIterations(iterations gjson.Result) {
 	var sums tokenCounts
-	for _, iteration := range elements(iterations) {
-		for name, value := range fields(iteration) {
+	for _, iteration := range jsonview.Elements(iterations) {
+		for name, value := range jsonview.Fields(iteration) {
 			if sum := sums.lookup(name); sum != nil {
 				*sum = min(*sum+tokenCount(value), maxTokens)
 				*c.lookup(name) = *sum
@@ -162,10 +163,10 @@ func tokenCount(value gjson.Result) int64 {
 func (s *summary) observeCommon(name string, value gjson.Result) {
 	switch name {
 	case "model":
-		setLabel(&s.model, value)
+		jsonview.SetLabel(&s.model, value)
 	case "id":
 		if s.responseID == "" {
-			s.responseID = label(value)
+			s.responseID = jsonview.Label(value)
 		}
 	case "usage":
 		s.observeUsage(value)
@@ -175,7 +176,7 @@ func (s *summary) observeCommon(name string, value gjson.Result) {
 }
 
 func (s *summary) observeUsage(usage gjson.Result) {
-	if !usage.IsObject() || isEmpty(usage) || len(usage.Raw) > maxUsageBytes {
+	if !usage.IsObject() || jsonview.IsEmpty(usage) || len(usage.Raw) > maxUsageBytes {
 		return
 	}
 	s.hasUsage = true
@@ -217,7 +218,7 @@ func (s *summary) observeError(value gjson.Result) {
 	if value.IsObject() {
 		errorType, code = value.Get("type"), value.Get("code")
 	}
-	s.setError(label(errorType), errorCode(code))
+	s.setError(jsonview.Label(errorType), errorCode(code))
 }
 
 // setError records the first meaningful name as the error type.
@@ -236,10 +237,10 @@ func (s *summary) setError(names ...string) {
 
 // errorCode returns a code that is a string or a number.
 func errorCode(code gjson.Result) string {
-	if code.Type == gjson.Number && len(code.Raw) <= maxLabelBytes {
+	if code.Type == gjson.Number && len(code.Raw) <= jsonview.MaxLabelBytes {
 		return strings.Clone(code.Raw)
 	}
-	return label(code)
+	return jsonview.Label(code)
 }
 
 // observeChoice records that a choice exists, and its finish reason unless that is empty.

@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // maxTemplateBytes limits the frame that a frameTemplate keeps.
@@ -59,8 +61,8 @@ func (t *frameTemplate) match(frame string) (text string, matches bool) {
 	if len(t.frame) == 0 {
 		return "", false
 	}
-	text, hasPrefix := strings.CutPrefix(frame, view(t.frame[:t.start]))
-	text, hasSuffix := strings.CutSuffix(text, view(t.frame[t.end:]))
+	text, hasPrefix := strings.CutPrefix(frame, jsonview.View(t.frame[:t.start]))
+	text, hasSuffix := strings.CutSuffix(text, jsonview.View(t.frame[t.end:]))
 	needsEscape := func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }
 	return text, hasPrefix && hasSuffix && !strings.ContainsFunc(text, needsEscape) && utf8.ValidString(text)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
@@ -81,7 +81,7 @@ func (s *Stream) hasOutput(frame gjson.Result) bool {
 		return false
 	}
 	p := Payload{Metadata: Metadata{IsStream: true}}
-	s.protocol.decodeResponse(s.decoder, Body{Data: rawjson.Bytes(frame.Raw)}, &p)
+	s.protocol.decodeResponse(s.decoder, Body{Data: jsonview.Bytes(frame.Raw)}, &p)
 	// An item of an unknown type that is no call may be the server's own, as mcp_list_tools is.
 	isGenerated := func(part llm.Part) bool { return part.Kind != llm.PartReasoning || part.Inexact != llm.Unsupported }
 	hasGenerated := func(message llm.Message) bool { return slices.ContainsFunc(message.Parts, isGenerated) }

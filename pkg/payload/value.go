@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // What the nodes of a tree take in memory, without the text that they share with the body.
@@ -44,10 +44,10 @@ func (p *ValueParser) reserve(size int) bool {
 
 // ParseJSON parses JSON, such as the arguments of a tool call. The tree shares the memory of data.
 func (p *ValueParser) ParseJSON(data string) (value any, ok bool) {
-	if !isValidJSON(data) && !isValidJSON(rawjson.ReplaceNonFinite(data)) {
+	if !jsonview.IsValid(data) && !jsonview.IsValid(jsonview.ReplaceNonFinite(data)) {
 		return nil, false
 	}
-	return p.buildValue(gjson.Parse(data), maxDepth), true
+	return p.buildValue(gjson.Parse(data), jsonview.MaxDepth), true
 }
 
 func (p *ValueParser) buildValue(value gjson.Result, depth int) any {
@@ -77,6 +77,6 @@ func (p *ValueParser) buildValue(value gjson.Result, depth int) any {
 		}
 		return fields
 	default:
-		return compact(value.Raw)
+		return jsonview.Compact(value.Raw)
 	}
 }

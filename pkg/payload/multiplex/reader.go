@@ -11,7 +11,7 @@ import (
 	"iter"
 	"math"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
@@ -186,11 +186,11 @@ func (r *messageReader) cutMedia(start []byte, rest io.Reader) (Message, error) 
 
 // abridge returns the abridged form of a JSON message that begins with start, and continues in rest.
 func (r *messageReader) abridge(start []byte, rest io.Reader) ([]byte, error) {
-	var abridger rawjson.Abridger
-	abridger.Write(rawjson.View(start))
+	var abridger jsonview.Abridger
+	abridger.Write(jsonview.View(start))
 	for {
 		n, err := rest.Read(r.smallBuffer[:])
-		abridger.Write(rawjson.View(r.smallBuffer[:n]))
+		abridger.Write(jsonview.View(r.smallBuffer[:n]))
 		if !r.memory.add(abridger.MemoryBytes() - r.messageBytes) {
 			return nil, ErrMemoryLimit
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // responsesPairer assigns the messages of the Responses API to exchanges. Each response.create is a request. The server
@@ -26,7 +26,7 @@ type responsesPairer struct {
 }
 
 func (p *responsesPairer) onRequest(m Message) error {
-	request := gjson.Parse(rawjson.View(m.Data))
+	request := gjson.Parse(jsonview.View(m.Data))
 	isCreate := request.IsObject() && request.Get("type").Str == "response.create"
 	if !p.isRecognized {
 		// The Realtime API has a response.create too, with its settings in a nested object.
@@ -58,7 +58,7 @@ func (p *responsesPairer) onResponse(m Message) error {
 	if m.Omission == Truncated {
 		return nil
 	}
-	event := gjson.Parse(rawjson.View(m.Data))
+	event := gjson.Parse(jsonview.View(m.Data))
 	if !event.IsObject() {
 		p.observer.SkipMessage()
 		return nil

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // edit replaces the bytes from start to end with text.
@@ -25,14 +25,14 @@ func apply(data []byte, edits []edit) []byte {
 	if len(edits) == 0 {
 		return data
 	}
-	return appendEdited(nil, rawjson.View(data), edits)
+	return appendEdited(nil, jsonview.View(data), edits)
 }
 
 func applyToText(text string, edits []edit) string {
 	if len(edits) == 0 {
 		return text
 	}
-	return rawjson.View(appendEdited(nil, text, edits))
+	return jsonview.View(appendEdited(nil, text, edits))
 }
 
 func appendEdited(target []byte, text string, edits []edit) []byte {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // isURLEncoded recognises a form by its shape, because curl gives any body the content type of a form.
@@ -61,7 +61,7 @@ func isMultipart(data []byte) bool {
 
 // findInMultipart returns the edits for a multipart form. A file that is not text stays, except for its name.
 func (p *pass) findInMultipart(data []byte) []edit {
-	e := editor{pass: p, text: rawjson.View(data)}
+	e := editor{pass: p, text: jsonview.View(data)}
 	for part := range payload.FormParts(data) {
 		header := e.text[part.Header.Start:part.Header.End]
 		_, fileName, isFile := strings.Cut(header, "filename")
@@ -71,9 +71,9 @@ func (p *pass) findInMultipart(data []byte) []edit {
 		switch {
 		case p.isSensitive("", part.Name):
 			e.replace(part.Content.Start, part.Content.End, payload.Mask)
-		case !rawjson.IsText(rawjson.Bytes(content)) && !isFile:
+		case !jsonview.IsText(jsonview.Bytes(content)) && !isFile:
 			p.fail()
-		case !rawjson.IsText(rawjson.Bytes(content)):
+		case !jsonview.IsText(jsonview.Bytes(content)):
 		case isFile && !isJSON(content):
 			e.addAt(part.Content.Start, p.findInFile(content, strings.Contains(header, "text/csv"), maxNesting))
 		default:

@@ -15,19 +15,19 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // documents yields the ranges of the objects and arrays that follow each other in a text. It validates nothing.
 func documents(text string) iter.Seq[payload.Span] {
 	return func(yield func(payload.Span) bool) {
 		for rest := text; ; {
-			if rest = strings.TrimLeft(rest, rawjson.LeadingSpace); rest == "" {
+			if rest = strings.TrimLeft(rest, jsonview.LeadingSpace); rest == "" {
 				return
 			}
 			size := len(rest)
-			if rawjson.StartsWithContainer(rest) {
-				var scanner rawjson.ValueScanner
+			if jsonview.StartsWithContainer(rest) {
+				var scanner jsonview.ValueScanner
 				size, _ = scanner.Scan(rest)
 			}
 			start := len(text) - len(rest)
@@ -42,11 +42,11 @@ func documents(text string) iter.Seq[payload.Span] {
 // isJSON reports whether a text is a string, or objects and arrays of which the last may be cut off. It is strict,
 // because gjson skips what it does not understand.
 func isJSON(text string) bool {
-	if !rawjson.StartsWithContainer(text) {
-		return strings.HasPrefix(text, `"`) && rawjson.IsValid(text)
+	if !jsonview.StartsWithContainer(text) {
+		return strings.HasPrefix(text, `"`) && jsonview.IsValid(text)
 	}
 	for span := range documents(text) {
-		if document := text[span.Start:span.End]; !rawjson.StartsWithContainer(document) || !isJSONPrefix(document) {
+		if document := text[span.Start:span.End]; !jsonview.StartsWithContainer(document) || !isJSONPrefix(document) {
 			return false
 		}
 	}
@@ -54,23 +54,23 @@ func isJSON(text string) bool {
 }
 
 func isJSONPrefix(text string) bool {
-	if rawjson.IsValid(text) {
+	if jsonview.IsValid(text) {
 		return true
 	}
 	// A NUL is invalid wherever it stands, so the error shows whether all before it was valid.
-	finite := rawjson.ReplaceNonFinite(text) + "\x00"
+	finite := jsonview.ReplaceNonFinite(text) + "\x00"
 	invalid, isInvalid := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(finite), new(json.RawMessage)))
 	return isInvalid && invalid.Offset == int64(len(finite))
 }
 
 // looksLikeJSON tells malformed JSON from a text such as "[INFO] Ready".
 func looksLikeJSON(text string) bool {
-	rest, isArray := strings.CutPrefix(strings.TrimLeft(text, rawjson.LeadingSpace), "[")
-	return rawjson.StartsWithContainer(rest) || isArray && strings.HasPrefix(rest, `"`)
+	rest, isArray := strings.CutPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), "[")
+	return jsonview.StartsWithContainer(rest) || isArray && strings.HasPrefix(rest, `"`)
 }
 
 func isEventStream(text string) bool {
-	field, _, isField := strings.Cut(strings.TrimLeft(text, rawjson.LeadingSpace), ":")
+	field, _, isField := strings.Cut(strings.TrimLeft(text, jsonview.LeadingSpace), ":")
 	switch field {
 	case "", "data", "event", "id", "retry", "error":
 		return isField
@@ -96,14 +96,14 @@ func (w *walker) walkEvents() []edit {
 		field, data, _ := strings.Cut(line, ":")
 		data = strings.TrimPrefix(data, " ")
 		span := payload.Span{Start: start + len(line) - len(data), End: start + len(line)}
-		isData := strings.TrimPrefix(field, rawjson.ByteOrderMark) == "data" || field == "error"
+		isData := strings.TrimPrefix(field, jsonview.ByteOrderMark) == "data" || field == "error"
 		// Only the last frame can be cut off. Before that, "{" is a piece of text.
 		isLast := end == len(w.text)
 		switch {
 		case !isData:
 			w.addAt(start, w.findInText(line, w.nesting))
 		case data == "[DONE]":
-		case isJSON(data) && (isLast || rawjson.IsValid(rawjson.ReplaceNonFinite(data))):
+		case isJSON(data) && (isLast || jsonview.IsValid(jsonview.ReplaceNonFinite(data))):
 			w.walkFrame(span)
 		default:
 			w.addPiece(place{}, piece{Span: span}, data)
@@ -114,10 +114,10 @@ func (w *walker) walkEvents() []edit {
 
 func (w *walker) walkFrame(span payload.Span) {
 	raw := w.text[span.Start:span.End]
-	if span.End == len(w.text) && !rawjson.IsValid(raw) {
+	if span.End == len(w.text) && !jsonview.IsValid(raw) {
 		raw += `""` // This ends a string that is cut off, even after a backslash.
 	}
-	trimmed := strings.TrimLeft(raw, rawjson.LeadingSpace)
+	trimmed := strings.TrimLeft(raw, jsonview.LeadingSpace)
 	frame := gjson.Parse(trimmed)
 	frame.Index = span.Start + len(raw) - len(trimmed)
 	w.walk(frame, scope{columns: w.topColumns})
@@ -179,7 +179,7 @@ func (w *walker) finish() []edit {
 		}
 	}
 	if w.isBody && !w.source.IsRequest && len(w.edits) > 0 {
-		for _, span := range payload.OutputRepeats(rawjson.Bytes(w.text)) {
+		for _, span := range payload.OutputRepeats(jsonview.Bytes(w.text)) {
 			w.copies.replace(span.Start, span.End, "null")
 		}
 	}
@@ -187,5 +187,5 @@ func (w *walker) finish() []edit {
 }
 
 func quote(text string) string {
-	return rawjson.View(rawjson.AppendQuoted(make([]byte, 0, len(text)+len(`""`)), text))
+	return jsonview.View(jsonview.AppendQuoted(make([]byte, 0, len(text)+len(`""`)), text))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
@@ -54,7 +54,7 @@ func (p *pass) newWalker(text string, nesting int) *walker {
 }
 
 func (p *pass) newBodyWalker(text string) *walker {
-	decoder, data := p.source.Decoder, rawjson.Bytes(text)
+	decoder, data := p.source.Decoder, jsonview.Bytes(text)
 	w := p.newWalker(text, maxNesting)
 	w.isBody = true
 	w.topColumns = p.features
@@ -170,12 +170,12 @@ func (w *walker) rewriteString(value gjson.Result, key string) {
 func (w *walker) walkArray(array gjson.Result, s scope) {
 	length := 0
 	if s.columns != nil {
-		for range rawjson.Elements(array) {
+		for range jsonview.Elements(array) {
 			length++
 		}
 	}
 	s.depth++
-	for i, element := range rawjson.Elements(array) {
+	for i, element := range jsonview.Elements(array) {
 		inner := s
 		if element.Type != gjson.JSON {
 			inner.isMasked = s.isMasked || s.columns.covers(i, length)
@@ -196,7 +196,7 @@ func (w *walker) walkArray(array gjson.Result, s scope) {
 // listStrings returns the elements of a list that has only strings, and otherwise nil.
 func (p *pass) listStrings(list gjson.Result) []string {
 	var texts []string
-	for _, element := range rawjson.Elements(list) {
+	for _, element := range jsonview.Elements(list) {
 		if element.Type != gjson.String || !p.spend(stringBytes) {
 			return nil
 		}
@@ -255,7 +255,7 @@ type outline struct {
 func (w *walker) readOutline(object gjson.Result, s scope) outline {
 	o := outline{pathHash: s.pathHash}
 	var parameters gjson.Result
-	for key, value := range rawjson.Fields(object) {
+	for key, value := range jsonview.Fields(object) {
 		if value.IsArray() {
 			o.lists++
 		}
@@ -326,7 +326,7 @@ func (w *walker) walkObject(object gjson.Result, s scope) {
 func (w *walker) walkTensors(list gjson.Result, s scope) {
 	features := w.tensorFeatures(s.columns, tensor.FromJSON(list, nil))
 	s.depth++
-	for _, object := range rawjson.Elements(list) {
+	for _, object := range jsonview.Elements(list) {
 		s.columns = features(tensor.FromJSONObject(object, nil))
 		w.walk(object, s)
 	}

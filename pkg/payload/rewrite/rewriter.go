@@ -17,7 +17,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -66,21 +66,21 @@ type Source struct {
 func (r Rewriter) Rewrite(source Source) (payload.Body, error) {
 	p := r.newPass(source)
 	body := source.Body
-	text := rawjson.View(body.Data)
+	text := jsonview.View(body.Data)
 	isGRPC := source.Decoder.IsGRPCInfer() && !isProse(body)
 	switch header, binary, hasTensors := splitTensors(body); {
 	case isGRPC:
 		body.Data = p.rewriteGRPC(body.Data)
 	case hasTensors:
 		header, binary = p.rewriteBinaryTensors(header, binary)
-		header = apply(header, p.findInBody(rawjson.View(header)))
+		header = apply(header, p.findInBody(jsonview.View(header)))
 		body.Data = append(header[:len(header):len(header)], binary...)
 		if body.JSONBytes > 0 {
 			body.JSONBytes = int64(len(header))
 		}
 	case isMultipart(body.Data):
 		body.Data = apply(body.Data, p.findInMultipart(body.Data))
-	case rawjson.IsText(body.Data) && !body.IsProtobuf():
+	case jsonview.IsText(body.Data) && !body.IsProtobuf():
 		body.Data = apply(body.Data, p.findInBody(text))
 	case !isMedia(body):
 		p.fail()

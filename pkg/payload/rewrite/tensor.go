@@ -18,7 +18,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
@@ -29,7 +29,7 @@ func splitTensors(body payload.Body) (header, data []byte, hasTensors bool) {
 		return nil, nil, false
 	}
 	header, data = tensor.SplitBinary(body.Data, body.JSONBytes)
-	return header, data, len(data) > 0 && bytes.Contains(header, []byte(sizeField)) && isJSON(rawjson.View(header))
+	return header, data, len(data) > 0 && bytes.Contains(header, []byte(sizeField)) && isJSON(jsonview.View(header))
 }
 
 // rewriteBinaryTensors rewrites the binary data, and updates its types and sizes in the header.
@@ -38,11 +38,11 @@ func (p *pass) rewriteBinaryTensors(header, data []byte) (newHeader, newData []b
 	if p.source.IsRequest {
 		field = "inputs"
 	}
-	list := gjson.Get(rawjson.View(header), field)
-	e := editor{pass: p, text: rawjson.View(header)}
+	list := gjson.Get(jsonview.View(header), field)
+	e := editor{pass: p, text: jsonview.View(header)}
 	named := p.findListedColumns(gjson.Get(e.text, "parameters"), p.features)
 	features := p.tensorFeatures(named, tensor.FromJSON(list, data))
-	for _, object := range rawjson.Elements(list) {
+	for _, object := range jsonview.Elements(list) {
 		t := tensor.FromJSONObject(object, data)
 		sensitive := p.findListedColumns(object.Get("parameters"), features(t))
 		if !t.IsBinary {
@@ -126,7 +126,7 @@ func (p *pass) rewriteTensor(
 		isCovered := isMasked || features.covers(index, length)
 		isChanged = isChanged || isCovered
 		size := len(contents.Raw)
-		switch text := rawjson.View(value.Bytes); {
+		switch text := jsonview.View(value.Bytes); {
 		case contents.Datatype != "BYTES":
 			contents.Raw = appendFloat(contents.Raw, contents.Datatype, value, isCovered)
 		case isCovered:
@@ -220,7 +220,7 @@ func (p *pass) rewriteFrames(data []byte, rewrite func(element, string) string) 
 		case data[0] == plainFlag:
 			message = p.rewriteMessage(message, rewrite)
 		case data[0] == trailerFlag:
-			message = []byte(p.rewriteText(rawjson.View(message), maxNesting))
+			message = []byte(p.rewriteText(jsonview.View(message), maxNesting))
 		default: // The message is compressed.
 			p.fail()
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // tokenFieldEndings end the names under which vLLM, SGLang, TGI, llama.cpp, Ollama, Triton and the hosted APIs send
@@ -64,7 +64,7 @@ func isLogProbability(name string) bool {
 
 // startsWithInteger reports whether a value is a list of token IDs, or a batch of such lists.
 func startsWithInteger(value gjson.Result) bool {
-	rest := strings.TrimLeft(value.Raw, "["+rawjson.LeadingSpace)
+	rest := strings.TrimLeft(value.Raw, "["+jsonview.LeadingSpace)
 	afterDigits := strings.TrimLeft(rest, "0123456789")
 	return len(afterDigits) < len(rest) && !strings.HasPrefix(afterDigits, ".")
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -63,7 +63,7 @@ func Float32Cell(value float32) Cell {
 		return NumberCell(number)
 	}
 	var buffer [32]byte
-	number, _ = strconv.ParseFloat(rawjson.View(strconv.AppendFloat(buffer[:0], number, 'e', -1, 32)), 64) // It is valid.
+	number, _ = strconv.ParseFloat(jsonview.View(strconv.AppendFloat(buffer[:0], number, 'e', -1, 32)), 64) // It is valid.
 	return NumberCell(number)
 }
 

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // maxCSVCommas limits the separators of a body that is parsed, because each field takes about 50 bytes.
@@ -25,7 +25,7 @@ func (p *parser) parseCSV(data []byte) layouts {
 	if bytes.Count(data, []byte(",")) > maxCSVCommas {
 		return noLayout(ProblemTooLarge)
 	}
-	reader := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(data, []byte(rawjson.ByteOrderMark))))
+	reader := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(data, []byte(jsonview.ByteOrderMark))))
 	reader.ReuseRecord = true
 
 	var firstLine []string

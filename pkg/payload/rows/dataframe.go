@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // dataFrame is an object of columns that have the same length: {"a":[1,2],"b":[3,4]}. KServe's own servers take named
@@ -31,7 +31,7 @@ type series struct {
 
 // isDataFrameList reports whether each element of a list is a data frame.
 func isDataFrameList(list gjson.Result) bool {
-	for _, object := range rawjson.Elements(list) {
+	for _, object := range jsonview.Elements(list) {
 		if !isDataFrame(object) {
 			return false
 		}
@@ -41,7 +41,7 @@ func isDataFrameList(list gjson.Result) bool {
 
 func isDataFrame(object gjson.Result) bool {
 	length := 0
-	for _, value := range rawjson.Fields(object) {
+	for _, value := range jsonview.Fields(object) {
 		count := seriesLength(value)
 		if count == 0 || length > 0 && count != length {
 			return false
@@ -73,7 +73,7 @@ func isRowNumber(key string) bool {
 // parseDataFrames parses a list for which isDataFrameList is true.
 func (p *parser) parseDataFrames(list gjson.Result) layouts {
 	var frames []dataFrame
-	for _, object := range rawjson.Elements(list) {
+	for _, object := range jsonview.Elements(list) {
 		frames = append(frames, p.parseDataFrame(object))
 		if p.hasFailed() {
 			return noLayout(p.problem)
@@ -95,7 +95,7 @@ func (p *parser) parseDataFrames(list gjson.Result) layouts {
 
 func (p *parser) parseDataFrame(object gjson.Result) dataFrame {
 	var frame dataFrame
-	for name, values := range rawjson.Fields(object) {
+	for name, values := range jsonview.Fields(object) {
 		start := len(p.cells)
 		values.ForEach(func(key, value gjson.Result) bool {
 			// pandas aligns columns by their keys, so positions are right only if all columns agree in them.

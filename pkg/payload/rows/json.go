@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
@@ -37,7 +37,7 @@ func (p *parser) parseJSON(decoder payload.Decoder, body payload.Body, role body
 }
 
 func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
-	for name, value := range rawjson.Fields(document) {
+	for name, value := range jsonview.Fields(document) {
 		switch {
 		case value.Type != gjson.JSON:
 			continue
@@ -71,7 +71,7 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 	if payload.ReportsError(document) {
 		return noLayout(ProblemFailed)
 	}
-	for name, value := range rawjson.Fields(document) {
+	for name, value := range jsonview.Fields(document) {
 		switch {
 		case name == "outputs" && isTensorList(value):
 			return p.parseTensors(tensor.FromJSON(value, binary))
@@ -88,7 +88,7 @@ func (p *parser) parseResponse(document gjson.Result, binary []byte, batchRows i
 func (p *parser) parseInputs(batch gjson.Result) layouts {
 	switch {
 	case startsWith(batch.Raw, "[[{"):
-		for _, records := range rawjson.Elements(batch) {
+		for _, records := range jsonview.Elements(batch) {
 			p.addRecords(records)
 		}
 		return layouts{preferred: p.records.table()}
@@ -104,7 +104,7 @@ func (p *parser) parseInputs(batch gjson.Result) layouts {
 func (p *parser) parseBatch(batch gjson.Result) layouts {
 	switch {
 	case startsWith(batch.Raw, "[[{"):
-		for _, ranking := range rawjson.Elements(batch) {
+		for _, ranking := range jsonview.Elements(batch) {
 			p.addRanking(ranking)
 		}
 		return layouts{preferred: p.records.table()}
@@ -133,7 +133,7 @@ func (p *parser) parseSplit(split gjson.Result) layouts {
 		return layouts{preferred: result}
 	}
 	names := make([]string, 0, len(result.columns))
-	for _, name := range rawjson.Elements(columns) {
+	for _, name := range jsonview.Elements(columns) {
 		if len(names) == MaxColumns {
 			return noLayout(ProblemTooLarge)
 		}
@@ -152,7 +152,7 @@ func (p *parser) addRecords(records gjson.Result) {
 	if !records.IsArray() {
 		p.fail(ProblemMalformed)
 	}
-	for _, record := range rawjson.Elements(records) {
+	for _, record := range jsonview.Elements(records) {
 		if !record.IsObject() {
 			p.fail(ProblemRagged)
 		}
@@ -190,7 +190,7 @@ func (p *parser) addRanking(ranking gjson.Result) {
 		p.fail(ProblemRagged)
 	}
 	p.records.startRow()
-	for i, element := range rawjson.Elements(ranking) {
+	for i, element := range jsonview.Elements(ranking) {
 		if p.hasFailed() || p.records.isTooLarge {
 			return
 		}
@@ -216,7 +216,7 @@ func (p *parser) leaves(object gjson.Result) iter.Seq2[string, gjson.Result] {
 func (p *parser) yieldLeaves(
 	prefix string, object gjson.Result, depth int, yield func(string, gjson.Result) bool,
 ) bool {
-	for name, value := range rawjson.Fields(object) {
+	for name, value := range jsonview.Fields(object) {
 		wantsMore := true
 		switch {
 		case name == "b64": // TensorFlow Serving wraps binary values in it.
@@ -247,7 +247,7 @@ func (p *parser) parseList(name string, list gjson.Result) array {
 		return array{name: name, cells: p.endList(start, ProblemNone), width: 1, isFlat: true}
 	}
 	problem := ProblemNone
-	for i, row := range rawjson.Elements(list) {
+	for i, row := range jsonview.Elements(list) {
 		count := p.addScalars(row)
 		if i == 0 {
 			width = count
@@ -298,20 +298,20 @@ func (p *parser) jsonCell(value *gjson.Result) Cell {
 // validDocument returns the JSON of a body if it is valid, and the binary data after it. gjson skips what it does not
 // understand, which would move values into other columns.
 func validDocument(body payload.Body) (document gjson.Result, binary []byte, ok bool) {
-	text := strings.TrimLeft(rawjson.View(body.Data), rawjson.LeadingSpace)
-	if rawjson.IsValid(text) {
+	text := strings.TrimLeft(jsonview.View(body.Data), jsonview.LeadingSpace)
+	if jsonview.IsValid(text) {
 		return gjson.Parse(text), nil, true
 	}
 	header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
-	text = rawjson.ReplaceNonFinite(strings.TrimLeft(rawjson.View(header), rawjson.LeadingSpace))
-	return gjson.Parse(text), binary, rawjson.IsValid(text)
+	text = jsonview.ReplaceNonFinite(strings.TrimLeft(jsonview.View(header), jsonview.LeadingSpace))
+	return gjson.Parse(text), binary, jsonview.IsValid(text)
 }
 
 // startsWith reports whether JSON begins with the given brackets, with any white space between them. "[{" is a list
 // whose first element is an object.
 func startsWith(text, brackets string) bool {
 	for i := range len(brackets) {
-		rest, found := strings.CutPrefix(strings.TrimLeft(text, rawjson.LeadingSpace), brackets[i:i+1])
+		rest, found := strings.CutPrefix(strings.TrimLeft(text, jsonview.LeadingSpace), brackets[i:i+1])
 		if !found {
 			return false
 		}

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/media"
 )
 
@@ -44,7 +44,7 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 	p.records.reset(p.maxCells)
 
 	var result layouts
-	text := rawjson.View(body.Data)
+	text := jsonview.View(body.Data)
 	switch {
 	case decoder.Family() == payload.FamilyLLM && !decoder.Predicts(), decoder.Family() == payload.FamilyAgent:
 		p.fail(ProblemLLM)
@@ -56,9 +56,9 @@ func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole
 		result = p.parseProtobuf(body.Data, role)
 	case body.IsCSV():
 		result = p.parseCSV(body.Data)
-	case rawjson.StartsWithContainer(text), role == roleResponse && rawjson.IsValid(text):
+	case jsonview.StartsWithContainer(text), role == roleResponse && jsonview.IsValid(text):
 		result = p.parseJSON(decoder, body, role, batchRows)
-	case body.IsForm(), !rawjson.IsText(body.Data):
+	case body.IsForm(), !jsonview.IsText(body.Data):
 		p.fail(ProblemBinary)
 	default:
 		p.fail(ProblemFormat)

@@ -14,7 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // parsePlainRequest parses JSON without the envelope of a protocol, as applications on FastAPI or Flask take it.
@@ -57,7 +57,7 @@ func (p *parser) parsePlainResponse(object gjson.Result, batchRows int) layouts 
 func (p *parser) parseObject(object gjson.Result) layouts {
 	var last gjson.Result
 	fieldCount, hasOnlyLists := 0, true
-	for _, value := range rawjson.Fields(object) {
+	for _, value := range jsonview.Fields(object) {
 		last = value
 		fieldCount++
 		hasOnlyLists = hasOnlyLists && value.IsArray()
@@ -137,7 +137,7 @@ func (p *parser) addColumns(name string, t table) {
 // hasLLMField reports whether a request that has no known protocol is meant for a language model or its tokenizer. The
 // type of a value counts, because a feature can have the same name: "messages": 12.
 func hasLLMField(request gjson.Result) bool {
-	for name, value := range rawjson.Fields(request) {
+	for name, value := range jsonview.Fields(request) {
 		switch name {
 		case "messages", "prompt", "text_input", "inputs", "sampling_params", "tokens":
 			if value.Type == gjson.String || value.Type == gjson.JSON {
@@ -151,7 +151,7 @@ func hasLLMField(request gjson.Result) bool {
 // isStreamOrTokens reports whether a response is a stream of events, or comes from a tokenizer. The requests for both
 // can look like a record: {"content":"Hi"}.
 func isStreamOrTokens(response payload.Body) bool {
-	text := rawjson.View(response.Data)
+	text := jsonview.View(response.Data)
 	isStream := strings.HasPrefix(response.ContentType, "text/event-stream")
 	return isStream || startsWith(text, `{"tokens":[`)
 }

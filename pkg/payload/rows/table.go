@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -159,7 +159,7 @@ func (l layouts) likelyRows() int {
 
 // batchRows returns the number of rows of a body that is a batch, and 0 if it may be a single row.
 func (l layouts) batchRows() int {
-	for _, value := range rawjson.Fields(l.record) {
+	for _, value := range jsonview.Fields(l.record) {
 		if startsWith(value.Raw, "[[") && seriesLength(value) > 1 { // A matrix does not fit into one row.
 			return seriesLength(value)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // parseTaskRequest parses the request to a model that predicts through an LLM API. A row is a document to rank, a text
@@ -36,7 +36,7 @@ func (p *parser) parseTaskResponse(decoder payload.Decoder, response gjson.Resul
 	results := firstList(response, "data", "results", "@this")
 	switch {
 	case decoder.Protocol() == payload.ProtocolKServeForecast:
-		for _, output := range rawjson.Elements(response.Get("outputs")) {
+		for _, output := range jsonview.Elements(response.Get("outputs")) {
 			p.addRecords(output.Get("content"))
 		}
 		return layouts{preferred: p.records.table()}
@@ -74,7 +74,7 @@ func (p *parser) parseScores(results gjson.Result, documents int) layouts {
 		return noLayout(ProblemFormat)
 	}
 	scores := make([]Cell, documents)
-	for _, result := range rawjson.Elements(results) {
+	for _, result := range jsonview.Elements(results) {
 		index := result.Get("index")
 		if index.Type != gjson.Number || index.Int() < 0 || index.Int() >= int64(documents) {
 			return noLayout(ProblemRowCount)

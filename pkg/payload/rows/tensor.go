@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
@@ -90,7 +90,7 @@ func (p *parser) addTensor(name string, shape []int64, cells []Cell) {
 }
 
 func isNotJSON(cell Cell) bool {
-	return !rawjson.StartsWithContainer(cell.Category) || !rawjson.IsValid(rawjson.ReplaceNonFinite(cell.Category))
+	return !jsonview.StartsWithContainer(cell.Category) || !jsonview.IsValid(jsonview.ReplaceNonFinite(cell.Category))
 }
 
 // addJSONTexts adds an array for each field of the JSON texts in a tensor, with the name TENSOR.FIELD. MLServer's
@@ -98,7 +98,7 @@ func isNotJSON(cell Cell) bool {
 func (p *parser) addJSONTexts(texts array) {
 	p.records.reset(p.maxCells - len(p.cells))
 	for _, text := range texts.cells {
-		if value := gjson.Parse(rawjson.ReplaceNonFinite(text.Category)); value.IsArray() {
+		if value := gjson.Parse(jsonview.ReplaceNonFinite(text.Category)); value.IsArray() {
 			p.addRanking(value)
 		} else {
 			p.addRecord(value)
@@ -163,8 +163,8 @@ func (p *parser) binaryCell(value tensor.Value) Cell {
 	case tensor.Float64:
 		return NumberCell(value.Float)
 	}
-	if !rawjson.IsText(value.Bytes) {
+	if !jsonview.IsText(value.Bytes) {
 		return oddCell(ProblemBinary)
 	}
-	return p.textCell(rawjson.View(value.Bytes))
+	return p.textCell(jsonview.View(value.Bytes))
 }

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // The field numbers of KServe's open_inference_grpc.proto.
@@ -49,9 +49,9 @@ func ParseProtobuf(message []byte, isRequest bool) Protobuf {
 	for fields.scan() {
 		switch fields.number {
 		case fieldModelName:
-			p.Model = rawjson.View(fields.value)
+			p.Model = jsonview.View(fields.value)
 		case fieldID:
-			p.ID = rawjson.View(fields.value)
+			p.ID = jsonview.View(fields.value)
 		}
 	}
 	p.IsMalformed = fields.isMalformed
@@ -126,9 +126,9 @@ func parseProtobufTensor(message []byte) Tensor {
 	for fields.scan() {
 		switch fields.number {
 		case fieldTensorName:
-			t.Name = rawjson.View(fields.value)
+			t.Name = jsonview.View(fields.value)
 		case fieldTensorDatatype:
-			t.Datatype = rawjson.View(fields.value)
+			t.Datatype = jsonview.View(fields.value)
 		case fieldTensorShape:
 			for size := range decodeVarints(Int, fields.value) {
 				t.addDimension(int64(size.Integer))

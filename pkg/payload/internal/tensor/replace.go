@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // Contents are the elements of a tensor as binary data. Datatype is BYTES, FP32 or FP64.
@@ -40,7 +40,7 @@ func (p Protobuf) Parameters() iter.Seq2[string, string] {
 		yieldAll := func(message []byte) bool {
 			for parameters := (fieldScanner{rest: message}); parameters.scanTo(fieldParameters); {
 				text := findField(findField(parameters.value, fieldMapValue), fieldStringParameter)
-				if !yield(rawjson.View(findField(parameters.value, fieldMapKey)), rawjson.View(text)) {
+				if !yield(jsonview.View(findField(parameters.value, fieldMapKey)), jsonview.View(text)) {
 					return false
 				}
 			}

@@ -9,7 +9,7 @@ import (
 	"iter"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/grpcframe"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 const (
@@ -42,7 +42,7 @@ func ParseStreamResponse(message []byte) StreamResponse {
 	for fields.scan() {
 		switch fields.number {
 		case fieldErrorMessage:
-			response.Error = rawjson.View(fields.value)
+			response.Error = jsonview.View(fields.value)
 		case fieldInferResponse:
 			response.Protobuf = ParseProtobuf(fields.value, false)
 		default:
@@ -135,7 +135,7 @@ func (j *joiner) add(piece Tensor) {
 func (j *joiner) result() Tensor {
 	t := j.tensor
 	for _, text := range j.texts {
-		t.raw = AppendBytes(t.raw, rawjson.View(text))
+		t.raw = AppendBytes(t.raw, jsonview.View(text))
 	}
 	if j.hasSeveral && t.Datatype != "BYTES" {
 		t.Shape = []int64{1, 0}

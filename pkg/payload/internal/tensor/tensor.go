@@ -15,7 +15,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
 // maxRank limits the dimensions that are kept of a shape.
@@ -65,9 +65,9 @@ func SplitBinary(body []byte, jsonBytes int64) (header, data []byte) {
 	n := len(body)
 	if jsonBytes > 0 {
 		n = int(min(jsonBytes, int64(n)))
-	} else if rawjson.FirstKey(body) != "" {
-		var scanner rawjson.ValueScanner
-		n, _ = scanner.Scan(rawjson.View(body))
+	} else if jsonview.FirstKey(body) != "" {
+		var scanner jsonview.ValueScanner
+		n, _ = scanner.Scan(jsonview.View(body))
 	}
 	return body[:n], body[n:]
 }
@@ -76,7 +76,7 @@ func SplitBinary(body []byte, jsonBytes int64) (header, data []byte) {
 func FromJSON(list gjson.Result, binary []byte) iter.Seq[Tensor] {
 	return func(yield func(Tensor) bool) {
 		rest := binary
-		for _, object := range rawjson.Elements(list) {
+		for _, object := range jsonview.Elements(list) {
 			t := FromJSONObject(object, rest)
 			rest = rest[len(t.raw):]
 			if !yield(t) {
@@ -89,14 +89,14 @@ func FromJSON(list gjson.Result, binary []byte) iter.Seq[Tensor] {
 // FromJSONObject reads one tensor. If the tensor is binary, its data is at the start of binary.
 func FromJSONObject(object gjson.Result, binary []byte) Tensor {
 	var t Tensor
-	for key, value := range rawjson.Fields(object) {
+	for key, value := range jsonview.Fields(object) {
 		switch key {
 		case "name":
 			t.Name = value.Str
 		case "datatype":
 			t.Datatype = value.Str
 		case "shape":
-			for _, size := range rawjson.Elements(value) {
+			for _, size := range jsonview.Elements(value) {
 				t.addDimension(size.Int())
 			}
 		case "data":

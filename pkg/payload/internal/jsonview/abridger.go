@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package rawjson
+package jsonview
 
 // Ellipsis is the value that an Abridger gives a long string.
 const Ellipsis = "..."

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package rawjson reads JSON in place, without unmarshalling it. The input is untrusted and may be truncated.
-package rawjson
+// Package jsonview reads JSON in place, without unmarshalling it. The input is untrusted and may be truncated.
+package jsonview
 
 import (
 	"bytes"

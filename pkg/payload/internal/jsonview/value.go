@@ -1,0 +1,144 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package jsonview
+
+import (
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+const (
+	// MaxDepth is the number of JSON levels that are visited. Each level scans its value once more. What is nested
+	// more deeply is treated as opaque JSON.
+	MaxDepth = 32
+	// MaxLabelBytes limits a name or an ID. A longer one is dropped.
+	MaxLabelBytes = 1 << 10
+)
+
+// Parse parses a view of data lazily.
+func Parse(data []byte) gjson.Result {
+	text := strings.TrimLeft(View(data), LeadingSpace)
+	value := gjson.Parse(text)
+	value.Index = len(data) - len(text)
+	return value
+}
+
+// Terminated returns a copy of data with a quote appended. The quote ends a truncated string, and is otherwise ignored.
+func Terminated(data []byte) string {
+	return string(data) + `"`
+}
+
+// ParseCopy parses a copy of data lazily. It also reads the beginning of a truncated string.
+func ParseCopy(data []byte) gjson.Result {
+	return gjson.Parse(strings.TrimLeft(Terminated(data), LeadingSpace))
+}
+
+// FirstField returns the first of the named fields that is not empty.
+func FirstField(value gjson.Result, names ...string) gjson.Result {
+	for _, name := range names {
+		if field := value.Get(name); !IsEmpty(field) {
+			return field
+		}
+	}
+	return gjson.Result{}
+}
+
+// HasAnyField reports whether one of the named fields exists, even if it is empty.
+func HasAnyField(value gjson.Result, names ...string) bool {
+	for _, name := range names {
+		if value.Get(name).Exists() {
+			return true
+		}
+	}
+	return false
+}
+
+// IsEmpty reports whether a value is missing, null, "", {} or [].
+func IsEmpty(value gjson.Result) bool {
+	switch value.Raw {
+	case "", "null", `""`, "{}", "[]":
+		return true
+	}
+	return false
+}
+
+// Label returns a copy of a short string, and "" for any other value.
+func Label(value gjson.Result) string {
+	if len(value.Str) > MaxLabelBytes {
+		return ""
+	}
+	return strings.Clone(strutil.ValidUTF8(value.Str))
+}
+
+// SetLabel stores a label unless it is empty. It does not allocate if every frame repeats the value.
+func SetLabel(target *string, value gjson.Result) {
+	if value.Str == *target {
+		return
+	}
+	if text := Label(value); text != "" {
+		*target = text
+	}
+}
+
+// SetID is SetLabel for a field of an object that may be truncated. It ignores a part of an ID.
+func SetID(target *string, object gjson.Result, name string) {
+	id := object.Get(name)
+	// In a whole object, at least a brace follows the ID.
+	isTruncated := strings.HasSuffix(strings.TrimRight(object.Raw, `"`), strings.TrimRight(id.Raw, `"`))
+	if !isTruncated {
+		SetLabel(target, id)
+	}
+}
+
+// AppendCompact appends valid JSON without its insignificant white space.
+func AppendCompact(target []byte, text string) []byte {
+	if !strings.ContainsAny(text, " \t\r\n") {
+		return append(target, text...)
+	}
+	var scanner StringScanner
+	for i := range len(text) {
+		if c := text[i]; scanner.Step(c) || c > ' ' {
+			target = append(target, c)
+		}
+	}
+	return target
+}
+
+// Compact removes the white space that one server writes and another does not. It leaves other text as it is.
+func Compact(text string) string {
+	if !IsValid(text) {
+		return text
+	}
+	return string(AppendCompact(nil, text))
+}
+
+var (
+	// unicodeEscapes have more than one backslash in JSON that is nested in a JSON string.
+	unicodeEscapes = regexp.MustCompile(`(\\+u[0-9a-fA-F]{4})+`)
+	backslashes    = regexp.MustCompile(`\\+`)
+)
+
+// Readable returns valid UTF-8. If text is JSON, it stays JSON, but escaped letters are unescaped.
+func Readable(text string) string {
+	text = strutil.ValidUTF8(text)
+	isJSON := strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
+	if !isJSON || !strings.Contains(text, `\u`) {
+		return text
+	}
+	return unicodeEscapes.ReplaceAllStringFunc(text, func(escaped string) string {
+		var letters string
+		err := json.Unmarshal([]byte(`"`+backslashes.ReplaceAllString(escaped, `\`)+`"`), &letters)
+		if err != nil || strings.ContainsFunc(letters, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }) {
+			return escaped
+		}
+		return letters
+	})
+}
