@@ -27,6 +27,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -134,7 +135,7 @@ func (d Decoder) ForResponse(body Body) Decoder {
 		return d
 	}
 	isEvent := !jsonview.StartsWithContainer(text)
-	for frame := range jsonFrames(text) {
+	for frame := range frames.All(text) {
 		if mayBeA2A && (jsonRPC{}).matchResponse(frame) && (a2a{}).matchResponse(frame) {
 			d.protocol, d.isTentative = a2a{}, false
 		}
@@ -278,7 +279,7 @@ func topLevelID(data []byte, isStream bool) (id string) {
 		jsonview.SetID(&id, jsonview.Parse(data), "id")
 		return id
 	}
-	for frame := range jsonFrames(jsonview.View(data)) {
+	for frame := range frames.All(jsonview.View(data)) {
 		jsonview.SetID(&id, frame, "id")
 		if id != "" {
 			break

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -103,7 +104,7 @@ func InputItems(request Body) (items []Item, previousID string, isWhole bool) {
 // server has finished the response. A warm-up is whole, and has no items.
 func OutputItems(response Body) (items []Item, isWhole bool) {
 	var output []gjson.Result
-	for frame := range jsonFrames(jsonview.View(response.Data)) {
+	for frame := range frames.All(jsonview.View(response.Data)) {
 		switch frame.Get("type").Str {
 		case "response.output_item.done":
 			output = append(output, frame.Get("item"))

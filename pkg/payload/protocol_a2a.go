@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -153,7 +154,7 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 		collectA2AParts(&c, cursor{position: position{item: items[id]}}, artifact)
 	}
 
-	for frame := range jsonFrames(jsonview.Terminated(body.Data)) {
+	for frame := range frames.All(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		event := a2aEvent(frame)
 		jsonview.SetLabel(&p.Session, event.Get("contextId"))

@@ -20,6 +20,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/unescape"
 )
@@ -171,7 +172,7 @@ func isJSONLines(data []byte) bool {
 func joinFrames(data []byte) string {
 	joiner := newFrameJoiner()
 	text := string(data)
-	for frame := range jsonFrames(text + `"`) {
+	for frame := range frames.All(text + `"`) {
 		joiner.add(0, frame, jsonview.MaxDepth)
 	}
 	if !jsonview.StartsWithContainer(text) {

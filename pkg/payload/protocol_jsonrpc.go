@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -70,7 +71,7 @@ func observeRPCError(frame gjson.Result, s *summary) {
 }
 
 func (jsonRPC) decodeResponse(_ Decoder, body Body, p *Payload) {
-	for frame := range jsonFrames(jsonview.Terminated(body.Data)) {
+	for frame := range frames.All(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 	}
 }

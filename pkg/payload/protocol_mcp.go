@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -128,7 +129,7 @@ func parseTraceParent(value string) (traceID, spanID string) {
 
 func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
 	var c collector
-	for frame := range jsonFrames(jsonview.Terminated(body.Data)) {
+	for frame := range frames.All(jsonview.Terminated(body.Data)) {
 		decodeRPCError(frame, p)
 		result := frame.Get("result")
 		c.read(cursor{}, jsonview.FirstField(result, "content", "contents", "messages"))

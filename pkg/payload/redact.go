@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -170,11 +171,11 @@ func SplitTexts(data []byte) []SplitText {
 		return nil
 	}
 	var texts []SplitText
-	frames := jsonFrames(jsonview.View(data))
+	values := frames.All(jsonview.View(data))
 	if whole := jsonview.Parse(data); isPieceList(whole) { // Only objects are frames.
-		frames = slices.Values([]gjson.Result{whole})
+		values = slices.Values([]gjson.Result{whole})
 	}
-	for frame := range frames {
+	for frame := range values {
 		texts = appendSplitTexts(texts, frame, jsonview.MaxDepth)
 	}
 	for _, text := range texts {
@@ -311,7 +312,7 @@ func findPatterns(data []byte, patterns []string) []Span {
 		return nil
 	}
 	var spans []Span
-	for frame := range jsonFrames(jsonview.Terminated(data)) {
+	for frame := range frames.All(jsonview.Terminated(data)) {
 		spans = appendMatches(spans, frame, patterns)
 	}
 	return orderSpans(spans, len(data))

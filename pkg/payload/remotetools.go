@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -65,7 +66,7 @@ func findRemoteTools(data []byte) (credentials []Span, hasMCPServer bool) {
 			}
 		}
 	}
-	for frame := range jsonFrames(jsonview.Terminated(data)) {
+	for frame := range frames.All(jsonview.Terminated(data)) {
 		visit("", frame, jsonview.MaxDepth)
 	}
 	return orderSpans(credentials, len(data)), hasMCPServer

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
@@ -56,7 +57,7 @@ type Stream struct {
 	// isRecognized reports whether a frame had the shape of protocol.
 	isRecognized bool
 
-	splitter splitter
+	splitter frames.Splitter
 	summary  summary
 	merger   merger
 
@@ -73,8 +74,8 @@ func (d Decoder) NewStream(options StreamOptions) *Stream {
 	s := &Stream{decoder: d, contentType: options.ContentType}
 	s.setProtocol(d.protocol)
 	s.merger.maxBytes = min(options.MaxMergedBytes, math.MaxInt32/8)
-	s.splitter.consumer = s
-	s.splitter.maxFrameBytes = baseFrameBytes
+	s.splitter.Consume = s.consumeFrame
+	s.splitter.MaxFrameBytes = baseFrameBytes
 
 	switch {
 	case options.MaxMergedBytes <= 0:
@@ -83,7 +84,7 @@ func (d Decoder) NewStream(options StreamOptions) *Stream {
 		s.merger.fail(ErrNotMergeable)
 	default:
 		// The last frame of a Responses stream has the whole output, and escapes can triple its size.
-		s.splitter.maxFrameBytes += 3 * int(s.merger.maxBytes)
+		s.splitter.MaxFrameBytes += 3 * int(s.merger.maxBytes)
 	}
 	return s
 }
@@ -96,9 +97,9 @@ func (s *Stream) setProtocol(p protocol) {
 // readStream reads a whole body without copying it.
 func (d Decoder) readStream(body Body, maxMergedBytes int64) *Stream {
 	s := d.NewStream(StreamOptions{ContentType: body.ContentType, MaxMergedBytes: maxMergedBytes})
-	s.splitter.maxFrameBytes = math.MaxInt
-	s.splitter.eventsOnly = s.readsOnlyEvents() && !d.MayDecode(body.Data) && !MayReportError(body.Data)
-	s.splitter.write(body.Data, true)
+	s.splitter.MaxFrameBytes = math.MaxInt
+	s.splitter.EventsOnly = s.readsOnlyEvents() && !d.MayDecode(body.Data) && !MayReportError(body.Data)
+	s.splitter.Write(body.Data, true)
 	s.isClosed = true
 	return s
 }
@@ -106,14 +107,14 @@ func (d Decoder) readStream(body Body, maxMergedBytes int64) *Stream {
 // Write decodes the next chunk, which it does not retain. It has no effect after Close.
 func (s *Stream) Write(chunk []byte) {
 	if !s.isClosed {
-		s.splitter.write(chunk, false)
+		s.splitter.Write(chunk, false)
 	}
 }
 
 // Close decodes a last frame that lacks its line break. Call it when the body has ended, for whatever reason.
 func (s *Stream) Close() {
 	if !s.isClosed {
-		s.splitter.write(nil, true)
+		s.splitter.Write(nil, true)
 		s.isClosed = true
 	}
 }
@@ -122,7 +123,7 @@ func (s *Stream) Close() {
 // about twice the merged form plus the current frame. It never exceeds 12 times MaxMergedBytes plus 512 KiB, and is
 // at most 256 KiB after DiscardMerged. Merged allocates its result in addition.
 func (s *Stream) MemoryBytes() int64 {
-	return streamBytes + s.summary.memoryBytes() + s.splitter.memoryBytes() + s.merger.memoryBytes()
+	return streamBytes + s.summary.memoryBytes() + s.splitter.MemoryBytes() + s.merger.memoryBytes()
 }
 
 // IsMerging reports whether the frames so far have a merged form.
@@ -133,7 +134,7 @@ func (s *Stream) IsMerging() bool {
 // DiscardMerged releases the merged form and stops merging. The Stream still collects metadata.
 func (s *Stream) DiscardMerged() {
 	s.merger.fail(ErrDiscarded)
-	s.splitter.lowerLimit(baseFrameBytes)
+	s.splitter.LowerLimit(baseFrameBytes)
 }
 
 // Merged closes the Stream and returns the JSON response that the API gives without streaming. The error is
@@ -160,7 +161,7 @@ func (s *Stream) Metadata() Metadata {
 		ErrorType: s.summary.errorType,
 		IsStream:  s.isStream(),
 	}
-	if metadata.ErrorType == "" && s.splitter.hasErrorEvent {
+	if metadata.ErrorType == "" && s.splitter.HasErrorEvent {
 		metadata.ErrorType = ErrorTypeOther
 	}
 	metadata.Completion = s.completion(metadata.IsStream)
@@ -206,9 +207,9 @@ func (s *Stream) readsOnlyEvents() bool {
 
 func (s *Stream) isStream() bool {
 	switch {
-	case s.splitter.hasEvents:
+	case s.splitter.HasEvents:
 		return true
-	case s.splitter.isArray:
+	case s.splitter.IsArray:
 		return s.merger.protocol != nil && s.merger.protocol.name().traits().streamsAsArray
 	case s.frameCount > 1:
 		return true
@@ -233,32 +234,31 @@ func (s *Stream) completion(isStream bool) Completion {
 		return Incomplete
 	case !isStream && hasMediaType(s.contentType, "application/x-ndjson", "application/jsonl"):
 		return CompletionUnknown // More lines may follow.
-	case !isStream && s.frameCount > 0 && !s.splitter.isArrayOpen:
+	case !isStream && s.frameCount > 0 && !s.splitter.IsArrayOpen:
 		return Complete
 	case !isStream:
 		return CompletionUnknown
 	}
 
 	// An agent protocol lets a client listen with GET, and lets a server end a stream that the client is to resume.
-	isOpenEnded := s.decoder.method == http.MethodGet || s.splitter.hasRetry || s.summary.isSubscription
+	isOpenEnded := s.decoder.method == http.MethodGet || s.splitter.HasRetry || s.summary.isSubscription
 	if isOpenEnded && s.protocol.family() == FamilyAgent {
 		return CompletionUnknown
 	}
 	// An application may stream its own format at a path such as /api/chat.
-	isEmpty := s.frameCount == 0 && !s.hasForeignFrame && !s.splitter.hasOtherText
+	isEmpty := s.frameCount == 0 && !s.hasForeignFrame && !s.splitter.HasOtherText
 	if s.isRecognized || isEmpty || s.summary.errorType != "" {
 		return Incomplete
 	}
 	return CompletionUnknown
 }
 
-// consumeFrame implements frameConsumer.
-func (s *Stream) consumeFrame(data string, state frameState) {
+func (s *Stream) consumeFrame(data string, state frames.State) {
 	if data == "[DONE]" {
 		s.summary.hasFinalEvent = true
 		return
 	}
-	if state == frameAbridged {
+	if state == frames.Abridged {
 		s.merger.fail(ErrTooLarge)
 		s.mayHideChoice = true
 	}
@@ -269,7 +269,7 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 	}
 	if data == "" || data[0] != '{' || !jsonview.IsValid(data) {
 		s.mayHideChoice = s.mayHideChoice || strings.Contains(data, `"choices"`) // Python writes NaN.
-		s.hasForeignFrame = s.hasForeignFrame || state != frameUnterminated
+		s.hasForeignFrame = s.hasForeignFrame || state != frames.Unterminated
 		s.merger.fail(ErrNotMergeable)
 		return
 	}
@@ -279,10 +279,10 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 		s.recognize(frame)
 	}
 	// An element of an array is the result for one input of a batch.
-	if !s.hasDefinedEnd() && !s.splitter.isArray && reportsError(frame, state == frameAbridged) {
+	if !s.hasDefinedEnd() && !s.splitter.IsArray && reportsError(frame, state == frames.Abridged) {
 		s.summary.observeError(frame.Get("error"))
 	}
-	if !s.splitter.hasEvents && s.readsOnlyEvents() {
+	if !s.splitter.HasEvents && s.readsOnlyEvents() {
 		s.merger.fail(ErrNotMergeable)
 		s.limitFrameBytes()
 		return
@@ -301,8 +301,8 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 
 // limitFrameBytes stops buffering large frames once there is no merged form.
 func (s *Stream) limitFrameBytes() {
-	if s.merger.err != nil && s.splitter.maxFrameBytes != math.MaxInt {
-		s.splitter.maxFrameBytes = baseFrameBytes
+	if s.merger.err != nil && s.splitter.MaxFrameBytes != math.MaxInt {
+		s.splitter.MaxFrameBytes = baseFrameBytes
 	}
 }
 
@@ -310,7 +310,7 @@ func (s *Stream) limitFrameBytes() {
 // as llama.cpp does at /completions.
 func (s *Stream) recognize(frame gjson.Result) {
 	if s.decoder.isTentative {
-		s.decoder = s.decoder.forFrame(frame, s.splitter.hasEvents)
+		s.decoder = s.decoder.forFrame(frame, s.splitter.HasEvents)
 		s.setProtocol(s.decoder.protocol)
 		s.isRecognized = !s.decoder.isTentative
 		if s.isRecognized || s.readsOnlyEvents() {

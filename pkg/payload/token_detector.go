@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/frames"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -34,7 +35,7 @@ func (d Decoder) NewTokenDetector() *TokenDetector {
 		return nil
 	}
 	t := &TokenDetector{stream: d.NewStream(StreamOptions{})}
-	t.stream.splitter.consumer = t
+	t.stream.splitter.Consume = t.consumeFrame
 	return t
 }
 
@@ -52,7 +53,7 @@ func (t *TokenDetector) HasToken() bool {
 func (t *TokenDetector) IsDone() bool {
 	s := t.stream
 	isOtherTraffic := !s.decoder.HasMetadata() && (s.frameCount > maxFramesBeforeLLM || s.hasForeignFrame)
-	return t.hasToken || isOtherTraffic || s.splitter.hasOtherText
+	return t.hasToken || isOtherTraffic || s.splitter.HasOtherText
 }
 
 // MemoryBytes returns an upper estimate of the memory that the TokenDetector holds.
@@ -60,8 +61,7 @@ func (t *TokenDetector) MemoryBytes() int64 {
 	return t.stream.MemoryBytes()
 }
 
-// consumeFrame implements frameConsumer.
-func (t *TokenDetector) consumeFrame(data string, state frameState) {
+func (t *TokenDetector) consumeFrame(data string, state frames.State) {
 	if t.IsDone() {
 		return
 	}

@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+// Package frames splits a body into its JSON frames: server-sent events, JSON lines, or the elements of an array.
+package frames
 
 import (
 	"iter"
@@ -14,21 +15,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/jsonview"
 )
 
-// frameState says how a frame was received.
-type frameState int
+// State says how a frame was received.
+type State int
 
 const (
-	frameWhole frameState = iota
-	// frameUnterminated is the rest of a body after its last delimiter. It may be whole or truncated.
-	frameUnterminated
-	// frameAbridged exceeded the frame limit, and has lost its long strings and arrays.
-	frameAbridged
+	// Whole ended with its delimiter.
+	Whole State = iota
+	// Unterminated is the rest of a body after its last delimiter. It may be whole or truncated.
+	Unterminated
+	// Abridged exceeded the frame limit, and has lost its long strings and arrays.
+	Abridged
 )
-
-type frameConsumer interface {
-	// consumeFrame receives the data of a frame, which is only valid during the call.
-	consumeFrame(data string, state frameState)
-}
 
 // framing is how the frames of a body are delimited. The first byte decides, because content types are unreliable.
 type framing int
@@ -45,25 +42,28 @@ const (
 // maxIdleBufferBytes is the largest buffer that is kept from one frame to the next.
 const maxIdleBufferBytes = 8 << 10
 
-// splitter splits chunks into frames. It copies only a frame that spans chunks.
-type splitter struct {
-	consumer frameConsumer
-	// eventsOnly ignores a body that is not server-sent events.
-	eventsOnly    bool
-	maxFrameBytes int
+// Splitter splits chunks into frames. It copies only a frame that spans chunks.
+type Splitter struct {
+	// Consume receives the data of each frame, which is only valid during the call.
+	Consume func(data string, state State)
+	// EventsOnly ignores a body that is not server-sent events.
+	EventsOnly bool
+	// MaxFrameBytes is the size above which a frame is Abridged.
+	MaxFrameBytes int
 
 	framing framing
 	scanner jsonview.ValueScanner
-	// pending has the beginning of the current frame. Once that exceeds maxFrameBytes, abridger has it instead.
+	// pending has the beginning of the current frame. Once that exceeds MaxFrameBytes, abridger has it instead.
 	pending  []byte
 	abridger *jsonview.Abridger
 
 	// What the body had besides frames.
-	hasEvents, hasErrorEvent, hasRetry, hasOtherText bool
-	isArray, isArrayOpen                             bool
+	HasEvents, HasErrorEvent, HasRetry, HasOtherText bool
+	IsArray, IsArrayOpen                             bool
 }
 
-func (s *splitter) write(chunk []byte, isLast bool) {
+// Write delivers the frames that a chunk completes, and after the last chunk also the rest. It does not retain chunk.
+func (s *Splitter) Write(chunk []byte, isLast bool) {
 	text := jsonview.View(chunk)
 	if s.framing == framingUndecided {
 		text = s.decideFraming(text)
@@ -79,13 +79,13 @@ func (s *splitter) write(chunk []byte, isLast bool) {
 
 	hasRest := text != "" || len(s.pending) > 0 || s.abridger != nil
 	if isLast && hasRest {
-		s.endFrame(text, frameUnterminated)
+		s.endFrame(text, Unterminated)
 	} else {
 		s.buffer(text)
 	}
 }
 
-func (s *splitter) decideFraming(text string) (rest string) {
+func (s *Splitter) decideFraming(text string) (rest string) {
 	for text != "" && strings.IndexByte(jsonview.LeadingSpace, text[0]) >= 0 {
 		text = text[1:]
 	}
@@ -94,11 +94,11 @@ func (s *splitter) decideFraming(text string) (rest string) {
 	}
 	const eventInitials = "deir:" // data, event or error, id, retry, and a comment.
 	switch {
-	case s.eventsOnly && strings.IndexByte(eventInitials, text[0]) < 0:
+	case s.EventsOnly && strings.IndexByte(eventInitials, text[0]) < 0:
 		s.framing = framingIgnored
 	case text[0] == '[':
 		s.framing = framingValues
-		s.isArray, s.isArrayOpen = true, true
+		s.IsArray, s.IsArrayOpen = true, true
 		return text[1:]
 	case text[0] == '{':
 		s.framing = framingValues
@@ -108,18 +108,18 @@ func (s *splitter) decideFraming(text string) (rest string) {
 	return text
 }
 
-func (s *splitter) splitLines(text string) (rest string) {
+func (s *Splitter) splitLines(text string) (rest string) {
 	for {
 		line, rest, found := strings.Cut(text, "\n")
 		if !found {
 			return text
 		}
-		s.endFrame(line, frameWhole)
+		s.endFrame(line, Whole)
 		text = rest
 	}
 }
 
-func (s *splitter) splitValues(text string) (rest string) {
+func (s *Splitter) splitValues(text string) (rest string) {
 	for text != "" {
 		if s.scanner.Depth == 0 && text[0] != '{' {
 			s.skipDelimiter(text[0])
@@ -130,25 +130,25 @@ func (s *splitter) splitValues(text string) (rest string) {
 		if !hasEnded {
 			return text
 		}
-		s.endFrame(text[:n], frameWhole)
+		s.endFrame(text[:n], Whole)
 		text = text[n:]
 	}
 	return ""
 }
 
-func (s *splitter) skipDelimiter(c byte) {
+func (s *Splitter) skipDelimiter(c byte) {
 	switch {
 	case c <= ' ', c == ',':
-	case c == ']' && s.isArrayOpen:
-		s.isArrayOpen = false
-	case !s.hasOtherText:
-		s.hasOtherText = true
-		s.consumer.consumeFrame("", frameWhole)
+	case c == ']' && s.IsArrayOpen:
+		s.IsArrayOpen = false
+	case !s.HasOtherText:
+		s.HasOtherText = true
+		s.Consume("", Whole)
 	}
 }
 
-func (s *splitter) buffer(text string) {
-	if s.abridger == nil && len(text) > s.maxFrameBytes-len(s.pending) {
+func (s *Splitter) buffer(text string) {
+	if s.abridger == nil && len(text) > s.MaxFrameBytes-len(s.pending) {
 		s.abridger = &jsonview.Abridger{}
 		s.abridger.Write(jsonview.View(s.pending))
 		s.pending = nil
@@ -160,26 +160,26 @@ func (s *splitter) buffer(text string) {
 	}
 }
 
-// lowerLimit applies a lower maxFrameBytes, also to the current frame.
-func (s *splitter) lowerLimit(maxFrameBytes int) {
-	s.maxFrameBytes = maxFrameBytes
+// LowerLimit applies a lower MaxFrameBytes, also to the current frame.
+func (s *Splitter) LowerLimit(maxFrameBytes int) {
+	s.MaxFrameBytes = maxFrameBytes
 	s.buffer("")
 }
 
 // endFrame delivers the current frame, whose last bytes are text.
-func (s *splitter) endFrame(text string, state frameState) {
-	if len(s.pending) > 0 || s.abridger != nil || len(text) > s.maxFrameBytes {
+func (s *Splitter) endFrame(text string, state State) {
+	if len(s.pending) > 0 || s.abridger != nil || len(text) > s.MaxFrameBytes {
 		s.buffer(text)
 		text = jsonview.View(s.pending)
 	}
 	if s.abridger != nil {
-		text, state = jsonview.View(s.abridger.Bytes()), frameAbridged
+		text, state = jsonview.View(s.abridger.Bytes()), Abridged
 	}
 
 	if s.framing == framingLines {
 		s.deliverLine(text, state)
 	} else {
-		s.consumer.consumeFrame(text, state)
+		s.Consume(text, state)
 	}
 
 	s.abridger = nil
@@ -189,24 +189,24 @@ func (s *splitter) endFrame(text string, state frameState) {
 	}
 }
 
-func (s *splitter) deliverLine(line string, state frameState) {
+func (s *Splitter) deliverLine(line string, state State) {
 	kind, data := parseLine(line)
 	switch kind {
 	case lineData:
-		s.hasEvents = true
+		s.HasEvents = true
 	case lineError:
-		s.hasEvents = true
+		s.HasEvents = true
 		data = errorPrefix + data + "}"
 	case lineErrorEvent:
-		s.hasErrorEvent = true
+		s.HasErrorEvent = true
 	case lineRetry:
-		s.hasRetry = true
+		s.HasRetry = true
 	case lineOther:
-		isTruncatedField := state == frameUnterminated && isFieldNamePrefix(line)
-		s.hasOtherText = s.hasOtherText || !isTruncatedField
+		isTruncatedField := state == Unterminated && isFieldNamePrefix(line)
+		s.HasOtherText = s.HasOtherText || !isTruncatedField
 	}
 	if data != "" {
-		s.consumer.consumeFrame(data, state)
+		s.Consume(data, state)
 	}
 }
 
@@ -220,7 +220,8 @@ func isFieldNamePrefix(text string) bool {
 	return false
 }
 
-func (s *splitter) memoryBytes() int64 {
+// MemoryBytes returns the size of the buffers for the current frame.
+func (s *Splitter) MemoryBytes() int64 {
 	size := cap(s.pending)
 	if s.abridger != nil {
 		size += s.abridger.MemoryBytes()
@@ -274,9 +275,9 @@ func parseLine(line string) (kind lineKind, data string) {
 	return lineOther, ""
 }
 
-// jsonFrames yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
+// All yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
 // server-sent events. Their Index is their position in text. They are not validated.
-func jsonFrames(text string) iter.Seq[gjson.Result] {
+func All(text string) iter.Seq[gjson.Result] {
 	return func(yield func(gjson.Result) bool) {
 		if !jsonview.StartsWithContainer(text) {
 			yieldEventData(text, yield)
