@@ -171,7 +171,8 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/table/erasure, desc: this package only reads the table}
         no-io:
           list-mode: lax
-          files: ["**/pkg/table/**", "**/pkg/storage/query/**", "**/transcript/**", "!$test", "!**/pkg/**/*test/*.go"]
+          files: ["**/pkg/table/**", "**/pkg/storage/query/**", "**/pkg/server/conversation/**", "**/transcript/**",
+            "!$test", "!**/pkg/**/*test/*.go"]
           deny:
             - {pkg: database/, desc: &no-io this package does no I/O}
             - {pkg: io/fs, desc: *no-io}

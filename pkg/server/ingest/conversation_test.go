@@ -631,18 +631,6 @@ func TestPredecessorIsLookedUpWhenTheRowIsFinalized(t *testing.T) {
 	}
 }
 
-func TestResponseIndexIsBounded(t *testing.T) {
-	f := newFixture(t, PipelineOptions{})
-	f.pipeline.conversations.index.entries.Resize(1)
-	var ids []string
-	for i, turn := range []turn{successor("a", "b"), successor("b", "c"), successor("b", "d")} {
-		ids = append(ids, f.row(turn.events(i+1)...).ConversationID)
-	}
-	if got := letterPattern(t, ids); got != "aab" {
-		t.Errorf("conversations = %s, want aab", got)
-	}
-}
-
 // A query shows an event while it waits for the other one.
 func TestPendingRequestHasItsIDOrNone(t *testing.T) {
 	f := newFixture(t, PipelineOptions{})

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
+	"github.com/sidenote-dev/sidenote/pkg/server/conversation"
 	"github.com/sidenote-dev/sidenote/pkg/server/redact"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
@@ -25,7 +26,7 @@ type Pipeline struct {
 	// Redactor applies PipelineOptions.Redact.
 	Redactor *redact.Redactor
 
-	conversations *conversations
+	conversations *conversation.Linker
 	teamBy        string
 }
 
@@ -37,7 +38,7 @@ func NewPipeline(options PipelineOptions) (*Pipeline, error) {
 	}
 	return &Pipeline{
 		Redactor:      redactor,
-		conversations: newConversations(options.TeamBy),
+		conversations: conversation.NewLinker(options.TeamBy),
 		teamBy:        options.TeamBy,
 	}, nil
 }
@@ -55,7 +56,7 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	}
 	decode.Reconcile(x)
 	x.InferenceStatus = decode.InferenceStatus(x)
-	p.conversations.assign(x)
+	p.conversations.Assign(x)
 }
 
 // PrepareReplayResult sanitizes, redacts and decodes the result of a replay. It keeps ConversationID, which was copied

@@ -3,7 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package ingest
+// Package conversation links the exchanges of a chat by giving them one ID. It does no I/O. The links depend on
+// redaction and on the order of events, so most tests are in package ingest.
+package conversation
 
 import (
 	"encoding/hex"
@@ -23,7 +25,7 @@ import (
 // maxCachedBodies should cover the events that wait for the other event of their exchange.
 const maxCachedBodies = 20_000
 
-// conversations assigns conversation IDs. By default, an ID is a hash of the scope (namespace, team and user) and of
+// Linker assigns conversation IDs. By default, an ID is a hash of the scope (namespace, team and user) and of
 // the first of these that an exchange has:
 //
 //  1. its session and thread;
@@ -48,10 +50,10 @@ const maxCachedBodies = 20_000
 // In the order 1, 3, 2, the third turn has an ID of its own by the time that the second links it to the first. That ID
 // is then merged: see [table.Exchange.MergedConversationID].
 //
-// An event gets its ID on arrival if it suffices for one. The rest is left to assign, which runs under the head's lock
+// An event gets its ID on arrival if it suffices for one. The rest is left to Assign, which runs under the head's lock
 // and so should not decode bodies. It finds what it needs of them in two caches, and decodes only after a miss, or to
 // look for a quote.
-type conversations struct {
+type Linker struct {
 	teamBy string
 	index  evidenceIndex
 
@@ -67,11 +69,12 @@ type cache[K comparable, V any] interface {
 	ContainsOrAdd(key K, value V) (contained, evicted bool)
 }
 
-func newConversations(teamBy string) *conversations {
+// NewLinker returns a Linker without evidence. teamBy is the attribute that names a team: see [table.Exchange.Team].
+func NewLinker(teamBy string) *Linker {
 	// New fails only for a size that is not positive.
 	links, _ := lru.New[uint64, link](maxCachedBodies)
 	answers, _ := lru.New[uint64, answer](maxCachedBodies)
-	return &conversations{
+	return &Linker{
 		teamBy:  teamBy,
 		index:   newEvidenceIndex(),
 		links:   links,
@@ -80,50 +83,50 @@ func newConversations(teamBy string) *conversations {
 	}
 }
 
-// observeRequest takes a request event, after redaction, with its decoded body.
-func (c *conversations) observeRequest(x *table.Exchange, request payload.Payload) {
+// ObserveRequest takes a request event, after redaction, with its decoded body.
+func (l *Linker) ObserveRequest(x *table.Exchange, request payload.Payload) {
 	if x.DerivedFrom != "" {
 		return
 	}
 	if x.SessionID != "" {
-		c.assignThread(x)
+		l.assignThread(x)
 		return
 	}
 	if request.Operation != payload.OperationChat {
 		return
 	}
 	link := newLink(request, x.RequestBody())
-	c.links.Add(c.bodyKey(x, x.Request), link)
+	l.links.Add(l.bodyKey(x, x.Request), link)
 
-	scope := c.scope(x)
-	if id, exists := c.findPredecessor(scope, link); exists {
+	scope := l.scope(x)
+	if id, exists := l.findPredecessor(scope, link); exists {
 		x.ConversationID = formatID(id)
 	} else if link.kind == linkComplete {
 		x.ConversationID = formatID(combine(scope, link.digest))
 	}
 }
 
-// observeResponse takes a response or failure event, after redaction, with its decoded body.
-func (c *conversations) observeResponse(x *table.Exchange, response payload.Payload) {
+// ObserveResponse takes a response or failure event, after redaction, with its decoded body.
+func (l *Linker) ObserveResponse(x *table.Exchange, response payload.Payload) {
 	switch {
 	case x.DerivedFrom != "":
 		return
 	case x.SessionID != "":
-		c.assignThread(x)
+		l.assignThread(x)
 	case response.Operation == payload.OperationChat:
-		c.answers.Add(c.bodyKey(x, x.Response), newAnswer(nil, response))
+		l.answers.Add(l.bodyKey(x, x.Response), newAnswer(nil, response))
 	}
 }
 
-// assign settles the ConversationID of a row, and records its evidence.
-func (c *conversations) assign(x *table.Exchange) {
+// Assign settles the ConversationID of a row, and records its evidence.
+func (l *Linker) Assign(x *table.Exchange) {
 	// A replay or a judgment is not a turn. KServe's logger may name the origin in only one of the two events.
 	if x.DerivedFrom != "" {
 		x.ConversationID, x.ParentConversationID = "", ""
 		return
 	}
 	decoder := x.Decoder()
-	t := chatTurn{Exchange: x, scope: c.scope(x)}
+	t := chatTurn{Exchange: x, scope: l.scope(x)}
 	// The IDs of other APIs cannot be continued, and would only displace those that can.
 	canBeContinued := x.ResponseID != "" && decoder.Protocol().StoresResponses()
 	if canBeContinued {
@@ -133,49 +136,49 @@ func (c *conversations) assign(x *table.Exchange) {
 	var id table.Digest
 	switch {
 	case x.SessionID != "":
-		id = c.assignThread(x)
+		id = l.assignThread(x)
 	case decoder.Operation() == payload.OperationChat:
-		link := c.decodeLink(x)
-		answer := c.decodeAnswer(x, link)
+		link := l.decodeLink(x)
+		answer := l.decodeAnswer(x, link)
 		if x.HasFailed() {
 			answer = answer.interrupted()
 		}
 		t.complete(link, answer)
 		if link.history.endsWithQuestion && answer.exists {
-			c.index.recordAnswer(combine(t.scope, link.history.prefixes[0]), answer.digest)
+			l.index.recordAnswer(combine(t.scope, link.history.prefixes[0]), answer.digest)
 		}
-		id = c.index.resolve(c.identify(&t))
+		id = l.index.resolve(l.identify(&t))
 		x.ConversationID = formatID(id)
 	default:
 		return
 	}
 
 	if canBeContinued {
-		later := c.index.get(combine(t.scope, responseDigest(x.ResponseID)))
+		later := l.index.get(combine(t.scope, responseDigest(x.ResponseID)))
 		if later.state == evidenceAwaited && later.conversation != id && later.isRecent(x.Time) {
-			c.index.merge(later.conversation, id)
+			l.index.merge(later.conversation, id)
 			x.MergedConversationID = formatID(later.conversation)
 		}
 	}
 
-	c.recordEvidence(&t, id)
+	l.recordEvidence(&t, id)
 }
 
-func (c *conversations) recordEvidence(t *chatTurn, id table.Digest) {
+func (l *Linker) recordEvidence(t *chatTurn, id table.Digest) {
 	for _, resent := range slices.Concat(t.history.opening, t.history.prefixes, t.history.answers) {
-		c.index.claim(combine(t.scope, resent), id, evidenceAwaited, t.Time)
+		l.index.claim(combine(t.scope, resent), id, evidenceAwaited, t.Time)
 	}
 	for _, content := range slices.Concat(t.asked, t.answered) {
-		c.index.claim(combine(t.scope, content), id, evidenceOffered, t.Time)
+		l.index.claim(combine(t.scope, content), id, evidenceOffered, t.Time)
 	}
 	for _, reference := range t.references {
-		c.index.refer(combine(t.scope, reference), id, t.Time)
+		l.index.refer(combine(t.scope, reference), id, t.Time)
 	}
 	for _, offer := range t.offers {
-		c.index.offer(combine(t.scope, offer), id, t.Time)
+		l.index.offer(combine(t.scope, offer), id, t.Time)
 	}
 	if len(t.quotes) > 0 {
-		c.index.offerQuotes(combine(t.scope, t.question), t.quotes, id, t.Time)
+		l.index.offerQuotes(combine(t.scope, t.question), t.quotes, id, t.Time)
 	}
 }
 
@@ -223,27 +226,27 @@ func (t *chatTurn) complete(link link, answer answer) {
 	}
 }
 
-func (c *conversations) identify(t *chatTurn) table.Digest {
-	ownID := c.ownID(t.Exchange)
+func (l *Linker) identify(t *chatTurn) table.Digest {
+	ownID := l.ownID(t.Exchange)
 	defaultID := combine(t.scope, t.digest)
 	// A row keeps the ID that evidence has given to one of its events.
 	if id, isKnown := parseID(t.ConversationID); isKnown && id != ownID && id != defaultID {
 		return id
 	}
-	if id, exists := c.findPredecessor(t.scope, t.link); exists {
+	if id, exists := l.findPredecessor(t.scope, t.link); exists {
 		return id
 	}
-	if id, exists := c.index.agree(c.index.findOffered(t.scope, t.history.answers)); exists {
+	if id, exists := l.index.agree(l.index.findOffered(t.scope, t.history.answers)); exists {
 		return id
 	}
-	if id, exists := c.findQuotedTurn(t); exists {
+	if id, exists := l.findQuotedTurn(t); exists {
 		return id
 	}
-	if id, exists := c.findSuccessor(t); exists {
+	if id, exists := l.findSuccessor(t); exists {
 		return id
 	}
 
-	switch state := c.index.get(defaultID).state; {
+	switch state := l.index.get(defaultID).state; {
 	case t.kind == linkComplete,
 		t.kind == linkHistory && state == evidenceUnknown,
 		t.kind == linkPrevious && state != evidenceAmbiguous:
@@ -252,14 +255,14 @@ func (c *conversations) identify(t *chatTurn) table.Digest {
 	return ownID
 }
 
-func (c *conversations) findPredecessor(scope table.Digest, link link) (id table.Digest, exists bool) {
+func (l *Linker) findPredecessor(scope table.Digest, link link) (id table.Digest, exists bool) {
 	for _, reference := range link.references {
-		if entry := c.index.get(combine(scope, reference)); entry.hasConversation() {
+		if entry := l.index.get(combine(scope, reference)); entry.hasConversation() {
 			return entry.conversation, true
 		}
 	}
 	for _, resent := range slices.Concat(link.history.opening, link.history.answeredPrefixes()) {
-		if entry := c.index.get(combine(scope, resent)); entry.state == evidenceOffered {
+		if entry := l.index.get(combine(scope, resent)); entry.state == evidenceOffered {
 			return entry.conversation, true
 		}
 	}
@@ -267,9 +270,9 @@ func (c *conversations) findPredecessor(scope table.Digest, link link) (id table
 }
 
 // findSuccessor finds a later turn that has overtaken this one, or another attempt or hop of the same turn.
-func (c *conversations) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
+func (l *Linker) findSuccessor(t *chatTurn) (id table.Digest, exists bool) {
 	for _, offer := range slices.Concat(t.offers, t.asked, t.answered) {
-		entry := c.index.get(combine(t.scope, offer))
+		entry := l.index.get(combine(t.scope, offer))
 		// An answer that was resent before this turn began is a canned one.
 		isCanned := slices.Contains(t.answered, offer) && entry.time < t.Time
 		isRepeated := entry.state == evidenceOffered && slices.Contains(t.asked, offer)
@@ -280,18 +283,18 @@ func (c *conversations) findSuccessor(t *chatTurn) (id table.Digest, exists bool
 	return table.Digest{}, false
 }
 
-func (c *conversations) findQuotedTurn(t *chatTurn) (id table.Digest, exists bool) {
+func (l *Linker) findQuotedTurn(t *chatTurn) (id table.Digest, exists bool) {
 	decodeOpening := sync.OnceValue(func() opening { return findOpening(decodeBriefRequest(t.Exchange)) })
 	var keys []table.Digest
 	for _, question := range t.earlierQuestions {
-		if key := combine(t.scope, question); c.index.get(key).quoteLengths != 0 {
-			keys = append(keys, c.index.findQuotes(key, decodeOpening().continuation(question), t.Time)...)
+		if key := combine(t.scope, question); l.index.get(key).quoteLengths != 0 {
+			keys = append(keys, l.index.findQuotes(key, decodeOpening().continuation(question), t.Time)...)
 		}
 	}
-	id, exists = c.index.agree(keys)
+	id, exists = l.index.agree(keys)
 	// A request that failed is sent again, and so is a prefill.
 	if exists && (t.kind == linkComplete || t.kind == linkHistory) && !t.hasPrefill {
-		c.index.forget(keys)
+		l.index.forget(keys)
 	}
 	return id, exists
 }
@@ -300,43 +303,43 @@ func decodeBriefRequest(x *table.Exchange) payload.Payload {
 	return x.Decoder().Brief().DecodeRequest(x.RequestBody())
 }
 
-func (c *conversations) decodeLink(x *table.Exchange) link {
+func (l *Linker) decodeLink(x *table.Exchange) link {
 	if x.Request == "" {
 		return link{}
 	}
-	if cached, isCached := c.links.Get(c.bodyKey(x, x.Request)); isCached {
+	if cached, isCached := l.links.Get(l.bodyKey(x, x.Request)); isCached {
 		return cached
 	}
 	return newLink(decodeBriefRequest(x), x.RequestBody())
 }
 
-func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
+func (l *Linker) decodeAnswer(x *table.Exchange, link link) answer {
 	if x.Response == "" {
 		return answer{}
 	}
 	var prefill []llm.Part
 	if link.kind == linkPrefill {
 		prefill = findOpening(decodeBriefRequest(x)).answer
-	} else if cached, isCached := c.answers.Get(c.bodyKey(x, x.Response)); isCached {
+	} else if cached, isCached := l.answers.Get(l.bodyKey(x, x.Response)); isCached {
 		return cached
 	}
 	return newAnswer(prefill, x.Decoder().DecodeResponse(x.ResponseBody()))
 }
 
 // bodyKey identifies a body together with the path, which decides how it is decoded. Tenants share no entries.
-func (c *conversations) bodyKey(x *table.Exchange, body string) uint64 {
-	return maphash.Comparable(c.seed, [4]string{x.Namespace, x.Team(c.teamBy), x.Path, body})
+func (l *Linker) bodyKey(x *table.Exchange, body string) uint64 {
+	return maphash.Comparable(l.seed, [4]string{x.Namespace, x.Team(l.teamBy), x.Path, body})
 }
 
 // ownID is the ID of a conversation that only this exchange can begin. It omits the user, whom a late body can name.
-func (c *conversations) ownID(x *table.Exchange) table.Digest {
-	tenant := x.Tenant(c.teamBy)
+func (l *Linker) ownID(x *table.Exchange) table.Digest {
+	tenant := x.Tenant(l.teamBy)
 	return table.NewDigest("exchange", string(tenant[:]), x.Service, x.Agent, x.Key().String())
 }
 
 // scope is the digest of the namespace, team and user of an exchange. The last two may contain any byte.
-func (c *conversations) scope(x *table.Exchange) table.Digest {
-	team := x.Team(c.teamBy)
+func (l *Linker) scope(x *table.Exchange) table.Digest {
+	team := x.Team(l.teamBy)
 	return table.NewDigest(x.Namespace, strconv.Itoa(len(team)), team, x.UserID)
 }
 

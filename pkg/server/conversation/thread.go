@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package ingest
+package conversation
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 //
 // Each thread of a session is a conversation. The main thread has the session's ID or none, and its caller is another
 // session. Any other thread was called within its session: by the main thread, unless it names another.
-func (c *conversations) assignThread(x *table.Exchange) table.Digest {
+func (l *Linker) assignThread(x *table.Exchange) table.Digest {
 	session := x.SessionID
 	thread := cmp.Or(x.Metadata[cloudevent.ThreadID], session)
 	parentThread := cmp.Or(x.Metadata[cloudevent.ParentThreadID], session)
@@ -26,15 +26,15 @@ func (c *conversations) assignThread(x *table.Exchange) table.Digest {
 		parentSession = parentThread
 	}
 
-	id := c.threadID(x, session, thread)
+	id := l.threadID(x, session, thread)
 	x.ConversationID = formatID(id)
 	if parentThread != thread {
-		x.ParentConversationID = formatID(c.threadID(x, parentSession, parentThread))
+		x.ParentConversationID = formatID(l.threadID(x, parentSession, parentThread))
 	}
 	return id
 }
 
 // threadID includes the session, because the ID of a thread need not be unique beyond it.
-func (c *conversations) threadID(x *table.Exchange, session, thread string) table.Digest {
-	return combine(c.scope(x), table.NewDigest("session", strconv.Itoa(len(session)), session+thread))
+func (l *Linker) threadID(x *table.Exchange, session, thread string) table.Digest {
+	return combine(l.scope(x), table.NewDigest("session", strconv.Itoa(len(session)), session+thread))
 }

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package ingest
+package conversation
 
 import (
 	"crypto/sha256"
@@ -173,8 +173,8 @@ func findCalls(answer []llm.Part) []call {
 	return calls
 }
 
-// evidence needs only the ID if that is random, so it survives a client that drops or summarizes the question. Any other
-// call recurs in unrelated runs, and counts only with the same question, name and arguments.
+// evidence needs only the ID if that is random, so it survives a client that drops or summarizes the question. Any
+// other call recurs in unrelated runs, and counts only with the same question, name and arguments.
 func (c call) evidence(question table.Digest) table.Digest {
 	if c.hasRandomID {
 		return c.digest

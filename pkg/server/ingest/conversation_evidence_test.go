@@ -148,8 +148,8 @@ func decodeTurn(tn turn) decodedTurn {
 func (d decodedTurn) arrive(pipeline *Pipeline, n int) string {
 	x := &d.row
 	x.CorrelationID = fmt.Sprint(n)
-	pipeline.conversations.observeRequest(x, d.request)
-	pipeline.conversations.observeResponse(x, d.response)
+	pipeline.conversations.ObserveRequest(x, d.request)
+	pipeline.conversations.ObserveResponse(x, d.response)
 	pipeline.FinalizeRow(x)
 	return x.ConversationID
 }
@@ -182,7 +182,7 @@ func TestEvidence(t *testing.T) {
 		return responsesTurn(input(question, item, user("Why?")), "", outputText("So."))
 	}
 	transferred := []string{question, user("[shop] called look_up: {'shelf': 1}")}
-	step := assistant("Action: look_up\nObservation: " + strings.Repeat("fish ", maxContinuationWords))
+	step := assistant("Action: look_up\nObservation: " + strings.Repeat("fish ", 1000))
 	namedCall := toolCalls(toolCall("functions.context7_docs:0", "context7_docs", `{}`))
 	long := strings.Repeat("Fish swim. ", 20)
 
