@@ -52,3 +52,16 @@ func TestBriefHistory(t *testing.T) {
 		})
 	}
 }
+
+func TestBriefHistoryReadsOnlyTheLatestAnswers(t *testing.T) {
+	const pair = `,{"role":"assistant","content":"So."},{"role":"user","content":"Why?"}`
+	body := textBody(`{"messages":[{"role":"user","content":"Why?"}` + strings.Repeat(pair, 50) + `]}`)
+	var got strings.Builder
+	for _, message := range payload.ForPath(chatPath).Brief().DecodeRequest(body).Messages {
+		got.WriteString(message.Text())
+	}
+	want := strings.Repeat("Why?So.", 4) + strings.Repeat("Why?", 31) + strings.Repeat("So.Why?", 16)
+	if got.String() != want {
+		t.Errorf("texts = %s, want %s", &got, want)
+	}
+}

@@ -187,6 +187,9 @@ func (d Decoder) MayDecode(head []byte) bool {
 	return d.HasMetadata() || d.isTentative && mayBeLLM(head)
 }
 
+// BriefAnswers is the most answers that a brief decoder reads at the end of a history. Earlier ones may be empty.
+const BriefAnswers = 16
+
 // Brief returns a decoder that saves time on long histories. Its payloads may lack Tools, and after the first few
 // turns all Messages but the user's and the answer before each. The rest is the same, including Input.
 func (d Decoder) Brief() Decoder {

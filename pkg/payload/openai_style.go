@@ -243,6 +243,8 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 	const briefTurns = 4
 
 	var lastAnswer gjson.Result
+	// latest holds messages back until it is known whether they are among the last.
+	var latest []gjson.Result
 	turns, wasAssistant := 0, false
 	for _, message := range jsonview.Elements(messages) {
 		role := messageRole(message)
@@ -257,11 +259,22 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 			lastAnswer = message
 		case role == llm.RoleUser && !hasOnlyToolResults(message):
 			if lastAnswer.Exists() {
-				collectMessage(c, lastAnswer, p)
+				latest = append(latest, lastAnswer)
 				lastAnswer = gjson.Result{}
 			}
-			collectMessage(c, message, p)
+			latest = append(latest, message)
 		}
+		for len(latest) > 2*BriefAnswers {
+			if messageRole(latest[0]) == llm.RoleAssistant {
+				p.addMessage(llm.RoleAssistant, llm.Part{}) // It still separates two questions.
+			} else {
+				collectMessage(c, latest[0], p)
+			}
+			latest = slices.Delete(latest, 0, 1)
+		}
+	}
+	for _, message := range latest {
+		collectMessage(c, message, p)
 	}
 }
 

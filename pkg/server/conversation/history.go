@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxLinkedTurns is how many of the latest questions and answers of a history serve as evidence.
-	maxLinkedTurns = 16
+	maxLinkedTurns = payload.BriefAnswers
 	// minLongAnswerBytes is about ten English words without their spaces. Not every script separates its words.
 	minLongAnswerBytes = 50
 )

@@ -63,6 +63,7 @@ func TestResentHistories(t *testing.T) {
 	}{
 		"retrieval":               {"aaa", []turn{retrieval(1), retrieval(2), retrieval(3)}},
 		"sampled retrieval":       {"aaa", []turn{retrieval(6), retrieval(9), retrieval(20)}},
+		"long retrieval":          {"aaa", []turn{retrieval(40), retrieval(41), retrieval(57)}},
 		"window":                  {"aaaa", []turn{window(1, 1), window(1, 2), window(2, 3), window(3, 4)}},
 		"script without spaces":   {"aa", []turn{chat(a, chinese), followUp(b, chinese)}},
 		"short answer":            {"ab", []turn{chat(a, thoughtful), followUp(b, thoughtful)}},
