@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
@@ -119,9 +120,13 @@ func (f Filter) likelyReasons() string {
 	var reasons string
 	// events are what can happen in different turns. For example, a user scores the answer that follows a tool call.
 	events := make(map[string]bool)
-	for _, c := range f.Conditions() {
-		if c.Operator == Equal && strings.ContainsAny(c.Value, "*%") {
-			reasons = " A value after = must match exactly: there are no wildcards."
+	conditions := f.Conditions()
+	for _, c := range conditions {
+		// If a name is all that the filter asks for, as in model=llama, it may be only a part of the stored name.
+		isName := strings.ContainsFunc(c.Value, unicode.IsLetter) && c.Field != "failed" && c.Value != AnyValue
+		isOnlyCause := len(conditions) == 1 && !f.HasWords()
+		if c.Operator == Equal && (strings.ContainsAny(c.Value, "*%") || isName && isOnlyCause) {
+			reasons = " A value after = must match exactly: case matters, and there are no wildcards."
 		}
 		switch {
 		case c.Operator == Contains:

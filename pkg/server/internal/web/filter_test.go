@@ -114,6 +114,8 @@ func TestEmptyResultNamesTheLikelyReason(t *testing.T) {
 	c := newClient(t, newTimedStore())
 	for _, path := range []string{"/", "/usage"} {
 		c.get(path+"?team=ri*").assertContains("No requests match", "must match exactly")
+		c.get(path+"?team=Risk").assertContains("No requests match", "must match exactly")
+		c.get(path + "?status=418").assertLacks("must match exactly")
 		c.get(path + "?tool=pay&status=503").assertContains("must hold for one turn")
 	}
 }
