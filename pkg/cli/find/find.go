@@ -88,8 +88,10 @@ toward the total in the last line, but not toward --limit.`,
 	command.Flags().BoolVar(&options.includesResent, "include-resent", false, filterflag.IncludeResentUsage)
 	options.output.AllowsCSV = true
 	options.output.AddTo(command,
-		"each request is printed as one line with all its columns, and for a search with the fields snippets and resent. "+
-			"With csv, each match is a line with the columns of the web UI's list. With either, --limit defaults to 0")
+		"each request is printed as one line with all its columns, "+
+			"and for a search with the field snippets. "+
+			"With csv, each match is a line with the columns of the web UI's list. "+
+			"Both include resent turns, and --limit defaults to 0")
 	return command
 }
 
@@ -130,7 +132,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 
 	printed, resent := 0, 0
 	var unreadableFiles table.UnreadableFiles
-	hits := source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: o.includesResent})
+	hits := source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: o.includesResent || !isText})
 	for hit, err := range table.SkipUnreadable(hits, &unreadableFiles) {
 		if err != nil {
 			return err

@@ -210,7 +210,8 @@ func TestFindShowsAWordAtTheTurnThatIntroducedIt(t *testing.T) {
 		clitest.CheckResult(t, find("erika müller"), 0, "«Erika Müller»")
 		clitest.CheckResult(t, find("müller erika"), 0, "No request matches")
 		clitest.CheckResult(t, find("müller", "--include-resent"), 0, "3 of 3 requests")
-		clitest.CheckResult(t, find("müller", "-o", "json"), 0, `"correlation_id":"turn-1"`, `"place":"tool result"`, `"resent":2}`)
+		clitest.CheckResult(t, find("müller", "-o", "json"), 0, `"correlation_id":"turn-1"`, `"place":"tool result"`,
+			`"correlation_id":"turn-3"`, "3 of 3 requests")
 	}
 }
 

@@ -30,12 +30,11 @@ func NewJSON(out io.Writer) func(table.Hit) error {
 	type line struct {
 		*table.Exchange
 		Snippets []table.Snippet `json:"snippets,omitempty"`
-		Resent   int             `json:"resent,omitempty"`
 	}
 	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
 	return func(hit table.Hit) error {
-		return encoder.Encode(line{Exchange: hit.Exchange, Snippets: hit.Snippets, Resent: hit.Resent})
+		return encoder.Encode(line{Exchange: hit.Exchange, Snippets: hit.Snippets})
 	}
 }
 
