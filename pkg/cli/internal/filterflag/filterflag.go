@@ -75,11 +75,19 @@ func (f *Flags) ParseSearch(args []string) (table.Filter, error) {
 		switch {
 		case hasLostQuotes && len(conditions) == 0:
 			terms[i] = `"` + arg + `"`
-		case hasLostQuotes && len(conditions) == 1 && whole.Operator.SearchesText(): // As in output:"not sure".
+		case hasLostQuotes && len(conditions) == 1 && (whole.Operator.SearchesText() || isPeriod(whole)):
+			// As in output:"not sure" and time>"2026-12-21 14:00".
 			terms[i] = table.JoinSearch([]table.Comparison{whole}, "")
 		}
 	}
 	return f.parse(table.ParseFilter, terms)
+}
+
+// isPeriod reports whether a comparison is a valid condition on the time.
+func isPeriod(c table.Comparison) bool {
+	name, value := c.Parameter()
+	_, err := table.ParseFilter(url.Values{name: {value}}, time.Now())
+	return c.Field == table.TimeColumn.Name && err == nil
 }
 
 // ParseErasure is ParseSearch with [erasure.ParseFilter].
