@@ -45,4 +45,19 @@ func TestComparingAndSorting(t *testing.T) {
 	assertRows("9000 3000")
 	clickAndWaitForLoad(b, latencyHeader)
 	assertRows("3000 9000")
+
+	// A menu edits the text in the box, even if that was not submitted.
+	evaluate[bool](b, `document.querySelector("[type=search]").value = "duration_ms<5000";
+		document.querySelector("summary[title=status]").click(); true`)
+	clickAndWaitForLoad(b, `//div[@class="options"]//a[starts-with(., "200")]`)
+	assertRows("100 3000")
+
+	// So does the range picker.
+	evaluate[bool](b, `document.querySelector("[type=search]").value = "status=201";
+		document.querySelector("#range summary").click(); true`)
+	clickAndWaitForLoad(b, `//a[text()="Last 7 days"]`)
+	assertRows("2500")
+	if got := evaluate[string](b, `document.querySelector("#range b").innerText`); got != "Last 7 days" {
+		t.Errorf("got the range %q, want the last 7 days", got)
+	}
 }

@@ -227,7 +227,7 @@ type filterForm struct {
 type fieldMenu struct {
 	Name   string
 	Values []string
-	// ValuesURL loads the values that exist.
+	// ValuesURL loads the values that exist. The browser replaces its search with what the box holds by then.
 	ValuesURL string
 }
 
@@ -252,10 +252,11 @@ func newFilterForm(filter urlFilter, attributes []string, fields ...string) filt
 	slices.Sort(others)
 
 	for _, name := range slices.Concat(commonFields, slices.Compact(others)) {
+		path := strings.TrimSuffix(filter.page, "/") + "/values/" + url.PathEscape(name)
 		form.Fields = append(form.Fields, fieldMenu{
 			Name:      name,
 			Values:    filter.parameters[name],
-			ValuesURL: filter.url(strings.TrimSuffix(filter.page, "/") + "/values/" + url.PathEscape(name)),
+			ValuesURL: cleared.url(path, table.SearchParameter, form.Text, sortParameter, filter.sort.String()),
 		})
 	}
 	return form

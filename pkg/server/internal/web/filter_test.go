@@ -189,3 +189,11 @@ func TestSortedListPagesThroughSingleExchanges(t *testing.T) {
 	c.get("/?_sort=-output_tokens").assertContains("output_tokens 500")
 	assertEqual(t, "newest first", c.get("/?_sort=-time").rowInputs(), []string{"new"})
 }
+
+func TestMenuExplainsAnInvalidSearch(t *testing.T) {
+	for _, path := range []string{"/values/status", "/usage/values/status"} {
+		p := newClient(t, newStore()).do(http.MethodGet, path+"?search=-team%3Drisk", nil)
+		p.assertContains("write team!=risk")
+		p.assertLacks("<main")
+	}
+}

@@ -23,7 +23,8 @@ import (
 
 func (s *Server) registerUsageRoutes() {
 	s.handleRoute("GET "+usagePath, route{handler: withUsageFilter(s.handleUsage), renderInvalid: s.renderFilterError})
-	s.handle("GET "+usagePath+"/values/{field}", withUsageFilter(s.handleValues))
+	s.handleRoute("GET "+usagePath+"/values/{field}",
+		route{handler: withUsageFilter(s.handleValues), renderInvalid: s.renderMenuError})
 	s.handle("GET "+usagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 func (s *Server) registerValueRoutes() {
-	s.handle("GET /values/{field}", s.handleValues)
+	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
 }
 
 const maxMenuValues = 50
@@ -94,4 +94,9 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	}
 	s.render(w, http.StatusOK, "values.html", view)
 	return nil
+}
+
+// renderMenuError says in a menu what is wrong with the text of the search box.
+func (s *Server) renderMenuError(w http.ResponseWriter, _ *request, err error) {
+	s.render(w, http.StatusBadRequest, "values.html", valuesView{Error: err.Error()})
 }

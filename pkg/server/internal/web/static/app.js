@@ -62,6 +62,11 @@ function setUpTimeZone() {
 }
 
 function setUpFilter(form) {
+  // A menu loads its links each time it opens, because they contain the text of the search box.
+  form.addEventListener("htmx:before:request", (event) => {
+    event.target.querySelector(".options").replaceChildren();
+    if (!event.target.open) event.preventDefault();
+  });
   // Keep empty fields out of the URL, the spaces around a pasted value, and times that depend on the time zone.
   form.addEventListener("formdata", ({ formData }) => {
     const entries = [...formData];
@@ -70,6 +75,25 @@ function setUpFilter(form) {
       const isTime = form.elements[name].type === "datetime-local";
       formData.append(name, isTime ? new Date(value).toISOString() : value.trim());
     }
+  });
+}
+
+// The range picker repeats the filter of the page. If the search box was edited since, its text takes that place.
+function setUpRangePicker(picker, searchBox) {
+  function keepSearch(event, chosen) {
+    if (searchBox.value === searchBox.defaultValue) return;
+    event.preventDefault();
+    const query = new URLSearchParams(new FormData(searchBox.form));
+    for (const name of ["since", "until", "time"]) {
+      query.delete(name);
+      if (chosen.get(name)) query.set(name, chosen.get(name));
+    }
+    location.search = query;
+  }
+
+  picker.addEventListener("submit", (event) => keepSearch(event, new FormData(event.target)));
+  picker.addEventListener("click", (event) => {
+    if (event.target.matches("a")) keepSearch(event, new URLSearchParams(event.target.search));
   });
 }
 
@@ -243,6 +267,8 @@ function main() {
     setUpFilter(filterForm);
     setUpShortcuts(filterForm.querySelector("[type=search]"));
   }
+  const searchBox = filterForm?.elements.search;
+  if (searchBox) setUpRangePicker(document.getElementById("range"), searchBox);
   const targetForm = document.querySelector("form.resend");
   const targetArguments = document.getElementById("target-arguments");
   if (targetForm) setUpSending(targetForm);
