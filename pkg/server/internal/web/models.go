@@ -120,7 +120,9 @@ func (s *Server) handleModels(w http.ResponseWriter, r *request) error {
 	cost := s.costMeasure(column...)
 	for _, service := range services {
 		row := newModelRow(filter, service, analyses, cost, steps, r.now.Location())
-		row.Annotations = newRowTags(filter, samples[serviceKey{service.Namespace, service.Name}].attributes)
+		if sample := samples[serviceKey{service.Namespace, service.Name}]; sample != nil {
+			row.Annotations = newRowTags(filter, sample.attributes)
+		}
 		view.Rows = append(view.Rows, row)
 	}
 	s.renderPage(w, r, http.StatusOK, "Models", "models.html", view)

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"time"
 
@@ -31,13 +32,13 @@ const (
 type annotationSample struct {
 	attributes map[string]string
 	requests   int
-	// since begins the service's annotationWindow.
-	since time.Time
+	// since and until bound the service's annotationWindow.
+	since, until table.Timestamp
 }
 
 // needs reports whether the sample lacks the requests of a time.
-func (s *annotationSample) needs(t time.Time) bool {
-	return s.requests < annotationRequests && t.After(s.since)
+func (s *annotationSample) needs(t table.Timestamp) bool {
+	return s.requests < annotationRequests && t > s.since
 }
 
 func (s *annotationSample) add(x *table.Exchange) {
@@ -52,16 +53,19 @@ func (s *annotationSample) add(x *table.Exchange) {
 	})
 }
 
-// sampleAnnotations returns a sample for each service. It reads backwards in time for all services at once, and skips
-// to the last request of the next one. It stays within the period, whose files the page has just read, so the sample of
-// a silent service is empty.
+// sampleAnnotations returns a sample for each service that has requests in the period. It reads backwards in time for
+// all services at once, because a query for each service would open the same files up to maxModelRows times.
 func sampleAnnotations(
 	ctx context.Context, querier table.Querier, period table.Filter, services []*usage.Service,
 ) (map[serviceKey]*annotationSample, error) {
 	samples := make(map[serviceKey]*annotationSample)
 	for _, service := range services {
-		since := service.LastRequest.Time().Add(-annotationWindow)
-		samples[serviceKey{service.Namespace, service.Name}] = &annotationSample{since: since}
+		if service.Name != "" && !service.IsSilent() {
+			last := service.LastRequest.Time() // Rounded down to a second.
+			samples[serviceKey{service.Namespace, service.Name}] = &annotationSample{
+				since: table.NewTimestamp(last.Add(-annotationWindow)), until: table.NewTimestamp(last.Add(time.Second)),
+			}
+		}
 	}
 	start, cursor := table.NewTimestamp(period.Since), table.NewTimestamp(period.Until)
 	if period.Engine == table.EngineTrino {
@@ -69,33 +73,19 @@ func sampleAnnotations(
 		start = max(start, table.NewTimestamp(period.Until.Add(-day)))
 	}
 	for {
-		var names, namespaces []string
-		var end table.Timestamp
-		for _, service := range services {
-			sample := samples[serviceKey{service.Namespace, service.Name}]
-			if service.Name != "" && !service.IsSilent() && sample.needs(cursor.Time()) {
-				names, namespaces = append(names, service.Name), append(namespaces, service.Namespace)
-				// LastRequest is rounded down to a second.
-				end = max(end, table.NewTimestamp(service.LastRequest.Time().Add(time.Second)))
-			}
-		}
-		end = min(end, cursor)
-		if len(names) == 0 || end <= start {
+		where, end := pendingServices(samples, cursor)
+		if len(where) == 0 || end <= start {
 			return samples, nil
 		}
-
 		cursor = max(start, table.NewTimestamp(end.Time().Add(-annotationWindow-time.Second)))
-		filter := table.Filter{Where: map[string][]string{"service": names}, Since: cursor.Time(), Until: end.Time()}
-		if !slices.Contains(namespaces, "") {
-			filter.Where["namespace"] = namespaces
-		}
+		filter := table.Filter{Where: where, Since: cursor.Time(), Until: end.Time()}
 		query := table.Query{Filter: filter, Projection: table.ShortColumns, Limit: annotationBatch}
 		rows := 0
 		for x, err := range table.SkipUnreadable(querier.Select(ctx, query), nil) {
 			if err != nil {
 				return nil, fmt.Errorf("read the annotations of the services: %w", err)
 			}
-			if sample := samples[serviceKey{x.Namespace, x.Service}]; sample != nil && sample.needs(x.Time.Time()) {
+			if sample := samples[serviceKey{x.Namespace, x.Service}]; sample != nil && sample.needs(x.Time) {
 				sample.add(x)
 			}
 			rows++
@@ -104,4 +94,21 @@ func sampleAnnotations(
 			}
 		}
 	}
+}
+
+// pendingServices selects the services that need requests from before the cursor, and returns when those requests end.
+func pendingServices(samples map[serviceKey]*annotationSample, cursor table.Timestamp) (url.Values, table.Timestamp) {
+	where := make(url.Values)
+	var end table.Timestamp
+	for key, sample := range samples {
+		if sample.needs(cursor) {
+			where.Add("service", key.name)
+			where.Add("namespace", key.namespace)
+			end = max(end, sample.until)
+		}
+	}
+	if slices.Contains(where["namespace"], "") {
+		where.Del("namespace")
+	}
+	return where, min(end, cursor)
 }
