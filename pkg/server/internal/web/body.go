@@ -19,11 +19,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerBodyRoutes() {
-	s.handle("GET /exchange/{key}/{body}", handleBodyDownload)
-	s.handle("GET /exchange/{key}/{body}/{index}", handleBodyImage)
-}
-
 // maxImages bounds the images that a page shows of one body.
 const maxImages = 12
 

@@ -21,10 +21,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerChartRoutes() {
-	s.handle("GET /charts", s.handleCharts)
-}
-
 const (
 	// tokensByParameter names the field by which tokens are grouped.
 	tokensByParameter = "_tokens_by"

@@ -23,11 +23,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerCompareRoutes() {
-	s.handle("GET "+comparePath, s.handleCompareForm)
-	s.handle("POST "+comparePath, s.handleCompare)
-}
-
 const (
 	// comparePath replays the exchanges that the filter in its URL selects.
 	comparePath = "/compare"

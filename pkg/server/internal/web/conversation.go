@@ -23,12 +23,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerConversationRoutes() {
-	s.handle("GET /conversation/{id}", s.handleConversation)
-	s.handle("GET /conversation/{id}/download.html", s.handleConversationHTML)
-	s.handle("GET /conversation/{id}/download.json", s.handleConversationJSON)
-}
-
 func conversationPath(id string) string {
 	return "/conversation/" + url.PathEscape(id)
 }

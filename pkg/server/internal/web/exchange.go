@@ -23,10 +23,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerExchangeRoutes() {
-	s.handle("GET /exchange/{key}", s.handleExchange)
-}
-
 func exchangePath(key table.Key) string {
 	return "/exchange/" + url.PathEscape(key.String())
 }

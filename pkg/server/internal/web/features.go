@@ -21,11 +21,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerFeatureRoutes() {
-	s.handle("GET "+featuresPath, s.handleFeatures)
-	s.handle("GET "+featurePath, s.handleFeature)
-}
-
 const (
 	featuresPath = "/features"
 	featurePath  = "/features/requests"

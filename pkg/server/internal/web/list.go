@@ -25,12 +25,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/hop"
 )
 
-func (s *Server) registerListRoutes() {
-	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
-	s.handle("GET /total", s.handleTotal)
-	s.handle("GET /download/{format}", s.handleListDownload)
-}
-
 const (
 	rowsPerPage = 50
 	// maxRowTags bounds the metadata attributes of a row, each of which is a link that repeats the filter.

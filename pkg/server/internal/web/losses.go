@@ -18,10 +18,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
-func (s *Server) registerLossRoutes() {
-	s.handle("GET "+lossesPath, s.handleLosses)
-}
-
 const lossesPath = modelsPath + "/losses"
 
 type lossesView struct {

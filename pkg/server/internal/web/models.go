@@ -21,10 +21,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/completeness"
 )
 
-func (s *Server) registerModelRoutes() {
-	s.handle("GET "+modelsPath, s.handleModels)
-}
-
 const (
 	modelsPath   = "/models"
 	maxModelRows = 1000

@@ -18,15 +18,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerReplayRoutes() {
-	// The results of a replay are not in the table, and have a field of their own.
-	s.handleRoute("GET /replays", route{handler: s.handleReplays, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}", route{handler: s.handleReplay, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/{key}", route{handler: s.handleReplayResult, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/download.html", route{handler: s.handleReplayHTML, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/download.json", route{handler: s.handleReplayJSON, hasOwnFields: true})
-}
-
 const (
 	// outcomeField is the column, and the URL parameter, that selects the results which a replay's page lists.
 	outcomeField = "outcome"

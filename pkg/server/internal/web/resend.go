@@ -15,11 +15,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/decode"
 )
 
-func (s *Server) registerResendRoutes() {
-	s.handle("GET /exchange/{key}/resend", s.handleResendForm)
-	s.handle("POST /exchange/{key}/resend", s.handleResend)
-}
-
 func resendPath(key table.Key) string {
 	return exchangePath(key) + "/resend"
 }

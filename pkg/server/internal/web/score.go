@@ -16,10 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/scoring"
 )
 
-func (s *Server) registerScoreRoutes() {
-	s.handle("POST /exchange/{key}/thumb", s.handleThumb)
-}
-
 // A thumb is the score with this name and ID. The UI does not know its users, so they share one thumb per exchange.
 const thumbName, thumbID = "helpful", "ui"
 

@@ -6,8 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 // Package web is the web UI of the inference table. It serves only HTML and what HTML refers to: programs use package
 // api.
 //
-// Each resource has one file, which begins with its routes. A handler parses the request, calls the table, and renders
-// a typed view with the template of the same name. If it returns an error instead, [statusCode] chooses the status.
+// Each resource has one file. A handler parses the request, calls the table, and renders a typed view with the template
+// of the same name. If it returns an error instead, [statusCode] chooses the status.
 //
 // There are two UIs. The operator's, from [New], does no authentication: wrap it in an access.Guard. The one for teams,
 // from [NewForTeams], is read-only. Its Server has no store, so its handlers can reach the table only through the
@@ -119,11 +119,19 @@ func New(options Options) *Server {
 	s.replays = options.Replays
 	s.allowLoopback = options.AllowLoopback
 
-	s.registerScoreRoutes()
-	s.registerResendRoutes()
-	s.registerCompareRoutes()
-	s.registerReplayRoutes()
-	s.registerLossRoutes()
+	s.handle("POST /exchange/{key}/thumb", s.handleThumb)
+	s.handle("GET /exchange/{key}/resend", s.handleResendForm)
+	s.handle("POST /exchange/{key}/resend", s.handleResend)
+	s.handle("GET "+comparePath, s.handleCompareForm)
+	s.handle("POST "+comparePath, s.handleCompare)
+
+	// The results of a replay are not in the table, and have a field of their own.
+	s.handleRoute("GET /replays", route{handler: s.handleReplays, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}", route{handler: s.handleReplay, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}/{key}", route{handler: s.handleReplayResult, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}/download.html", route{handler: s.handleReplayHTML, hasOwnFields: true})
+	s.handleRoute("GET /replay/{name}/download.json", route{handler: s.handleReplayJSON, hasOwnFields: true})
+	s.handle("GET "+lossesPath, s.handleLosses)
 	return s
 }
 
@@ -136,15 +144,27 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 	s.templates = sync.OnceValue(s.parseTemplates)
 	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
-	s.registerModelRoutes()
-	s.registerListRoutes()
-	s.registerValueRoutes()
-	s.registerChartRoutes()
-	s.registerExchangeRoutes()
-	s.registerBodyRoutes()
-	s.registerConversationRoutes()
-	s.registerUsageRoutes()
-	s.registerFeatureRoutes()
+	s.handle("GET "+modelsPath, s.handleModels)
+	s.handleRoute("GET /{$}", route{handler: s.handleList, renderInvalid: s.renderFilterError})
+	s.handle("GET /total", s.handleTotal)
+	s.handle("GET /download/{format}", s.handleListDownload)
+	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
+	s.handle("GET /charts", s.handleCharts)
+
+	s.handle("GET /exchange/{key}", s.handleExchange)
+	s.handle("GET /exchange/{key}/{body}", handleBodyDownload)
+	s.handle("GET /exchange/{key}/{body}/{index}", handleBodyImage)
+	s.handle("GET /conversation/{id}", s.handleConversation)
+	s.handle("GET /conversation/{id}/download.html", s.handleConversationHTML)
+	s.handle("GET /conversation/{id}/download.json", s.handleConversationJSON)
+
+	s.handleRoute("GET "+usagePath, route{handler: withUsageFilter(s.handleUsage), renderInvalid: s.renderFilterError})
+	s.handleRoute("GET "+usagePath+"/values/{field}",
+		route{handler: withUsageFilter(s.handleValues), renderInvalid: s.renderMenuError})
+	s.handle("GET "+usagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
+	s.handle("GET "+featuresPath, s.handleFeatures)
+	s.handle("GET "+featurePath, s.handleFeature)
+
 	// The page that says that the server is busy needs its style sheet, so these wait for no memory.
 	s.mux.HandleFunc("GET /static/{name}", func(w http.ResponseWriter, r *http.Request) {
 		if _, _, err := s.authorize(r); err != nil {

@@ -21,13 +21,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerUsageRoutes() {
-	s.handleRoute("GET "+usagePath, route{handler: withUsageFilter(s.handleUsage), renderInvalid: s.renderFilterError})
-	s.handleRoute("GET "+usagePath+"/values/{field}",
-		route{handler: withUsageFilter(s.handleValues), renderInvalid: s.renderMenuError})
-	s.handle("GET "+usagePath+"/download.csv", withUsageFilter(s.handleUsageCSV))
-}
-
 const (
 	usagePath = "/usage"
 	// usageTimeout bounds all queries of a page together.

@@ -16,10 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func (s *Server) registerValueRoutes() {
-	s.handleRoute("GET /values/{field}", route{handler: s.handleValues, renderInvalid: s.renderMenuError})
-}
-
 const maxMenuValues = 50
 
 // valuesView is the content of a field's menu.
