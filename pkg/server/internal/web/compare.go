@@ -48,7 +48,7 @@ type compareFormView struct {
 	Command, Arguments string
 }
 
-func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleCompareForm(w http.ResponseWriter, r *request) error {
 	r.filter.page = comparePath
 	latest, err := selectLatest(r)
 	if err != nil {
@@ -231,7 +231,7 @@ type compareEndView struct {
 
 // handleCompare replays the latest exchanges of a filter, and writes its page as the results arrive. The replay ends
 // with the request, so closing the page cancels it.
-func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleCompare(w http.ResponseWriter, r *request) error {
 	target, err := s.parseTarget(r)
 	if err != nil {
 		return err

@@ -293,7 +293,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	}
 
 	formatter := newTurnFormatter(r.filter, pageLimits, marker)
-	formatter.hasThumbs = s.isOperator()
+	formatter.hasThumbs = s.isOperator
 	view, err := c.readView(r.Context(), formatter, (page-1)*turnsPerPage+1, s.prices)
 	if err != nil {
 		return err

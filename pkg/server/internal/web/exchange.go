@@ -106,10 +106,10 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	if cost := s.prices.Cost(x); cost.Valid {
 		view.Cost = s.formatCost(cost.Decimal.InexactFloat64())
 	}
-	view.Scores = newScoresView(x, r.filter, exchangeScoreLimits, s.isOperator())
+	view.Scores = newScoresView(x, r.filter, exchangeScoreLimits, s.isOperator)
 	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
 	view.Context = s.readContext(r, x, matchesResult)
-	if s.isOperator() {
+	if s.isOperator {
 		resolved, err := r.withHistory(x)
 		if err != nil {
 			return err

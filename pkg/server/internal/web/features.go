@@ -159,7 +159,7 @@ func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
 	var view featuresView
 	err := s.withDrift(r, func(_ context.Context, page *driftPage) error {
 		view = newFeaturesView(r, page)
-		if s.isOperator() && page.hasService {
+		if s.isOperator && page.hasService {
 			view.Command = driftCommand(r, page)
 		}
 		return nil

@@ -69,7 +69,7 @@ func (s *Server) newFrame(r *request, title string) frameView {
 		case current.path:
 			view.Current = "location"
 		}
-		if s.isOperator() || !entry.isOperatorOnly {
+		if s.isOperator || !entry.isOperatorOnly {
 			frame.Tabs = append(frame.Tabs, view)
 		}
 	}

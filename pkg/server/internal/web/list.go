@@ -149,12 +149,8 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 			return err
 		}
 	}
-	switch isPoll := r.Header.Get("Hx-Request") != ""; {
-	case isPoll:
-	case s.isOperator():
-		view.Losses = s.lossesLink(r)
-	default:
-		view.LostBodies = s.lostBodies(r)
+	if isPoll := r.Header.Get("Hx-Request") != ""; !isPoll {
+		s.addLosses(&view, r)
 	}
 	view.CompareURL = r.filter.url(comparePath)
 	view.PollIntervalMS = s.pollIntervalMS(start)

@@ -32,7 +32,7 @@ type lossesView struct {
 	ModelsURL, AllTimeURL string
 }
 
-func (s *Server) handleLosses(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleLosses(w http.ResponseWriter, r *request) error {
 	r.filter.page = lossesPath
 	verdicts, err := usage.ListCompleteness(r.Context(), s.store, r.filter.Filter)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *Server) handleLosses(w http.ResponseWriter, r *request) error {
 }
 
 // lossesLink returns the list's link to the losses of the days that its range touches. It can have no label.
-func (s *Server) lossesLink(r *request) link {
+func (s *operatorServer) lossesLink(r *request) link {
 	const layout = "2 Jan"
 
 	result := link{URL: r.filter.url(lossesPath)}

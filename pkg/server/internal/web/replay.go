@@ -55,7 +55,7 @@ type replaysEntry struct {
 	PageURL string
 }
 
-func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleReplays(w http.ResponseWriter, r *request) error {
 	replays := s.replays.List()
 	if before := r.URL.Query().Get(beforeParameter); before != "" {
 		isCursor := func(cached *replaycache.Replay) bool { return cached.Name == before }
@@ -114,7 +114,7 @@ type replayRow struct {
 }
 
 // handleReplay shows the report, and a page of the results.
-func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleReplay(w http.ResponseWriter, r *request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
@@ -214,7 +214,7 @@ type replayResultView struct {
 }
 
 // handleReplayResult shows one result beside the recorded exchange.
-func (s *Server) handleReplayResult(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleReplayResult(w http.ResponseWriter, r *request) error {
 	key, err := table.ParseKey(r.PathValue("key"))
 	if err != nil {
 		return errNoResult

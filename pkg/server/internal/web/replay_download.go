@@ -47,7 +47,7 @@ type downloadedResult struct {
 	IsOpen     bool
 }
 
-func (s *Server) handleReplayHTML(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleReplayHTML(w http.ResponseWriter, r *request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func newResultJSON(pair resultPair) resultJSON {
 }
 
 // handleReplayJSON streams all results, in the order of their requests.
-func (s *Server) handleReplayJSON(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleReplayJSON(w http.ResponseWriter, r *request) error {
 	saved, err := s.openReplay(r)
 	if err != nil {
 		return err

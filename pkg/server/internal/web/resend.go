@@ -33,7 +33,7 @@ type resendFormView struct {
 }
 
 // handleResendForm has a page of its own, because the exchange's page would otherwise contain the request twice.
-func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleResendForm(w http.ResponseWriter, r *request) error {
 	recorded, err := r.exchange()
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
 
 // handleResend sends a request as the user has edited it. It saves the result as a replay, which has a URL and a
 // download.
-func (s *Server) handleResend(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleResend(w http.ResponseWriter, r *request) error {
 	target, err := s.parseTarget(r)
 	if err != nil {
 		return err

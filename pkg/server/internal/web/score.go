@@ -105,7 +105,7 @@ func isThumb(score table.Score) bool {
 }
 
 // handleThumb responds with the form, or with an error as plain text, which app.js shows in the form.
-func (s *Server) handleThumb(w http.ResponseWriter, r *request) error {
+func (s *operatorServer) handleThumb(w http.ResponseWriter, r *request) error {
 	view, err := s.saveThumb(r)
 	if err != nil {
 		http.Error(w, s.fragmentError(err), statusCode(err))
@@ -116,7 +116,7 @@ func (s *Server) handleThumb(w http.ResponseWriter, r *request) error {
 }
 
 // saveThumb reads the thumb back, because its note may have been redacted.
-func (s *Server) saveThumb(r *request) (*thumbsView, error) {
+func (s *operatorServer) saveThumb(r *request) (*thumbsView, error) {
 	value, isValid := map[string]float64{"0": 0, "1": 1}[r.PostFormValue("value")]
 	if !isValid {
 		return nil, table.Invalidf("invalid value: must be 1 for a thumb up, or 0 for a thumb down")

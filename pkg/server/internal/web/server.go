@@ -10,8 +10,8 @@ SPDX-License-Identifier: Apache-2.0
 // of the same name. If it returns an error instead, [statusCode] chooses the status.
 //
 // There are two UIs. The operator's, from [New], does no authentication: wrap it in an access.Guard. The one for teams,
-// from [NewForTeams], is read-only. Its Server has no store, so its handlers can reach the table only through the
-// scoped Querier in their request.
+// from [NewForTeams], is read-only. Only [operatorServer] holds the store, so the handlers of [Server] reach the table
+// through the Querier in their request, which is scoped for a team.
 //
 // Everything in an exchange is untrusted. Templates escape it, nothing in it is loaded or linked, and budgets bound how
 // much of it a page shows.
@@ -97,50 +97,24 @@ type Server struct {
 	// drift can be nil. Its result covers all teams.
 	drift func() []monitor.Check
 
-	// These are set only in the operator's UI.
-	store         store.Store
-	replays       *replaycache.Cache
-	allowLoopback bool
-	notice        string
-	refusal       func() string
+	// isOperator makes the pages link to the routes of [operatorServer]. It grants no access.
+	isOperator bool
+	// addLosses tells the list what the user may know about lost events.
+	addLosses func(*listView, *request)
+	notice    string
+	refusal   func() string
 }
 
-// New returns the operator's UI, which shows all exchanges, replays and missing events, and can send requests again.
-func New(options Options) *Server {
-	s := newServer(options.Now, options.Logger)
-	s.authorize = func(*http.Request) (table.Querier, string, error) { return options.Store, "", nil }
-	s.budget = options.Budget
-	s.teamBy = options.TeamBy
-	s.prices = options.Prices
-	s.drift = options.Drift
-	s.notice = options.Notice
-	s.refusal = options.Refusal
-	s.store = options.Store
-	s.replays = options.Replays
-	s.allowLoopback = options.AllowLoopback
-
-	s.handle("POST /exchange/{key}/thumb", s.handleThumb)
-	s.handle("GET /exchange/{key}/resend", s.handleResendForm)
-	s.handle("POST /exchange/{key}/resend", s.handleResend)
-	s.handle("GET "+comparePath, s.handleCompareForm)
-	s.handle("POST "+comparePath, s.handleCompare)
-
-	// The results of a replay are not in the table, and have a field of their own.
-	s.handleRoute("GET /replays", route{handler: s.handleReplays, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}", route{handler: s.handleReplay, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/{key}", route{handler: s.handleReplayResult, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/download.html", route{handler: s.handleReplayHTML, hasOwnFields: true})
-	s.handleRoute("GET /replay/{name}/download.json", route{handler: s.handleReplayJSON, hasOwnFields: true})
-	s.handle("GET "+lossesPath, s.handleLosses)
-	return s
-}
-
-// newServer returns a server with the routes that need only a Querier.
-func newServer(now func() time.Time, logger *zap.Logger) *Server {
-	if now == nil {
-		now = time.Now
+// newServer returns a server with the routes that need only a Querier. The caller sets authorize and addLosses.
+func newServer(options Options) *Server {
+	s := &Server{
+		mux: http.NewServeMux(), now: options.Now, logger: cmp.Or(options.Logger, zap.NewNop()), budget: options.Budget,
+		teamBy: options.TeamBy, prices: options.Prices, drift: options.Drift,
+		notice: options.Notice, refusal: options.Refusal,
 	}
-	s := &Server{mux: http.NewServeMux(), now: now, logger: cmp.Or(logger, zap.NewNop())}
+	if s.now == nil {
+		s.now = time.Now
+	}
 	s.templates = sync.OnceValue(s.parseTemplates)
 	s.downloadTemplates = sync.OnceValue(s.parseDownloadTemplates)
 
@@ -180,11 +154,6 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	access.SetSecurityHeaders(w.Header())
 	s.mux.ServeHTTP(w, r)
-}
-
-// isOperator reports whether this is the operator's UI.
-func (s *Server) isOperator() bool {
-	return s.store != nil
 }
 
 // explainRefusal returns why the table refuses all events, or "". A team is not told, because the reason can name
@@ -296,7 +265,7 @@ func (r *request) redirectToPortableRange(w http.ResponseWriter) (isRedirected b
 
 func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
-		"isOperator":  s.isOperator,
+		"isOperator":  func() bool { return s.isOperator },
 		"notice":      func() string { return s.notice },
 		"refusal":     s.explainRefusal,
 		"clock":       func(t table.Timestamp) string { return formatClock(t, s.now()) },

@@ -51,7 +51,7 @@ type targetForm struct {
 }
 
 // newTargetForm suggests the server that answered an exchange.
-func (s *Server) newTargetForm(r *request, x *table.Exchange) (targetForm, error) {
+func (s *operatorServer) newTargetForm(r *request, x *table.Exchange) (targetForm, error) {
 	models, err := s.store.Models(r.Context())
 	if err != nil {
 		return targetForm{}, fmt.Errorf("list models: %w", err)
@@ -84,7 +84,7 @@ func modelURL(models []table.Model, x *table.Exchange) string {
 }
 
 // recentModels returns nothing after an error, because the form works without suggestions.
-func (s *Server) recentModels(r *request) []string {
+func (s *operatorServer) recentModels(r *request) []string {
 	const maxModels = 20
 
 	ctx, cancel := context.WithTimeout(r.Context(), suggestionTimeout)
@@ -98,7 +98,7 @@ func (s *Server) recentModels(r *request) []string {
 }
 
 // parseTarget reads a submitted targetForm.
-func (s *Server) parseTarget(r *request) (replay.Endpoint, error) {
+func (s *operatorServer) parseTarget(r *request) (replay.Endpoint, error) {
 	if err := r.ParseForm(); err != nil {
 		return replay.Endpoint{}, table.Invalidf("cannot read the form, use the command below it instead: %w", err)
 	}
@@ -141,7 +141,7 @@ type replayJob struct {
 
 // runReplay returns the name of the replay. It saves nothing if the first request gets no response, which is usually
 // due to a wrong URL.
-func (s *Server) runReplay(ctx context.Context, job *replayJob) (string, error) {
+func (s *operatorServer) runReplay(ctx context.Context, job *replayJob) (string, error) {
 	if err := membudget.Reserve(ctx, replayBytes); err != nil {
 		return "", err
 	}

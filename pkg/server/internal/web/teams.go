@@ -54,11 +54,11 @@ type TeamOptions struct {
 // authenticate the user, and pass their teams in the header X-Forwarded-Groups, each as "Basic BASE64(TEAM:PASSWORD)".
 // The password is ignored.
 func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
-	s := newServer(options.Now, options.Logger)
-	s.teamBy = options.TeamBy
-	s.prices = options.Prices
-	s.drift = options.Drift
-	s.budget = options.Budget
+	s := newServer(Options{
+		TeamBy: options.TeamBy, Prices: options.Prices, Drift: options.Drift,
+		Budget: options.Budget, Now: options.Now, Logger: options.Logger,
+	})
+	s.addLosses = func(view *listView, r *request) { view.LostBodies = s.lostBodies(r) }
 	s.authorize = func(r *http.Request) (table.Querier, string, error) {
 		teams, err := userTeams(r, options)
 		if err != nil {
